@@ -23,6 +23,8 @@
 #include "client/c/replica/member_list.h"
 #include "core/base/clock.h"
 #include "core/base/error.h"
+#include "core/base/text.h"
+#include "core/os/file.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
 #include "gossip/gossip.h"
@@ -43,10 +45,21 @@ static int check_handle(const struct regfast_registration *registration, struct 
     return registration->process == getpid() ? 0 : REGFAST_EFORKED;
 }
 
+static int check_open(const struct regfast_registration *registration, struct rf_error *err)
+{
+    const int code = check_handle(registration, err);
+    if (code == 0 && registration->gossip == NULL && registration->lease == NULL) {
+        return rf_error_set(err, -ESHUTDOWN, "the registration has left");
+    }
+    return code;
+}
+
 static void state_changed(void *context, int state)
 {
     struct regfast_registration *registration = context;
-    if (atomic_exchange(&registration->state, state) == state) {
+    const int before = atomic_exchange(&registration->state, state);
+    rf_runner_wake(registration->runner);
+    if (before == state) {
         return;
     }
     (void)eventfd_write(registration->state_fd, 1); /* fails only if it is readable already */
@@ -95,140 +108,14 @@ static int start_lease(struct regfast_registration *registration,
     };
     struct rf_member *member = &request.lease.member;
     member->ttl_s = options->lease->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->lease->ttl_s;
-    member->disabled_points = rf_reporter_inherited(registration->reporter);
-    if (registration->handover != NULL) {
-        member->has_weight = true;
-        member->weight = 0;
-    }
     int code;
     if ((code = rf_register_read_addr(options->addr, registration->advertised_addr, err)) < 0 ||
         (code = rf_register_check_weight(options->weight, 1, err)) < 0 ||
         (code = rf_register_read_meta(options, meta, &member->meta, err)) < 0) {
         return code;
     }
-    const bool awaits_weight = options->slow_start_ms > 0 || registration->exclusive != NULL;
-    return rf_lease_renewer_start(&request, awaits_weight, options->registries, options->lease,
-                                  state_changed, registration, &registration->lease, err);
-}
-
-/* ---- weights ---- */
-
-static int check_open(const struct regfast_registration *registration, struct rf_error *err)
-{
-    const int code = check_handle(registration, err);
-    if (code == 0 && registration->gossip == NULL && registration->lease == NULL) {
-        return rf_error_set(err, -ESHUTDOWN, "the registration has left");
-    }
-    return code;
-}
-
-/*
- * Advertises a new weight, and withdraws the next one. A failure changes nothing, except that after
- * a timeout the gossip thread may still apply the change. `percent` is 100, except in a slow start.
- */
-static int announce(struct regfast_registration *registration, uint32_t weight, uint32_t percent,
-                    struct rf_error *err)
-{
-    int code = check_open(registration, err);
-    if (code < 0) {
-        return code;
-    }
-    if (registration->lease != NULL) {
-        rf_lease_renewer_set_weight(registration->lease, true, weight, percent);
-        return 0;
-    }
-    const uint32_t percent_before = registration->slow_start_percent;
-    registration->slow_start_percent = percent % 100;
-    char before[RF_WEIGHT_TEXT_SIZE];
-    strcpy(before, registration->weight);
-    snprintf(registration->weight, sizeof(registration->weight), "%u", weight);
-    code = rf_gossip_set_tags(registration->gossip, registration->tags,
-                              rf_register_list_tags(registration), err);
-    if (code < 0) {
-        strcpy(registration->weight, before);
-        registration->slow_start_percent = percent_before;
-    }
-    return code;
-}
-
-static int announce_next(void *context, int32_t next_weight, struct rf_error *err)
-{
-    struct regfast_registration *registration = context;
-    const int code = check_open(registration, err);
-    if (code < 0) {
-        return code;
-    }
-    return registration->lease != NULL
-               ? rf_lease_renewer_set_next_weight(registration->lease, next_weight, err)
-               : rf_gossip_set_next_weight(registration->gossip, next_weight, err);
-}
-
-static int get_state(void *context)
-{
-    struct regfast_registration *registration = context;
-    return atomic_load(&registration->is_healthy) ? atomic_load(&registration->state)
-                                                  : REGFAST_REGISTRATION_JOINING;
-}
-
-static int set_default_replicas(struct regfast_registration *registration, const char *replicas)
-{
-    registration->default_replicas = replicas;
-    registration->weight[0] = '\0';
-    registration->slow_start_percent = 0;
-    return rf_gossip_set_tags(registration->gossip, registration->tags,
-                              rf_register_list_tags(registration), NULL);
-}
-
-/* A default weight stays a default, which follows the group's placement. */
-static int take_weight(void *context, uint32_t weight)
-{
-    struct regfast_registration *registration = context;
-    if (registration->has_weight) {
-        return announce(registration, weight, 100, NULL);
-    }
-    if (registration->lease != NULL) {
-        rf_lease_renewer_set_weight(registration->lease, false, 0, 100);
-        return 0;
-    }
-    const int code = weight == RF_REPLICAS_GO
-                         ? -EPERM
-                         : set_default_replicas(registration, RF_REPLICAS_DEFAULT_TEXT);
-    return code == -EPERM ? set_default_replicas(registration, RF_REPLICAS_GO_TEXT) : code;
-}
-
-/* ---- slow start: see struct rf_slow_start_member ---- */
-
-static bool is_ready(void *context)
-{
-    struct regfast_registration *registration = context;
-    return get_state(registration) == REGFAST_REGISTRATION_JOINED &&
-           (registration->lease == NULL || rf_lease_renewer_is_answered(registration->lease));
-}
-
-static bool is_refused(void *context)
-{
-    struct regfast_registration *registration = context;
-    return registration->lease != NULL &&
-           atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINING;
-}
-
-static int set_step_weight(void *context, uint32_t weight, uint32_t percent)
-{
-    return percent == 100 ? take_weight(context, weight) : announce(context, weight, percent, NULL);
-}
-
-/* ---- load: see struct rf_reporter_member ---- */
-
-static bool is_joined(void *context)
-{
-    struct regfast_registration *registration = context;
-    return atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINED;
-}
-
-static bool is_moving(void *context)
-{
-    const struct regfast_registration *registration = context;
-    return rf_exclusive_is_moving(registration->exclusive);
+    return rf_lease_renewer_start(&request, options->registries, options->lease, state_changed,
+                                  registration, &registration->lease, err);
 }
 
 /* It does not check the process, which would take a system call. */
@@ -251,21 +138,17 @@ static int exclusive_new(struct regfast_registration *registration,
         return rf_error_set(err, -EINVAL,
                             "handover_watch is NULL: the exclusive handover needs a watch");
     }
-    struct regfast_exclusive_options known;
     char buffer[RF_META_TEXT_SIZE];
     const char *meta;
     int code;
-    if ((code = rf_client_read_options("exclusive options", options->exclusive,
-                                       RF_EXCLUSIVE_OPTIONS_SIZE_MIN, &known, sizeof(known), err)) <
-            0 ||
-        (code = rf_watch_check_background(options->handover_watch, "handover_watch", options->group,
+    if ((code = rf_watch_check_background(options->handover_watch, "handover_watch", options->group,
                                           err)) < 0 ||
         (code = rf_register_read_meta(options, buffer, &meta, err)) < 0 ||
         (code = rf_meta_add_handover(meta, RF_REPLICAS_MAX, RF_HANDOVER_JOINING, buffer, &meta,
                                      err)) < 0) {
         return code;
     }
-    return rf_exclusive_new(options, &known, &registration->exclusive, err);
+    return rf_exclusive_new(options, registration->runner, &registration->exclusive, err);
 }
 
 static int check_exclusive(const struct regfast_registration *registration, const void *ret)
@@ -314,54 +197,52 @@ static int registration_new(const struct regfast_register_options *options,
                             struct regfast_registration **ret_registration, struct rf_error *err)
 {
     struct regfast_registration *registration = calloc(1, sizeof(*registration));
-    if (registration == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for a registration");
-    }
-    registration->state_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (registration->state_fd < 0) {
-        const int code = -errno;
+    if (registration == NULL || (registration->runner = rf_runner_new(options)) == NULL) {
         free(registration);
-        return rf_error_set(err, code, "no descriptor for a registration: %s", rf_strerror(code));
+        return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
     registration->process = getpid();
     registration->on_state = options->on_state;
     registration->on_state_context = options->on_state_context;
     registration->default_replicas = RF_REPLICAS_DEFAULT_TEXT;
-    registration->has_weight = options->weight > 0;
-    registration->was_healthy = options->starts_unhealthy == 0;
-    atomic_init(&registration->is_healthy, registration->was_healthy);
     *ret_registration = registration;
-    const struct rf_reporter_member reported = {registration, is_joined, is_moving};
-    const int code = rf_reporter_new(options, reported, &registration->reporter, err);
+    registration->state_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (registration->state_fd < 0) {
+        const int code = -errno;
+        return rf_error_set(err, code, "no descriptor for a registration: %s", rf_strerror(code));
+    }
+    const int code = rf_reporter_new(options, registration->runner, &registration->reporter, err);
     if (code < 0) {
         return code;
     }
     if (options->exclusive != NULL) {
         return exclusive_new(registration, options, err);
     }
-    const struct rf_handover_member member = {registration, get_state, announce_next, take_weight};
-    return rf_handover_new(options, member, &registration->handover, err);
+    return rf_handover_new(options, registration->runner, &registration->handover, err);
 }
 
 void regfast_registration_free(struct regfast_registration *registration)
 {
     if (check_handle(registration, NULL) == 0) {
+        rf_runner_close(registration->runner);
         rf_reporter_free(registration->reporter);
         rf_slow_start_free(registration->slow_start);
         rf_handover_free(registration->handover);
         rf_exclusive_free(registration->exclusive);
         rf_gossip_free(registration->gossip);
         rf_lease_renewer_free(registration->lease);
-        (void)close(registration->state_fd);
+        rf_runner_free(registration->runner);
+        rf_close(&registration->state_fd);
         free(registration);
     }
 }
 
-/* Copies the options. Either `gossip` or `lease` of *ret_known then points to its copy. */
+/* Copies the options. *ret_known then points to the copies, and has either `gossip` or `lease`. */
 static int read_options(const struct regfast_register_options *options,
                         struct regfast_register_options *ret_known,
                         struct regfast_gossip_options *ret_gossip,
-                        struct regfast_lease_options *ret_lease, struct rf_error *err)
+                        struct regfast_lease_options *ret_lease,
+                        struct regfast_exclusive_options *ret_exclusive, struct rf_error *err)
 {
     if (options == NULL) {
         return rf_error_set(err, -EINVAL, "the options are NULL");
@@ -373,7 +254,10 @@ static int read_options(const struct regfast_register_options *options,
              rf_client_read_options("gossip options", options->gossip, RF_GOSSIP_OPTIONS_SIZE_MIN,
                                     ret_gossip, sizeof(*ret_gossip), err)) < 0 ||
         (code = rf_client_read_options("lease options", options->lease, RF_LEASE_OPTIONS_SIZE_MIN,
-                                       ret_lease, sizeof(*ret_lease), err)) < 0) {
+                                       ret_lease, sizeof(*ret_lease), err)) < 0 ||
+        (code = rf_client_read_options("exclusive options", ret_known->exclusive,
+                                       RF_EXCLUSIVE_OPTIONS_SIZE_MIN, ret_exclusive,
+                                       sizeof(*ret_exclusive), err)) < 0) {
         return code;
     }
     if (options->gossip != NULL && options->lease != NULL) {
@@ -385,12 +269,38 @@ static int read_options(const struct regfast_register_options *options,
     }
     ret_known->gossip = options->lease == NULL ? ret_gossip : NULL;
     ret_known->lease = options->lease == NULL ? NULL : ret_lease;
+    ret_known->exclusive = ret_known->exclusive == NULL ? NULL : ret_exclusive;
     const char *registries = ret_known->registries;
     if (registries == NULL || registries[0] == '\0' || strlen(registries) > REGISTRIES_TEXT_MAX) {
         return rf_error_set(err, -EINVAL, "registries: expected HOST:PORT,... of 1..%d bytes",
                             REGISTRIES_TEXT_MAX);
     }
     return rf_slow_start_check(ret_known, err);
+}
+
+static int start_threads(struct regfast_registration *registration,
+                         const struct regfast_register_options *options, struct rf_error *err)
+{
+    const struct rf_runner_transport transport =
+        registration->lease != NULL ? rf_lease_renewer_transport(registration->lease)
+                                    : rf_register_gossip_transport(registration);
+    int code = rf_runner_start(registration->runner, transport, err);
+    if (code < 0) {
+        return code;
+    }
+    if (registration->exclusive != NULL) {
+        code = rf_exclusive_start(registration->exclusive, registration->lease, err);
+    } else if (registration->handover != NULL) {
+        code = rf_handover_start(registration->handover, err);
+    } else if (options->slow_start_ms > 0) {
+        code = rf_slow_start_new(options, registration->runner, rf_register_find_registries,
+                                 registration, &registration->slow_start, err);
+    }
+    if (code < 0 || registration->reporter == NULL) {
+        return code;
+    }
+    return rf_reporter_start(registration->reporter, registration->lease, registration->exclusive,
+                             err);
 }
 
 int regfast_register(const struct regfast_register_options *options,
@@ -401,9 +311,11 @@ int regfast_register(const struct regfast_register_options *options,
     struct regfast_register_options known = {0};
     struct regfast_gossip_options gossip;
     struct regfast_lease_options lease;
+    struct regfast_exclusive_options exclusive;
     struct regfast_registration *registration = NULL;
-    int code = ret_registration == NULL ? rf_error_set(&err, -EINVAL, "ret_registration is NULL")
-                                        : read_options(options, &known, &gossip, &lease, &err);
+    int code = ret_registration == NULL
+                   ? rf_error_set(&err, -EINVAL, "ret_registration is NULL")
+                   : read_options(options, &known, &gossip, &lease, &exclusive, &err);
     if (code == 0) {
         code = registration_new(&known, &registration, &err);
     }
@@ -416,17 +328,8 @@ int regfast_register(const struct regfast_register_options *options,
                    : rf_register_start_gossip(registration, &known, registries, state_set, &err);
         free(registries);
     }
-    if (code == 0 && registration->exclusive != NULL) {
-        code = rf_exclusive_start(registration->exclusive, registration->lease, &err);
-    } else if (code == 0 && registration->handover != NULL) {
-        code = rf_handover_start(registration->handover, &err);
-    } else if (code == 0 && known.slow_start_ms > 0) {
-        const struct rf_slow_start_member member = {registration, is_ready, is_refused,
-                                                    set_step_weight, rf_register_find_registries};
-        code = rf_slow_start_new(&known, member, &registration->slow_start, &err);
-    }
-    if (code == 0 && registration->reporter != NULL) {
-        code = rf_reporter_start(registration->reporter, registration->lease, &err);
+    if (code == 0) {
+        code = start_threads(registration, &known, &err);
     }
     if (code < 0) {
         regfast_registration_free(registration);
@@ -471,6 +374,13 @@ static int check_joined(struct regfast_registration *registration, struct rf_err
                         status.join_error[0] != '\0' ? ": " : "", status.join_error);
 }
 
+static bool is_unhealthy(struct regfast_registration *registration)
+{
+    const bool result = rf_runner_lock(registration->runner)->health.is_unhealthy;
+    rf_runner_unlock(registration->runner);
+    return result;
+}
+
 /* With handover a member joins with weight 0, so its real weight may still be rejected. */
 static int check_started(struct regfast_registration *registration, struct rf_error *err)
 {
@@ -485,7 +395,7 @@ static int check_started(struct regfast_registration *registration, struct rf_er
         code = ramp_code < 0 ? ramp_code : code;
     }
     if (code < 0 || registration->handover == NULL || registration->is_weight_accepted ||
-        !atomic_load(&registration->is_healthy)) {
+        is_unhealthy(registration)) {
         return code;
     }
     code = rf_handover_status(registration->handover, err);
@@ -519,12 +429,8 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
     code = check_open(registration, &err);
-    if (code == 0 && registration->exclusive != NULL) {
-        rf_exclusive_set_weight(registration->exclusive, weight, false);
-    } else if (code == 0) {
-        rf_handover_end_join(registration->handover);
-        rf_slow_start_end(registration->slow_start, false);
-        code = announce(registration, weight, 100, &err);
+    if (code == 0) {
+        code = rf_runner_set_weight(registration->runner, weight, false, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
@@ -537,14 +443,8 @@ int regfast_set_next_weight(struct regfast_registration *registration, int32_t n
                    ? rf_error_set(&err, -EINVAL, "next weight %d, allowed 0..%d, or -1 for none",
                                   next_weight, RF_REPLICAS_MAX)
                    : check_open(registration, &err);
-    if (code == 0 && registration->exclusive != NULL) {
-        code =
-            rf_error_set(&err, -EINVAL,
-                         "an exclusive member announces its weights itself: call regfast_handover");
-    } else if (code == 0) {
-        rf_handover_end_join(registration->handover);
-        rf_slow_start_end(registration->slow_start, true);
-        code = announce_next(registration, next_weight, &err);
+    if (code == 0) {
+        code = rf_runner_set_next_weight(registration->runner, next_weight, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
@@ -558,20 +458,17 @@ int regfast_handover(struct regfast_registration *registration, uint32_t weight,
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
     code = check_open(registration, &err);
-    if (code == 0 && registration->exclusive != NULL) {
-        rf_exclusive_set_weight(registration->exclusive, weight, true);
-        return 0;
-    }
-    if (code == 0 && registration->handover == NULL) {
+    if (code == 0 && registration->handover == NULL && registration->exclusive == NULL) {
         code = rf_error_set(&err, -EINVAL,
                             "handover is off: register with handover_send and handover_watch");
+    }
+    if (code == 0) {
+        code = rf_runner_set_weight(registration->runner, weight, true, &err);
     }
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
-    const int incomplete_count = rf_handover_run(registration->handover, weight);
-    code = announce(registration, weight, 100, &err);
-    return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : incomplete_count;
+    return registration->exclusive != NULL ? 0 : code;
 }
 
 void regfast_handover_received(struct regfast_registration *registration, const char *id)
@@ -579,7 +476,7 @@ void regfast_handover_received(struct regfast_registration *registration, const 
     rf_handover_received(check_handle(registration, NULL) == 0 ? registration->handover : NULL, id);
 }
 
-static int set_health(struct regfast_registration *registration, struct rf_gossip_health health,
+static int set_health(struct regfast_registration *registration, struct rf_own_health health,
                       const char *output, char *errbuf, size_t errbuf_size)
 {
     struct rf_error err = {0};
@@ -587,31 +484,23 @@ static int set_health(struct regfast_registration *registration, struct rf_gossi
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
-    rf_slow_start_set_health(registration->slow_start, !health.is_unhealthy);
-    atomic_store(&registration->is_healthy, !health.is_unhealthy);
-    registration->was_healthy |= !health.is_unhealthy;
-    health.failure = registration->was_healthy ? health.failure : RF_FAILURE_NEVER_PASSED;
-    if (registration->lease != NULL) {
-        rf_lease_renewer_set_health(registration->lease, health.is_unhealthy, health.failure,
-                                    output);
-    } else {
-        (void)snprintf(health.output, sizeof(health.output), "%s", output != NULL ? output : "");
-        code = rf_gossip_set_health(registration->gossip, &health, &err);
-    }
+    (void)snprintf(health.output, sizeof(health.output), "%s", output != NULL ? output : "");
+    rf_text_clean(health.output);
+    code = rf_runner_set_health(registration->runner, health, &err);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
 int regfast_set_healthy(struct regfast_registration *registration, int is_healthy, char *errbuf,
                         size_t errbuf_size)
 {
-    const struct rf_gossip_health health = {.is_unhealthy = is_healthy == 0};
+    const struct rf_own_health health = {.is_unhealthy = is_healthy == 0};
     return set_health(registration, health, NULL, errbuf, errbuf_size);
 }
 
 int rf_registration_set_failure(struct regfast_registration *registration, enum rf_failure failure,
                                 const char *output, char *errbuf, size_t errbuf_size)
 {
-    const struct rf_gossip_health health = {.is_unhealthy = true, .failure = failure};
+    const struct rf_own_health health = {.is_unhealthy = true, .failure = failure};
     return set_health(registration, health, output, errbuf, errbuf_size);
 }
 
@@ -621,11 +510,16 @@ int regfast_set_unhealthy(struct regfast_registration *registration, const char 
     return rf_registration_set_failure(registration, RF_FAILURE_ERROR, output, errbuf, errbuf_size);
 }
 
-static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
+static void stop(struct regfast_registration *registration)
 {
-    rf_slow_start_end(registration->slow_start, false);
+    rf_runner_close(registration->runner);
     rf_handover_stop(registration->handover);
     rf_reporter_stop(registration->reporter);
+}
+
+static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
+{
+    stop(registration);
     if (registration->lease != NULL) {
         const bool has_lost_keys = rf_exclusive_stop(registration->exclusive);
         const int code = rf_lease_renewer_leave(registration->lease, has_lost_keys, timeout_ms);
@@ -637,7 +531,8 @@ static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
     if (registration->gossip == NULL) {
         return 0;
     }
-    (void)announce_next(registration, RF_NO_NEXT_WEIGHT, NULL); /* the leave ends it anyway */
+    const int withdrawal = rf_gossip_set_next_weight(registration->gossip, RF_NO_NEXT_WEIGHT, NULL);
+    (void)withdrawal; /* the leave ends the announcement anyway */
     struct rf_gossip_status status;
     bool is_alone =
         rf_gossip_get_status(registration->gossip, &status) == 0 && status.members_count == 1;
@@ -658,10 +553,8 @@ static void wait_ms(uint32_t time_ms)
 
 int rf_registration_report_crash(struct regfast_registration *registration, uint32_t timeout_ms)
 {
-    rf_slow_start_end(registration->slow_start, false);
-    rf_handover_stop(registration->handover);
-    rf_reporter_stop(registration->reporter);
     if (registration->lease != NULL) {
+        stop(registration);
         return rf_lease_renewer_leave(registration->lease, true, timeout_ms);
     }
     const struct rf_gossip_health exited = {.has_exited = true};
@@ -671,7 +564,7 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
     }
     /* A Go registry ignores the health tag. While one is in the cluster, weight 0 is refused, and
      * only a leave moves the keys. */
-    if (announce(registration, 0, 100, NULL) == -EPERM) {
+    if (rf_runner_set_weight(registration->runner, 0, false, NULL) == -EPERM) {
         return leave(registration, timeout_ms);
     }
     wait_ms(timeout_ms < CRASH_GOSSIP_MS ? timeout_ms : CRASH_GOSSIP_MS);
@@ -681,28 +574,13 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
 static int drain_and_leave(struct regfast_registration *registration, uint32_t drain_ms,
                            uint32_t leave_timeout_ms)
 {
-    if (registration->exclusive != NULL) {
-        rf_exclusive_leave(registration->exclusive, drain_ms); /* it may hold keys in any state */
-        return leave(registration, leave_timeout_ms);
-    }
-    const int status = check_joined(registration, NULL);
-    if (status == -ESHUTDOWN || status == -EPERM || status == -EACCES || status == -EIDRM ||
-        rf_is_refusal(status)) {
-        return leave(registration, leave_timeout_ms); /* it has no keys */
-    }
-    rf_slow_start_end(registration->slow_start, false);
-    (void)rf_handover_run(registration->handover, 0); /* what is not sent in time is lost */
-    int code = announce(registration, 0, 100, NULL);
+    const int code = rf_runner_leave(registration->runner, drain_ms);
+    const int leave_code = leave(registration, leave_timeout_ms);
     if (code == -EPERM) {
-        /* The Go registry does not support weight 0, so only leaving moves the keys. */
-        code = leave(registration, leave_timeout_ms);
+        /* The Go registry does not support weight 0, so only leaving has moved the keys. */
         wait_ms(drain_ms);
-        return code;
+        return leave_code;
     }
-    if (code == 0) {
-        wait_ms(drain_ms);
-    }
-    int leave_code = leave(registration, leave_timeout_ms);
     return code < 0 ? code : leave_code;
 }
 

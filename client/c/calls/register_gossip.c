@@ -99,7 +99,11 @@ static size_t add_slow_start_tag(struct regfast_registration *registration, size
     return size <= RF_GOSSIP_META_SIZE_MAX ? count + 1 : count;
 }
 
-size_t rf_register_list_tags(struct regfast_registration *registration)
+/*
+ * Fills registration->tags and returns their number. A default weight goes into `replicas` only, so
+ * that it does not become an nginx weight.
+ */
+static size_t list_tags(struct regfast_registration *registration)
 {
     const char *weight = registration->weight;
     size_t count = 0;
@@ -133,7 +137,7 @@ static int meta_tags_set(struct regfast_registration *registration,
     if (code < 0 || meta == NULL) {
         return code;
     }
-    const size_t own_count = rf_register_list_tags(registration);
+    const size_t own_count = list_tags(registration);
     const size_t used = tags_size(registration->tags, own_count) + HEAD_SIZE + CHECK_SIZE +
                         WEIGHT_TAGS_SIZE + (registration->handover != NULL ? NEXT_WEIGHT_SIZE : 0) +
                         (registration->addr[0] == ':' ? HOST_SIZE : 0);
@@ -146,7 +150,7 @@ static int meta_tags_set(struct regfast_registration *registration,
         }
     }
     const size_t size =
-        tags_size(registration->tags + own_count, rf_register_list_tags(registration) - own_count);
+        tags_size(registration->tags + own_count, list_tags(registration) - own_count);
     if (used + size > RF_GOSSIP_META_SIZE_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "meta needs %zu bytes of gossip tags, but only %zu of %d are free; "
@@ -189,7 +193,7 @@ static int configure(struct regfast_registration *registration,
         .bind = options->gossip->bind == NULL ? BIND_DEFAULT : options->gossip->bind,
         .advertise = options->gossip->bind_advertise,
         .tags = registration->tags,
-        .tags_count = rf_register_list_tags(registration),
+        .tags_count = list_tags(registration),
         .find_gossip = rf_client_find_gossip,
         .finds_server = true,
         .waits_for_name = true,
@@ -289,4 +293,69 @@ int rf_register_find_registries(void *context, char *text, size_t size)
     }
     rf_gossip_members_free(nodes);
     return has_go_registry ? -EPERM : count > 0 ? 0 : REGFAST_EUNAVAILABLE;
+}
+
+/* ---- the transport of the lifecycle ---- */
+
+static void report_state(void *context, struct rf_lifecycle *life)
+{
+    struct regfast_registration *registration = context;
+    const int state = atomic_load(&registration->state);
+    if (state == REGFAST_REGISTRATION_JOINED || state == REGFAST_REGISTRATION_WAITING) {
+        rf_lifecycle_stored(life, life->fields.weights, state == REGFAST_REGISTRATION_WAITING);
+    } else {
+        rf_lifecycle_lost(life);
+    }
+}
+
+static int send_tags(struct regfast_registration *registration, const char *default_replicas,
+                     struct rf_error *err)
+{
+    registration->default_replicas = default_replicas;
+    return rf_gossip_set_tags(registration->gossip, registration->tags, list_tags(registration),
+                              err);
+}
+
+/* It also withdraws the next weight. */
+static int send_weight(struct regfast_registration *registration, const struct rf_lifecycle *life,
+                       struct rf_error *err)
+{
+    const struct rf_weights weights = life->fields.weights;
+    registration->slow_start_percent = weights.slow_start_percent;
+    if (weights.weight != RF_WEIGHT_BY_DEFAULT) {
+        snprintf(registration->weight, sizeof(registration->weight), "%d", weights.weight);
+        return send_tags(registration, "", err);
+    }
+    registration->weight[0] = '\0';
+    const int code = life->group.default_weight == RF_REPLICAS_GO
+                         ? -EPERM
+                         : send_tags(registration, RF_REPLICAS_DEFAULT_TEXT, err);
+    return code == -EPERM ? send_tags(registration, RF_REPLICAS_GO_TEXT, err) : code;
+}
+
+static int publish(void *context, const struct rf_lifecycle *life, unsigned parts,
+                   struct rf_error *err)
+{
+    struct regfast_registration *registration = context;
+    int code = 0;
+    if ((parts & RF_PUBLISH_WEIGHT) != 0 && (code = send_weight(registration, life, err)) == 0) {
+        rf_runner_wake(registration->runner); /* so that it learns that the weight is stored */
+    }
+    if (code == 0 && (parts & RF_PUBLISH_NEXT_WEIGHT) != 0) {
+        code =
+            rf_gossip_set_next_weight(registration->gossip, life->fields.weights.next_weight, err);
+    }
+    if (code == 0 && (parts & RF_PUBLISH_HEALTH) != 0) {
+        /* A node is listed in RF_PHASE_READING too, in which the lifecycle has no fields. */
+        struct rf_gossip_health health = {.is_unhealthy = life->health.is_unhealthy,
+                                          .failure = life->health.failure};
+        memcpy(health.output, life->health.output, sizeof(health.output) - 1);
+        code = rf_gossip_set_health(registration->gossip, &health, err);
+    }
+    return code;
+}
+
+struct rf_runner_transport rf_register_gossip_transport(struct regfast_registration *registration)
+{
+    return (struct rf_runner_transport){registration, report_state, publish};
 }

@@ -6,6 +6,7 @@
 #define RF_CLIENT_C_CALLS_REGISTER_GOSSIP_H
 
 #include "client/c/calls/registration.h"
+#include "client/c/member/lifecycle/runner.h"
 #include "client/c/regfast.h"
 #include "core/base/error.h"
 
@@ -20,18 +21,14 @@ rf_register_start_gossip(struct regfast_registration *registration,
                          void (*on_state)(void *context, enum rf_gossip_state state),
                          struct rf_error *err);
 
-/*
- * Fills registration->tags and returns their number. A default weight goes into `replicas` only, so
- * that it does not become an nginx weight.
- */
-size_t rf_register_list_tags(struct regfast_registration *registration);
+struct rf_runner_transport rf_register_gossip_transport(struct regfast_registration *registration);
 
 /* Like rf_gossip_get_status, and also updates the advertised address. */
 int rf_register_gossip_status(struct regfast_registration *registration,
                               struct rf_gossip_status *ret_status);
 
 /*
- * Finds the registries' client addresses for slow start: see struct rf_slow_start_member. Gossip
+ * Finds the registries' client addresses for slow start: see rf_find_registries. Gossip
  * itself shows neither leased members nor drains. `context` is the registration.
  */
 int rf_register_find_registries(void *context, char *text, size_t size);

@@ -38,8 +38,9 @@ struct rf_reporter {
     uint64_t interval_ns;
     uint32_t hold_rounds;
     pid_t process;
-    struct rf_reporter_member member;
-    struct regfast_watch *watch; /* NULL: it only reports */
+    struct rf_runner *runner;
+    struct rf_exclusive *exclusive; /* may be NULL */
+    struct regfast_watch *watch;    /* NULL: it only reports */
     struct rf_hazard_record *record;
 
     pthread_mutex_t mutex; /* guards the start and the end of the thread */
@@ -64,13 +65,14 @@ static bool has_current_copy(const struct rf_reporter *reporter)
 
 static void run_round(struct rf_reporter *reporter, struct rounds *rounds, uint64_t elapsed_ns)
 {
-    const struct rf_reporter_member *member = &reporter->member;
     struct rf_round round = {.sample = &rounds->sample,
                              .minutes = (double)elapsed_ns / (double)(60 * RF_S)};
     rf_meter_take(&rounds->meter, &rounds->sample);
     if (reporter->watch != NULL) {
-        round.is_current = member->is_joined(member->context) && has_current_copy(reporter);
-        round.is_moving = member->is_moving(member->context);
+        const bool is_joined = rf_runner_lock(reporter->runner)->lease == RF_OWN_LEASE_JOINED;
+        rf_runner_unlock(reporter->runner);
+        round.is_current = is_joined && has_current_copy(reporter);
+        round.is_moving = rf_exclusive_is_moving(reporter->exclusive);
         round.group = enter_group(reporter);
     }
     if (rf_rebalancer_run(&rounds->rebalancer, &round)) {
@@ -105,8 +107,12 @@ static void *run(void *context)
         const uint64_t now_ns = rf_clock_ns();
         run_round(reporter, rounds, now_ns - start_ns);
         start_ns = now_ns;
-        const bool is_sent = rf_lease_renewer_set_load(renewer, rounds->rebalancer.report,
-                                                       rounds->rebalancer.disabled);
+        const bool is_sent = rf_lease_renewer_sends_load(renewer);
+        struct rf_load_report *report = &rf_runner_lock(reporter->runner)->report;
+        report->load = rounds->rebalancer.report;
+        strcpy(report->disabled, rounds->rebalancer.disabled);
+        rf_runner_step(reporter->runner);
+        rf_runner_unlock(reporter->runner);
         atomic_store(&reporter->status, is_sent ? 0 : REGFAST_EUNSUPPORTED);
     }
     return NULL;
@@ -120,7 +126,8 @@ static int start_thread(struct rf_reporter *reporter)
         return -ENOMEM;
     }
     rf_meter_init(&rounds->meter, reporter->id);
-    rf_rebalancer_init(&rounds->rebalancer, reporter->id, rf_reporter_inherited(reporter),
+    rf_rebalancer_init(&rounds->rebalancer, reporter->id,
+                       reporter->inherited[0] != '\0' ? reporter->inherited : NULL,
                        reporter->hold_rounds, rf_random_seed());
     const int code = rf_thread_start(&rounds->thread, run, reporter);
     if (code < 0) {
@@ -213,13 +220,14 @@ static void inherit(struct rf_reporter *reporter)
         group != NULL ? rf_group_member(group, rf_slice_text(reporter->id)) : NULL;
     if (previous != NULL && previous->disabled_points != NULL) {
         strcpy(reporter->inherited, previous->disabled_points);
+        strcpy(rf_runner_lock(reporter->runner)->report.disabled, reporter->inherited);
+        rf_runner_unlock(reporter->runner);
     }
     rf_hazard_leave(reporter->record);
 }
 
-int rf_reporter_new(const struct regfast_register_options *options,
-                    struct rf_reporter_member member, struct rf_reporter **ret_reporter,
-                    struct rf_error *err)
+int rf_reporter_new(const struct regfast_register_options *options, struct rf_runner *runner,
+                    struct rf_reporter **ret_reporter, struct rf_error *err)
 {
     *ret_reporter = NULL;
     if (check_options(options, err) < 0) {
@@ -240,7 +248,7 @@ int rf_reporter_new(const struct regfast_register_options *options,
         .interval_ns = interval_ms * RF_MS,
         .hold_rounds = hold_rounds != 0 ? hold_rounds : RF_REBALANCE_HOLD_ROUNDS_DEFAULT,
         .process = getpid(),
-        .member = member,
+        .runner = runner,
         .watch = options->rebalance_watch,
     };
     (void)snprintf(reporter->id, sizeof(reporter->id), "%s",
@@ -259,16 +267,12 @@ int rf_reporter_new(const struct regfast_register_options *options,
     return 0;
 }
 
-const char *rf_reporter_inherited(const struct rf_reporter *reporter)
-{
-    return reporter->inherited[0] != '\0' ? reporter->inherited : NULL;
-}
-
 int rf_reporter_start(struct rf_reporter *reporter, struct rf_lease_renewer *renewer,
-                      struct rf_error *err)
+                      struct rf_exclusive *exclusive, struct rf_error *err)
 {
     (void)pthread_mutex_lock(&reporter->mutex);
     reporter->renewer = renewer;
+    reporter->exclusive = exclusive;
     const int code = reporter->watch != NULL ? start_thread(reporter) : 0;
     (void)pthread_mutex_unlock(&reporter->mutex);
     return code < 0 ? rf_error_set(err, code, "no thread for rebalancing: %s", rf_strerror(code))

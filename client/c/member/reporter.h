@@ -2,38 +2,32 @@
  *
  * reporter.h - the thread that reports a leased member's load, and rebalances it.
  *
- * It runs the rounds of core/balance/rebalancer.h, and passes their results to the lease. Without
- * rebalancing, neither the thread nor its memory exists until the application reports a request.
+ * It runs the rounds of core/balance/rebalancer.h, and passes their results to the lifecycle.
+ * Without rebalancing, neither the thread nor its memory exists until the application reports a
+ * request.
  */
 #ifndef RF_CLIENT_C_MEMBER_REPORTER_H
 #define RF_CLIENT_C_MEMBER_REPORTER_H
 
+#include "client/c/member/exclusive/exclusive.h"
 #include "client/c/member/lease/renewer.h"
 
 struct rf_reporter;
 
-/* The registration. The thread calls these once in each round. */
-struct rf_reporter_member {
-    void *context;
-    bool (*is_joined)(void *context);
-    bool (*is_moving)(void *context); /* it sends or awaits a transfer */
-};
-
 /*
  * Validates the options for load reports. With rebalancing, it waits briefly for a copy of the
- * group. Ownership: free *ret_reporter with rf_reporter_free. It is NULL for a member that gossips.
+ * group, and gives the lifecycle the disabled points of the member's previous instance.
+ * Ownership: free *ret_reporter with rf_reporter_free. It is NULL for a member that gossips.
  * Errors: -EINVAL, -ENOMEM.
  */
 RF_NODISCARD int rf_reporter_new(const struct regfast_register_options *options,
-                                 struct rf_reporter_member member,
-                                 struct rf_reporter **ret_reporter, struct rf_error *err);
+                                 struct rf_runner *runner, struct rf_reporter **ret_reporter,
+                                 struct rf_error *err);
 
-/* The disabled points of the member's previous instance, or NULL. The lease starts with them. */
-const char *rf_reporter_inherited(const struct rf_reporter *reporter);
-
-/* `renewer` must live until rf_reporter_stop. Errors: -EAGAIN, -ENOMEM. */
+/* `renewer` and `exclusive`, which may be NULL, must live until rf_reporter_stop. Errors: -EAGAIN,
+ * -ENOMEM. */
 RF_NODISCARD int rf_reporter_start(struct rf_reporter *reporter, struct rf_lease_renewer *renewer,
-                                   struct rf_error *err);
+                                   struct rf_exclusive *exclusive, struct rf_error *err);
 
 /* Implements regfast_served. Threads: any, until rf_reporter_free. */
 int rf_reporter_served(struct rf_reporter *reporter, const void *key, size_t key_size,

@@ -209,9 +209,12 @@ REGFAST_API int regfast_registration_fd(const struct regfast_registration *regis
  * With weight 0 the member is removed from the ring and listed as REGFAST_MEMBER_DRAINING, until it
  * gets a weight again. If another process waits for its id meanwhile, the member leaves, and that
  * process takes over at once. A slow start ends with this call.
- * Errors: -EINVAL the weight is too large; -ESHUTDOWN it has left; -ETIMEDOUT the gossip thread did
- * not respond, and the weight may still change later; -EPERM a Go registry is in the cluster, and
- * the weight is not 10000.
+ *
+ * If a quota refuses the weight of a lease, the member keeps its previous weight and tries again.
+ * Meanwhile its state is REGFAST_REGISTRATION_JOINING, and regfast_registration_wait says why.
+ * Errors: -EINVAL the weight is too large; -ESHUTDOWN it has left or was deleted; -ETIMEDOUT the
+ * gossip thread did not respond, and the weight may still change later; -EPERM a Go registry is in
+ * the cluster, and the weight is not 10000.
  */
 REGFAST_API int regfast_set_weight(struct regfast_registration *registration, uint32_t weight,
                                    char *errbuf, size_t errbuf_size);

@@ -11,7 +11,6 @@
 
 #include <cmocka.h>
 
-#include "client/c/member/exclusive/membership.h"
 #include "tests/sim/handover/world.h"
 #include "tests/support/failing_alloc.h"
 
@@ -64,9 +63,8 @@ static struct member *choose_member(struct world *world)
     struct member *chosen = NULL;
     for (size_t i = 0, count = 0; i < world->members_count; i++) {
         struct member *member = world->members[i];
-        if (member->is_alive && member->id != 0 && !member->holding.is_leaving &&
-            rf_membership_has_weight(&member->holding) && member->silent_ms == 0 &&
-            world_below(world, ++count) == 0) {
+        if (member->is_alive && member->id != 0 && member->life.phase == RF_PHASE_SERVING &&
+            member->silent_ms == 0 && world_below(world, ++count) == 0) {
             chosen = member;
         }
     }
@@ -85,7 +83,7 @@ static bool is_running(const struct world *world, int id)
 
 static void leave(struct member *member)
 {
-    rf_membership_leave(&member->holding, world_below(member->world, 2) * DRAIN_MS * RF_MS);
+    rf_lifecycle_leave(&member->life, world_below(member->world, 2) * DRAIN_MS * RF_MS, 0);
     member->wake_ms = 0;
 }
 
@@ -117,7 +115,8 @@ static void act(struct world *world, enum event event)
         member->must_restart = event == RESTART;
         leave(member);
     } else if (event == WEIGHT) {
-        rf_membership_set_weight(&member->holding, weight, true);
+        assert_int_equal(rf_lifecycle_set_weight(&member->life, (int32_t)weight, true, NULL), 0);
+        member->wake_ms = 0;
     } else if (event == DRAIN || event == WEIGHT_MARK) {
         world_mark(world, member->id, event == DRAIN && id < 6, event == DRAIN ? 0 : weight);
     } else if (event == REPLACE) {

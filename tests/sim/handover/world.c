@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "client/c/member/exclusive/give.h"
+#include "client/c/member/exclusive/membership.h"
 #include "client/c/member/exclusive/receive.h"
 
 enum { DEFAULT_WEIGHT = 3 };
@@ -111,7 +112,8 @@ static void store(struct world *world, int first_registry, int id, struct listin
 static void store_record(struct member *member, enum rf_member_state state)
 {
     const uint64_t stamp = member->holding.self.instance << 32 | ++member->world->stamp;
-    member->written = member->holding.lease;
+    member->written.weights = member->life.fields.weights;
+    memcpy(member->written.status, member->life.fields.status, RF_HANDOVER_STATUS_SIZE);
     store(member->world, member->watch.registry, member->id,
           (struct listing){.record = {stamp, member, state, member->written}});
 }
@@ -147,6 +149,13 @@ static void apply_writes(struct world *world)
         if (write->listing.mark.stamp > listing->mark.stamp) {
             listing->mark = write->listing.mark;
         }
+        struct member *writer = write->listing.record.member;
+        if (writer != NULL && writer->watch.registry == write->registry &&
+            write->listing.record.state == RF_MEMBER_ALIVE) {
+            rf_lifecycle_stored(&writer->life, write->listing.record.lease.weights,
+                                listing->record.member != writer);
+            writer->wake_ms = 0;
+        }
         table->version = ++world->stamp;
         rf_list_remove(&world->writes, &write->link);
         free(write);
@@ -178,15 +187,15 @@ static const struct rf_ring *build_ring(const struct snapshot *snapshot, bool is
 static void list_member(struct snapshot *snapshot, int id)
 {
     const struct listing *listing = &snapshot->table.listings[id];
-    const struct rf_holding_lease lease = listing->record.lease;
+    const struct lease lease = listing->record.lease;
     const size_t at = snapshot->view.members_count++;
-    uint32_t weight = lease.weight < 0 ? DEFAULT_WEIGHT : (uint32_t)lease.weight;
+    uint32_t weight = lease.weights.weight < 0 ? DEFAULT_WEIGHT : (uint32_t)lease.weights.weight;
     weight = weight > 0 && listing->mark.weight > 0 ? listing->mark.weight : weight;
     const bool is_running = rf_member_state_is_running(listing->record.state);
     const bool is_active = is_running && weight > 0 && !listing->mark.is_drained;
     (void)snprintf(snapshot->metas[at], sizeof(snapshot->metas[at]),
                    RF_HANDOVER_KEY "=%s\n" RF_NEXT_WEIGHT_KEY "=%d\n", lease.status,
-                   lease.next_weight);
+                   lease.weights.next_weight);
     snapshot->members[at] = (struct rf_member){
         .id = ids[id],
         .addr = listing->record.member->holding.self.instance % 2 == 0 ? "even" : "odd",
@@ -481,10 +490,14 @@ struct member *world_start(struct world *world, int id)
         (struct rf_holding){.group = "g",
                             .self = {.id = {ids[id][0]}, .instance = world->members_count},
                             .limit_ns = LIMIT_MS * RF_MS,
-                            .announces = world->has_first_copies && world_below(world, 4) > 0,
-                            .weight = -1,
                             .effects = {member, admit, delay, find_request, forget_changes, drop,
                                         reset, send_message, cancel, report}};
+    const struct rf_lifecycle_options options = {.weight = RF_WEIGHT_BY_DEFAULT,
+                                                 .is_exclusive = true,
+                                                 .makes_copies = world->has_first_copies &&
+                                                                 world_below(world, 4) > 0,
+                                                 .limit_ns = LIMIT_MS * RF_MS};
+    rf_lifecycle_init(&member->life, options);
     const bool has_memory = rf_holding_init(&member->holding);
     RF_ASSERT(has_memory);
     (void)sem_init(&member->on_release, 0, 0);
@@ -502,18 +515,18 @@ void world_crash(struct world *world, struct member *member)
                             : world->now_ms - TTL_MS;
 }
 
-static bool is_same_lease(const struct rf_holding_lease *a, const struct rf_holding_lease *b)
+static bool is_written(const struct member *member)
 {
-    return a->is_due == b->is_due && a->weight == b->weight && a->next_weight == b->next_weight &&
-           strcmp(a->status, b->status) == 0;
+    return rf_weights_equal(member->written.weights, member->life.fields.weights) &&
+           strcmp(member->written.status, member->life.fields.status) == 0;
 }
 
 static void renew(struct world *world, struct member *member)
 {
     const bool is_heard = member->is_alive && member->paused_ms <= world->now_ms &&
                           member->watch.cut_ms <= world->now_ms;
-    if (is_heard && member->holding.lease.is_due &&
-        (member->has_expired || !is_same_lease(&member->written, &member->holding.lease))) {
+    if (is_heard && member->life.phase != RF_PHASE_READING &&
+        (member->has_expired || !is_written(member))) {
         store_record(member, RF_MEMBER_ALIVE);
     }
     if (is_heard) {
@@ -521,7 +534,7 @@ static void renew(struct world *world, struct member *member)
         member->has_expired = false;
     } else if (member->silent_ms == 0) {
         member->silent_ms = world->now_ms;
-    } else if (!member->has_expired && member->written.is_due &&
+    } else if (!member->has_expired && member->written.status[0] != '\0' &&
                world->now_ms >= member->silent_ms + TTL_MS) {
         member->has_expired = true;
         store_record(member, RF_MEMBER_FAILED);
@@ -536,7 +549,7 @@ static void end_member(struct world *world, struct member *member)
         fail(world, "a member has left with keys");
     }
     note_unknowable(member, NULL);
-    if (member->written.is_due) {
+    if (member->written.status[0] != '\0') {
         store_record(member, member->holding.has_lost_keys ? RF_MEMBER_FAILED : RF_MEMBER_LEFT);
     }
     if (member->must_restart) {
@@ -555,9 +568,13 @@ static void step_member(struct world *world, struct member *member)
         IN_RULES(world, member->wake_ms = rf_holding_step(&member->holding, view,
                                                           member->watch.is_current, now_ns(world)) /
                                           RF_MS);
+        rf_membership_report(&member->holding, &member->life);
+        member->wake_ms =
+            rf_earlier(member->wake_ms, rf_lifecycle_step(&member->life, now_ns(world)) / RF_MS);
     }
     snapshot_free(old);
-    if (member->holding.has_left) {
+    if (member->life.phase == RF_PHASE_LEFT) {
+        rf_membership_end(&member->holding);
         end_member(world, member);
     }
 }

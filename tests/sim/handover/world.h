@@ -11,6 +11,7 @@
 
 #include "client/c/member/exclusive/gate.h"
 #include "client/c/member/exclusive/holding.h"
+#include "client/c/member/lifecycle/lifecycle.h"
 #include "core/base/random.h"
 
 enum {
@@ -27,13 +28,19 @@ enum {
 
 struct member;
 
+/* What a member has published. The status is empty before its first write. */
+struct lease {
+    struct rf_weights weights;
+    char status[RF_HANDOVER_STATUS_SIZE];
+};
+
 /* What a registry knows of an id. Of two versions of a part, the greater stamp wins. */
 struct listing {
     struct {
         uint64_t stamp;
         struct member *member; /* NULL: none */
         enum rf_member_state state;
-        struct rf_holding_lease lease;
+        struct lease lease;
     } record;
     struct {
         uint64_t stamp;
@@ -83,7 +90,8 @@ struct member {
     bool has_expired;
     struct watch watch;
     struct rf_holding holding;
-    struct rf_holding_lease written;
+    struct rf_lifecycle life;
+    struct lease written;
     struct rf_gate gate;
     sem_t on_release;
     struct entry entries[KEYS_COUNT];

@@ -27,6 +27,7 @@ enum {
 static struct served served;
 static struct regfast_client *client;
 static struct regfast_watch *watch;
+static struct rf_runner *runner;
 static struct rf_handover *handover;
 
 /* Members have ids of one letter. This one is "m". */
@@ -39,7 +40,7 @@ static struct {
     atomic_int receivers[KEYS_COUNT];
     atomic_int failures_left;
     atomic_int slow;   /* this receiver's transfer lasts until it is canceled */
-    atomic_int result; /* of rf_handover_run; NONE: it has not returned */
+    atomic_int result; /* of the change to the weight 0; NONE: it has not returned */
 } seen;
 
 #define EVENTUALLY(condition)                                             \
@@ -77,24 +78,28 @@ static void crash(const char *id)
     publish(id, WEIGHT, NONE, RF_MEMBER_FAILED);
 }
 
-static int get_state(void *context)
+static void report_state(void *context, struct rf_lifecycle *life)
 {
     (void)context;
-    return seen.state;
+    if (seen.state != REGFAST_REGISTRATION_JOINING) {
+        rf_lifecycle_stored(life, life->fields.weights, seen.state == REGFAST_REGISTRATION_WAITING);
+    }
 }
 
-static int announce(void *context, int32_t next_weight, struct rf_error *err)
+static int note_weights(void *context, const struct rf_lifecycle *life, unsigned parts,
+                        struct rf_error *err)
 {
     (void)context, (void)err;
-    seen.announced = next_weight;
+    const struct rf_weights weights = life->fields.weights;
+    if ((parts & RF_PUBLISH_WEIGHT) != 0) {
+        seen.taken = weights.weight == RF_WEIGHT_BY_DEFAULT ? (int)life->group.default_weight
+                                                            : weights.weight;
+    }
+    if (weights.next_weight == NONE) {
+        return 0;
+    }
+    seen.announced = weights.next_weight;
     return seen.announce_code;
-}
-
-static int take_weight(void *context, uint32_t weight)
-{
-    (void)context;
-    seen.taken = (int)weight;
-    return 0;
 }
 
 static int send_keys(void *context, const struct regfast_transfer *transfer)
@@ -126,8 +131,10 @@ static void start(uint32_t weight, uint32_t timeout_ms)
                                                      .handover_send = send_keys,
                                                      .handover_watch = watch,
                                                      .handover_timeout_ms = timeout_ms};
-    const struct rf_handover_member member = {NULL, get_state, announce, take_weight};
-    assert_int_equal(rf_handover_new(&options, member, &handover, NULL), 0);
+    const struct rf_runner_transport transport = {NULL, report_state, note_weights};
+    runner = rf_runner_new(&options);
+    assert_int_equal(rf_handover_new(&options, runner, &handover, NULL), 0);
+    assert_int_equal(rf_runner_start(runner, transport, NULL), 0);
     assert_int_equal(rf_handover_start(handover, NULL), 0);
 }
 
@@ -145,7 +152,7 @@ static void start_among(const char *others, uint32_t timeout_ms)
 static void *run_stop(void *context)
 {
     (void)context;
-    seen.result = rf_handover_run(handover, 0);
+    seen.result = rf_runner_set_weight(runner, 0, true, NULL);
     return NULL;
 }
 
@@ -201,6 +208,11 @@ static int tear_down(void **state)
     (void)state;
     rf_handover_free(handover);
     handover = NULL;
+    if (runner != NULL) {
+        rf_runner_close(runner);
+        rf_runner_free(runner);
+        runner = NULL;
+    }
     regfast_close(client);
     served_stop(&served);
     return 0;
@@ -349,6 +361,27 @@ static void last_owner_stays_until_the_joiner_has_its_weight(void **state)
     assert_int_equal(end_stop(thread), 0);
 }
 
+static void *run_leave(void *context)
+{
+    (void)context;
+    seen.result = rf_runner_leave(runner, PATIENT_MS);
+    return NULL;
+}
+
+static void member_that_leaves_accepts_no_weight(void **state)
+{
+    (void)state;
+    start_among("", 1);
+    pthread_t thread;
+    assert_int_equal(pthread_create(&thread, NULL, run_leave, NULL), 0);
+    EVENTUALLY(seen.taken == 0);
+    assert_int_equal(rf_runner_set_weight(runner, WEIGHT, false, NULL), -ESHUTDOWN);
+    assert_int_equal(rf_runner_set_next_weight(runner, WEIGHT, NULL), -ESHUTDOWN);
+    assert_int_equal(seen.taken, 0);
+    rf_runner_close(runner);
+    assert_int_equal(end_stop(thread), 0);
+}
+
 static void members_that_all_stop_wait_for_nothing(void **state)
 {
     (void)state;
@@ -428,6 +461,7 @@ int main(int argc, char **argv)
         TEST(stop_sends_every_key_also_if_a_receiver_crashes_during_its_transfer),
         TEST(receiver_that_hangs_leaves_time_for_the_others),
         TEST(last_owner_stays_until_the_joiner_has_its_weight),
+        TEST(member_that_leaves_accepts_no_weight),
         TEST(members_that_all_stop_wait_for_nothing),
         TEST(next_owner_is_the_owner_after_the_change),
         TEST(wrong_options_are_named),

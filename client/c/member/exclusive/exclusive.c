@@ -18,7 +18,6 @@
 #include "core/base/thread.h"
 
 enum {
-    LIMIT_MS_DEFAULT = 10000,
     SECRET_SIZE_MIN = 16,
     SECRET_SIZE_MAX = 1024,
     WATCH_WAIT_MS = 100, /* bounds the delay of rf_exclusive_stop */
@@ -38,7 +37,7 @@ struct rf_exclusive {
     char secrets[2][SECRET_SIZE_MAX + 1];
     struct rf_log log;
     struct regfast_watch *watch;
-    struct rf_lease_renewer *lease;
+    struct rf_runner *runner;
     struct rf_gate gate;
     sem_t has_work;
     atomic_bool is_stopping;
@@ -47,7 +46,6 @@ struct rf_exclusive {
     size_t threads_count;
 
     pthread_mutex_t mutex; /* guards the fields below */
-    pthread_cond_t has_stepped;
     struct rf_holding holding;
     struct copy copies[2];
     struct copy *copy; /* the one that the rules have, or NULL */
@@ -278,15 +276,6 @@ static uint64_t step(struct rf_exclusive *exclusive)
     return wake_ns;
 }
 
-static void update_lease(struct rf_exclusive *exclusive)
-{
-    const struct rf_holding_lease *lease = &exclusive->holding.lease;
-    if (lease->is_due) {
-        rf_lease_renewer_set_handover(exclusive->lease, lease->weight, lease->next_weight,
-                                      lease->status);
-    }
-}
-
 static void *run_steps(void *context)
 {
     struct rf_exclusive *exclusive = context;
@@ -299,11 +288,12 @@ static void *run_steps(void *context)
             rf_membership_end(&exclusive->holding);
         }
         const uint64_t wake_ns = step(exclusive);
-        update_lease(exclusive);
+        rf_membership_report(&exclusive->holding, rf_runner_lock(exclusive->runner));
+        rf_runner_step(exclusive->runner);
+        rf_runner_unlock(exclusive->runner);
         atomic_store(&exclusive->is_moving, rf_holding_is_moving(&exclusive->holding));
         const bool has_gate_changed = exclusive->has_gate_changed;
         exclusive->has_gate_changed = false;
-        (void)pthread_cond_broadcast(&exclusive->has_stepped);
         (void)pthread_mutex_unlock(&exclusive->mutex);
         if (has_gate_changed && exclusive->options.on_change != NULL) {
             exclusive->options.on_change(exclusive->options.context);
@@ -351,6 +341,25 @@ int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
     return 0;
 }
 
+/*
+ * Any thread may take the step in which the lifecycle leaves. So that must either have happened
+ * before a message is accepted, or wait for the next report. The caller holds the mutex.
+ */
+static void begin_message(struct regfast_receiver *receiver)
+{
+    struct rf_exclusive *exclusive = receiver->exclusive;
+    struct rf_lifecycle *life = rf_runner_lock(exclusive->runner);
+    life->transfers.has_keys = true;
+    const bool has_left = life->phase == RF_PHASE_LEFT;
+    rf_runner_unlock(exclusive->runner);
+    if (has_left) {
+        rf_membership_end(&exclusive->holding);
+    }
+    receiver->reply = rf_receive_begin(&exclusive->holding, &receiver->parser.ticket, rf_clock_ns(),
+                                       &receiver->arrival);
+    wake(exclusive);
+}
+
 /* The caller holds the mutex. */
 static void install(struct regfast_receiver *receiver)
 {
@@ -388,9 +397,7 @@ int regfast_receiver_write(struct regfast_receiver *receiver, const void *data, 
         }
         (void)pthread_mutex_lock(&exclusive->mutex);
         if (event == RF_PARSED_TICKET) {
-            receiver->reply = rf_receive_begin(&exclusive->holding, &receiver->parser.ticket,
-                                               rf_clock_ns(), &receiver->arrival);
-            wake(exclusive);
+            begin_message(receiver);
         } else if (event == RF_PARSED_ENTRY && receiver->arrival != 0) {
             install(receiver);
         }
@@ -488,29 +495,27 @@ static void copy_options(struct rf_exclusive *exclusive,
                                      .context = &exclusive->options};
 }
 
-int rf_exclusive_new(const struct regfast_register_options *options,
-                     const struct regfast_exclusive_options *exclusive_options,
+int rf_exclusive_new(const struct regfast_register_options *options, struct rf_runner *runner,
                      struct rf_exclusive **ret_exclusive, struct rf_error *err)
 {
-    if (check_options(options, exclusive_options, err) < 0) {
+    if (check_options(options, options->exclusive, err) < 0) {
         return -EINVAL;
     }
     struct rf_exclusive *exclusive = calloc(1, sizeof(*exclusive));
     if (exclusive == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
-    copy_options(exclusive, exclusive_options);
+    copy_options(exclusive, options->exclusive);
     exclusive->watch = options->handover_watch;
     (void)sem_init(&exclusive->has_work, 0, 0);        /* cannot fail with these arguments */
     (void)pthread_mutex_init(&exclusive->mutex, NULL); /* nor this */
-    rf_cond_init(&exclusive->has_stepped);
     rf_gate_init(&exclusive->gate, &exclusive->has_work);
-    const uint32_t limit_ms = options->handover_timeout_ms;
+    exclusive->runner = runner;
+    const uint64_t limit_ns = rf_runner_lock(runner)->options.limit_ns;
+    rf_runner_unlock(runner);
     struct rf_holding *holding = &exclusive->holding;
     *holding =
-        (struct rf_holding){.limit_ns = (limit_ms != 0 ? limit_ms : LIMIT_MS_DEFAULT) * RF_MS,
-                            .announces = exclusive_options->first_copy != 0,
-                            .weight = options->weight != 0 ? (int32_t)options->weight : -1,
+        (struct rf_holding){.limit_ns = limit_ns,
                             .effects = {exclusive, admit, delay, find_request, forget_changes, drop,
                                         reset, send_message, cancel, report_transfer}};
     (void)snprintf(holding->group, sizeof(holding->group), "%s", exclusive->watch->group);
@@ -539,7 +544,6 @@ int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *
                             "members of the group one secret of at least %d bytes",
                             SECRET_SIZE_MIN);
     }
-    exclusive->lease = lease;
     exclusive->holding.self.instance = rf_lease_renewer_instance(lease);
     void *(*const functions[])(void *) = {follow_watch, run_steps};
     for (; exclusive->threads_count < 2; exclusive->threads_count++) {
@@ -555,33 +559,6 @@ int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *
 struct regfast_watch *rf_exclusive_watch(const struct rf_exclusive *exclusive)
 {
     return exclusive->watch;
-}
-
-void rf_exclusive_set_weight(struct rf_exclusive *exclusive, uint32_t weight, bool may_announce)
-{
-    struct rf_holding *holding = &exclusive->holding;
-    (void)pthread_mutex_lock(&exclusive->mutex);
-    holding->now_ns = rf_clock_ns();
-    rf_membership_set_weight(holding, weight, may_announce);
-    update_lease(exclusive);
-    wake(exclusive);
-    while (holding->has_joined && !rf_membership_has_weight(holding)) {
-        (void)pthread_cond_wait(&exclusive->has_stepped, &exclusive->mutex);
-    }
-    (void)pthread_mutex_unlock(&exclusive->mutex);
-}
-
-void rf_exclusive_leave(struct rf_exclusive *exclusive, uint32_t drain_ms)
-{
-    struct rf_holding *holding = &exclusive->holding;
-    (void)pthread_mutex_lock(&exclusive->mutex);
-    holding->now_ns = rf_clock_ns();
-    rf_membership_leave(holding, drain_ms * RF_MS);
-    wake(exclusive);
-    while (!holding->has_left) {
-        (void)pthread_cond_wait(&exclusive->has_stepped, &exclusive->mutex);
-    }
-    (void)pthread_mutex_unlock(&exclusive->mutex);
 }
 
 int rf_exclusive_acquire(struct rf_exclusive *exclusive, const void *key, size_t key_size,
@@ -641,7 +618,6 @@ void rf_exclusive_free(struct rf_exclusive *exclusive)
     }
     rf_holding_fini(&exclusive->holding);
     rf_gate_fini(&exclusive->gate);
-    (void)pthread_cond_destroy(&exclusive->has_stepped);
     (void)pthread_mutex_destroy(&exclusive->mutex);
     (void)sem_destroy(&exclusive->has_work);
     explicit_bzero(exclusive->secrets, sizeof(exclusive->secrets));

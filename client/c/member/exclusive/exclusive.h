@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * exclusive.h - runs the state machine of an exclusive member with a watch, a lease and threads.
+ * exclusive.h - runs the state machine of an exclusive member with a watch and threads.
  *
  * One thread takes all steps, and another one wakes it when the watch changes. The application's
- * callbacks `install`, `drop` and `reset` are called under the lock of the state machine.
+ * callbacks `install`, `drop` and `reset` are called under the lock of the state machine. That lock
+ * precedes the runner's.
  */
 #ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_EXCLUSIVE_H
 #define RF_CLIENT_C_MEMBER_EXCLUSIVE_EXCLUSIVE_H
@@ -17,26 +18,19 @@
 struct rf_exclusive;
 
 /*
- * Validates `exclusive`, which has this library's size, together with the other options. Their
- * `handover_watch` must have been validated.
- * Ownership: free *ret_exclusive with rf_exclusive_free. Errors: -EINVAL, -ENOMEM.
+ * Validates `options->exclusive`, which has this library's size, together with the other options.
+ * Their `handover_watch` must have been validated. Ownership: free *ret_exclusive with
+ * rf_exclusive_free. Errors: -EINVAL, -ENOMEM.
  */
 RF_NODISCARD int rf_exclusive_new(const struct regfast_register_options *options,
-                                  const struct regfast_exclusive_options *exclusive,
-                                  struct rf_exclusive **ret_exclusive, struct rf_error *err);
+                                  struct rf_runner *runner, struct rf_exclusive **ret_exclusive,
+                                  struct rf_error *err);
 
-/* Starts the threads. `lease` awaits its weight, and is used until rf_exclusive_stop. Errors:
- * -EAGAIN. */
+/* Starts the threads. Errors: -EINVAL `lease` is secured, but there is no secret; -EAGAIN. */
 RF_NODISCARD int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *lease,
                                     struct rf_error *err);
 
 struct regfast_watch *rf_exclusive_watch(const struct rf_exclusive *exclusive);
-
-/* With `may_announce` it waits for the first copies, if the member has that option. */
-void rf_exclusive_set_weight(struct rf_exclusive *exclusive, uint32_t weight, bool may_announce);
-
-/* Hands over all keys, and waits until the member may deregister. */
-void rf_exclusive_leave(struct rf_exclusive *exclusive, uint32_t drain_ms);
 
 /* These implement the public functions of similar names, whose arguments are valid. */
 int rf_exclusive_acquire(struct rf_exclusive *exclusive, const void *key, size_t key_size,
@@ -51,7 +45,7 @@ void rf_exclusive_get_status(struct rf_exclusive *exclusive,
 /* Whether keys are on their way from or to this member. Threads: any. */
 bool rf_exclusive_is_moving(struct rf_exclusive *exclusive);
 
-/* Ends the holding and the threads that use the lease. Returns whether that has lost keys. */
+/* Ends the holding and its threads. Returns whether that has lost keys. */
 bool rf_exclusive_stop(struct rf_exclusive *exclusive);
 
 /* Stops, and waits for the callback `send`. */

@@ -23,8 +23,6 @@ const char *rf_reset_reason_name(enum rf_reset_reason reason)
 
 bool rf_holding_init(struct rf_holding *holding)
 {
-    holding->lease =
-        (struct rf_holding_lease){.next_weight = RF_NO_NEXT_WEIGHT, .status = RF_HANDOVER_JOINING};
     return rf_segments_init(&holding->segments);
 }
 
@@ -332,7 +330,7 @@ static void publish_keys(struct rf_holding *holding)
     }
     /* The owners of a new group are not known yet. */
     const bool awaits_ring =
-        holding->view == NULL || (!holding->has_joined && holding->view->ring == NULL);
+        holding->view == NULL || (!holding->is_founded && holding->view->ring == NULL);
     RF_SEGMENTS_SELECT(segment, &holding->segments,
                        is_open && (awaits_ring || segment->is_owned ||
                                    segment->state == RF_SEGMENT_RESETTING ||
@@ -366,11 +364,8 @@ static bool apply_rules(struct rf_holding *holding)
 {
     rf_receive_expire(holding);
     rf_give_begin(holding);
-    rf_membership_step(holding);
+    rf_membership_found(holding);
     publish_keys(holding); /* from here on, stopped keys get no new requests */
-    if (holding->has_left) {
-        return false;
-    }
     rf_give_transfer(holding);
     drop_stopped_keys(holding);
     if (!holding->is_outdated) {
@@ -406,7 +401,6 @@ uint64_t rf_holding_step(struct rf_holding *holding, const struct rf_holding_vie
     do {
         set_view(holding, view, is_current);
     } while (apply_rules(holding));
-    rf_membership_publish(holding);
     rf_segments_merge(&holding->segments);
     return holding->wake_ns;
 }

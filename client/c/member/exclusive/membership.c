@@ -9,14 +9,11 @@
 enum {
     FOUND_MS = 1000, /* in which members that start together learn of each other */
     GUESS_MS = 3000, /* in which running members return to a registry that has lost them */
-    STATUS_MS = 1000,
 };
 
 /* What the watch shows of the other running members. */
 struct others {
     bool is_any_joined;
-    bool is_any_in_ring;
-    bool has_own_id;
     bool has_healthy_joiner;
     bool has_healthy_lesser_id;
 };
@@ -34,8 +31,6 @@ static struct others find_others(const struct rf_holding *holding)
             rf_slice_equal_text(rf_meta_handover_status(member->meta), RF_HANDOVER_JOINING);
         const int order = strcmp(member->id, holding->self.id);
         others.is_any_joined |= !is_joining;
-        others.is_any_in_ring |= rf_member_is_in_ring(member);
-        others.has_own_id |= order == 0;
         others.has_healthy_joiner |= is_joining && !member->is_unhealthy;
         others.has_healthy_lesser_id |= order < 0 && !member->is_unhealthy;
     }
@@ -70,33 +65,6 @@ static bool has_transfers(const struct rf_holding *holding)
     return false;
 }
 
-/* ---- weights ---- */
-
-static void take_weight(struct rf_holding *holding)
-{
-    if (!holding->has_joined) {
-        holding->has_joined = true;
-        holding->status_ns = 0; /* the status changes together with the weight */
-    }
-    holding->lease.weight = holding->weight;
-    holding->lease.next_weight = RF_NO_NEXT_WEIGHT;
-}
-
-static void announce_or_take(struct rf_holding *holding)
-{
-    const struct others others = find_others(holding);
-    const struct rf_member *self = rf_holding_listed(holding->view, &holding->self);
-    const bool is_replaced = holding->has_joined && self == NULL;
-    if (!holding->announces || !others.is_any_in_ring || others.has_own_id || is_replaced ||
-        holding->weight == holding->lease.weight) {
-        take_weight(holding);
-        return;
-    }
-    holding->lease.next_weight =
-        holding->weight < 0 ? (int32_t)holding->view->default_weight : holding->weight;
-    holding->announced_ns = holding->now_ns;
-}
-
 static bool lacks_copy(const struct rf_segment *segment)
 {
     if (segment->state == RF_SEGMENT_HELD) {
@@ -110,12 +78,7 @@ static bool lacks_copy(const struct rf_segment *segment)
 
 static bool has_all_copies(const struct rf_holding *holding)
 {
-    const struct rf_member *self = rf_holding_listed(holding->view, &holding->self);
-    if (self != NULL && self->reason == RF_REASON_DRAINED) {
-        return true; /* its announcement does not count */
-    }
-    if (self == NULL || rf_member_next_weight(self) != holding->lease.next_weight ||
-        holding->is_outdated) {
+    if (holding->is_outdated) {
         return false;
     }
     RF_SEGMENTS_EACH(segment, &holding->segments) {
@@ -126,23 +89,15 @@ static bool has_all_copies(const struct rf_holding *holding)
     return true;
 }
 
-static void await_copies(struct rf_holding *holding)
+void rf_membership_found(struct rf_holding *holding)
 {
-    if (!holding->has_joined && !is_listed_healthy(holding)) {
-        holding->announced_ns = holding->now_ns; /* it is not in the next ring yet */
-    } else if (has_all_copies(holding) ||
-               rf_holding_is_due(holding, holding->announced_ns + holding->limit_ns)) {
-        take_weight(holding);
+    if (holding->is_founded) {
+        return;
     }
-}
-
-static void join(struct rf_holding *holding)
-{
     const struct others others = find_others(holding);
-    holding->lease.is_due = true;
     holding->has_guessed |= holding->view->is_guess;
     if (others.is_any_joined) {
-        announce_or_take(holding);
+        holding->is_founded = true;
         return;
     }
     if (!holding->is_current || !is_listed_healthy(holding)) {
@@ -160,24 +115,7 @@ static void join(struct rf_holding *holding)
         rf_holding_set(holding, segment, RF_SEGMENT_RESETTING, NULL);
         segment->reason = RF_RESET_NEW_GROUP;
     }
-    take_weight(holding);
-}
-
-void rf_membership_set_weight(struct rf_holding *holding, uint32_t weight, bool may_announce)
-{
-    holding->weight = (int32_t)weight;
-    if (!holding->has_joined) {
-        holding->lease.next_weight = RF_NO_NEXT_WEIGHT; /* the join starts again */
-    } else if (may_announce) {
-        announce_or_take(holding);
-    } else {
-        take_weight(holding);
-    }
-}
-
-bool rf_membership_has_weight(const struct rf_holding *holding)
-{
-    return holding->has_joined && holding->lease.next_weight == RF_NO_NEXT_WEIGHT;
+    holding->is_founded = true;
 }
 
 /* ---- leaving ---- */
@@ -208,48 +146,6 @@ void rf_membership_end(struct rf_holding *holding)
     }
 }
 
-void rf_membership_leave(struct rf_holding *holding, uint64_t drain_ns)
-{
-    if (!holding->has_joined) {
-        rf_membership_end(holding);
-        return;
-    }
-    holding->is_leaving = true;
-    holding->drain_ns = drain_ns;
-    rf_membership_set_weight(holding, 0, true);
-}
-
-static void leave(struct rf_holding *holding)
-{
-    if (holding->leave_deadline_ns == 0) {
-        holding->leave_deadline_ns = holding->now_ns + holding->drain_ns + 2 * holding->limit_ns;
-    }
-    const struct rf_member *self = rf_holding_listed(holding->view, &holding->self);
-    if (self != NULL && rf_member_is_in_ring(self)) {
-        holding->outside_ns = 0;
-    } else if (holding->outside_ns == 0) {
-        holding->outside_ns = holding->now_ns;
-    }
-    const bool has_drained = holding->outside_ns != 0 &&
-                             rf_holding_is_due(holding, holding->outside_ns + holding->drain_ns);
-    if ((has_drained && !has_duties(holding)) ||
-        rf_holding_is_due(holding, holding->leave_deadline_ns)) {
-        rf_membership_end(holding);
-    }
-}
-
-void rf_membership_step(struct rf_holding *holding)
-{
-    if (holding->lease.next_weight != RF_NO_NEXT_WEIGHT) {
-        await_copies(holding);
-    } else if (!holding->has_joined) {
-        join(holding);
-    }
-    if (holding->is_leaving && rf_membership_has_weight(holding)) {
-        leave(holding);
-    }
-}
-
 /* ---- the status ---- */
 
 double rf_membership_pending_share(struct rf_holding *holding)
@@ -262,22 +158,36 @@ double rf_membership_pending_share(struct rf_holding *holding)
     return regfast_keys_share(&keys);
 }
 
-void rf_membership_publish(struct rf_holding *holding)
+static void format_status(struct rf_holding *holding, char status[RF_HANDOVER_STATUS_SIZE])
 {
-    char status[RF_HANDOVER_STATUS_SIZE] = RF_HANDOVER_JOINING;
     const double share = rf_membership_pending_share(holding);
-    if (holding->has_joined && share == 0 && !has_entries(holding) && !has_transfers(holding)) {
+    if (share == 0 && !has_entries(holding) && !has_transfers(holding)) {
         strcpy(status, RF_HANDOVER_EMPTY);
-    } else if (holding->has_joined) {
-        /* Not %f, which follows the locale. */
-        const unsigned parts = (unsigned)ceil(share * 10000);
-        (void)snprintf(status, sizeof(status), parts % 10000 == 0 ? "%u" : "%u.%04u", parts / 10000,
-                       parts % 10000);
+        return;
     }
-    if (strcmp(status, holding->lease.status) != 0 &&
-        (holding->status_ns == 0 ||
-         rf_holding_is_due(holding, holding->status_ns + STATUS_MS * RF_MS))) {
-        strcpy(holding->lease.status, status);
-        holding->status_ns = holding->now_ns;
+    /* Not %f, which follows the locale. */
+    const unsigned parts = (unsigned)ceil(share * 10000);
+    (void)snprintf(status, RF_HANDOVER_STATUS_SIZE, parts % 10000 == 0 ? "%u" : "%u.%04u",
+                   parts / 10000, parts % 10000);
+}
+
+void rf_membership_report(struct rf_holding *holding, struct rf_lifecycle *life)
+{
+    life->transfers =
+        (struct rf_lifecycle_transfers){.missing_count = has_all_copies(holding) ? 0 : 1,
+                                        .is_founded = holding->is_founded,
+                                        .has_keys = has_duties(holding)};
+    format_status(holding, life->transfers.status);
+    const struct rf_holding_view *view = holding->view;
+    if (view == NULL) {
+        return;
+    }
+    life->group = (struct rf_lifecycle_group){.has_copy = !view->is_guess,
+                                              .is_unknown = view->is_guess,
+                                              .default_weight = view->default_weight};
+    for (size_t i = 0; i < view->members_count; i++) {
+        const struct rf_member *member = view->members[i];
+        rf_lifecycle_group_add(&life->group, member, strcmp(member->id, holding->self.id) == 0,
+                               rf_process_is(&holding->self, member->id, member->instance));
     }
 }

@@ -94,24 +94,13 @@ struct rf_counterpart {
     } in;
 };
 
-/* What the member's lease should say. */
-struct rf_holding_lease {
-    bool is_due;    /* false: the member must not register yet */
-    int32_t weight; /* -1: the default */
-    int32_t next_weight;
-    char status[RF_HANDOVER_STATUS_SIZE];
-};
-
 struct rf_holding {
     /* Set these, and zero the rest, before rf_holding_init. */
     char group[RF_NAME_SIZE_MAX + 1];
     struct rf_process self;
     uint64_t limit_ns;
-    bool announces; /* the option for first copies */
-    int32_t weight; /* that the member wants; -1: the default */
     struct rf_holding_effects effects;
 
-    struct rf_holding_lease lease;
     bool has_left;
     bool has_lost_keys; /* by leaving */
 
@@ -128,15 +117,9 @@ struct rf_holding {
     bool is_current;
     bool is_outdated; /* the owners in the segments must be found again */
 
-    bool has_joined;
-    bool has_guessed;      /* it has registered without a copy */
-    uint64_t listed_ns;    /* since when it may found the group */
-    uint64_t announced_ns; /* since when it waits for first copies */
-    uint64_t status_ns;    /* of the last change of lease.status */
-    bool is_leaving;
-    uint64_t drain_ns;
-    uint64_t outside_ns; /* since when the watch shows a leaving member outside the ring */
-    uint64_t leave_deadline_ns;
+    bool is_founded;    /* the group is, so the member may take its weight */
+    bool has_guessed;   /* it has registered without a copy */
+    uint64_t listed_ns; /* since when it may found the group */
 };
 
 #define RF_COUNTERPARTS_EACH(other, holding) \

@@ -6,43 +6,33 @@
  * own copy of the group, and sends what it is about to lose. The receiver's application reports
  * each transfer, so the registries carry nothing but the announcement.
  *
- * One thread follows the copy and calls the application's `send`. It also takes the steps of a
- * join, during which the member has nothing to send.
+ * One thread follows the copy and calls the application's `send`. It tells the lifecycle
+ * how many transfers are missing.
  */
 #ifndef RF_CLIENT_C_MEMBER_HANDOVER_HANDOVER_H
 #define RF_CLIENT_C_MEMBER_HANDOVER_HANDOVER_H
 
 #include <stdbool.h>
 
+#include "client/c/member/lifecycle/runner.h"
 #include "client/c/regfast.h"
 #include "core/base/error.h"
 
 struct rf_handover;
 
-/* The registration. After rf_handover_end_join the thread calls only `state`. */
-struct rf_handover_member {
-    void *context;
-    /* An enum regfast_registration_state. An unhealthy member counts as joining. */
-    int (*state)(void *context);
-    /* Errors: any; the handover is then skipped. */
-    int (*announce)(void *context, int32_t next_weight, struct rf_error *err);
-    /* Ends the join with the configured weight, or else with `weight`. Errors: -ETIMEDOUT retry. */
-    int (*take_weight)(void *context, uint32_t weight);
-};
-
 /* Errors: the refusal of a watch, with its message. Returns 0 while there is none. */
 int rf_handover_watch_refusal(struct regfast_watch *watch, struct rf_error *err);
 
 /*
- * Validates the options for handover. The member must then start with weight 0.
+ * Validates the options for handover.
  * Ownership: free *ret_handover with rf_handover_free. It is NULL if handover is off.
  * Errors: -EINVAL, -ENOMEM.
  */
 RF_NODISCARD int rf_handover_new(const struct regfast_register_options *options,
-                                 struct rf_handover_member member,
-                                 struct rf_handover **ret_handover, struct rf_error *err);
+                                 struct rf_runner *runner, struct rf_handover **ret_handover,
+                                 struct rf_error *err);
 
-/* Starts the thread, and with it the join. Errors: -EAGAIN. */
+/* Starts the thread. Errors: -EAGAIN. */
 RF_NODISCARD int rf_handover_start(struct rf_handover *handover, struct rf_error *err);
 
 /*
@@ -53,19 +43,10 @@ RF_NODISCARD int rf_handover_status(struct rf_handover *handover, struct rf_erro
 
 /* The functions below accept NULL. */
 
-/* From now on the application alone sets the weights. */
-void rf_handover_end_join(struct rf_handover *handover);
-
-/*
- * Announces `weight`, and waits for the transfers in both directions. Returns how many had not
- * completed at the time limit. The caller then sets the weight.
- */
-int rf_handover_run(struct rf_handover *handover, uint32_t weight);
-
 /* Implements regfast_handover_received. Threads: any. */
 void rf_handover_received(struct rf_handover *handover, const char *id);
 
-/* Cancels the join and all transfers, without waiting for `send` to return. */
+/* Cancels all transfers, without waiting for `send` to return. */
 void rf_handover_stop(struct rf_handover *handover);
 
 /* Stops, and waits for the thread. */

@@ -7,25 +7,6 @@
 
 #include "core/ring/arcs.h"
 
-static void describe_members(struct rf_handover_plan *plan, const char *id)
-{
-    bool has_lasting_owner = false;
-    bool has_joiner = false;
-    RF_GROUP_EACH(member, plan->view->group) {
-        const int32_t next_weight = rf_member_next_weight(member);
-        if (strcmp(member->id, id) == 0) {
-            plan->next_weight = next_weight;
-            plan->is_drained = member->reason == RF_REASON_DRAINED;
-        } else if (rf_member_is_in_ring(member)) {
-            plan->has_other_owner |= !member->is_unhealthy;
-            has_lasting_owner |= next_weight != 0;
-        } else {
-            has_joiner |= next_weight > 0 && !member->is_unhealthy;
-        }
-    }
-    plan->awaits_owner = has_joiner && !has_lasting_owner;
-}
-
 static void keep_progress(struct rf_planned_transfer *transfer,
                           const struct rf_handover_plan *before)
 {
@@ -77,10 +58,17 @@ int rf_handover_plan_make(const struct rf_view *view, const char *id,
                           const struct rf_handover_plan *before, uint64_t deadline_ns,
                           struct rf_handover_plan *ret_plan)
 {
-    struct rf_handover_plan plan = {.view = view, .next_weight = RF_NO_NEXT_WEIGHT};
+    struct rf_handover_plan plan = {
+        .view = view,
+        .group = {.has_copy = true,
+                  .registry = view->instance,
+                  .default_weight = rf_group_default_weight(view->group, id)}};
     int code = 0;
     if (view->group != NULL) {
-        describe_members(&plan, id);
+        RF_GROUP_EACH(member, view->group) {
+            const bool is_self = strcmp(member->id, id) == 0; /* gossip has no instances */
+            rf_lifecycle_group_add(&plan.group, member, is_self, is_self);
+        }
     }
     if (rf_view_has_next_weights(view) && view->ring != NULL) {
         code = rf_view_next_ring(view, &plan.next_ring);

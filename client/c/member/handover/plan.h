@@ -5,6 +5,7 @@
 #ifndef RF_CLIENT_C_MEMBER_HANDOVER_PLAN_H
 #define RF_CLIENT_C_MEMBER_HANDOVER_PLAN_H
 
+#include "client/c/member/lifecycle/lifecycle.h"
 #include "client/c/replica/view.h"
 
 /* Keys that move between this member and another one, in one direction. */
@@ -25,10 +26,7 @@ struct rf_planned_transfer {
 struct rf_handover_plan {
     const struct rf_view *view;
     const struct rf_ring *next_ring; /* NULL: empty, or nothing is announced */
-    int32_t next_weight;             /* of this member */
-    bool has_other_owner;            /* a healthy one */
-    bool awaits_owner; /* no other member of the ring stays, but one is about to join it */
-    bool is_drained;   /* by an operator, so its announcement has no effect */
+    struct rf_lifecycle_group group;
     struct rf_planned_transfer *transfers; /* free it */
     size_t count;
 };

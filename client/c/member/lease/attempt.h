@@ -6,6 +6,7 @@
 #define RF_CLIENT_C_MEMBER_LEASE_ATTEMPT_H
 
 #include "client/c/connection/link.h"
+#include "client/c/member/lifecycle/lifecycle.h"
 
 /* The caller sets the first three fields, which are borrowed, and zeroes the rest. */
 struct rf_lease_attempt {
@@ -13,16 +14,18 @@ struct rf_lease_attempt {
     struct rf_registries *registries; /* gets those that the registry lists; NULL: no discovery */
     struct rf_credentials *credentials;
     bool is_open;
-    bool is_due;          /* a request is to be sent, once none is pending */
-    bool is_pending;      /* a request awaits its reply */
-    bool has_reply;       /* on this connection */
-    bool is_unconfirmed;  /* by the last reply on this connection */
-    bool is_plain;        /* this connection's requests have only what 0.1.0 knows */
-    bool may_hold;        /* the last request had `is_held` */
-    uint64_t sequence;    /* of the last request */
-    uint64_t sent_ns;     /* of the last request */
-    uint64_t deadline_ns; /* for connecting, or for the pending reply */
-    struct rf_link link;  /* valid while it is open */
+    bool is_due;               /* a request is to be sent, once none is pending */
+    bool is_pending;           /* a request awaits its reply */
+    bool has_reply;            /* on this connection */
+    bool is_unconfirmed;       /* by the last reply on this connection */
+    bool is_plain;             /* this connection's requests have only what 0.1.0 knows */
+    bool may_hold;             /* the last request had `is_held` */
+    uint64_t sequence;         /* of the last request */
+    uint64_t sent_ns;          /* of the last request */
+    uint64_t deadline_ns;      /* for connecting, or for the pending reply */
+    struct rf_weights weights; /* of the last request */
+    bool awaits_fallback;      /* a quota has refused those */
+    struct rf_link link;       /* valid while it is open */
 
     /* private */
     struct rf_session session;         /* valid while it is open */

@@ -14,7 +14,6 @@
 #include "core/base/backoff.h"
 #include "core/base/clock.h"
 #include "core/base/list.h"
-#include "core/base/text.h"
 #include "core/base/thread.h"
 #include "core/lease/request.h"
 #include "core/os/file.h"
@@ -44,8 +43,7 @@ struct rf_lease_renewer {
     struct rf_credentials credentials;
     struct rf_lease_request request;
     char addr[NAME_SIZE];
-    char output[NAME_SIZE];
-    char disabled[RF_DISABLED_SIZE_MAX + 1];
+    struct rf_lifecycle_fields fields; /* the request borrows their strings */
     const char *meta; /* the user's; with the library's pairs, the request has `next_meta` */
     char next_meta[RF_META_TEXT_SIZE];
     struct rf_lease_guess guess; /* port 0: `addr` was given with its host */
@@ -55,8 +53,14 @@ struct rf_lease_renewer {
     bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
     bool was_answered;      /* ever */
     bool has_new_output;    /* it has changed, and no request has been started for that yet */
-    bool awaits_weight;
+    bool has_fields;
     bool is_stopping;
+
+    struct rf_weights stored; /* by the request with `stored_sequence`, unless that is 0 */
+    uint64_t stored_sequence;
+    struct rf_error quota_error; /* the last refusal of a weight */
+    bool has_new_quota_error;    /* for the weights in `fields`; the lifecycle is yet to be told */
+    bool has_fallback;           /* the lifecycle keeps an earlier weight */
 
     struct rf_registries registries;
     bool discovers;
@@ -102,6 +106,12 @@ static bool is_registered(const struct rf_lease_renewer *renewer)
            renewer->state == REGFAST_REGISTRATION_WAITING;
 }
 
+/* The application sees such a member as joining, although it keeps its keys. */
+static bool is_above_quota(const struct rf_lease_renewer *renewer)
+{
+    return renewer->state == REGFAST_REGISTRATION_JOINED && renewer->has_fallback;
+}
+
 static bool have_all_failed(const struct rf_lease_renewer *renewer)
 {
     return (size_t)__builtin_popcount(renewer->failed) >= renewer->registries.count;
@@ -110,6 +120,11 @@ static bool have_all_failed(const struct rf_lease_renewer *renewer)
 static bool has_all_configured(const struct rf_lease_renewer *renewer, uint32_t bits)
 {
     return (~bits & ((1U << renewer->registries.configured_count) - 1)) == 0;
+}
+
+static void wake(const struct rf_lease_renewer *renewer)
+{
+    (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
 }
 
 /* ---- rounds ---- */
@@ -150,8 +165,12 @@ static void request_changed(struct rf_lease_renewer *renewer)
 {
     renewer->is_answered = renewer->is_stored = renewer->has_new_output = false;
     renewer->outdated = renewer->request.lease.sequence;
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        struct rf_lease_attempt *attempt = &renewer->attempts[i];
+        attempt->is_due |= attempt->is_open && attempt->awaits_fallback;
+    }
     begin_round(renewer, renewer->round_left > 0 ? renewer->next_ns : 0);
-    (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
+    wake(renewer);
 }
 
 /* Lets the round continue at once with the registry after this one. */
@@ -227,6 +246,31 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
     end_attempt(renewer, attempt, now_ns);
 }
 
+static bool are_weights_refused(const struct rf_lease_renewer *renewer,
+                                const struct rf_lease_attempt *attempt, int code)
+{
+    return code == RF_ELIMIT && !attempt->is_pending && !is_leaving(renewer) &&
+           renewer->stored_sequence != 0 && !rf_weights_equal(attempt->weights, renewer->stored);
+}
+
+/* The fallback follows on this connection, because its end would count as a crash. */
+static void on_weights_refused(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                               const char *text)
+{
+    if (renewer->holder != NULL) {
+        return; /* another registry has confirmed the request */
+    }
+    if (!rf_weights_equal(attempt->weights, renewer->fields.weights)) {
+        attempt->is_due = true;
+        return;
+    }
+    attempt->awaits_fallback = renewer->has_new_quota_error = true;
+    (void)rf_error_set(&renewer->quota_error, -ETIMEDOUT,
+                       "the member keeps its previous weight: %s: %s", attempt->registry->text,
+                       text);
+    report(renewer, attempt, text);
+}
+
 /*
  * Ends the round, and schedules the next one. Closing a held connection can end the lease up to
  * that connection's sequence number. So if a later attempt has begun, the holder first repeats the
@@ -297,6 +341,10 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
     if (result != RF_WIRE_LEASE_INVALID && expiry_ns > renewer->expiry_ns) {
         renewer->expiry_ns = expiry_ns;
     }
+    if (result != RF_WIRE_LEASE_INVALID && attempt->sequence > renewer->stored_sequence) {
+        renewer->stored = attempt->weights;
+        renewer->stored_sequence = attempt->sequence;
+    }
     if (renewer->holder != NULL && renewer->holder != attempt) {
         return; /* the holder's next reply closes it */
     }
@@ -353,6 +401,8 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
             (void)update_addr(renewer, now_ns);
         }
         renewer->request.lease.sequence++;
+        attempt->weights = renewer->fields.weights;
+        attempt->awaits_fallback = false;
         attempt->sent_ns = now_ns;
         attempt->deadline_ns = now_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
         code = rf_lease_attempt_send(attempt, &renewer->request, &err);
@@ -368,7 +418,9 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
         rf_lease_attempt_release(attempt, &renewer->request);
         code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
     }
-    if (code < 0) {
+    if (are_weights_refused(renewer, attempt, code)) {
+        on_weights_refused(renewer, attempt, err.text);
+    } else if (code < 0) {
         err.code = code;
         on_failure(renewer, attempt, &err, now_ns);
     }
@@ -440,12 +492,12 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
         request_changed(renewer);
     }
     const bool is_leave_sent = is_leaving(renewer) && renewer->round_left == 0;
-    if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent && !renewer->awaits_weight &&
+    if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent && renewer->has_fields &&
         now_ns >= renewer->next_ns) {
         start_next(renewer, now_ns);
     }
     const bool is_last_round = is_leaving(renewer) && renewer->round_left == 0;
-    *ret_deadline_ns = is_last_round || renewer->awaits_weight ? UINT64_MAX : renewer->next_ns;
+    *ret_deadline_ns = is_last_round || !renewer->has_fields ? UINT64_MAX : renewer->next_ns;
     *ret_deadline_ns = rf_earlier(*ret_deadline_ns, guess_due_ns(renewer));
     if (is_registered(renewer) && now_ns >= renewer->expiry_ns) {
         renewer->state = REGFAST_REGISTRATION_LOST;
@@ -481,7 +533,7 @@ static void *run(void *context)
         (void)eventfd_read(renewer->wake_fd, &wakes); /* fails if there is none */
         (void)pthread_mutex_lock(&lock);
         const size_t count = renewer->is_stopping ? 0 : step(renewer, fds, &deadline_ns);
-        const int state = renewer->state;
+        const int state = is_above_quota(renewer) ? REGFAST_REGISTRATION_JOINING : renewer->state;
         (void)pthread_cond_broadcast(&renewer->has_stepped);
         (void)pthread_mutex_unlock(&lock);
         renewer->on_state(renewer->context, state);
@@ -588,8 +640,8 @@ static void destroy(struct rf_lease_renewer *renewer)
     free(renewer);
 }
 
-int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_weight,
-                           const char *registries, const struct regfast_lease_options *options,
+int rf_lease_renewer_start(const struct rf_lease_request *request, const char *registries,
+                           const struct regfast_lease_options *options,
                            rf_lease_state_callback *on_state, void *context,
                            struct rf_lease_renewer **ret_renewer, struct rf_error *err)
 {
@@ -600,7 +652,6 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_w
     }
     rf_cond_init(&renewer->has_stepped);
     renewer->wake_fd = -1;
-    renewer->awaits_weight = awaits_weight;
     renewer->discovers = options->no_discovery == 0;
     renewer->on_state = on_state;
     renewer->context = context;
@@ -643,7 +694,7 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
     }
     rf_list_remove(&renewers, &renewer->link);
     (void)pthread_mutex_unlock(&lock);
-    (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
+    wake(renewer);
     (void)pthread_join(renewer->thread, NULL);
     destroy(renewer);
 }
@@ -668,14 +719,14 @@ int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, u
     return code;
 }
 
-/* ---- status and changes ---- */
+/* ---- status ---- */
 
 int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
                             struct rf_error *err)
 {
     (void)pthread_mutex_lock(&lock);
     memcpy(addr, renewer->addr, sizeof(renewer->addr));
-    const struct rf_error status = renewer->status;
+    const struct rf_error status = is_above_quota(renewer) ? renewer->quota_error : renewer->status;
     (void)pthread_mutex_unlock(&lock);
     return status.code == 0 ? 0 : rf_error_set(err, status.code, "%s", status.text);
 }
@@ -683,76 +734,17 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
 bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer)
 {
     (void)pthread_mutex_lock(&lock);
-    const bool is_answered = renewer->is_answered;
+    const bool is_answered = renewer->is_answered && !renewer->has_fallback;
     (void)pthread_mutex_unlock(&lock);
     return is_answered;
 }
 
-void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight,
-                                 uint32_t percent)
+bool rf_lease_renewer_sends_load(struct rf_lease_renewer *renewer)
 {
-    struct rf_member *member = &renewer->request.lease.member;
     (void)pthread_mutex_lock(&lock);
-    if (member->has_weight != has_weight || member->weight != weight ||
-        member->meta != renewer->meta || percent < 100 || renewer->awaits_weight) {
-        renewer->awaits_weight = false;
-        member->has_weight = has_weight;
-        member->weight = weight;
-        member->meta = rf_meta_add_slow_start(renewer->meta, percent, renewer->next_meta);
-        request_changed(renewer);
-    }
+    const bool sends_load = renewer->last_holder == NULL || !renewer->last_holder->is_plain;
     (void)pthread_mutex_unlock(&lock);
-}
-
-bool rf_lease_renewer_set_load(struct rf_lease_renewer *renewer, uint64_t load,
-                               const char *disabled)
-{
-    struct rf_member *member = &renewer->request.lease.member;
-    (void)pthread_mutex_lock(&lock);
-    const bool is_known = renewer->last_holder == NULL || !renewer->last_holder->is_plain;
-    if (member->load != load ||
-        !rf_slice_equal_text(rf_slice_text(member->disabled_points), disabled)) {
-        member->load = load;
-        member->disabled_points = disabled[0] != '\0' ? strcpy(renewer->disabled, disabled) : NULL;
-        request_changed(renewer);
-    }
-    (void)pthread_mutex_unlock(&lock);
-    return is_known;
-}
-
-int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer, int32_t next_weight,
-                                     struct rf_error *err)
-{
-    struct rf_lease_request *request = &renewer->request;
-    int code = 0;
-    (void)pthread_mutex_lock(&lock);
-    if (rf_meta_next_weight(request->lease.member.meta) != next_weight) {
-        code = rf_meta_add_next_weight(renewer->meta, next_weight, renewer->next_meta,
-                                       &request->lease.member.meta, err);
-        request_changed(renewer);
-    }
-    (void)pthread_mutex_unlock(&lock);
-    return code;
-}
-
-void rf_lease_renewer_set_handover(struct rf_lease_renewer *renewer, int32_t weight,
-                                   int32_t next_weight, const char *status)
-{
-    struct rf_member *member = &renewer->request.lease.member;
-    const uint32_t number = weight < 0 ? 0 : (uint32_t)weight;
-    (void)pthread_mutex_lock(&lock);
-    if (renewer->awaits_weight || member->has_weight != (weight >= 0) || member->weight != number ||
-        rf_meta_next_weight(member->meta) != next_weight ||
-        !rf_slice_equal_text(rf_meta_handover_status(member->meta), status)) {
-        const int code = rf_meta_add_handover(renewer->meta, next_weight, status,
-                                              renewer->next_meta, &member->meta, NULL);
-        RF_ASSERT(code == 0);
-        renewer->awaits_weight = false;
-        member->has_weight = weight >= 0;
-        member->weight = number;
-        request_changed(renewer);
-    }
-    (void)pthread_mutex_unlock(&lock);
+    return sends_load;
 }
 
 uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer)
@@ -769,26 +761,103 @@ bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer)
     return is_secured;
 }
 
-void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
-                                 enum rf_failure failure, const char *output)
+/* ---- the transport of a lifecycle ---- */
+
+static void report_lease(void *context, struct rf_lifecycle *life)
 {
-    struct rf_lease_request *request = &renewer->request;
-    char text[NAME_SIZE];
-    (void)snprintf(text, sizeof(text), "%s", is_unhealthy && output != NULL ? output : "");
-    rf_text_clean(text);
+    struct rf_lease_renewer *renewer = context;
     (void)pthread_mutex_lock(&lock);
-    renewer->has_new_output |= strcmp(renewer->output, text) != 0;
-    strcpy(renewer->output, text);
-    request->lease.member.output = text[0] != '\0' ? renewer->output : NULL;
-    if (request->lease.member.is_unhealthy != is_unhealthy ||
-        request->lease.member.failure != failure) {
-        /* A server that has restarted may listen elsewhere. */
-        renewer->guess.server.is_open &= is_unhealthy;
-        request->lease.member.is_unhealthy = is_unhealthy;
-        request->lease.member.failure = failure;
-        request_changed(renewer);
-    } else if (renewer->has_new_output) {
-        (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
+    if (renewer->stored_sequence != 0) {
+        rf_lifecycle_stored(life, renewer->stored, renewer->state == REGFAST_REGISTRATION_WAITING);
+    }
+    if (renewer->status.code == -EIDRM) {
+        rf_lifecycle_deleted(life);
+    } else if (!is_registered(renewer)) {
+        rf_lifecycle_lost(life);
+    }
+    if (renewer->has_new_quota_error) {
+        renewer->has_new_quota_error = false;
+        rf_lifecycle_refused(life, renewer->fields.weights);
     }
     (void)pthread_mutex_unlock(&lock);
+}
+
+/* It ignores the output of the check. */
+static bool are_fields_equal(const struct rf_lifecycle_fields *a,
+                             const struct rf_lifecycle_fields *b)
+{
+    return rf_weights_equal(a->weights, b->weights) && strcmp(a->status, b->status) == 0 &&
+           a->health.is_unhealthy == b->health.is_unhealthy &&
+           a->health.failure == b->health.failure && a->report.load == b->report.load &&
+           strcmp(a->report.disabled, b->report.disabled) == 0;
+}
+
+static const char *null_if_empty(const char *text)
+{
+    return text[0] != '\0' ? text : NULL;
+}
+
+static int set_fields(struct rf_lease_renewer *renewer, const struct rf_lifecycle_fields *fields,
+                      struct rf_error *err)
+{
+    const bool has_changed = !renewer->has_fields || !are_fields_equal(&renewer->fields, fields);
+    if (!has_changed && strcmp(renewer->fields.health.output, fields->health.output) == 0) {
+        return 0;
+    }
+    struct rf_member *member = &renewer->request.lease.member;
+    const struct rf_weights weights = fields->weights;
+    const int code =
+        rf_meta_add_handover(renewer->meta, weights.next_weight, null_if_empty(fields->status),
+                             renewer->next_meta, &member->meta, err);
+    if (code < 0) {
+        return code;
+    }
+    if (weights.slow_start_percent != 0) {
+        member->meta =
+            rf_meta_add_slow_start(member->meta, weights.slow_start_percent, renewer->next_meta);
+    }
+    if (member->is_unhealthy && !fields->health.is_unhealthy) {
+        renewer->guess.server.is_open =
+            false; /* a server that has restarted may listen elsewhere */
+    }
+    renewer->has_new_quota_error &= rf_weights_equal(renewer->fields.weights, weights);
+    renewer->fields = *fields;
+    renewer->has_fields = true;
+    member->has_weight = weights.weight != RF_WEIGHT_BY_DEFAULT;
+    member->weight = member->has_weight ? (uint32_t)weights.weight : 0;
+    member->is_unhealthy = fields->health.is_unhealthy;
+    member->failure = fields->health.failure;
+    member->output = null_if_empty(renewer->fields.health.output);
+    member->load = fields->report.load;
+    member->disabled_points = null_if_empty(renewer->fields.report.disabled);
+    if (has_changed) {
+        request_changed(renewer);
+    } else {
+        renewer->has_new_output = true;
+        wake(renewer);
+    }
+    return 0;
+}
+
+static int publish(void *context, const struct rf_lifecycle *life, unsigned parts,
+                   struct rf_error *err)
+{
+    (void)parts; /* each request has all fields */
+    struct rf_lease_renewer *renewer = context;
+    if (life->phase == RF_PHASE_READING) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&lock);
+    const int code = set_fields(renewer, &life->fields, err);
+    if (renewer->has_fallback != life->is_refused) {
+        renewer->has_fallback = life->is_refused;
+        wake(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return code;
+}
+
+struct rf_runner_transport rf_lease_renewer_transport(struct rf_lease_renewer *renewer)
+{
+    return (struct rf_runner_transport){renewer, report_lease, publish};
 }

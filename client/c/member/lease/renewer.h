@@ -19,22 +19,23 @@
 #define RF_CLIENT_C_MEMBER_LEASE_RENEWER_H
 
 #include "client/c/connection/credentials.h"
+#include "client/c/member/lifecycle/runner.h"
 #include "client/c/regfast.h"
 #include "core/base/error.h"
 #include "core/value/lease.h"
 
 struct rf_lease_renewer;
 
-/* Called on the renewer's thread with an enum regfast_registration_state, which may repeat. */
+/* Called after each step of the renewer's thread, with an enum regfast_registration_state. */
 typedef void rf_lease_state_callback(void *context, int state);
 
 /*
- * Starts the thread. `request` is a PUT without `instance`, `check` and `output`; it is copied. An
- * empty host in its `addr` is filled in. `registries` is "HOST:PORT,...". If it `awaits_weight`,
- * it sends nothing before the first rf_lease_renewer_set_weight. `options` has the credentials and
- * `no_discovery`. Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN; those of rf_credentials_init.
+ * Starts the thread, which sends nothing until a lifecycle has published its fields. `request` is a
+ * PUT without those, `instance` and `check`; it is copied. An empty host in its `addr` is filled
+ * in. `registries` is "HOST:PORT,...". `options` has the credentials and `no_discovery`.
+ * Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN; those of rf_credentials_init.
  */
-RF_NODISCARD int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_weight,
+RF_NODISCARD int rf_lease_renewer_start(const struct rf_lease_request *request,
                                         const char *registries,
                                         const struct regfast_lease_options *options,
                                         rf_lease_state_callback *on_state, void *context,
@@ -46,8 +47,9 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer);
 
 /*
  * Copies the advertised address to `addr`. Returns 0 if the lease is stored.
- * Errors: -ETIMEDOUT not yet, or no longer; -EEXIST it waits for the id; a refusal (rf_is_refusal);
- * and two that are final: -EACCES no registry accepts the request, -EIDRM the instance was deleted.
+ * Errors: -ETIMEDOUT not yet, no longer, or not with its new weight; -EEXIST it waits for the id; a
+ * refusal (rf_is_refusal); and two that are final: -EACCES no registry accepts the request, -EIDRM
+ * the instance was deleted.
  */
 int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
                             struct rf_error *err);
@@ -55,28 +57,12 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
 /* Whether a registry has stored the latest change, or reported a conflict. */
 bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer);
 
-/* These return at once. `percent` is 100, except in a slow start. `output` may be NULL, and is
- * truncated. */
-void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight,
-                                 uint32_t percent);
-void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
-                                 enum rf_failure failure, const char *output);
+/* Its `publish` returns at once, and fails with -EINVAL if the metadata has no room for a next
+ * weight. An exclusive member's metadata must have room. */
+struct rf_runner_transport rf_lease_renewer_transport(struct rf_lease_renewer *renewer);
 
-/* Returns at once. `disabled` is a valid set, or "". Returns false if the lease is held by a
- * registry that knows neither. */
-bool rf_lease_renewer_set_load(struct rf_lease_renewer *renewer, uint64_t load,
-                               const char *disabled);
-
-/* A new weight also withdraws this. Errors: -EINVAL the metadata has no room for it. */
-RF_NODISCARD int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer,
-                                                  int32_t next_weight, struct rf_error *err);
-
-/*
- * For an exclusive member: sets the weight (-1: the default), the next weight and the value of
- * RF_HANDOVER_KEY in one change. The metadata must have room for them.
- */
-void rf_lease_renewer_set_handover(struct rf_lease_renewer *renewer, int32_t weight,
-                                   int32_t next_weight, const char *status);
+/* Returns false if the lease is held by a registry that knows no load reports. */
+bool rf_lease_renewer_sends_load(struct rf_lease_renewer *renewer);
 
 uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer);
 
