@@ -13,7 +13,7 @@ import pytest
 sys.dont_write_bytecode = True
 pytest.register_assert_rewrite("harness")
 
-from harness import TOP, Build, Cluster, Stalls  # noqa: E402
+from harness import TOP, Build, Cluster, Stalls, is_only_late  # noqa: E402
 
 ENGINES = ("uring", "epoll")
 BACKENDS = ("embedded", "etcd")
@@ -69,8 +69,13 @@ def pytest_collection_modifyitems(config, items):
                 or any(marker.args[0] in variants for marker in item.iter_markers("full_with"))
                 or item.get_closest_marker("full_if_sanitized") and sanitizers):
             item.add_marker("full")
-        # For tools/test-results.
-        item.user_properties += [("id", item.nodeid), ("realtime", bool(item.get_closest_marker("realtime")))]
+        item.user_properties.append(("id", item.nodeid))  # for tools/test-results
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_makereport(item, call):
+    if call.when == "call" and call.excinfo and item.get_closest_marker("realtime"):
+        item.user_properties.append(("late", is_only_late(call.excinfo.value)))  # for tools/test-results
 
 
 @pytest.fixture(scope="session")

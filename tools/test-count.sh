@@ -13,15 +13,15 @@ failed=0
 skipped=0
 failures=() # this and the next three: "PRESET: NAME"
 skips=()
-doubtful=()   # they failed, and get a second run
+late=()       # they missed a time limit, and get a second run
 second_try=() # they passed in it
 times=()      # "SECONDS PRESET: NAME"
 
 pytest_path=tests
 pytest_results=pytest.xml
 declare -A engine_of=() # by preset; the default is auto
-skips_fail=     # yes: a skip is a failure, unless tests/expected_skips has it
-doubtful_max=10 # more failures than this cannot be blamed on timing
+skips_fail= # yes: a skip is a failure, unless tests/expected_skips has it
+late_max=10 # more failures than this cannot be blamed on timing
 
 # Old thread and address sanitizer runtimes cannot place their shadow under a kernel with much
 # address randomisation; some containers do not allow disabling it, and then run with it.
@@ -56,7 +56,7 @@ count_step()
 # run_counted PRESET RESULTS COMMAND...: runs a test runner that writes the XML file RESULTS (a pattern).
 run_counted()
 {
-    local preset=$1 results counted_before=$((failed + ${#doubtful[@]})) code reports report
+    local preset=$1 results counted_before=$((failed + ${#late[@]})) code reports report
     compgen -G "$2" | xargs -r rm
     reports=$(mktemp -d)
     report=log_path=$reports/report # to which each process adds its id
@@ -69,7 +69,7 @@ run_counted()
     fi
     # A failed test explains one exit code only. Any other means that the run was aborted.
     local -A failed_code=([ctest]=8 [python3]=1)
-    if ((code != 0 && (code != ${failed_code[$3]} || failed + ${#doubtful[@]} == counted_before))); then
+    if ((code != 0 && (code != ${failed_code[$3]} || failed + ${#late[@]} == counted_before))); then
         count_failure "$preset: $3, exit code $code"
     fi
 }
@@ -115,7 +115,7 @@ count_results()
         case $outcome in
         passed) count_pass ;;
         failed) count_failure "$name${why:+ ($why)}" ;;
-        doubtful) doubtful+=("$name") ;;
+        late) late+=("$name") ;;
         skipped)
             if [[ -n $skips_fail ]] && ! grep -qxEf "$top/tests/expected_skips" <<<"$name"; then
                 count_failure "$name (skipped: $why)"
@@ -129,22 +129,22 @@ count_results()
     wait $! || count_failure "$1: the results in $2"
 }
 
-# run_again: gives each doubtful test its second run, alone. That run decides.
+# run_again: gives each late test its second run, alone. That run decides.
 run_again()
 {
-    local tests=("${doubtful[@]}") test name passed_before failed_before
-    doubtful=()
-    if ((${#tests[@]} > doubtful_max)); then
-        say "${#tests[@]} tests with the label realtime failed: too many for a second run"
+    local tests=("${late[@]}") test name passed_before failed_before
+    late=()
+    if ((${#tests[@]} > late_max)); then
+        say "${#tests[@]} tests missed a time limit: too many for a second run"
         for test in "${tests[@]}"; do
             count_failure "$test"
         done
         return
     fi
     for test in "${tests[@]}"; do
-        say "$test failed; it runs once more, alone"
+        say "$test missed a time limit; it runs once more, alone"
         name=${test#*: }
-        passed_before=$passed failed_before=$((failed + ${#doubtful[@]}))
+        passed_before=$passed failed_before=$((failed + ${#late[@]}))
         if [[ $name == *::* ]]; then
             pytest_path=$pytest_path/$name run_pytest "${test%%: *}"
         else
@@ -152,14 +152,14 @@ run_again()
         fi
         if ((passed > passed_before)); then
             second_try+=("$test")
-        elif ((failed + ${#doubtful[@]} == failed_before)); then
+        elif ((failed + ${#late[@]} == failed_before)); then
             count_failure "$test (failed, then skipped)"
         fi
     done
-    for test in "${doubtful[@]}"; do
+    for test in "${late[@]}"; do
         count_failure "$test (failed twice)"
     done
-    doubtful=()
+    late=()
 }
 
 # Lists the slowest, failed, skipped and retried tests, and prints the totals. Returns 0 if at least one

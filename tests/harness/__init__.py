@@ -4,4 +4,5 @@ from .cluster import TOP, Build, Cluster, Registry, override
 from .etcd import Etcd
 from .gossip import NO_PROBES, announce
 from .network import Host
-from .process import TIMEOUT_S, Process, Stalls, lease_holder, need, refuses, run, shifted_clock, until
+from .process import (TIMEOUT_S, MissedTimeLimit, Process, Stalls, assert_in_time, is_only_late, lease_holder, need, refuses, run,
+                      shifted_clock, until)

@@ -14,7 +14,25 @@ import pytest
 
 TIMEOUT_S = 60  # for what normally takes a moment: enough for a sanitized build on a busy machine
 CRASH_SIGNALS = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
-SANITIZER_REPORT = re.compile(r"Sanitizer:|: runtime error: ")
+SANITIZER_REPORT = re.compile(r"Sanitizer:|: runtime error: |WARNING: DATA RACE")
+
+
+class MissedTimeLimit(TimeoutError):
+    """Something was late, and nothing is known to be wrong. tools/test repeats a `realtime` test that fails with this."""
+
+
+def is_only_late(error):
+    """Whether an exception is a missed time limit, and did not occur in the cleanup after another failure."""
+    if not isinstance(error, (MissedTimeLimit, subprocess.TimeoutExpired)):
+        return False
+    return error.__context__ is None or is_only_late(error.__context__)
+
+
+def assert_in_time(seconds, limit):
+    """Checks a measured duration. Check the results first, because this failure can get a second run."""
+    __tracebackhide__ = True
+    if seconds > limit:
+        raise MissedTimeLimit(f"it took {seconds:.3f} s, and the limit is {limit} s")
 
 
 def until(condition, what=None, seconds=TIMEOUT_S):
@@ -24,7 +42,7 @@ def until(condition, what=None, seconds=TIMEOUT_S):
     interval = 0.01
     while not (value := condition()):
         if time.monotonic() > deadline:
-            raise TimeoutError(f"not within {seconds} s: {what or condition}")
+            raise MissedTimeLimit(f"not within {seconds} s: {what or condition}")
         time.sleep(interval)
         interval = min(interval * 1.5, 0.1)
     return value
@@ -100,7 +118,11 @@ def run(*command, code=0, env=None, **options):
         defaults |= {"encoding": "utf-8", "errors": "surrogateescape"}
     if "input" not in options:
         defaults["stdin"] = subprocess.DEVNULL
-    result = subprocess.run(**popen_arguments(command, env), **defaults | options, check=False)
+    try:
+        result = subprocess.run(**popen_arguments(command, env), **defaults | options, check=False)
+    except subprocess.TimeoutExpired as late:
+        assert_no_crash(command, 0, (late.stderr or b"").decode(errors="replace"))
+        raise
     assert_no_crash(command, result.returncode, str(result.stderr))
     assert code in (None, result.returncode), \
         f"{result.args} ended with code {result.returncode}, expected {code}:\n{result.stdout}\n{result.stderr}"

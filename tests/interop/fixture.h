@@ -18,6 +18,7 @@
 #include <sys/types.h>
 
 #include "core/base/log.h"
+#include "tests/support/time_limit.h"
 
 enum {
     FIXTURE_PROCESSES_MAX = 32,
@@ -149,15 +150,15 @@ void assert_contains(const char *output, const char *text);
 #define NO_ARGUMENTS ((const char *const[]){NULL})
 
 /* Waits for `condition` and fails with its text when it has not come true in time. */
-#define assert_within_ms(limit_ms, condition)                                       \
-    do {                                                                            \
-        uint64_t deadline_ms_ = now_ms() + (limit_ms);                              \
-        while (!(condition)) {                                                      \
-            if (now_ms() > deadline_ms_) {                                          \
-                fail_msg("not within %u ms: %s", (unsigned)(limit_ms), #condition); \
-            }                                                                       \
-            sleep_ms(20);                                                           \
-        }                                                                           \
+#define assert_within_ms(limit_ms, condition)                                        \
+    do {                                                                             \
+        uint64_t deadline_ms_ = now_ms() + (limit_ms);                               \
+        while (!(condition)) {                                                       \
+            if (now_ms() > deadline_ms_) {                                           \
+                fail_late("not within %u ms: %s", (unsigned)(limit_ms), #condition); \
+            }                                                                        \
+            sleep_ms(20);                                                            \
+        }                                                                            \
     } while (0)
 
 /* For quick operations on a busy host; shorter than the push/pull interval. */

@@ -91,7 +91,7 @@ SCENARIO(a_node_alone_leaves_without_waiting_for_others)
     struct node a = node_start_at("a", NULL);
     uint64_t start_ms = now_ms();
     assert_int_equal(rf_gossip_leave(a.gossip, 15000), 0);
-    assert_uint_in_range(now_ms() - start_ms, 0, 5000);
+    assert_in_time(now_ms() - start_ms <= 5000);
     node_kill(&a);
 }
 

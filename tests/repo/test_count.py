@@ -1,10 +1,16 @@
 # SPDX-License-Identifier: MIT
-"""tools/test adds up the results of ctest and pytest, and repeats only tests that may have lacked time."""
+"""tools/test adds up the results of ctest and pytest, and repeats only tests that have missed a time limit."""
 import re
 import shutil
+import sys
+import textwrap
 
 import pytest
-from harness import TOP, run
+from harness import TOP, need, run
+from harness.go import MODULE, MODULE_PATH
+
+# What a cmocka program prints if its only failure is a missed time limit.
+LATE = "echo 'missed time limit: x [   LINE   ] 1 FAILED TEST(S)'"
 
 
 @pytest.fixture
@@ -12,19 +18,22 @@ def report(tmp_path):
     """Runs a project's tests as tools/test does. Returns the exit code and the lines of the report.
 
     The project has the CMake commands `cmake` and the pytest file `python`. A test may log its starts in ran/.
+    The CMake variable `late` has the command LATE.
     """
     def report(cmake="", python="", script="run_ctest p; run_again"):
-        for directory in "ran", "tests":
+        for directory in "bin", "ran", "tests":
             (tmp_path / directory).mkdir()
+        (tmp_path / "bin/python3").symlink_to(sys.executable)
         (tmp_path / "CMakeLists.txt").write_text(
-            f'cmake_minimum_required(VERSION 3.25)\nproject(p NONE)\ninclude(CTest)\nset(RF_SANITIZE "" CACHE STRING "")\n{cmake}')
+            f'cmake_minimum_required(VERSION 3.25)\nproject(p NONE)\ninclude(CTest)\nset(RF_SANITIZE "" CACHE STRING "")\n'
+            f'set(late "{LATE}")\n{cmake}')
         run("cmake", "-G", "Ninja", "-B", "build/p", cwd=tmp_path)
-        (tmp_path / "tests/test_p.py").write_text(f"import pytest\nfrom pathlib import Path\n{python}")
+        (tmp_path / "tests/test_p.py").write_text(f"import pytest\nfrom pathlib import Path\nfrom harness import *\n{python}")
         for name in "conftest.py", "pytest.ini":
             shutil.copy(TOP / "tests" / name, tmp_path / "tests")
         (tmp_path / "tests/harness").symlink_to(TOP / "tests/harness")
         done = run("bash", "-c", f"source {TOP}/tools/common.sh; source {TOP}/tools/test-count.sh; "
-                   f'PATH=/usr/bin:$PATH; {{ {script}; }} >log 2>&1; report',
+                   f'PATH=$PWD/bin:$PATH; {{ {script}; }} >log 2>&1; report',
                    cwd=tmp_path, code=None, timeout=600)
         return done.returncode, done.stdout.splitlines()
     return report
@@ -60,9 +69,9 @@ def test_unexpected_skips_fail_the_full_tier(report):
     assert (code, lines[-1]) == (1, "2 passed, 2 failed")
 
 
-def test_a_realtime_test_runs_again_alone(report, tmp_path):
+def test_a_late_test_runs_again_alone(report, tmp_path):
     code, lines = report("""
-        add_test(NAME late.one COMMAND sh -c "echo >>../../ran/one; test $(wc -l <../../ran/one) = 2")
+        add_test(NAME late.one COMMAND sh -c "echo >>../../ran/one; ${late}; test $(wc -l <../../ran/one) = 2")
         add_test(NAME late_one COMMAND sh -c "echo >>../../ran/other")
         set_tests_properties(late.one late_one PROPERTIES LABELS "programs;realtime")""", """
 @pytest.mark.realtime
@@ -70,7 +79,7 @@ def test_a_realtime_test_runs_again_alone(report, tmp_path):
 def test_late(name):
     with open(f"ran/{name}", "a") as file:
         print(file=file)
-    assert name == "a" or Path("ran/a b").stat().st_size == 2""", "run_ctest p; run_pytest p; run_again")
+    until(lambda: name == "a" or Path("ran/a b").stat().st_size == 2, seconds=0)""", "run_ctest p; run_pytest p; run_again")
     assert (code, lines[-3:]) == (0, ["passed at the second try: p: late.one",
                                       "passed at the second try: p: test_p.py::test_late[a b]", "4 passed, 0 failed"])
     assert starts(tmp_path) == {"one": 2, "other": 1, "a b": 2, "a": 1}
@@ -91,10 +100,10 @@ def test_forged_absent_killed_and_hanging_programs_fail(report):
 def test_a_fault_of_the_product_gets_no_second_run(report, tmp_path):
     code, lines = report(r"""
         function(failing name)
-            add_test(NAME ${name} COMMAND sh -c "echo >>../../ran/${name}; ${ARGN}")
+            add_test(NAME ${name} COMMAND sh -c "echo >>../../ran/${name}; ${late}; ${ARGN}")
             set_tests_properties(${name} PROPERTIES LABELS realtime)
         endfunction()
-        failing(twice "echo '[  ERROR   ] --- 0 != 1'; exit 1")
+        failing(twice "exit 1")
         failing(slow "exec sleep 20")
         failing(reported "yes | head -c 400000; echo '==7==ERROR: AddressSanitizer: heap-use-after-free'; exit 1")
         failing(undefined "echo 'a.c:1:2: runtime error: signed integer overflow'; exit 1")
@@ -106,18 +115,116 @@ def test_a_fault_of_the_product_gets_no_second_run(report, tmp_path):
         failing(unlabelled "exit 1")
         set_tests_properties(slow PROPERTIES TIMEOUT 3)
         set_tests_properties(unlabelled PROPERTIES LABELS programs)""", """
-from harness import run
 @pytest.mark.realtime
 def test_foreground(): run("sh", "-c", "echo >>ran/foreground; kill -SEGV $$")
 @pytest.mark.realtime
 def test_background(cluster): cluster.start("sh", "-c", "echo >>ran/background; kill -SEGV $$").wait()
-def test_unmarked(): run("sh", "-c", "echo >>ran/unmarked; false")""", "run_ctest p; run_pytest p; run_again")
+def test_unmarked(): run("sh", "-c", "echo >>ran/unmarked"); assert_in_time(2, 1)""", "run_ctest p; run_pytest p; run_again")
     assert (code, lines[-1]) == (1, "0 passed, 13 failed")
     assert {line.removeprefix("failed: p: ") for line in lines if line.startswith("failed")} == {
-        "twice (failed twice)", "slow (failed twice)", "reported (a sanitizer's report)", "undefined (a sanitizer's report)",
+        "twice (failed twice)", "slow (Timeout)", "reported (a sanitizer's report)", "undefined (a sanitizer's report)",
         "asserted (a failed assertion)", "crashed (SEGFAULT)", "caught (a crash)", "child (a crash)", "python (a crash)",
         "unlabelled", "test_p.py::test_foreground (a crash)", "test_p.py::test_background (error)", "test_p.py::test_unmarked"}
-    assert {name: count for name, count in starts(tmp_path).items() if count != 1} == {"twice": 2, "slow": 2}
+    assert {name: count for name, count in starts(tmp_path).items() if count != 1} == {"twice": 2}
+
+
+def assert_verdict(result, tmp_path, is_repeated):
+    """The project has one test, which logs its starts in ran/test, and fails only in its first run."""
+    code, lines = result
+    expected = (0, "1 passed, 0 failed", {"test": 2}) if is_repeated else (1, "0 passed, 1 failed", {"test": 1})
+    assert (code, lines[-1], starts(tmp_path)) == expected, (tmp_path / "log").read_text()
+
+
+def in_the_first_run(statements):
+    return f"""
+@pytest.mark.realtime
+def test_it(cluster):
+    run("sh", "-c", "echo >>ran/test")
+    if Path("ran/test").stat().st_size == 1:
+{textwrap.indent(textwrap.dedent(statements), 8 * " ")}
+"""
+
+
+@pytest.mark.parametrize("second_count, ending, is_repeated", [
+    (2, "assert_in_time(2, 1)", True), (1, "assert_in_time(2, 1)", False), (1, "assert_each_write_counts(counters.requests(client))", False)],
+    ids=["late", "late_and_lost", "lost"])
+def test_a_lost_write_is_final(report, tmp_path, second_count, ending, is_repeated):
+    python = in_the_first_run(f"""
+        from counters import Counters, assert_each_write_counts
+        with Counters(cluster, None, []) as counters:
+            client = cluster.start("printf", "key-0 0 0 a %d\\n", 1, {second_count})
+            client.wait()
+            counters.clients.append(client)
+            {ending}""")
+    script = f"export PYTHONPATH={TOP}/tests/system/sharding; run_pytest p -n 1; run_again"
+    assert_verdict(report(python=python, script=script), tmp_path, is_repeated)
+    assert ("writes are lost: {'key-0': 1}" in (tmp_path / "log").read_text()) != is_repeated
+
+
+@pytest.mark.parametrize("cleanup", ["pass", "assert_in_time(2, 1)"], ids=["alone", "before_a_late_cleanup"])
+def test_a_wrong_answer_is_final(report, tmp_path, cleanup):
+    python = in_the_first_run(f"try: assert 'web-1' == 'web-2'\nfinally: {cleanup}")
+    assert_verdict(report(python=python, script="run_pytest p; run_again"), tmp_path, is_repeated=False)
+
+
+GO_TESTS = """package p
+import ("testing"; "testing/synctest"; "MODULE/internal/registrytest")
+func TestLate(t *testing.T) {
+    t.Run("inner", func(t *testing.T) { // on a virtual clock
+        synctest.Test(t, func(t *testing.T) { registrytest.Until(t, "never", func() bool { return false }) })
+    })
+}
+func TestRace(t *testing.T) {
+    count, done := 0, make(chan bool)
+    go func() { count++; done <- true }()
+    count++
+    <-done
+}
+func TestWrong(t *testing.T) { t.Error("a wrong owner") }
+func TestSilent(t *testing.T) { t.Fail() }
+func TestPanic(t *testing.T) { go panic("broken"); select {} }
+"""
+
+
+@pytest.mark.unsanitized  # once is enough
+@pytest.mark.parametrize("tests", ["Late", "Race", "Late|Race", "Late|Wrong", "Late|Silent", "Late|Panic"])
+def test_go_tests_run_again_only_after_timeouts(report, tmp_path, tests):
+    need("go")
+    (tmp_path / "go.mod").write_text(f"module {MODULE_PATH}/p\ngo 1.25.0\n")
+    (tmp_path / "go.work").write_text(f"go 1.25.0\nuse .\nuse {MODULE}\n")
+    (tmp_path / "p_test.go").write_text(GO_TESTS.replace("MODULE", MODULE_PATH))
+    python = in_the_first_run(f"""
+        from harness.go import go_test
+        go_test("-race", "-vet=off", "-run={tests}", ".", cwd=".", env=dict(GOWORK=None))""")
+    result = report(python=python, script="run_pytest p; run_again")
+    assert_verdict(result, tmp_path, is_repeated=tests == "Late")
+    assert ("failed: p: test_p.py::test_it (a data race)" in result[1]) == ("Race" in tests)
+
+
+C_TESTS = """
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+#include "tests/support/time_limit.h"
+static void late(void **state) { assert_in_time(2 < 1); }
+static void wrong(void **state) { assert_string_equal("web-1", "web-2"); }
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(late), cmocka_unit_test(SECOND)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
+"""
+
+
+@pytest.mark.parametrize("second", ["late", "wrong"])
+def test_c_tests_run_again_only_if_all_failures_are_late(report, tmp_path, second):
+    run("gcc", "-x", "c", "-", f"-I{TOP}", f"-DSECOND={second}", "-lcmocka", "-o", tmp_path / "program", input=C_TESTS)
+    result = report("""
+        add_test(NAME it COMMAND sh -c "cd ../..; echo >>ran/test; test $(wc -l <ran/test) = 2 || ./program")
+        set_tests_properties(it PROPERTIES LABELS realtime)""")
+    assert_verdict(result, tmp_path, is_repeated=second == "late")
 
 
 FAILS_AT_FIRST = """
@@ -125,7 +232,7 @@ FAILS_AT_FIRST = """
 def test_late():
     if not Path("ran/late").exists():
         Path("ran/late").touch()
-        assert False
+        assert_in_time(2, 1)
 """
 
 
@@ -140,7 +247,7 @@ def test_a_second_run_hides_nothing(report, rest, failure):
 def test_many_failures_get_no_second_run(report, tmp_path):
     code, lines = report("""
         foreach(i RANGE 1 11)
-            add_test(NAME many.${i} COMMAND sh -c "echo >>../../ran/many; exit 1")
+            add_test(NAME many.${i} COMMAND sh -c "echo >>../../ran/many; ${late}; exit 1")
             set_tests_properties(many.${i} PROPERTIES LABELS realtime)
         endforeach()""")
     assert (code, lines[-1], starts(tmp_path)) == (1, "0 passed, 11 failed", {"many": 11})

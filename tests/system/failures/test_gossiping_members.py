@@ -7,7 +7,7 @@ import sys
 import time
 
 import pytest
-from harness import until
+from harness import assert_in_time, until
 
 KEY = "/v1/match/web/alice"
 SLOW_SERVER = """
@@ -202,5 +202,6 @@ def test_registries_agree_on_a_dead_member_without_udp(cluster):
     until(lambda: any("m0" not in addrs(registry) for registry in registries))
     begin = time.monotonic()
     until(lambda: all("m0" not in addrs(registry) for registry in registries))
-    assert time.monotonic() - begin < 3
+    seconds = time.monotonic() - begin
     assert all(len(addrs(registry)) == len(services) - 1 for registry in registries)
+    assert_in_time(seconds, 3)

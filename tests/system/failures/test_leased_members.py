@@ -5,7 +5,7 @@ import json
 import time
 
 import pytest
-from harness import until
+from harness import assert_in_time, until
 from leasing import KEY, TTL, await_current, delete, during, each_verdict, listen, measure, put, renew, ring, start
 
 
@@ -23,7 +23,7 @@ def test_orphan_is_not_checked(cluster, stalls, victim, verdict):
     with cluster.partition(registry.host, verdict=verdict) if verdict else contextlib.nullcontext():
         registry.kill()
         server.close()
-        assert measure(stalls, lambda: all(ring(other) == {"healthy"} for other in others)) <= 10
+        assert_in_time(measure(stalls, lambda: all(ring(other) == {"healthy"} for other in others)), 10)
 
 
 @pytest.mark.realtime

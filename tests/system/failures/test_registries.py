@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 import pytest
-from harness import until
+from harness import assert_in_time, until
 from leasing import KEY, TTL, await_current, during, each_verdict, listen, measure, put, renew, ring, start, state
 
 GO_REGISTRY = ("-tag", "group=registry-group", "-tag", "addr=127.0.0.1:9", "-tag", "replicas=10000")
@@ -35,9 +35,9 @@ def test_last_registry_gives_up(cluster, stalls, verdict):
     await_current(registries, names)
     with cluster.partition(victim.host, verdict=verdict):
         victim.kill()
-        assert measure(stalls, lambda: state(survivor) == "alone") <= 2 * TTL
+        assert_in_time(measure(stalls, lambda: state(survivor) == "alone"), 2 * TTL)
         names.remove("c")
-        assert measure(stalls, lambda: ring(survivor) == {"a", "b"}) <= TTL + 2
+        assert_in_time(measure(stalls, lambda: ring(survivor) == {"a", "b"}), TTL + 2)
         answer = survivor.request("GET", KEY)
         assert (answer.status, answer.getheader("regfast-stale")) == (200, "alone")
         assert put(survivor, "a") == 202 and is_ready(survivor)
@@ -70,7 +70,7 @@ def test_stale_mark_is_late(cluster, stalls, verdict):
     await_current(registries, names)
     with cluster.partition(cut_off.host, verdict=verdict):
         services["g0"].kill()
-        assert measure(stalls, lambda: state(cut_off) == "stale") <= 4
+        assert_in_time(measure(stalls, lambda: state(cut_off) == "stale"), 4)
         for _ in during(TTL + 1):
             assert names - {"g0"} <= ring(cut_off) and state(cut_off) == "stale"
     await_current(registries, names - {"g0"})
@@ -138,7 +138,7 @@ def test_registries_that_start_apart_agree_soon_after_healing(cluster, stalls, v
         registries = [registry.again() for registry in registries]
         assert [put(registry, registry.id, ttl=600) for registry in registries] == [202] * 3
         time.sleep(7.5)  # the kernel repeats a SYN after 7 s, and then not for 4 s
-    assert measure(stalls, lambda: all(len(ring(registry)) == 3 for registry in registries)) <= 1
+    assert_in_time(measure(stalls, lambda: all(len(ring(registry)) == 3 for registry in registries)), 1)
 
 
 # ---- crash detection by gossip ----
@@ -169,7 +169,8 @@ def test_gossip_detects_crashes_as_fast_as_without_isolation_checks(cluster, sta
             service.kill()
             times.append(seconds_until_failed(name))
     print(killed, silent)
-    assert statistics.median(killed) <= 3.5 and statistics.median(silent) <= 9, (killed, silent)
+    assert_in_time(statistics.median(killed), 3.5)
+    assert_in_time(statistics.median(silent), 9)
 
 
 # ---- who counts as a registry ----

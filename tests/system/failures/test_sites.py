@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The advice of docs/operations/sites.md, with a round trip of 150 ms between the sites."""
 import pytest
-from harness import until
+from harness import assert_in_time, until
 from leasing import await_current, during, measure, put, register, ring, start, state
 
 pytestmark = pytest.mark.realtime  # a write has 500 ms to reach a majority
@@ -24,7 +24,7 @@ def test_leases_are_confirmed_and_crashes_are_noticed(cluster, stalls):
     _, registries, members = three_sites(cluster)
     assert [put(registry, "new", weight=number, ttl=600) for number, registry in enumerate(registries, 1)] == [200] * 3
     members["a"].kill()
-    assert measure(stalls, lambda: all("a" not in ring(registry) for registry in registries)) <= 2
+    assert_in_time(measure(stalls, lambda: all("a" not in ring(registry) for registry in registries)), 2)
 
 
 @pytest.mark.full
@@ -36,7 +36,7 @@ def test_two_sites_and_a_third_registry_survive_the_loss_of_a_link_or_a_site(clu
         assert {registries[0].get(f"/v1/match/web/key-{number}?zone=a")["id"] for number in range(20)} == {"a"}
     await_current(registries, members)
     with cluster.partition(*a):
-        assert measure(stalls, lambda: ring(registries[1]) == {"b"}) <= TTL + 4
+        assert_in_time(measure(stalls, lambda: ring(registries[1]) == {"b"}), TTL + 4)
         assert state(registries[1]) == "current"
 
 

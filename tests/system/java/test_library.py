@@ -7,7 +7,7 @@ import shutil
 import time
 
 import pytest
-from harness import TOP, run, until
+from harness import TOP, assert_in_time, run, until
 from harness.drivers import Driver, driver_command
 from harness.java import JVM, ROOT, class_path, java_program, maven
 
@@ -94,7 +94,7 @@ def test_a_killed_jvm_is_out_within_a_second(cluster):
         registry.await_state("web", "a", "failed")
     seconds = time.monotonic() - killed
     print(f"out of the ring at all three registries after {seconds:.3f} s")
-    assert seconds < 1
+    assert_in_time(seconds, 1)
 
 
 @pytest.mark.realtime  # the freeze must come while a renewal is unacknowledged

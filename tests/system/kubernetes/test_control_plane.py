@@ -12,7 +12,7 @@ import time
 
 import pytest
 from control_plane import PODS, SLICES, ControlPlane, Stream
-from harness import until
+from harness import assert_in_time, until
 
 pytestmark = pytest.mark.full
 
@@ -155,7 +155,7 @@ def test_a_terminating_pod_loses_its_keys_within_100_ms(plane, registries, stall
             event = until(lambda: slices.terminating.get(pod))
             after_event.append(moved - event)
             after_deletion.append(moved - deleted)
-            assert moved - event - max(waited, stalls.between(event, moved)) < 0.1
+            assert_in_time(moved - event - max(waited, stalls.between(event, moved)), 0.1)
             until(lambda: pod not in registries[0].members(GROUP))
     print(f"\nuntil a lookup gives another pod: from the event {summary(after_event)}; from DELETE {summary(after_deletion)}")
 

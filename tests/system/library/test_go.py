@@ -7,7 +7,7 @@ import textwrap
 
 import pytest
 from harness import TOP, need, run, until
-from harness.go import MODULE, MODULE_PATH, go
+from harness.go import MODULE, MODULE_PATH, go, go_test
 
 pytestmark = pytest.mark.unsanitized  # once is enough
 
@@ -25,7 +25,7 @@ def blocks(page, language):
 @pytest.mark.realtime  # a member that gets no CPU for some seconds loses its lease
 @pytest.mark.parametrize("module", [MODULE, GRPC], ids=["core", "grpc"])
 def test_with_the_race_detector(build, module):
-    go("test", "-race", "-vet=off", "-count=1", "-parallel=8", "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
+    go_test("-race", "-vet=off", "-parallel=8", "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
 
 
 def test_format_vet_and_staticcheck(build):
@@ -63,7 +63,7 @@ def test_the_benchmarks_run(build):
 @pytest.mark.full
 @pytest.mark.realtime
 def test_grpc_replaces_a_silent_connection(build):
-    go("test", "-count=1", "-run=SilentConnection", ".", "-slow", cwd=GRPC, env={"RF_BUILD_DIR": build.dir})
+    go_test("-run=SilentConnection", ".", "-slow", cwd=GRPC, env={"RF_BUILD_DIR": build.dir})
 
 
 def test_the_core_module_asks_for_go_1_25():
@@ -80,7 +80,7 @@ def test_the_core_module_with_go_1_25(build):
         run("micromamba", "create", "-q", "-y", "-p", root, "-c", "conda-forge", "go-nocgo=1.25", timeout=1800)
     env = {"PATH": f"{root}/bin:{os.environ['PATH']}", "GOROOT": "", "GOTOOLCHAIN": "local", "RF_BUILD_DIR": build.dir}
     assert go("env", "GOVERSION", env=env).stdout.startswith("go1.25.")
-    go("test", "-count=1", "-parallel=8", "./...", env=env)
+    go_test("-parallel=8", "./...", env=env)
 
 
 @pytest.mark.full

@@ -21,6 +21,7 @@
 #include "client/c/connection/client.h"
 #include "client/c/regfast.h"
 #include "tests/support/served_io.h"
+#include "tests/support/time_limit.h"
 
 #define INSIDE "RF_TEST_IN_NAMESPACE"
 
@@ -99,7 +100,7 @@ static void name_with_three_silent_addresses_is_reached_and_the_good_one_remembe
     uint64_t second_ms = ask_ms();
     printf("first call: %llu ms; after a restart: %llu ms\n", (unsigned long long)first_ms,
            (unsigned long long)second_ms);
-    assert_true(second_ms < first_ms);
+    assert_in_time(second_ms < first_ms);
     regfast_close(client);
 }
 
@@ -172,7 +173,7 @@ static void connection_that_a_firewall_has_dropped_costs_half_of_the_time(void *
     served_sleep_ms(IDLE_MS);
     uint64_t lost_ms = ask_ms();
     printf("call on the connection that is forgotten: %llu ms\n", (unsigned long long)lost_ms);
-    assert_true(ask_ms() < lost_ms);
+    assert_in_time(ask_ms() < lost_ms);
     regfast_close(client);
 }
 
@@ -202,7 +203,7 @@ static void calls_after_a_cut_do_not_try_what_was_discovered_first(void **state)
     }
     printf("slowest call after a cut, with silent addresses discovered: %llu ms\n",
            (unsigned long long)worst_ms);
-    assert_true(worst_ms < 500); /* to try one of them takes a second */
+    assert_in_time(worst_ms < 500); /* to try one of them takes a second */
     regfast_close(client);
 }
 

@@ -151,7 +151,8 @@ def test_a_permit_that_is_not_released_costs_only_its_key_and_is_reported(start,
         assert a.entries.keys() | b.entries.keys() == set(KEYS) and b.entries  # nothing is dropped during a request
         b.registration.leave()  # nor do these requests hold up the keys that return
         assert a.entries.keys() == set(KEYS) and len(a.resets) == 1
-    until(lambda: a.state.status.held_share == 1 and a.entries.keys() == set(KEYS) - lost)
+    until(lambda: a.state.status.held_share == 1 and not a.entries.keys() & lost)
+    assert a.entries.keys() == set(KEYS) - lost
     a.registration.leave()
     assert "transfer_failed member='a' error='it leaves, and no other member is in the ring'" in caplog.text
     assert "keys_reset reason=timeout" in caplog.text

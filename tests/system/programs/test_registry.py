@@ -9,7 +9,7 @@ import stat
 import time
 
 import pytest
-from harness import TOP, refuses, run, until
+from harness import TOP, assert_in_time, refuses, run, until
 
 LOCAL = ("-profile", "local")
 TOO_LONG = "x" * 120  # for the path of a Unix socket
@@ -274,7 +274,8 @@ def test_exits_at_once_on_a_second_signal(cluster):
     if registry.wait() == 1:
         assert "second signal: exiting immediately" in registry.log()
     else:  # it finished leaving between the signals
-        assert "stopped" in registry.log() and time.monotonic() - began < 3
+        assert "stopped" in registry.log()
+        assert_in_time(time.monotonic() - began, 3)
 
 
 @pytest.mark.threads

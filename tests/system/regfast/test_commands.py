@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 import pytest
-from harness import TOP, run
+from harness import TOP, assert_in_time, run
 
 COMMANDS = "match owners members groups info ping explain what-if import watch doctor run register force-leave keyring".split()
 NO_GROUP = "{addr} has no group 'nowhere'; its groups are 'gone' and 'web'"
@@ -295,8 +295,9 @@ def test_without_a_command_it_waits_one_second_for_a_silent_server(build):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         began = time.monotonic()
         result = run(build.regfast, "-s", f"127.0.0.1:{silent.getsockname()[1]}", code=4)
-        assert 0.5 < time.monotonic() - began < 3
+        assert time.monotonic() - began > 0.5
     assert result.stdout.startswith("usage: regfast")
+    assert_in_time(time.monotonic() - began, 3)
 
 
 def register(cluster, name, port, seed_port, *options):

@@ -23,7 +23,7 @@ import itertools
 import re
 import time
 
-from harness import until
+from harness import is_only_late, until
 
 GROUP, KEYS, SECRET = "counters", 1000, "a secret of the tests"
 
@@ -39,6 +39,14 @@ class Counters:
         self.languages, self.env = itertools.cycle(languages), {"HANDOVER_SECRET": SECRET} | env
         self.seeds = ",".join(registry.addr for registry in registries)
         self.members, self.clients = [], []
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, _, error, __):
+        """A missed time limit gets a second run, so it must not hide what the clients have seen until then."""
+        if is_only_late(error):
+            assert_each_write_counts([request for client in self.clients for request in self.requests(client)])
 
     def launch(self, name, **env):
         """Starts a member, which gets the attributes `id`, `addr` and `host`."""
@@ -120,6 +128,15 @@ def acknowledged(requests):
 def lost_writes(requests):
     """{key: how many acknowledged writes its last count lacks}, for the keys that lack any."""
     return {key: lost for key, writes in acknowledged(requests).items() if (lost := len(writes) - writes[-1].count) > 0}
+
+
+def assert_each_write_counts(requests):
+    """No write is lost, has failed, or was executed twice."""
+    lost, failed = lost_writes(requests), [request for request in requests if request.member == "error"]
+    assert not lost, f"acknowledged writes are lost: {lost}"
+    assert not failed, f"{len(failed)} requests have failed: {failed[:10]}"
+    for writes in acknowledged(requests).values():
+        assert [write.count for write in writes] == list(range(1, len(writes) + 1)), writes
 
 
 def unreported_losses(requests, resets):

@@ -8,8 +8,8 @@ import sys
 import time
 
 import pytest
-from counters import GROUP, KEYS, SECRET, Counters, acknowledged, lost_writes, stats, unreported_losses
-from harness import TOP, Cluster, refuses, until
+from counters import GROUP, KEYS, SECRET, Counters, assert_each_write_counts, lost_writes, stats, unreported_losses
+from harness import TOP, Cluster, assert_in_time, refuses, until
 from harness.certificates import Certificate
 from harness.go import MODULE, go
 from harness.java import counters_program
@@ -50,8 +50,9 @@ def repeat(build, engine, commands, settings, tmp_path):
         directory = tmp_path / str(next(numbers))
         directory.mkdir()
         with Cluster(build, engine, directory) as cluster:
-            return scenario(Counters(cluster, commands, cluster.registries(registries, "-allow-leases", hosts=has_hosts),
-                                     has_hosts=has_hosts, **options))
+            started = cluster.registries(registries, "-allow-leases", hosts=has_hosts)
+            with Counters(cluster, commands, started, has_hosts=has_hosts, **options) as counters:
+                return scenario(counters)
     return lambda scenario, **options: [run(scenario, **options) for _ in range(runs)]
 
 
@@ -61,9 +62,7 @@ def assert_nothing_is_lost(counters):
     failed = [request for request in requests if request.member == "error"]
     print(f"result: {len(requests)} requests, {len(failed)} failed, {sum(lost_writes(requests).values())} writes lost, "
           f"the longest took {max(request.end - request.start for request in requests) * 1000:.0f} ms")
-    assert not failed
-    for writes in acknowledged(requests).values():
-        assert [write.count for write in writes] == list(range(1, len(writes) + 1))  # nor is any executed twice
+    assert_each_write_counts(requests)
     assert {reset.reason for reset in counters.resets()} <= {"new_group"}
     return requests
 
@@ -170,7 +169,7 @@ def test_time_of_a_rolling_restart(repeat, group):
     languages, env = GROUPS[group]
     times = repeat(scenario, registries=3, languages=languages, **env)
     print(f"result: the longest request took {max(times) * 1000:.0f} ms; median of the runs {statistics.median(times) * 1000:.0f} ms")
-    assert max(times) <= 0.1
+    assert_in_time(max(times), 0.1)
 
 
 @serial

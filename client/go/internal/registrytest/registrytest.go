@@ -57,7 +57,8 @@ func Check(err error) {
 	}
 }
 
-// Until waits for a condition.
+// Until waits for a condition. tests/harness/go.py takes its message for a missed time limit, and
+// any other message of a test for a final failure. So logs go to t.Output.
 func Until(t testing.TB, what string, isDone func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(Timeout); !isDone(); time.Sleep(10 * time.Millisecond) {
@@ -132,7 +133,7 @@ func (c *Cluster) Launch(i int) {
 		cmd.Process.Kill()
 		cmd.Wait()
 		if c.t.Failed() {
-			c.t.Logf("registry %d:\n%s", i, &log)
+			fmt.Fprintf(c.t.Output(), "registry %d:\n%s", i, &log)
 		}
 	})
 }

@@ -21,6 +21,7 @@
 
 #include "core/base/clock.h"
 #include "tests/support/listener.h"
+#include "tests/support/time_limit.h"
 
 enum {
     QUEUE_MAX = 16,
@@ -139,7 +140,7 @@ static void dial_passes_silent_addresses_and_begins_with_the_good_one_next_time(
     const struct rf_address first = *rf_dial_resume(&dial);
     start(&dial, addresses, &first);
     assert_int_equal(dial_for(&dial, TIMEOUT_MS, &second_ms), 1);
-    assert_true(second_ms < first_ms);
+    assert_in_time(second_ms < first_ms);
     assert_int_equal(dial.attempts_count, 1);
 }
 

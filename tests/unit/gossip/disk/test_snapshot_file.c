@@ -21,6 +21,7 @@
 #include <cmocka.h>
 
 #include "gossip/disk/snapshot_file.h"
+#include "tests/support/time_limit.h"
 
 static char path[64];
 static struct rf_data_dir dir;
@@ -81,11 +82,11 @@ static struct rf_snapshot_batch *members(unsigned first, unsigned count, bool is
     return rf_snapshot_batch_new(bytes, size, is_whole);
 }
 
-/* Whether a counter reaches a value within ten seconds. */
+/* Whether a counter reaches a value within a minute. */
 static bool reaches(const struct rf_counter *counter, uint64_t value)
 {
     const struct timespec step = {.tv_nsec = 1000000};
-    for (int i = 0; i < 10000 && rf_counter_get(counter) < value; i++) {
+    for (int i = 0; i < 60000 && rf_counter_get(counter) < value; i++) {
         (void)nanosleep(&step, NULL);
     }
     return rf_counter_get(counter) >= value;
@@ -153,7 +154,7 @@ static void a_full_disk_is_counted_and_a_full_snapshot_follows(void **state)
     bool has_failed_again = reaches(&counters.snapshot_errors, 2);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     assert_true(has_failed && has_failed_again);
-    assert_false(wants_soon);
+    assert_in_time(!wants_soon);
     assert_int_equal(rf_counter_get(&counters.snapshot_writes), 0);
     assert_int_equal(faccessat(dir.fd, "members.snapshot.new", F_OK, 0), -1);
     close_file(members(7, 1, false)); /* at the end no more than before can be written */

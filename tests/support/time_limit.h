@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * time_limit.h - marks a failure of a cmocka test as a missed time limit. tools/test repeats a
+ * program with the label `realtime` if it has no other failure.
+ */
+#ifndef RF_TESTS_SUPPORT_TIME_LIMIT_H
+#define RF_TESTS_SUPPORT_TIME_LIMIT_H
+
+#define fail_late(format, ...) fail_msg("missed time limit: " format, __VA_ARGS__)
+
+/* For a condition that a slow machine can make false. */
+#define assert_in_time(condition)        \
+    do {                                 \
+        if (!(condition)) {              \
+            fail_late("%s", #condition); \
+        }                                \
+    } while (0)
+
+#endif
