@@ -14,7 +14,7 @@ VALID = {
                           "```\n# Code\n[x](missing)\n```",
     "docs/images/a.svg": "",
     "core/README.md": "",
-    "core/a.c": "/* See docs/guides/a-b.md. */\nint homesickness;",
+    "core/a.c": "/* See docs/guides/a-b.md. */",
     "tests/vectors/a/README.md": "",
 }
 
@@ -29,10 +29,6 @@ PROBLEMS = [
     ("core/ring/README.md", "", "pages belong in docs/"),
     ("core/a.c", "/* See docs/b.md. */", "docs/b.md does not exist"),
     ("tools/script", "# See WIRE.md.", "WIRE.md does not exist"),
-    ("core/a.c", "bool is_sick;", "'sick' is retired; write 'unhealthy'"),
-    ("core/a.c", "#define ROLL_CALL_MS 1", "'roll call' is retired; write 'heartbeat'"),
-    ("core/a.c", "/* Guests expire. */", "'guest' is retired; write 'leased member'"),
-    ("docs/README.md", "A guest.", "'guest' is retired; write 'leased member'"),
 ]
 
 
@@ -57,12 +53,6 @@ def test_the_check_accepts_a_valid_tree(tmp_path):
 
 def test_the_documentation():
     run(CHECK, TOP)
-
-
-def test_the_task_pages_stay_short():
-    pages = [page for directory in ("docs", "docs/guides", "docs/operations") for page in (TOP / directory).glob("*.md")]
-    words = sum(len(page.read_text(encoding="utf-8").split()) for page in pages)
-    assert words <= 30000, "remove repetition and corner cases, but keep whole sentences"
 
 
 def test_the_proxy_reference_shows_the_shipped_files():

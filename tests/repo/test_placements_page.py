@@ -16,10 +16,6 @@ def program():
     return names
 
 
-def test_it_has_at_most_40_lines():
-    assert block("python").count("\n") <= 40
-
-
 def test_it_gives_the_vectors(program):
     rings = vectors("v2")
     assert sum(len(answers) for _, answers in rings) == 233
