@@ -6,6 +6,7 @@
  *
  * It joins the group "counters", and stops on SIGTERM. POST /KEY answers with the member's id and
  * the new count. For brevity it speaks just enough HTTP/1.1, with a thread for each connection.
+ * A variable such as LIMIT=60s sets the time limit of a handover, in seconds.
  *
  * Shown in regfast_acquire(3), regfast_message_write(3).
  */
@@ -334,7 +335,7 @@ int main(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
 
     const struct regfast_options background = {.size = sizeof(background), .background = 1};
-    const struct regfast_lease_options lease = {.size = sizeof(lease), .ttl_s = 10};
+    const struct regfast_lease_options lease = {.size = sizeof(lease)};
     const struct regfast_exclusive_options exclusive = {.size = sizeof(exclusive),
                                                         .pack = pack,
                                                         .install = install,
@@ -349,6 +350,10 @@ int main(int argc, char **argv)
                                                .registries = argv[3],
                                                .lease = &lease,
                                                .exclusive = &exclusive};
+    const char *limit = getenv("LIMIT");
+    if (limit != NULL) {
+        options.handover_timeout_ms = 1000 * (uint32_t)strtoul(limit, NULL, 10);
+    }
     char error[REGFAST_ERROR_SIZE];
     struct regfast_client *client;
     if (regfast_open(options.registries, &background, &client, error, sizeof(error)) < 0 ||

@@ -2,6 +2,8 @@
 """Counts the requests for each key in memory, and loses none when its members restart:
 
     HANDOVER_SECRET=... python3 counter.py counter-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800
+
+A variable such as LIMIT=60s sets the time limit of a handover, in seconds.
 """
 
 import os
@@ -12,6 +14,7 @@ import uvicorn
 import regfast
 
 member_id, addr, registries = sys.argv[1:]
+limit = int(os.environ.get("LIMIT", "10s").removesuffix("s"))
 counts: dict[bytes, int] = {}
 
 
@@ -48,7 +51,7 @@ app = regfast.ASGIMiddleware(count, exclusive=state, key=key_of)
 class Server(uvicorn.Server):
     async def main_loop(self):  # the port is open from before it until after it
         async with regfast.register(
-            "counters", id=member_id, addr=addr, registries=registries, lease=True, ttl=10, exclusive=state
+            "counters", id=member_id, addr=addr, registries=registries, lease=True, exclusive=state, handover_timeout=limit
         ):
             await super().main_loop()
 

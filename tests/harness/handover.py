@@ -15,6 +15,7 @@ GROUP, SECRET, PATH = "counters", "a secret of the tests", "/.regfast/handover"
 KINDS, PLACEMENTS = ("", "offer", "transfer", "copy"), ("v2", "crc32")
 STATUSES = {"ok": 200, "retry": 503, "gone": 410, "denied": 403, "invalid": 400}
 ALL = [(0, 2**64 - 1)]
+LONG_LIMIT = "300s"  # of a handover: longer than any wait of a test
 END_MARK = 0xFFFFFFFF
 
 

@@ -13,10 +13,8 @@ import time
 import pytest
 from harness import TOP, until
 from harness.go import MODULE, go
-from harness.handover import ALL, GROUP, SECRET, Message, Peer, post, send
+from harness.handover import ALL, GROUP, LONG_LIMIT, SECRET, Message, Peer, post, send
 from harness.java import counters_program
-
-pytestmark = pytest.mark.realtime  # a handover has a time limit
 
 KEYS = [f"key-{number}" for number in range(40)]
 LIBRARIES = [pytest.param("c", marks=pytest.mark.threads), pytest.param("python", marks=pytest.mark.unsanitized),
@@ -45,15 +43,16 @@ def program(request, build, tmp_path_factory):
 class Group:
     """The member under test, and the peer that the test plays."""
 
-    def __init__(self, cluster, program, placement="v2"):
+    def __init__(self, cluster, program, placement="v2", limit=LONG_LIMIT):
         self.cluster, self.program, self.placement = cluster, program, placement
+        self.env = {"HANDOVER_SECRET": SECRET, "LIMIT": limit}
         self.registry = cluster.registry("-allow-leases", "-placement", placement)
         self.addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
         self.peer = Peer(cluster, self.registry)
 
     def launch(self, name="member"):
         self.name = name
-        self.member = self.cluster.start(*self.program, name, self.addr, self.registry.addr, name=name, env={"HANDOVER_SECRET": SECRET})
+        self.member = self.cluster.start(*self.program, name, self.addr, self.registry.addr, name=name, env=self.env)
         until(self.listing, "the member is listed")
 
     def found(self):
@@ -156,8 +155,9 @@ def test_an_unanswered_transfer_is_repeated_and_never_taken_back(group):
         time.sleep(0.1)
         assert group.send("transfer", 1, transfer.ranges, (key, 7)) == "ok"
         assert waiting.result() == 8
+    attempts = len(group.peer.of_kind("transfer"))
     group.peer.replies["transfer"] = "ok"
-    group.peer.await_message("transfer", len(group.peer.of_kind("transfer")) + 1)
+    group.peer.await_message("transfer", attempts + 1)
     time.sleep(0.1)
     assert group.add(key) == 9
 
@@ -197,14 +197,14 @@ def test_a_message_needs_the_secret_and_its_receiver(group):
 
 def test_the_keys_of_a_crashed_member_are_reset_at_once(group):
     _, key = group.give()
-    start = time.monotonic()
     group.peer.crash()
-    assert group.await_count(key) == 1
-    assert time.monotonic() - start < 8
+    assert group.await_count(key) == 1  # long before the limit
 
 
 @pytest.mark.full
-def test_keys_that_nobody_sends_are_reset_after_the_limit(group):
+@pytest.mark.realtime
+def test_keys_that_nobody_sends_are_reset_after_the_limit(cluster, program):
+    group = Group(cluster, program, limit=None).found()
     _, key = group.give()
     start = time.monotonic()
     group.peer.register(weight=0)
@@ -216,10 +216,9 @@ def test_a_member_that_is_not_exclusive_gets_and_sends_nothing(group):
     group.peer.register(status=None)
     key = group.keys_of("peer")[0]
     until(lambda: group.add(key) is None, "the key is refused")
-    start = time.monotonic()
     group.peer.register(status=None, weight=0)
-    assert group.await_count(key) == 1
-    assert time.monotonic() - start < 8 and not group.peer.messages
+    assert group.await_count(key) == 1  # long before the limit
+    assert not group.peer.messages
 
 
 def test_an_announcement_gets_a_first_copy(group):
@@ -239,11 +238,12 @@ def test_an_announcement_gets_a_first_copy(group):
     assert complete.copy == 0 and dict(complete.entries) == dict(copy.entries) | {key: b"2"}
 
 
+@pytest.mark.realtime  # nothing shows when the member has dropped its keys
 @pytest.mark.parametrize("bitmap, count", [(b"\0" * 8192, 6), (b"\xff" * 8192, 1)], ids=["unchanged", "deleted"])
 def test_a_transfer_builds_on_an_intact_copy(group, bitmap, count):
     transfer, key = group.give()
     until(lambda: group.listing()["meta"]["exclusive-handover"] == "0" and group.add(key) is None)
-    time.sleep(0.5)  # the member reads the reply, and drops the keys
+    time.sleep(2)  # the member reads the reply, and drops the keys
     assert group.send("copy", 2, transfer.ranges, (key, 5)) == "ok"
     assert group.add(key) is None
     group.peer.register(weight=0)

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: MIT
 """A group that keeps 1000 counters with the exclusive handover, and clients that record what was acknowledged.
 
-A member in any language takes the arguments ID HOST:PORT REGISTRIES, and the secret in HANDOVER_SECRET. It answers
-POST /KEY with "ID COUNT". The members and the clients in Go and Java also follow these variables:
+A member in any language takes the arguments ID HOST:PORT REGISTRIES, the secret in HANDOVER_SECRET, and the time limit
+in LIMIT. It answers POST /KEY with "ID COUNT". The members and the clients in Go and Java also follow these variables:
 
     GRPC, FIRST_COPY, NOT_EXCLUSIVE    turn that on
     SECOND_SECRET, TLS_CERT, TLS_KEY
-    TTL, LIMIT, DRAIN_DELAY            durations of a member, such as "3s"
+    TTL, DRAIN_DELAY                   durations of a member, such as "3s"
     PACK_DELAY                         the time for packing one entry
     BALLAST                            the bytes of other entries with which the founder starts
     TIMEOUT                            of the client's requests

@@ -12,6 +12,7 @@ from counters import GROUP, KEYS, SECRET, Counters, assert_each_write_counts, lo
 from harness import TOP, Cluster, assert_in_time, refuses, until
 from harness.certificates import Certificate
 from harness.go import MODULE, go
+from harness.handover import LONG_LIMIT
 from harness.java import counters_program
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]  # a handover has a time limit
@@ -114,7 +115,7 @@ def test_each_kind_of_move_once(repeat, group):
             change(counters, [member])
         assert_nothing_is_lost(counters)
     languages, env = ALL_GROUPS[group]
-    repeat(scenario, languages=languages, **env)
+    repeat(scenario, languages=languages, LIMIT=LONG_LIMIT, **env)
 
 
 @contextlib.contextmanager
@@ -243,8 +244,6 @@ def test_tls_and_a_change_of_the_secret(repeat, languages, group):
     def scenario(counters):
         certificate = Certificate(counters.cluster, "members", host=GROUP)
         counters.env |= {"TLS_CERT": certificate.cert, "TLS_KEY": certificate.key}
-        if "java" in languages:  # on a busy machine, a JVM's first handshake takes longer than an offer may
-            counters.env["LIMIT"] = "60s"
         old, = counters.start("a", SECOND_SECRET=SECRET.upper())
         counters.send(language=languages[-1] if group == "http" else "go")
         new, = counters.start("b", HANDOVER_SECRET=SECRET.upper(), SECOND_SECRET=SECRET)
@@ -253,7 +252,7 @@ def test_tls_and_a_change_of_the_secret(repeat, languages, group):
         assert_nothing_is_lost(counters)
         counters.stop(old)
         assert stats(old) == stats(new) == {"Sent": 1, "Received": 1, "Failed": 0, "Resets": 0, "Refused": 0}
-    repeat(scenario, languages=languages, **GROUPS[group][1])
+    repeat(scenario, languages=languages, LIMIT=LONG_LIMIT, **GROUPS[group][1])
 
 
 @pytest.mark.parametrize("group, secret", [("http", "another secret, as long"), ("grpc", "")])
