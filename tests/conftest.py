@@ -17,6 +17,9 @@ from harness import TOP, Build, Cluster, Stalls, is_only_late  # noqa: E402
 
 ENGINES = ("uring", "epoll")
 BACKENDS = ("embedded", "etcd")
+# The first pattern that matches a file names its library. The conformance suite has the library as a parameter.
+LIBRARY_FILES = {"go": ("library/test_go*", "sharding/test_go*"), "python": ("library/test_python*",), "java": ("java/*",),
+                 "c": ("library/*",)}
 
 # Registries must not read the options of an installed one, nor talk to systemd.
 os.environ["REGFAST_CONFIG"] = "none"
@@ -30,6 +33,7 @@ def pytest_addoption(parser):
     parser.addoption("--build-dir", type=Path, default=TOP / "build/release", help="the build to test (build/release)")
     parser.addoption("--engine", choices=("auto", *ENGINES), default="auto",
                      help="of the registries in tests without the marker both_engines (auto)")
+    parser.addoption("--library", choices=list(LIBRARY_FILES), help="run only the tests of this client library")
     parser.addoption("--soak", default="", metavar="NAME=NUMBER,...", help="length, size and seed of a long test")
     parser.addoption("--figures", type=Path, metavar="DIR",
                      help="run all simulations of docs/internals/benchmarks.md, and leave their reports in DIR")
@@ -46,6 +50,21 @@ def parameter_of(item, name):
     return item.callspec.params.get(name) if hasattr(item, "callspec") else None
 
 
+def library_of(item):
+    if item.path.parent.name == "conformance":
+        return parameter_of(item, "command") or parameter_of(item, "program")
+    return next((library for library, patterns in LIBRARY_FILES.items() if any(map(item.path.match, patterns))), None)
+
+
+def is_extended(item):
+    """Whether the marker `extended` is implied."""
+    if item.get_closest_marker("quick") or item.get_closest_marker("ci"):
+        return False
+    return (item.get_closest_marker("realtime")
+            or item.get_closest_marker("both_engines") and parameter_of(item, "engine") == "epoll"
+            or item.get_closest_marker("both_backends") and parameter_of(item, "backend") == "etcd")
+
+
 def pytest_generate_tests(metafunc):
     if metafunc.definition.get_closest_marker("both_engines"):
         metafunc.parametrize("engine", ENGINES, indirect=True, scope="module")
@@ -57,10 +76,11 @@ def pytest_generate_tests(metafunc):
 
 @pytest.hookimpl(tryfirst=True)  # before -m selects
 def pytest_collection_modifyitems(config, items):
-    sanitizers = build_of(config).sanitizers
+    sanitizers, library = build_of(config).sanitizers, config.getoption("--library")
     left_out = {item for item in items if item.get_closest_marker("unsanitized") and sanitizers
                 or item.get_closest_marker("asan") and "address" not in sanitizers
-                or item.get_closest_marker("embedded_only") and parameter_of(item, "backend") == "etcd"}
+                or item.get_closest_marker("embedded_only") and parameter_of(item, "backend") == "etcd"
+                or library and library_of(item) != library}
     config.hook.pytest_deselected(items=list(left_out))
     items[:] = [item for item in items if item not in left_out]
     for item in items:
@@ -69,6 +89,8 @@ def pytest_collection_modifyitems(config, items):
                 or any(marker.args[0] in variants for marker in item.iter_markers("full_with"))
                 or item.get_closest_marker("full_if_sanitized") and sanitizers):
             item.add_marker("full")
+        if is_extended(item):
+            item.add_marker("extended")
         item.user_properties.append(("id", item.nodeid))  # for tools/test-results
 
 

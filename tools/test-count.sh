@@ -17,6 +17,7 @@ late=()       # they missed a time limit, and get a second run
 second_try=() # they passed in it
 times=()      # "SECONDS PRESET: NAME"
 
+step_times=build/step-times # "WALL USER SYSTEM NAME" for each step, also from jobs in the background
 pytest_path=tests
 pytest_results=pytest.xml
 declare -A engine_of=() # by preset; the default is auto
@@ -42,8 +43,15 @@ count_failure()
     failures+=("$1")
 }
 
-# count_step NAME COMMAND...: a step that is not a test, such as a build. Returns whether it succeeded.
-count_step()
+# timed NAME COMMAND...: records its times. The CPU time is that of all children of this shell that end meanwhile.
+timed()
+{
+    local TIMEFORMAT="%0R %0U %0S $1"
+    { time "${@:2}" 2>&3 3>&-; } 3>&2 2>>"$step_times"
+}
+
+# count_command NAME COMMAND...: counts it as one test. Returns whether it succeeded.
+count_command()
 {
     if "${@:2}"; then
         count_pass
@@ -53,41 +61,49 @@ count_step()
     fi
 }
 
-# run_counted PRESET RESULTS COMMAND...: runs a test runner that writes the XML file RESULTS (a pattern).
+# count_step NAME COMMAND...: a step that is not a test, such as a build. Returns whether it succeeded.
+count_step()
+{
+    count_command "$1" timed "$@"
+}
+
+# run_counted PRESET STEP RESULTS COMMAND...: runs a test runner that writes the XML file RESULTS (a pattern).
 run_counted()
 {
     local preset=$1 results counted_before=$((failed + ${#late[@]})) code reports report
-    compgen -G "$2" | xargs -r rm
+    say "$preset: $2"
+    compgen -G "$3" | xargs -r rm
     reports=$(mktemp -d)
     report=log_path=$reports/report # to which each process adds its id
-    ASAN_OPTIONS=$report UBSAN_OPTIONS=$report TSAN_OPTIONS=$report "${fixed_addresses[@]}" "${@:3}" </dev/null
+    ( # which has no other children
+        export ASAN_OPTIONS=$report UBSAN_OPTIONS=$report TSAN_OPTIONS=$report
+        timed "$preset: $2" "${fixed_addresses[@]}" "${@:4}" </dev/null
+    )
     code=$?
     count_reports "$preset" "$reports"
     rm -rf "$reports"
-    if results=$(compgen -G "$2"); then
+    if results=$(compgen -G "$3"); then
         count_results "$preset" "$results"
     fi
     # A failed test explains one exit code only. Any other means that the run was aborted.
     local -A failed_code=([ctest]=8 [python3]=1)
-    if ((code != 0 && (code != ${failed_code[$3]} || failed + ${#late[@]} == counted_before))); then
-        count_failure "$preset: $3, exit code $code"
+    if ((code != 0 && (code != ${failed_code[$4]} || failed + ${#late[@]} == counted_before))); then
+        count_failure "$preset: $4, exit code $code"
     fi
 }
 
 # run_ctest PRESET OPTION...: runs and counts the test programs of build/PRESET that the options select.
 run_ctest()
 {
-    say "$1: ctest ${*:2}"
     # With ctest's own limit the end of a long output is lost.
-    run_counted "$1" "build/$1/Testing/[0-9]*/Test.xml" ctest --test-dir "build/$1" -T Test --no-tests=error \
-        --output-on-failure --test-output-size-failed 100000000 --no-compress-output "${@:2}"
+    run_counted "$1" "ctest ${*:2}" "build/$1/Testing/[0-9]*/Test.xml" ctest --test-dir "build/$1" -T Test \
+        --no-tests=error --output-on-failure --test-output-size-failed 100000000 --no-compress-output "${@:2}"
 }
 
 # run_pytest PRESET OPTION...: the same for the system tests.
 run_pytest()
 {
-    say "$1: pytest ${*:2}"
-    run_counted "$1" "build/$1/$pytest_results" python3 -B -m pytest "$pytest_path" --build-dir="build/$1" \
+    run_counted "$1" "pytest ${*:2}" "build/$1/$pytest_results" python3 -B -m pytest "$pytest_path" --build-dir="build/$1" \
         --engine="${engine_of[$1]:-auto}" --junit-xml="build/$1/$pytest_results" "${@:2}"
 }
 
@@ -162,11 +178,15 @@ run_again()
     late=()
 }
 
-# Lists the slowest, failed, skipped and retried tests, and prints the totals. Returns 0 if at least one
-# test ran and none failed.
+# Lists the steps and the slowest, failed, skipped and retried tests, and prints the totals. Returns 0 if at
+# least one test ran and none failed.
 report()
 {
     local name
+    if [[ -s $step_times ]]; then
+        echo " wall s   CPU s  step"
+        awk '/^[0-9]/ { printf "%7d %7d  ", $1, $2 + $3; sub(/^[0-9 ]+/, ""); print }' "$step_times"
+    fi
     if ((${#times[@]} > 0)); then
         echo "the slowest tests:"
         printf '%s\n' "${times[@]}" | sort -rg |

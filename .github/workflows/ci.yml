@@ -15,6 +15,10 @@ concurrency:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [ci, extended]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
@@ -32,6 +36,7 @@ jobs:
         shell: bash
         env:
           BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+          STAGE: ${{ matrix.stage }}
         run: |
           git config --global safe.directory "$PWD"
-          if git cat-file -e "$BASE"; then .ci/run --since "$BASE"; else .ci/run; fi
+          if git cat-file -e "$BASE"; then tools/test "--$STAGE" --since "$BASE"; else tools/test "--$STAGE"; fi

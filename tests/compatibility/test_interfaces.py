@@ -13,6 +13,7 @@ from harness import TOP, run
 from surface import BASELINE, GO_MODULES, HERE, LISTS, OPENAPI, PROTOS, copy_protos, java_declarations, tool, without_home
 
 pytestmark = pytest.mark.unsanitized
+needs_tools = pytest.mark.extended  # tools/test --ci does not run install-tools
 
 
 def edit(path, old, new):
@@ -21,6 +22,7 @@ def edit(path, old, new):
     path.write_text(text.replace(old, new, 1), encoding="utf-8")
 
 
+@needs_tools
 @pytest.mark.parametrize("kind, name, field, broken", [("grpc", "regfast.proto", "string addr = 2;", "string address = 2;"),
                                                        ("internal", "peer.proto", "string from = 1;", "uint32 from = 1;")])
 def test_protocol_buffers(tmp_path, kind, name, field, broken):
@@ -33,6 +35,7 @@ def test_protocol_buffers(tmp_path, kind, name, field, broken):
     assert broken.split()[1] in report and "addition" not in report
 
 
+@needs_tools
 def test_openapi(tmp_path):
     (tmp_path / "levels").write_text("response-optional-property-removed err\nresponse-property-enum-value-added info\n")
     command = "oasdiff", "breaking", "--fail-on", "WARN", "--severity-levels", tmp_path / "levels", BASELINE / OPENAPI.name
@@ -52,11 +55,13 @@ def go_breaks(name, module):
     return re.sub(r"(?m)^- \S+: changed from (.*) to \1\n", "", report)
 
 
+@needs_tools
 @pytest.mark.parametrize("name", GO_MODULES)
 def test_go(name):
     assert go_breaks(name, GO_MODULES[name]) == ""
 
 
+@needs_tools
 def test_a_break_of_go_is_found(tmp_path):
     module = shutil.copytree(GO_MODULES["regfast"], tmp_path / "go")
     edit(module / "lookup.go", ") OwnersAcrossZones(", ") Addition(")
@@ -74,6 +79,7 @@ def test_a_break_of_java_is_found(tmp_path):
         "regfast.Handover: public abstract void send(int);", "regfast.Handover: 1 abstract methods"}
 
 
+@needs_tools
 def test_python(tmp_path):
     package = shutil.copytree(TOP / "client/python/regfast", tmp_path / "regfast")
     command = "python", HERE / "python_api.py", tmp_path, BASELINE / "python.json"

@@ -12,8 +12,7 @@ from harness import until
 from harness.drivers import Driver, driver_command
 from harness.go import go
 
-pytestmark = [pytest.mark.full, pytest.mark.unsanitized, pytest.mark.both_backends,
-              pytest.mark.realtime]  # leases and lookups have time limits
+pytestmark = [pytest.mark.full, pytest.mark.unsanitized, pytest.mark.both_backends]
 
 KEYS = [f"key-{number}" for number in range(50)]
 CLOSED = "127.0.0.1:1"  # so a registry takes any connection that it wrongly misses for a crash

@@ -86,5 +86,5 @@ set_tests_properties(interop.registry_quiet interop.serf_quiet interop.registry_
 
 # These assert that no healthy member is suspected, or that something happens within a bound.
 rf_label(realtime "^interop|^driver.(sockets|hostile|nomem|register|keys|restart)")
-# registry_uring and registry_epoll also take a minute, but --ci is to meet agents on both engines.
+# registry_uring and registry_epoll also take a minute, but --extended is to meet agents on both engines.
 rf_label(full "quiet|behave|operators_rest")

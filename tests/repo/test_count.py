@@ -272,3 +272,10 @@ def test_the_ten_slowest_tests_are_named(report):
     _, lines = report(script="times=('9.5 a: second' '1e-05 a: last' '123 a: first' '122 a: first' '2 a: '{1..12})")
     slowest = [line for line in lines if re.match(r" *[\d.]+ s  ", line)]
     assert len(slowest) == 10 and slowest[:2] == ["  123.0 s  a: first", "    9.5 s  a: second"]
+
+
+def test_each_step_has_its_wall_and_cpu_time(report):
+    code, lines = report(script="count_step idle sleep 2; count_step busy sh -c 'ulimit -t 2; while :; do :; done'")
+    times = {name: (int(wall), int(cpu)) for wall, cpu, name in map(str.split, lines[1:3])}
+    assert times["idle"][0] >= 2 and times["idle"][1] == 0 and times["busy"][1] in (1, 2)
+    assert (code, lines[3:]) == (1, ["failed: busy", "1 passed, 1 failed"])

@@ -46,6 +46,7 @@ def test_help_and_unknown_options(script):
 @pytest.mark.parametrize("script, arguments, text", [
     ("tools/test", ["--since"], "--since ''"), ("tools/test", ["--since", "none"], "--since 'none'"),
     ("tools/test", ["--fuzz-seconds", "none"], "1 to 999"), ("tools/demo", ["--build-dir", "/nonexistent"], "bin/registry"),
+    ("tools/test", ["--only", "rust"], "c, go, python and java"), ("tools/test", ["--ci", "--only", "go"], "--ci and --only"),
     ("tests/soak/fuzz", ["none"], "no fuzzer 'none'")])
 def test_wrong_values_are_named(script, arguments, text):
     assert text in run(TOP / script, *arguments, code=2).stderr

@@ -21,7 +21,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import until
 
-pytestmark = [pytest.mark.full, pytest.mark.realtime, pytest.mark.unsanitized]  # a sanitizer would stretch the times
+pytestmark = [pytest.mark.full, pytest.mark.unsanitized]  # a sanitizer would stretch the times
 
 KEYS = "".join(f"key-{number}\n" for number in range(10000))
 REGISTRIES = 3

@@ -12,7 +12,7 @@ from harness import until
 from harness.secure import SERVER_NAME
 from test_rolling_restart import WITH_LIST, wait_for_return
 
-pytestmark = pytest.mark.unsanitized
+pytestmark = [pytest.mark.unsanitized, pytest.mark.extended]
 
 GROUPS = {"leased": "10.0.0.1:80", "gossiping": "10.0.0.2:80"}
 

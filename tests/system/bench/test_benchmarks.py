@@ -10,7 +10,9 @@ import sys
 from xml.etree import ElementTree
 
 import pytest
-from harness import need, refuses, run, until
+from harness import MissedTimeLimit, need, refuses, run, until
+
+pytestmark = pytest.mark.extended
 
 BENCHMARKS = ("load", "ceiling", "compare", "scale", "members", "respond", "ring", "local")
 SHORT = ("--warmup", "0.05s", "--duration", "0.3s", "--cpu", "none")
@@ -35,7 +37,13 @@ while True:
 @pytest.fixture
 def bench(build):
     """Runs `regfast bench ARGUMENT...`, as harness.run does."""
-    return lambda *arguments, **options: run(build.regfast, "bench", *arguments, **options)
+    def bench(*arguments, code=0, **options):
+        result = run(build.regfast, "bench", *arguments, code=None, **options)
+        if code == 0 and "no request was answered during the measurement" in result.stderr:
+            raise MissedTimeLimit(result.stderr)
+        assert code in (None, result.returncode), f"{result.stdout}\n{result.stderr}"
+        return result
+    return bench
 
 
 @pytest.fixture(scope="module")

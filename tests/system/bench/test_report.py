@@ -8,6 +8,8 @@ import sys
 import pytest
 from harness import TOP, run
 
+pytestmark = pytest.mark.extended
+
 SCRIPTS = TOP / "bench/scripts"
 ENVIRONMENT = {"cpu": "Some CPU <3 & more", "cpus_online": 2, "kernel": "Linux 6.1", "compiler": "gcc", "flags": "-O2",
                "load_average": 0.5, "warnings": []}

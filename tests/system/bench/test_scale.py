@@ -7,6 +7,8 @@ from xml.etree import ElementTree
 import pytest
 from harness import need, refuses, run
 
+pytestmark = pytest.mark.extended
+
 SIZES = "-members 90 -groups 7 -matched-members 10 -watchers 7 -watchers-per-connection 3".split()
 TINY = [*SIZES, "-rounds", "1"]
 FIGURES = ["propagation_p50", "propagation_p99", "registration_cpu", "registration_rate", "change_cpu", "change_small_cpu",

@@ -6,7 +6,8 @@ import shlex
 import pytest
 from harness.drivers import Driver, driver_command
 
-LIBRARIES = ["c", *(pytest.param(name, marks=pytest.mark.unsanitized) for name in ("python", "go", "java"))]
+LIBRARIES = ["c", pytest.param("python", marks=[pytest.mark.unsanitized, pytest.mark.extended]),  # it wraps the C library
+             pytest.param("go", marks=pytest.mark.unsanitized), pytest.param("java", marks=pytest.mark.unsanitized)]
 
 
 @pytest.fixture(scope="session", params=["other"] if "RF_DRIVER" in os.environ else LIBRARIES)

@@ -14,7 +14,7 @@ OPTIONS = "-workers", 1, "-allow-leases", "-plaintext", "allow"
 KEY = b"alice"
 
 
-@pytest.mark.realtime  # no call may time out, and no lease may expire
+@pytest.mark.extended  # no call may time out, and no lease may expire
 def test_a_certificate_and_its_ca_are_rotated_under_load(start, cluster):
     """Only files change. Then the registries restart, so that the old processes must connect with the new CA."""
     need("curl")

@@ -17,7 +17,7 @@ from harness.handover import ALL, GROUP, LONG_LIMIT, SECRET, Message, Peer, post
 from harness.java import counters_program
 
 KEYS = [f"key-{number}" for number in range(40)]
-LIBRARIES = [pytest.param("c", marks=pytest.mark.threads), pytest.param("python", marks=pytest.mark.unsanitized),
+LIBRARIES = [pytest.param("c", marks=pytest.mark.threads), pytest.param("python", marks=[pytest.mark.unsanitized, pytest.mark.extended]),
              pytest.param("go", marks=pytest.mark.unsanitized), pytest.param("java", marks=pytest.mark.unsanitized)]
 # Of the ranges that "member" gives to "peer". Libraries that disagree by one position would leave it missing.
 DIGESTS = {"v2": "dc42c0d6f8feabc3", "crc32": "4a8c6018a7ddadc4"}

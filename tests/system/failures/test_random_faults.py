@@ -28,7 +28,7 @@ import pytest
 from faults import GOSSIP_PORT, PORT, TTL, Faults, Span, View, request, view_of
 from harness import until
 
-pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.both_backends]
+pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.both_backends]
 
 MEMBERS = {"gossiping": 30, "holding": 10, "renewing": 60}  # `regfast register`, the same with -lease, and plain PUTs
 OPEN_PORT, CLOSED_PORT = 80, 81  # of a member's address: the crash of a holding member shows only at a closed one

@@ -22,7 +22,7 @@ from harness.java import JVM, ROOT, maven
 START_S = 300  # several JVMs start at once on a busy machine
 
 # A process that gets no CPU for longer than a drain delay, or than a refusal is repeated, does fail requests.
-MARKS = [pytest.mark.full, pytest.mark.realtime, pytest.mark.unsanitized, pytest.mark.timeout(3600)]
+MARKS = [pytest.mark.full, pytest.mark.unsanitized, pytest.mark.timeout(3600)]
 both_boots = pytest.mark.parametrize("boot", [3, 4], ids=["boot3", "boot4"])
 
 

@@ -16,24 +16,32 @@ BENCH = MODULE / "bench"  # it requires the other modules, and staticcheck
 RECIPES = MODULE / "recipes"
 GUIDE = (TOP / "docs/guides/go.md").read_text()
 COUNTER = (GRPC / "examples/counter/main.go").read_text()
+# The subject of these tests is a limit of a few seconds. If a busy machine misses it, keys move or are lost.
+TIMED = "FailoverToLearnedRegistries|StreamsEndAtOnce|ARequestThatNeverEnds|RollingRestartOfMembersAndRegistries"
 
 
 def blocks(page, language):
     return re.findall(rf"(?ms)^```{language}\n(.*?)^```", page)
 
 
-@pytest.mark.realtime  # a member that gets no CPU for some seconds loses its lease
+@pytest.mark.parametrize("selection", [pytest.param(f"-skip={TIMED}", id="untimed", marks=[pytest.mark.ci, pytest.mark.realtime]),
+                                       pytest.param(f"-run={TIMED}", id="timed", marks=pytest.mark.extended)])
 @pytest.mark.parametrize("module", [MODULE, GRPC], ids=["core", "grpc"])
-def test_with_the_race_detector(build, module):
-    go_test("-race", "-vet=off", "-parallel=8", "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
+def test_with_the_race_detector(build, module, selection):
+    go_test("-race", "-vet=off", "-parallel=8", selection, "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
 
 
-def test_format_vet_and_staticcheck(build):
+def test_format_and_vet():
     assert run("gofmt", "-l", MODULE).stdout == ""
     go("vet", f"{MODULE_PATH}/...", cwd=BENCH)
+
+
+@pytest.mark.extended
+def test_staticcheck(build):
     go("tool", "staticcheck", f"{MODULE_PATH}/...", cwd=BENCH, env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache"})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("package, target", [(".", "FuzzWatchStream"), ("./internal/exclusive", "FuzzMessage")])
 def test_fuzz(package, target):
     go("test", "-vet=off", "-run=^$", f"-fuzz={target}", "-fuzztime=10000x", "-fuzzminimizetime=10x", "-parallel=1", package)

@@ -11,7 +11,7 @@ import pytest
 from harness import until
 from harness.go import go
 
-pytestmark = [pytest.mark.full, pytest.mark.realtime, pytest.mark.unsanitized]
+pytestmark = [pytest.mark.full, pytest.mark.unsanitized]
 
 REQUESTS = 50_000
 Request = collections.namedtuple("Request", "method start end result")

@@ -14,7 +14,6 @@ from harness import TIMEOUT_S, until
 from harness.certificates import Certificate
 from harness.handover import GROUP, SECRET, Peer, post
 
-uvicorn = pytest.importorskip("uvicorn")
 pytestmark = pytest.mark.unsanitized
 
 KEYS = [b"key-%d" % number for number in range(200)]
@@ -31,6 +30,7 @@ class Member:
         self.state = regfast.Exclusive(**defaults | options)
         self.app = regfast.ASGIMiddleware(self.serve, exclusive=self.state, key=lambda scope: scope["path"][1:])
         files = {"ssl_certfile": certificate.cert, "ssl_keyfile": certificate.key} if certificate else {}
+        uvicorn = pytest.importorskip("uvicorn")
         server = uvicorn.Server(uvicorn.Config(self.app, host=cluster.ip, port=self.port, lifespan="off", log_config=None, **files))
         thread = threading.Thread(target=server.run, daemon=True)
         thread.start()

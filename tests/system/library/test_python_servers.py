@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import TIMEOUT_S, TOP, until
 
-pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime]  # a caller must notice a drain before it ends
+pytestmark = [pytest.mark.unsanitized, pytest.mark.extended]  # a caller must notice a drain before it ends
 
 PAGE = (TOP / "docs/guides/python-servers.md").read_text()
 COMMANDS = dict(zip(("gunicorn", "uvicorn", "uvicorn with workers"), re.findall(r"(?m)^\$ (.*)", PAGE), strict=True))

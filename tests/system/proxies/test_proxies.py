@@ -17,7 +17,7 @@ import pytest
 from harness import TOP, until
 from rooms import CLIENT_IP, ECHO, HUB, NEWEST, PROXIES, ROOMS, Site, Visitors, path_of
 
-pytestmark = [pytest.mark.full, pytest.mark.realtime]  # the proxies give a registry 500 ms
+pytestmark = pytest.mark.full
 each_proxy = pytest.mark.parametrize("kind", PROXIES + NEWEST)
 
 ODD_KEYS = ["Alice", "alice", "a b", "a+b", "a&b=c", "a;b", "100%", "%41", "a/b", "..", "é😀", '"a"', "{a}", "$a", "k" * 2000]

@@ -106,6 +106,7 @@ def restart_under_the_same_id(counters, members):
 CHANGES = [rolling_restart, drain_and_undrain, ten_start_then_stop, ten_replace_ten, restart_under_the_same_id]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("group", [*GROUPS, "java_mixed", pytest.param("java_grpc", marks=full), pytest.param("java_copies", marks=full)])
 def test_each_kind_of_move_once(repeat, group):
     def scenario(counters):

@@ -15,7 +15,7 @@ import pytest
 from harness import TOP, Cluster, until
 from harness.go import go
 
-pytestmark = [pytest.mark.serial, pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.serial, pytest.mark.unsanitized, pytest.mark.timeout(3600)]
 
 MINUTE = 0.6  # seconds
 Ring = collections.namedtuple("Ring", "time moved shares")
