@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: MIT
+"""Runs the SQL of docs/guides/fencing.md in SQLite."""
+import contextlib
+import random
+import re
+import sqlite3
+
+import pytest
+from harness import TOP
+
+CLAIM, WRITE = re.search(r"(?s)```sql\n(.*?)```", (TOP / "docs/guides/fencing.md").read_text(encoding="utf-8"))[1].splitlines()
+INSERT = "INSERT INTO carts VALUES ('alice', '', 0, 0)"
+
+
+@pytest.fixture
+def database():
+    with contextlib.closing(sqlite3.connect(":memory:")) as database:
+        database.execute("CREATE TABLE carts (key PRIMARY KEY, data, token, claim)")
+        database.execute(INSERT)
+        yield database
+
+
+def claim(database, token):
+    """Returns the stored claim, or None after a refusal."""
+    if not database.execute(CLAIM, {"key": "alice", "token": token, "claim": random.randrange(1, 2**63)}).fetchall():
+        return None
+    return database.execute("SELECT claim FROM carts").fetchone()[0]
+
+
+def write(database, number):
+    return database.execute(WRITE, {"key": "alice", "claim": number, "data": "a book"}).rowcount == 1
+
+
+@pytest.mark.parametrize("token", [1, 2], ids=["same_member", "next_owner"])
+def test_only_the_latest_claim_writes(database, token):
+    former, latest = claim(database, 1), claim(database, token)
+    assert write(database, latest) and not write(database, former)
+
+
+def test_a_former_owner_cannot_claim(database):
+    assert claim(database, 2) and not claim(database, 1)
+
+
+def test_a_former_owner_cannot_write_to_a_row_that_was_inserted_again(database):
+    former = claim(database, 1)
+    database.execute("DELETE FROM carts")
+    database.execute(INSERT)
+    assert write(database, claim(database, 2)) and not write(database, former)
