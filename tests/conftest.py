@@ -58,11 +58,12 @@ def library_of(item):
 
 def is_extended(item):
     """Whether the marker `extended` is implied."""
-    if item.get_closest_marker("quick") or item.get_closest_marker("ci"):
+    markers = {marker.name for marker in item.iter_markers()}
+    if "both_backends" in markers and parameter_of(item, "backend") == "etcd":
+        return True
+    if markers & {"quick", "ci"}:
         return False
-    return (item.get_closest_marker("realtime")
-            or item.get_closest_marker("both_engines") and parameter_of(item, "engine") == "epoll"
-            or item.get_closest_marker("both_backends") and parameter_of(item, "backend") == "etcd")
+    return "realtime" in markers or "both_engines" in markers and parameter_of(item, "engine") == "epoll"
 
 
 def pytest_generate_tests(metafunc):
