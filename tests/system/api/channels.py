@@ -76,7 +76,7 @@ def build_clients(built):
             "grpc/reflection/v1alpha/reflection.proto", **options)
         run("protoc", "--plugin=/usr/bin/protoc-gen-go", "--go_out=plugins=grpc,import_path=main:.", "r.proto", **options)
         run("go", "build", "-ldflags=-s -w", "-o", "grpc_go", "grpc_go.go", "r.pb.go", **options,
-            env={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOCACHE": built.parent / "go-cache", "GOFLAGS": ""})
+            env={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOFLAGS": ""})
         run("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--prefer-offline", **options)
         stamp.write_text(digest.hexdigest())
 

@@ -14,7 +14,7 @@ def compare(cluster, *options, **environment):
     need("go", "nginx")
     return cluster.regfast("bench", "compare", "-rounds", "1", "-warmup", "0", "-duration", "0.5s", "-grid", "2x8",
                            "-members", "5", "-cpu", "none", "-server-cpu", "none", "-json", *options, code=None, timeout=600,
-                           env={"GOCACHE": cluster.build.dir / "go-cache", **environment})  # shared with the Go client
+                           env=environment)
 
 
 def report_of(run):

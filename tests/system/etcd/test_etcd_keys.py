@@ -214,8 +214,7 @@ def test_services_of_the_go_naming_package(cluster, etcd):
     need("go")
     program = cluster.dir / "register"
     run("go", "build", "-o", program, Path(__file__).parent / "clients/register.go", timeout=600,
-        env={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOFLAGS": "",
-             "GOCACHE": cluster.build.dir / "go-cache"})
+        env={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOFLAGS": ""})
     registry = cluster.registry("-etcd", etcd.urls, "-allow-leases")
     assert registry.request("PUT", "/v1/groups/web/members/leased", {"addr": "10.0.0.9:80", "meta": {"zone": "c"}}).status < 300
     service = cluster.start(program, etcd.urls, "regfast/members/web", "10.0.0.1:80", "10.0.0.1:80", "null",
