@@ -62,6 +62,24 @@ def test_an_error_within_a_step_of_the_handover_is_a_crash(registry):
     until(lambda: registry.members("web")["a"]["reason"] == "crashed")
 
 
+def test_a_weight_during_shutdown_fails_and_loses_no_key(registry):
+    run(*scenario(registry, "weight_during_shutdown"), timeout=120)
+    registry.await_state("web", "b", "left")
+
+
+def test_a_shutdown_fails_if_closing_leaves_keys_behind(registry):
+    assert "its keys will be reset" in run(*scenario(registry, "close_during_shutdown"), timeout=120).stderr
+    until(lambda: registry.members("web")["a"]["reason"] == "crashed")
+
+
+def test_a_member_drains_after_a_lost_lease(cluster, registry):
+    program = cluster.start(*scenario(registry, "drain_after_a_lost_lease"))
+    program.wait_for("has joined")
+    with registry.paused():
+        program.wait_for("is leaving")
+    assert program.wait() == 0
+
+
 def test_groups_are_listed_across_pages(registry):
     groups = [f"{number:03}{'g' * 250}" for number in range(300)]
     for group in groups:

@@ -27,7 +27,8 @@ public interface Registration extends AutoCloseable {
 
     /**
      * Returns why the member is not registered. After {@code DELETED} and {@code CLOSED} the
-     * registration has ended. After any other code it keeps trying.
+     * registration has ended. After any other code it keeps trying. While a quota refuses a new
+     * weight, the code is {@code LIMIT}, but the member stays registered with its previous weight.
      */
     Optional<RegfastException> error();
 
@@ -152,7 +153,11 @@ public interface Registration extends AutoCloseable {
     /**
      * Changes the weight, after a handover if that is on. The future completes when a registry has
      * stored the weight. If that takes longer than the client's timeout, the future fails, and the
-     * registration keeps sending the new weight.
+     * registration keeps sending the new weight. After {@code LIMIT} the member keeps its previous
+     * weight until its quota allows the new one.
+     *
+     * <p>The future fails with {@code CLOSED} if {@link #shutdown} or {@link #close} is called
+     * before the weight is stored.
      *
      * @param weight from 0 to 65535. With 0 the member drains: it stays listed, and owns no keys.
      */
@@ -161,10 +166,12 @@ public interface Registration extends AutoCloseable {
     /**
      * Leaves the group without losing requests: hands over, sets the weight to 0, waits for the
      * drain delay, and closes. Keep serving until the future completes. To cut it short, call
-     * {@link #close}.
+     * {@link #close}. It also waits after a lost lease and as a standby, because clients' copies
+     * may still list the member.
      *
      * <p>With the {@link Exclusive} handover it also waits until all keys have been handed over. It
-     * fails if that takes longer than the drain delay and twice the handover timeout.
+     * fails if that takes longer than the drain delay and twice the handover timeout, or if {@link
+     * #close} leaves keys behind.
      */
     CompletableFuture<Void> shutdown();
 

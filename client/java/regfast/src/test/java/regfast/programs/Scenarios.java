@@ -14,16 +14,16 @@ import java.net.Socket;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.BooleanSupplier;
 import java.util.logging.Logger;
 import java.util.stream.IntStream;
+import regfast.Admission;
 import regfast.Client;
 import regfast.ClusterState;
-import regfast.Exclusive;
-import regfast.Keys;
 import regfast.Member;
 import regfast.Owner;
 import regfast.RegfastException;
@@ -59,6 +59,9 @@ public final class Scenarios {
                 case "out_of_memory" -> scenarios.outOfMemory();
                 case "out_of_memory_in_a_search" -> scenarios.outOfMemoryInASearch();
                 case "error_in_a_handover" -> scenarios.errorInAHandover();
+                case "weight_during_shutdown" -> scenarios.weightDuringShutdown();
+                case "close_during_shutdown" -> scenarios.closeDuringShutdown();
+                case "drain_after_a_lost_lease" -> scenarios.drainAfterALostLease();
                 default -> throw new IllegalArgumentException(arguments[1]);
             }
         }
@@ -148,23 +151,57 @@ public final class Scenarios {
                     }
                     return true;
                 });
-        Exclusive.Store empty =
-                new Exclusive.Store() {
-                    @Override
-                    public void pack(Keys keys, Exclusive.Sink sink) {}
-
-                    @Override
-                    public void install(byte[] key, byte[] value) {}
-
-                    @Override
-                    public void drop(Keys keys) {}
-                };
-        Registration member =
-                client.register(
-                        service("a", 1).exclusive(Exclusive.builder(empty).build()).build());
+        Registration member = new KeepingMember(client, service("a", 1)).registration;
         until(() -> member.error().filter(error -> error.code() == Code.CLOSED).isPresent());
         assertThrows(RegfastException.class, () -> member.acquire("alice"));
         log.setFilter(null);
+    }
+
+    private void weightDuringShutdown() throws InterruptedException {
+        List<String> keys = IntStream.range(0, 1000).mapToObj(n -> "key" + n).toList();
+        KeepingMember a = found();
+        a.entries.addAll(keys);
+        KeepingMember b = new KeepingMember(client, service("b", 2));
+        until(() -> b.registration.handoverStats().received() > 0);
+        assertFalse(b.entries.isEmpty());
+
+        CompletableFuture<Void> shutdown = b.registration.shutdown();
+        until(() -> a.registration.handoverStats().received() > 0);
+        assertEquals(Code.CLOSED, codeOf(b.registration.setWeight(900)));
+        shutdown.join();
+        assertEquals(Set.copyOf(keys), a.entries);
+        assertTrue(keys.stream().allMatch(key -> a.registration.ownership(key).mine()));
+    }
+
+    private KeepingMember found() throws InterruptedException {
+        KeepingMember founder = new KeepingMember(client, service("a", 1));
+        until(() -> founder.registration.member().filter(Member::inRing).isPresent());
+        return founder;
+    }
+
+    /** A request that does not finish keeps the member from handing over its key. */
+    private void closeDuringShutdown() throws InterruptedException {
+        Registration a = found().registration;
+        Admission request = a.acquire("alice");
+        Registration b = new KeepingMember(client, service("b", 2)).registration;
+        b.registered().join();
+        CompletableFuture<Void> shutdown = a.shutdown();
+        until(() -> !a.ownership("alice").mine());
+        assertEquals(Code.CLOSED, codeOf(a.setWeight(900)));
+        a.close();
+        assertEquals(Code.UNAVAILABLE, codeOf(shutdown));
+        request.close();
+    }
+
+    /** The test pauses the registry until the member has begun to leave. */
+    private void drainAfterALostLease() throws InterruptedException {
+        Registration member = join(service("a", 1).ttl(TTL).drainDelay(Duration.ofHours(1)));
+        System.err.println("has joined");
+        until(() -> member.error().filter(error -> error.code() == Code.LEASE_LOST).isPresent());
+        CompletableFuture<Void> shutdown = member.shutdown();
+        System.err.println("is leaving");
+        until(() -> member.member().filter(m -> m.state() == Member.State.DRAINING).isPresent());
+        assertFalse(shutdown.isDone());
     }
 
     private static void block() {

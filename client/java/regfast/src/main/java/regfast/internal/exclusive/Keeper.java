@@ -16,7 +16,6 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
@@ -31,16 +30,24 @@ import regfast.internal.Deadline;
 import regfast.internal.Errors;
 import regfast.internal.Threads;
 import regfast.internal.handover.MemberLog;
+import regfast.internal.lease.Lease;
+import regfast.internal.lifecycle.Group;
+import regfast.internal.lifecycle.Lifecycle;
+import regfast.internal.lifecycle.Transfers;
 
 /**
  * Connects a {@link Machine} to the clock, the requests, the network and the application's store.
- * Its monitor guards the machine. No method of the store is called with that monitor held.
+ * Its monitor guards the machine, and precedes the lease's lock. No method of the store is called
+ * with that monitor held.
  */
 final class Keeper implements Host {
     /** Offers fail while two watches disagree. So many failures have lasted for two seconds. */
     private static final int FAILURES_UNTIL_LOG = 14;
 
     private static final Duration PAUSE_AFTER_DROP = Duration.ofSeconds(1);
+
+    /** A broken machine may have any keys, and must not take its first weight. */
+    private static final Transfers BROKEN = new Transfers(false, false, true, "1");
 
     /** A request for a key that is on its way here. */
     private static final class Waiter {
@@ -58,29 +65,32 @@ final class Keeper implements Host {
     private final Map<Outgoing, Delivery> deliveries = new HashMap<>();
     private final List<Waiter> waiters = new ArrayList<>();
     private final Exclusive options;
+    private final Lease lease;
     private final Threads threads;
     private final MemberLog log;
     private final Duration limit;
     private final Gate gate;
     private final Machine machine;
 
+    private Group group = Group.UNREAD; // as the machine knows it
     private int tasks;
     private boolean isClosed;
+    private volatile String loss; // the warning about keys with which the member has left, or null
     private volatile boolean isBroken;
     private long sent;
     private long received;
     private long failed;
     private long resets;
 
-    Keeper(Service service, long instance, Threads threads) {
+    Keeper(Service service, Lease lease, Threads threads) {
         this.options = service.exclusive().orElseThrow();
+        this.lease = lease;
         this.threads = threads;
         log = new MemberLog(service);
         limit = service.handoverTimeout();
         gate = new Gate(limit.toNanos(), threads.callbacks(), this::wake);
-        machine =
-                new Machine(
-                        this, service.group(), new Name(service.id(), instance), limit.toNanos());
+        Name name = new Name(service.id(), lease.instance());
+        machine = new Machine(this, service.group(), name, limit.toNanos());
     }
 
     private long now() {
@@ -101,15 +111,45 @@ final class Keeper implements Host {
     /**
      * Takes a step, after showing a view unless it is null. Returns the nanoseconds to the next.
      */
-    synchronized long step(View view) {
+    synchronized long step(View view, Group summary) {
         long now = now();
+        group = summary;
+        if (group.isUnknown()) {
+            change(machine::expectReturns);
+        }
         if (view != null) {
             change(() -> machine.observe(now, view));
         }
         long due = changeOr(Long.MAX_VALUE, () -> machine.step(now));
+        report();
         waiters.removeIf(this::decide);
         notifyAll();
         return Math.min(due, gate.cancelStopped(now())) - now();
+    }
+
+    /**
+     * Gives the machine's answers to the lifecycle, and ends the machine if the member has left.
+     *
+     * <p>Other threads take steps with the last answers, so that no renewal waits for this monitor.
+     * A change that can bring keys must therefore be reported before the monitor is released.
+     */
+    synchronized void report() {
+        if (isClosed) {
+            return;
+        }
+        lease.observe(group, isBroken ? BROKEN : machine.transfers(group));
+        if (!lease.hasLeft()) {
+            return;
+        }
+        boolean hasState = !isBroken && machine.holdsKeys();
+        change(machine::leave);
+        isClosed = true;
+        if (lease.ask(Lifecycle::outcome) == Lifecycle.Outcome.CRASHED) {
+            failed++;
+            loss = "leaves before its handover has ended, so its keys will be reset";
+        } else if (hasState) {
+            loss = "no other member is in the ring, so the state of its keys is lost";
+        }
     }
 
     /**
@@ -145,10 +185,6 @@ final class Keeper implements Host {
 
     synchronized <T> T apply(Function<Machine, T> action) {
         return action.apply(machine);
-    }
-
-    synchronized void run(Consumer<Machine> action) {
-        change(() -> action.accept(machine));
     }
 
     /** Returns false if the deadline has passed, or the member was closed first. */
@@ -212,10 +248,12 @@ final class Keeper implements Host {
         return waiter.result.isDone();
     }
 
-    /** Returns null if the machine is broken. */
+    /** Returns null if the machine is broken, or the member has left. */
     synchronized Arrival begin(Ticket ticket) {
         wake();
-        return changeOr(null, () -> machine.begin(now(), ticket));
+        Arrival arrival = changeOr(null, () -> machine.begin(now(), ticket));
+        report();
+        return isClosed ? null : arrival;
     }
 
     void install(Arrival arrival, byte[] key, byte[] value) throws IOException {
@@ -240,23 +278,20 @@ final class Keeper implements Host {
         return reply;
     }
 
-    /** Ends the machine, and waits for the store's methods. Returns whether no keys counted. */
-    boolean close() {
-        boolean isComplete = leave();
+    /** Ends the machine of a member that has left, and waits for the store's methods. */
+    void close() {
+        report();
+        if (loss != null) {
+            log.log(WARNING, loss);
+        }
+        awaitTasks();
         synchronized (storeLock) {
-            return isComplete; // an entry may have been in the middle of its installation
+            // An entry may have been in the middle of its installation.
         }
     }
 
-    private synchronized boolean leave() {
-        boolean isComplete = !isBroken && machine.canLeave();
-        if (!isComplete) {
-            failed++;
-            log.log(WARNING, "leaves before its handover has ended, so its keys will be reset");
-        }
-        change(machine::leave);
-        isClosed = true;
-        step(null);
+    private synchronized void awaitTasks() {
+        step(null, group);
         Deadline deadline = Deadline.after(limit);
         try {
             while (tasks > 0 && !deadline.hasPassed()) {
@@ -265,7 +300,6 @@ final class Keeper implements Host {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
-        return isComplete;
     }
 
     private void start(Runnable task) {

@@ -5,6 +5,9 @@ import java.math.BigDecimal;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 import regfast.Exclusive.Reason;
+import regfast.internal.lifecycle.Fields;
+import regfast.internal.lifecycle.Group;
+import regfast.internal.lifecycle.Transfers;
 import regfast.internal.ring.Placement;
 
 /**
@@ -249,8 +252,14 @@ final class Machine {
         return isFounded;
     }
 
-    boolean isInRing() {
-        return !owned.isEmpty();
+    boolean holdsKeys() {
+        return !held.ranges().isEmpty();
+    }
+
+    /** Answers the lifecycle. It walks the next ring only while the member announces a weight. */
+    Transfers transfers(Group summary) {
+        boolean isAnnouncing = summary.self().nextWeight() != Fields.NONE;
+        return new Transfers(isAnnouncing && hasCopies(), isFounded(), !canLeave(), progress());
     }
 
     /** Reports whether keys are on their way to or from the member. */
@@ -267,8 +276,8 @@ final class Machine {
     }
 
     /** Reports whether the member holds, sends and expects nothing. */
-    boolean isEmpty() {
-        return held.ranges().isEmpty() && !isBusy();
+    private boolean isEmpty() {
+        return !holdsKeys() && !isBusy();
     }
 
     /** Returns the value of the metadata for a member that has taken its weight. */
@@ -283,7 +292,7 @@ final class Machine {
     }
 
     /** Reports whether no keys count any more. */
-    boolean canLeave() {
+    private boolean canLeave() {
         boolean hasGroupEnded =
                 view.ring().isEmpty() && !hasOther(peer -> peer.isHealthy() && peer.isJoining());
         return hasLeft || isEmpty() || (hasGroupEnded && !isBusy());
@@ -292,7 +301,7 @@ final class Machine {
     /**
      * Reports whether the first copies for the announced changes are complete in both directions.
      */
-    boolean hasCopies() {
+    private boolean hasCopies() {
         Ranges present = owned.plus(held.ranges()).plus(receiving.copied());
         Ranges lacking = view.next().keysOf(self).minus(present);
         return giving.hasSentCopies(view, owned)

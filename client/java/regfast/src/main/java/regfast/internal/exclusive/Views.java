@@ -9,6 +9,7 @@ import java.util.Map;
 import regfast.Member;
 import regfast.RegfastException;
 import regfast.internal.handover.MemberLog;
+import regfast.internal.lifecycle.Fields;
 import regfast.internal.ring.GroupSnapshot;
 import regfast.internal.ring.Ring;
 
@@ -91,7 +92,7 @@ final class Views {
                 member.address(),
                 state,
                 progress != null,
-                ExclusiveHandover.JOINING.equals(progress),
+                Fields.JOINING.equals(progress),
                 member.healthy());
     }
 }

@@ -1,53 +1,53 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.handover;
 
+import java.util.List;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.function.Predicate;
 import regfast.Member;
 import regfast.Service;
-import regfast.Snapshot;
+import regfast.internal.lifecycle.Fields;
+import regfast.internal.lifecycle.Group;
+import regfast.internal.ring.GroupSnapshot;
 
 /** Answers what both handovers ask of a snapshot about one instance of a service. */
 public record Listed(Service service, long instance) {
-    private static final int USUAL_WEIGHT = 1000;
-
     /** The default weight in a group that has come from the Go registry. */
     private static final int MIGRATED_WEIGHT = 10000;
 
-    public boolean isSelf(Member member) {
+    boolean isSelf(Member member) {
         return member.id().equals(service.id()) && member.instance() == instance;
     }
 
-    Optional<Member> self(Snapshot group) {
-        return group.member(service.id()).filter(this::isSelf);
+    /** Summarizes a snapshot for the lifecycle. */
+    public Group.Copy describe(GroupSnapshot group) {
+        Optional<Member> withOwnId = group.member(service.id());
+        List<Member> others =
+                group.members().stream().filter(m -> !m.id().equals(service.id())).toList();
+        return new Group.Copy(
+                group.registryInstance(),
+                defaultWeight(others),
+                withOwnId.filter(this::isSelf).map(Listed::entry).orElse(Group.Entry.UNLISTED),
+                withOwnId.filter(member -> !isSelf(member) && isRunning(member)).isPresent(),
+                others.stream().map(Listed::entry).toList());
     }
 
-    public boolean announces(Snapshot group, int weight) {
-        return self(group).filter(m -> m.nextWeight().equals(OptionalInt.of(weight))).isPresent();
+    private static boolean isRunning(Member member) {
+        return member.state() != Member.State.LEFT && member.state() != Member.State.FAILED;
     }
 
-    /** Returns whether an operator has drained it, so that an announcement has no effect. */
-    public boolean isDrained(Snapshot group) {
-        return self(group).filter(member -> member.reason().equals("drained")).isPresent();
+    private static Group.Entry entry(Member member) {
+        boolean isDrained = member.reason().equals("drained");
+        int next = member.nextWeight().orElse(Fields.NONE);
+        return new Group.Entry(member.healthy(), member.inRing(), isDrained, next);
     }
 
-    public long countOthers(Snapshot group, Predicate<Member> matches) {
-        return group.members().stream()
-                .filter(member -> !member.id().equals(service.id()) && matches.test(member))
-                .count();
-    }
-
-    /**
-     * Returns the weight to announce. Without one of its own, it predicts the registry's choice.
-     */
-    public int firstWeight(Snapshot group) {
+    /** Predicts the registry's choice. */
+    private static int defaultWeight(List<Member> others) {
         Predicate<Member> isActive =
-                member ->
-                        member.state() == Member.State.ALIVE
-                                || member.state() == Member.State.LEAVING;
-        long migrated = countOthers(group, isActive.and(m -> m.weight() == MIGRATED_WEIGHT));
-        boolean isMigrated = 2 * migrated > countOthers(group, isActive);
-        return service.weight().orElse(isMigrated ? MIGRATED_WEIGHT : USUAL_WEIGHT);
+                m -> m.state() == Member.State.ALIVE || m.state() == Member.State.LEAVING;
+        List<Member> active = others.stream().filter(isActive).toList();
+        long migrated = active.stream().filter(m -> m.weight() == MIGRATED_WEIGHT).count();
+        return 2 * migrated > active.size() ? MIGRATED_WEIGHT : Group.USUAL_WEIGHT;
     }
 }

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.lease;
 
+import static java.lang.System.Logger.Level.WARNING;
+
 import java.time.Duration;
-import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
-import java.util.function.Predicate;
-import java.util.function.UnaryOperator;
+import java.util.function.Consumer;
+import java.util.function.Function;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.Service;
@@ -19,41 +19,51 @@ import regfast.internal.Deadline;
 import regfast.internal.Errors;
 import regfast.internal.Listeners;
 import regfast.internal.Threads;
+import regfast.internal.handover.MemberLog;
+import regfast.internal.lifecycle.Fields;
+import regfast.internal.lifecycle.Fields.Weights;
+import regfast.internal.lifecycle.Group;
+import regfast.internal.lifecycle.Lifecycle;
+import regfast.internal.lifecycle.Lifecycle.Phase;
+import regfast.internal.lifecycle.Options;
+import regfast.internal.lifecycle.Transfers;
 
 /**
- * What a member should be, and what the registries have stored of that. A {@link Renewer} sends the
- * difference. No method waits for the network, and no listener runs under its lock.
+ * Runs a member's {@link Lifecycle}, and knows what the registries have stored of its fields. A
+ * {@link Renewer} sends the difference. No method waits for the network. Its monitor is the lease's
+ * lock, under which neither a listener nor the logger runs.
  */
 public final class Lease {
     /** Instances rise within a process, since one that was deleted cannot be used again. */
     private static final AtomicLong LAST_INSTANCE = new AtomicLong();
 
+    /** The parts of a lease that can change. */
+    public record Content(String address, Fields fields) {}
+
     private final Service service;
     private final Threads threads;
     private final Listeners listeners;
+    private final Lifecycle lifecycle;
+    private final long startedAt = System.nanoTime();
     private final long instance =
             LAST_INSTANCE.updateAndGet(last -> Math.max(last + 1, System.currentTimeMillis()));
 
-    private volatile Fields wanted;
-    private Fields tried; // with which the last round has started
-    private Fields stored; // null until a registry has stored the lease
+    private volatile Content wanted;
+    private Content tried; // with which the last round has started
+    private Content stored; // null until a registry has stored the lease
     private Deadline expiry = Deadline.now();
     private Future<?> timer = CompletableFuture.completedFuture(null);
     private RegfastException error = notRegistered("");
-    private int deferrals;
+    private RegfastException refusal; // of the last weights that a registry has refused
+    private String obstacle; // why there can be no handover, or null
 
     Lease(Service service, Threads threads) {
         this.service = service;
         this.threads = threads;
         this.listeners = new Listeners(threads);
-        this.wanted =
-                new Fields(
-                        service.address(),
-                        service.weight().orElse(Fields.UNSET),
-                        service.startUnhealthy() ? Fields.Health.STARTING : Fields.Health.PASSING,
-                        Map.of(),
-                        0,
-                        "");
+        this.lifecycle = new Lifecycle(Options.of(service));
+        this.wanted = new Content(service.address(), lifecycle.fields());
+        step();
     }
 
     static RegfastException notRegistered(String reason) {
@@ -65,41 +75,67 @@ public final class Lease {
     }
 
     /** Returns what the member should have. */
-    public Fields wanted() {
+    public Content wanted() {
         return wanted;
     }
 
-    /** Changes what the member should have, which is sent at once. */
-    public void update(UnaryOperator<Fields> change) {
+    void setAddress(String address) {
+        report(life -> wanted = new Content(address, wanted.fields));
+    }
+
+    /** Reads the lifecycle under the lock. */
+    public synchronized <T> T ask(Function<Lifecycle, T> question) {
+        return question.apply(lifecycle);
+    }
+
+    /** Passes a request or an event to the lifecycle under the lock, and takes a step. */
+    public void report(Consumer<Lifecycle> event) {
         synchronized (this) {
-            Fields next = change.apply(wanted);
-            if (next.equals(wanted)) {
-                return;
-            }
-            wanted = next;
+            checkExpiry();
+            event.accept(lifecycle);
+            step();
         }
         changed();
     }
 
-    /** Keeps the first request back until the returned action runs. Call it before the start. */
-    public synchronized Runnable defer() {
-        deferrals++;
-        AtomicBoolean isReleased = new AtomicBoolean();
-        return () -> {
-            if (!isReleased.getAndSet(true)) {
-                synchronized (this) {
-                    deferrals--;
-                }
-                changed();
-            }
-        };
+    /** Takes a step for a handover, which calls {@link #changed} once it holds no lock. */
+    public synchronized void observe(Group group, Transfers transfers) {
+        checkExpiry();
+        obstacle = group.obstacle();
+        lifecycle.observe(group, transfers);
+        step();
     }
 
-    /** Reports why the first request is kept back. A refusal fails the futures of {@link #when}. */
-    public void explainDelay(RegfastException reason) {
+    /** Is the one place that publishes the lifecycle's fields. */
+    private synchronized void step() {
+        long now = System.nanoTime() - startedAt;
+        int incomplete = lifecycle.incomplete();
+        long due = lifecycle.step(now);
+        wanted = new Content(wanted.address, lifecycle.fields());
+        if (isStored()) {
+            due = Math.min(due, expiry.nanos() - startedAt);
+        }
+        timer.cancel(false);
+        if (due != Lifecycle.NEVER) {
+            timer = threads.schedule(Duration.ofNanos(due - now), () -> report(life -> {}));
+        }
+        if (lifecycle.incomplete() != incomplete) {
+            String reason = obstacle != null ? obstacle : "the time limit has passed";
+            warn("takes its weight although the copies of its handover are incomplete: " + reason);
+        }
+    }
+
+    /** Logs in the pool, because the logger belongs to the application. */
+    private void warn(String text) {
+        threads.callbacks().execute(() -> new MemberLog(service).log(WARNING, text));
+    }
+
+    /** Reports a failed read. A refusal that keeps the member out fails {@link #when}. */
+    public void explainDelay(String context, RegfastException cause) {
         synchronized (this) {
-            if (deferrals > 0 && !hasEnded()) {
-                error = reason;
+            if (Errors.isRefusal(cause) && lifecycle.phase() == Phase.READING) {
+                String text = context + ": " + cause.getMessage();
+                error = new RegfastException(cause.code(), text, cause);
             }
         }
         changed();
@@ -112,10 +148,21 @@ public final class Lease {
 
     /** Returns why the member is not registered, or null. */
     public synchronized RegfastException error() {
+        checkExpiry();
+        return error;
+    }
+
+    /** Is like {@link #error}, but also reports a refused weight of a registered member. */
+    synchronized RegfastException errorOrRefusal() {
+        return error() == null && lifecycle.isRefused() ? refusal : error;
+    }
+
+    /** The timer is due at the same time, so a step follows. */
+    private void checkExpiry() {
         if (isStored() && expiry.hasPassed()) {
             error = lost("");
+            lifecycle.lost();
         }
-        return error;
     }
 
     private RegfastException lost(String reason) {
@@ -128,28 +175,26 @@ public final class Lease {
         return error == null || error.code() == Code.STANDBY;
     }
 
+    public synchronized boolean hasLeft() {
+        return lifecycle.phase() == Phase.LEFT;
+    }
+
     public synchronized boolean hasEnded() {
         return Errors.is(error, Code.CLOSED) || Errors.is(error, Code.DELETED);
     }
 
     /** Returns whether the member is listed with all that it should have. */
-    public synchronized boolean isRegistered() {
-        return error() == null && wanted.equals(stored);
+    synchronized boolean isRegistered() {
+        // An unhealthy member may have to wait for ever, and has no keys anyway.
+        boolean awaitsWeight = lifecycle.isStarting() && lifecycle.isHealthy();
+        return !awaitsWeight && errorOrRefusal() == null && wanted.equals(stored);
     }
 
-    /** Returns whether the member is listed, and is healthy. */
-    public synchronized boolean isReady() {
-        return error() == null && wanted.health().isHealthy();
-    }
-
-    /** Returns whether a registry has the lease, if only as a standby, with certain fields. */
-    public synchronized boolean hasStored(Predicate<Fields> condition) {
-        return (error() == null || isStored()) && condition.test(stored);
-    }
-
-    /** Returns whether clients may be sending requests to this process. */
-    public synchronized boolean mayOwnKeys() {
-        return stored != null && !hasEnded() && !Errors.is(error, Code.STANDBY);
+    /** Also counts the lease of a standby. Throws a RegfastException once the member leaves. */
+    synchronized boolean hasStored(int weight) {
+        lifecycle.checkOpen();
+        checkExpiry();
+        return isStored() && stored.fields.weights().equals(Weights.of(weight));
     }
 
     /**
@@ -168,8 +213,12 @@ public final class Lease {
     }
 
     private synchronized void throwIfRefused() {
+        if (isStored() && lifecycle.isRefused()) {
+            throw refusal;
+        }
+        boolean hasTried = lifecycle.phase() == Phase.READING || wanted.equals(tried);
         boolean isRefused = Errors.isRefusal(error) || Errors.is(error, Code.LIMIT);
-        if (hasEnded() || (isRefused && (deferrals > 0 || wanted.equals(tried)))) {
+        if (hasEnded() || (isRefused && hasTried)) {
             throw error;
         }
     }
@@ -182,9 +231,9 @@ public final class Lease {
         listeners.fire();
     }
 
-    /** Waits until the first request may be sent. */
-    synchronized void awaitRelease() throws InterruptedException {
-        while (deferrals > 0) {
+    /** Waits until there is something to send. A member that has left sends no first request. */
+    synchronized void awaitFields() throws InterruptedException {
+        while (lifecycle.phase() == Phase.READING || (hasLeft() && tried == null)) {
             wait();
         }
     }
@@ -198,7 +247,7 @@ public final class Lease {
     }
 
     /** Records a round that has ended with a reply to a write. */
-    void recordReceipt(Fields first, Fields written, Deadline sent, Writes.Receipt receipt) {
+    void recordReceipt(Content first, Content written, Deadline sent, Writes.Receipt receipt) {
         synchronized (this) {
             if (hasEnded()) {
                 return;
@@ -215,14 +264,35 @@ public final class Lease {
                                         Code.DELETED, "the member was deleted at a registry");
                         default -> null;
                     };
-            timer.cancel(false);
-            timer = threads.schedule(expiry.remaining().plus(Duration.ofMillis(1)), this::changed);
+            if (isStored()) {
+                lifecycle.stored(written.fields.weights(), error != null);
+            } else {
+                lifecycle.deleted();
+            }
+            step();
         }
         changed();
     }
 
+    /**
+     * Records a write that exceeds a limit, and returns whether there are other weights to send.
+     */
+    boolean fallBack(Weights refused, RegfastException reason) {
+        synchronized (this) {
+            boolean wasRefused = lifecycle.isRefused();
+            refusal = reason;
+            lifecycle.refused(refused);
+            step();
+            if (lifecycle.isRefused() && !wasRefused) {
+                warn("keeps its previous weight: " + reason.getMessage());
+            }
+        }
+        changed();
+        return !wanted.fields.weights().equals(refused);
+    }
+
     /** Records a round in which no registry has stored the write. */
-    void recordFailure(Fields first, RegfastException failure, boolean isRefusedByAll) {
+    void recordFailure(Content first, RegfastException failure, boolean isRefusedByAll) {
         synchronized (this) {
             if (hasEnded()) {
                 return;
@@ -237,6 +307,10 @@ public final class Lease {
             } else if (expiry.hasPassed()) {
                 error = lost(": " + failure.getMessage());
             }
+            if (!isStored()) {
+                lifecycle.lost();
+            }
+            step();
         }
         changed();
     }

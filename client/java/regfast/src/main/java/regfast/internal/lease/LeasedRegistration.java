@@ -33,6 +33,10 @@ import regfast.internal.exclusive.Reply;
 import regfast.internal.handover.Admissions;
 import regfast.internal.handover.Ownerships;
 import regfast.internal.handover.WarmHandover;
+import regfast.internal.lifecycle.Fields;
+import regfast.internal.lifecycle.Lifecycle;
+import regfast.internal.lifecycle.Lifecycle.Outcome;
+import regfast.internal.lifecycle.Lifecycle.Phase;
 import regfast.internal.load.LoadReporter;
 import regfast.internal.net.Cluster;
 import regfast.internal.net.Credentials;
@@ -63,8 +67,7 @@ public final class LeasedRegistration implements Registration {
 
     private final AtomicBoolean isClosing = new AtomicBoolean();
     private final CompletableFuture<Optional<RegfastException>> closed = new CompletableFuture<>();
-    private CompletableFuture<Void> lastStep = CompletableFuture.completedFuture(null);
-    private CompletableFuture<Void> shutdown;
+    private CompletableFuture<Void> lastChange = CompletableFuture.completedFuture(null);
     private volatile GroupWatch watch;
 
     public LeasedRegistration(
@@ -114,8 +117,7 @@ public final class LeasedRegistration implements Registration {
             exclusive.start();
         }
         tasks.add(threads.submit(address::awaitServer));
-        load.start();
-        renewer.start();
+        renewer.start(load::inherit);
     }
 
     @Override
@@ -130,20 +132,12 @@ public final class LeasedRegistration implements Registration {
 
     @Override
     public CompletableFuture<Void> registered() {
-        return lease.when(() -> !awaitsFirstWeight() && lease.isRegistered());
-    }
-
-    /** An unhealthy member may have to wait for ever, and has no keys anyway. */
-    private boolean awaitsFirstWeight() {
-        boolean isStarting =
-                (warm != null && warm.isStarting())
-                        || (exclusive != null && exclusive.isStarting());
-        return isStarting && lease.wanted().health().isHealthy();
+        return lease.when(lease::isRegistered);
     }
 
     @Override
     public Optional<RegfastException> error() {
-        return Optional.ofNullable(lease.error());
+        return Optional.ofNullable(lease.errorOrRefusal());
     }
 
     @Override
@@ -252,7 +246,7 @@ public final class LeasedRegistration implements Registration {
 
     @Override
     public void setHealthy() {
-        if (!lease.wanted().health().isHealthy()) {
+        if (!lease.ask(Lifecycle::isHealthy)) {
             address.forgetServer();
         }
         setHealth(Fields.Health.PASSING);
@@ -265,31 +259,28 @@ public final class LeasedRegistration implements Registration {
     }
 
     private void setHealth(Fields.Health health) {
-        if (slowStart != null) {
-            slowStart.setHealth(health);
-        } else {
-            lease.update(fields -> fields.withHealth(health));
-        }
+        lease.report(
+                life -> {
+                    if (slowStart != null && health.isHealthy() != life.isHealthy()) {
+                        slowStart.changeHealth(health.isHealthy());
+                    }
+                    life.setHealth(health);
+                });
     }
 
     @Override
-    public CompletableFuture<Void> setWeight(int weight) {
+    public synchronized CompletableFuture<Void> setWeight(int weight) {
         Checks.range("weight", weight, 0, 65535);
-        return enqueue(() -> changeWeight(weight));
+        lastChange = runAfter(lastChange, () -> changeWeight(weight));
+        return threads.inPool(lastChange);
     }
 
     private void changeWeight(int weight) throws InterruptedException {
-        if (slowStart != null) {
-            slowStart.turnOff(weight);
-        } else if (warm != null) {
-            warm.setWeight(weight);
-        } else if (exclusive != null) {
-            exclusive.setWeight(weight);
-        } else {
-            lease.update(fields -> fields.withWeights(weight, Fields.UNSET));
-        }
-        CompletableFuture<Void> stored =
-                lease.when(() -> lease.hasStored(f -> f.weight() == weight && f.nextWeight() < 0));
+        lease.report(life -> life.setWeight(weight, true));
+        lease.await(
+                () -> lease.ask(life -> life.phase() != Phase.ANNOUNCING || life.isRefused()),
+                Deadline.never());
+        CompletableFuture<Void> stored = lease.when(() -> lease.hasStored(weight));
         Errors.await(threads.limit(stored, client.timeout(), () -> notStored(weight)));
     }
 
@@ -301,46 +292,37 @@ public final class LeasedRegistration implements Registration {
     }
 
     @Override
-    public synchronized CompletableFuture<Void> shutdown() {
-        if (shutdown == null) {
-            shutdown = enqueue(this::drainAndClose);
-        }
-        return threads.inPool(shutdown);
+    public CompletableFuture<Void> shutdown() {
+        lease.report(
+                life -> life.leave(service.drainDelay().toNanos(), client.timeout().toNanos()));
+        return runAfter(CompletableFuture.completedFuture(null), this::closeAfterLeaving);
     }
 
-    private void drainAndClose() throws InterruptedException {
-        RegfastException failure = null;
+    private void closeAfterLeaving() throws InterruptedException {
         try {
-            if (exclusive != null) {
-                failure = exclusive.drain();
-            } else if (lease.mayOwnKeys()) {
-                failure = drain();
-            }
+            lease.await(lease::hasLeft, Deadline.never());
         } finally {
             close();
         }
-        failure = closed.join().orElse(failure);
+        RegfastException failure = closed.join().orElse(null);
+        Outcome outcome = lease.ask(Lifecycle::outcome);
+        if (outcome == Outcome.CRASHED) {
+            String text = "the member has left without handing over all keys; see its log";
+            throw new RegfastException(Code.UNAVAILABLE, text, failure);
+        }
         if (failure != null && failure.code() != Code.CLOSED) {
             throw failure;
         }
-    }
-
-    /** Returns the error if the weight has not been stored, or null. */
-    private RegfastException drain() throws InterruptedException {
-        RegfastException failure = null;
-        try {
-            changeWeight(0);
-        } catch (RegfastException e) {
-            failure = e;
+        if (outcome == Outcome.UNCONFIRMED) {
+            String text = "the member has left, but no registry has confirmed its drain in time";
+            throw new RegfastException(Code.UNAVAILABLE, text);
         }
-        lease.await(lease::hasEnded, Deadline.after(service.drainDelay()));
-        return failure;
     }
 
-    /** Runs steps one at a time, in the order of the calls. */
-    private synchronized CompletableFuture<Void> enqueue(Step step) {
-        lastStep =
-                lastStep.handleAsync(
+    /** Runs a step in the pool, once another has ended in any way. */
+    private CompletableFuture<Void> runAfter(CompletableFuture<Void> earlier, Step step) {
+        CompletableFuture<Void> result =
+                earlier.handleAsync(
                         (value, earlierError) -> {
                             try {
                                 step.run();
@@ -351,7 +333,7 @@ public final class LeasedRegistration implements Registration {
                             }
                         },
                         threads.callbacks());
-        return threads.inPool(lastStep);
+        return threads.inPool(result);
     }
 
     @Override
@@ -364,13 +346,17 @@ public final class LeasedRegistration implements Registration {
         boolean wasInterrupted = Thread.interrupted();
         RegfastException failure = null;
         try {
+            if (exclusive != null) {
+                exclusive.close();
+            } else {
+                lease.report(Lifecycle::close);
+            }
             tasks.forEach(Task::stop);
             load.stop();
             if (warm != null) {
                 warm.close();
             }
-            boolean hasCrashed = exclusive != null && !exclusive.close();
-            renewer.leave(hasCrashed);
+            renewer.leave(lease.ask(Lifecycle::outcome) == Outcome.CRASHED);
         } catch (RegfastException e) {
             failure = e;
             String consequence = " stays listed until its lease expires: ";

@@ -103,7 +103,7 @@ final class OwnAddress {
             }
             choosePreferred();
             String address = HostPort.of(findServer(), given.port()).toString();
-            lease.update(fields -> fields.withAddress(address));
+            lease.setAddress(address);
             return true;
         } finally {
             lock.unlock();

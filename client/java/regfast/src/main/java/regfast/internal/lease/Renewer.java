@@ -19,6 +19,7 @@ import regfast.internal.Deadline;
 import regfast.internal.Durations;
 import regfast.internal.Errors;
 import regfast.internal.Task;
+import regfast.internal.lease.Lease.Content;
 import regfast.internal.net.Cluster;
 import regfast.internal.net.Connection;
 import regfast.internal.net.Outcome;
@@ -40,7 +41,7 @@ final class Renewer {
     /** Covers connecting to a distant registry, and its 500 ms of waiting for a majority. */
     private static final Duration SETTLE_DELAY = Duration.ofMillis(1500);
 
-    private record Write(Fields fields, long sequence, Deadline sent, Writes.Receipt receipt) {}
+    private record Write(Content content, long sequence, Deadline sent, Writes.Receipt receipt) {}
 
     private final Cluster cluster;
     private final Service service;
@@ -65,20 +66,26 @@ final class Renewer {
         this.address = address;
     }
 
-    void start() {
-        task = cluster.threads().submit(() -> Errors.repeat(this::renew));
+    /** Starts to renew, after a preparation that may wait. */
+    void start(Errors.Round preparation) {
+        task = cluster.threads().submit(() -> run(preparation));
+    }
+
+    private void run(Errors.Round preparation) {
+        Errors.repeat(preparation);
+        Errors.repeat(this::renew);
     }
 
     /** Renews once, waits until the next renewal is due, and returns whether there will be one. */
     private boolean renew() throws InterruptedException {
-        lease.awaitRelease();
-        Fields first = lease.wanted();
+        lease.awaitFields();
+        Content first = lease.wanted();
         followToken();
         Search<Write> search = newSearch(service.ttl().dividedBy(2), this::compete);
         Outcome<Write> outcome = adopt(search, search.run());
         Write write = outcome.value();
         if (outcome.error() == null) {
-            lease.recordReceipt(first, write.fields, write.sent, write.receipt);
+            lease.recordReceipt(first, write.content, write.sent, write.receipt);
         } else {
             lease.recordFailure(first, outcome.failure(), search.isRefusedByAll());
         }
@@ -99,7 +106,7 @@ final class Renewer {
         }
         if (outcome.error() == null) {
             lease.await(
-                    () -> !lease.wanted().equals(write.fields) || !Connection.isOpen(held),
+                    () -> !lease.wanted().equals(write.content) || !Connection.isOpen(held),
                     write.sent.plus(interval));
         } else if (Errors.is(outcome.error(), Code.LIMIT)) { // a lower weight may fit the quota
             lease.await(() -> !lease.wanted().equals(first), Deadline.after(interval));
@@ -197,13 +204,17 @@ final class Renewer {
         }
     }
 
+    /**
+     * Sends the latest fields. If a quota refuses their weights, the fallback follows on the same
+     * connection, so that the lease stays held and does not wait for the other registries.
+     */
     private Outcome<Write> put(Connection connection, boolean hold, Deadline deadline)
             throws IOException, InterruptedException {
         address.update(connection);
-        Fields fields;
+        Content content;
         long number;
         synchronized (this) { // a greater number must not have older fields
-            fields = lease.wanted();
+            content = lease.wanted();
             number = sequence.incrementAndGet();
         }
         boolean isOld = connection.isForOldRegistry();
@@ -212,9 +223,15 @@ final class Renewer {
             LOG.log(WARNING, name() + " cannot rebalance; upgrade " + registry + " to release 0.2");
         }
         Deadline sent = Deadline.now();
-        byte[] request = writes.register(fields, number, hold, isOld);
+        byte[] request = writes.register(content.address(), content.fields(), number, hold, isOld);
         Reply reply = connection.call(Op.REGISTER, request, deadline);
-        return outcome(connection, new Write(fields, number, sent, Writes.receipt(reply.result())));
+        if (reply.error().orElse(null) instanceof RegfastException refusal
+                && refusal.code() == Code.LIMIT
+                && lease.fallBack(content.fields().weights(), refusal)) {
+            return put(connection, hold, deadline);
+        }
+        return outcome(
+                connection, new Write(content, number, sent, Writes.receipt(reply.result())));
     }
 
     /** A write that other registries should get too counts like an answer of one that is alone. */

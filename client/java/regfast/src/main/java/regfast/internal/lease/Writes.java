@@ -10,8 +10,11 @@ import regfast.Service;
 import regfast.internal.Checks;
 import regfast.internal.Errors;
 import regfast.internal.Names;
+import regfast.internal.exclusive.ExclusiveHandover;
+import regfast.internal.lifecycle.Fields;
 import regfast.internal.wire.Decoder;
 import regfast.internal.wire.Encoder;
+import regfast.internal.wire.ListedMember;
 
 /** Encodes REGISTER and DEREGISTER for one instance of a service, and decodes their replies. */
 record Writes(Service service, long instance) {
@@ -34,25 +37,26 @@ record Writes(Service service, long instance) {
     record Receipt(Result result, String message) {}
 
     /** The last argument omits what release 0.1.0 refuses. */
-    byte[] register(Fields fields, long sequence, boolean hold, boolean isForOldRegistry) {
-        boolean hasLoad = fields.load() != 0 || !fields.disabledPoints().isEmpty();
+    byte[] register(
+            String address, Fields fields, long sequence, boolean hold, boolean isForOldRegistry) {
+        boolean hasLoad = !fields.load().equals(Fields.Load.UNREPORTED);
         int flags = hold ? HOLD : 0;
-        flags |= fields.weight() != Fields.UNSET ? HAS_WEIGHT : 0;
+        flags |= fields.weights().weight() != Fields.DEFAULT ? HAS_WEIGHT : 0;
         flags |= fields.health().isHealthy() ? 0 : UNHEALTHY;
         if (!isForOldRegistry) {
             // This is sent without HOLD too, so that a first request finds an older registry.
             flags |= HOLD_UNCONFIRMED;
             flags |= hasLoad ? HAS_LOAD : 0;
         }
-        Encoder out = identity().name(fields.address()).u64(sequence).u8(flags);
-        out.u16(Math.max(fields.weight(), 0));
+        Encoder out = identity().name(address).u64(sequence).u8(flags);
+        out.u16(Math.max(fields.weights().weight(), 0));
         out.u16((int) service.ttl().toSeconds()).u16((int) service.closeGrace().toSeconds());
         out.u32(0).u32(0).u8(0).u8(0); // the settings of a check by the registry, which is off
         out.u8(fields.health().failure()).name("");
         out.name(service.placement()).name(service.hashKey()).name(fields.health().output());
         if ((flags & HAS_LOAD) != 0) {
-            byte[] digits = Names.bytes(fields.disabledPoints());
-            out.u64(fields.load()).u16(digits.length).bytes(digits);
+            byte[] digits = Names.bytes(fields.load().disabledPoints());
+            out.u64(fields.load().perMinute()).u16(digits.length).bytes(digits);
         }
         metadata(fields).forEach((key, value) -> out.bytes(Names.bytes(key + "=" + value + "\n")));
         return out.toBytes();
@@ -61,7 +65,15 @@ record Writes(Service service, long instance) {
     private Map<String, String> metadata(Fields fields) {
         Map<String, String> pairs = new TreeMap<>(Names.BYTEWISE);
         pairs.putAll(service.metadata());
-        pairs.putAll(fields.metadata());
+        if (fields.weights().next() != Fields.NONE) {
+            pairs.put(ListedMember.NEXT_WEIGHT_KEY, String.valueOf(fields.weights().next()));
+        }
+        if (fields.weights().slowStartPercent() != 0) {
+            pairs.put(SlowStart.PERCENT_KEY, String.valueOf(fields.weights().slowStartPercent()));
+        }
+        if (!fields.status().isEmpty()) {
+            pairs.put(ExclusiveHandover.METADATA_KEY, fields.status());
+        }
         if (pairs.size() > Checks.MAX_METADATA_PAIRS
                 || Checks.sizeOf(pairs) > Checks.MAX_METADATA_SIZE) {
             // An application may use all the room, and only an operator's weight needs this pair.

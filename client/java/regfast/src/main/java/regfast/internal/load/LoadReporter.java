@@ -20,6 +20,7 @@ import regfast.internal.Errors;
 import regfast.internal.Task;
 import regfast.internal.Threads;
 import regfast.internal.lease.Lease;
+import regfast.internal.lifecycle.Fields.Load;
 import regfast.internal.ring.GroupSnapshot;
 import regfast.internal.watch.GroupWatch;
 
@@ -60,29 +61,36 @@ public final class LoadReporter {
     }
 
     /**
-     * Is called before the lease's first request. Without rebalancing, the first cost starts it.
+     * Starts a member that rebalances, before the lease's first request. Any other starts with its
+     * first cost. Returns false, because it needs no second round.
      */
-    public void start() {
-        if (service.rebalance()) {
-            Runnable release = lease.defer();
-            startOnce(() -> run(release));
+    public boolean inherit() throws InterruptedException {
+        try {
+            if (service.rebalance()) {
+                String disabled = inheritedPoints(watch.get());
+                lease.report(life -> life.setLoad(new Load(0, disabled)));
+                startOnce(disabled);
+            }
+        } catch (RegfastException closed) {
+            // The registration is being closed.
         }
+        return false;
     }
 
     /** Counts a request for the key with a position in v2. */
     public void served(long position, int cost) {
-        if (!hasStarted) {
-            startOnce(() -> run(() -> {}));
+        if (!hasStarted && !service.rebalance()) {
+            startOnce("");
         }
         if (cost > 0) {
             meter.add(position, Math.min(cost, MAX_COST));
         }
     }
 
-    private synchronized void startOnce(Runnable rounds) {
+    private synchronized void startOnce(String inherited) {
         if (!hasStarted) {
             hasStarted = true;
-            task = threads.submit(rounds);
+            task = threads.submit(() -> runRounds(inherited));
         }
     }
 
@@ -95,22 +103,6 @@ public final class LoadReporter {
         }
         if (running != null) {
             running.stop();
-        }
-    }
-
-    private void run(Runnable releaseLease) {
-        try {
-            try {
-                if (service.rebalance()) {
-                    String disabled = inheritedPoints(watch.get());
-                    lease.update(fields -> fields.withLoad(0, disabled));
-                }
-            } finally {
-                releaseLease.run();
-            }
-            runRounds();
-        } catch (InterruptedException | RegfastException closed) {
-            // The registration is being closed.
         }
     }
 
@@ -136,10 +128,9 @@ public final class LoadReporter {
                 .orElse("");
     }
 
-    private void runRounds() {
+    private void runRounds(String inherited) {
         long holdRounds =
                 service.rebalanceHold().minusNanos(1).dividedBy(service.loadInterval()) + 1;
-        String inherited = lease.wanted().disabledPoints();
         var balancer = new Balancer(meter, inherited, holdRounds, new SplittableRandom());
         roundStart = System.nanoTime();
         Errors.repeat(() -> runRound(balancer));
@@ -152,7 +143,7 @@ public final class LoadReporter {
         double minutes = (double) (now - roundStart) / NANOS_PER_MINUTE;
         roundStart = now;
         balancer.round(minutes, view());
-        lease.update(fields -> fields.withLoad(balancer.report(), balancer.disabledPoints()));
+        lease.report(life -> life.setLoad(new Load(balancer.report(), balancer.disabledPoints())));
         return !lease.hasEnded();
     }
 

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static regfast.internal.exclusive.World.HOP;
 import static regfast.internal.exclusive.World.KEYS;
 import static regfast.internal.exclusive.World.LIMIT;
 import static regfast.internal.exclusive.World.position;
 
+import java.util.ArrayList;
 import java.util.BitSet;
 import java.util.HashSet;
 import java.util.List;
@@ -14,23 +16,34 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.function.Consumer;
 import regfast.Exclusive.Reason;
+import regfast.RegfastException;
 import regfast.internal.exclusive.World.Listing;
+import regfast.internal.lifecycle.Fields;
+import regfast.internal.lifecycle.Group;
+import regfast.internal.lifecycle.Lifecycle;
+import regfast.internal.lifecycle.Options;
 import regfast.internal.ring.Placement;
 
-/** The host of a machine in a {@link World}, with a counter for each key. */
+/**
+ * The host of a machine in a {@link World}, with a counter for each key. Its lifecycle carries a
+ * shape as a weight that is greater by one, so that OUT is the weight 0.
+ */
 final class SimulatedMember implements Host {
+    private static final long DRAIN_DELAY = 50 * HOP;
+
     final Name name;
     final Machine machine;
     final int[] counts = new int[KEYS];
     final boolean[] wasReset = new boolean[KEYS]; // moves with the count
     final int[] requests = new int[KEYS];
     boolean isDead;
-    boolean isIdle; // it is neither joining, nor leaving, nor changing its points
     long pausedUntil;
 
     private final World world;
     private final Set<Outgoing> aborted = new HashSet<>();
-    private Listing listing = new Listing(this, Peer.State.RUNNING, true, Listing.OUT, Listing.OUT);
+    private final Lifecycle life;
+    private Group group = Group.UNREAD;
+    private Listing listing;
     private Map<String, Listing> copy = Map.of();
     private List<SimulatedMember> owners = List.of();
     private Arcs ring = Arcs.EMPTY;
@@ -43,6 +56,8 @@ final class SimulatedMember implements Host {
         this.world = world;
         this.name = name;
         machine = new Machine(this, "group", name, LIMIT);
+        boolean hasFirstCopies = world.random.nextBoolean();
+        life = new Lifecycle(new Options(1, true, hasFirstCopies, LIMIT, 0, false));
     }
 
     Peer peer(Peer.State state, boolean isJoining) {
@@ -51,47 +66,36 @@ final class SimulatedMember implements Host {
 
     void join() {
         observe(world.registry);
-        if (!machine.isFounded()) {
-            world.store(listing);
-        }
-        world.when(this, machine::isFounded, () -> change(0, () -> isIdle = true));
     }
 
-    /** Takes a shape, and half of the time waits for first copies before. */
-    void change(int shape, Runnable then) {
-        isIdle = false;
-        Listing old = world.registry.get(name.id());
-        boolean replaces = old != null && old.member() != this;
-        long deadline = world.now + (replaces || world.random.nextBoolean() ? 0 : LIMIT / 5);
-        if (deadline > world.now) {
-            store(new Listing(this, Peer.State.RUNNING, listing.joining(), listing.shape(), shape));
-        }
-        world.when(
-                this,
-                () -> world.now >= deadline || (isListed() && machine.hasCopies()),
-                () -> {
-                    store(new Listing(this, Peer.State.RUNNING, false, shape, shape));
-                    then.run();
-                });
+    /** Returns whether it is neither joining, nor leaving, nor changing its points. */
+    boolean isIdle() {
+        return life.phase() == Lifecycle.Phase.SERVING;
     }
 
-    private boolean isListed() {
-        return listing.equals(copy.get(name.id()));
+    void change(int shape) {
+        life.setWeight(shape + 1, true);
+        step();
     }
 
+    /** Also asks for a weight during the drain. */
     void leave() {
-        change(Listing.OUT, () -> world.after(50 * HOP, this, this::deregister));
+        life.leave(DRAIN_DELAY, 0);
+        step();
+        world.after(
+                world.random.nextLong(DRAIN_DELAY),
+                this,
+                () -> assertThrows(RegfastException.class, () -> change(0)));
     }
 
     private void deregister() {
-        world.when(
-                this,
-                () -> !machine.isInRing() && machine.canLeave(),
-                () -> {
-                    machine.leave();
-                    isDead = true;
-                    world.store(ended(Peer.State.LEFT));
-                });
+        boolean hasCrashed = life.outcome() == Lifecycle.Outcome.CRASHED;
+        if (hasCrashed && !world.hasFaults) {
+            world.errors.add("a member has left with keys");
+        }
+        machine.leave();
+        isDead = true;
+        world.store(ended(hasCrashed ? Peer.State.FAILED : Peer.State.LEFT));
     }
 
     void crash() {
@@ -107,12 +111,32 @@ final class SimulatedMember implements Host {
     }
 
     private Listing ended(Peer.State state) {
-        return new Listing(this, state, false, Listing.OUT, Listing.OUT);
+        return new Listing(this, state, false, Listing.OUT, Listing.NONE);
     }
 
-    private void store(Listing next) {
+    /** Writes the lifecycle's fields if they have changed. */
+    private void publish() {
+        Fields.Weights weights = life.fields().weights();
+        boolean isJoining = life.fields().status().equals(Fields.JOINING);
+        Listing next =
+                new Listing(
+                        this,
+                        Peer.State.RUNNING,
+                        isJoining,
+                        weights.weight() - 1,
+                        weights.next() - 1);
+        if (next.equals(listing)) {
+            return;
+        }
         listing = next;
         world.store(next);
+        world.after(
+                world.delay(),
+                this,
+                () -> {
+                    life.stored(weights, world.registry.get(name.id()).member() != this);
+                    step();
+                });
     }
 
     void update() {
@@ -132,6 +156,7 @@ final class SimulatedMember implements Host {
 
     private void observe(Map<String, Listing> next) {
         copy = next;
+        group = new Group(describeCopy(), false, null);
         if (!owners.equals(world.owners(copy, false))) {
             owners = world.owners(copy, false);
             ring = World.arcs(owners);
@@ -143,8 +168,33 @@ final class SimulatedMember implements Host {
         step();
     }
 
+    private Group.Copy describeCopy() {
+        Group.Entry self = Group.Entry.UNLISTED;
+        boolean hasTwin = false;
+        List<Group.Entry> others = new ArrayList<>();
+        for (Listing listed : copy.values()) {
+            var entry =
+                    new Group.Entry(true, listed.shape() != Listing.OUT, false, listed.next() + 1);
+            if (listed.member() == this) {
+                self = entry;
+            } else if (listed.member().name.id().equals(name.id())) {
+                hasTwin = listed.state() == Peer.State.RUNNING;
+            } else {
+                others.add(entry);
+            }
+        }
+        return new Group.Copy(1, Group.USUAL_WEIGHT, self, hasTwin, others);
+    }
+
     void step() {
-        long due = machine.step(world.now);
+        long transfersDue = machine.step(world.now);
+        life.observe(group, machine.transfers(group));
+        long due = Math.min(transfersDue, life.step(world.now));
+        if (life.phase() == Lifecycle.Phase.LEFT) {
+            deregister();
+            return;
+        }
+        publish();
         if (due < wakeAt || wakeAt <= world.now) {
             wakeAt = due;
             world.after(

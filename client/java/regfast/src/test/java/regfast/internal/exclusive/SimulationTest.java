@@ -39,12 +39,12 @@ class SimulationTest {
         }
         SimulatedMember member = running.get(0);
         boolean keepsRing = id.equals("a") && !event.equals("points");
-        if (!member.isIdle || member.pausedUntil > world.now - 50 * HOP || keepsRing) {
+        if (!member.isIdle() || member.pausedUntil > world.now - 50 * HOP || keepsRing) {
             return;
         }
         switch (event) {
             case "leave" -> member.leave();
-            case "points" -> member.change(world.random.nextInt(256), () -> member.isIdle = true);
+            case "points" -> member.change(world.random.nextInt(256));
             case "pause" -> member.pausedUntil = world.now + LIMIT / 4;
             case "crash" -> member.crash();
             case "freeze" -> member.freeze();
@@ -113,7 +113,7 @@ class SimulationTest {
         World world = withStuckRequest();
         SimulatedMember a = world.members.get(0);
         SimulatedMember b = world.start("b");
-        a.change(255, () -> {});
+        a.change(255);
         world.run(3 * LIMIT);
         assertEquals(List.of(b), world.holding(0));
         b.leave();
@@ -127,7 +127,7 @@ class SimulationTest {
         World world = withStuckRequest();
         SimulatedMember a = world.members.get(0);
         SimulatedMember b = world.start("b");
-        a.change(255, () -> {});
+        a.change(255);
         world.when(null, () -> !a.holds(0), b::crash);
         world.run(3 * LIMIT);
         assertOnlyTheStuckKeyIsMissing(world, a);

@@ -28,6 +28,7 @@ final class World {
     /** A member as the registry has it. The shapes are bitmaps of disabled points, or OUT. */
     record Listing(SimulatedMember member, Peer.State state, boolean joining, int shape, int next) {
         static final int OUT = -1;
+        static final int NONE = -2; // no next shape is announced
     }
 
     private record Event(long time, long number, SimulatedMember actor, Runnable action) {}
@@ -127,7 +128,7 @@ final class World {
             if (listing == null || listing.state() != Peer.State.RUNNING) {
                 continue;
             }
-            int shape = isNext ? listing.next() : listing.shape();
+            int shape = isNext && listing.next() != Listing.NONE ? listing.next() : listing.shape();
             if ((shape >> key & 1) == 0) {
                 return listing.member();
             }

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: MIT
+package regfast.programs;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.ByteArrayInputStream;
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import regfast.Client;
+import regfast.Exclusive;
+import regfast.Keys;
+import regfast.Registration;
+import regfast.Service;
+
+/** An exclusive member whose state is a set of keys. Its transfers stay within the process. */
+final class KeepingMember implements Exclusive.Store {
+    private static final Map<String, Registration> BY_ADDRESS = new ConcurrentHashMap<>();
+
+    final Set<String> entries = ConcurrentHashMap.newKeySet();
+    final Registration registration;
+
+    KeepingMember(Client client, Service.Builder service) {
+        service.exclusive(Exclusive.builder(this).sender(KeepingMember::send).build());
+        service.handoverTimeout(Duration.ofMinutes(10)).ttl(Duration.ofMinutes(10));
+        registration = client.register(service.build());
+        BY_ADDRESS.put(registration.address(), registration);
+    }
+
+    private static String send(String group, String address, Exclusive.Message message)
+            throws IOException {
+        Registration receiver = BY_ADDRESS.get(address);
+        if (receiver == null) {
+            throw new IOException("no member of " + group + " is at " + address + " yet");
+        }
+        var out = new ByteArrayOutputStream();
+        message.writeTo(out);
+        return receiver.receive(new ByteArrayInputStream(out.toByteArray()));
+    }
+
+    @Override
+    public void pack(Keys keys, Exclusive.Sink sink) throws IOException {
+        for (String key : entries) {
+            if (keys.includes(key)) {
+                sink.add(key, new byte[1]);
+            }
+        }
+    }
+
+    @Override
+    public void install(byte[] key, byte[] value) {
+        entries.add(new String(key, UTF_8));
+    }
+
+    @Override
+    public void drop(Keys keys) {
+        entries.removeIf(keys::includes);
+    }
+}
