@@ -34,6 +34,7 @@ static struct rf_handover *handover;
 static struct {
     atomic_int state;
     atomic_int announce_code;
+    atomic_int weight_code;
     atomic_int announced; /* NONE: not yet */
     atomic_int taken;
     atomic_int calls[128]; /* of `send`, by receiver */
@@ -96,7 +97,7 @@ static int note_weights(void *context, const struct rf_lifecycle *life, unsigned
                                                             : weights.weight;
     }
     if (weights.next_weight == NONE) {
-        return 0;
+        return (parts & RF_PUBLISH_WEIGHT) != 0 ? seen.weight_code : 0;
     }
     seen.announced = weights.next_weight;
     return seen.announce_code;
@@ -382,6 +383,18 @@ static void member_that_leaves_accepts_no_weight(void **state)
     assert_int_equal(end_stop(thread), 0);
 }
 
+/* Beside a Go registry, that error makes the member leave first and wait afterwards. */
+static void rejected_weights_are_undone_so_that_a_drain_is_rejected_too(void **state)
+{
+    (void)state;
+    start_among("a", PATIENT_MS);
+    assert_int_equal(rf_runner_set_weight(runner, WEIGHT, false, NULL), 0);
+    seen.announce_code = seen.weight_code = -EPERM;
+    assert_int_equal(rf_runner_set_weight(runner, 0, false, NULL), -EPERM);
+    assert_int_equal(rf_runner_set_weight(runner, 0, true, NULL), -EPERM);
+    assert_int_equal(rf_runner_leave(runner, PATIENT_MS), -EPERM);
+}
+
 static void members_that_all_stop_wait_for_nothing(void **state)
 {
     (void)state;
@@ -462,6 +475,7 @@ int main(int argc, char **argv)
         TEST(receiver_that_hangs_leaves_time_for_the_others),
         TEST(last_owner_stays_until_the_joiner_has_its_weight),
         TEST(member_that_leaves_accepts_no_weight),
+        TEST(rejected_weights_are_undone_so_that_a_drain_is_rejected_too),
         TEST(members_that_all_stop_wait_for_nothing),
         TEST(next_owner_is_the_owner_after_the_change),
         TEST(wrong_options_are_named),

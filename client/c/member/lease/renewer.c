@@ -246,11 +246,13 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
     end_attempt(renewer, attempt, now_ns);
 }
 
+/* A refusal without a fallback is an ordinary failure. */
 static bool are_weights_refused(const struct rf_lease_renewer *renewer,
                                 const struct rf_lease_attempt *attempt, int code)
 {
+    const struct rf_weights fallback = rf_weights_fallback(attempt->weights, renewer->stored);
     return code == RF_ELIMIT && !attempt->is_pending && !is_leaving(renewer) &&
-           renewer->stored_sequence != 0 && !rf_weights_equal(attempt->weights, renewer->stored);
+           renewer->stored_sequence != 0 && !rf_weights_equal(attempt->weights, fallback);
 }
 
 /* The fallback follows on this connection, because its end would count as a crash. */

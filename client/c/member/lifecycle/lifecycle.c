@@ -342,13 +342,11 @@ static void advance(struct rf_lifecycle *life)
     }
 }
 
-/* The wanted weights, without all that may need more ring points than are stored. */
-static struct rf_weights fallback_weights(const struct rf_lifecycle *life)
+struct rf_weights rf_weights_fallback(struct rf_weights weights, struct rf_weights stored)
 {
-    struct rf_weights weights = life->wanted;
-    if (weights.weight == RF_WEIGHT_BY_DEFAULT || weights.weight > MAX(life->stored.weight, 0)) {
-        weights.weight = life->stored.weight;
-        weights.slow_start_percent = life->stored.slow_start_percent;
+    if (weights.weight == RF_WEIGHT_BY_DEFAULT || weights.weight > MAX(stored.weight, 0)) {
+        weights.weight = stored.weight;
+        weights.slow_start_percent = stored.slow_start_percent;
     }
     if (weights.next_weight > 0) {
         weights.next_weight = RF_NO_NEXT_WEIGHT;
@@ -361,7 +359,7 @@ static struct rf_weights choose_weights(struct rf_lifecycle *life)
 {
     life->is_refused &= rf_weights_equal(life->refused, life->wanted);
     if (life->is_refused && !has_elapsed(life, &life->refused_since_ns, REFUSAL_MS * RF_MS)) {
-        return fallback_weights(life);
+        return rf_weights_fallback(life->wanted, life->stored);
     }
     return life->wanted;
 }
@@ -412,6 +410,9 @@ static int check_open(const struct rf_lifecycle *life, struct rf_error *err)
 /* Abandons the slow start or the announcement that led to the previous target. */
 static void set_target(struct rf_lifecycle *life, int32_t weight)
 {
+    if (life->is_refused) {
+        life->wanted = rf_weights_fallback(life->wanted, life->stored);
+    }
     life->target = weight;
     life->wanted.next_weight = RF_NO_NEXT_WEIGHT;
     life->ramp.is_on = life->is_refused = false;
@@ -500,7 +501,7 @@ void rf_lifecycle_stored(struct rf_lifecycle *life, struct rf_weights weights, b
 
 void rf_lifecycle_refused(struct rf_lifecycle *life, struct rf_weights weights)
 {
-    const struct rf_weights fallback = fallback_weights(life);
+    const struct rf_weights fallback = rf_weights_fallback(life->wanted, life->stored);
     if (life->lease == RF_OWN_LEASE_NONE || !rf_weights_equal(weights, life->wanted) ||
         rf_weights_equal(fallback, life->wanted)) {
         return;

@@ -199,4 +199,7 @@ uint32_t rf_lifecycle_step_weight(const struct rf_lifecycle *life);
 
 bool rf_weights_equal(struct rf_weights a, struct rf_weights b);
 
+/* Returns `weights` without all that may need more ring points than the stored weights have. */
+struct rf_weights rf_weights_fallback(struct rf_weights weights, struct rf_weights stored);
+
 #endif

@@ -157,9 +157,14 @@ static int publish_request(struct rf_runner *runner, unsigned parts,
 {
     const struct rf_weights published = runner->published;
     (void)step_and_publish(runner, parts);
-    if (runner->result.code < 0) {
-        runner->life = *before;
+    if (runner->result.code == 0) {
+        return 0;
+    }
+    runner->life = *before;
+    if (published.slow_start_percent == 0) {
         runner->published = published;
+    } else { /* only the next weight may have failed, so the step's weight is published again */
+        rf_runner_wake(runner);
     }
     return get_result(runner, err);
 }
@@ -167,6 +172,7 @@ static int publish_request(struct rf_runner *runner, unsigned parts,
 /* An announcement that a quota refuses goes on in the background. */
 static int await_copies(struct rf_runner *runner, struct rf_error *err)
 {
+    const int32_t previous = runner->published.weight;
     rf_runner_step(runner);
     while (runner->life.phase == RF_PHASE_ANNOUNCING) {
         if (runner->life.is_refused) {
@@ -175,6 +181,10 @@ static int await_copies(struct rf_runner *runner, struct rf_error *err)
         rf_runner_wait(runner, UINT64_MAX);
     }
     const int code = get_result(runner, err);
+    if (code < 0 && rf_lifecycle_set_weight(&runner->life, previous, false, NULL) == 0) {
+        runner->published.weight = previous;
+        rf_runner_step(runner);
+    }
     return code < 0 ? code : runner->missing_count;
 }
 

@@ -310,6 +310,9 @@ func (m *Machine) isReady() bool { return m.lease == joined && !m.health.IsUnhea
 
 // setTarget abandons the slow start or the announcement that led to the previous target.
 func (m *Machine) setTarget(weight int) {
+	if m.isRefused {
+		m.wanted = m.fallback()
+	}
 	m.target, m.wanted.NextWeight = weight, None
 	m.ramp.isOn, m.isRefused = false, false
 	m.copyTimer, m.announcedAt = timer{}, 0

@@ -338,6 +338,9 @@ public final class Lifecycle {
 
     /** Abandons the slow start or the announcement that led to the previous target. */
     private void setTarget(int weight) {
+        if (isRefused()) {
+            wanted = fallback();
+        }
         target = weight;
         wanted = wanted.withNext(NONE);
         ramp.isOn = false;
