@@ -5,8 +5,11 @@ import functools
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from channels import TIMEOUT_MS
 from harness import TIMEOUT_S
+
+pytestmark = pytest.mark.extended  # it builds gRPC once more
 
 WEIGHT = 10_000
 ADDRS = {f"webserver{i}": f"10.0.0.{i}:80" for i in range(1, 5)}

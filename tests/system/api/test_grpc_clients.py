@@ -15,6 +15,8 @@ from harness.cluster import condition
 from harness.gossip import depart
 from lists import put, write_all
 
+pytestmark = pytest.mark.extended  # it builds and installs four client libraries
+
 ALICE = {"group": "one", "key": "alice"}
 OWNER = {"id": "one-1", "addr": "10.0.0.1:80"}
 SERVICE = {**OWNER, "group": "one"}

@@ -31,6 +31,7 @@ def test_with_the_race_detector(build, module, selection):
     go_test("-race", "-vet=off", "-parallel=8", selection, "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
 
 
+@pytest.mark.extended
 def test_format_and_vet():
     assert run("gofmt", "-l", MODULE).stdout == ""
     go("vet", f"{MODULE_PATH}/...", cwd=BENCH)

@@ -10,6 +10,8 @@ import pytest
 from harness import TIMEOUT_S, refuses, until
 from harness.go import MODULE, go
 
+pytestmark = pytest.mark.extended  # it builds and runs an example
+
 SOURCE = MODULE / "examples/worker/worker.go"
 KEYS = [f"key-{number}" for number in range(30)]
 REFUSAL = 421, "regfast: this member does not own the key; retry at its owner"

@@ -14,6 +14,8 @@ from harness import TIMEOUT_S, refuses, until
 from shard_history import Operation, check
 from shard_lab import FENCE, Router, Store, ask, await_ring, program, request_id, start_worker
 
+pytestmark = pytest.mark.extended  # it runs an example with etcd and Redis
+
 LANGUAGES = ["c", pytest.param("python", marks=pytest.mark.unsanitized)]
 
 
