@@ -285,13 +285,14 @@ void rf_runner_close(struct rf_runner *runner)
     (void)step_and_publish(runner, 0);
     rf_runner_unlock(runner);
     rf_runner_wake(runner);
+    if (runner->has_thread) {
+        runner->has_thread = false;
+        (void)pthread_join(runner->thread, NULL);
+    }
 }
 
 void rf_runner_free(struct rf_runner *runner)
 {
-    if (runner->has_thread) {
-        (void)pthread_join(runner->thread, NULL);
-    }
     (void)pthread_cond_destroy(&runner->has_stepped);
     (void)pthread_mutex_destroy(&runner->mutex);
     (void)sem_destroy(&runner->has_work);

@@ -34,7 +34,7 @@ struct rf_runner *rf_runner_new(const struct regfast_register_options *options);
 RF_NODISCARD int rf_runner_start(struct rf_runner *runner, struct rf_runner_transport transport,
                                  struct rf_error *err);
 
-/* Enters RF_PHASE_LEFT at once. */
+/* Enters RF_PHASE_LEFT at once, and waits for the thread. Threads: one at a time. */
 void rf_runner_close(struct rf_runner *runner);
 
 /* It follows rf_runner_close. */
