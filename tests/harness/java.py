@@ -19,24 +19,24 @@ def maven(*arguments, cwd=ROOT, **options):
     return run("mvn", "--batch-mode", "--no-transfer-progress", *arguments, cwd=cwd, timeout=1800, **options)
 
 
-def class_path(module):
+def class_path(module, root=ROOT):
     """The class path of a module's tests. All modules are compiled first if a source has changed, so that no
     later test replaces classes that are in use."""
-    target, stamp = ROOT / module / "target", ROOT / "regfast/target/compiled"
-    sources = [*ROOT.glob("**/pom.xml"), *ROOT.glob("*/src/**/*")]
-    with (ROOT / "pom.xml").open() as lock:  # only the first worker has to compile
+    target, stamp = root / module / "target", root / "regfast/target/compiled"
+    sources = [*root.glob("**/pom.xml"), *root.glob("*/src/**/*")]
+    with (root / "pom.xml").open() as lock:  # only the first worker has to compile
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not stamp.exists() or stamp.stat().st_mtime < max(source.stat().st_mtime for source in sources):
-            maven("test-compile")
+            maven("test-compile", cwd=root)
             stamp.touch()
     return f"{target / 'test-classes'}:{target / 'classes'}:{(target / 'classpath.txt').read_text()}"
 
 
-def java_program(main_class, *jvm_options, module="regfast"):
+def java_program(main_class, *jvm_options, module="regfast", root=ROOT):
     """The command that starts a program in src/test of a module."""
-    return [*JVM, *jvm_options, "-cp", class_path(module), main_class]
+    return [*JVM, *jvm_options, "-cp", class_path(module, root), main_class]
 
 
-def counters_program():
+def counters_program(root=ROOT):
     """The command of the members and the client that tests/system/sharding/counters.py describes."""
-    return java_program("regfast.grpc.programs.Counters", module="regfast-grpc")
+    return java_program("regfast.grpc.programs.Counters", module="regfast-grpc", root=root)

@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: MIT
+"""Earlier releases, from the repository's history. Their sources and builds stay in build/VERSION."""
+import fcntl
+
+import pytest
+
+from .cluster import TOP
+from .process import run
+
+COMMITS = {"0.1.0": "1a24b119", "0.2.0": "a0b6a8fe"}
+
+
+def release_tree(version, *targets):
+    """Returns the sources of a release, with these CMake targets built in their build/release."""
+    commit, tree = COMMITS[version], (TOP / "build" / version).resolve()
+    if run("git", "-C", TOP, "cat-file", "-e", commit, code=None).returncode != 0:
+        pytest.skip(f"this tree has no history with the commit {commit}")
+    tree.mkdir(parents=True, exist_ok=True)
+    with (tree / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (stamp := tree / f"{commit}.extracted").exists():  # another worker may be using the files
+            run("git", "-C", TOP, "archive", "-o", tree / "source.tar", commit)
+            run("tar", "-C", tree, "-xf", tree / "source.tar")
+            stamp.touch()
+        if targets:
+            run("cmake", "--preset", "release", cwd=tree)
+            run("cmake", "--build", tree / "build/release", "--target", *targets, timeout=3000)
+    return tree
