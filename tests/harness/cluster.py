@@ -368,6 +368,12 @@ class Cluster:
         self._network.separate(sites, round_trip)
         return sites
 
+    def slow_host(self, rate):
+        """A new Host whose link has a rate such as "2mbit" in each direction."""
+        host = self.host()
+        self._network.throttle(host, rate)
+        return host
+
     def partition(self, *side, verdict="drop"):
         """As `cut`, between these hosts and all others, in both directions."""
         return self.cut(lambda source, target: (source in side) != (target in side), verdict)

@@ -80,6 +80,11 @@ class Network:
             host.run("ip", "-batch", "-", input=f"addr add {host.ip}/16 dev eth0\nlink set eth0 up\n")
         return host
 
+    def throttle(self, host, rate):
+        need("tc")
+        for side, device in (host, "eth0"), (self._switch, f"port{self.hosts.index(host) + 1}"):
+            side.run("tc", "qdisc", "add", "dev", device, "root", "tbf", "rate", rate, "burst", "16k", "latency", "100ms")
+
     def separate(self, sites, round_trip):
         """Moves each site, a list of hosts, to a bridge of its own. A thread passes frames between the bridges.
 

@@ -17,15 +17,34 @@ The programs in Java follow some more, but their client has no TLS with gRPC:
     ACCEPT                             ZONE or SPREAD
     THREADS                            the size of a server's pool
     FAIL_ONCE                          any of pack, install and drop, separated by commas
+
+The program in Go follows ACCEPT too, and these:
+
+    ACTIVE_KEYS                        the client sends only its first and its last request to the keys from this number on
+    EXTRA_COUNTERS                     how many other counters the founder starts with; all languages can carry them
+    FORMAT                             a prefix of the values in messages; the other languages cannot install "#"
+    INSTALL_CRASH                      exit or panic
+    NO_ENDPOINT                        the path of the handover gets the status 404
+    OVERSIZED_KEY                      its value is too large for a message
+    PACK_TIME, RESET_TIME              the time for one call
 """
 import collections
+import contextlib
+import http.client
 import itertools
+import json
 import re
+import socket
 import time
 
-from harness import is_only_late, until
+from harness import TIMEOUT_S, is_only_late, until
 
 GROUP, KEYS, SECRET = "counters", 1000, "a secret of the tests"
+LANGUAGES = "go", "c", "python", "java"
+# The fixture new_group has this time limit in seconds, and its client keeps writing only the active keys.
+LIMIT = 5
+ACTIVE_KEYS = [f"key-{number}" for number in range(60)]
+IDLE_KEYS = [f"key-{number}" for number in range(len(ACTIVE_KEYS), KEYS)]
 
 Request = collections.namedtuple("Request", "key start end member count")  # after an error, count is its text
 Reset = collections.namedtuple("Reset", "time reason keys")
@@ -48,11 +67,11 @@ class Counters:
         if is_only_late(error):
             assert_each_write_counts([request for client in self.clients for request in self.requests(client)])
 
-    def launch(self, name, **env):
+    def launch(self, name, language=None, host=None, **env):
         """Starts a member, which gets the attributes `id`, `addr` and `host`."""
-        host = self.cluster.host() if self.has_hosts else None
+        host = host or (self.cluster.host() if self.has_hosts else None)
         addr = f"{host.ip}:8080" if host else f"{self.cluster.ip}:{self.cluster.reserve_port(self.cluster.ip)}"
-        command = self.commands[next(self.languages)]
+        command = self.commands[language or next(self.languages)]
         member = self.cluster.start(*command, name, addr, self.seeds, name=name, host=host, env=self.env | env)
         member.id, member.addr, member.host = name, addr, host
         self.members.append(member)
@@ -75,6 +94,49 @@ class Counters:
 
     def await_progress(self, member, value):
         until(lambda: self.listing(member).get("meta", {}).get("exclusive-handover") == value, f"{member.name} shows {value}")
+
+    def await_failed(self, *members):
+        until(lambda: all(self.listing(member).get("state") == "failed" for member in members), "the members are listed as failed")
+
+    def await_rest(self, *members):
+        """Waits until a current ring has exactly these members, and none of them has had keys to hand over for a while."""
+        def is_at_rest():
+            time.sleep(0.6)  # a member publishes its progress once a second
+            response = self.registries[0].request("GET", f"/v1/groups/{GROUP}")
+            ring = {listed["addr"]: listed["meta"]["exclusive-handover"]
+                    for listed in json.loads(response.body).get("members", []) if listed.get("in_ring")}
+            return not response.getheader("Regfast-Stale") and ring == {member.addr: "0" for member in members}
+        until(lambda: all(is_at_rest() for _ in range(3)), f"{[member.name for member in members]} are at rest", 2 * TIMEOUT_S)
+
+    def start_under_load(self, count, **env):
+        """Starts members, and then a client. Returns the members when each key has a count."""
+        members = self.start(*(f"member-{number}" for number in range(count)), **env)
+        self.await_rest(*members)
+        assert_each_write_counts(self.requests(self.send()))
+        return members
+
+    def owner(self, key):
+        """The latest member with the id that the first registry names."""
+        name = self.registries[0].get(f"/v1/match/{GROUP}/{key}")["id"]
+        return next(member for member in reversed(self.members) if member.id == name)
+
+    def keys_of(self, member):
+        """The keys that a member has served for the first client."""
+        return {request.key for request in self.requests(self.clients[0]) if request.member == member.id}
+
+    def cut_between(self, side, others):
+        """As Cluster.cut, between two lists of hosts."""
+        return self.cluster.cut(lambda source, target: source in side and target in others or source in others and target in side)
+
+    @contextlib.contextmanager
+    def outage(self):
+        """Kills all registries, and restarts them after the block."""
+        for registry in self.registries:
+            registry.kill()
+        yield
+        peers = ",".join(registry.gossip for registry in self.registries)
+        self.registries = [registry.again("-registries", peers) for registry in self.registries]
+        until(lambda: all(registry.request("GET", "/readyz").status == 200 for registry in self.registries), "the registries are ready")
 
     @staticmethod
     def stop(*members):
@@ -116,6 +178,33 @@ class Counters:
                 for at, reason, keys in re.findall(r"(?m)^reset (\S+) (\S+) (.*)\n", member.output())]
 
 
+def language_id(value):
+    """Names a test's parameter. With the prefix, `-k lang_c` selects a language."""
+    return f"lang_{value}" if value in LANGUAGES else None
+
+
+def connect(member):
+    """A connection to a member, from its own host. The caller closes it."""
+    connection = member.host.socket() if member.host else socket.socket()
+    connection.settimeout(TIMEOUT_S)
+    ip, port = member.addr.split(":")
+    try:
+        connection.connect((ip, int(port)))
+    except OSError:
+        connection.close()
+        raise
+    return connection
+
+
+def status(member, method, path):
+    """The status of a member's response, or None if the connection fails."""
+    with contextlib.closing(http.client.HTTPConnection(member.addr)) as connection, contextlib.suppress(ConnectionError):
+        connection.sock = connect(member)
+        connection.request(method, path)
+        return connection.getresponse().status
+    return None
+
+
 def acknowledged(requests):
     """{key: its successful requests}"""
     by_key = collections.defaultdict(list)
@@ -137,6 +226,22 @@ def assert_each_write_counts(requests):
     assert not failed, f"{len(failed)} requests have failed: {failed[:10]}"
     for writes in acknowledged(requests).values():
         assert [write.count for write in writes] == list(range(1, len(writes) + 1)), writes
+
+
+def keys_with_losses(requests):
+    """The keys whose count did not rise with each acknowledgment. It may skip numbers, since a failed request may have run."""
+    return {key for key, writes in acknowledged(requests).items()
+            if any(later.count <= earlier.count for earlier, later in itertools.pairwise(writes))}
+
+
+def assert_no_loss(requests, excused=()):
+    """Requests may have failed, but not the last one of a key. Only excused keys have lost an acknowledged write."""
+    lost = keys_with_losses(requests).difference(excused)
+    assert not lost, f"{len(lost)} keys have lost acknowledged writes"
+    attempts = collections.Counter(request.key for request in requests)
+    for last in {request.key: request for request in requests}.values():
+        assert last.member != "error", f"a key is still unavailable: {last}"
+        assert last.count <= attempts[last.key], f"a request was executed twice: {last}"
 
 
 def unreported_losses(requests, resets):

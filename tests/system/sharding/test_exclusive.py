@@ -4,16 +4,13 @@ import concurrent.futures
 import contextlib
 import itertools
 import statistics
-import sys
 import time
 
 import pytest
 from counters import GROUP, KEYS, SECRET, Counters, assert_each_write_counts, lost_writes, stats, unreported_losses
-from harness import TOP, Cluster, assert_in_time, refuses, until
+from harness import Cluster, assert_in_time, refuses, until
 from harness.certificates import Certificate
-from harness.go import MODULE, go
 from harness.handover import LONG_LIMIT
-from harness.java import counters_program
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]  # a handover has a time limit
 full, serial = pytest.mark.full, pytest.mark.serial
@@ -25,21 +22,6 @@ GROUPS = {"http": (["go"], {}), "grpc": (["go"], {"GRPC": 1}), "copies": (["go"]
 JAVA_GROUPS = {"java_mixed": (["python", "java", "go", "java"], {}), "java_grpc": (["java", "go"], {"GRPC": 1}),
                "java_copies": (["java", "go"], {"FIRST_COPY": 1})}
 ALL_GROUPS = GROUPS | JAVA_GROUPS
-
-
-class Commands(dict):
-    def __missing__(self, language):
-        """Only the tests with Java need its tools."""
-        assert language == "java"
-        self[language] = counters_program()
-        return self[language]
-
-
-@pytest.fixture(scope="module")
-def commands(build, regfast, tmp_path_factory):
-    program = tmp_path_factory.mktemp("go") / "counters"
-    go("build", "-o", program, "./internal/testprog/counters", cwd=MODULE / "regfastgrpc")
-    return Commands(go=[program], c=[build.dir / "examples/counter"], python=[sys.executable, TOP / "client/examples/counter.py"])
 
 
 @pytest.fixture

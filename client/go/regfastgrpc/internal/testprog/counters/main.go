@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 
-// The members and the client of tests/system/sharding/test_exclusive.py, which describes the environment.
+// The members and the client of tests/system/sharding/counters.py, which describes the environment.
 //
 //	counters ID HOST:PORT REGISTRIES
 //	counters REGISTRIES
@@ -21,6 +21,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -62,6 +63,13 @@ func duration(name string, otherwise time.Duration) time.Duration {
 		return otherwise
 	}
 	return must(time.ParseDuration(os.Getenv(name)))
+}
+
+func number(name string, otherwise int) int {
+	if !isSet(name) {
+		return otherwise
+	}
+	return must(strconv.Atoi(os.Getenv(name)))
 }
 
 func now() string        { return fmt.Sprintf("%.6f", float64(time.Now().UnixMicro())/1e6) }
@@ -129,10 +137,11 @@ func send(stopping context.Context, add adder) {
 		}
 		fmt.Println(key, start, now(), strings.TrimSpace(reply))
 	}
+	activeKeys := number("ACTIVE_KEYS", keyCount)
 	var senders sync.WaitGroup
 	for i := range keyCount {
 		pause := period
-		if i < hotKeys {
+		if i < hotKeys && activeKeys == keyCount {
 			pause = hotPeriod
 		}
 		senders.Go(func() {
@@ -140,6 +149,9 @@ func send(stopping context.Context, add adder) {
 				isLast = stopping.Err() != nil
 				if request(keyOf(i)); isLast {
 					return
+				}
+				if i >= activeKeys {
+					<-stopping.Done()
 				}
 			}
 		})

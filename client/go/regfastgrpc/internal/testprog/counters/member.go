@@ -119,7 +119,7 @@ func (s *store) serveGRPC(member *regfast.Registration, listener net.Listener) (
 
 func (s *store) serveHTTP(member *regfast.Registration, listener net.Listener) (stop func()) {
 	keyOf := func(r *http.Request) string { return r.URL.Path[1:] }
-	server := http.Server{Handler: regfast.Middleware(member, keyOf, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := http.Server{Handler: faultyMiddleware(member, keyOf, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, s.add(keyOf(r)))
 	}))}
 	if config := tlsConfig(); config != nil {
@@ -139,6 +139,7 @@ func serve(stopping context.Context, client *regfast.Client, id, addr string) {
 	} else {
 		options.TLS = tlsConfig()
 	}
+	addFaults(options)
 	if isSet("NOT_EXCLUSIVE") {
 		options = nil
 	}

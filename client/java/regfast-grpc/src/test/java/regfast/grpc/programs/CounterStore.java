@@ -66,6 +66,9 @@ final class CounterStore implements Exclusive.Store {
 
     @Override
     public void install(byte[] key, byte[] value) {
+        if (value.length > 0 && value[0] == '#') {
+            throw new IllegalArgumentException("the value has another format");
+        }
         if (entries.put(new String(key, UTF_8), value) != null) {
             System.err.println("an old entry has not been dropped");
             Runtime.getRuntime().halt(1);
