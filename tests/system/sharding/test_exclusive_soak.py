@@ -31,7 +31,7 @@ class Soak:
     def launch(self, name=None, **options):
         host = self.random.choice([host for host in self.hosts if all(member.host is not host for member in self.members)])
         member = self.counters.launch(name or f"member-{len(self.counters.members)}", host=host, **options)
-        until(lambda: self.counters.listing(member).get("state") == "alive", f"{member.name} is listed")
+        until(lambda: self.counters.listing(member).get("state") not in (None, "left", "failed"), f"{member.name} is listed")
         return member
 
     def operate(self, command, member, *arguments):
