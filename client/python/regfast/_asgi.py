@@ -16,9 +16,11 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Message, Receive, Send], Awaitable[None]]
 
-MISDIRECTED, UNAVAILABLE = 421, 503
+BAD_REQUEST, MISDIRECTED, UNAVAILABLE = 400, 421, 503
+MISDIRECTED_HEADER = b"regfast-misdirected"
 # The texts name no address, since a proxy may pass them to a visitor.
 TEXTS = {
+    BAD_REQUEST: b"regfast: the key is invalid; it may have at most 65264 bytes\n",
     MISDIRECTED: b"regfast: this member does not own the key; retry at its owner\n",
     UNAVAILABLE: b"regfast: this member cannot find the owner of the key; it has no copy of its group\n",
 }
@@ -38,7 +40,8 @@ class ASGIMiddleware:
     Other requests get the status 421 with the header "Regfast-Misdirected: 1", on which the Go
     module's Transport repeats them at the owner. Before the first copy of the group, the status is
     503. While the registries are unreachable, the last copy decides. A request that has reached
-    `app` may finish, even if its key moves.
+    `app` may finish, even if its key moves. If it has a key, that header is removed from its response,
+    so that no client repeats it.
 
     `accept` is for clients that use `match_with`. With "zone" the member also serves the keys that
     it owns within its zone. With "spread" it serves all keys while it is in the ring.
@@ -47,7 +50,7 @@ class ASGIMiddleware:
     its key, and waits while the key is on its way. The middleware then also receives the transfers.
     When a key is to move, the task of a WebSocket or of a request that accepts text/event-stream is
     canceled at once, and that of another request after a tenth of `handover_timeout`. A handler in a
-    thread cannot be canceled, so keep it short.
+    thread cannot be canceled, so keep it short. A key above 65264 bytes gets the status 400.
 
     If this process has registered the member by lease, each request with a key that passes counts
     toward its load: see Registration.served. `cost` gets the scope, and returns the request's cost
@@ -82,16 +85,15 @@ class ASGIMiddleware:
             await receive_message(self._exclusive, scope, receive, send)
             return
         key = self._key(scope) if scope["type"] in ("http", "websocket") else None
-        if key and self._exclusive is not None:
-            await self._serve_exclusively(self._exclusive, key, scope, receive, send)
-            return
-        status = self._refusal(key) if key else None
-        if status is None:
-            if key:
-                self._count(meters.get((self._watch.group, self._id)), key, scope)
+        if not key:
             await self._app(scope, receive, send)
-        else:
+        elif self._exclusive is not None:
+            await self._serve_exclusively(self._exclusive, key, scope, receive, send)
+        elif (status := self._refusal(key)) is not None:
             await respond(scope, send, status, TEXTS[status])
+        else:
+            self._count(meters.get((self._watch.group, self._id)), key, scope)
+            await self._app(scope, receive, without_refusal(send))
 
     async def _serve_exclusively(
         self, exclusive: Exclusive, key: bytes | str, scope: Message, receive: Receive, send: Send
@@ -103,11 +105,13 @@ class ASGIMiddleware:
             await respond(scope, send, MISDIRECTED, TEXTS[MISDIRECTED])
         except Error:
             await respond(scope, send, UNAVAILABLE, NOT_ARRIVED)
+        except ValueError:
+            await respond(scope, send, BAD_REQUEST, TEXTS[BAD_REQUEST])
         else:
             try:
                 self._count(exclusive._meter, key, scope)
                 grace = 0 if is_stream(scope) else exclusive._limit / 10
-                await run_until_stopped(self._app, permit, grace, scope, receive, send)
+                await run_until_stopped(self._app, permit, grace, scope, receive, without_refusal(send))
             finally:
                 await permit.__aexit__()
 
@@ -140,7 +144,23 @@ class ASGIMiddleware:
 
 def is_message(scope: Message) -> bool:
     """Some servers put their option root_path before each path, also if no proxy has removed it."""
-    return scope["type"] == "http" and scope["path"] in (PATH, scope.get("root_path", "") + PATH)
+    if scope["type"] != "http" or scope["path"] not in (PATH, scope.get("root_path", "") + PATH):
+        return False
+    # A proxy that blocks the path may not recognize another spelling of it.
+    raw_path: bytes | None = scope.get("raw_path")
+    return raw_path is None or raw_path.endswith(PATH.encode())
+
+
+def without_refusal(send: Send) -> Send:
+    """Keeps a response from looking like a refusal, even if the application relays one from another service."""
+
+    async def filter_and_send(message: Message) -> None:
+        if "headers" in message:
+            headers = [(name, value) for name, value in message["headers"] if name.lower() != MISDIRECTED_HEADER]
+            message = {**message, "headers": headers}
+        await send(message)
+
+    return filter_and_send
 
 
 def is_stream(scope: Message) -> bool:
@@ -200,6 +220,6 @@ async def respond(scope: Message, send: Send, status: int, body: bytes) -> None:
     prefix = "websocket.http.response" if is_websocket else "http.response"
     headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store"), (b"content-length", b"%d" % len(body))]
     if status == MISDIRECTED:
-        headers.append((b"regfast-misdirected", b"1"))
+        headers.append((MISDIRECTED_HEADER, b"1"))
     await send({"type": f"{prefix}.start", "status": status, "headers": headers})
     await send({"type": f"{prefix}.body", "body": body})

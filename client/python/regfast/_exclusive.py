@@ -65,7 +65,7 @@ class Permit:
     """Keeps a key at this member during a `with` or `async with` block. Exclusive.acquire creates it.
 
     Entering raises MisdirectedError if another member should serve the key, and UnavailableError if
-    the key has not arrived in time.
+    the key has not arrived in time. It raises ValueError for a key above 65264 bytes.
     """
 
     def __init__(self, exclusive: "Exclusive", key: bytes, timeout: float) -> None:

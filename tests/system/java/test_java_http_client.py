@@ -15,9 +15,16 @@ pytestmark = pytest.mark.unsanitized
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         member = self.server
-        member.requests.append((self.command, self.path, self.rfile.read(int(self.headers["Content-Length"]))))
+        member.requests.append((self.command, self.path, self.rfile.read(int(self.headers["Content-Length"] or 0))))
         if member.behavior == "hang":
             member.ended.wait(TIMEOUT_S)
+            return
+        if self.path.endswith("?redirect"):
+            self.send_response(303)
+            self.send_header("Location", "/other")
+            self.send_header("Content-Length", 0)
+            self.send_header("Connection", "close")
+            self.end_headers()
             return
         self.send_response(421 if member.behavior in ("refuse", "own 421") else 200)
         if member.behavior == "refuse":
@@ -58,8 +65,9 @@ def registry(cluster):
 
 @pytest.fixture
 def start(cluster, registry):
-    return lambda stale_after_ms=1000 * TIMEOUT_S: cluster.start(
-        *java_program("regfast.programs.HttpCalls"), registry.addr, "web", stale_after_ms, name="client", kind=Driver)
+    return lambda stale_after_ms=1000 * TIMEOUT_S, redirects="NEVER": cluster.start(
+        *java_program("regfast.programs.HttpCalls", f"-Dredirects={redirects}"), registry.addr, "web", stale_after_ms,
+        name="client", kind=Driver)
 
 
 @pytest.fixture
@@ -80,6 +88,19 @@ def test_a_refused_request_follows_its_key(cluster, registry, start, pool):
     registry.regfast("drain", "web", "a")
     assert reply.result() == "200 b"
     assert b.requests == [("POST", f"/{key}?x=%2F", b"body")]
+
+
+@pytest.mark.extended
+def test_a_refusal_is_repeated_only_without_a_redirect(cluster, registry, start, pool):
+    a = Member(cluster, registry, "a", "refuse")
+    client = start(redirects="NORMAL")
+    assert client.ask("POST", "http://web/key?redirect") == "error IOException"
+    assert [method for method, _, _ in a.requests] == ["POST", "GET"]
+    reply = pool.submit(client.ask, "POST", "http://web/key")
+    until(lambda: len(a.requests) >= 4, "the request is repeated")
+    Member(cluster, registry, "b")
+    registry.regfast("drain", "web", "a")
+    assert reply.result() == "200 b"
 
 
 @pytest.mark.realtime

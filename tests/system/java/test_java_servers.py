@@ -48,6 +48,15 @@ def begin(cluster, member, key, query, header):
     member.wait_for(f"began {key}\n")
 
 
+def test_the_handler_guards_the_path_the_size_of_keys_and_the_header_of_refusals(start):
+    a = start("a")
+    assert add(a, "k" * 65264) == 1
+    assert post(a.addr, "/" + "k" * 65265).status == 400
+    assert add(a, ".regfast/h%61ndover") == 1  # an ordinary key
+    relayed = post(a.addr, "/key-0?relay")
+    assert (relayed.status, relayed.getheader("Regfast-Misdirected")) == (421, None)
+
+
 def test_an_event_stream_ends_at_once_and_keys_move_below_a_context_path(cluster, start):
     a = start("a", LIMIT="3600s", CONTEXT_PATH="/app")
     assert [add(a, key, "/app") for key in KEYS] == [1] * len(KEYS)
@@ -117,10 +126,11 @@ def test_a_silent_sender_keeps_no_thread(cluster, start):
 @pytest.mark.parametrize("accept, zone, serves_all", [("SPREAD", "east", True), ("ZONE", "west", True), ("ZONE", "east", False)])
 def test_a_member_accepts_keys_of_its_zone_or_all(registry, start, not_exclusive, accept, zone, serves_all):
     start("a", NOT_EXCLUSIVE=not_exclusive, ZONE="east")
-    b = start("b", NOT_EXCLUSIVE=not_exclusive, ZONE=zone, ACCEPT=accept)
+    b = start("b", NOT_EXCLUSIVE=not_exclusive, ZONE=zone, ACCEPT=accept if not_exclusive else None)
+    prefix = "" if not_exclusive else f"/acquire/{accept}"  # the guard of an exclusive member takes no Accept
     owned = [key for key in KEYS if registry.get(f"/v1/match/{GROUP}/{key}")["id"] == "b"]
     add(b, owned[0])
-    assert [key for key in KEYS if post(b.addr, f"/{key}").status == 200] == (KEYS if serves_all else owned)
+    assert [key for key in KEYS if post(b.addr, f"{prefix}/{key}").status == 200] == (KEYS if serves_all else owned)
 
 
 def test_a_token_without_the_grant_to_read_is_reported(cluster):
@@ -177,6 +187,9 @@ def test_a_grpc_stream_ends_when_its_key_moves(cluster, registry, start, is_excl
     until(lambda: call(a, "Add") == "a 1\n", "a serves")
     assert call(a, "Fail") == ("a 2\n", "-1" if is_exclusive else None)
     channel = cluster.enter(grpc.insecure_channel(a.addr, [("grpc.enable_http_proxy", 0)]))
+    if is_exclusive:
+        long_key = b"\n\xf1\xfd\x03" + b"k" * 65265
+        assert channel.unary_unary("/Counters/Add").future(long_key, timeout=TIMEOUT_S).code() == grpc.StatusCode.INVALID_ARGUMENT
     stream = channel.unary_stream("/Counters/Follow")(request, timeout=TIMEOUT_S)
     assert next(stream)[2:] == b"a 3\n"
 

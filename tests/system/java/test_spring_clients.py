@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Each of Spring's clients and gateways reaches the owner of a key. The applications are slow to start, so steps share them."""
 import contextlib
+import http.server
 import itertools
 import socket
 import threading
@@ -49,6 +50,19 @@ class Relay:
             yield
         finally:
             self._is_open.set()
+
+
+class Redirector(http.server.BaseHTTPRequestHandler):
+    """A member that records each POST, and then redirects the client to its server's `target`."""
+
+    def do_POST(self):
+        self.server.paths.append(self.path)
+        self.send_response(303)
+        self.send_header("Location", self.server.target)
+        self.send_header("Content-Length", 0)
+        self.send_header("Connection", "close")
+        self.end_headers()
+        self.rfile.read()  # closing with an unread body would reset the connection
 
 
 class Scene:
@@ -170,6 +184,41 @@ def a_gateway_passes_on_what_it_cannot_repeat(scene):
         assert scene.call(gateway, key, body) == scene.answer("a", body), gateway
 
 
+@contextlib.contextmanager
+def redirector(scene):
+    """Yields a key of a third member, and the paths that it has been asked for. Its redirects lead to a refusal."""
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Redirector) as server:
+        server.paths, server.target = [], f"http://127.0.0.1:{scene.members['a'].port}/echo"
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        path, addr = f"/v1/groups/{GROUP}/members/c", f"127.0.0.1:{server.server_port}"
+        scene.registry.write("PUT", path, {"addr": addr, "ttl": 3600})
+        key, = spring.keys_of(scene.registry, GROUP, "c")
+        for member in scene.members.values():
+            until(lambda: member.request("GET", "/echo", key).status == 421, "the others refuse the key")
+        yield key, server.paths
+        scene.registry.write("DELETE", path)
+        scene.await_serving(spring.owner(scene.registry, GROUP, key), key)
+        server.shutdown()
+
+
+def a_redirected_request_is_not_repeated(scene):
+    with redirector(scene) as (key, paths):
+        before = scene.refusals()
+        for caller in scene.callers:
+            paths.clear()
+            scene.call(caller, key)
+            assert paths == ["/echo"], caller
+        assert scene.refusals() > before  # the RestTemplate has followed its redirects
+
+
+def a_gateway_blocks_the_endpoint_of_the_handover(scene):
+    blocked = "/.regfast/handover", "/app/.regfast/handover", "/.r%65gfast/handover", "/regfast.v1.Handover/Transfer"
+    with redirector(scene) as (key, paths):
+        for gateway, path in itertools.product(scene.gateways.values(), blocked):
+            assert gateway.request("POST", path, key).status == 404, (gateway.name, path)
+        assert not paths
+
+
 def discovery_lists_the_ring(scene):
     def listed(*names):
         addrs = {name: scene.registry.members(GROUP)[name]["addr"] for name in names}
@@ -214,6 +263,8 @@ def test_clients_and_gateways(cluster, boot):
     a_refusal_is_repeated_at_the_new_owner(scene)
     a_gateway_passes_on_what_it_cannot_repeat(scene)
     discovery_lists_the_ring(scene)
+    a_redirected_request_is_not_repeated(scene)
+    a_gateway_blocks_the_endpoint_of_the_handover(scene)
     an_outage_of_the_registries_fails_nothing(scene)
 
 

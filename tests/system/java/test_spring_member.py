@@ -133,6 +133,20 @@ def test_the_exclusive_handover_loses_no_write(cluster, boot):
 
 
 @spring.both_boots
+def test_the_filter_guards_the_path_the_size_of_keys_and_the_header_of_refusals(cluster, boot):
+    spring.built(cluster.build)
+    member = start_counter(cluster, boot, cluster.registry("-allow-leases"), "a", {
+        "spring.profiles.active": "exclusive", "server.max-http-request-header-size": "100KB",
+        "server.servlet.context-path": "/app"}).ready()
+    until(lambda: member.request("POST", "/app/count", "k" * 65264).status == 200, "the group is founded")
+    assert member.request("POST", "/app/count", "k" * 65265).status == 400
+    assert member.request("POST", "/app/.regfast/handover").status != 404
+    assert member.request("POST", "/app/.regfast/h%61ndover").status == 404
+    relayed = member.request("POST", "/app/relay", "key")
+    assert (relayed.status, relayed.getheader("Regfast-Misdirected")) == (421, None)
+
+
+@spring.both_boots
 def test_bad_properties_fail_the_startup(cluster, boot):
     spring.built(cluster.build)
     registry = cluster.registry()  # which allows no leases

@@ -102,6 +102,36 @@ def test_large_entries_move_in_order_by_tls_after_a_first_copy(cluster, start):
         pass
 
 
+def response_of(app, **scope):
+    """Returns the status and the headers."""
+    messages = []
+
+    async def send(message):
+        messages.append(message)
+    asyncio.run(app({"type": "http", "query_string": b""} | scope, None, send))
+    return messages[0]["status"], messages[0].get("headers")
+
+
+def test_the_middleware_takes_only_the_exact_path_and_keys_that_can_move(regfast, start):
+    a = start("a").fill()
+    assert post(a.addr, "/.regfast/handover").text != ""
+    assert post(a.addr, "/.regfast/h%61ndover").text == ""  # the application has answered
+    assert [response_of(a.app, path="/" + "k" * size)[0] for size in (65264, 65265)] == [200, 400]
+    with pytest.raises(TypeError, match="accept"):
+        regfast.ASGIMiddleware(a.serve, exclusive=a.state, key=str, accept="zone")
+
+
+def test_an_admitted_response_is_never_a_refusal(regfast, registry, start):
+    async def relay(scope, receive, send):
+        await send({"type": "http.response.start", "status": 421, "headers": [(b"Regfast-Misdirected", b"1"), (b"a", b"b")]})
+
+    a = start("a").fill()
+    with regfast.watch(GROUP, registries=registry.addr) as watch:
+        until(lambda: watch.ownership("a", "key").is_mine)
+        for options in {"exclusive": a.state}, {"watch": watch, "id": "a"}:
+            assert response_of(regfast.ASGIMiddleware(relay, key=lambda _: "key", **options), path="/") == (421, [(b"a", b"b")])
+
+
 def test_a_slow_receiver_slows_the_sender(start):
     produced, may_install = [], threading.Event()
 

@@ -13,7 +13,7 @@ public final class RegfastException extends RuntimeException {
         NOT_FOUND,
         /** No registry is reachable and synchronized, or none has answered in time. */
         UNAVAILABLE,
-        /** A registry has refused a value as invalid, or does not support the request. */
+        /** A value was refused as invalid, or a registry does not support the request. */
         INVALID,
         /** A limit or a quota was reached. */
         LIMIT,

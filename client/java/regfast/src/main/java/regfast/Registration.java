@@ -92,7 +92,8 @@ public interface Registration extends AutoCloseable {
      * only checks {@link #ownership(byte[])}, and the key may move at any time.
      *
      * @param accept also admits keys that the member does not own, which come without entries
-     * @throws RegfastException with {@code MISDIRECTED} if the client should retry at the owner, or
+     * @throws RegfastException with {@code MISDIRECTED} if the client should retry at the owner,
+     *     with {@code INVALID} if the member is exclusive and the key has more than 65264 bytes, or
      *     as {@link Watch#match(byte[])} does
      */
     Admission acquire(byte[] key, Accept... accept);

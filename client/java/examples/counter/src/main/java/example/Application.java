@@ -74,6 +74,12 @@ public class Application {
         return ResponseEntity.status(attempts.add(name) ? 503 : 200).body(PID + " ");
     }
 
+    /** Answers as if it relayed the refusal of another service. */
+    @PostMapping("/relay")
+    ResponseEntity<Void> relay() {
+        return ResponseEntity.status(421).header("Regfast-Misdirected", "1").build();
+    }
+
     @GetMapping("/events")
     SseEmitter events() throws IOException {
         SseEmitter events = new SseEmitter(0L);

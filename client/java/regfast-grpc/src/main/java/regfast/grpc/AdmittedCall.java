@@ -117,7 +117,11 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
             if (isClosed) {
                 return;
             }
-            Status status = Status.UNAVAILABLE.withDescription(reason.getMessage());
+            Status kind =
+                    reason.code() == RegfastException.Code.INVALID
+                            ? Status.INVALID_ARGUMENT
+                            : Status.UNAVAILABLE;
+            Status status = kind.withDescription(reason.getMessage());
             abortion = status.asRuntimeException();
             closeCall(status, new Metadata());
         }

@@ -27,8 +27,8 @@ import regfast.Registration;
  * <p>With the {@link regfast.Exclusive} handover, the key stays at this member until the call is
  * closed or canceled, and its listener has returned. Work on other threads must end by then. If the
  * key has to move, the context of a unary call is canceled after a tenth of the handover timeout.
- * Clients do not repeat an admitted call that fails, whatever its status. Add the {@link
- * HandoverService} to the server too.
+ * Clients do not repeat an admitted call that fails, whatever its status. A key above 65264 bytes
+ * is refused with INVALID_ARGUMENT. Add the {@link HandoverService} to the server too.
  */
 public final class OwnershipInterceptor implements ServerInterceptor {
     /**
@@ -50,6 +50,7 @@ public final class OwnershipInterceptor implements ServerInterceptor {
      * Creates an interceptor, and starts the member's watch.
      *
      * @param accept lets the member serve keys that it does not own, in all calls
+     * @throws IllegalArgumentException if {@code accept} is given for an exclusive member
      */
     public OwnershipInterceptor(Registration member, KeyFunction keyFunction, Accept... accept) {
         this(member, keyFunction, accept.clone(), Integer.MAX_VALUE);
@@ -57,6 +58,14 @@ public final class OwnershipInterceptor implements ServerInterceptor {
 
     private OwnershipInterceptor(
             Registration member, KeyFunction keyFunction, Accept[] accept, int maxWaiting) {
+        if (member.isExclusive() && accept.length > 0) {
+            throw new IllegalArgumentException(
+                    "Accept."
+                            + accept[0]
+                            + " with the exclusive handover: writes to keys that the"
+                            + " member does not hold would be lost; remove it, or call acquire for"
+                            + " reads");
+        }
         this.member = member;
         this.keyFunction = keyFunction;
         this.accept = accept;

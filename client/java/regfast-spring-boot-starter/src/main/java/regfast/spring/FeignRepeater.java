@@ -11,7 +11,6 @@ import java.util.Collection;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
-import regfast.http.Route;
 
 /**
  * Repeats the keyed requests of OpenFeign. This class is public only because Feign calls it by
@@ -35,7 +34,8 @@ public final class FeignRepeater implements Capability {
                     .send(
                             () -> client.execute(request, options),
                             response ->
-                                    Route.isRefusal(
+                                    KeyedRequest.isRefusal(
+                                            request.httpMethod().name(),
                                             response.status(),
                                             name -> first(response.headers(), name)),
                             Response::close);

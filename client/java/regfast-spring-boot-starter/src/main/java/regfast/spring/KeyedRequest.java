@@ -11,6 +11,7 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
 import org.springframework.cloud.client.ServiceInstance;
 import reactor.core.publisher.Mono;
 import regfast.Choice;
@@ -25,6 +26,9 @@ import regfast.http.Route;
 final class KeyedRequest {
     /** The largest body that a gateway keeps in memory for a repetition. */
     static final int MAX_BODY_BYTES = 256 * 1024;
+
+    /** Names the method of the request that {@link OwnershipFilter} has refused. */
+    static final String REFUSED_METHOD_HEADER = "Regfast-Refused-Method";
 
     /** One attempt of a blocking client. */
     interface Attempt<T> {
@@ -52,6 +56,18 @@ final class KeyedRequest {
         return header == null || header.trim().isEmpty()
                 ? null
                 : header.trim().getBytes(ISO_8859_1);
+    }
+
+    /**
+     * Returns whether a response refuses the request that was sent with this method. Spring's
+     * clients do not tell whether they have followed a redirect, but the redirect that follows an
+     * executed request turns it into a GET.
+     */
+    static boolean isRefusal(String method, int status, UnaryOperator<String> header) {
+        if (!Route.isRefusal(status, header)) {
+            return false;
+        }
+        return method.equals("GET") || !"GET".equals(header.apply(REFUSED_METHOD_HEADER));
     }
 
     /** Returns the member for the present attempt, unless the ring is empty. It may block. */

@@ -16,13 +16,17 @@ import org.springframework.cloud.client.loadbalancer.RequestData;
 import org.springframework.cloud.client.loadbalancer.RequestDataContext;
 import org.springframework.cloud.gateway.server.mvc.common.MvcUtils;
 import org.springframework.cloud.gateway.server.mvc.filter.BodyFilterFunctions;
+import org.springframework.cloud.gateway.server.mvc.handler.GatewayServerResponse;
 import org.springframework.cloud.gateway.server.mvc.handler.ProxyExchange;
+import org.springframework.http.HttpStatus;
 import org.springframework.http.client.ClientHttpResponse;
 import org.springframework.web.servlet.function.ServerRequest;
 import org.springframework.web.servlet.function.ServerResponse;
-import regfast.http.Route;
 
-/** Repeats the keyed requests of the Web MVC gateway, around the gateway's own proxy. */
+/**
+ * Repeats the keyed requests of the Web MVC gateway, around the gateway's own proxy, and blocks the
+ * handover's endpoint.
+ */
 record MvcGatewayRepeater(ProxyExchange proxy) implements ProxyExchange {
     private static final String ATTRIBUTE = KeyedRequest.class.getName();
 
@@ -68,6 +72,9 @@ record MvcGatewayRepeater(ProxyExchange proxy) implements ProxyExchange {
 
     @Override
     public ServerResponse exchange(Request request) {
+        if (HandoverEndpoint.matches(request.getUri())) {
+            return GatewayServerResponse.status(HttpStatus.NOT_FOUND).build();
+        }
         ServerRequest incoming = request.getServerRequest();
         if (!(incoming.attributes().remove(ATTRIBUTE) instanceof KeyedRequest keyed)) {
             return proxy.exchange(request);
@@ -83,8 +90,10 @@ record MvcGatewayRepeater(ProxyExchange proxy) implements ProxyExchange {
             return keyed.send(
                     () -> proxy.exchange(copy(request, keyed, body)),
                     response ->
-                            Route.isRefusal(
-                                    response.statusCode().value(), response.headers()::getFirst),
+                            KeyedRequest.isRefusal(
+                                    request.getMethod().name(),
+                                    response.statusCode().value(),
+                                    response.headers()::getFirst),
                     response -> discard(incoming));
         } catch (IOException e) {
             throw new UncheckedIOException(e);

@@ -13,6 +13,7 @@ import jakarta.servlet.ServletRequest;
 import jakarta.servlet.ServletResponse;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
+import jakarta.servlet.http.HttpServletResponseWrapper;
 import java.io.IOException;
 import java.util.Objects;
 import java.util.concurrent.atomic.LongAdder;
@@ -65,7 +66,7 @@ final class OwnershipFilter implements Filter, Ordered {
     private void filter(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws IOException, ServletException {
         OwnershipGuard current = guard;
-        String path = request.getServletPath() + Objects.toString(request.getPathInfo(), "");
+        String path = request.getRequestURI().substring(request.getContextPath().length());
         if (current != null && current.isTransfer(request.getMethod(), path)) {
             write(current.receive(request.getInputStream()), response);
             return;
@@ -83,12 +84,13 @@ final class OwnershipFilter implements Filter, Ordered {
             admission = current.admit(key, request::getHeader);
         } catch (RegfastException e) {
             refusals.increment();
+            response.setHeader(KeyedRequest.REFUSED_METHOD_HEADER, request.getMethod());
             write(OwnershipGuard.refusal(e), response);
             return;
         }
         try {
             request.setAttribute(Admission.class.getName(), admission);
-            chain.doFilter(request, response);
+            chain.doFilter(request, new AdmittedResponse(response));
         } finally {
             release(admission, request);
         }
@@ -114,6 +116,45 @@ final class OwnershipFilter implements Filter, Ordered {
         reply.headers().forEach(response::setHeader);
         response.setContentLength(body.length);
         response.getOutputStream().write(body);
+    }
+
+    /** Never looks like a refusal, even if the handler relays one from another service. */
+    private static final class AdmittedResponse extends HttpServletResponseWrapper {
+        AdmittedResponse(HttpServletResponse response) {
+            super(response);
+        }
+
+        private static boolean isAllowed(String name) {
+            return !OwnershipGuard.MISDIRECTED_HEADER.equalsIgnoreCase(name);
+        }
+
+        @Override
+        public void setHeader(String name, String value) {
+            if (isAllowed(name)) {
+                super.setHeader(name, value);
+            }
+        }
+
+        @Override
+        public void addHeader(String name, String value) {
+            if (isAllowed(name)) {
+                super.addHeader(name, value);
+            }
+        }
+
+        @Override
+        public void setIntHeader(String name, int value) {
+            if (isAllowed(name)) {
+                super.setIntHeader(name, value);
+            }
+        }
+
+        @Override
+        public void addIntHeader(String name, int value) {
+            if (isAllowed(name)) {
+                super.addIntHeader(name, value);
+            }
+        }
     }
 
     /** Ends the admission of an asynchronous request. */

@@ -15,6 +15,7 @@ import org.springframework.core.Ordered;
 import org.springframework.core.io.buffer.DataBuffer;
 import org.springframework.core.io.buffer.DataBufferUtils;
 import org.springframework.http.HttpHeaders;
+import org.springframework.http.HttpStatus;
 import org.springframework.http.HttpStatusCode;
 import org.springframework.http.server.reactive.ServerHttpRequest;
 import org.springframework.http.server.reactive.ServerHttpRequestDecorator;
@@ -23,9 +24,8 @@ import org.springframework.web.server.ServerWebExchange;
 import reactor.core.publisher.Flux;
 import reactor.core.publisher.Mono;
 import reactor.netty.Connection;
-import regfast.http.Route;
 
-/** Repeats the keyed requests of the WebFlux gateway. */
+/** Repeats the keyed requests of the WebFlux gateway, and blocks the handover's endpoint. */
 record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
     @Override
     public int getOrder() {
@@ -35,6 +35,10 @@ record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
     @Override
     public Mono<Void> filter(ServerWebExchange exchange, GatewayFilterChain chain) {
         URI url = exchange.getAttribute(GATEWAY_REQUEST_URL_ATTR);
+        if (url != null && HandoverEndpoint.matches(url)) {
+            exchange.getResponse().setStatusCode(HttpStatus.NOT_FOUND);
+            return exchange.getResponse().setComplete();
+        }
         HttpHeaders headers = exchange.getRequest().getHeaders();
         if (url == null || !"lb".equals(url.getScheme())) {
             return chain.filter(exchange);
@@ -81,16 +85,16 @@ record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
         return keyed.send(
                         attempt,
                         isRepeatable,
-                        ReactiveGatewayRepeater::isRefusal,
+                        response -> isRefusal(exchange.getRequest().getMethod().name(), response),
                         response -> Mono.fromRunnable(() -> discard(exchange)))
                 .then();
     }
 
-    private static boolean isRefusal(ServerHttpResponse response) {
+    private static boolean isRefusal(String method, ServerHttpResponse response) {
         HttpStatusCode status = response.getStatusCode();
         return status != null
                 && !response.isCommitted()
-                && Route.isRefusal(status.value(), response.getHeaders()::getFirst);
+                && KeyedRequest.isRefusal(method, status.value(), response.getHeaders()::getFirst);
     }
 
     private static void discard(ServerWebExchange exchange) {

@@ -2,14 +2,15 @@
 package regfast.spring;
 
 import java.io.IOException;
+import java.util.Optional;
 import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerRequest;
 import org.springframework.cloud.client.loadbalancer.Request;
+import org.springframework.cloud.client.loadbalancer.RequestData;
 import org.springframework.cloud.client.loadbalancer.RequestDataContext;
 import org.springframework.cloud.loadbalancer.blocking.client.BlockingLoadBalancerClient;
 import org.springframework.cloud.loadbalancer.support.LoadBalancerClientFactory;
 import org.springframework.http.client.ClientHttpResponse;
-import regfast.http.Route;
 
 /** Repeats the keyed requests of RestClient and RestTemplate, with or without spring-retry. */
 final class RepeatingLoadBalancerClient extends BlockingLoadBalancerClient {
@@ -23,27 +24,31 @@ final class RepeatingLoadBalancerClient extends BlockingLoadBalancerClient {
     @Override
     public <T> T execute(String serviceId, ServiceInstance instance, LoadBalancerRequest<T> request)
             throws IOException {
-        KeyedRequest keyed = null;
         if (instance instanceof MemberInstance
                 && request instanceof Request<?> balanced
                 && balanced.getContext() instanceof RequestDataContext context) {
-            keyed =
-                    groups.keyed(serviceId, context.getClientRequest().getHeaders()::getFirst)
-                            .orElse(null);
+            RequestData data = context.getClientRequest();
+            Optional<KeyedRequest> keyed = groups.keyed(serviceId, data.getHeaders()::getFirst);
+            if (keyed.isPresent()) {
+                return repeat(keyed.get(), data.getHttpMethod().name(), instance, request);
+            }
         }
-        return keyed == null
-                ? super.execute(serviceId, instance, request)
-                : repeat(keyed, instance, request);
+        return super.execute(serviceId, instance, request);
     }
 
     /** The given instance is only a fallback, since a retry may pass one that has lost the key. */
-    private <T> T repeat(KeyedRequest keyed, ServiceInstance given, LoadBalancerRequest<T> request)
+    private <T> T repeat(
+            KeyedRequest keyed,
+            String method,
+            ServiceInstance given,
+            LoadBalancerRequest<T> request)
             throws IOException {
         return keyed.send(
                 () -> super.execute(given.getServiceId(), keyed.member().orElse(given), request),
                 result ->
                         result instanceof ClientHttpResponse response
-                                && Route.isRefusal(
+                                && KeyedRequest.isRefusal(
+                                        method,
                                         response.getStatusCode().value(),
                                         response.getHeaders()::getFirst),
                 result -> ((ClientHttpResponse) result).close());

@@ -14,7 +14,6 @@ import org.springframework.web.reactive.function.client.ExchangeFilterFunction;
 import org.springframework.web.reactive.function.client.ExchangeFunction;
 import org.springframework.web.reactive.function.client.WebClient;
 import reactor.core.publisher.Mono;
-import regfast.http.Route;
 
 /** Repeats the keyed requests of each {@code @LoadBalanced WebClient.Builder}. */
 record WebClientRepeater(ObjectProvider<Groups> groups) implements BeanPostProcessor {
@@ -49,7 +48,8 @@ record WebClientRepeater(ObjectProvider<Groups> groups) implements BeanPostProce
                         Mono.defer(() -> next.exchange(request)).single(),
                         () -> true,
                         response ->
-                                Route.isRefusal(
+                                KeyedRequest.isRefusal(
+                                        request.method().name(),
                                         response.statusCode().value(),
                                         response.headers().asHttpHeaders()::getFirst),
                         response -> response.releaseBody().onErrorComplete());

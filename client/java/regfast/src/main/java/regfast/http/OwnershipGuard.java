@@ -21,14 +21,16 @@ import regfast.internal.handover.Admissions;
  *
  * <p>A filter first checks {@link #isTransfer}, before authentication and limits on the size. It
  * passes on a request that any member may serve, such as a health check. For any other request it
- * calls {@link #admit}, and closes the admission when the request has ended.
+ * calls {@link #admit}, and closes the admission when the request has ended. It keeps {@link
+ * #MISDIRECTED_HEADER} out of the response to an admitted request, which the client would otherwise
+ * repeat.
  *
  * <p>Let the server keep idle connections longer than its clients do. Otherwise a client may send a
  * POST on a connection that is being closed, and cannot know whether it was executed.
  */
 public final class OwnershipGuard {
     /** Tells a refusal from a 421 of the application, whose handler may have had effects. */
-    static final String MISDIRECTED_HEADER = "Regfast-Misdirected";
+    public static final String MISDIRECTED_HEADER = "Regfast-Misdirected";
 
     private static final String TEXT = "text/plain; charset=utf-8";
 
@@ -52,8 +54,17 @@ public final class OwnershipGuard {
      *     Further requests for such keys are refused, and their clients repeat them. Give half of
      *     the server's threads, so that the transfer for which they wait finds a thread.
      * @param accept lets the member serve keys that it does not own
+     * @throws IllegalArgumentException if {@code accept} is given for an exclusive member
      */
     public OwnershipGuard(Registration member, int maxWaiting, Accept... accept) {
+        if (member.isExclusive() && accept.length > 0) {
+            throw new IllegalArgumentException(
+                    "Accept."
+                            + accept[0]
+                            + " with the exclusive handover: writes to keys that the"
+                            + " member does not hold would be lost; remove it, or call acquire for"
+                            + " reads");
+        }
         this.member = member;
         this.waiting = new Semaphore(Checks.range("maxWaiting", maxWaiting, 0, Integer.MAX_VALUE));
         this.accept = accept.clone();
@@ -68,7 +79,8 @@ public final class OwnershipGuard {
     /**
      * Returns whether a request is a message of the exclusive handover, for {@link #receive}.
      *
-     * @param path without the {@linkplain regfast.Exclusive.Builder#contextPath context path}
+     * @param path as it was sent, not decoded or normalized, and without the {@linkplain
+     *     regfast.Exclusive.Builder#contextPath context path}
      */
     public boolean isTransfer(String method, String path) {
         return member.isExclusive() && method.equals("POST") && path.equals(HttpSender.PATH);
@@ -125,8 +137,9 @@ public final class OwnershipGuard {
 
     /**
      * Returns the response to a request that was not admitted. It has the status 421 and the header
-     * {@code Regfast-Misdirected: 1} if the client should repeat it at the owner, and 503 if this
-     * member cannot find the owner. It names no address, since a proxy may pass it to a visitor.
+     * {@code Regfast-Misdirected: 1} if the client should repeat it at the owner, 400 if the key is
+     * too long, and 503 if this member cannot find the owner. It names no address, since a proxy
+     * may pass it to a visitor.
      */
     public static Reply refusal(RegfastException error) {
         return switch (error.code()) {
@@ -141,6 +154,13 @@ public final class OwnershipGuard {
                                     "Content-Type",
                                     TEXT),
                             "regfast: this member does not own the key; retry at its owner\n");
+            case INVALID ->
+                    new Reply(
+                            400,
+                            Map.of("Content-Type", TEXT),
+                            "regfast: the key is invalid; it may have at most "
+                                    + Checks.MAX_KEY_SIZE
+                                    + " bytes\n");
             default ->
                     new Reply(
                             503,

@@ -51,7 +51,7 @@ public final class OwnershipHandler implements HttpHandler {
 
     @Override
     public void handle(HttpExchange exchange) throws IOException {
-        if (guard.isTransfer(exchange.getRequestMethod(), pathWithinContext(exchange))) {
+        if (isTransfer(exchange)) {
             reply(exchange, guard.receive(exchange.getRequestBody()));
             return;
         }
@@ -76,10 +76,17 @@ public final class OwnershipHandler implements HttpHandler {
                 admission.onKeyMoved(interrupter::cancel);
             }
             admission.onOverdue(interrupter::cancel);
-            next.handle(exchange);
+            next.handle(AdmittedExchanges.wrap(exchange));
         } finally {
             interrupter.exit();
         }
+    }
+
+    /** A proxy that blocks the path may not recognize another spelling of it. */
+    private boolean isTransfer(HttpExchange exchange) {
+        String path = pathWithinContext(exchange);
+        return guard.isTransfer(exchange.getRequestMethod(), path)
+                && exchange.getRequestURI().getRawPath().endsWith(path);
     }
 
     private static String pathWithinContext(HttpExchange exchange) {

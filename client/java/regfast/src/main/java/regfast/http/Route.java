@@ -73,7 +73,8 @@ public final class Route {
 
     /**
      * Returns whether a response says that the member has not executed the request, because the key
-     * is not its own.
+     * is not its own. Do not repeat a request if the client has followed a redirect to get this
+     * response.
      *
      * @param header returns the value of a response's header, or null
      */

@@ -103,7 +103,7 @@ final class RoutedCall<T> {
         private final CompletableFuture<RegfastException> failure = new CompletableFuture<>();
 
         private Subscription watching;
-        private volatile boolean isRepeated;
+        private volatile boolean isRefused;
         private volatile boolean hasResponse;
 
         void send(Owner member) {
@@ -129,7 +129,7 @@ final class RoutedCall<T> {
         private BodySubscriber<T> subscribe(ResponseInfo response) {
             if (Route.isRefusal(response.statusCode(), headerOf(response.headers()))
                     && route.countRefusal()) {
-                isRepeated = true;
+                isRefused = true;
                 return BodySubscribers.replacing(null);
             }
             hasResponse = true;
@@ -137,9 +137,9 @@ final class RoutedCall<T> {
         }
 
         private Void finish(HttpResponse<T> response, Throwable error) {
-            if (isRepeated) {
+            if (isRefused) {
                 watching.close();
-                then(route.pause(), paused -> attempt());
+                repeatUnlessRedirected(response, error);
             } else if (error == null) {
                 result.complete(response);
             } else {
@@ -149,12 +149,33 @@ final class RoutedCall<T> {
             return null;
         }
 
+        /** After a redirect, the refusal is that of a later request, and the first one has run. */
+        private void repeatUnlessRedirected(HttpResponse<T> refusal, Throwable error) {
+            if (error != null && followsRedirects()) {
+                fail(error);
+                return;
+            }
+            if (error == null && refusal.previousResponse().isPresent()) {
+                fail(
+                        new IOException(
+                                "the request was executed, but its redirect to "
+                                        + refusal.uri()
+                                        + " was refused; turn off redirects in the base client,"
+                                        + " and route them too"));
+                return;
+            }
+            then(route.pause(), paused -> attempt());
+        }
+
+        private boolean followsRedirects() {
+            return base.followRedirects() != HttpClient.Redirect.NEVER;
+        }
+
         private void repeatOrFail(Throwable error) {
             boolean isIdempotent =
                     Route.isIdempotent(request.method(), headerOf(request.headers()));
             // After a redirect, a failure to connect does not show that nothing was executed.
-            boolean mayBeRedirected = base.followRedirects() != HttpClient.Redirect.NEVER;
-            if (hasResponse || (mayBeRedirected && !isIdempotent)) {
+            if (hasResponse || (followsRedirects() && !isIdempotent)) {
                 fail(error);
                 return;
             }

@@ -28,7 +28,13 @@ public final class HttpCalls {
         Duration staleAfter = Duration.ofMillis(Long.parseLong(arguments[2]));
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         try (Client client = Client.builder(arguments[0]).staleAfter(staleAfter).build()) {
-            HttpClient base = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
+            HttpClient.Redirect redirects =
+                    HttpClient.Redirect.valueOf(System.getProperty("redirects", "NEVER"));
+            HttpClient base =
+                    HttpClient.newBuilder()
+                            .version(HttpClient.Version.HTTP_1_1)
+                            .followRedirects(redirects)
+                            .build();
             HttpClient http =
                     new RoutingClient(
                             base, client.watch(arguments[1]), r -> r.uri().getPath().substring(1));

@@ -10,11 +10,14 @@ import com.sun.net.httpserver.HttpsServer;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.security.GeneralSecurityException;
+import java.util.List;
+import java.util.Map;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Semaphore;
 import javax.net.ssl.SSLContext;
 import regfast.Accept;
 import regfast.Exclusive;
+import regfast.RegfastException;
 import regfast.Registration;
 import regfast.http.OwnershipGuard;
 import regfast.http.OwnershipHandler;
@@ -22,7 +25,8 @@ import regfast.internal.HostPort;
 
 /**
  * Answers POST /KEY. With the query "stuck" the request never ends, and with "follow" it sends
- * events for as long as it can. It prints "began KEY" for any query.
+ * events for as long as it can. With "relay" it answers as if it relayed a refusal. It prints
+ * "began KEY" for any query.
  */
 final class HttpCounterServer implements Counters.Server {
     private final String contextPath = Counters.text("CONTEXT_PATH");
@@ -60,7 +64,20 @@ final class HttpCounterServer implements Counters.Server {
         server.createContext(
                 contextPath + "/",
                 new OwnershipHandler(guard, this::keyOf, exchange -> serve(exchange, store)));
+        server.createContext("/acquire/", exchange -> acquire(exchange, member));
         server.start();
+    }
+
+    /** Answers /acquire/ACCEPT/KEY without the guard. */
+    private static void acquire(HttpExchange exchange, Registration member) throws IOException {
+        String[] segments = exchange.getRequestURI().getPath().split("/", -1);
+        int status = 200;
+        try {
+            member.acquire(segments[3], Accept.valueOf(segments[2])).close();
+        } catch (RegfastException refused) {
+            status = OwnershipGuard.refusal(refused).status();
+        }
+        exchange.sendResponseHeaders(status, -1);
     }
 
     private String keyOf(HttpExchange exchange) {
@@ -74,6 +91,11 @@ final class HttpCounterServer implements Counters.Server {
         }
         if ("stuck".equals(query)) {
             new Semaphore(0).acquireUninterruptibly();
+        }
+        if ("relay".equals(query)) {
+            exchange.getResponseHeaders().putAll(Map.of("regfast-misdirected", List.of("1")));
+            exchange.sendResponseHeaders(421, -1);
+            return;
         }
         if ("follow".equals(query)) {
             exchange.sendResponseHeaders(200, 0);

@@ -14,6 +14,7 @@ import regfast.Owner;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.Subscription;
+import regfast.internal.Checks;
 import regfast.internal.Errors;
 import regfast.internal.exclusive.ExclusiveHandover;
 import regfast.internal.lease.LeasedRegistration;
@@ -29,6 +30,14 @@ public final class Ownerships {
             byte[] key,
             boolean isStream,
             List<Accept> accept) {
+        if (key.length > Checks.MAX_KEY_SIZE) {
+            String text =
+                    "a key of "
+                            + key.length
+                            + " bytes cannot be handed over; use at most "
+                            + Checks.MAX_KEY_SIZE;
+            return failedFuture(new RegfastException(Code.INVALID, text));
+        }
         CompletableFuture<Admission> held = exclusive.acquire(key, isStream);
         if (held.isDone() && !held.isCompletedExceptionally()) {
             return held;
