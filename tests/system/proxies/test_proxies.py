@@ -221,17 +221,17 @@ def test_nginx_can_fail_over_to_the_successor(site):
     assert routes == site.owners()
 
 
-@pytest.mark.parametrize("middlewares", ["[mark-again, retry-421]", "[reply-421]"], ids=["shipped", "without-retries"])
+@pytest.mark.parametrize("middlewares", ["[mark-again, retry-510]", "[reply-510]"], ids=["shipped", "without-retries"])
 def test_traefik_confirms_no_request_that_has_reached_no_member(cluster, middlewares):
     def edit(text):  # no router ever comes
-        return text.replace("?group=rooms", "?group=other").replace("[mark-again, retry-421]", middlewares)
+        return text.replace("?group=rooms", "?group=other").replace("[mark-again, retry-510]", middlewares)
 
     site = Site(cluster)
     site.put("a", f"{site.host.ip}:8081")
     start_proxy(site, "traefik", edit=edit)
     with ThreadPoolExecutor(16) as pool:
         statuses = pool.map(lambda size: site.request("/?room=a", "POST", b"x" * size).status, [0, 1, 5000, 300_000] * 8)
-        assert collections.Counter(statuses) == {421: 32}
+        assert collections.Counter(statuses) == {503: 32}
 
 
 def test_traefik_serves_two_groups(site):

@@ -22,6 +22,35 @@ static_resources:
                   key_matcher: {safe_regex: {regex: "regfast-(id|addr|next|zone|is-owner)|forwarded|x-forwarded-.*|x-real-ip|x-envoy-.*"}}
               - append: {header: {key: x-forwarded-host, value: "%REQ(:authority)%"}}
           route_config:
+            response_headers_to_remove: [regfast-misdirected]
+            virtual_hosts:
+            - name: rooms
+              domains: ["*"]
+              routes:
+              # The endpoint of the exclusive handover is only for members.
+              - match: {safe_regex: {regex: '\C*/([.]regfast|regfast[.]v1[.]Handover)[/;]\C*'}}
+                direct_response: {status: 404}
+              - match: {prefix: /}
+                route: {cluster: attempts, timeout: 0s}
+              retry_policy:
+                retry_on: retriable-headers
+                retriable_headers: [{name: regfast-misdirected, present_match: true}]
+                num_retries: 8
+                retry_back_off: {base_interval: 0.025s, max_interval: 0.5s}
+          http_filters:
+          - &router
+            name: router
+            typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
+  - name: attempts # a retry runs no filter again, so each attempt passes through here for its lookup
+    internal_listener: {}
+    filter_chains:
+    - filters:
+      - name: http
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: attempts
+          upgrade_configs: [{upgrade_type: websocket}]
+          route_config:
             virtual_hosts:
             - {name: rooms, domains: ["*"], routes: [{match: {prefix: /}, route: {cluster: owner, timeout: 0s}}]}
           http_filters:
@@ -51,9 +80,21 @@ static_resources:
                 server_uri: *lookups
                 path_prefix: /v1/route/rooms/query=room&allow=stale/uri
                 authorization_response: *response
-          - &router
-            name: router
-            typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
+          - name: refusals # a retry policy cannot test both the status and a header
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+              default_source_code:
+                inline_string: |
+                  function envoy_on_response(response)
+                    local headers = response:headers()
+                    if headers:get(":status") == "421" and headers:get("regfast-misdirected") == "1" then
+                      headers:replace(":status", "503")
+                      headers:replace("retry-after", "1")
+                    else
+                      headers:remove("regfast-misdirected")
+                    end
+                  end
+          - *router
   - name: lookups # ext_authz cannot replace the client's Host, so the lookups pass through here
     internal_listener: {}
     filter_chains:
@@ -93,6 +134,11 @@ static_resources:
     # By default Envoy allows 1024 requests and 3 retries at a time.
     circuit_breakers: &limits
       thresholds: [{max_connections: 100000, max_pending_requests: 100000, max_requests: 100000, max_retries: 100000}]
+  - name: attempts
+    load_assignment:
+      cluster_name: attempts
+      endpoints: [{lb_endpoints: [{endpoint: {address: {envoy_internal_address: {server_listener_name: attempts}}}}]}]
+    circuit_breakers: *limits
   - name: lookups
     load_assignment:
       cluster_name: lookups

@@ -1,10 +1,17 @@
 # Sends each request to the owner of ?room= in the group rooms.
 http:
   routers:
+    # The endpoint of the exclusive handover is only for members.
+    handover:
+      entryPoints: [web]
+      rule: PathRegexp(`/([.]regfast|regfast[.]v1[.]Handover)[/;]`)
+      priority: 1000000
+      middlewares: [reply-404]
+      service: noop@internal
     rooms:
       entryPoints: [web]
       rule: PathPrefix(`/`)
-      middlewares: [routing-headers, rooms-owner]
+      middlewares: [hide-refusal, routing-headers, rooms-owner]
     rooms-stale: # no registry has a current answer
       parentRefs: [rooms]
       rule: PathPrefix(`/`)
@@ -18,7 +25,7 @@ http:
       parentRefs: [regfast]
       rule: PathPrefix(`/`)
       priority: 1
-      middlewares: [mark-again, retry-421]
+      middlewares: [mark-again, retry-510]
       service: again
     again:
       entryPoints: [again]
@@ -27,7 +34,7 @@ http:
       parentRefs: [regfast]
       rule: Header(`Regfast-Again`, `1`)
       priority: 2
-      middlewares: [pause, reply-421]
+      middlewares: [pause, reply-510]
       service: noop@internal
     current-lookups:
       entryPoints: [regfast]
@@ -70,12 +77,16 @@ http:
       errors: {status: ["502-504"], statusRewrites: {"502-504": 200}, service: noop@internal}
     mark-again:
       headers: {customRequestHeaders: {Regfast-Again: "1"}}
-    reply-421:
-      ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 421}
-    pause: # keep it: if a reply comes before the whole request is sent, retry-421 can turn it into a 200
-      retry: {attempts: 2, initialInterval: 150ms, status: ["421"], retryNonIdempotentMethod: true}
-    retry-421:
-      retry: {attempts: 20, status: ["421"], retryNonIdempotentMethod: true}
+    hide-refusal:
+      errors: {status: ["421", "510"], statusRewrites: {"421": 503, "510": 503}, service: noop@internal}
+    reply-404:
+      ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 404}
+    reply-510: # an obsolete status, so that no reply of a member causes a retry
+      ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 510}
+    pause: # keep it: if a reply comes before the whole request is sent, retry-510 can turn it into a 200
+      retry: {attempts: 2, initialInterval: 150ms, status: ["510"], retryNonIdempotentMethod: true}
+    retry-510:
+      retry: {attempts: 20, status: ["510"], retryNonIdempotentMethod: true}
     lookup-headers:
       headers:
         customRequestHeaders:

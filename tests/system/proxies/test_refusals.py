@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: MIT
+"""What the shipped configurations do with a member's refusal, and with the endpoint of the handover."""
+import contextlib
+import http.client
+import http.server
+import threading
+
+import pytest
+from harness import until
+from rooms import NEWEST, PROXIES, Site, path_of
+
+pytestmark = pytest.mark.full
+
+HEADER = "Regfast-Misdirected"
+REFUSAL = 421, {HEADER: "1"}
+ATTEMPTS = {"nginx": 3, "nginx-newest": 3, "envoy": 9}  # the other proxies make one
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        member = self.server
+        member.requests.append((self.path, self.rfile.read(int(self.headers["Content-Length"] or 0))))
+        status, headers = member.replies.pop(0) if member.replies else (200, {})
+        self.protocol_version = "HTTP/1.1"
+        self.send_response(status)
+        for name, value in (headers | {"Member": member.name, "Content-Length": 0, "Connection": "close"}).items():
+            self.send_header(name, value)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class Member(http.server.ThreadingHTTPServer):
+    """Records its `requests`. It answers with its `replies`, and then with 200."""
+
+    def __init__(self, site, name):
+        super().__init__(None, Handler, bind_and_activate=False)
+        self.name, self.requests, self.replies = name, [], []
+        self.socket.close()
+        self.socket = site.cluster.enter(site.host.socket())
+        self.socket.bind((site.host.ip, 0))
+        self.server_activate()
+        threading.Thread(target=self.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
+        site.cluster.defer(self.shutdown)
+        site.put(name, f"{site.host.ip}:{self.socket.getsockname()[1]}")
+
+
+class Scene:
+    """Two members behind a proxy. The member `a` owns the key in `path`."""
+
+    def __init__(self, cluster, kind, *enabled):
+        self.site = Site(cluster)
+        self.a, self.b = Member(self.site, "a"), Member(self.site, "b")
+        self.path = path_of(next(room for room, owner in self.site.owners().items() if owner == "a"))
+        self.site.start_proxy(kind, *enabled)
+        until(lambda: self.post()[0].member == "a", "the proxy reaches the member")
+
+    def post(self, *replies, path=None):
+        """Returns the visitor's response, and how often the request has reached `a`."""
+        self.a.requests, self.a.replies = [], list(replies)
+        return self.site.request(path or self.path, "POST", b"body"), len(self.a.requests)
+
+
+@pytest.mark.parametrize("kind", PROXIES + NEWEST)
+def test_the_endpoint_of_the_handover_is_not_passed_on(cluster, kind):
+    scene = Scene(cluster, kind)
+    for path in "/.regfast/handover", "/app/.regfast/handover", "/regfast.v1.Handover/Transfer":
+        reply, count = scene.post(path=path + scene.path[1:])
+        assert (reply.status, count) == (404, 0), path
+    assert scene.post(path=scene.path + "&next=/.regfast/handover")[0].member == "a"
+
+
+@pytest.mark.parametrize("kind", PROXIES + NEWEST)
+def test_only_a_refusal_is_repeated_and_no_visitor_sees_one(cluster, kind):
+    scene = Scene(cluster, kind)
+    reply, count = scene.post(*[REFUSAL] * 30)
+    assert (reply.status, reply.headers[HEADER], count) == (503, None, ATTEMPTS.get(kind, 1))
+    assert reply.headers["Retry-After"] == (None if kind == "traefik" else "1")
+    reply, count = scene.post((421, {}))
+    assert (reply.status, count) == (503 if kind == "traefik" else 421, 1)
+    for status in 200, 401, 403, 500, 502, 503:
+        reply, count = scene.post((status, {HEADER: "1"}))
+        assert (reply.status, reply.member, count) == (status, "a", 1)
+    if kind in ATTEMPTS:
+        for status in 201, 421, 500:
+            reply, count = scene.post(REFUSAL, (status, {}))
+            assert (reply.status, count) == (status, 2)
+
+
+@pytest.mark.parametrize("kind", ATTEMPTS)
+def test_an_upload_follows_a_key_that_moves_meanwhile(cluster, kind):
+    def lookups():
+        texts = (registry.request("GET", "/metrics").body.decode() for registry in site.registries)
+        return [line for text in texts for line in text.splitlines() if line.startswith("regfast_requests_total") and "route" in line]
+
+    scene = Scene(cluster, kind)
+    site, body = scene.site, bytes(range(256)) * 1000
+    scene.a.replies = [REFUSAL]
+    with contextlib.closing(http.client.HTTPConnection("rooms.example.com")) as upload:
+        before = lookups()
+        upload.sock = site.connect()
+        upload.request("POST", scene.path, body[:1], {"Content-Length": len(body)})
+        until(lambda: lookups() != before, "the proxy has looked the key up")
+        site.registries[0].regfast("drain", "rooms", "a")
+        site.await_ring("a", False)
+        upload.send(body[1:])
+        assert upload.getresponse().status == 200
+    assert (scene.a.replies, scene.b.requests) == ([], [(scene.path, body)])
+
+
+def test_nginx_does_not_fail_over_after_the_owner_has_answered(cluster):
+    scene = Scene(cluster, "nginx", "failover")
+    reply, count = scene.post((502, {}))
+    assert (reply.status, count, scene.b.requests) == (502, 1, [])
