@@ -506,7 +506,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-wait* [DURATION]
 	Wait until a member with the exclusive handover holds no keys, and show its progress. Fail after this long; without a
-	value, after 1m. It needs the grant read.
+	value, after 1m. Fail at once if keys may have been lost. It needs the grant read.
 
 ## Options of weight and pin and rebalancing
 

@@ -213,7 +213,8 @@ static const struct rf_option table[] = {
      .number = &rf_cli_values.wait_ms, .is_given = &rf_cli_values.has_wait},
     {"wait", "[DURATION]",
      "Wait until a member with the exclusive handover holds no keys, and show its progress. Fail "
-     "after this long; without a value, after 1m. It needs the grant read.",
+     "after this long; without a value, after 1m. Fail at once if keys may have been lost. It "
+     "needs the grant read.",
      RF_OPTION_DURATION, .max = 3600 * 1000, .scope = CLI_SCOPE_DRAIN, .implied_value = "1m",
      .number = &rf_cli_values.wait_ms, .is_given = &rf_cli_values.has_wait},
     {"remove", "ID", "A member to remove. May be repeated.", RF_OPTION_TEXT_LIST,

@@ -40,6 +40,9 @@ function sectionOf({ state, health, in_ring, reason }) {
 
 const hasDeparted = ({ state }) => state === "failed" || state === "left";
 
+const PROBLEM_KEY = "exclusive-problem";
+const hasHandoverProblem = (member) => !hasDeparted(member) && PROBLEM_KEY in member.meta;
+
 // The reasons of the history: [text, tone].
 const CHANGES = {
   registered: ["joined"], replaced: ["was replaced"], updated: ["changed its weight, zone or hash key"],
@@ -406,6 +409,20 @@ function loadNote({ load, weight, in_ring, disabled_points, pins }) {
   return facts.length && note(facts.join(" · "));
 }
 
+// Returns [title, way out].
+function classifyProblem(meta) {
+  if (meta[PROBLEM_KEY].startsWith("lost:")) return ["Keys were lost", "See the member's log, and restore the data if you keep it elsewhere."];
+  if (meta["exclusive-handover"] === "joining") return ["Cannot receive keys", "Repair the cause, or stop this member. Keep the others running."];
+  return ["A move is stuck", "Do not stop the keys' holder. Repair the cause, undrain the holder, pin the keys to it, or drain the receiver."];
+}
+
+function handoverNote(member) {
+  if (!hasHandoverProblem(member)) return false;
+  const [title, wayOut] = classifyProblem(member.meta);
+  return html("div", { class: "handover" },
+    note(html("span", { class: "failed" }, title, " · ", name(member.meta[PROBLEM_KEY]))), note(wayOut));
+}
+
 function memberRow(member) {
   const { id, addr, in_ring, weight, next_weight, marked_weight, share, since, source, meta } = member;
   const next = next_weight === undefined ? "" : `, next\u00a0${next_weight}`;
@@ -415,6 +432,7 @@ function memberRow(member) {
   return row([
     bold(dot(id), memberLink(target)), " ", html("span", { class: "note" }, name(addr)),
     note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} · weight\u00a0${weight}${marked_weight ? " by an operator" : ""}${next} · ${source}`),
+    handoverNote(member),
     loadNote(member),
     Object.keys(meta).length && html("p", { class: "meta" }, metaTexts(meta).map(name))],
   html("p", { class: "actions" }, in_ring && [html("span", {}, percent(share)),
@@ -440,7 +458,7 @@ function drawMembers() {
   const members = matchingMembers();
   const sections = Object.entries(STATES).map(([state, { tone, label, hint }]) => {
     const inState = members.filter((member) => sectionOf(member) === state)
-      .sort(inOrder);
+      .sort((a, b) => hasHandoverProblem(b) - hasHandoverProblem(a) || inOrder(a, b));
     return inState.length && html("div", { id: state },
       html("h3", { class: "line" }, badge(tone, `${inState.length} ${label ?? state}`), html("span", { class: "note" }, hint)),
       html("ul", { class: "rows" }, firstRows(state, inState, memberRow)));
@@ -608,8 +626,8 @@ function drawRegistries() {
 
 function problemRow(member) {
   const { tone, label } = STATES[sectionOf(member)];
-  return row([bold(memberLink(member)), " ", badge(tone, label ?? sectionOf(member)), note("in ", name(member.group), " · ", ...cause(member))],
-    ago(member.since));
+  return row([bold(memberLink(member)), " ", badge(tone, label ?? sectionOf(member)), note("in ", name(member.group), " · ", ...cause(member)),
+    handoverNote(member)], ago(member.since));
 }
 
 function outageRow(group) {
@@ -619,7 +637,7 @@ function outageRow(group) {
 
 function drawProblems() {
   const members = [...data.problems].flatMap(([group, { members }]) => (members ?? []).map((member) => ({ ...member, group })))
-    .filter((member) => member.state !== "draining") // its check is expected to fail
+    .filter((member) => member.state !== "draining" || hasHandoverProblem(member)) // a draining member's check is expected to fail
     .sort((a, b) => hasDeparted(a) - hasDeparted(b) || inOrder(a, b));
   const lost = (data.status?.lost_groups ?? []).map((name) => ({ name, isLost: true }));
   const items = [...groups().filter(isDown), ...lost, ...members];

@@ -112,6 +112,22 @@ class TestPage:
         self.see_part("#moved h3", "of 1000 sample keys would move")
         assert registry.get("/v1/status")["lookups"] - lookups < 10
 
+    def test_problems_of_the_handover_have_a_cause_and_a_way_out(self):
+        registry = self.cluster.registry("-allow-leases")
+        for number in range(10):  # they would fill the first rows
+            registry.write("PUT", f"/v1/groups/web/members/a{number}", {"addr": "h:80", "ttl": 600})
+        self.open(registry)
+        for status, problem, title, way_out in (("0.25", "oversized: <b>an entry</b>", "A move is stuck", "undrain"),
+                                                ("empty", "lost: a1 has taken nothing", "Keys were lost", "restore"),
+                                                ("joining", "denied: a1 has another secret", "Cannot receive keys", "stop this member")):
+            lease = {"addr": "h:80", "ttl": 600, "meta": {"exclusive-handover": status, "exclusive-problem": problem}}
+            registry.write("PUT", "/v1/groups/web/members/z", lease)
+            self.see("#members .handover .failed", f"{title} · {problem}")
+            self.see_part("#members .handover", way_out)
+        registry.write("PUT", "/v1/groups/web/members/z", lease | {"weight": 0, "healthy": False, "failure": "never_passed"})
+        self.see_part("#problems", "Cannot receive keys")
+        self.check("handover")
+
     def test_a_group_whose_members_have_all_failed_stays_a_problem(self):
         registry = self.cluster.registry("-allow-leases")
         until(lambda: registry.request("PUT", "/v1/groups/web/members/a", {"addr": "h:80", "ttl": 600}).status == 200)

@@ -9,9 +9,11 @@
 #include "core/base/text.h"
 #include "core/value/meta.h"
 #include "tools/regfast/query/api.h"
+#include "tools/regfast/query/handover.h"
 
 enum {
     POLL_MS = 200,
+    PROBLEM_SIZE = 256,
     STATUS_AGE_MS = 2000, /* a member's status may be this old: it changes at most once a second */
 };
 
@@ -92,6 +94,8 @@ static int change(const struct cli_options *options, const char *member_path, js
 struct progress {
     char state[16];
     char status[RF_HANDOVER_STATUS_SIZE]; /* "": it is not exclusive */
+    char problem[PROBLEM_SIZE];           /* "": none */
+    json_int_t instance;
     bool is_running;
     bool is_drained;
 };
@@ -106,6 +110,9 @@ static int read_progress(const struct cli_options *options, const char *path,
         (void)snprintf(ret_progress->state, sizeof(ret_progress->state), "%s", state);
         (void)snprintf(ret_progress->status, sizeof(ret_progress->status), "%s",
                        rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_KEY, ""));
+        (void)snprintf(ret_progress->problem, sizeof(ret_progress->problem), "%s",
+                       rf_cli_field(json_object_get(member, "meta"), CLI_PROBLEM_KEY, ""));
+        ret_progress->instance = rf_cli_number(member, "instance");
         ret_progress->is_running = strcmp(state, "left") != 0 && strcmp(state, "failed") != 0;
         ret_progress->is_drained = strcmp(rf_cli_field(member, "reason", ""), "drained") == 0;
     }
@@ -116,50 +123,102 @@ static int read_progress(const struct cli_options *options, const char *path,
 static bool holds_nothing(const struct progress *progress)
 {
     return strcmp(progress->status, RF_HANDOVER_EMPTY) == 0 ||
-           strcmp(progress->status, RF_HANDOVER_JOINING) == 0 ||
-           strcmp(progress->state, "left") == 0;
+           strcmp(progress->status, RF_HANDOVER_JOINING) == 0;
+}
+
+/* Returns an exit code. An instance that is deleted with keys is listed as left, not as failed. */
+static int check_for_loss(const char *id, const struct progress *progress, json_int_t instance)
+{
+    if (rf_cli_handover_is_loss(progress->problem)) {
+        return rf_cli_fail(-EIO, "%s has lost keys; it reports \"%s\"", RF_QUOTED(id),
+                           progress->problem);
+    }
+    if (progress->instance != instance) {
+        return rf_cli_fail(-EIO,
+                           "%s was replaced by another instance; keys that it still held may be "
+                           "lost, so see the logs of both",
+                           RF_QUOTED(id));
+    }
+    if (strcmp(progress->state, "failed") == 0) {
+        return rf_cli_fail(-EIO, "%s has failed; keys that it still held start empty",
+                           RF_QUOTED(id));
+    }
+    if (!progress->is_running && !holds_nothing(progress)) {
+        return rf_cli_fail(-EIO,
+                           "%s has left before it reported the end of its handover; keys may be "
+                           "lost, so see its log",
+                           RF_QUOTED(id));
+    }
+    return CLI_OK;
 }
 
 /* Progress goes to standard error, so that standard output stays as it is without -wait. */
-static int await_handover(const struct cli_options *options, const char *path)
+static void print_progress(const char *id, const struct progress *progress,
+                           const struct progress *shown)
+{
+    const double share = strtod(progress->status, NULL);
+    if (share > 0 && strcmp(progress->status, shown->status) != 0) {
+        (void)fprintf(stderr, "%s has still to hand over %.2f%% of the group's keys\n",
+                      RF_QUOTED(id), 100 * share);
+    }
+    if (progress->problem[0] != '\0' && strcmp(progress->problem, shown->problem) != 0) {
+        (void)rf_cli_fail(-EIO, "%s reports \"%s\"; still waiting", RF_QUOTED(id),
+                          progress->problem);
+    }
+}
+
+static int fail_stuck(const char *id, const struct progress *progress)
+{
+    const char *cause = progress->problem[0] != '\0'
+                            ? progress->problem
+                            : "it reports no problem; check that another member is in the ring, "
+                              "and see the logs of both";
+    return rf_cli_fail(-EIO,
+                       "%s is drained, but still holds keys (%s). Do not stop it. Repair the cause "
+                       "and wait again, or keep the keys there with regfast undrain; regfast pin "
+                       "then keeps a single key at its holder",
+                       RF_QUOTED(id), cause);
+}
+
+static int await_handover(const struct cli_options *options, const char *path, json_int_t instance)
 {
     const char *id = options->arguments[1];
     const uint64_t start_ns = rf_clock_ns();
     const uint64_t wait_ms = options->wait_ms > STATUS_AGE_MS ? options->wait_ms : STATUS_AGE_MS;
-    double shown_share = 0;
+    struct progress shown = {0};
     struct rf_error err = {0};
     (void)fflush(stdout);
     for (;; rf_clock_sleep(POLL_MS * RF_MS)) {
         const uint64_t elapsed_ms = (rf_clock_ns() - start_ns) / RF_MS;
         struct progress progress = {0};
         const int code = read_progress(options, path, &progress, &err);
-        const double share = strtod(progress.status, NULL);
-        if (code >= 0 && strcmp(progress.state, "failed") == 0) {
-            return rf_cli_fail(-EIO, "%s has failed; keys that it still held start empty",
-                               RF_QUOTED(id));
+        if (code == REGFAST_ENOTFOUND) {
+            return rf_cli_fail(
+                -EIO, "%s is no longer listed; keys that it still held may be lost, so see its log",
+                RF_QUOTED(id));
         }
-        if (code >= 0 && elapsed_ms >= STATUS_AGE_MS && progress.is_running &&
-            !progress.is_drained) {
-            return rf_cli_fail(-EIO, "%s is no longer drained; see regfast history", RF_QUOTED(id));
-        }
-        if (code >= 0 && elapsed_ms >= STATUS_AGE_MS && holds_nothing(&progress)) {
-            (void)fprintf(stderr, "%s holds no keys now\n", RF_QUOTED(id));
-            return CLI_OK;
-        }
-        if (share > 0 && share != shown_share) {
-            (void)fprintf(stderr, "%s has still to hand over %.2f%% of the group's keys\n",
-                          RF_QUOTED(id), 100 * share);
-            shown_share = share;
-        }
-        if (elapsed_ms >= wait_ms && code < 0) {
+        if (code < 0 && elapsed_ms >= wait_ms) {
             return rf_cli_fail(code, "%s is drained, but its progress is unknown: %s",
                                RF_QUOTED(id), err.text);
         }
+        if (code < 0) {
+            continue;
+        }
+        const int status = check_for_loss(id, &progress, instance);
+        if (status != CLI_OK) {
+            return status;
+        }
+        if (elapsed_ms >= STATUS_AGE_MS && progress.is_running && !progress.is_drained) {
+            return rf_cli_fail(-EIO, "%s is no longer drained; see regfast history", RF_QUOTED(id));
+        }
+        if (elapsed_ms >= STATUS_AGE_MS && holds_nothing(&progress)) {
+            (void)fprintf(stderr, "%s holds no keys now\n", RF_QUOTED(id));
+            return CLI_OK;
+        }
+        print_progress(id, &progress, &shown);
+        shown = progress;
         if (elapsed_ms >= wait_ms) {
-            return rf_cli_fail(-EIO,
-                               "%s is drained, but still holds keys; check that another member is "
-                               "in the ring, and see the logs of both",
-                               RF_QUOTED(id));
+            return fail_stuck(id, &progress);
         }
     }
 }
@@ -187,6 +246,9 @@ int rf_cli_drain(const struct cli_options *options)
     const int status =
         change(options, path,
                json_pack("{s:s*, s:b}", "reason", options->reason, "force", options->force));
+    if (status == CLI_OK && options->has_wait && member.status[0] != '\0') {
+        return await_handover(options, path, member.instance);
+    }
     if (status == CLI_OK && !options->has_wait) {
         code = read_progress(options, path, &member, &err);
     }
@@ -198,9 +260,8 @@ int rf_cli_drain(const struct cli_options *options)
         (void)fprintf(stderr, "nothing is handed over%s\n",
                       code < 0 ? ", unless the member uses the exclusive handover"
                                : ": the member does not use the exclusive handover");
-        return CLI_OK;
     }
-    return options->has_wait ? await_handover(options, path) : CLI_OK;
+    return CLI_OK;
 }
 
 int rf_cli_undrain(const struct cli_options *options)

@@ -11,6 +11,7 @@
 #include "core/base/text.h"
 #include "core/ring/arcs.h"
 #include "tools/regfast/cluster/checks.h"
+#include "tools/regfast/query/handover.h"
 #include "tools/regfast/ring/group.h"
 
 enum {
@@ -203,7 +204,8 @@ static void report_members(const struct scan *scan, const char *group,
         if (matches(member)) {
             finding.member = is_outage ? NULL : member->id;
             finding.command =
-                member->reason != REGFAST_REASON_DRAINED
+                member->reason != REGFAST_REASON_DRAINED ||
+                        finding.check == CLI_CHECK_HANDOVER_SECRET
                     ? NULL
                     : rf_cli_text(command, "regfast undrain %s%s %s", dashes_for(group, member->id),
                                   CLI_WORD(group), CLI_WORD(member->id));
@@ -267,6 +269,59 @@ static void check_members(const struct scan *scan, const char *group,
                              .check = CLI_CHECK_DRAINED,
                              .problem = "has members that have been draining for over a day",
                              .advice = "Undrain them, or stop them."});
+}
+
+/* ---- the exclusive handover ---- */
+
+/* The member's id and its problem are to follow the finding's `problem`. */
+static struct cli_finding classify_problem(const struct regfast_member *member, const char *problem)
+{
+    if (rf_cli_handover_is_loss(problem)) {
+        return (struct cli_finding){
+            .severity = CLI_CRITICAL,
+            .check = CLI_CHECK_KEYS_LOST,
+            .problem = "has lost the state of keys",
+            .advice = "See the member's log, and restore the data if you keep it elsewhere. This "
+                      "finding ends when the member stops, or holds its own keys again."};
+    }
+    if (rf_cli_handover_is_joining(member)) {
+        return (struct cli_finding){
+            .severity = CLI_WARNING,
+            .check = CLI_CHECK_CANNOT_RECEIVE,
+            .problem = "has a member that cannot receive keys",
+            .advice = "Repair the cause, or stop this member and roll its deployment back. Keep "
+                      "the other members running, because they hold the keys."};
+    }
+    return (struct cli_finding){
+        .severity = CLI_CRITICAL,
+        .check = CLI_CHECK_STUCK_MOVE,
+        .problem = "has a stuck move",
+        .advice = "Do not stop the member that holds the keys. Repair the cause, or let the keys "
+                  "stay: undrain their holder, pin them to it, or drain the receiver."};
+}
+
+static void check_handover(const struct scan *scan, const char *group,
+                           const struct regfast_member_list *list)
+{
+    for (size_t i = 0, reported = 0; i < list->count && reported < FINDINGS_PER_TOPIC_MAX; i++) {
+        const struct regfast_member *member = list->members[i];
+        const char *problem = rf_cli_handover_problem(member);
+        if (problem == NULL) {
+            continue;
+        }
+        struct cli_finding finding = classify_problem(member, problem);
+        finding.member = member->id;
+        finding.problem = CLI_TEXT("%s: '%s' reports \"%s\"", finding.problem, member->id, problem);
+        report(scan, group, finding);
+        reported++;
+    }
+    report_members(
+        scan, group, list, rf_cli_handover_lacks_secret,
+        (struct cli_finding){.severity = CLI_WARNING,
+                             .check = CLI_CHECK_HANDOVER_SECRET,
+                             .problem = "has exclusive members without a handover secret",
+                             .advice = "Anyone who reaches their ports can replace their state. "
+                                       "Give all members the same secret of at least 16 bytes."});
 }
 
 /* ---- addresses ---- */
@@ -439,9 +494,11 @@ static void check_token(const struct scan *scan, const char *group,
 static bool was_reported(const struct cli_findings *earlier, const char *group)
 {
     static const enum cli_check checks[] = {
-        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,  CLI_CHECK_FAILED, CLI_CHECK_UNHEALTHY,
-        CLI_CHECK_DRAINED,    CLI_CHECK_SHARES, CLI_CHECK_EMPTY,  CLI_CHECK_FENCING_TOKEN,
-        CLI_CHECK_LOOPBACK,   CLI_CHECK_LOAD};
+        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,          CLI_CHECK_FAILED,
+        CLI_CHECK_UNHEALTHY,  CLI_CHECK_DRAINED,        CLI_CHECK_SHARES,
+        CLI_CHECK_EMPTY,      CLI_CHECK_FENCING_TOKEN,  CLI_CHECK_LOOPBACK,
+        CLI_CHECK_LOAD,       CLI_CHECK_KEYS_LOST,      CLI_CHECK_CANNOT_RECEIVE,
+        CLI_CHECK_STUCK_MOVE, CLI_CHECK_HANDOVER_SECRET};
     bool is_found = false;
     for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
@@ -522,6 +579,7 @@ static void check_each_group(struct scan *scan)
                 : NULL;
         if (list != NULL) {
             check_members(scan, group->name, list);
+            check_handover(scan, group->name, list);
             check_loopback(scan, group->name, list);
             check_shares(scan, group->name, list);
             rf_cli_check_load(group->name, list, scan->findings);

@@ -39,10 +39,14 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(DISPLACED, "displaced_members", "RegfastMembersRefused", false)   \
     X(MALFORMED, "malformed_objects", "RegfastMembersRefused", false)   \
     X(FENCING_TOKEN, "fencing_token", "RegfastSourceAway", true)        \
+    X(KEYS_LOST, "keys_lost", NULL, true)                               \
+    X(CANNOT_RECEIVE, "cannot_receive", NULL, true)                     \
+    X(STUCK_MOVE, "stuck_move", NULL, true)                             \
     X(FAILED, "failed_members", "RegfastMembersFailed", true)           \
     X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)  \
     X(DRAINED, "drained_members", "RegfastDrainForgotten", true)        \
     X(LOOPBACK, "loopback_members", NULL, true)                         \
+    X(HANDOVER_SECRET, "handover_secret", NULL, true)                   \
     X(SHARES, "shares", "RegfastSharesUneven", true)                    \
     X(LOAD, "load", NULL, true)                                         \
     X(PINS, "pins", NULL, true)                                         \

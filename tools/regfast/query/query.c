@@ -11,6 +11,7 @@
 #include "tools/common/terminal.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
+#include "tools/regfast/query/handover.h"
 #include "tools/regfast/query/listing.h"
 
 /* ---- owners ---- */
@@ -85,6 +86,26 @@ static void add_load(struct rf_table *table, const struct regfast_member *member
     }
 }
 
+/* A terminal shortens the column META, in which a script finds the same text. */
+static void print_problems(const struct cli_listing *listing)
+{
+    static const struct rf_column columns[] = {{"MEMBER", RF_TEXT}, {"HANDOVER PROBLEM", RF_PROSE}};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
+    bool has_problem = false;
+    for (size_t i = 0; i < listing->count; i++) {
+        const char *problem = rf_cli_handover_problem(listing->members[i]);
+        if (problem != NULL) {
+            rf_table_add(&table, "%s", listing->members[i]->id);
+            rf_table_add(&table, "%s", problem);
+            has_problem = true;
+        }
+    }
+    if (has_problem) {
+        rf_cli_print("\n");
+        rf_table_print(&table, stdout);
+    }
+}
+
 static int print_members(const struct regfast_member_list *list, const struct cli_listing *listing)
 {
     bool has_meta = !rf_terminal(stdout).is_tty; /* a script gets these two columns in any case */
@@ -135,6 +156,9 @@ static int print_members(const struct regfast_member_list *list, const struct cl
         rf_table_print(&table, stdout);
     }
     rf_cli_print_omitted(&listing->counts);
+    if (rf_terminal(stdout).is_tty) {
+        print_problems(listing);
+    }
     return CLI_OK;
 }
 

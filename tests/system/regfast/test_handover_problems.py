@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: MIT
+"""What drain, members and doctor say about a failing exclusive handover. The tests write the members' leases."""
+import json
+import time
+
+import pytest
+from harness import until
+from harness.terminal import Terminal, plain
+
+PATH = "/v1/groups/web/members/holder"
+STUCK = "oversized: an entry for 'other' is too large to be sent; make the entry smaller, or pin its key to this member"
+LOST = "lost: 'other' has not received the keys"
+INSTANCE = int(time.time() * 1000)
+
+
+@pytest.fixture
+def registry(cluster):
+    registry = cluster.registry("-allow-leases")
+    registry.write("PUT", "/v1/groups/web/members/other", {"addr": "other.test:80", "ttl": 3600})
+    return registry
+
+
+def publish(registry, status, instance=INSTANCE, **more):
+    meta = {f"exclusive-{name}": value for name, value in ({"handover": status} | more).items()}
+    assert registry.write("PUT", PATH, {"addr": "holder.test:80", "ttl": 3600, "instance": instance, "meta": meta}).status == 200
+
+
+def delete(registry, query=""):
+    assert registry.write("DELETE", f"{PATH}?instance={INSTANCE}{query}").status == 200
+
+
+def start_drain(cluster, registry):
+    publish(registry, "0.5")
+    waiting = cluster.start(cluster.build.regfast, "-s", registry.addr, "drain", "web", "holder", "-wait", "1h")
+    waiting.wait_for("has still to hand over")
+    return waiting
+
+
+@pytest.mark.parametrize("end, text", [
+    (lambda registry: publish(registry, "empty", problem=LOST), LOST),
+    (lambda registry: delete(registry, "&reason=crashed"), "has failed"),
+    (delete, "has left before")], ids=["lost", "crashed", "deleted"])
+def test_a_drain_fails_at_once_after_a_loss_and_when_it_is_repeated(cluster, registry, end, text):
+    waiting = start_drain(cluster, registry)
+    end(registry)
+    assert waiting.wait() == 1 and text in waiting.log()
+    assert text in registry.regfast("drain", "web", "holder", "-wait", "1h", code=1).stderr
+
+
+def test_a_drain_does_not_take_an_empty_replacement_for_success(cluster, registry):
+    waiting = start_drain(cluster, registry)
+    publish(registry, "joining", instance=INSTANCE + 1)
+    assert waiting.wait() == 1 and "was replaced" in waiting.log()
+
+
+@pytest.mark.full  # a restarted registry first waits for its members
+def test_a_drain_fails_if_the_member_vanishes(cluster, registry):
+    waiting = start_drain(cluster, registry)
+    registry.kill()
+    registry.again()
+    assert waiting.wait() == 1 and "no longer listed" in waiting.log()
+
+
+@pytest.mark.extended
+def test_a_drain_names_a_problem_and_succeeds_after_its_repair(cluster, registry):
+    waiting = start_drain(cluster, registry)
+    publish(registry, "0.5", problem=STUCK)
+    waiting.wait_for(STUCK)
+    error = registry.regfast("drain", "web", "holder", "-wait", "2s", code=1).stderr.splitlines()[-1]
+    assert STUCK in error and "regfast undrain" in error and "regfast pin" in error
+    publish(registry, "empty")
+    delete(registry)
+    assert waiting.wait() == 0 and waiting.log().count(STUCK) == 1
+
+
+def test_members_shows_the_whole_problem(cluster, registry):
+    publish(registry, "0.5", problem=STUCK)
+    assert STUCK in registry.regfast("members", "web").stdout
+    shown = Terminal(cluster, cluster.build.regfast, "-s", registry.addr, "members", "web", columns=80).finish()
+    assert f"HANDOVER PROBLEM holder {STUCK}" in " ".join(plain(shown).split())
+
+
+def test_doctor_names_the_cause_and_the_way_out(registry):
+    def findings(wait):
+        output = until(lambda: registry.regfast("doctor", "-json", "-wait", wait, code=None).stdout)
+        return [finding for finding in json.loads(output)["findings"] if finding["subject"] == "web"]
+
+    for status, meta, check, way_out in (("0.5", {"problem": STUCK}, "stuck_move", "undrain"),
+                                         ("joining", {"problem": "novel: a new cause"}, "cannot_receive", "stop this member"),
+                                         ("empty", {"problem": LOST}, "keys_lost", "restore"),
+                                         ("0", {"secret": "none"}, "handover_secret", "the same secret")):
+        publish(registry, status, **meta)
+        finding, = findings("100ms")  # it must last through a second round
+        assert finding["check"] == check and way_out in finding["advice"]
+        assert "'holder'" in finding["problem"] and meta.get("problem", "without a handover secret") in finding["problem"]
+    publish(registry, "0")
+    assert not findings("0")
+    publish(registry, "0.5", problem=STUCK, secret="none")
+    delete(registry)
+    assert not findings("0")
