@@ -2,13 +2,17 @@
 """client/go/examples/worker, with real registries."""
 import contextlib
 import http.client
+import http.server
 import itertools
+import json
 import re
+import threading
 import time
 
 import pytest
 from harness import TIMEOUT_S, refuses, until
 from harness.go import MODULE, go
+from harness.handover import SECRET, post
 
 pytestmark = pytest.mark.extended  # it builds and runs an example
 
@@ -95,6 +99,45 @@ def test_keys_are_counted_at_their_owner_and_keep_their_counts_when_they_move(cl
     assert {count(w1, key) for key in moved + kept} == {"w1 4"}
 
 
+@pytest.mark.realtime  # a refusal is repeated for some seconds
+def test_a_refused_post_is_repeated_with_its_body(cluster, start):
+    bodies = []
+
+    class RefuseOnce(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            bodies.append(self.rfile.read(int(self.headers["Content-Length"])))
+            self.send_response(421 if len(bodies) == 1 else 201)
+            self.send_header("Regfast-Misdirected", "1")
+            self.end_headers()
+
+    other = cluster.enter(http.server.HTTPServer((cluster.ip, 0), RefuseOnce))
+    threading.Thread(target=other.serve_forever, daemon=True).start()
+    cluster.defer(other.shutdown)
+    registry = cluster.registry("-allow-leases")
+    registry.write("PUT", "/v1/groups/workers/members/other", {"addr": f"{cluster.ip}:{other.server_port}", "ttl": 600})
+    worker = start("w1", registry)
+    key = next(key for key in KEYS if owner(registry, key) == "other")
+    assert (post(worker.addr, f"/{key}", b"body").status, bodies) == (201, [b"body"] * 2)
+    assert post(worker.addr, f"/{key}", bytes(2**20 + 1)).status == 400
+
+
+def test_it_passes_its_probe_with_the_arguments_and_variables_of_the_manifest(cluster, program):
+    secure = cluster.secure()
+    secure.add("workers", "register:workers", "read:workers")
+    registry, port = cluster.registry(*secure.options), cluster.reserve_port(cluster.ip)
+    values = {"$(POD_NAME)": "w1", "$(POD_IP)": cluster.ip, "8080": port, "regfast.default:9800": registry.addr,
+              "/etc/regfast/ca.pem": secure.ca, "/etc/regfast/token": secure.token_file("workers")}
+    manifest = SOURCE.with_name("kubernetes.yaml").read_text()
+    manifest = re.sub("|".join(map(re.escape, values)), lambda found: str(values[found[0]]), manifest)
+    env = dict(re.findall(r"{name: (\w+), value: (.*)}", manifest))
+    env[re.search(r"(\w+), valueFrom: {secretKeyRef", manifest)[1]] = SECRET
+    worker = cluster.start(program, *json.loads(re.search("args: (.*)", manifest)[1]), env=env)
+    probe = re.search(r"httpGet: {path: /(\w+), port: (\d+)}", manifest)
+    worker.addr = f"{cluster.ip}:{probe[2]}"
+    until(lambda: get(worker, probe[1])[0] == 200, "the probe passes")
+    assert count(worker, "alice") == "w1 1"
+
+
 def test_workers_that_disagree_forward_once(cluster, start):
     """Each has a registry that names only the other one."""
     registries = [cluster.registry("-allow-leases") for _ in range(2)]
@@ -103,7 +146,7 @@ def test_workers_that_disagree_forward_once(cluster, start):
         assert registry.request("PUT", "/v1/groups/workers/members/other", {"addr": other.addr, "ttl": 600}).status == 200
         assert registry.request("PUT", f"/v1/groups/workers/members/{name}/drain").status == 200
         registry.await_alive("other", group="workers")
-    until(lambda: get(workers[0], "alice") == REFUSAL, "the second worker refuses")
+    until(lambda: get(workers[0], "alice") == (503, REFUSAL[1]), "the second worker refuses")
 
 
 @pytest.mark.realtime  # the pause must end before the lease in etcd does

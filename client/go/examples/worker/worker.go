@@ -5,9 +5,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log"
 	"maps"
 	"net"
@@ -81,10 +83,22 @@ func route(here http.Handler, toOwner http.RoundTripper) http.HandlerFunc {
 	forward := &httputil.ReverseProxy{Transport: toOwner, Rewrite: func(r *httputil.ProxyRequest) {
 		r.Out.URL.Scheme, r.Out.URL.Host = "http", "workers"
 		r.Out.Header.Set("Worker-Hop", "1")
+	}, ModifyResponse: func(r *http.Response) error {
+		if r.StatusCode == http.StatusMisdirectedRequest { // the repetitions were refused too
+			r.StatusCode, r.Header = http.StatusServiceUnavailable, http.Header{"Retry-After": {"1"}}
+		}
+		return nil
 	}}
 	return func(out http.ResponseWriter, r *http.Request) {
 		switch isValid := validPath.MatchString(r.URL.Path); {
 		case isValid && r.Header.Get("Worker-Hop") == "":
+			body, err := io.ReadAll(http.MaxBytesReader(out, r.Body, 1<<20)) // kept to repeat a refused request
+			if err != nil {
+				http.Error(out, "expected a complete body of at most 1 MiB", http.StatusBadRequest)
+				return
+			}
+			r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
+			r.Body, _ = r.GetBody()
 			forward.ServeHTTP(out, r)
 		case isValid || r.Method == http.MethodPost && r.URL.Path == "/.regfast/handover":
 			here.ServeHTTP(out, r)

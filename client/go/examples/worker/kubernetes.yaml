@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: MIT
+# Runs the worker so that a rollout keeps its state, and a bad one stops. See docs/guides/state.md.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: workers
+spec:
+  replicas: 3
+  minReadySeconds: 15 # a pod that crashes soon after its start stops the rollout too
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0} # an old pod stops only when a new one has its keys
+  selector:
+    matchLabels: {app: workers}
+  template:
+    metadata:
+      labels: {app: workers}
+    spec:
+      terminationGracePeriodSeconds: 45 # raise it if handing over all keys of a pod takes longer
+      automountServiceAccountToken: false
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532}
+      containers:
+        - name: worker
+          image: WORKER_IMAGE
+          args: ["$(POD_NAME)", "[$(POD_IP)]:8080", "regfast.default:9800"]
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: HANDOVER_SECRET, valueFrom: {secretKeyRef: {name: workers, key: handover-secret}}}
+            - {name: REGFAST_CA, value: /etc/regfast/ca.pem}
+            - {name: REGFAST_TOKEN_FILE, value: /etc/regfast/token}
+          readinessProbe:
+            httpGet: {path: /ready, port: 8080}
+            periodSeconds: 2
+          volumeMounts:
+            - {name: credentials, mountPath: /etc/regfast, readOnly: true}
+      volumes:
+        - name: credentials
+          secret: {secretName: workers, defaultMode: 0440}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: workers
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: workers}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: workers # without the label regfast/group, because the pods register themselves
+spec:
+  selector: {app: workers}
+  ports:
+    - {port: 80, targetPort: 8080}
