@@ -21,7 +21,10 @@ const (
 	indexBits  = 12
 )
 
-var errNotHeld = fmt.Errorf("%w: this member does not hold the key; retry at its owner", ErrMisdirected)
+var (
+	errKeyTooLong = fmt.Errorf("%w: the key is too long", ErrInvalid)
+	errNotHeld    = fmt.Errorf("%w: this member does not hold the key; retry at its owner", ErrMisdirected)
+)
 
 // An Admission keeps a key at this member during one request. Do not copy it. The zero value keeps nothing.
 type Admission struct {
@@ -37,7 +40,8 @@ type Admission struct {
 // requests may be admitted for one key. For a held key it does not allocate, and usually takes no lock.
 //
 // It waits for a key that is on its way here, until ctx ends or for at most twice the HandoverTimeout. It
-// fails with [ErrMisdirected] if the client should retry. A key that is only accepted comes without entries.
+// fails with [ErrMisdirected] if the client should retry. A key that is only accepted comes without entries,
+// and its writes do not move. It fails with [ErrInvalid] for a key of more than 65264 bytes, which could not move.
 //
 // Without Exclusive it checks the owner as [Registration.CheckOwner] describes, and keeps nothing.
 func (r *Registration) Acquire(ctx context.Context, key string, accept ...Accept) (a Admission, err error) {
@@ -45,7 +49,7 @@ func (r *Registration) Acquire(ctx context.Context, key string, accept ...Accept
 	if e == nil {
 		return a, r.checkRing(ctx, key, accept)
 	}
-	if e.gate.enter(key, &a) {
+	if len(key) <= exclusive.MaxKeySize && e.gate.enter(key, &a) {
 		return a, nil
 	}
 	return e.await(ctx, key, accept, &admitted{})
@@ -53,7 +57,7 @@ func (r *Registration) Acquire(ctx context.Context, key string, accept ...Accept
 
 // AcquireContext is like Acquire for a request that may be long. The context that it returns ends with the
 // release, or with the cause [ErrKeyMoved] when the key has to move: at once for a stream, and otherwise
-// after a tenth of the HandoverTimeout. A key whose request goes on for half of that timeout is reset.
+// after a tenth of the HandoverTimeout. The key is unavailable from when it has to move until the release.
 func (r *Registration) AcquireContext(ctx context.Context, key string, isStream bool, accept ...Accept) (context.Context, Admission, error) {
 	e := r.exclusive
 	if e == nil {
@@ -61,10 +65,7 @@ func (r *Registration) AcquireContext(ctx context.Context, key string, isStream 
 	}
 	limited, cancel := context.WithCancelCause(ctx)
 	request := &admitted{cancel: cancel, isStream: isStream}
-	a, err := e.gate.add(key, request), error(nil)
-	if a.gate == nil {
-		a, err = e.await(ctx, key, accept, request)
-	}
+	a, err := e.await(ctx, key, accept, request)
 	if a.gate == nil {
 		cancel(nil)
 		return ctx, a, err
@@ -79,7 +80,11 @@ func (a *Admission) Release() {
 		return
 	}
 	a.gate = nil
-	if noted := g.state.Load().noted; noted != nil {
+	state := g.state.Load()
+	if state.tracked.has(a.position) {
+		g.noteUse(a.position)
+	}
+	if noted := state.noted; noted != nil {
 		n := exclusive.BitOf(a.position)
 		noted[n/32].Or(1 << (n % 32))
 	}
@@ -88,13 +93,16 @@ func (a *Admission) Release() {
 	} else {
 		g.remove(a.request)
 	}
-	if g.state.Load() != a.state { // the key may have stopped
+	if g.state.Load().served != a.state.served { // the key may have stopped
 		g.wake()
 	}
 }
 
 // await adds a request to the gate once its key is held.
 func (e *exclusiveMember) await(ctx context.Context, key string, accept []Accept, request *admitted) (Admission, error) {
+	if len(key) > exclusive.MaxKeySize {
+		return Admission{}, fmt.Errorf("%w: it has %d bytes, and an exclusive member allows %d", errKeyTooLong, len(key), exclusive.MaxKeySize)
+	}
 	a := e.gate.add(key, request)
 	if a.gate != nil {
 		return a, nil
@@ -103,9 +111,12 @@ func (e *exclusiveMember) await(ctx context.Context, key string, accept []Accept
 	defer cancel()
 	position := func(p exclusive.Placement) uint64 { return positionOf(p, key) }
 	err := e.mu.await(limited, func() bool {
-		a = e.gate.add(key, request)
+		a, e.waiting[request] = e.gate.add(key, request), true
 		return a.gate != nil || !e.machine.Awaits(position)
 	})
+	e.mu.Lock()
+	delete(e.waiting, request)
+	e.mu.Unlock()
 	switch {
 	case err != nil:
 		return a, fmt.Errorf("%w; waiting for its entries: %w", errNotHeld, err)
@@ -113,6 +124,17 @@ func (e *exclusiveMember) await(ctx context.Context, key string, accept []Accept
 		return a, nil
 	}
 	return a, errNotHeld
+}
+
+// Awaited is part of [exclusive.Host].
+func (e *exclusiveMember) Awaited() exclusive.Set {
+	positions := map[uint64]bool{}
+	for request := range e.waiting {
+		if positions[request.position] = true; len(positions) == exclusive.MaxAwaited {
+			break
+		}
+	}
+	return exclusive.SetOf(positions)
 }
 
 func positionOf(p exclusive.Placement, key string) uint64 {
@@ -134,13 +156,40 @@ type gate struct {
 
 	mu       sync.Mutex
 	requests map[*admitted]bool // those that can be canceled, or have found no slot
+	used     map[uint64]bool    // the tracked positions whose requests have finished
 }
 
 // A gateState never changes, apart from the bits in noted.
 type gateState struct {
-	exclusive.Keys
-	noted  *[len(exclusive.Bitmap{}) / 4]atomic.Uint32 // nil without a first copy
-	starts [1 << indexBits]uint32                      // by a position's upper bits, the first range that may have it
+	placement       exclusive.Placement
+	served, tracked *index
+	noted           *[len(exclusive.Bitmap{}) / 4]atomic.Uint32 // nil without a first copy
+}
+
+// An index is a set that finds a position with few reads.
+type index struct {
+	ranges exclusive.Set
+	starts [1 << indexBits]uint32 // by a position's upper bits, the first range that may have it
+}
+
+func newIndex(ranges exclusive.Set) *index {
+	x, i := &index{ranges: ranges}, 0
+	for n := range x.starts {
+		for i < len(ranges) && ranges[i].Last < uint64(n)<<(64-indexBits) {
+			i++
+		}
+		x.starts[n] = uint32(i)
+	}
+	return x
+}
+
+func (x *index) has(position uint64) bool {
+	for _, r := range x.ranges[x.starts[position>>(64-indexBits)]:] {
+		if position <= r.Last {
+			return position >= r.First
+		}
+	}
+	return false
 }
 
 type admitted struct {
@@ -151,13 +200,8 @@ type admitted struct {
 }
 
 func (s *gateState) find(key string) (position uint64, isHeld bool) {
-	position = positionOf(s.Placement, key)
-	for _, r := range s.Ranges[s.starts[position>>(64-indexBits)]:] {
-		if position <= r.Last {
-			return position, position >= r.First
-		}
-	}
-	return position, false
+	position = positionOf(s.placement, key)
+	return position, s.served.has(position)
 }
 
 // enter admits a request without a lock. It may fail although the key is held.
@@ -175,11 +219,12 @@ func (g *gate) enter(key string, a *Admission) bool {
 		if !slot.CompareAndSwap(0, position) {
 			continue
 		}
-		a.gate, a.state, a.position, a.slot = g, state, position, slot
 		if g.state.Load() == state {
+			a.gate, a.state, a.position, a.slot = g, state, position, slot
 			return true
 		}
-		a.Release()
+		slot.Store(0)
+		g.wake() // the machine may have seen the position
 		break
 	}
 	return false
@@ -191,10 +236,10 @@ func (g *gate) add(key string, request *admitted) Admission {
 	defer g.mu.Unlock()
 	state := g.state.Load()
 	position, isHeld := state.find(key)
-	if !isHeld {
+	if request.position = position; !isHeld {
 		return Admission{}
 	}
-	request.position, g.requests[request] = position, true
+	g.requests[request] = true
 	return Admission{gate: g, state: state, position: position, request: request}
 }
 
@@ -217,19 +262,46 @@ func (g *gate) wake() {
 	}
 }
 
-// Hold, Busy, Note and Noted are part of [exclusive.Host].
-
-func (g *gate) Hold(keys exclusive.Keys) {
-	state, i := &gateState{Keys: keys, noted: g.state.Load().noted}, 0
-	for n := range state.starts {
-		for i < len(keys.Ranges) && keys.Ranges[i].Last < uint64(n)<<(64-indexBits) {
-			i++
-		}
-		state.starts[n] = uint32(i)
-	}
+func (g *gate) noteUse(position uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.state.Store(state)
+	if len(g.used) <= exclusive.MaxUsed {
+		g.used[position] = true
+	}
+}
+
+// publish replaces the state with a changed copy.
+func (g *gate) publish(change func(*gateState)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	state := *g.state.Load()
+	change(&state)
+	g.state.Store(&state)
+}
+
+// The remaining methods are part of [exclusive.Host].
+
+func (g *gate) Track(keys exclusive.Set) {
+	tracked := newIndex(keys)
+	g.publish(func(s *gateState) { s.tracked = tracked })
+}
+
+func (g *gate) Used() exclusive.Set {
+	g.mu.Lock()
+	used := g.used
+	g.used = map[uint64]bool{}
+	g.mu.Unlock()
+	if len(used) > exclusive.MaxUsed {
+		return exclusive.All
+	}
+	return exclusive.SetOf(used)
+}
+
+func (g *gate) Admit(keys exclusive.Keys) {
+	served := newIndex(keys.Ranges)
+	g.publish(func(s *gateState) { s.placement, s.served = keys.Placement, served })
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	for r := range g.requests {
 		if r.cancel == nil || r.timer != nil || keys.Has(r.position) {
 			continue
@@ -243,6 +315,9 @@ func (g *gate) Hold(keys exclusive.Keys) {
 }
 
 func (g *gate) Busy(keys exclusive.Set) (busy exclusive.Set) {
+	if len(keys) == 0 {
+		return nil
+	}
 	var positions []uint64
 	for i := range g.slots {
 		if position := g.slots[i].position.Load(); position != 0 {
@@ -264,13 +339,11 @@ func (g *gate) Busy(keys exclusive.Set) (busy exclusive.Set) {
 }
 
 func (g *gate) Note(isOn bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	state := *g.state.Load()
-	if state.noted = nil; isOn {
-		state.noted = new([len(exclusive.Bitmap{}) / 4]atomic.Uint32)
-	}
-	g.state.Store(&state)
+	g.publish(func(s *gateState) {
+		if s.noted = nil; isOn {
+			s.noted = new([len(exclusive.Bitmap{}) / 4]atomic.Uint32)
+		}
+	})
 }
 
 func (g *gate) Noted() *exclusive.Bitmap {

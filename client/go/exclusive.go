@@ -3,13 +3,17 @@
 package regfast
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"math/rand/v2"
 	"net/http"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -20,34 +24,50 @@ import (
 )
 
 const (
-	exclusiveKey    = "exclusive-handover"
-	maxStepInterval = time.Second // a copy stops being current without an event
+	exclusiveKey = "exclusive-handover"
+	versionKey   = "exclusive-version"
+	secretKey    = "exclusive-secret"
+	problemKey   = "exclusive-problem"
+
+	warningInterval = 10 * time.Second // between two warnings of one kind
+	maxStepInterval = time.Second      // a copy stops being current without an event
 	minSecretSize   = 16
 )
 
 // Exclusive configures the exclusive handover of docs/reference/exclusive-handover.md. A member then serves
-// only the keys that it holds, and sends their entries to the next owner when the ring changes. Unless a
-// member fails or the HandoverTimeout passes, at most one member holds a key, with all its writes.
+// only the keys that it holds, and sends their entries to the next owner when the ring changes. It deletes
+// them only when that member has taken them. docs/guarantees.md lists the ways in which state can be lost.
 //
 // Serve requests through [Middleware], the interceptors of regfastgrpc, or [Registration.Acquire].
-// Pack, Install and Drop are required. Install, Drop and Reset are called one at a time, while requests for
-// other keys go on. None of the functions may close the registration.
+// Install, Drop, Reset and Conflict are called one at a time, while requests for other keys go on. None of
+// the functions may close the registration. After a panic in one, its keys wait until a repetition succeeds.
 type Exclusive struct {
-	// Pack calls add for each entry of the keys, and returns its first error. A key may have many entries,
-	// each with a value of up to 16 MiB. add does not keep the value. It blocks while the receiver is behind,
-	// so hold no lock during it that requests or the other functions need. Calls of Pack may be concurrent.
+	// Pack calls add for each entry of the keys, and returns its first error. It must not delete them. A key
+	// may have many entries, each with a value of up to 16 MiB; a key with a larger one stays at this member.
+	// add does not keep the value. It blocks while the receiver is behind, so hold no lock during it that
+	// requests or the other functions need. Calls of Pack may be concurrent. A transfer starts again if Pack
+	// adds nothing for the HandoverTimeout. Read the entries under their lock: requests for the keys go on
+	// during a copy, and resume when a transfer is aborted.
+	//
+	// Omit Pack if the member has no entries to move, as when it caches a database.
 	Pack func(keys Keys, add func(key string, value []byte) error) error
 
 	// Install stores an entry, and may keep the value. The old entries of its key have been dropped, and
-	// the new ones arrive in the order of Pack. After an error the transfer is repeated.
+	// the new ones arrive in the order of Pack. After an error the key stays with its sender, which tries
+	// again. A new member installs and drops a few entries as a trial. It is required with Pack.
 	Install func(key string, value []byte) error
 
-	// Drop deletes the entries of the keys, for which no request is running.
+	// Drop deletes the entries of the keys, for which no request is running. It is required.
 	Drop func(keys Keys)
 
 	// Reset learns that keys start without entries, before their first request. The reason is "new_group",
 	// "crash", "timeout", "conflict", "not_exclusive" or "placement". It may store entries from elsewhere.
 	Reset func(keys Keys, reason string)
+
+	// Conflict learns that the entries of keys may lack acknowledged writes, because another member may have
+	// served them too. The entries are kept, and the reason is "conflict". A member that has Reset but not
+	// Conflict gets Drop and Reset for those keys instead, so set it if outdated entries are better than none.
+	Conflict func(keys Keys, reason string)
 
 	// Secret, of at least 16 bytes, proves that a transfer comes from a member of the group. It may be
 	// empty only if the client has neither a token nor TLS.
@@ -56,11 +76,16 @@ type Exclusive struct {
 	// SecondSecret is accepted too, so that the secret can be changed by rolling restarts.
 	SecondSecret string
 
+	// RefuseVersion1 refuses to exchange keys with members of regfast 0.2, whose protocol does not
+	// authenticate receivers. Set it once the group has no such member.
+	RefuseVersion1 bool
+
 	// TLS, if set, makes the member send its transfers by HTTPS. The default ServerName is the group.
 	TLS *tls.Config
 
 	// Send replaces HTTP as the transport; regfastgrpc.Sender returns one for gRPC. It passes a message to
 	// [Registration.Receive] of the member at addr, and returns that reply. It must return when ctx ends.
+	// Calls are concurrent, also for one address. It should not limit the total time of a message.
 	Send func(ctx context.Context, group, addr string, message io.Reader) (reply string, err error)
 
 	// FirstCopy shortens the pause of keys with large entries. Before this member joins, leaves or changes
@@ -70,7 +95,13 @@ type Exclusive struct {
 }
 
 // Keys is a set of keys, whether or not they have entries.
-type Keys struct{ keys exclusive.Keys }
+type Keys struct {
+	keys   exclusive.Keys
+	isCopy bool
+}
+
+// IsCopy reports whether Pack is called for a first copy or a trial. Requests for the keys then go on.
+func (k Keys) IsCopy() bool { return k.isCopy }
 
 // Includes reports whether a key is in the set.
 func (k Keys) Includes(key string) bool { return k.keys.Has(positionOf(k.keys.Placement, key)) }
@@ -78,13 +109,38 @@ func (k Keys) Includes(key string) bool { return k.keys.Has(positionOf(k.keys.Pl
 // IsExclusive reports whether the member has been registered with [Exclusive].
 func (r *Registration) IsExclusive() bool { return r.exclusive != nil }
 
+// Ready returns nil once an exclusive member has founded its group or has received its keys, and from then
+// on until it has left, also while no registry is reachable. Otherwise the error wraps [ErrNotReady], and says
+// why. Use it for a readiness probe, so that a broken deployment stops. Never pass it to SetHealth, because an
+// unhealthy member gets no keys. Without [Exclusive] it fails with [ErrInvalid].
+func (r *Registration) Ready() error {
+	e := r.exclusive
+	if e == nil {
+		return fmt.Errorf("%w: Ready needs a member with Exclusive; use Err", ErrInvalid)
+	}
+	leaseErr := r.Err()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch err := e.machine.Ready(); {
+	case err == nil:
+		return nil
+	case leaseErr != nil:
+		return fmt.Errorf("%w: %w (%w)", ErrNotReady, err, leaseErr)
+	default:
+		return fmt.Errorf("%w: %w", ErrNotReady, err)
+	}
+}
+
 // HandoverStats has the counters of an exclusive member.
 type HandoverStats struct {
 	Sent     uint64 // transfers that their receivers have installed
 	Received uint64 // transfers that this member has installed
-	Failed   uint64 // times that it has given up keys without an acknowledged transfer
+	Failed   uint64 // times that it has lost state, by dropping keys that nobody had taken
 	Resets   uint64 // times that keys have started without entries, other than in a new group
 	Refused  uint64 // messages that it has refused as malformed, or for a wrong secret
+
+	Conflicts      uint64 // times that it has reported entries that may lack writes
+	MessagesFailed uint64 // messages that could not be sent, authenticated or installed; they are repeated
 }
 
 // HandoverStats returns the counters, which are 0 without [Exclusive].
@@ -95,31 +151,44 @@ func (r *Registration) HandoverStats() HandoverStats {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.stats
+	return HandoverStats(e.machine.Stats())
 }
 
 func (s *Service) checkExclusive(c *credentials) error {
 	var problem string
 	isShort := func(secret string) bool { return secret != "" && len(secret) < minSecretSize }
+	reserved := []string{exclusiveKey, versionKey, secretKey, problemKey}
+	used := slices.IndexFunc(reserved, func(key string) bool { return s.Meta[key] != "" })
 	switch x := s.Exclusive; {
 	case x == nil:
 		return nil
 	case s.Handover != nil:
 		problem = "choose either it or Handover"
-	case x.Pack == nil || x.Install == nil || x.Drop == nil:
-		problem = "Pack, Install and Drop are required"
+	case x.Pack != nil && x.Install == nil || x.Drop == nil:
+		problem = "Install and Drop are required, or only Drop without Pack"
 	case isShort(x.Secret) || isShort(x.SecondSecret):
 		problem = fmt.Sprintf("a secret needs at least %d bytes", minSecretSize)
 	case x.Secret == "" && (c.caFile != "" || c.currentToken() != ""):
 		problem = "Secret is empty, but the cluster is secured; give all members of the group the same random string"
 	case x.TLS != nil && x.Send != nil:
 		problem = "TLS has no effect with Send; configure it there"
-	case s.Meta[exclusiveKey] != "":
-		problem = fmt.Sprintf("Meta[%q] is set by the library; remove it", exclusiveKey)
+	case used >= 0:
+		problem = fmt.Sprintf("Meta[%q] is set by the library; remove it", reserved[used])
 	default:
 		return nil
 	}
 	return fmt.Errorf("%w: Exclusive: %s", ErrInvalid, problem)
+}
+
+// withMeta returns the application's metadata, and those pairs of the library that never change.
+func (x *Exclusive) withMeta(given map[string]string) map[string]string {
+	meta := map[string]string{}
+	maps.Copy(meta, given)
+	meta[versionKey] = "2"
+	if x.Secret == "" {
+		meta[secretKey] = "none"
+	}
+	return meta
 }
 
 // An exclusiveMember connects the machine to the watch, the lease, the network and the application.
@@ -133,23 +202,28 @@ type exclusiveMember struct {
 	ctx          context.Context // outlives a deletion of the member, so that it still hands over
 	cancel       context.CancelFunc
 	tasks        sync.WaitGroup
-	calling      sync.Mutex // is held during Install, Drop and Reset, and precedes mu
+	calling      sync.Mutex // is held during Install, Drop, Reset and Conflict, and precedes mu
+	unproven     budget
 
-	mu        monitor // follows the registration's mu
-	machine   *exclusive.Machine
-	group     lifecycle.Group // of the copy that the machine knows
-	loss      string          // the warning about keys with which the member has left
-	messages  map[*exclusive.Message]context.CancelFunc
-	stats     HandoverStats
-	refusedAt time.Time // of the last log line about that
+	mu       monitor // follows the registration's mu
+	machine  *exclusive.Machine
+	group    lifecycle.Group // of the copy that the machine knows
+	hasLost  bool            // state, by the time that it has left
+	messages map[*exclusive.Message]context.CancelFunc
+	waiting  map[*admitted]bool // the requests that wait for their keys
+	warnedAt map[string]time.Time
 }
 
 func (r *Registration) startExclusive() {
 	s := &r.service
 	e := &exclusiveMember{options: *s.Exclusive, registration: r, log: r.log, limit: s.HandoverTimeout}
 	e.steps, e.grace, e.requests = make(chan struct{}, 1), e.limit/10, map[*admitted]bool{}
-	e.state.Store(&gateState{})
-	e.machine = exclusive.New(e, s.Group, exclusive.Name{ID: s.ID, Instance: r.instance}, e.limit)
+	e.state.Store(&gateState{served: newIndex(nil), tracked: newIndex(nil)})
+	e.machine = exclusive.New(e, exclusive.Options{
+		Group: s.Group, Self: exclusive.Name{ID: s.ID, Instance: r.instance}, Limit: e.limit, FirstNonce: rand.Uint64(),
+		IsStateless: e.options.Pack == nil, RefusesVersion1: e.options.RefuseVersion1,
+	})
+	e.used, e.waiting, e.warnedAt = map[uint64]bool{}, map[*admitted]bool{}, map[string]time.Time{}
 	e.messages = map[*exclusive.Message]context.CancelFunc{}
 	e.ctx, e.cancel = context.WithCancel(r.client.ctx)
 	if e.options.Send == nil {
@@ -173,7 +247,11 @@ func (e *exclusiveMember) run() {
 	if err != nil {
 		return // the registration is being closed
 	}
+	if e.options.Secret == "" {
+		e.log.Warn("regfast: the exclusive handover has no secret, so whoever reaches this member can read and replace its state; set Exclusive.Secret")
+	}
 	var views viewConverter
+	var problem, logged exclusive.Problem
 	var group lifecycle.Group
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -185,17 +263,25 @@ func (e *exclusiveMember) run() {
 		group.IsUnknown = v.snapshot == nil && errors.Is(v.err, errNotSynchronized)
 		group.IsUnusable = isRefusal(v.err)
 		view := views.convert(v.snapshot, e.log)
+		if addr := e.registration.Addr(); newGuess(addr) == nil {
+			view.OwnAddr = addr
+		}
 		e.mu.update(func() {
 			e.group = group
 			if v.snapshot != nil {
 				view.IsCurrent = v.stateNow() == Current
-				e.machine.Observe(view)
+				e.machine.Observe(e.now(), view)
 			} else if group.IsUnknown {
 				e.machine.ExpectReturns()
 			}
 			now := e.now()
 			timer.Reset(min(e.machine.Step(now)-now, maxStepInterval))
+			problem = e.machine.Problem()
 		})
+		if problem != logged && problem.Cause != "" {
+			e.log.Warn("regfast: the exclusive handover has a problem", "problem", problem.String())
+		}
+		logged = problem
 		if group.IsUnusable {
 			e.registration.reportUnreadable(fmt.Errorf("the exclusive handover must read the group: %w", v.err))
 		}
@@ -217,15 +303,12 @@ func (e *exclusiveMember) stepLifecycle(now time.Duration) (due time.Duration) {
 	life := e.registration.life
 	transfers := e.machine.Transfers(life.Fields().NextWeight != lifecycle.None)
 	if due = life.Step(now, e.group, transfers); life.Phase() != lifecycle.Left {
+		if e.machine.Follow(now, life.IsHealthy(), life.IsHandingOver()) {
+			e.wake()
+		}
 		return due
 	}
-	if life.Outcome() == lifecycle.Crashed {
-		e.stats.Failed++
-		e.loss = "regfast: the member leaves before its handover has ended, so its keys will be reset"
-	} else if transfers.Status != exclusive.StatusEmpty {
-		e.loss = "regfast: no other member is in the ring, so the state of this member's keys is lost"
-	}
-	e.machine.Leave()
+	e.hasLost = e.machine.Leave()
 	e.mu.broadcast()
 	return due
 }
@@ -237,52 +320,99 @@ func (e *exclusiveMember) isSettled() bool {
 }
 
 // close follows the last step of the lifecycle.
-func (e *exclusiveMember) close() {
-	if e.loss != "" {
-		e.log.Warn(e.loss)
-	}
+func (e *exclusiveMember) close() error {
 	e.cancel()
 	e.tasks.Wait()
 	if e.http != nil {
 		e.http.CloseIdleConnections()
 	}
+	if !e.hasLost {
+		return nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	reason := cmp.Or(e.machine.LastProblem().String(), "call Shutdown, and give it enough time")
+	return fmt.Errorf("%w: the member has left without handing over all keys; %s", ErrStateLost, reason)
 }
 
-// Clear and Gave are part of [exclusive.Host].
+// warnRarely logs a message at most once in the warningInterval. The caller does not hold mu.
+func (e *exclusiveMember) warnRarely(message string, args ...any) {
+	e.mu.Lock()
+	isDue := time.Since(e.warnedAt[message]) >= warningInterval
+	if isDue {
+		e.warnedAt[message] = time.Now()
+	}
+	e.mu.Unlock()
+	if isDue {
+		e.log.Warn(message, args...)
+	}
+}
+
+// guarded turns a panic of the application into an error, because the end of the process would lose all keys.
+func guarded(call func() error) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
+		}
+	}()
+	return call()
+}
+
+// Clear, Log and Clock are part of [exclusive.Host].
 
 func (e *exclusiveMember) Clear(c *exclusive.Cleanup) {
-	if c.Reason != "" {
-		level := slog.LevelWarn
-		if c.Reason == exclusive.NewGroup {
-			level = slog.LevelInfo
-		} else {
-			e.stats.Resets++
-		}
-		e.log.Log(e.ctx, level, "regfast: keys start without their state", "reason", c.Reason, "share", c.Ranges.Share())
-	}
 	e.tasks.Go(func() {
-		e.calling.Lock()
-		defer e.calling.Unlock()
-		e.options.Drop(Keys{c.Keys})
-		if c.Reason != "" && e.options.Reset != nil {
-			e.options.Reset(Keys{c.Keys}, string(c.Reason))
+		switch share := c.Ranges.Share(); c.Reason {
+		case "":
+		case exclusive.NewGroup:
+			e.log.Info("regfast: keys start without their state", "reason", c.Reason, "share", share)
+		case exclusive.Conflict:
+			e.log.Warn("regfast: keys may lack writes, because another member may have served them too", "share", share)
+		default:
+			e.log.Warn("regfast: keys start without their state", "reason", c.Reason, "share", share)
+		}
+		for err := e.clean(c); err != nil; err = e.clean(c) {
+			e.warnRarely("regfast: Drop, Reset or Conflict has failed, so its keys wait", "error", err)
+			if !sleep(e.ctx, maxStepInterval) {
+				return
+			}
 		}
 		e.report(func() { e.machine.Cleared(c) })
 	})
 }
 
-func (e *exclusiveMember) Gave(receiver exclusive.Member, keys exclusive.Set, problem string) {
-	log := e.log.With("receiver", receiver.ID, "addr", receiver.Addr, "share", keys.Share())
-	switch {
-	case len(keys) == 0:
-	case problem == "":
-		e.stats.Sent++
-		log.Info("regfast: keys have been handed over")
-	default:
-		e.stats.Failed++
-		log.Warn("regfast: a transfer has failed, so its keys may be reset", "reason", problem)
+func (e *exclusiveMember) clean(c *exclusive.Cleanup) error {
+	x, keys := &e.options, Keys{keys: c.Keys}
+	notify, mustDrop := x.Reset, true
+	if c.Reason == exclusive.Conflict && (x.Conflict != nil || x.Reset == nil) {
+		notify, mustDrop = x.Conflict, x.Pack == nil // a cache is never the only copy
 	}
+	e.calling.Lock()
+	defer e.calling.Unlock()
+	return guarded(func() error {
+		if mustDrop {
+			x.Drop(keys)
+		}
+		if c.Reason != "" && notify != nil {
+			notify(keys, string(c.Reason))
+		}
+		return nil
+	})
 }
+
+func (e *exclusiveMember) Log(event exclusive.Event, peer exclusive.Member, keys exclusive.Set) {
+	level, args := slog.LevelWarn, []any{"share", keys.Share()}
+	if (event == exclusive.Sent || event == exclusive.Received) && peer.Version == exclusive.Version2 {
+		level = slog.LevelInfo
+	}
+	if peer.ID != "" {
+		args = append(args, "peer", peer.ID, "addr", peer.Addr, "handover_version", peer.Version)
+	}
+	// The logger belongs to the application, so it is not called with mu held.
+	e.tasks.Go(func() { e.log.Log(e.ctx, level, "regfast: "+string(event), args...) })
+}
+
+func (e *exclusiveMember) Clock() uint64 { return uint64(max(time.Now().UnixMicro(), 0)) }
 
 // A viewConverter turns snapshots into the machine's views, and keeps the rings that have not changed.
 type viewConverter struct {
@@ -317,7 +447,12 @@ func convertMembers(members []*Member) []exclusive.Member {
 		progress, isExclusive := m.Meta[exclusiveKey]
 		converted[i] = exclusive.Member{
 			Name: exclusive.Name{ID: m.ID, Instance: m.Instance}, Addr: m.Addr, State: exclusive.Running,
-			IsExclusive: isExclusive, IsJoining: progress == lifecycle.StatusJoining, IsHealthy: m.Healthy,
+			IsJoining: progress == lifecycle.StatusJoining, IsHealthy: m.Healthy,
+		}
+		if isExclusive && m.Meta[versionKey] != "" {
+			converted[i].Version = exclusive.Version2
+		} else if isExclusive {
+			converted[i].Version = exclusive.Version1
 		}
 		switch m.State {
 		case "left":

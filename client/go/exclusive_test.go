@@ -23,14 +23,14 @@ import (
 
 var someKeys = keys(200)[3:]
 
-// A keeper is an exclusive member with a list of values for each key.
+// A keeper is an exclusive member with a list of values for each key. It first calls any Pack, Install and Drop
+// of its service, which can so add faults.
 type keeper struct {
 	*regfast.Registration
 	mu      sync.Mutex
 	entries map[string][]string
 	resets  map[string]string // the last reason by key
 	packed  atomic.Int64
-	refuses atomic.Int64 // this many entries
 }
 
 func startKeeper(t *testing.T, c *regfast.Client, s regfast.Service, handler http.HandlerFunc) *keeper {
@@ -38,7 +38,11 @@ func startKeeper(t *testing.T, c *regfast.Client, s regfast.Service, handler htt
 	if s.Exclusive != nil {
 		x = *s.Exclusive
 	}
+	faults := x
 	x.Pack = func(keys regfast.Keys, add func(string, []byte) error) (err error) {
+		if faults.Pack != nil {
+			err = faults.Pack(keys, add)
+		}
 		for key, values := range k.all() {
 			for _, value := range values {
 				if keys.Includes(key) && err == nil {
@@ -50,13 +54,16 @@ func startKeeper(t *testing.T, c *regfast.Client, s regfast.Service, handler htt
 		return err
 	}
 	x.Install = func(key string, value []byte) error {
-		if k.refuses.Add(-1) == 0 {
+		if faults.Install != nil && faults.Install(key, value) != nil {
 			return io.EOF
 		}
 		k.append(key, string(value))
 		return nil
 	}
 	x.Drop = func(keys regfast.Keys) {
+		if faults.Drop != nil {
+			faults.Drop(keys)
+		}
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		maps.DeleteFunc(k.entries, func(key string, _ []string) bool { return keys.Includes(key) })
@@ -161,7 +168,6 @@ func TestAnAdmissionDelaysTheTransferOfItsKey(t *testing.T) {
 				admissions[i] = Must(old.Acquire(ctx, key))
 			}
 			successor := startKeeper(t, client, s, nil)
-			successor.refuses.Store(7) // so that the transfer is repeated
 			Until(t, "the key stops", func() bool { return !Must(old.Ownership(ctx, key)).Mine })
 			wantError(t, old.CheckOwner(ctx, someKeys[1]), regfast.ErrMisdirected)
 			for i := range admissions {
@@ -175,7 +181,7 @@ func TestAnAdmissionDelaysTheTransferOfItsKey(t *testing.T) {
 			successor.want(t, entries)
 			Until(t, "the old entries are dropped", func() bool { return len(old.all()) == 0 })
 			Check(old.Shutdown(ctx))
-			if got := successor.HandoverStats(); got != (regfast.HandoverStats{Received: 1}) {
+			if got := successor.HandoverStats(); got.Received == 0 || got.Failed+got.Resets+got.Refused+got.Conflicts != 0 {
 				t.Errorf("got %+v", got)
 			}
 		})
@@ -233,48 +239,198 @@ func TestStreamsEndAtOnceAndLongRequestsLater(t *testing.T) {
 		t.Error("the first request to end accepts", first)
 	}
 	successor.awaitAll(ctx, t)
+	Check(successor.CheckOwner(ctx, "key")) // it follows the others
 	successor.want(t, map[string][]string{"key": {"last", "last"}})
 }
 
-func TestARequestThatNeverEndsCostsOnlyItsKey(t *testing.T) {
-	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
-	s.HandoverTimeout = 10 * time.Second
-	old := startKeeper(t, client, s, nil)
-	entries, stuck := old.fill(ctx, t), someKeys[0]
-	admission := Must(old.Acquire(ctx, stuck))
-	successor := startKeeper(t, client, s, nil)
-	successor.awaitAll(ctx, t)
-	old.want(t, map[string][]string{stuck: entries[stuck]})
-	admission.Release()
-	delete(entries, stuck)
-	successor.want(t, entries)
-	if got := successor.reasons(); !maps.Equal(got, map[string]string{stuck: "timeout"}) || old.HandoverStats().Failed != 1 {
-		t.Errorf("got the resets %v, and %+v", got, old.HandoverStats())
+// awaitProblem waits until the member's metadata names a cause.
+func (k *keeper) awaitProblem(t *testing.T, cause string) {
+	t.Helper()
+	Until(t, "the member reports "+cause, func() bool {
+		return k.Member() != nil && strings.HasPrefix(k.Member().Meta["exclusive-problem"], cause+": ")
+	})
+}
+
+func TestAStuckKeyStaysWhileTheOthersMove(t *testing.T) {
+	t.Parallel()
+	stuck, huge := someKeys[0], make([]byte, 16<<20+1)
+	for _, cause := range []string{"busy", "oversized", "pack", "rejected"} {
+		t.Run(cause, func(t *testing.T) {
+			ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+			var isBroken atomic.Bool
+			s.Exclusive = &regfast.Exclusive{
+				Pack: func(keys regfast.Keys, add func(string, []byte) error) error {
+					switch {
+					case !isBroken.Load() || !keys.Includes(stuck):
+					case cause == "pack":
+						panic("a bug in Pack")
+					case cause == "oversized":
+						return add(stuck, huge)
+					}
+					return nil
+				},
+				Install: func(key string, value []byte) error {
+					if isBroken.Load() && cause == "rejected" && key == stuck && string(value) == "second" {
+						panic("a bug in Install")
+					}
+					return nil
+				},
+			}
+			a := startKeeper(t, client, s, nil)
+			entries := a.fill(ctx, t)
+			s.ID = "b"
+			b := startKeeper(t, client, s, nil)
+			Until(t, "b is ready", func() bool { return b.Ready() == nil })
+			if !Must(a.Ownership(ctx, stuck)).Mine {
+				a, b = b, a
+			}
+			admission := Must(a.Acquire(ctx, stuck))
+			if isBroken.Store(true); cause != "busy" {
+				admission.Release()
+			}
+			Check(a.SetWeight(ctx, 0))
+			Until(t, "only the stuck key is left", func() bool { return len(a.all()) == 1 })
+			a.awaitProblem(t, cause)
+			a.want(t, map[string][]string{stuck: entries[stuck]})
+			isBroken.Store(false)
+			admission.Release()
+			Check(a.Shutdown(ctx))
+			b.want(t, entries)
+		})
 	}
 }
 
-func TestARequestThatNeverEndsDoesNotBlockTheReturnOfOtherKeys(t *testing.T) {
-	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
-	s.HandoverTimeout = 10 * time.Second
-	a := startKeeper(t, client, s, nil)
-	entries, stuck := a.fill(ctx, t), someKeys[0]
-	admission := Must(a.Acquire(ctx, stuck))
+func TestAStuckKeyDoesNotBlockTheReturnOfOtherKeys(t *testing.T) {
+	ctx, client := begin(t), Start(t, 1).Client()
+	a := startKeeper(t, client, service("a"), nil)
+	entries := a.fill(ctx, t)
+	admission := Must(a.Acquire(ctx, someKeys[0]))
 	defer admission.Release()
-	s.ID = "b"
-	b := startKeeper(t, client, s, nil)
+	b := startKeeper(t, client, service("b"), nil)
 	Check(a.SetWeight(ctx, 0))
-	b.awaitAll(ctx, t)
-
+	Until(t, "only the stuck key is left", func() bool { return len(a.all()) == 1 })
 	Check(a.SetWeight(ctx, 1000))
 	Check(b.Shutdown(ctx))
-	a.want(t, entries)
-	admission.Release()
 	a.awaitAll(ctx, t)
-	delete(entries, stuck)
 	a.want(t, entries)
-	if got := a.reasons(); got[stuck] != "timeout" || got[someKeys[1]] != "new_group" {
-		t.Error("got the resets", got)
+}
+
+func TestABrokenMemberIsNeverReadyAndGetsNoKeys(t *testing.T) {
+	t.Parallel()
+	for cause, faults := range map[string]*regfast.Exclusive{
+		"install": {Install: func(string, []byte) error { return io.EOF }},
+		"denied":  {Secret: "the secret of another group"},
+	} {
+		t.Run(cause, func(t *testing.T) {
+			ctx, client, s := begin(t), Start(t, 1).Client(), service("b")
+			a := startKeeper(t, client, service("a"), nil)
+			entries := a.fill(ctx, t)
+			s.Exclusive = faults
+			b := startKeeper(t, client, s, nil)
+			b.awaitProblem(t, cause)
+			wantError(t, b.Ready(), regfast.ErrNotReady)
+			Check(a.Ready())
+			if a.want(t, entries); b.Member().InRing || cause == "denied" && a.packed.Load() > 0 {
+				t.Errorf("%d entries were packed for %+v", a.packed.Load(), b.Member())
+			}
+			Until(t, "a sees b", func() bool { return Must(a.Watch()).Snapshot().Member("b") != nil })
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			wantError(t, a.Shutdown(short), regfast.ErrStateLost)
+		})
 	}
+}
+
+func TestAPanicInDropIsRepeated(t *testing.T) {
+	ctx, s := begin(t), service("a")
+	var calls atomic.Int64
+	s.Exclusive = &regfast.Exclusive{Drop: func(regfast.Keys) {
+		if calls.Add(1) == 1 {
+			panic("a bug in Drop")
+		}
+	}}
+	k := startKeeper(t, Start(t, 1).Client(), s, nil)
+	if k.awaitAll(ctx, t); calls.Load() != 2 {
+		t.Error("calls:", calls.Load())
+	}
+	Check(k.Shutdown(ctx)) // the group ends
+}
+
+func TestATransportThatLimitsAMessageGetsSmallerOnes(t *testing.T) {
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	s.Exclusive = &regfast.Exclusive{Send: func(_ context.Context, _, addr string, message io.Reader) (string, error) {
+		response, err := http.Post("http://"+addr+"/.regfast/handover", "", io.LimitReader(message, 5000))
+		if err != nil {
+			return "", err
+		}
+		defer response.Body.Close()
+		reply, err := io.ReadAll(response.Body)
+		return string(reply), err
+	}}
+	old := startKeeper(t, client, s, nil)
+	entries := old.fill(ctx, t)
+	successor := startKeeper(t, client, s, nil)
+	successor.awaitAll(ctx, t)
+	if successor.want(t, entries); successor.HandoverStats().Received < 4 {
+		t.Errorf("got %+v", successor.HandoverStats())
+	}
+}
+
+func TestAMemberWithoutPackLosesNothing(t *testing.T) {
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	var drops atomic.Int64
+	listener := Must(net.Listen("tcp", NewIP()+":0"))
+	defer listener.Close()
+	s.Addr, s.HandoverTimeout, s.Exclusive = listener.Addr().String(), Timeout, &regfast.Exclusive{Drop: func(regfast.Keys) { drops.Add(1) }}
+	a := Must(client.Register(s))
+	server := &http.Server{Handler: regfast.Middleware(a, nil, nil)}
+	go server.Serve(listener)
+	defer server.Close()
+	Check(a.Wait(ctx))
+	b := startKeeper(t, client, service("b"), nil)
+	Until(t, "a drops the keys that it has sent", func() bool { return b.Ready() == nil && drops.Load() == 2 })
+	Check(a.Close())
+}
+
+func TestTheOldestUnprovenMessagesAreEvicted(t *testing.T) {
+	ctx, client := begin(t), Start(t, 1).Client()
+	old := startKeeper(t, client, service("a"), nil)
+	entries, replies := old.fill(ctx, t), make(chan string, 70)
+	for range cap(replies) {
+		in, out := net.Pipe()
+		defer out.Close()
+		go func() { replies <- old.Receive(in) }()
+		Must(out.Write([]byte("R")))
+	}
+	Until(t, "six messages are evicted", func() bool { return len(replies) == 6 })
+	successor := startKeeper(t, client, service("a"), nil)
+	successor.awaitAll(ctx, t)
+	if successor.want(t, entries); <-replies != "retry" {
+		t.Error("an evicted message has got another reply")
+	}
+}
+
+func TestWhatTheMiddlewareOfAnExclusiveMemberRefuses(t *testing.T) {
+	ctx := begin(t)
+	k := startKeeper(t, Start(t, 1).Client(), service("a"), func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Regfast-Misdirected", "1") // as if it relayed another group's response
+		w.WriteHeader(http.StatusMisdirectedRequest)
+	})
+	k.awaitAll(ctx, t)
+	longest := strings.Repeat("k", 65264)
+	wantError(t, k.CheckOwner(ctx, longest+"k"), regfast.ErrInvalid)
+	for key, status := range map[string]int{longest: 421, longest + "k": 400, ".regfast%2Fhandover": 421} {
+		response := Must(http.Post("http://"+k.Addr()+"/"+key, "", nil))
+		if response.Body.Close(); response.StatusCode != status || response.Header.Get("Regfast-Misdirected") != "" {
+			t.Errorf("a key of %d bytes: got %s and %v", len(key), response.Status, response.Header)
+		}
+	}
+	defer func() {
+		if recover() == nil {
+			t.Error("the middleware has taken AcceptZone")
+		}
+	}()
+	regfast.Middleware(k.Registration, nil, nil, regfast.AcceptZone)
 }
 
 func TestASilentClientDoesNotCostItsKey(t *testing.T) {
@@ -311,11 +467,11 @@ func TestAFirstCopyIsNotPackedAgain(t *testing.T) {
 	s.ID, s.Exclusive = "b", &regfast.Exclusive{FirstCopy: true}
 	b := startKeeper(t, client, s, nil)
 	Until(t, "b has its keys", func() bool { return b.HandoverStats().Received == 1 && len(a.all())+len(b.all()) == len(entries) })
-	moved := int64(2 * len(b.all()))
+	moved, sample := int64(2*len(b.all())), int64(16)
 	Check(b.Shutdown(ctx))
 	a.awaitAll(ctx, t)
 	a.want(t, entries)
-	if moved == 0 || a.packed.Load() != moved || b.packed.Load() != moved {
+	if moved == 0 || a.packed.Load() != moved+sample || b.packed.Load() != moved {
 		t.Errorf("%d entries have moved twice, but %d and %d were packed", moved, a.packed.Load(), b.packed.Load())
 	}
 }
@@ -331,7 +487,7 @@ func TestKeysAreResetAfterCloseAndAChangeOfThePlacement(t *testing.T) {
 	}
 	a, b := start("a", "v2"), start("b", "v2")
 	Until(t, "b has its keys", func() bool { return b.HandoverStats().Received == 1 })
-	Check(b.Close())
+	wantError(t, b.Close(), regfast.ErrStateLost)
 	a.awaitAll(ctx, t)
 	if reasons := slices.Collect(maps.Values(a.reasons())); !slices.Contains(reasons, "crash") || slices.Contains(reasons, "timeout") {
 		t.Error("got the reasons", reasons)

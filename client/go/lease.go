@@ -3,6 +3,7 @@
 package regfast
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,6 +151,9 @@ func (f fields) encodeMeta(given map[string]string) (b []byte) {
 	}
 	if f.Status != "" {
 		meta[exclusiveKey] = f.Status
+	}
+	if f.Problem != "" {
+		meta[problemKey] = f.Problem
 	}
 	if f.SlowStartPercent != 0 {
 		meta[slowStartKey] = strconv.Itoa(f.SlowStartPercent)
@@ -336,8 +340,9 @@ func (r *Registration) leave() error {
 	if r.outcome() == lifecycle.Crashed {
 		op = opDeregisterCrashed // so that the next owners reset the keys at once
 	}
+	var loss error
 	if r.exclusive != nil {
-		r.exclusive.close()
+		loss = r.exclusive.close()
 	}
 	var last error
 	r.mu.update(func() {
@@ -352,7 +357,7 @@ func (r *Registration) leave() error {
 		defer w.Close()
 	}
 	if r.sequence == 0 || last == ErrDeleted || r.expiry.IsZero() && isRefusal(last) {
-		return nil // no registry has the lease
+		return loss // no registry has the lease
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.options.Timeout)
 	defer cancel()
@@ -362,5 +367,5 @@ func (r *Registration) leave() error {
 	}
 	o := s.run(ctx)
 	o.conn.close()
-	return o.failure()
+	return cmp.Or(loss, o.failure())
 }

@@ -3,9 +3,12 @@
 package regfast
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -67,16 +70,21 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // Other requests get the status 421 with the header "Regfast-Misdirected: 1", and a [Transport] repeats
 // them at the owner. A member that cannot find the owner, as before its first copy, answers 503.
 // A request that has reached next may finish, even if its key moves. It counts for [Registration.Served].
+// Its response never has that header, so that nobody repeats it.
 //
 // With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it accepts
 // text/event-stream, or asks for an upgrade to a protocol other than HTTP/2 and TLS. If a handler goes on after its key
 // has stopped, its reads and writes fail: after a tenth of the HandoverTimeout for a stream, and otherwise after four tenths.
 // The middleware also receives the transfers, which are POST requests for the path /.regfast/handover, so
-// let those reach it without other authentication or a limit on their size.
+// let those reach it without other authentication or a limit on their size. A key that is too long gets the status 400.
+// It panics if it is given an Accept for an exclusive member, because the writes to such keys would be lost.
 func Middleware(member *Registration, keyOf func(*http.Request) string, next http.Handler, accept ...Accept) http.Handler {
+	if member.IsExclusive() && len(accept) > 0 {
+		panic("regfast: Middleware cannot accept other keys at an exclusive member, because their writes would be lost; remove AcceptZone and AcceptSpread")
+	}
 	_, _ = member.Watch() // starts it ahead of the requests, which report any error
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if member.exclusive != nil && r.Method == http.MethodPost && r.URL.Path == handoverPath {
+		if member.exclusive != nil && r.Method == http.MethodPost && r.URL.EscapedPath() == handoverPath {
 			member.exclusive.serveHTTP(w, r)
 			return
 		}
@@ -95,7 +103,9 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 		// The replies name no address, since a proxy may pass them to a visitor.
 		switch {
 		case err == nil:
-			next.ServeHTTP(w, r)
+			next.ServeHTTP(admittedWriter{w}, r)
+		case errors.Is(err, errKeyTooLong):
+			http.Error(w, err.Error(), http.StatusBadRequest)
 		case isNotOwner(err):
 			w.Header().Set(misdirectedHeader, "1")
 			w.Header().Set("Cache-Control", "no-store")
@@ -104,6 +114,33 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			http.Error(w, "regfast: this member cannot find the owner of the key; see its log", http.StatusServiceUnavailable)
 		}
 	})
+}
+
+// An admittedWriter removes the mark of a refusal, which a handler may have relayed from another member. It has
+// the optional methods that frameworks look for without unwrapping it.
+type admittedWriter struct{ http.ResponseWriter }
+
+func (w admittedWriter) WriteHeader(status int) {
+	w.Header().Del(misdirectedHeader)
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w admittedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w admittedWriter) Flush()                      { _ = w.FlushError() }
+func (w admittedWriter) FlushError() error {
+	return http.NewResponseController(w.ResponseWriter).Flush()
+}
+func (w admittedWriter) ReadFrom(r io.Reader) (int64, error) { return io.Copy(w.ResponseWriter, r) }
+
+func (w admittedWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return http.NewResponseController(w.ResponseWriter).Hijack()
+}
+
+func (w admittedWriter) CloseNotify() <-chan bool {
+	if notifier, ok := w.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
+		return notifier.CloseNotify()
+	}
+	return nil
 }
 
 // asksForStream ignores the upgrades to HTTP/2 and TLS, which common clients offer with every ordinary request.
@@ -122,11 +159,11 @@ func (r *Registration) acquireHTTP(request *http.Request, key string, accept []A
 }
 
 // interruptAfterMove fails the reads and writes of a handler that has not returned some time after ErrKeyMoved.
-// A context does not end those, so a silent client would cost the state of its key. Call stop before the
+// A context does not end those, so a silent client would keep its key from moving. Call stop before the
 // handler returns.
 func interruptAfterMove(ctx context.Context, w http.ResponseWriter, isStream bool, grace time.Duration) (stop func()) {
 	if !isStream {
-		grace *= 3 // its reply may acknowledge a write, so it gets almost all the time that there is
+		grace *= 3 // its reply may acknowledge a write, so it gets more time
 	}
 	hasReturned, isDone := make(chan struct{}), make(chan struct{})
 	prevent := context.AfterFunc(ctx, func() {
@@ -138,7 +175,7 @@ func interruptAfterMove(ctx context.Context, w http.ResponseWriter, isStream boo
 		case <-hasReturned:
 		case now := <-time.After(grace):
 			control := http.NewResponseController(w)
-			_ = control.SetWriteDeadline(now) // without support for deadlines, the key is reset
+			_ = control.SetWriteDeadline(now) // without support for deadlines, the key waits
 			_ = control.SetReadDeadline(now)
 		}
 	})

@@ -95,7 +95,11 @@ func TestRefusedRequestIsRepeatedAtTheNewOwner(t *testing.T) {
 func TestWhichRefusalsAreRepeated(t *testing.T) {
 	s := newSite(t)
 	var count, refusals atomic.Int64
+	var isRelayed atomic.Bool
 	s.serve("a", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !isRelayed.Load() { // it plays the middleware
+			w = w.(interface{ Unwrap() http.ResponseWriter }).Unwrap()
+		}
 		if count.Add(1) <= refusals.Load() {
 			w.Header().Set("Regfast-Misdirected", r.Header.Get("Mark"))
 			w.WriteHeader(http.StatusMisdirectedRequest)
@@ -115,6 +119,9 @@ func TestWhichRefusalsAreRepeated(t *testing.T) {
 	s.Options.StaleAfter = time.Second
 	s.transport = &regfast.Transport{Watch: Must(s.Client().Watch("web")), Key: keyOf}
 	wantPrefix(t, fetch("1", 20), "421")
+
+	isRelayed.Store(true) // the handler has run, and passes on the refusal of a later hop
+	wantPrefix(t, fetch("1", 3), "421 <nil> after 1")
 }
 
 // tests/system/library/test_go_http.py does this with processes on separate hosts, and measures the time.

@@ -47,6 +47,10 @@ var (
 	ErrMisdirected = errors.New("regfast: misdirected request")
 	// ErrKeyMoved is why the context of an admitted request ends when its key goes to another member.
 	ErrKeyMoved = errors.New("regfast: the key is moving to another member")
+	// ErrNotReady means that an exclusive member does not have its keys.
+	ErrNotReady = errors.New("regfast: the member is not ready")
+	// ErrStateLost means that an exclusive member has left, and no other member has taken some of its keys.
+	ErrStateLost = errors.New("regfast: state was lost")
 	// ErrClosed means that the value or its client has been closed.
 	ErrClosed = errors.New("regfast: closed")
 )

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"regfast/internal/balance"
+	"regfast/internal/exclusive"
 	"regfast/internal/lifecycle"
 	"regfast/internal/ring"
 )
@@ -78,7 +79,8 @@ type Service struct {
 	// keys. It needs the placement v2 or crc32 and the grant read, and is invalid with Handover and SlowStart.
 	Exclusive *Exclusive
 
-	// HandoverTimeout limits one handover of either kind. The default is 10 seconds.
+	// HandoverTimeout limits one Handover, or with Exclusive the time without progress. The default is
+	// 10 seconds. Give all members of a group the same one.
 	HandoverTimeout time.Duration
 
 	// Rebalance lets the member give keys away while it has more than its share of the group's load, and take
@@ -129,7 +131,7 @@ func (s *Service) check() error {
 		pairs, size = pairs+1, len(nextWeightKey+"65535")
 	}
 	if s.Exclusive != nil {
-		pairs, size = pairs+1, size+len(exclusiveKey+lifecycle.StatusJoining)
+		pairs, size = pairs+2, size+len(exclusiveKey+lifecycle.StatusJoining+problemKey)+exclusive.MaxProblemSize
 	}
 	for key, value := range s.Meta {
 		size += len(key) + len(value)
@@ -202,7 +204,13 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	s.DrainDelay = cmp.Or(s.DrainDelay, 2*time.Second)
 	s.HandoverTimeout = cmp.Or(s.HandoverTimeout, 10*time.Second)
 	s.LoadInterval = cmp.Or(s.LoadInterval, 10*time.Second)
-	if err := cmp.Or(s.check(), s.checkExclusive(c.credentials)); err != nil {
+	if err := s.checkExclusive(c.credentials); err != nil {
+		return nil, err
+	}
+	if s.Exclusive != nil {
+		s.Meta = s.Exclusive.withMeta(s.Meta)
+	}
+	if err := s.check(); err != nil {
 		return nil, err
 	}
 	r := &Registration{
@@ -277,7 +285,8 @@ func (r *Registration) Changed() <-chan struct{} {
 }
 
 // Wait waits until the member is registered with its latest weight and health. With handover it does
-// not wait for the transfers. It returns the error of Err if the registration has ended or the
+// not wait for the transfers, nor for a trial: see [Registration.Ready].
+// It returns the error of Err if the registration has ended or the
 // registries refuse it. If ctx ends, the result wraps both that error and the error of ctx.
 func (r *Registration) Wait(ctx context.Context) error {
 	return r.wait(ctx, func() bool {
@@ -392,8 +401,9 @@ func (r *Registration) whyClosed() error {
 // the DrainDelay, and calls Close. Keep serving until it returns. If ctx ends, it skips to Close.
 // It also waits after a lost lease, because clients' copies may still list the member.
 //
-// With [Exclusive] it also waits until the member has handed over all keys. It fails if that takes longer
-// than the DrainDelay and twice the HandoverTimeout.
+// With [Exclusive] it also waits until the member has handed over all keys. It gives up when no member
+// has taken a key for three times the HandoverTimeout. It fails with [ErrStateLost] if keys were lost, unless
+// the whole group has ended.
 func (r *Registration) Shutdown(ctx context.Context) error {
 	r.report(func() { r.life.Leave(r.service.DrainDelay, r.client.options.Timeout) })
 	var leaseErr error
@@ -402,11 +412,10 @@ func (r *Registration) Shutdown(ctx context.Context) error {
 		return r.life.Phase() == lifecycle.Left
 	})
 	closeErr := r.Close()
-	switch r.outcome() {
-	case lifecycle.Crashed:
-		cause := cmp.Or(closeErr, ctxErr, context.DeadlineExceeded)
-		return fmt.Errorf("regfast: the member has left without handing over all keys; see its log: %w", cause)
-	case lifecycle.Unconfirmed:
+	switch {
+	case errors.Is(closeErr, ErrStateLost) && r.outcome() == lifecycle.Crashed:
+		return fmt.Errorf("%w: %w", closeErr, cmp.Or(ctxErr, context.DeadlineExceeded))
+	case r.outcome() == lifecycle.Unconfirmed:
 		return cmp.Or(closeErr, ctxErr, fmt.Errorf("%w: no registry has confirmed the drain in time", leaseErr))
 	}
 	return cmp.Or(closeErr, ctxErr)
@@ -420,7 +429,7 @@ func (r *Registration) outcome() lifecycle.Outcome {
 
 // Close leaves the group at once. It fails if no registry has stored that within the client's timeout.
 // The registration has ended in any case, and its lease then expires. An exclusive member that still
-// holds keys is listed as crashed, and their state is lost.
+// holds keys is listed as crashed, and Close fails with [ErrStateLost] unless the whole group has ended.
 func (r *Registration) Close() error { return r.close() }
 
 // Watch returns a watch of the member's own group, which the registration closes. The first call

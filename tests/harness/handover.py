@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The messages of docs/reference/exclusive-handover.md, and a member whose part a test plays."""
+"""The messages of docs/reference/handover-messages.md, and a member whose part a test plays."""
 import dataclasses
 import hmac
 import http.client
@@ -12,11 +12,42 @@ from contextlib import closing
 from .process import TIMEOUT_S, until
 
 GROUP, SECRET, PATH = "counters", "a secret of the tests", "/.regfast/handover"
-KINDS, PLACEMENTS = ("", "offer", "transfer", "copy"), ("v2", "crc32")
+KINDS, PLACEMENTS = ("", "offer", "transfer", "copy", "answer", "sample"), ("v2", "crc32")
 STATUSES = {"ok": 200, "retry": 503, "gone": 410, "denied": 403, "invalid": 400}
 ALL = [(0, 2**64 - 1)]
 LONG_LIMIT = "300s"  # of a handover: longer than any wait of a test
-END_MARK = 0xFFFFFFFF
+END_MARK, OVERSIZED_MARK, INFINITE = 0xFFFFFFFF, 0xFFFFFFFE, 2**64 - 1
+MAGIC, FRAME_SIZE = b"RFH2", 65536
+FLAGS = ("leaving", "ended", "heir", "sample", "accepted", "standby")
+# The fields of a ticket's body in version 2, and the layout of the elements of those that are lists.
+BODIES = {"offer": ("transfer", "ranges", "asked"), "answer": ("transfer", "arriving", "coverage", "ranges", "claimed", "awaited"),
+          "transfer": ("copy", "labels"), "copy": ("ranges",), "sample": ("ranges",)}
+LISTS = {"ranges": "<QQ", "asked": "<QQ", "claimed": "<QQ", "awaited": "<QQ", "labels": "<QQQQB"}
+
+
+def sized(data, layout="<I"):
+    return struct.pack(layout, len(data)) + data
+
+
+def chain(frames, secret):
+    key, mac, data = hmac.digest(secret.encode(), b"regfast handover 2", "sha256"), bytes(32), MAGIC
+    for frame in frames:
+        mac = hmac.digest(key, mac + sized(frame), "sha256")
+        data += sized(frame) + mac
+    return data
+
+
+class Input(io.BytesIO):
+    """Raises struct.error at a premature end."""
+
+    def take(self, layout):
+        return struct.unpack(layout, self.read(struct.calcsize(layout)))
+
+    def sized(self, layout="<I"):
+        return self.take("%ds" % self.take(layout))[0]
+
+    def name(self):
+        return self.sized("B").decode()
 
 
 @dataclasses.dataclass
@@ -25,43 +56,84 @@ class Message:
     sender: tuple  # the id and the instance
     receiver: tuple
     number: int
-    ranges: list
-    entries: list = dataclasses.field(default_factory=list)
+    ranges: list = ()
+    entries: list = ()  # pairs of a key and a value; None and a position mark an oversized entry
     copy: int = 0
     bitmap: bytes = b""
     placement: str = "v2"
     group: str = GROUP
+    version: int = 1
+    suffix: bytes = b""  # further bytes of the ticket
+    # Only version 2 has these.
+    addr: str = ""
+    nonce: int = 0
+    echo: int = 0
+    time: int = 0
+    flags: set = frozenset()
+    transfer: int = 0
+    arriving: int = 0
+    coverage: int = 0
+    labels: list = ()  # the first and last position, born, cut, and whether the keys are held
+    asked: list = ()
+    claimed: list = ()
+    awaited: list = ()
 
-    def encode(self, secret=SECRET):
-        def name(text):
-            return bytes([len(text.encode())]) + text.encode()
-        ticket = bytes([1, KINDS.index(self.kind), PLACEMENTS.index(self.placement)]) + name(self.group)
-        ticket += b"".join(name(member) + struct.pack("<Q", instance) for member, instance in (self.sender, self.receiver))
-        ticket += struct.pack("<QQI", self.number, self.copy, len(self.ranges))
-        ticket += b"".join(struct.pack("<QQ", *each) for each in self.ranges) + self.bitmap
-        entries = b"".join(struct.pack("<II", len(key), len(value)) + key + value for key, value in self.entries)
-        return (struct.pack("<I", len(ticket)) + ticket + hmac.digest(secret.encode(), ticket, "sha256") + entries
-                + struct.pack("<II", END_MARK, len(self.entries)))
+    def body_fields(self):
+        return BODIES[self.kind] if self.version == 2 else ("copy", "ranges")
+
+    def encode_field(self, field):
+        value = getattr(self, field)
+        if field not in LISTS:
+            return struct.pack("<Q", value)
+        return struct.pack("<I", len(value)) + b"".join(struct.pack(LISTS[field], *each) for each in value)
+
+    def encode(self, secret=SECRET, frame_size=FRAME_SIZE):
+        header = bytes([self.version, KINDS.index(self.kind), PLACEMENTS.index(self.placement)]) + sized(self.group.encode(), "B")
+        header += b"".join(sized(member.encode(), "B") + struct.pack("<Q", instance) for member, instance in (self.sender, self.receiver))
+        header += struct.pack("<Q", self.number)
+        body = b"".join(map(self.encode_field, self.body_fields())) + self.bitmap + self.suffix
+        entries = b"".join(struct.pack("<IIQ", OVERSIZED_MARK, 8, value) if key is None else struct.pack("<II", len(key), len(value)) + key + value
+                           for key, value in self.entries) + struct.pack("<II", END_MARK, len(self.entries))
+        if self.version == 1:
+            return sized(header + body) + hmac.digest(secret.encode(), header + body, "sha256") + entries
+        flags = sum(1 << FLAGS.index(flag) for flag in self.flags)
+        header += sized(self.addr.encode(), "B") + struct.pack("<QQQB", self.nonce, self.echo, self.time, flags)
+        rest = sized(body) + entries
+        return chain([header, *(rest[at:at + frame_size] for at in range(0, len(rest), frame_size))], secret)
 
     @classmethod
     def decode(cls, data, secret=SECRET):
-        stream = io.BytesIO(data)
-
-        def take(layout):
-            return struct.unpack(layout, stream.read(struct.calcsize(layout)))
-
-        def name():
-            return stream.read(*take("B")).decode()
-        _, _, kind, placement = take("<IBBB")
-        group, sender, receiver = name(), (name(), *take("<Q")), (name(), *take("<Q"))
-        number, copy, count = take("<QQI")
-        message = cls(KINDS[kind], sender, receiver, number, [take("<QQ") for _ in range(count)], [], copy,
-                      stream.read(8192 if copy else 0), PLACEMENTS[placement], group)
-        stream.read(32)
-        while (sizes := take("<II"))[0] != END_MARK:
-            message.entries.append((stream.read(sizes[0]), stream.read(sizes[1])))
-        assert message.encode(secret) == data, "the message has a wrong size, version, proof or end mark"
+        ticket, stream = authenticate(data, secret)
+        version, kind, placement = ticket.take("BBB")
+        group, sender, receiver = ticket.name(), (ticket.name(), *ticket.take("<Q")), (ticket.name(), *ticket.take("<Q"))
+        message = cls(KINDS[kind], sender, receiver, *ticket.take("<Q"), entries=[], placement=PLACEMENTS[placement], group=group, version=version)
+        if version == 2:
+            message.addr, message.nonce, message.echo, message.time, flags = ticket.name(), *ticket.take("<QQQB")
+            message.flags = {flag for bit, flag in enumerate(FLAGS) if flags >> bit & 1}
+        for field in message.body_fields():
+            value = [ticket.take(LISTS[field]) for _ in range(*ticket.take("<I"))] if field in LISTS else ticket.take("<Q")[0]
+            setattr(message, field, value)
+        message.bitmap, message.suffix = ticket.read(8192 if message.copy else 0), ticket.read()
+        while (sizes := stream.take("<II"))[0] != END_MARK:
+            message.entries.append((None, *stream.take("<Q")) if sizes[0] == OVERSIZED_MARK else stream.take("%ds%ds" % sizes))
+        assert (sizes[1], stream.read()) == (len(message.entries), b""), "the message has a wrong end mark"
         return message
+
+
+def authenticate(data, secret):
+    """Returns the ticket, and what follows it."""
+    stream, frames = Input(data), []
+    if not data.startswith(MAGIC):
+        ticket, proof = stream.sized(), *stream.take("32s")
+        assert ticket[0] == 1 and proof == hmac.digest(secret.encode(), ticket, "sha256"), "the message has a wrong version or proof"
+        return Input(ticket), stream
+    stream.seek(len(MAGIC))
+    while not frames or stream.tell() < len(data):
+        frames.append(stream.sized())
+        stream.take("32s")
+    assert chain(frames, secret) == data and all(0 < len(frame) <= FRAME_SIZE for frame in frames), "the message has a wrong frame"
+    stream = Input(b"".join(frames[1:]))
+    return Input(frames[0] + stream.sized()), stream
 
 
 def post(addr, path, body=b""):
@@ -100,9 +172,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Peer:
     """Collects `messages`, and answers each kind with the word in `replies`. Its instance is 1."""
 
-    def __init__(self, cluster, registry, name="peer"):
+    def __init__(self, cluster, registry, name="peer", version=1):
+        self.version = version
         self.registry, self.name, self.messages, self.sequence = registry, name, [], 0
-        self.replies = {"offer": "ok", "transfer": "ok", "copy": "ok"}
+        self.replies = dict.fromkeys(KINDS, "ok")
         server = http.server.ThreadingHTTPServer((cluster.ip, 0), Handler)
         server.peer, self.addr = self, f"{cluster.ip}:{server.server_port}"
         threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
@@ -129,6 +202,8 @@ class Peer:
         """Registers or changes its lease. A `status` of None is not exclusive."""
         self.sequence += 1
         meta = {"exclusive-handover": status} if status else {}
+        if self.version == 2:
+            meta["exclusive-version"] = "2"
         self.connection = self.registry.hold(GROUP, self.name, addr=self.addr, sequence=self.sequence, meta=meta, **fields)
 
     def of_kind(self, kind):

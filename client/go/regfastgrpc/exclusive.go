@@ -24,11 +24,18 @@ const sendGrace = 250 * time.Millisecond
 // noRetry keeps a client from repeating a call that has been executed, whatever its status (gRFC A6).
 var noRetry = metadata.Pairs("grpc-retry-pushback-ms", "-1")
 
-func admitCall(ctx context.Context, member *regfast.Registration, key string, accept []regfast.Accept,
-	request any, handler grpc.UnaryHandler) (any, error) {
-	ctx, admission, err := member.AcquireContext(ctx, key, false, accept...)
+// refusal lets the client retry, unless the key itself is at fault.
+func refusal(err error) error {
+	if errors.Is(err, regfast.ErrInvalid) {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	return status.Error(codes.Unavailable, err.Error())
+}
+
+func admitCall(ctx context.Context, member *regfast.Registration, key string, request any, handler grpc.UnaryHandler) (any, error) {
+	ctx, admission, err := member.AcquireContext(ctx, key, false)
 	if err != nil {
-		return nil, status.Error(codes.Unavailable, err.Error())
+		return nil, refusal(err)
 	}
 	defer admission.Release()
 	member.Served(key, 1)
@@ -44,7 +51,6 @@ type admittedStream struct {
 	grpc.ServerStream
 	member    *regfast.Registration
 	keyOf     KeyFunc
-	accept    []regfast.Accept
 	ctx       context.Context
 	cancel    context.CancelCauseFunc
 	admission atomic.Pointer[regfast.Admission] // nil until the key is known; see ended
@@ -100,13 +106,13 @@ func (s *admittedStream) admit(m any) error {
 	if !ok {
 		return nil
 	}
-	ctx, admission, err := s.member.AcquireContext(s.ctx, key, true, s.accept...)
+	ctx, admission, err := s.member.AcquireContext(s.ctx, key, true)
 	if err == nil && !s.admission.CompareAndSwap(nil, &admission) {
 		admission.Release()
 		err = regfast.ErrClosed
 	}
 	if err != nil {
-		s.cancel(status.Error(codes.Unavailable, err.Error()))
+		s.cancel(refusal(err))
 		return s.reason()
 	}
 	s.member.Served(key, 1)

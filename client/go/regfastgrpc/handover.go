@@ -6,7 +6,10 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"math"
 	"net"
+	"os"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -31,23 +34,48 @@ func RegisterHandover(server grpc.ServiceRegistrar, member *regfast.Registration
 	}, member)
 }
 
-// receive needs no timer, because the sender's deadline also ends the stream here.
 func receive(member any, stream grpc.ServerStream) error {
-	return stream.SendMsg(wrapperspb.String(member.(*regfast.Registration).Receive(&chunkReader{stream: stream})))
+	message := &chunkReader{stream: stream, deadline: time.NewTimer(math.MaxInt64)}
+	defer message.deadline.Stop()
+	return stream.SendMsg(wrapperspb.String(member.(*regfast.Registration).Receive(message)))
 }
 
 type chunkReader struct {
-	stream grpc.ServerStream
-	rest   []byte
+	stream   grpc.ServerStream
+	deadline *time.Timer
+	rest     []byte
+	err      error
+}
+
+// SetReadDeadline lets the member end a stalled message.
+func (r *chunkReader) SetReadDeadline(t time.Time) error {
+	if t.IsZero() {
+		r.deadline.Stop()
+	} else {
+		r.deadline.Reset(time.Until(t))
+	}
+	return nil
+}
+
+// next needs a goroutine, because only the handler's return interrupts RecvMsg.
+func (r *chunkReader) next() ([]byte, error) {
+	var chunk wrapperspb.BytesValue
+	result := make(chan error, 1)
+	go func() { result <- r.stream.RecvMsg(&chunk) }()
+	select {
+	case err := <-result:
+		return chunk.Value, err
+	case <-r.deadline.C:
+		return nil, os.ErrDeadlineExceeded
+	}
 }
 
 func (r *chunkReader) Read(p []byte) (int, error) {
 	for len(r.rest) == 0 {
-		var chunk wrapperspb.BytesValue
-		if err := r.stream.RecvMsg(&chunk); err != nil {
-			return 0, err
+		if r.err != nil {
+			return 0, r.err
 		}
-		r.rest = chunk.Value
+		r.rest, r.err = r.next()
 	}
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]

@@ -21,7 +21,8 @@ type KeyFunc func(ctx context.Context, request any) (key string, ok bool)
 
 // An Option lets a member serve keys that it does not own. It applies to all calls of the interceptor,
 // whatever their callers have asked for. To check writes strictly, chain two interceptors, each with a
-// [KeyFunc] for only one kind of request.
+// [KeyFunc] for only one kind of request. The interceptors panic if they are given one for an exclusive
+// member, because the writes to such keys would be lost.
 type Option int
 
 const (
@@ -31,7 +32,10 @@ const (
 	AcceptSpread = Option(regfast.AcceptSpread)
 )
 
-func acceptOf(options []Option) []regfast.Accept {
+func acceptOf(member *regfast.Registration, options []Option) []regfast.Accept {
+	if member.IsExclusive() && len(options) > 0 {
+		panic("regfastgrpc: an interceptor cannot accept other keys at an exclusive member, because their writes would be lost; remove AcceptZone and AcceptSpread")
+	}
 	accept := make([]regfast.Accept, len(options))
 	for i, option := range options {
 		accept[i] = regfast.Accept(option)
@@ -57,14 +61,14 @@ func checkOwner(ctx context.Context, member *regfast.Registration, key string, a
 // an admitted call that returns an error, whatever its status.
 func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.UnaryServerInterceptor {
 	_, _ = member.Watch() // starts it ahead of the calls, which report any error
-	accept := acceptOf(options)
+	accept := acceptOf(member, options)
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		key, ok := keyOf(ctx, request)
 		if !ok {
 			return handler(ctx, request)
 		}
 		if member.IsExclusive() {
-			return admitCall(ctx, member, key, accept, request, handler)
+			return admitCall(ctx, member, key, request, handler)
 		}
 		if err := checkOwner(ctx, member, key, accept); err != nil {
 			return nil, err
@@ -81,13 +85,13 @@ func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options
 // afterwards. The key waits until the handler has returned.
 func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.StreamServerInterceptor {
 	watch, _ := member.Watch() // after an error, checkOwner fails before the watch is used
-	accept := acceptOf(options)
+	accept := acceptOf(member, options)
 	return func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		if info != nil && info.FullMethod == handoverMethod {
 			return handler(server, stream)
 		}
 		if member.IsExclusive() {
-			s := &admittedStream{ServerStream: stream, member: member, keyOf: keyOf, accept: accept}
+			s := &admittedStream{ServerStream: stream, member: member, keyOf: keyOf}
 			return s.serve(server, handler)
 		}
 		s := &ownedStream{ServerStream: stream, member: member, watch: watch, keyOf: keyOf, accept: accept}
@@ -126,7 +130,7 @@ func (s *ownedStream) follow(key string) {
 }
 
 func unlessLost(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); status.Code(cause) == codes.Unavailable {
+	if cause := context.Cause(ctx); status.Code(cause) == codes.Unavailable || status.Code(cause) == codes.InvalidArgument {
 		return cause
 	}
 	return err

@@ -2,8 +2,10 @@
 """The rules of docs/reference/exclusive-handover.md, seen from another member. RF_COUNTER is the command of a member to test
 instead of ours: see docs/internals/conformance.md."""
 import concurrent.futures
+import contextlib
 import dataclasses
 import hashlib
+import http.client
 import json
 import os
 import shlex
@@ -13,7 +15,7 @@ import time
 import pytest
 from harness import TOP, until
 from harness.go import MODULE, go
-from harness.handover import ALL, GROUP, LONG_LIMIT, SECRET, Message, Peer, post, send
+from harness.handover import ALL, GROUP, INFINITE, LONG_LIMIT, SECRET, Message, Peer, post, send
 from harness.java import counters_program
 
 KEYS = [f"key-{number}" for number in range(40)]
@@ -41,11 +43,11 @@ def program(request, build, tmp_path_factory):
 
 
 class Group:
-    """The member under test, and the peer that the test plays."""
+    """The member under test, and the peer of version 1 that the test plays."""
 
-    def __init__(self, cluster, program, placement="v2", limit=LONG_LIMIT):
+    def __init__(self, cluster, program, placement="v2", limit=LONG_LIMIT, **env):
         self.cluster, self.program, self.placement = cluster, program, placement
-        self.env = {"HANDOVER_SECRET": SECRET, "LIMIT": limit}
+        self.env = {"HANDOVER_SECRET": SECRET, "LIMIT": limit} | env
         self.registry = cluster.registry("-allow-leases", "-placement", placement)
         self.addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
         self.peer = Peer(cluster, self.registry)
@@ -112,10 +114,15 @@ def group(cluster, program):
     return Group(cluster, program).found()
 
 
-def test_the_codec_of_these_tests_gives_the_vectors():
-    for vector in json.loads((TOP / "tests/vectors/handover/messages.json").read_text()):
+@pytest.mark.parametrize("name", ["messages.json", "messages-2.json"])
+def test_the_codec_of_these_tests_gives_the_vectors(name):
+    for vector in json.loads((TOP / "tests/vectors/handover" / name).read_text()):
         message = Message.decode(bytes.fromhex(vector["message"]), vector["secret"])
         assert (message.kind, message.number, message.receiver[0]) == (vector["kind"], vector["number"], vector["receiver_id"])
+        assert message.encode(vector["secret"]).hex() == vector["message"]
+
+
+# ---- with a member of version 1 ----
 
 
 @pytest.mark.parametrize("placement", DIGESTS)
@@ -125,7 +132,7 @@ def test_keys_are_served_until_their_offer_is_accepted(cluster, program, placeme
     peer.replies["offer"] = "retry"
     peer.register()
     offer = peer.await_message("offer", 2)
-    assert offer.number > peer.messages[0].number
+    assert offer.number > peer.messages[0].number and offer.suffix == b"\2"
     assert (offer.sender, offer.receiver, offer.placement) == (("member", group.listing()["instance"]), ("peer", 1), placement)
     assert hashlib.sha256(repr(offer.ranges).encode()).hexdigest()[:16] == DIGESTS[placement]
     share = sum(last - first + 1 for first, last in offer.ranges) / 2**64
@@ -153,13 +160,10 @@ def test_an_unanswered_transfer_is_repeated_and_never_taken_back(group):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         waiting = pool.submit(group.add, key)
         time.sleep(0.1)
-        assert group.send("transfer", 1, transfer.ranges, (key, 7)) == "ok"
+        assert group.send("transfer", 1, transfer.ranges, (key, 7)) == "retry" and not waiting.done()
+        group.peer.replies["transfer"] = "ok"
+        group.transfer(1, transfer.ranges, (key, 7))
         assert waiting.result() == 8
-    attempts = len(group.peer.of_kind("transfer"))
-    group.peer.replies["transfer"] = "ok"
-    group.peer.await_message("transfer", attempts + 1)
-    time.sleep(0.1)
-    assert group.add(key) == 9
 
 
 def test_a_transfer_is_installed_once_and_whole(group):
@@ -177,26 +181,27 @@ def test_a_transfer_is_installed_once_and_whole(group):
     assert group.add(key) == 12
 
 
-def test_keys_that_two_members_have_held_are_reset(group):
+def test_of_two_holders_the_one_that_has_used_a_key_keeps_it(group):
     group.offer(1, ALL)
-    assert group.send("transfer", 1, ALL, (KEYS[0], 50)) == "ok"
-    until(lambda: group.add(KEYS[1]) == 1, "the keys are reset")
-    assert group.add(KEYS[0]) == 1
+    group.transfer(1, ALL, (KEYS[0], 50), ("unused", 50))
+    assert [group.add(key) for key in (KEYS[0], KEYS[1], "unused")] == [2, 2, 51]
+    group.member.wait_for("may lack writes")
 
 
 def test_a_message_needs_the_secret_and_its_receiver(group):
     offer = group.message("offer", 1, ALL)
     assert [send(group.addr, offer.encode(secret)) for secret in ("", "another secret of enough bytes")] == ["denied"] * 2
     for fields, reply in [({"receiver": ("member", 1)}, "gone"), ({"placement": "crc32"}, "retry"), ({"group": "other"}, "invalid"),
-                          ({"number": 0}, "invalid"), ({"ranges": [(0, 5), (6, 9)]}, "invalid")]:
+                          ({"number": 0}, "invalid"), ({"suffix": b"\2"}, "invalid"), ({"ranges": [(0, 5), (6, 9)]}, "invalid")]:
         assert send(group.addr, dataclasses.replace(offer, **fields).encode()) == reply, fields
-    group.offer(1, ALL)
+    assert [send(group.addr, data) for data in (offer.encode()[:-8], offer.encode())] == ["retry", "ok"]
     assert send(group.addr, group.message("transfer", 1, ALL).encode("another secret of enough bytes")) == "denied"
     assert group.add(KEYS[0]) == 2
 
 
 def test_the_keys_of_a_crashed_member_are_reset_at_once(group):
     _, key = group.give()
+    group.member.wait_for("keys have been handed over")
     group.peer.crash()
     assert group.await_count(key) == 1  # long before the limit
 
@@ -221,23 +226,6 @@ def test_a_member_that_is_not_exclusive_gets_and_sends_nothing(group):
     assert not group.peer.messages
 
 
-def test_an_announcement_gets_a_first_copy(group):
-    peer = group.peer
-    peer.register(status="joining", weight=0, next_weight=1000)
-    copy = peer.await_message("copy")
-    key = copy.entries[0][0]
-    assert group.add(key.decode()) == 2
-    time.sleep(0.5)  # the member reads the reply
-    peer.replies["transfer"] = "retry"
-    peer.register()
-    complete = peer.await_message("transfer", 2)
-    partial = peer.of_kind("transfer")[0]
-    assert sorted(copy.entries) == sorted((each.encode(), b"1") for each in group.keys_of("peer"))
-    assert (partial.copy, partial.ranges, partial.entries) == (copy.number, copy.ranges, [(key, b"2")])
-    assert sum(byte.bit_count() for byte in partial.bitmap) >= 1
-    assert complete.copy == 0 and dict(complete.entries) == dict(copy.entries) | {key: b"2"}
-
-
 @pytest.mark.realtime  # nothing shows when the member has dropped its keys
 @pytest.mark.parametrize("bitmap, count", [(b"\0" * 8192, 6), (b"\xff" * 8192, 1)], ids=["unchanged", "deleted"])
 def test_a_transfer_builds_on_an_intact_copy(group, bitmap, count):
@@ -258,7 +246,7 @@ def test_the_least_id_founds_a_group(cluster, program):
     group.peer.register(status="joining", weight=0)
     group.launch("zed")
     time.sleep(3.5)
-    assert (group.listing()["meta"], group.listing()["in_ring"]) == ({"exclusive-handover": "joining"}, False)
+    assert (group.listing()["meta"], group.listing()["in_ring"]) == ({"exclusive-handover": "joining", "exclusive-version": "2"}, False)
     group.peer.register(weight=0)
     group.offer(1, ALL)
     assert group.send("transfer", 1, ALL, (KEYS[0], 4)) == "ok"
@@ -277,3 +265,179 @@ def test_a_member_leaves_only_when_its_transfers_are_answered(group):
     group.member.wait()
     assert group.listing()["state"] == "left"
     assert {key.decode() for transfer in peer.of_kind("transfer") for key, _ in transfer.entries} == set(KEYS)
+
+
+# ---- with a member of version 2 ----
+
+class NewGroup(Group):
+    """Its peer answers only when the test says so."""
+
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.peer.version, self.answered = 2, 0
+
+    def message(self, *arguments, **fields):
+        return super().message(*arguments, **{"version": 2, "addr": self.peer.addr, "nonce": 77} | fields)
+
+    def await_offer(self, condition=lambda offer: True):
+        """Returns the latest offer, once that is unanswered and meets the condition."""
+        def latest():
+            offers = self.peer.of_kind("offer")
+            return offers and offers[-1].number > self.answered and condition(offers[-1]) and offers[-1]
+        return until(latest, "the member sends its offer")
+
+    def answer(self, offer, taken=(), **fields):
+        reply = self.send("answer", offer.number, taken, **{"echo": offer.nonce, "coverage": 300_000} | fields)
+        if reply == "ok":
+            self.answered = offer.number
+        return reply
+
+    def answer_until(self, condition):
+        def answer_latest():
+            self.answer(self.peer.of_kind("offer")[-1])
+            return condition()
+        until(answer_latest, "the answers have their effect")
+
+    def ask(self, number, ranges=(), **fields):
+        """Sends an offer, and returns its answer."""
+        assert self.send("offer", number, ranges, **fields) == "ok"
+        return until(lambda: [each for each in self.peer.of_kind("answer") if each.number == number], "the member answers")[0]
+
+    def accept(self):
+        """Accepts an offer. Returns its transfer, and the offer that asks for the outcome."""
+        self.answer(self.await_offer(lambda offer: offer.ranges), flags={"accepted"})
+        offer = self.await_offer(lambda offer: "ended" in offer.flags)
+        transfer = self.peer.of_kind("transfer")[-1]
+        assert (transfer.number, transfer.echo) == (offer.transfer, 77)
+        return transfer, offer
+
+    def await_problem(self, cause):
+        until(lambda: self.listing()["meta"].get("exclusive-problem", "").startswith(cause + ": "), f"the member reports {cause}")
+
+    def is_ready(self):
+        with contextlib.closing(http.client.HTTPConnection(self.addr)) as connection:
+            connection.request("GET", "/ready")
+            return {200: True, 503: False}[connection.getresponse().status]
+
+
+@pytest.fixture
+def new(cluster, program):
+    return NewGroup(cluster, program).found()
+
+
+def labels(ranges, born=1):
+    return [(*each, born, INFINITE, 1) for each in ranges]
+
+
+def test_only_the_outcome_drops_keys(new):
+    new.peer.register()
+    offer, moving = new.await_offer(), new.keys_of("peer")
+    for forged in {"echo": offer.nonce ^ 1}, {"addr": "elsewhere:1"}:
+        assert new.answer(offer, flags={"accepted"}, **forged) == "gone"
+    assert new.add(moving[0]) == 2 and not new.peer.of_kind("transfer")
+
+    transfer, offer = new.accept()
+    assert len(transfer.entries) == len(moving) and new.add(moving[0]) is None
+    assert [(first == last, born > 0) for first, last, born, cut, _ in transfer.labels if cut == INFINITE] == [(True, True)] * len(moving)
+    new.answer(offer, transfer=transfer.number)  # nothing was taken, although the reply was ok
+    assert new.await_count(moving[0]) == 3
+
+    transfer, offer = new.accept()
+    assert (moving[0].encode(), b"3") in transfer.entries
+    new.answer(offer, offer.ranges, transfer=transfer.number)
+    new.await_status("0")
+    assert new.ask(1, asked=ALL).claimed == ALL  # it has only just given them away
+
+
+def test_the_spares_of_a_crashed_receiver_keep_their_entries(new):
+    new.peer.register()
+    transfer, _ = new.accept()
+    new.peer.crash()
+    assert new.await_count(transfer.entries[0][0].decode()) == 2
+    new.member.wait_for("may lack writes")
+
+
+def test_a_transfer_needs_the_nonce_and_begins_only_once(new):
+    def transfer(number, count, **fields):
+        return new.message("transfer", number, (), ("unused", count), (KEYS[0], count), **{"labels": labels(ALL), "echo": nonce} | fields)
+    answer = new.ask(1, ALL)
+    nonce = answer.nonce
+    assert (answer.flags, answer.echo, answer.addr) == ({"accepted"}, 77, new.addr)
+    assert send(new.addr, transfer(2, 10, echo=nonce ^ 1).encode()) == "gone"
+    answer = new.ask(3, ALL, transfer=2, flags={"ended"})
+    assert (answer.transfer, answer.ranges, send(new.addr, transfer(2, 10).encode())) == (2, [], "gone")
+    assert send(new.addr, transfer(4, 20).encode().replace(b"unused20", b"unused21")) == "denied"
+    assert [send(new.addr, transfer(5, 30).encode(frame_size=7)) for _ in range(2)] == ["ok", "gone"]
+    assert new.ask(6, ALL, transfer=5, flags={"ended"}).ranges == ALL
+    assert [new.add("unused"), new.add(KEYS[0])] == [31, 2]  # the greater label wins
+    assert new.send("offer", 7, ALL, version=1) == "invalid"
+
+
+def test_a_newcomer_passes_its_trial_and_takes_each_key_separately(cluster, program):
+    new = NewGroup(cluster, program, REFUSE_VERSION_1=1)
+    new.peer.register()
+    new.launch()
+    offer = new.await_offer(lambda offer: "sample" in offer.flags)
+    new.await_problem("unanswered")
+    assert (new.listing()["state"], new.listing()["in_ring"], new.is_ready()) == ("unhealthy", False, False)
+    assert send(new.addr, dataclasses.replace(new.message("offer", 1, ALL, version=1), sender=("old", 1)).encode()) == "invalid"
+    assert new.send("sample", 1, ALL, (KEYS[0], 9), echo=offer.nonce) == "ok"
+    until(lambda: new.listing()["in_ring"], "the member takes its weight")
+    assert "accepted" in new.ask(2, ALL, flags={"heir"}).flags and not new.is_ready()
+
+    transfer = new.message("transfer", 3, (), (KEYS[1], 5), labels=labels(ALL), echo=offer.nonce)
+    transfer.entries.insert(0, (None, 1000))
+    assert send(new.addr, transfer.encode()) == "ok"
+    assert new.ask(4, ALL, transfer=3, flags={"ended", "heir"}).ranges == [(0, 999), (1001, INFINITE)]
+    assert [new.add(KEYS[0]), new.add(KEYS[1])] == [1, 6]
+    assert new.send("transfer", 5, (), labels=labels([(1000, 1000)]), echo=offer.nonce) == "ok"
+    until(new.is_ready, "the member is ready")
+
+
+def test_the_keys_of_a_crashed_member_wait_while_another_claims_them(new, cluster):
+    new.peer.register(status="empty", weight=0)
+    victim = Peer(cluster, new.registry, "victim")
+    victim.register()
+    transfer = victim.await_message("transfer")
+    new.member.wait_for("keys have been handed over")
+    victim.crash()
+    for fields in [{"claimed": transfer.ranges}, {"coverage": 0}] * 2:
+        offer = new.await_offer(lambda offer: offer.asked)
+        assert offer.asked == transfer.ranges and "crash" not in new.member.log()
+        new.answer(offer, **fields)
+    new.answer_until(lambda: "crash" in new.member.log())
+    assert new.await_count(transfer.entries[0][0].decode()) == 1
+
+
+def test_a_joiner_gets_a_sample_and_a_first_copy(new):
+    peer = new.peer
+    peer.register(status="joining", weight=0)
+    new.ask(1, flags={"sample"})
+    offer = new.await_offer()
+    assert not peer.of_kind("sample")
+    new.answer(offer)
+    assert len(peer.await_message("sample").entries) == 16
+
+    peer.register(status="joining", weight=0, next_weight=1000)
+    new.answer_until(lambda: peer.of_kind("copy"))
+    copy = peer.await_message("copy")
+    key = copy.entries[0][0]
+    assert new.add(key.decode()) == 2
+    time.sleep(0.5)  # the member reads the reply
+    peer.register()
+    partial, offer = new.accept()
+    new.answer(offer, transfer=partial.number)
+    complete, _ = new.accept()
+    assert sorted(copy.entries) == sorted((each.encode(), b"1") for each in new.keys_of("peer"))
+    assert (partial.copy, offer.ranges, partial.entries) == (copy.number, copy.ranges, [(key, b"2")])
+    assert sum(byte.bit_count() for byte in partial.bitmap) >= 1
+    assert complete.copy == 0 and dict(complete.entries) == dict(copy.entries) | {key: b"2"}
+
+
+def test_the_last_owner_leaves_its_keys_to_a_member_outside_the_ring(new):
+    new.peer.register(status="empty", weight=0)
+    new.member.terminate()
+    transfer, offer = new.accept()
+    assert offer.flags == {"leaving", "heir", "ended"} and len(transfer.entries) == len(KEYS)
+    new.answer(offer, ALL, transfer=transfer.number)
+    assert new.member.wait() == 0

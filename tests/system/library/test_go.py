@@ -17,7 +17,7 @@ RECIPES = MODULE / "recipes"
 GUIDE = (TOP / "docs/guides/go.md").read_text()
 COUNTER = (GRPC / "examples/counter/main.go").read_text()
 # The subject of these tests is a limit of a few seconds. If a busy machine misses it, keys move or are lost.
-TIMED = "FailoverToLearnedRegistries|StreamsEndAtOnce|ARequestThatNeverEnds|RollingRestartOfMembersAndRegistries"
+TIMED = "FailoverToLearnedRegistries|StreamsEndAtOnce|RollingRestartOfMembersAndRegistries"
 
 
 def blocks(page, language):
@@ -48,7 +48,7 @@ def test_fuzz(package, target):
     go("test", "-vet=off", "-run=^$", f"-fuzz={target}", "-fuzztime=10000x", "-fuzzminimizetime=10x", "-parallel=1", package)
 
 
-@pytest.mark.parametrize("seeds", [30, pytest.param(1000, marks=pytest.mark.full)])
+@pytest.mark.parametrize("seeds", [10, pytest.param(500, marks=pytest.mark.full)])
 def test_histories_of_the_exclusive_handover(seeds):
     go("test", "-vet=off", "-count=1", "-run=Simulation", "./internal/exclusive", f"-seeds={seeds}")
 

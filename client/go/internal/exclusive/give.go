@@ -2,269 +2,317 @@
 
 package exclusive
 
+// This file sends transfers, and concludes them.
+
 import (
 	"slices"
 	"time"
 )
 
 const (
-	maxReceivers         = 16
-	firstPause, maxPause = 2 * time.Millisecond, 250 * time.Millisecond
-	copyLifetime         = 3 // times the limit
+	maxReceivers = 16 // of messages with entries at one time
+
+	// These bound the halving of transfers that keep breaking off.
+	maxRetries    = 64
+	minRetryShare = 1.0 / (1 << 20)
 )
 
-// A Message is a ticket on its way to an address. Unless it is an offer, the entries of its keys follow.
-type Message struct {
-	Ticket
-	Addr     string
-	Failures int // of the messages for this receiver, since the last success
-
-	deadline time.Duration
-}
-
-// A receiver is a member that gets keys or copies from this one.
-type receiver struct {
-	Member
-	message  *Message  // that is being sent, or nil
-	transfer *transfer // from the reply to an offer until the keys are dropped, or nil
-	copy     sentCopy
-	failures int
-	resumeAt time.Duration
-	isWanted bool // in this step
-}
-
-func (r *receiver) isActive() bool { return r.message != nil || r.transfer != nil }
-
+// A transfer has keys that stay stopped, with their labels, until its outcome is known.
 type transfer struct {
-	number   uint64
-	copy     uint64 // that the first attempt may build on
-	keys     Set
-	away     Set  // those of the keys that have not come back
-	isIdle   bool // their requests have finished
-	idleBy   time.Duration
-	deadline time.Duration
+	number    uint64
+	keys      Set
+	time      uint64        // in its ticket
+	deadline  time.Duration // of the repetitions for a member of version 1
+	isSealed  bool          // it has got its end mark, so the receiver may be serving the keys
+	isInDoubt bool          // a member of version 1 has not refused every attempt since then
+	isEmpty   bool          // the keys have no entries
+	obstacle  Cause         // explains the keys that are not taken
 }
 
-type sentCopy struct {
-	number      uint64
-	keys        Set
-	isInstalled bool
-	expiry      time.Duration
-}
-
-func (c sentCopy) has(keys Set) bool { return c.isInstalled && c.keys.covers(keys) }
-
-func (m *Machine) sending() Set {
-	return unite(m.receivers, func(r *receiver) Set {
-		if r.transfer == nil {
-			return nil
-		}
-		return r.transfer.away
-	})
-}
-
-// give sends the messages that are due.
-func (m *Machine) give() {
-	for _, r := range m.receivers {
-		r.isWanted = false
-		if r.transfer != nil {
-			m.continueTransfer(r)
-		} else if r.message != nil && m.isDue(r.message.deadline) {
-			m.abort(r)
-			m.pause(r)
-		}
-		if len(r.copy.keys) > 0 && m.isDue(r.copy.expiry) {
-			r.copy = sentCopy{}
-		}
-	}
-	for _, p := range m.view.Ring.split(m.held.minus(m.owned)) {
-		m.offer(p)
-	}
-	for _, p := range m.announced() {
-		if r := m.receiver(p.Member); !r.copy.keys.covers(p.keys) && m.isFree(r) {
-			m.note(true)
-			m.number++
-			r.copy = sentCopy{number: m.number, keys: p.keys, expiry: m.now + copyLifetime*m.limit}
-			m.send(r, Ticket{Kind: Copy, Number: m.number, Keys: m.keys(p.keys)}, m.now+m.limit)
-		}
-	}
-	m.receivers = slices.DeleteFunc(m.receivers, func(r *receiver) bool {
-		return !r.isWanted && !r.isActive() && len(r.copy.keys) == 0
-	})
-	m.note(slices.ContainsFunc(m.receivers, func(r *receiver) bool {
-		return len(r.copy.keys) > 0 || r.transfer != nil && r.transfer.copy != 0
-	}))
-}
-
-func (m *Machine) offer(p part) {
-	if !p.IsExclusive {
-		m.stop(p.keys)
-		m.drop(p.keys)
-		m.host.Gave(p.Member, p.keys, "it has no exclusive handover")
-		return
-	}
-	r := m.receiver(p.Member)
-	if r.message != nil && r.message.Kind == Copy {
-		// The receiver may have changed the ring because it has the copy, and its reply may be on the way.
-		r.message.deadline = min(r.message.deadline, m.now+m.limit/100)
-		m.isDue(r.message.deadline)
-	}
-	if m.isFree(r) {
-		m.number++
-		m.send(r, Ticket{Kind: Offer, Number: m.number, Keys: m.keys(p.keys)}, m.now+m.limit/5)
-	}
-}
-
-// announced returns the keys that need first copies.
-func (m *Machine) announced() []part {
-	if m.view.Next == nil {
+func (t *transfer) ranges() Set {
+	if t == nil {
 		return nil
 	}
-	parts := m.view.Next.split(m.held.intersect(m.owned))
-	return slices.DeleteFunc(parts, func(p part) bool { return p.Name == m.self || !p.IsExclusive })
+	return t.keys
 }
 
-func (m *Machine) note(isOn bool) {
-	if isOn != m.isNoting {
-		m.isNoting = isOn
-		m.host.Note(isOn)
+func (m *Machine) sending() Set {
+	return unite(m.peers, func(p *peer) Set { return p.out.transfer.ranges() })
+}
+
+// give starts the messages with entries that are due.
+func (m *Machine) give() {
+	for _, p := range m.peers {
+		m.supervise(p)
 	}
-}
-
-func (m *Machine) receiver(member Member) *receiver {
-	i := slices.IndexFunc(m.receivers, func(r *receiver) bool { return r.Name == member.Name })
-	if i < 0 {
-		i, m.receivers = len(m.receivers), append(m.receivers, &receiver{})
-	}
-	r := m.receivers[i]
-	r.Member, r.isWanted = member, true
-	return r
-}
-
-// isFree reports whether an offer or a copy may be sent to a receiver now.
-func (m *Machine) isFree(r *receiver) bool {
+	m.chooseHeir()
+	m.assignKeys()
+	m.assignCopies()
 	active := 0
-	for _, other := range m.receivers {
-		if other.isActive() {
+	for _, p := range m.peers {
+		if p.out.isActive() {
 			active++
 		}
 	}
-	return !r.isActive() && active < maxReceivers && m.isDue(r.resumeAt)
-}
-
-func (m *Machine) send(r *receiver, t Ticket, deadline time.Duration) {
-	t.Group, t.Sender, t.Receiver = m.group, m.self, r.Name
-	r.message = &Message{Ticket: t, Addr: r.Addr, Failures: r.failures, deadline: deadline}
-	m.host.Send(r.message)
-}
-
-func (m *Machine) abort(r *receiver) {
-	if r.message == nil {
-		return
-	}
-	if r.message.Kind == Copy {
-		r.copy = sentCopy{}
-	}
-	m.host.Abort(r.message)
-	r.message = nil
-}
-
-func (m *Machine) pause(r *receiver) {
-	r.resumeAt = m.now + min(firstPause<<min(r.failures, 16), maxPause)
-	r.failures++
-}
-
-// Replied reports the end of a message. It ignores one that has been aborted.
-func (m *Machine) Replied(now time.Duration, message *Message, reply Reply) {
-	m.advance(now)
-	i := slices.IndexFunc(m.receivers, func(r *receiver) bool { return r.message == message })
-	if i < 0 {
-		return
-	}
-	r := m.receivers[i]
-	r.message = nil
-	if reply != OK {
-		m.pause(r)
-		if message.Kind == Copy {
-			r.copy = sentCopy{}
-		} else if message.Kind == Transfer && reply == Gone {
-			m.endTransfer(r, "it no longer takes the transfer")
+	for _, p := range m.peers {
+		o := &p.out
+		wasActive := o.isActive()
+		if !o.isProven || o.message != nil || o.transfer != nil || !wasActive && active >= maxReceivers {
+			continue
 		}
-		return
-	}
-	r.failures = 0
-	switch message.Kind {
-	case Offer:
-		keys := message.Ranges.intersect(m.held)
-		r.transfer = &transfer{number: message.Number, keys: keys, away: keys, idleBy: now + m.limit/2, deadline: now + m.limit}
-		if len(keys) > 0 && r.copy.has(keys) {
-			r.transfer.copy = r.copy.number
+		if o.isAccepted {
+			m.startTransfer(p)
 		}
-		m.stop(keys)
-	case Transfer:
-		m.endTransfer(r, "")
-	case Copy:
-		r.copy.isInstalled = true
+		if !o.isActive() {
+			m.startCopy(p)
+		}
+		if !wasActive && o.isActive() {
+			active++
+		}
+	}
+	m.note(slices.ContainsFunc(m.peers, func(p *peer) bool { return len(p.out.copy.keys) > 0 }))
+}
+
+func (o *outbound) isActive() bool { return o.message != nil || o.isGathering }
+
+// supervise ends a message without progress, and a transfer whose outcome will not become known.
+func (m *Machine) supervise(p *peer) {
+	o := &p.out
+	if message := o.message; message != nil && m.isDue(message.deadline) {
+		m.abort(&o.message)
+		m.entriesReplied(p, message, NoReply)
+	}
+	switch t := o.transfer; {
+	case t == nil:
+	case p.hasDeparted(), p.Version == Version1 && m.isDue(t.deadline):
+		m.giveUpTransfer(p)
+	case p.Version == Version1:
+		if o.message == nil && m.isDue(o.resumeAt) {
+			m.sendEntries(p, Ticket{Kind: Transfer, Number: t.number, Keys: m.keys(t.keys)})
+		}
+	case !t.isSealed && !m.isLeaving && !t.keys.overlaps(o.owed): // the move has been undone
+		m.giveUpTransfer(p)
+	case (p.State != Running || m.isLeaving) && m.isDue(o.silentSince+m.limit):
+		m.giveUpTransfer(p)
 	}
 }
 
-func (m *Machine) continueTransfer(r *receiver) {
-	t := r.transfer
+// assignKeys decides which keys each peer should get.
+func (m *Machine) assignKeys() {
+	for _, p := range m.peers {
+		p.out.keys, p.out.owed = nil, nil
+	}
+	if !m.hasGivenUp() {
+		m.distribute()
+	}
+	for _, p := range m.peers {
+		o := &p.out
+		o.stopped = o.stopped.intersect(o.keys)
+		o.isGathering = o.isGathering && o.isProven && o.isAccepted
+		for i := range o.retries {
+			o.retries[i] = o.retries[i].intersect(o.keys)
+		}
+		o.retries = slices.DeleteFunc(o.retries, func(keys Set) bool { return len(keys) == 0 })
+	}
+}
+
+func (m *Machine) distribute() {
+	sending := m.sending()
+	for _, part := range m.view.Ring.split(m.kept.minus(m.owned)) {
+		p := m.peer(part.Name)
+		if p.out.owed = part.keys; m.heir == nil {
+			m.assign(p, part.keys.minus(sending))
+		}
+	}
+	if m.heir != nil {
+		m.heir.out.keys = m.kept.minus(sending)
+	}
+}
+
+func (m *Machine) assign(p *peer, keys Set) {
 	switch {
-	case m.view.hasDeparted(r.Name):
-		m.endTransfer(r, "it has left or failed")
-	case m.isDue(t.deadline):
-		m.endTransfer(r, "the time limit has passed")
-	case r.message == nil && m.awaitRequests(r) && m.isDue(r.resumeAt):
-		ticket := Ticket{Kind: Transfer, Number: t.number, Copy: t.copy, Keys: m.keys(t.keys)}
-		if t.copy != 0 {
-			ticket.Changed, t.copy = m.host.Noted(), 0
-		}
-		m.send(r, ticket, t.deadline)
+	case p.Version == NoHandover:
+		m.lose(keys, LostToPlainMember, p.Member)
+		m.drop(keys)
+	case p.Version == Version1 && !m.options.RefusesVersion1:
+		spares := keys.minus(m.held)
+		m.lose(spares, LostToVersion1, p.Member)
+		m.drop(spares)
+		p.out.keys, p.out.owed = keys.minus(spares), nil
+	default:
+		p.out.keys = keys
 	}
 }
 
-// awaitRequests reports whether the entries of a transfer can be packed. After half the limit it leaves out
-// the keys whose requests ignore their cancellation, so that they do not cost the state of all others.
-func (m *Machine) awaitRequests(r *receiver) bool {
-	t := r.transfer
-	if t.isIdle {
-		return true
+// nextBatch returns further keys to stop. Those that the peer has not taken before come last.
+func (m *Machine) nextBatch(p *peer) Set {
+	o := &p.out
+	fresh := o.keys.minus(o.stopped).minus(unite(o.retries, func(keys Set) Set { return keys }))
+	if len(fresh) == 0 && len(o.retries) > 0 && m.isDue(o.resumeAt) {
+		batch := o.retries[0]
+		o.retries = o.retries[1:]
+		return batch
 	}
-	if busy := m.host.Busy(t.away); len(busy) > 0 {
-		if !m.isDue(t.idleBy) {
-			return false
-		}
-		t.keys, t.away = t.keys.minus(busy), t.away.minus(busy)
-		for _, key := range busy {
-			m.drop(Set{key}).isOverdue = true
-		}
-		m.host.Gave(r.Member, busy, "their requests have not finished")
+	if m.options.BatchShare == 0 || p.Version == Version1 {
+		return fresh
 	}
-	t.isIdle = true
+	return fresh.prefix(m.options.BatchShare).union(fresh.intersect(o.awaited))
+}
+
+// startTransfer stops a batch, and sends its idle keys. The busy ones stay stopped, and follow later.
+func (m *Machine) startTransfer(p *peer) {
+	o := &p.out
+	if !o.isGathering {
+		if batch := m.nextBatch(p); len(batch) > 0 {
+			o.stopped, o.isGathering, o.idleBy = o.stopped.union(batch), true, m.now+m.interval/10
+			m.admit()
+		}
+	}
+	busy := m.host.Busy(o.stopped).union(o.stopped.intersect(m.clearing()))
+	if len(busy) > 0 && !m.isDue(o.idleBy) {
+		return
+	}
+	keys := o.stopped.minus(busy)
+	o.stopped, o.isGathering = busy, false
+	// Only a transfer ends the expectation of a member of version 1.
+	if mustWithdraw := p.Version == Version1 && len(o.keys) == 0; len(keys) > 0 || mustWithdraw {
+		m.sendTransfer(p, keys)
+	}
+}
+
+func (m *Machine) sendTransfer(p *peer, keys Set) {
+	o := &p.out
+	m.noteUses()
+	t := Ticket{Kind: Transfer, Number: o.offerNumber, Keys: m.keys(keys)}
+	if p.Version == Version2 {
+		t.Number, t.Labels = m.nextNumber(), m.labels.within(keys)
+	}
+	if o.copy.has(keys) {
+		t.Copy, t.Changed = o.copy.number, m.host.Noted()
+	}
+	o.keys, o.copy.keys = o.keys.minus(keys), o.copy.keys.minus(keys)
+	m.sendEntries(p, t)
+	o.transfer = &transfer{number: t.Number, keys: keys, time: o.message.Time, deadline: m.now + m.limit, obstacle: Rejected}
+}
+
+func (m *Machine) sendEntries(p *peer, t Ticket) {
+	t.Echo = p.out.nonce
+	p.out.message, p.out.isProven = m.send(p, p.Addr, t, m.limit), false
+}
+
+// A Packing is the result of the application's pack function.
+type Packing struct {
+	HasFailed  bool
+	HasEntries bool
+	Oversized  Set // the keys that have been marked, up to MaxFailures
+}
+
+// Packed reports whether a message with entries may get its end mark. Without one, the member knows that
+// the receiver has taken nothing.
+func (m *Machine) Packed(message *Message, result Packing) bool {
+	p := m.byName[message.Receiver]
+	if p == nil || p.out.message != message {
+		return false
+	}
+	t := p.out.transfer
+	switch {
+	case t == nil:
+		return !result.HasFailed
+	case result.HasFailed:
+		t.obstacle = PackFails
+		return false
+	case len(result.Oversized) > 0:
+		t.obstacle = Oversized
+	}
+	if t.obstacle == Oversized && p.Version == Version1 { // it knows no marks, so the other keys start again
+		if !t.isSealed {
+			t.keys = t.keys.intersect(result.Oversized)
+		}
+		return false
+	}
+	t.isSealed, t.isEmpty = true, !result.HasEntries && message.Copy == 0
 	return true
 }
 
-// endTransfer never takes the keys back, because the receiver may be serving them.
-func (m *Machine) endTransfer(r *receiver, problem string) {
-	m.abort(r)
-	m.drop(r.transfer.away)
-	m.host.Gave(r.Member, r.transfer.keys, problem)
-	r.transfer = nil
+func (m *Machine) entriesReplied(p *peer, message *Message, reply Reply) {
+	o := &p.out
+	o.offerAt, o.isProven = 0, false
+	if reply != OK {
+		m.stats.MessagesFailed++
+	}
+	t := o.transfer
+	if t == nil {
+		m.copyReplied(p, message, reply)
+		return
+	}
+	if reply != OK && t.obstacle == Rejected {
+		t.obstacle = Interrupted
+	}
+	switch {
+	case !t.isSealed:
+		m.conclude(p, nil)
+	case p.Version == Version2: // the reply is not authenticated, so the outcome comes with an answer
+	case reply == OK:
+		m.conclude(p, t.keys)
+	case reply == Gone:
+		m.giveUpTransfer(p)
+	case reply == Retry && !t.isInDoubt && m.now >= t.deadline-m.limit/2:
+		t.obstacle = Rejected
+		m.conclude(p, nil) // in time for the next offer to keep the receiver from resetting the keys
+	default:
+		t.isInDoubt = t.isInDoubt || reply != Retry
+		m.resumeLater(p, m.interval/4)
+	}
 }
 
-// hasCopies reports whether the first copies for the announced changes are complete in both directions.
-func (m *Machine) hasCopies() bool {
-	for _, p := range m.announced() {
-		if !slices.ContainsFunc(m.receivers, func(r *receiver) bool { return r.Name == p.Name && r.copy.has(p.keys) }) {
-			return false
-		}
+func (m *Machine) resumeLater(p *peer, longest time.Duration) {
+	p.out.resumeAt = m.now + pause(p.out.failures, longest)
+	p.out.failures++
+}
+
+// conclude drops the keys that the peer has taken, and serves the others again.
+func (m *Machine) conclude(p *peer, taken Set) {
+	o, t := &p.out, p.out.transfer
+	if !t.isSealed && t.obstacle == Rejected {
+		t.obstacle = Interrupted
 	}
-	lacking := m.view.Next.keysOf(m.self).minus(m.owned).minus(m.held)
-	for _, a := range m.arrivals {
-		if a.isComplete {
-			lacking = lacking.minus(a.keys)
-		}
+	m.abort(&o.message)
+	o.transfer = nil
+	if taken = taken.intersect(t.keys); len(taken) > 0 {
+		m.dropGiven(taken)
+		o.failures, o.obstacle = 0, ""
+		m.takenAt, o.stuckSince = m.now, m.now
+		m.stats.Sent++
+		m.host.Log(Sent, p.Member, taken)
 	}
-	return !slices.ContainsFunc(m.view.Ring.split(lacking), func(p part) bool { return p.IsExclusive })
+	rest := t.keys.minus(taken)
+	if len(rest) == 0 {
+		return
+	}
+	o.obstacle = t.obstacle
+	m.resumeLater(p, m.window)
+	// A smaller transfer may fit the limits of a transport, or lack the key that cannot be packed.
+	mayShrink := t.obstacle == Interrupted || t.obstacle == PackFails
+	if mayShrink && len(o.retries) < maxRetries && rest.Share() > minRetryShare {
+		half := rest.prefix(rest.Share() / 2)
+		o.retries, rest = append(o.retries, half), rest.minus(half)
+	}
+	o.retries = append(o.retries, rest)
+}
+
+// giveUpTransfer ends a transfer without its outcome. It never serves keys that the receiver may have.
+func (m *Machine) giveUpTransfer(p *peer) {
+	t := p.out.transfer
+	if !t.isSealed {
+		m.conclude(p, nil)
+		return
+	}
+	m.abort(&p.out.message)
+	p.out.transfer = nil
+	if t.isEmpty { // the application may still have a cache of them
+		m.dropGiven(t.keys)
+		return
+	}
+	m.relabel(t.keys, func(l *Label) { l.Cut, l.IsHeld = min(l.Cut, t.time), false })
+	m.host.Log(KeptAsSpares, p.Member, t.keys)
 }

@@ -3,6 +3,9 @@
 package exclusive
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -11,57 +14,89 @@ import (
 
 const forever = time.Hour
 
-// An entry has the times of a key's writes since its last reset.
-type entry struct {
-	writes  []time.Duration
-	resetAt time.Duration
-}
-
 // A member is the host of a machine, with a service that appends to its entries.
 type member struct {
 	*watcher
 	Name
-	machine    *Machine
-	view       View
-	life       *lifecycle.Machine
-	group      lifecycle.Group
-	record     record
-	lasting    shape // an announcement that is never taken, or none
-	isReplaced bool
-	held       Keys
-	entries    [keyCount]entry
-	requests   [keyCount]int
-	noted      *Bitmap
-	isAborted  map[*Message]bool
-	wakeAt     time.Duration
+	addr        string
+	machine     *Machine
+	view        View
+	life        *lifecycle.Machine
+	group       lifecycle.Group
+	record      record
+	lasting     shape // an announcement that is never taken, or none
+	isReplacing bool  // it is one of two instances with its id
+	wakeAt      time.Duration
+
+	version     Version       // one of version 1 sees all others as of that version too
+	skew        time.Duration // of its wall clock
+	isBroken    bool          // it can install nothing
+	isCanary    bool          // it is broken, or isolated from its start
+	wasFailed   bool
+	blockedEnd  time.Duration // until then its cleanups hang
+	isolatedEnd time.Duration // until then it reaches only the registries
+
+	admitted      Keys
+	entries       [keyCount]*write
+	requests      [keyCount]int
+	lacksSince    [keyCount]time.Duration
+	tracked, used Set
+	noted         *Bitmap
+	isAborted     map[*Message]bool
 }
 
-func (w *world) start(id string) {
+func (w *world) start(id string) *member {
+	if w.hasOldMembers && w.IntN(2) == 0 {
+		return w.startAs(id, Version1, "")
+	}
+	return w.startAs(id, Version2, "")
+}
+
+// startAs chooses a new address unless one is given.
+func (w *world) startAs(id string, version Version, addr string) *member {
 	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, lasting: none, isAborted: map[*Message]bool{}}
-	m.machine, m.onChange, w.members = New(m, "group", m.Name, limit), m.observe, append(w.members, m)
+	m.version, m.skew = version, w.between(0, time.Hour)
+	m.machine = New(m, Options{Group: "group", Self: m.Name, Limit: limit, FirstNonce: w.Uint64(), BatchShare: w.batchShare})
 	m.life = lifecycle.New(lifecycle.Options{Weight: in.weight(), Handover: lifecycle.Exclusive, FirstCopy: w.hasCopies, Limit: limit})
+	m.addr, m.onChange, w.members = cmp.Or(addr, fmt.Sprint(id, ":", m.Instance)), m.observe, append(w.members, m)
 	m.observe()
+	return m
 }
 
-func (m *member) isIdle() bool { return m.life.Phase() == lifecycle.Serving && !m.isReplaced }
+func (m *member) isServing() bool { return m.life.Phase() == lifecycle.Serving }
+
+func (m *member) breakDown() {
+	if m.isCanary, m.isBroken = true, m.IntN(2) == 0; !m.isBroken {
+		m.isolatedEnd = forever
+	}
+}
+
+// repair first checks a canary, unless other faults may have kept it from getting a sample with entries.
+func (m *member) repair() {
+	if m.isCanary && m.patience != 0 {
+		m.check(m.machine.Ready() != nil && m.life.Fields().Problem != "", "a canary does not report its fault")
+	}
+	m.isBroken, m.isolatedEnd = false, 0
+}
 
 // publish writes the lifecycle's fields if they have changed.
 func (m *member) publish() {
 	f := m.life.Fields()
 	r := record{stamp: m.record.stamp, member: m, state: Running, isJoining: f.Status == lifecycle.StatusJoining,
-		shape: shapeOf(f.Weight), next: shapeOf(f.NextWeight)}
+		isHealthy: !f.IsUnhealthy, shape: shapeOf(f.Weight), next: shapeOf(f.NextWeight)}
 	if r.next == none {
 		r.next = m.lasting
 	}
 	if m.life.Phase() == lifecycle.Left {
-		if r.state, m.isDead = Left, true; m.life.Outcome() == lifecycle.Crashed {
+		if r.state = Left; m.life.Outcome() == lifecycle.Crashed {
 			r.state = Failed
-			m.errors["a member has left with keys"] = !m.hasFaults
-			m.destroy(m, m.machine.held.union(m.machine.sending()))
+			m.check(m.hasFaults, "a member has left with keys")
 		}
-		m.machine.Leave()
+		hadOnlyCopy, isLast := m.die(), m.machine.isLast()
+		m.check(m.machine.Leave() || !hadOnlyCopy || isLast && m.hasFaults, "leaving has hidden a loss")
 	}
 	if r != m.record {
+		m.trace(m.addr, "publishes", r.state, f.Weights, f.IsUnhealthy, f.Status, f.Problem)
 		m.record = r
 		m.write()
 	}
@@ -69,7 +104,7 @@ func (m *member) publish() {
 
 func (m *member) write() {
 	weights := m.life.Fields().Weights
-	m.record.stamp = [2]uint64{m.Instance, m.next()}
+	m.record.stamp = m.next()
 	m.store(m.ID, m.record, m.watcher, func(listed record) {
 		m.life.Stored(weights, listed.member != m)
 		m.step()
@@ -95,6 +130,7 @@ func (m *member) leave() {
 }
 
 func (m *member) suffer(kind string) {
+	m.trace(m.addr, kind)
 	switch kind {
 	case "points":
 		_ = m.changePoints() // it is not leaving
@@ -102,12 +138,10 @@ func (m *member) suffer(kind string) {
 		m.lasting = []shape{out, shape(m.IntN(1 << keyCount))}[m.IntN(2)]
 		m.step()
 	case "failover": // its copy may go backwards
-		m.registry = m.IntN(3)
+		m.registry, m.watcher.version = m.IntN(3), 0
 		m.notify()
-	case "replace":
-		m.isReplaced = true
-		m.start(m.ID)
-		m.until(m.watcher, func() bool { return m.table[m.ID].member != m }, forever, m.leave)
+	case "replace", "rollback":
+		m.replace(kind == "rollback")
 	case "restart":
 		m.until(nil, func() bool { return m.isDead }, forever, func() {
 			if !m.isRunning(m.ID) {
@@ -118,19 +152,58 @@ func (m *member) suffer(kind string) {
 	case "leave":
 		m.leave()
 	case "pause":
-		m.pauseEnd = m.now + limit/2
+		m.pauseEnd = m.endOfFault(limit / 2)
+	case "lag":
+		m.lagEnd = m.endOfFault(m.between(0, 3*limit))
+	case "link":
+		m.cutLink(m, m.members[m.IntN(len(m.members))], m.between(0, 4*limit))
+	case "isolate":
+		m.isolatedEnd = m.endOfFault(m.between(0, 3*limit))
 	case "crash":
-		m.isDead = true
-		m.destroy(m, m.machine.held.union(m.machine.sending()))
-		m.expire([]time.Duration{2 * hop, ttl}[m.IntN(2)], forever)
+		m.crash([]time.Duration{2 * hop, ttl}[m.IntN(2)])
 	case "hang":
-		m.pauseEnd = m.now + m.between(limit/2, 5*limit)
+		m.pauseEnd = m.endOfFault(m.between(limit, 6*limit))
 		m.expire(ttl, m.pauseEnd-m.now)
 	case "cut":
-		m.cutEnd = m.now + m.between(limit/2, 5*limit)
-		m.disconnect()
-		m.expire(ttl, m.cutEnd-m.now)
+		m.cutOff(m.between(limit, 6*limit))
+	case "partition":
+		m.cutOff(m.between(limit, 6*limit))
+		m.isolatedEnd = m.cutEnd
 	}
+}
+
+// replace starts another instance with the member's id, and stops one of the two when that is listed.
+func (m *member) replace(isRolledBack bool) {
+	successor := m.start(m.ID)
+	m.isReplacing, successor.isReplacing = true, true
+	leaver, stayer, wait := m, successor, time.Duration(0)
+	if isRolledBack {
+		leaver, stayer, wait = successor, m, m.between(0, limit/5)
+	}
+	m.until(nil, func() bool { return m.table[m.ID].member == successor }, forever, func() { m.after(wait, leaver.watcher, leaver.leave) })
+	m.until(nil, func() bool { return leaver.isDead }, forever, func() { stayer.isReplacing = false })
+}
+
+func (m *member) crash(noticedAfter time.Duration) {
+	m.die()
+	m.endOfFault(noticedAfter)
+	m.expire(noticedAfter, forever)
+}
+
+// cutOff cuts the member off from the registries.
+func (m *member) cutOff(duration time.Duration) {
+	m.cutEnd = m.endOfFault(duration)
+	m.disconnect()
+	m.expire(ttl, duration)
+}
+
+// pretend shows the member a ring in which one member owns all keys.
+func (m *member) pretend(owner *member) {
+	m.table = maps.Clone(m.table)
+	for key := range keyCount {
+		m.table[pinOf(key)] = record{mark: owner.ID}
+	}
+	m.observe()
 }
 
 // expire lists the member as failed from one time until another.
@@ -138,16 +211,16 @@ func (m *member) expire(from, until time.Duration) {
 	if from < until {
 		m.after(from, nil, func() {
 			failed := m.record
-			failed.stamp[1], failed.state = m.next(), Failed
+			failed.stamp, failed.state, m.wasFailed = m.next(), Failed, true
 			m.store(m.ID, failed, nil, nil)
 		})
 		m.after(until, m.watcher, m.write)
 	}
 }
 
-func (m *member) listing(state State, isJoining bool) Member {
-	return Member{Name: m.Name, Addr: m.ID + time.Duration(m.Instance).String(), State: state,
-		IsExclusive: true, IsJoining: isJoining, IsHealthy: true}
+func (m *member) listing(r record) Member {
+	return Member{Name: r.member.Name, Addr: r.member.addr, State: r.state, Version: min(m.version, r.member.version),
+		IsJoining: r.isJoining, IsHealthy: r.isHealthy}
 }
 
 // ring returns old if that is the same.
@@ -158,7 +231,7 @@ func (m *member) ring(isNext bool, old *Ring) *Ring {
 		if owner == nil {
 			return nil
 		}
-		listing := owner.listing(Running, false)
+		listing := m.listing(record{member: owner, state: Running})
 		if !slices.Contains(r.Members, listing) {
 			r.Members = append(r.Members, listing)
 		}
@@ -171,23 +244,39 @@ func (m *member) ring(isNext bool, old *Ring) *Ring {
 }
 
 func (m *member) observe() {
-	m.view = View{IsCurrent: m.isCurrent, Ring: m.ring(false, m.view.Ring), Next: m.ring(true, nil)}
+	m.view = View{IsCurrent: m.isCurrent, OwnAddr: m.addr, Ring: m.ring(false, m.view.Ring)}
 	m.group = lifecycle.Group{HasCopy: true}
-	for _, id := range ids {
-		if r, ok := m.table[string(id)]; ok {
-			m.view.Members = append(m.view.Members, r.member.listing(r.state, r.isJoining))
+	for _, id := range m.ids {
+		if r, ok := m.table[id]; ok {
+			m.view.Members = append(m.view.Members, m.listing(r))
+			if r.state == Running && r.next != none && m.view.Next == nil {
+				m.view.Next = m.ring(true, nil)
+			}
 			isRunning, isDrained := r.state == Running, m.table["drain "+r.member.ID].mark != ""
-			m.group.Add(lifecycle.Member{HasOwnID: r.member.ID == m.ID, IsSelf: r.member == m, IsRunning: isRunning, IsHealthy: true,
+			m.group.Add(lifecycle.Member{HasOwnID: r.member.ID == m.ID, IsSelf: r.member == m, IsRunning: isRunning, IsHealthy: r.isHealthy,
 				InRing: isRunning && !isDrained && r.shape != out, IsDrained: isDrained, NextWeight: r.next.weight()})
 		}
 	}
-	m.machine.Observe(m.view)
+	m.machine.Observe(m.now, m.view)
 	m.step()
 }
 
 func (m *member) step() {
+	before := m.machine.held
 	at := m.machine.Step(m.now)
+	for key := range keyCount {
+		position := positionOf(key)
+		if m.machine.held.Contains(position) && !before.Contains(position) {
+			m.checkReset(key)
+		}
+		if m.holds(key) || !m.machine.owned.Contains(position) {
+			m.lacksSince[key] = m.now
+		}
+	}
 	at = min(at, m.life.Step(m.now, m.group, m.machine.Transfers(m.record.next != none)))
+	if m.machine.Follow(m.now, m.life.IsHealthy(), m.life.IsHandingOver()) {
+		at = m.now
+	}
 	if m.publish(); at < m.wakeAt || m.wakeAt <= m.now {
 		m.wakeAt = at
 		m.after(at-m.now, m.watcher, func() {
@@ -198,22 +287,21 @@ func (m *member) step() {
 	}
 }
 
-func (m *member) holds(key int) bool { return m.held.Has(positionOf(key)) }
+func (m *member) holds(key int) bool { return m.admitted.Has(positionOf(key)) }
 
 // serve takes a while, and writes at its end.
-func (m *member) serve(key int, then func()) {
-	if !m.hasFaults && len(m.holding(key)) > 1 {
-		m.errors["two members hold a key"] = true
-	}
+func (m *member) serve(key int, duration time.Duration, then func()) {
+	h := &m.histories[key]
+	m.check(h.isSplit || len(m.holding(key)) == 1, "two members hold a key")
 	m.requests[key]++
-	duration := m.between(1, 2*m.delay())
 	m.after(duration, nil, then)
 	m.after(duration, m.watcher, func() {
-		e := &m.entries[key]
-		if !m.hasFaults && len(e.writes) != len(m.acknowledged[key]) {
-			m.errors["a write is lost"] = true
+		next := &write{previous: m.entries[key], at: m.now, member: m}
+		if next.previous != nil {
+			next.length = next.previous.length + 1
 		}
-		e.writes, m.acknowledged[key] = append(slices.Clip(e.writes), m.now), append(m.acknowledged[key], m.now)
+		m.entries[key], h.writes = next, append(h.writes, next)
+		m.used = m.used.union(m.tracked.intersect(pointOf(key)))
 		if n := BitOf(positionOf(key)); m.noted != nil {
 			m.noted[n/8] |= 1 << (n % 8)
 		}
@@ -223,7 +311,28 @@ func (m *member) serve(key int, then func()) {
 	})
 }
 
-func (m *member) Hold(keys Keys) { m.held = keys }
+func pointOf(key int) Set { return Set{{positionOf(key), positionOf(key)}} }
+
+func (m *member) Awaited() (keys Set) {
+	for key, server := range m.awaitedAt {
+		if server == m {
+			keys = keys.union(pointOf(key))
+		}
+	}
+	return keys
+}
+
+func (m *member) Used() (used Set) {
+	used, m.used = m.used, nil
+	return used
+}
+
+func (m *member) Admit(keys Keys) { m.admitted = keys }
+func (m *member) Track(keys Set)  { m.tracked = keys }
+func (m *member) Log(event Event, peer Member, keys Set) {
+	m.trace(m.addr, event, peer.Addr, numbersOf(keys))
+}
+func (m *member) Clock() uint64  { return uint64((m.now + m.skew).Microseconds()) }
 func (m *member) Noted() *Bitmap { bitmap := *m.noted; return &bitmap }
 
 func (m *member) Note(isOn bool) {
@@ -242,82 +351,22 @@ func (m *member) Busy(keys Set) (busy Set) {
 }
 
 func (m *member) Clear(c *Cleanup) {
-	m.after(m.delay()/4, m.watcher, func() {
+	m.trace(m.addr, "clears", numbersOf(c.Ranges), c.Reason)
+	m.check(c.Reason == "" || c.Reason == NewGroup || m.hasFaults || m.mayConflict && c.Reason == Conflict, "a needless reset or conflict")
+	m.after(max(m.blockedEnd-m.now, m.delay()/4), m.watcher, func() {
 		for key := range keyCount {
 			if !c.Has(positionOf(key)) {
 				continue
 			}
-			if m.holds(key) || m.requests[key] > 0 {
-				m.errors["a key is dropped while it is served"] = true
+			m.check(!m.holds(key) && m.requests[key] == 0, "a key is dropped while it is served")
+			if c.Reason != Conflict {
+				m.entries[key] = nil
 			}
-			if m.entries[key] = (entry{}); c.Reason != "" {
-				m.entries[key].resetAt = m.now
+			if c.Reason != "" {
+				m.histories[key].reportedAt = m.now
 			}
 		}
 		m.machine.Cleared(c)
 		m.step()
 	})
-}
-
-func (m *member) Gave(_ Member, keys Set, problem string) {
-	if problem != "" {
-		m.destroy(m, keys)
-	}
-}
-
-func (m *member) Abort(message *Message) { m.isAborted[message] = true }
-
-// Send packs a little later. The call may be late, break off, or lose its reply. It then fails after a timeout.
-func (m *member) Send(message *Message) {
-	receiver := m.members[slices.IndexFunc(m.members, func(o *member) bool { return o.Name == message.Receiver })]
-	reply := func(reply Reply) {
-		m.machine.Replied(m.now, message, reply)
-		m.step()
-	}
-	var latency, duration time.Duration
-	if m.hasTrouble() {
-		latency = 30 * hop
-	}
-	if message.Kind != Offer && m.hasTrouble() {
-		duration = drainDelay * 3 / 2
-	}
-	m.after(20*hop+duration, m.watcher, func() { reply(Retry) })
-	m.after(m.delay()/4, m.watcher, func() {
-		entries, breaksAt := m.entries, keyCount+1
-		if m.isAborted[message] || m.hasTrouble() {
-			breaksAt = m.IntN(keyCount + 1)
-		}
-		m.after(latency+m.delay(), receiver.watcher, func() {
-			receiver.receive(&message.Ticket, entries, breaksAt, duration, func(r Reply) {
-				if !m.hasTrouble() {
-					m.after(m.delay(), m.watcher, func() { reply(r) })
-				}
-			})
-		})
-	})
-}
-
-func (m *member) receive(t *Ticket, entries [keyCount]entry, breaksAt int, duration time.Duration, reply func(Reply)) {
-	a, r := m.machine.Begin(m.now, t)
-	if m.step(); a == nil {
-		reply(r)
-		return
-	}
-	var install func(key int)
-	install = func(key int) {
-		if key == keyCount || key == breaksAt {
-			r := m.machine.End(m.now, a, key != breaksAt)
-			if m.step(); r == OK && t.Copy != 0 {
-				m.copiesUsed++
-			}
-			reply(r)
-			return
-		}
-		if p := positionOf(key); t.Has(p) && a.Wants(p) {
-			e := &m.entries[key] // a key may have many entries, so old ones would stay
-			e.writes, e.resetAt = append(slices.Clip(e.writes), entries[key].writes...), entries[key].resetAt
-		}
-		m.after((duration+m.delay())/keyCount, m.watcher, func() { install(key + 1) })
-	}
-	m.until(m.watcher, a.IsReady, forever, func() { install(0) })
 }

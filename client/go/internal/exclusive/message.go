@@ -3,12 +3,11 @@
 package exclusive
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"slices"
@@ -18,31 +17,22 @@ import (
 const (
 	MaxKeySize    = 65264
 	MaxValueSize  = 16 << 20
-	maxTicketSize = 8 << 20
+	maxTicketSize = 8 << 20  // of version 1
+	maxBodySize   = 32 << 20 // of a ticket of version 2
 )
 
 const (
-	version = 1
-	endMark = math.MaxUint32
+	magic         = 0x32484652 // "RFH2", which version 1 refuses as the size of a ticket
+	endMark       = math.MaxUint32
+	oversizedMark = math.MaxUint32 - 1
 )
 
-var le = binary.LittleEndian
-
-// A Kind says what a message asks for.
-type Kind uint8
-
-// The kinds, with their numbers in a ticket.
-const (
-	Offer Kind = iota + 1
-	Transfer
-	Copy
-)
-
-// A Reply is the receiver's answer to a message.
+// A Reply is the word with which a receiver ends a message.
 type Reply string
 
-// The replies. A sender treats anything else like Retry.
+// The replies. A sender treats anything else like NoReply.
 const (
+	NoReply Reply = ""
 	OK      Reply = "ok"
 	Retry   Reply = "retry"
 	Gone    Reply = "gone"
@@ -56,133 +46,135 @@ var (
 	ErrMalformed = errors.New("the message is malformed, or has another version")
 )
 
-// A Ticket is the head of a message.
-type Ticket struct {
-	Kind             Kind
-	Group            string
-	Sender, Receiver Name
-	Number           uint64
-	Copy             uint64 // the number of the copy that a transfer builds on; Changed is nil if it is 0
-	Keys
-}
-
-func (t *Ticket) encode() []byte {
-	name := func(b []byte, name string) []byte { return append(append(b, byte(len(name))), name...) }
-	b := name([]byte{version, byte(t.Kind), byte(t.Placement)}, t.Group)
-	b = le.AppendUint64(name(b, t.Sender.ID), t.Sender.Instance)
-	b = le.AppendUint64(name(b, t.Receiver.ID), t.Receiver.Instance)
-	b = le.AppendUint32(le.AppendUint64(le.AppendUint64(b, t.Number), t.Copy), uint32(len(t.Ranges)))
-	for _, r := range t.Ranges {
-		b = le.AppendUint64(le.AppendUint64(b, r.First), r.Last)
-	}
-	if t.Copy != 0 {
-		b = append(b, t.Changed[:]...)
-	}
-	return b
-}
-
-func decodeTicket(b []byte) (*Ticket, error) {
-	isValid := true
-	take := func(size int) (field []byte) {
-		if isValid = isValid && size <= len(b); !isValid {
-			return make([]byte, size)
-		}
-		field, b = b[:size], b[size:]
-		return field
-	}
-	u64 := func() uint64 { return le.Uint64(take(8)) }
-	name := func() string { return string(take(int(take(1)[0]))) }
-
-	head := take(3)
-	t := &Ticket{Kind: Kind(head[1]), Group: name(), Sender: Name{name(), u64()}, Receiver: Name{name(), u64()}}
-	t.Placement, t.Number, t.Copy = Placement(head[2]), u64(), u64()
-	for count := le.Uint32(take(4)); count > 0 && isValid; count-- {
-		r, before := Range{u64(), u64()}, len(t.Ranges)
-		t.Ranges = t.Ranges.Add(r)
-		isValid = isValid && r.First <= r.Last && len(t.Ranges) > before
-	}
-	if t.Copy != 0 {
-		t.Changed = (*Bitmap)(take(len(Bitmap{})))
-	}
-	if !isValid || head[0] != version || t.Kind < Offer || t.Kind > Copy || t.Placement > CRC32 ||
-		t.Number == 0 || t.Copy != 0 && t.Kind != Transfer {
-		return nil, ErrMalformed
-	}
-	return t, nil
-}
-
-func prove(secret string, ticket []byte) []byte {
-	mac := hmac.New(sha256.New, []byte(secret))
-	mac.Write(ticket)
-	return mac.Sum(nil)
-}
-
 // A Writer encodes one message. After an error it writes nothing more, so the message has no end mark.
 type Writer struct {
-	out   io.Writer
+	out   *bufio.Writer
 	count uint32
-	err   error
 }
 
-// NewWriter writes a ticket and its proof.
+// NewWriter begins a message with its ticket.
 func NewWriter(out io.Writer, t *Ticket, secret string) *Writer {
-	w, ticket := &Writer{out: out}, t.encode()
-	w.write(le.AppendUint32(nil, uint32(len(ticket))), ticket, prove(secret, ticket))
+	header, body := t.encode()
+	var proof []byte
+	if t.Version == Version1 {
+		// Members of version 2 refuse the further byte, so nobody can pass this message on to one of them.
+		body = slices.Concat(header, body, encoder{byte(Version2)})
+		proof = prove(secret, body)
+	} else {
+		frames := &frameWriter{out: out, chain: newChain(secret), buffer: le.AppendUint32(nil, magic)}
+		frames.add(header)
+		out = frames
+	}
+	size := maxFrameSize
+	if !t.Kind.HasEntries() {
+		size = min(size, len(body)+64)
+	}
+	w := &Writer{out: bufio.NewWriterSize(out, size)}
+	_ = w.write(le.AppendUint32(nil, uint32(len(body))), body, proof) // the next call reports it
 	return w
 }
 
-func (w *Writer) write(parts ...[]byte) {
+func (w *Writer) write(parts ...[]byte) (err error) {
 	for _, part := range parts {
-		if w.err == nil {
-			_, w.err = w.out.Write(part)
-		}
+		_, err = w.out.Write(part)
 	}
+	return err
 }
 
-// Add writes an entry.
+func sizes(key, value uint32) []byte { return le.AppendUint32(le.AppendUint32(nil, key), value) }
+
+// Add writes an entry that is within MaxKeySize and MaxValueSize.
 func (w *Writer) Add(key string, value []byte) error {
-	if w.err == nil && (len(key) > MaxKeySize || len(value) > MaxValueSize) {
-		w.err = fmt.Errorf("an entry has a key of %d bytes and a value of %d, allowed are %d and %d; split a large value into several entries",
-			len(key), len(value), MaxKeySize, MaxValueSize)
-	}
 	w.count++
-	w.write(append(le.AppendUint32(le.AppendUint32(nil, uint32(len(key))), uint32(len(value))), key...), value)
-	return w.err
+	return w.write(append(sizes(uint32(len(key)), uint32(len(value))), key...), value)
 }
+
+// MarkOversized tells a receiver of version 2 to leave out the key at a position.
+func (w *Writer) MarkOversized(position uint64) error {
+	w.count++
+	return w.write(le.AppendUint64(sizes(oversizedMark, 8), position))
+}
+
+// Flush sends what has been written.
+func (w *Writer) Flush() error { return w.out.Flush() }
 
 // Close writes the end mark, and returns the first error.
 func (w *Writer) Close() error {
-	w.write(le.AppendUint32(le.AppendUint32(nil, endMark), w.count))
-	return w.err
+	_ = w.write(sizes(endMark, w.count)) // Flush reports it
+	return w.Flush()
+}
+
+// A Guard decides what a message may cost before it has proved the secret.
+type Guard interface {
+	// AllowVersion1 precedes the reading of a ticket of version 1 with this size.
+	AllowVersion1(size int) error
+	// Proved follows the first valid proof.
+	Proved()
 }
 
 // A Reader decodes one message.
 type Reader struct {
-	in    io.Reader
-	count uint32
+	in      io.Reader
+	version Version
+	count   uint32
 }
 
 // NewReader reads a ticket, whose proof must match one of the secrets.
-func NewReader(in io.Reader, secrets ...string) (*Reader, *Ticket, error) {
-	r := &Reader{in: in}
-	head, err := r.read(4)
+func NewReader(in io.Reader, guard Guard, secrets ...string) (*Reader, *Ticket, error) {
+	first, err := readUint32(in)
 	if err != nil {
 		return nil, nil, err
 	}
-	size := le.Uint32(head)
+	if first != magic {
+		return readVersion1(in, first, guard, secrets)
+	}
+	frames := &frameReader{in: in}
+	for _, secret := range secrets {
+		frames.chains = append(frames.chains, newChain(secret))
+	}
+	var d decoder
+	if d.rest, err = frames.next(maxHeaderSize); err != nil {
+		return nil, nil, err
+	}
+	guard.Proved()
+	t := d.header(Version2)
+	size, err := readUint32(frames)
+	if err != nil {
+		return nil, nil, err
+	}
+	if d.isMalformed || size > maxBodySize {
+		return nil, nil, ErrMalformed
+	}
+	if d.rest, err = readGradually(frames, size); err != nil {
+		return nil, nil, err
+	}
+	if d.body(t); d.isMalformed {
+		return nil, nil, ErrMalformed
+	}
+	return &Reader{in: frames, version: Version2}, t, nil
+}
+
+func readVersion1(in io.Reader, size uint32, guard Guard, secrets []string) (*Reader, *Ticket, error) {
 	if size > maxTicketSize {
 		return nil, nil, ErrMalformed
 	}
-	var b bytes.Buffer // grows with the input, because the size is not authenticated yet
-	if _, err := io.CopyN(&b, in, int64(size)+sha256.Size); err != nil {
-		return nil, nil, unexpected(err)
+	if err := guard.AllowVersion1(int(size)); err != nil {
+		return nil, nil, err
 	}
-	ticket, proof := b.Bytes()[:size], b.Bytes()[size:]
-	if !slices.ContainsFunc(secrets, func(secret string) bool { return hmac.Equal(proof, prove(secret, ticket)) }) {
+	b, err := readGradually(in, size+sha256.Size)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !slices.ContainsFunc(secrets, func(secret string) bool { return hmac.Equal(b[size:], prove(secret, b[:size])) }) {
 		return nil, nil, ErrProof
 	}
-	t, err := decodeTicket(ticket)
-	return r, t, err
+	guard.Proved()
+	d := decoder{rest: b[:size]}
+	t := d.header(Version1)
+	if d.body(t); d.isMalformed || len(d.rest) > 0 {
+		return nil, nil, ErrMalformed
+	}
+	return &Reader{in: bufio.NewReaderSize(in, maxFrameSize), version: Version1}, t, nil
 }
 
 func unexpected(err error) error {
@@ -192,26 +184,61 @@ func unexpected(err error) error {
 	return err
 }
 
-func (r *Reader) read(size uint32) ([]byte, error) {
+// readGradually allocates memory only for the bytes that arrive.
+func readGradually(in io.Reader, size uint32) ([]byte, error) {
+	var b bytes.Buffer
+	_, err := io.CopyN(&b, in, int64(size))
+	return b.Bytes(), unexpected(err)
+}
+
+func read(in io.Reader, size uint32) ([]byte, error) {
 	b := make([]byte, size)
-	_, err := io.ReadFull(r.in, b)
+	_, err := io.ReadFull(in, b)
 	return b, unexpected(err)
 }
 
-// Next returns an entry, whose value belongs to the caller, or io.EOF at the end mark.
-func (r *Reader) Next() (key string, value []byte, err error) {
-	head, err := r.read(8)
+func readUint32(in io.Reader) (uint32, error) {
+	b, err := read(in, 4)
+	return le.Uint32(b), err
+}
+
+// An Entry has a key and a value that belongs to the caller, or else marks the position of an oversized one.
+type Entry struct {
+	Key         string
+	Value       []byte
+	IsOversized bool
+	Position    uint64
+}
+
+// Next returns an entry, or io.EOF at the end mark.
+func (r *Reader) Next() (Entry, error) {
+	head, err := read(r.in, 8)
 	if err != nil {
-		return "", nil, err
+		return Entry{}, err
 	}
 	keySize, valueSize := le.Uint32(head), le.Uint32(head[4:])
 	if keySize == endMark && valueSize == r.count {
-		return "", nil, io.EOF
-	}
-	if keySize > MaxKeySize || valueSize > MaxValueSize {
-		return "", nil, ErrMalformed
+		return Entry{}, io.EOF
 	}
 	r.count++
-	b, err := r.read(keySize + valueSize)
-	return string(b[:keySize]), b[keySize:], err
+	if keySize == oversizedMark && valueSize == 8 && r.version == Version2 {
+		b, err := read(r.in, 8)
+		return Entry{IsOversized: true, Position: le.Uint64(b)}, err
+	}
+	if keySize > MaxKeySize || valueSize > MaxValueSize {
+		return Entry{}, ErrMalformed
+	}
+	b, err := read(r.in, keySize+valueSize)
+	return Entry{Key: string(b[:keySize]), Value: b[keySize:]}, err
+}
+
+// Skip reads up to the end mark.
+func (r *Reader) Skip() error {
+	for {
+		if _, err := r.Next(); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
 }

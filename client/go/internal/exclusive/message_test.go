@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"io"
 	"os"
 	"reflect"
@@ -16,14 +15,17 @@ import (
 )
 
 type vector struct {
-	Name, Secret, Kind, Placement, Group, Message string
-	SenderID                                      string `json:"sender_id"`
-	SenderInstance                                uint64 `json:"sender_instance"`
-	ReceiverID                                    string `json:"receiver_id"`
-	ReceiverInstance                              uint64 `json:"receiver_instance"`
-	Number, Copy                                  uint64
-	Ranges, Entries                               [][2]string
-	Bits                                          []int
+	Name, Secret, Kind, Placement, Group, Message                        string
+	SenderID                                                             string `json:"sender_id"`
+	SenderInstance                                                       uint64 `json:"sender_instance"`
+	ReceiverID                                                           string `json:"receiver_id"`
+	ReceiverInstance                                                     uint64 `json:"receiver_instance"`
+	Version                                                              Version
+	Addr                                                                 string
+	Number, Copy, Nonce, Echo, Time, Flags, Transfer, Arriving, Coverage uint64
+	Ranges, Asked, Claimed, Awaited, Labels, Entries                     [][]string
+	Oversized                                                            []string
+	Bits                                                                 []int
 }
 
 func must[T any](value T, err error) T {
@@ -33,17 +35,33 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func readVectors() (vectors []vector) {
-	must(0, json.Unmarshal(must(os.ReadFile("../../../../tests/vectors/handover/messages.json")), &vectors))
+func readVectors(name string) (vectors []vector) {
+	must(0, json.Unmarshal(must(os.ReadFile("../../../../tests/vectors/handover/"+name)), &vectors))
 	return vectors
 }
 
+func parseNumber(text string) uint64 { return must(strconv.ParseUint(text, 16, 64)) }
+
+func parseSet(ranges [][]string) (s Set) {
+	for _, r := range ranges {
+		s = append(s, Range{parseNumber(r[0]), parseNumber(r[1])})
+	}
+	return s
+}
+
 func (v vector) ticket() *Ticket {
-	t := &Ticket{Kind: Kind(slices.Index([]string{"", "offer", "transfer", "copy"}, v.Kind)), Group: v.Group, Number: v.Number, Copy: v.Copy,
-		Sender: Name{v.SenderID, v.SenderInstance}, Receiver: Name{v.ReceiverID, v.ReceiverInstance}}
+	t := &Ticket{Version: max(v.Version, Version1), Group: v.Group, Number: v.Number, Copy: v.Copy,
+		Sender: Name{v.SenderID, v.SenderInstance}, Receiver: Name{v.ReceiverID, v.ReceiverInstance},
+		Addr: v.Addr, Nonce: v.Nonce, Echo: v.Echo, Time: v.Time, Transfer: v.Transfer, Arriving: v.Arriving, Coverage: v.Coverage,
+		Asked: parseSet(v.Asked), Claimed: parseSet(v.Claimed), Awaited: parseSet(v.Awaited)}
+	t.Kind = Kind(slices.Index([]string{"", "offer", "transfer", "copy", "answer", "sample"}, v.Kind))
 	t.Placement = Placement(slices.Index([]string{"v2", "crc32"}, v.Placement))
-	for _, r := range v.Ranges {
-		t.Ranges = append(t.Ranges, Range{must(strconv.ParseUint(r[0], 16, 64)), must(strconv.ParseUint(r[1], 16, 64))})
+	for i, r := range parseSet(v.Labels) {
+		t.Labels = append(t.Labels, Span{r, Label{parseNumber(v.Labels[i][2]), parseNumber(v.Labels[i][3]), v.Labels[i][4] == "1"}})
+	}
+	t.Ranges = parseSet(v.Ranges).union(t.Labels.keys())
+	for i, flag := range t.flags() {
+		*flag = v.Flags>>i&1 != 0
 	}
 	if v.Copy != 0 {
 		t.Changed = new(Bitmap)
@@ -54,37 +72,66 @@ func (v vector) ticket() *Ticket {
 	return t
 }
 
-// An entry here is a key and a value in hexadecimal.
-func encode(t *Ticket, secret string, entries [][2]string) []byte {
+func (v vector) entries() (entries []Entry) {
+	for _, e := range v.Entries {
+		entries = append(entries, Entry{Key: string(must(hex.DecodeString(e[0]))), Value: must(hex.DecodeString(e[1]))})
+	}
+	for _, position := range v.Oversized {
+		entries = append(entries, Entry{IsOversized: true, Position: parseNumber(position)})
+	}
+	return entries
+}
+
+func encode(t *Ticket, secret string, entries []Entry) []byte {
 	var b bytes.Buffer
 	w := NewWriter(&b, t, secret)
 	for _, e := range entries {
-		must(0, w.Add(string(must(hex.DecodeString(e[0]))), must(hex.DecodeString(e[1]))))
+		if e.IsOversized {
+			must(0, w.MarkOversized(e.Position))
+		} else {
+			must(0, w.Add(e.Key, e.Value))
+		}
 	}
 	must(0, w.Close())
 	return b.Bytes()
 }
 
-func decode(message []byte, secrets ...string) (t *Ticket, entries [][2]string, err error) {
-	r, t, err := NewReader(bytes.NewReader(message), secrets...)
+type noLimits struct{}
+
+func (noLimits) AllowVersion1(int) error { return nil }
+func (noLimits) Proved()                 {}
+
+func decode(message []byte, secrets ...string) (t *Ticket, entries []Entry, err error) {
+	r, t, err := NewReader(bytes.NewReader(message), noLimits{}, secrets...)
 	for err == nil {
-		var key string
-		var value []byte
-		if key, value, err = r.Next(); err == io.EOF {
+		var entry Entry
+		if entry, err = r.Next(); err == io.EOF {
 			return t, entries, nil
 		}
-		entries = append(entries, [2]string{hex.EncodeToString([]byte(key)), hex.EncodeToString(value)})
+		entries = append(entries, entry)
 	}
 	return nil, nil, err
 }
 
-func TestVectors(t *testing.T) {
-	for _, v := range readVectors() {
-		message := must(hex.DecodeString(v.Message))
-		if !bytes.Equal(encode(v.ticket(), v.Secret, v.Entries), message) {
+func TestEncodingOfVectors(t *testing.T) {
+	for _, v := range readVectors("messages-2.json") {
+		if hex.EncodeToString(encode(v.ticket(), v.Secret, v.entries())) != v.Message {
 			t.Errorf("%s is encoded differently", v.Name)
 		}
-		if ticket, entries, err := decode(message, "another", v.Secret); !reflect.DeepEqual(ticket, v.ticket()) || !slices.Equal(entries, v.Entries) {
+	}
+}
+
+func TestDecodingOfVectors(t *testing.T) {
+	for _, v := range append(readVectors("messages.json"), readVectors("messages-2.json")...) {
+		message := must(hex.DecodeString(v.Message))
+		ticket, entries, err := decode(message, "another", v.Secret)
+		if v.Version == Version1 { // a member of version 2 has sent it
+			if err != ErrMalformed {
+				t.Errorf("%s: got the error %v", v.Name, err)
+			}
+			continue
+		}
+		if !reflect.DeepEqual(ticket, v.ticket()) || !reflect.DeepEqual(entries, v.entries()) {
 			t.Errorf("%s: got %v, %v and the error %v", v.Name, ticket, entries, err)
 		}
 		if _, _, err := decode(message, "another"); err != ErrProof {
@@ -94,21 +141,27 @@ func TestVectors(t *testing.T) {
 			if _, _, err := decode(message[:size], v.Secret); err != io.ErrUnexpectedEOF {
 				t.Errorf("the first %d bytes of %s: got the error %v", size, v.Name, err)
 			}
+			changed := slices.Clone(message)
+			changed[size] ^= 1
+			if _, _, err := decode(changed, v.Secret); err == nil && v.Version == Version2 {
+				t.Errorf("%s is accepted with a change of byte %d", v.Name, size)
+			}
 		}
 	}
 }
 
 func TestMalformedTickets(t *testing.T) {
 	for name, change := range map[string]func(*Ticket){
-		"kind":             func(t *Ticket) { t.Kind = 4 },
-		"placement":        func(t *Ticket) { t.Placement = 2 },
-		"number":           func(t *Ticket) { t.Number = 0 },
-		"copy of an offer": func(t *Ticket) { t.Copy, t.Changed = 1, new(Bitmap) },
-		"reversed range":   func(t *Ticket) { t.Ranges = Set{{2, 1}} },
-		"touching ranges":  func(t *Ticket) { t.Ranges = Set{{1, 2}, {3, 4}} },
-		"descending":       func(t *Ticket) { t.Ranges = Set{{5, 6}, {1, 2}} },
+		"kind":               func(t *Ticket) { t.Kind = 6 },
+		"placement":          func(t *Ticket) { t.Placement = 2 },
+		"number":             func(t *Ticket) { t.Number = 0 },
+		"time":               func(t *Ticket) { t.Time = 1 << 62 },
+		"overlapping labels": func(t *Ticket) { t.Kind, t.Labels = Transfer, labelAll(Set{{1, 2}, {2, 3}}, Label{}) },
+		"reversed range":     func(t *Ticket) { t.Ranges = Set{{2, 1}} },
+		"touching ranges":    func(t *Ticket) { t.Ranges = Set{{1, 2}, {3, 4}} },
+		"descending":         func(t *Ticket) { t.Ranges = Set{{5, 6}, {1, 2}} },
 	} {
-		ticket := &Ticket{Kind: Offer, Number: 1}
+		ticket := &Ticket{Version: Version2, Kind: Offer, Number: 1}
 		change(ticket)
 		if _, _, err := decode(encode(ticket, "", nil), ""); err != ErrMalformed {
 			t.Errorf("%s: got the error %v", name, err)
@@ -116,30 +169,26 @@ func TestMalformedTickets(t *testing.T) {
 	}
 }
 
-func TestAMessageWithAnOversizedEntryGetsNoEndMark(t *testing.T) {
-	var b bytes.Buffer
-	w := NewWriter(&b, &Ticket{Kind: Transfer, Number: 1}, "")
-	_ = w.Add("key", make([]byte, MaxValueSize+1)) // as by a Pack that ignores errors
-	if _, _, err := decode(b.Bytes(), ""); w.Close() == nil || !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Error("got the error", err)
-	}
-}
-
-// FuzzMessage adds a valid proof, so that the input reaches the parsers.
+// FuzzMessage adds valid proofs, so that the input reaches the parsers.
 func FuzzMessage(f *testing.F) {
-	for _, v := range readVectors() {
-		message := must(hex.DecodeString(v.Message))
-		end := 4 + le.Uint32(message)
-		f.Add(message[4:end], message[end+32:])
+	for _, v := range readVectors("messages-2.json") {
+		header, body := v.ticket().encode()
+		f.Add([]byte(header), []byte(body), slices.Concat(sizes(1, 1), []byte("kv"), sizes(endMark, 1)))
 	}
-	f.Fuzz(func(t *testing.T, ticket, rest []byte) {
-		_, _, _ = decode(ticket, "")
-		first, entries, err := decode(slices.Concat(le.AppendUint32(nil, uint32(len(ticket))), ticket, prove("", ticket), rest), "")
+	sized := func(b []byte) []byte { return append(le.AppendUint32(nil, uint32(len(b))), b...) }
+	f.Fuzz(func(t *testing.T, header, body, rest []byte) {
+		_, _, _ = decode(header, "")
+		ticket := slices.Concat(header, body)
+		_, _, _ = decode(slices.Concat(sized(ticket), prove("", ticket), rest), "")
+		frames := frameWriter{chain: newChain(""), buffer: le.AppendUint32(nil, magic)}
+		frames.add(header)
+		frames.add(append(sized(body), rest...))
+		first, entries, err := decode(frames.buffer, "")
 		if err != nil {
 			return
 		}
 		second, again, err := decode(encode(first, "", entries), "")
-		if err != nil || !reflect.DeepEqual(first, second) || !slices.Equal(entries, again) || !slices.Equal(All.minus(All.minus(first.Ranges)), first.Ranges) {
+		if err != nil || !reflect.DeepEqual(first, second) || !reflect.DeepEqual(entries, again) || !slices.Equal(All.minus(All.minus(first.Ranges)), first.Ranges) {
 			t.Errorf("%v has become %v, with the error %v", first, second, err)
 		}
 	})

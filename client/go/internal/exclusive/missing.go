@@ -2,60 +2,216 @@
 
 package exclusive
 
+// This file asks the other members for the keys that this one owns but does not hold, and resets the rest.
+
 import (
 	"slices"
 	"time"
 )
 
-// missing has keys that the member owns but does not hold, and will reset at a time.
+// maxQuestions bounds the unanswered questions. Each counts for a twentieth of the window at most, so that
+// silent members cannot keep the others from being asked.
+const maxQuestions = 32
+
+type search struct {
+	missing   []missing // an earlier element takes precedence
+	given     []given
+	currentAt time.Duration // when the view was last current; 0 if it never was
+	askAt     time.Duration // no round starts before
+
+	roundKeys  Set // empty between rounds
+	asked      Set // those of them that are still due, and that nobody has claimed
+	roundStart time.Duration
+	roundPause time.Duration // grows while keys stay due
+}
+
 type missing struct {
 	keys   Set
 	reason Reason
-	at     time.Duration
+	since  time.Duration
+	delay  time.Duration // until they are due
 }
+
+// given has keys that have just moved on. A round could otherwise miss them at both members.
+type given struct {
+	keys Set
+	at   time.Duration
+}
+
+// A question is one peer's part in a round.
+type question struct {
+	isNeeded, isAsked, isAnswered bool
+	askedAt                       time.Duration
+	after                         uint64 // only offers with greater numbers have it
+}
+
+func (q question) isOpen() bool { return q.isAsked && !q.isAnswered }
+
+func (m *Machine) addMissing(keys Set, reason Reason, delay time.Duration) {
+	m.missing = slices.Insert(m.missing, 0, missing{keys, reason, m.now, delay})
+}
+
+// lacking includes the keys in this member's transfers, because they may become spares.
+func (m *Machine) lacking() Set { return m.owned.minus(m.held.minus(m.sending())) }
 
 // findOrphans notes the new keys whose previous owners will not send them.
 func (m *Machine) findOrphans(old *View) {
-	for _, p := range old.Ring.split(m.owned.minus(m.held)) {
+	for _, p := range old.Ring.split(m.lacking()) {
 		// Two running processes cannot have one address.
-		isPredecessor := p.ID == m.self.ID && p.Name != m.self && p.Addr == m.view.find(m.self).Addr
+		isPredecessor := p.ID == m.options.Self.ID && p.Name != m.options.Self && p.Addr == m.addr()
 		switch {
 		case m.view.find(p.Name).State == Failed:
-			m.addOrphans(p.keys, Crash)
-		case !p.IsExclusive:
-			m.addOrphans(p.keys, NotExclusive)
+			m.addMissing(p.keys, Crash, 0)
+		case p.Version == NoHandover:
+			m.addMissing(p.keys, NotExclusive, 0)
 		case isPredecessor && old.IsCurrent && m.view.IsCurrent:
-			// It may have handed its keys over, and left a moment ago.
-			m.missing = append(m.missing, missing{p.keys, Crash, m.now + m.limit/10})
+			m.addMissing(p.keys, Crash, m.limit/10) // it may have handed its keys over, and left a moment ago
 		}
 	}
 }
 
-// addOrphans keeps one element for each reason, so that the list stays short while the watch is stale.
-func (m *Machine) addOrphans(keys Set, reason Reason) {
-	if i := slices.IndexFunc(m.missing, func(g missing) bool { return g.reason == reason && g.at == 0 }); i >= 0 {
-		m.missing[i].keys = m.missing[i].keys.union(keys)
-	} else {
-		m.missing = slices.Insert(m.missing, 0, missing{keys: keys, reason: reason})
+func (m *Machine) restartSearch() {
+	m.endRound()
+	for i := range m.missing {
+		m.missing[i].since = m.now
 	}
 }
 
-func (m *Machine) takeMissing() {
-	rest := m.owned.minus(m.held).minus(m.resetting())
-	if len(rest) == 0 {
-		m.missing = nil
-		return
-	}
-	blocked := m.expected().union(m.arriving(Transfer)).union(m.arriving(Copy)).union(m.sending()).union(m.clearing())
+// dueKeys brings the list of missing keys up to date.
+func (m *Machine) dueKeys() (due Set) {
+	rest := m.lacking()
 	for i := range m.missing {
 		g := &m.missing[i]
 		g.keys = g.keys.intersect(rest)
 		rest = rest.minus(g.keys)
-		if m.view.IsCurrent && m.isDue(g.at) {
-			m.reset(g.keys.minus(blocked), g.reason)
-			g.keys = g.keys.intersect(blocked)
+		if m.isDue(g.since + g.delay) {
+			due = due.union(g.keys)
 		}
 	}
-	m.missing = append(m.missing, missing{rest, Timeout, m.now + m.limit})
+	m.missing = append(m.missing, missing{rest, Timeout, m.now, m.limit})
 	m.missing = slices.DeleteFunc(m.missing, func(g missing) bool { return len(g.keys) == 0 })
+	if len(due) == 0 || !m.view.IsCurrent || m.isLeaving {
+		return nil
+	}
+	return due.minus(m.expected()).minus(m.arriving()).minus(m.sending())
+}
+
+func (m *Machine) takeMissing() {
+	m.given = slices.DeleteFunc(m.given, func(g given) bool { return m.now > g.at+m.limit })
+	due := m.dueKeys()
+	if len(m.roundKeys) > 0 {
+		m.asked = m.asked.intersect(due)
+		m.continueRound(due)
+	}
+	if due = due.minus(m.held); len(due) == 0 {
+		m.roundPause = 0
+	} else if len(m.roundKeys) == 0 && m.isDue(m.askAt) {
+		m.roundKeys, m.asked = due, due
+		m.roundPause = min(m.roundPause+m.interval/4, m.window)
+		m.roundStart, m.askAt = m.now, m.now+m.roundPause
+		m.continueRound(due)
+	}
+}
+
+func (p *peer) mayHaveKeys() bool { return p.State == Running && !p.IsJoining }
+
+func (m *Machine) continueRound(due Set) {
+	hasSilent := false
+	for _, p := range m.peers {
+		q := &p.out.question
+		isNeeded := p.mayHaveKeys() && p.Version == Version2
+		if q.isNeeded && !q.isAnswered && !isNeeded { // it may have passed keys to a member that has answered
+			m.asked = nil
+		}
+		q.isNeeded = isNeeded
+		hasSilent = hasSilent || isNeeded && !q.isAnswered
+	}
+	isLate := m.isDue(m.roundStart + m.window)
+	if isLate || !hasSilent {
+		m.resetUnclaimed(hasSilent)
+	}
+	// A late round goes on unless other keys wait for the next one, so that an overloaded group gets no further load.
+	if len(m.asked) == 0 || isLate && !m.roundKeys.covers(due) || m.isDue(m.roundStart+m.limit) {
+		m.endRound()
+		return
+	}
+	m.ask()
+}
+
+func (m *Machine) resetUnclaimed(hasSilent bool) {
+	for _, g := range m.missing {
+		keys := g.keys.intersect(m.asked)
+		if len(keys) == 0 || hasSilent && (g.reason == Timeout || !m.isDue(g.since+m.limit)) {
+			continue
+		}
+		m.asked = m.asked.minus(keys)
+		m.reset(keys, g.reason)
+		if g.reason == Timeout && slices.ContainsFunc(m.peers, m.cannotBeAsked) {
+			m.unconfirmed = m.unconfirmed.union(keys)
+		}
+	}
+}
+
+// cannotBeAsked includes a predecessor of version 1, which this member has replaced without a trial.
+func (m *Machine) cannotBeAsked(p *peer) bool {
+	return p.Version == Version1 && p.wasRunning && !p.IsJoining && p.Addr != m.addr()
+}
+
+func (m *Machine) ask() {
+	count := 0
+	for _, p := range m.peers {
+		q := &p.out.question
+		if q.isNeeded && !q.isAsked && count < maxQuestions {
+			q.isAsked, q.askedAt, q.after, p.out.offerAt = true, m.now, m.number, 0
+		}
+		if q.isOpen() && !m.isDue(q.askedAt+m.window/20) {
+			count++
+		}
+	}
+}
+
+func (m *Machine) endRound() {
+	m.roundKeys, m.asked = nil, nil
+	for _, p := range m.peers {
+		p.out.question = question{}
+	}
+}
+
+func (m *Machine) takeClaims(p *peer, t *Ticket) {
+	q := &p.out.question
+	if q.isOpen() && t.Number > q.after {
+		q.isAnswered = true
+		if uint64((m.now - m.roundStart).Milliseconds()) >= t.Coverage { // it may have passed keys on during the round
+			m.asked = nil
+		}
+	}
+	// A late claim counts too, so that a slow holder is not taken for a silent one.
+	m.asked = m.asked.minus(t.Claimed)
+	for _, g := range slices.Clone(m.missing) {
+		if keys := g.keys.intersect(t.Claimed); len(keys) > 0 && g.reason != Timeout {
+			m.addMissing(keys, g.reason, 0)
+		}
+	}
+}
+
+// claim returns those of the keys that another member must not reset. That includes the keys of this member's
+// own round, so that two members with different rings do not both reset them.
+func (m *Machine) claim(keys Set) (claimed Set, coverage uint64) {
+	if len(keys) == 0 {
+		return nil, 0
+	}
+	claimed, age := unite([]Set{m.kept, m.arriving(), m.asked}, keys.intersect), m.limit
+	for _, g := range m.given {
+		if m.now-g.at <= m.window {
+			claimed = claimed.union(keys.intersect(g.keys))
+		} else if g.keys.overlaps(keys) {
+			age = min(age, m.now-g.at)
+		}
+	}
+	return claimed, uint64(age.Milliseconds())
+}
+
+func (m *Machine) dropGiven(keys Set) {
+	m.drop(keys)
+	m.given = append(m.given, given{keys, m.now})
 }

@@ -2,31 +2,34 @@
 
 package exclusive
 
+// This file takes the messages that have entries.
+
 import (
 	"slices"
 	"time"
 )
 
-const senderLifetime = 10 // times the limit
+// MaxFailures bounds the keys that a transfer leaves out for their entries. With more, nothing is taken,
+// because each such key splits a range.
+const MaxFailures = 1024
 
-// A sender is a member that has offered keys to this one.
-type sender struct {
-	Name
-	number      uint64 // of its last offer
-	isInstalled bool   // the transfer with that number
-	expected    Set
-	deadline    time.Duration // of the expectation
-	heardAt     time.Duration
-}
-
-// An Arrival is a transfer or a copy whose entries are being installed.
+// An Arrival is a message whose entries are being installed, or a complete copy.
 type Arrival struct {
-	kind       Kind
-	sender     Name
-	number     uint64
-	keys       Set      // whose entries are wanted
-	cleanup    *Cleanup // of their old entries
-	deadline   time.Duration
+	kind      Kind
+	sender    *peer
+	number    uint64
+	keys      Set    // whose entries are wanted
+	labels    Labels // of a transfer
+	beaten    Set    // the keys for which this member has the greater label
+	conflicts Set    // those of the keys that may lack writes of this member's former entries
+	cleanup   *Cleanup
+
+	failed          map[uint64]bool // positions
+	hasEntries      bool            // some have been installed
+	hasInstallError bool
+
+	isReading  bool // the host waits for the network, and not for the application
+	progressAt time.Duration
 	isComplete bool
 	isCanceled bool
 }
@@ -35,158 +38,238 @@ type Arrival struct {
 func (a *Arrival) IsReady() bool { return a.cleanup.isDone || a.isCanceled }
 
 // Wants reports whether an entry should be installed. No cleanup may start between the two.
-func (a *Arrival) Wants(position uint64) bool { return !a.isCanceled && a.keys.Contains(position) }
+func (a *Arrival) Wants(position uint64) bool {
+	return !a.isCanceled && len(a.failed) <= MaxFailures && !a.failed[position] && a.keys.Contains(position)
+}
 
-func (m *Machine) expected() Set { return unite(m.senders, func(s *sender) Set { return s.expected }) }
+// Installed reports the result for a wanted entry.
+func (a *Arrival) Installed(now time.Duration, position uint64, isStored bool) {
+	a.progressAt = now
+	if isStored {
+		a.hasEntries = true
+	} else {
+		a.failed[position], a.hasInstallError = true, true
+	}
+}
 
-func (m *Machine) arriving(kind Kind) Set {
+// Skip reports the mark of an oversized entry.
+func (a *Arrival) Skip(position uint64) {
+	if a.kind != Sample && a.Wants(position) {
+		a.failed[position] = true
+	}
+}
+
+// Reading reports that the host begins or ceases to wait for the next bytes.
+func (a *Arrival) Reading(now time.Duration, isReading bool) {
+	a.progressAt, a.isReading = now, isReading
+}
+
+func (m *Machine) arriving() Set {
 	return unite(m.arrivals, func(a *Arrival) Set {
-		if a.kind != kind || a.isComplete {
+		if a.kind != Transfer {
 			return nil
 		}
 		return a.keys
 	})
 }
 
-// sender returns nil for a member that has made no offer.
-func (m *Machine) sender(name Name) *sender {
-	if i := slices.IndexFunc(m.senders, func(s *sender) bool { return s.Name == name }); i >= 0 {
-		return m.senders[i]
-	}
-	return nil
-}
-
-// Begin takes an authentic ticket. It returns an arrival, for which the caller must call End, or else the
-// reply.
+// Begin takes an authentic ticket; that of an offer or an answer only after its end mark. It returns an
+// arrival, for which the caller must call End, or else the reply.
 func (m *Machine) Begin(now time.Duration, t *Ticket) (*Arrival, Reply) {
 	m.advance(now)
-	s := m.sender(t.Sender)
-	if s != nil {
-		s.heardAt = now
-	}
 	switch {
-	case t.Group != m.group:
+	case t.Group != m.options.Group || t.Sender == m.options.Self:
 		return nil, Invalid
-	case t.Receiver != m.self || m.hasLeft:
+	case t.Receiver != m.options.Self || m.hasLeft:
 		return nil, Gone
 	case t.Placement != m.placement:
 		return nil, Retry
+	}
+	p := m.peer(t.Sender)
+	if t.Version < p.Version {
+		return nil, Invalid
+	}
+	p.Version, p.seenAt, p.isLeaving = t.Version, now, p.isLeaving || t.IsLeaving
+	m.clock = max(m.clock, t.Time)
+	switch {
 	case t.Kind == Offer:
-		return nil, m.accept(s, t)
-	case t.Kind == Copy:
-		return m.beginCopy(s, t)
-	case s == nil || t.Number != s.number:
+		return nil, m.takeOffer(p, t)
+	case t.Kind == Answer:
+		return nil, m.takeAnswer(p, t)
+	case t.Version == Version1:
+		return m.beginVersion1(p, t)
+	case t.Echo != p.ownNonce || t.Number <= p.in.begun:
 		return nil, Gone
-	case s.isInstalled:
+	case t.Kind == Transfer && len(p.in.expected) == 0, t.Kind == Sample && !m.isOnTrial:
+		return nil, Gone
+	case t.Kind == Transfer:
+		return m.beginTransfer(p, t, t.Labels)
+	}
+	return m.beginCopy(p, t), OK
+}
+
+func (m *Machine) beginVersion1(p *peer, t *Ticket) (*Arrival, Reply) {
+	switch {
+	case t.Kind == Copy && t.Number <= max(p.in.offerNumber, p.in.begun):
+		return nil, Retry
+	case t.Kind == Copy:
+		return m.beginCopy(p, t), OK
+	case t.Number != p.in.offerNumber:
+		return nil, Gone
+	case t.Number == p.in.ended:
 		return nil, OK
 	}
-	return m.beginTransfer(t)
+	return m.beginTransfer(p, t, labelAll(t.Ranges, Label{Born: m.tick(), Cut: Infinite, IsHeld: true}))
 }
 
-func (m *Machine) accept(s *sender, t *Ticket) Reply {
-	if s != nil && t.Number <= s.number || !t.Ranges.overlaps(m.owned) {
-		return Retry
-	}
-	if s == nil {
-		s = &sender{}
-		m.senders = append(m.senders, s)
-	}
-	*s = sender{Name: t.Sender, number: t.Number, expected: t.Ranges, deadline: m.now + m.limit, heardAt: m.now}
-	return OK
-}
-
-func (m *Machine) beginTransfer(t *Ticket) (*Arrival, Reply) {
-	isInTheWay := func(a *Arrival) bool { return a.kind == Transfer && a.sender != t.Sender && a.keys.overlaps(t.Ranges) }
+func (m *Machine) beginTransfer(p *peer, t *Ticket, labels Labels) (*Arrival, Reply) {
 	isBase := func(a *Arrival) bool {
-		return a.isComplete && a.sender == t.Sender && a.number == t.Copy && a.keys.covers(t.Ranges)
+		return a.isComplete && a.sender == p && a.number == t.Copy && a.keys.covers(t.Ranges)
 	}
-	wanted := t.Ranges.minus(m.overdue()) // to wait for those could cost the state of all others
-	if slices.ContainsFunc(m.arrivals, isInTheWay) || m.clearing().minus(m.resetting()).overlaps(wanted) ||
-		t.Copy != 0 && !slices.ContainsFunc(m.arrivals, isBase) {
+	if t.Copy != 0 && !slices.ContainsFunc(m.arrivals, isBase) {
 		return nil, Retry
 	}
-	m.cancel(func(a *Arrival) bool { return !a.isComplete && (a.sender == t.Sender || a.keys.overlaps(t.Ranges)) })
+	m.cancelArrival(p)
 
-	heldTwice := m.held.union(m.resetting()).intersect(t.Ranges)
-	m.reset(heldTwice, Conflict)
-	keys := wanted.minus(heldTwice)
-	for _, r := range m.receivers {
-		if r.transfer != nil {
-			r.transfer.away = r.transfer.away.minus(keys)
+	// The member's own labels can be compared only while no request changes them.
+	p.in.stopped = p.in.stopped.union(t.Ranges.intersect(m.held))
+	m.admit()
+	unavailable := m.host.Busy(t.Ranges).union(m.sending()).union(m.arriving())
+	m.noteUses()
+	if t.Version == Version1 && unavailable.overlaps(t.Ranges) {
+		return nil, Retry
+	}
+	labels = labels.without(unavailable)
+	p.in.stopped = p.in.stopped.minus(labels.keys())
+
+	beaten, conflicts := m.compare(labels, t.Version)
+	m.reportConflict(conflicts.intersect(beaten))
+	a := m.arrive(p, t, labels.keys().minus(beaten))
+	a.labels, a.beaten, a.conflicts = labels, beaten, conflicts.minus(beaten)
+	return a, OK
+}
+
+// compare returns the arriving keys that lose against the member's own, and those whose winner may lack writes.
+func (m *Machine) compare(labels Labels, version Version) (beaten, conflicts Set) {
+	m.labels.eachOverlap(labels, func(r Range, own, arriving Label) {
+		winner, loser := arriving, own
+		if !arriving.beats(own) || version == Version1 && own.IsHeld && !own.isUnused() {
+			winner, loser, beaten = own, arriving, beaten.Add(r)
 		}
-	}
-	return m.arrive(t, keys), OK
+		if !loser.isPartOf(winner) {
+			conflicts = conflicts.Add(r)
+		}
+	})
+	return beaten, conflicts
 }
 
-func (m *Machine) beginCopy(s *sender, t *Ticket) (*Arrival, Reply) {
-	isEarlier := func(a *Arrival) bool { return a.kind == Copy && a.sender == t.Sender }
-	isNewer := func(a *Arrival) bool { return isEarlier(a) && a.number >= t.Number }
-	if s != nil && s.number >= t.Number || slices.ContainsFunc(m.arrivals, isNewer) {
-		return nil, Retry
+func (m *Machine) beginCopy(p *peer, t *Ticket) *Arrival {
+	m.cancel(func(a *Arrival) bool { return a.sender == p })
+	if t.Kind == Sample && p == m.sampler {
+		m.hasSample = true
 	}
-	keys := t.Ranges.minus(m.held).minus(m.clearing()).minus(m.sending()).minus(m.arriving(Transfer))
-	m.cancel(isEarlier)
-	return m.arrive(t, keys), OK
+	return m.arrive(p, t, t.Ranges.minus(m.kept).minus(m.arriving()).minus(m.host.Busy(t.Ranges)))
 }
 
-func (m *Machine) arrive(t *Ticket, keys Set) *Arrival {
+func (m *Machine) arrive(p *peer, t *Ticket, keys Set) *Arrival {
+	m.forget(keys)
 	m.takeFromCopies(keys)
-	a := &Arrival{kind: t.Kind, sender: t.Sender, number: t.Number, keys: keys, deadline: m.now + m.limit}
+	a := &Arrival{kind: t.Kind, sender: p, number: t.Number, keys: keys, failed: map[uint64]bool{}, progressAt: m.now}
 	a.cleanup = m.clear(&Cleanup{Keys: Keys{m.placement, keys, t.Changed}})
-	m.arrivals = append(m.arrivals, a)
+	m.arrivals, p.in.arrival, p.in.begun = append(m.arrivals, a), a, t.Number
 	return a
 }
 
 func (m *Machine) takeFromCopies(keys Set) {
 	for _, a := range m.arrivals {
-		if a.kind == Copy {
+		if a.kind != Transfer {
 			a.keys = a.keys.minus(keys)
 		}
 	}
 }
 
-// cancel ends the matching arrivals and copies, and drops their entries.
-func (m *Machine) cancel(matches func(*Arrival) bool) {
-	m.arrivals = slices.DeleteFunc(m.arrivals, func(a *Arrival) bool {
-		if a.isCanceled = matches(a); a.isCanceled {
-			m.drop(a.keys)
-		}
-		return a.isCanceled
-	})
+func (m *Machine) hasExpired(a *Arrival) bool {
+	if !a.isComplete && a.isReading {
+		return m.isDue(a.progressAt + m.limit)
+	}
+	if !a.isComplete { // the sender gets its keys back from an application that hangs
+		return m.isDue(a.progressAt + giveUpAfter*m.limit)
+	}
+	if m.view.Next != nil {
+		a.progressAt = m.now
+	}
+	return len(a.keys) == 0 || m.isDue(a.progressAt+copyLifetime*m.limit)
 }
 
-// End reports whether all entries of an arrival have been installed, and returns the reply.
-func (m *Machine) End(now time.Duration, a *Arrival, isComplete bool) Reply {
+// cancel ends the matching arrivals and copies, and drops their entries.
+func (m *Machine) cancel(matches func(*Arrival) bool) {
+	for _, a := range slices.Clone(m.arrivals) {
+		if matches(a) {
+			a.isCanceled = true
+			m.finish(a, nil)
+		}
+	}
+}
+
+func (m *Machine) cancelArrival(p *peer) {
+	m.cancel(func(a *Arrival) bool { return a == p.in.arrival })
+}
+
+// finish removes an arrival, and drops the entries of the keys that are not taken.
+func (m *Machine) finish(a *Arrival, taken Set) {
+	m.arrivals = slices.DeleteFunc(m.arrivals, func(other *Arrival) bool { return other == a })
+	m.reportConflict(a.conflicts)
+	m.drop(a.keys.minus(taken))
+	if a.isComplete {
+		return
+	}
+	in := &a.sender.in
+	in.arrival = nil
+	in.hasCopyFailed = in.hasCopyFailed || a.kind == Copy
+	if mayBeRepeated := a.isCanceled && a.sender.Version == Version1; a.kind == Transfer && !mayBeRepeated {
+		in.ended, in.taken, in.expected = a.number, taken, in.expected.minus(taken)
+	}
+}
+
+// End reports whether an arrival has had its end mark, and returns the reply.
+func (m *Machine) End(now time.Duration, a *Arrival, hasEndMark bool) Reply {
 	m.advance(now)
-	isThis := func(other *Arrival) bool { return other == a }
-	if !isComplete || a.isCanceled {
-		m.cancel(isThis)
+	if a.isCanceled {
 		return Retry
 	}
-	if a.kind == Copy {
-		a.isComplete, a.deadline = true, now+copyLifetime*m.limit
-		return OK
+	m.noteInstallation(a)
+	p := a.sender
+	if isDivisible := a.kind == Transfer && p.Version == Version2; !hasEndMark || len(a.failed) > 0 && !isDivisible {
+		m.cancelArrival(p)
+		return Retry
 	}
-	m.arrivals = slices.DeleteFunc(m.arrivals, isThis)
-	m.hold(m.held.union(a.keys))
-	if s := m.sender(a.sender); s != nil && s.number == a.number {
-		s.isInstalled, s.expected = true, nil
+	switch a.kind {
+	case Transfer:
+		m.take(a)
+	case Copy:
+		a.isComplete, a.progressAt, p.in.arrival = true, now, nil
+	case Sample:
+		m.finish(a, nil)
+		m.takeSample(p, a.hasEntries)
 	}
 	return OK
 }
 
-// expire ends what the receiver has waited for, or kept, for too long.
-func (m *Machine) expire() {
-	m.cancel(func(a *Arrival) bool { return m.isDue(a.deadline) || a.isComplete && len(a.keys) == 0 })
-	m.senders = slices.DeleteFunc(m.senders, func(s *sender) bool {
-		state := m.view.find(s.Name).State
-		if state == Failed && s.expected != nil {
-			m.addOrphans(s.expected, Crash)
-			m.cancel(func(a *Arrival) bool { return a.sender == s.Name })
-		}
-		if s.expected != nil && (m.view.hasDeparted(s.Name) || m.isDue(s.deadline)) {
-			s.expected = nil
-		}
-		return state != Running && m.now-s.heardAt > senderLifetime*m.limit
-	})
+func (m *Machine) take(a *Arrival) {
+	if len(a.failed) > MaxFailures || a.hasInstallError && !m.hasJoined {
+		m.finish(a, nil)
+		return
+	}
+	p, installed := a.sender, a.keys.minus(SetOf(a.failed))
+	m.keep(a.labels.within(installed))
+	m.finish(a, installed.union(a.beaten))
+	if p.Version == Version1 && p.in.offerNumber == a.number {
+		p.in.expected = nil
+	}
+	if len(p.in.taken) > 0 {
+		m.hasJoined = true
+		m.stats.Received++
+		m.host.Log(Received, p.Member, p.in.taken)
+	}
+	m.admit()
 }

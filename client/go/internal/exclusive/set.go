@@ -4,6 +4,7 @@ package exclusive
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 )
@@ -16,6 +17,14 @@ type Set []Range
 
 // All has every position.
 var All = Set{{0, math.MaxUint64}}
+
+// SetOf returns the positions that are the keys of a map.
+func SetOf[V any](positions map[uint64]V) (s Set) {
+	for _, position := range slices.Sorted(maps.Keys(positions)) {
+		s = s.Add(Range{position, position})
+	}
+	return s
+}
 
 // Add appends a range that starts no earlier than the last one.
 func (s Set) Add(r Range) Set {
@@ -38,6 +47,18 @@ func (s Set) Share() (share float64) {
 		share += (float64(r.Last-r.First) + 1) / (1 << 64)
 	}
 	return min(share, 1)
+}
+
+// prefix returns the lowest positions, up to a share of all that is below 1. It returns at least one.
+func (s Set) prefix(share float64) (result Set) {
+	left := max(uint64(share*(1<<64)), 1)
+	for _, r := range s {
+		if r.Last-r.First >= left-1 {
+			return append(result, Range{r.First, r.First + left - 1})
+		}
+		result, left = append(result, r), left-(r.Last-r.First+1)
+	}
+	return result
 }
 
 func (s Set) union(other Set) (result Set) {
@@ -69,21 +90,27 @@ func (s Set) intersect(other Set) (result Set) {
 	return result
 }
 
-func (s Set) minus(other Set) Set {
-	if len(s) == 0 || len(other) == 0 {
+func (s Set) minus(other Set) (result Set) {
+	if len(other) == 0 {
 		return s
 	}
-	gaps, first := make(Set, 0, len(other)+1), uint64(0)
-	for _, r := range other {
-		if r.First > first {
-			gaps = append(gaps, Range{first, r.First - 1})
+	for _, r := range s {
+		for len(other) > 0 && other[0].Last < r.Last {
+			if gap := other[0]; gap.Last >= r.First {
+				if gap.First > r.First {
+					result = append(result, Range{r.First, gap.First - 1})
+				}
+				r.First = gap.Last + 1
+			}
+			other = other[1:]
 		}
-		first = r.Last + 1
+		if len(other) == 0 {
+			result = append(result, r)
+		} else if other[0].First > r.First {
+			result = append(result, Range{r.First, min(r.Last, other[0].First-1)})
+		}
 	}
-	if first != 0 {
-		gaps = append(gaps, Range{first, math.MaxUint64})
-	}
-	return s.intersect(gaps)
+	return result
 }
 
 func (s Set) overlaps(other Set) bool { return len(s.intersect(other)) > 0 }

@@ -33,13 +33,26 @@ const (
 	Failed
 )
 
+// A Version is that of a member's exclusive handover.
+type Version uint8
+
+// The versions. The libraries of regfast 0.2 have the first.
+const (
+	NoHandover Version = iota
+	Version1
+	Version2
+)
+
 // A Member is a process as a watch lists it.
 type Member struct {
 	Name
-	Addr                              string
-	State                             State
-	IsExclusive, IsJoining, IsHealthy bool
+	Addr                 string
+	State                State
+	Version              Version
+	IsJoining, IsHealthy bool
 }
+
+func (m *Member) hasDeparted() bool { return m.State == Left || m.State == Failed }
 
 // A Ring gives every position an owner. It never changes.
 type Ring struct {
@@ -91,20 +104,23 @@ func (r *Ring) keysOf(name Name) (keys Set) {
 // A View is one version of a watch's copy. Versions share a ring while no key changes its owner.
 type View struct {
 	IsCurrent bool
+	OwnAddr   string   // that this member has registered; empty if it is not known yet
 	Members   []Member // sorted by id
 	Ring      *Ring    // nil if it is empty, or has another placement than V2 and CRC32
 	Next      *Ring    // the ring after the announced changes; nil without any
 }
 
-func (v *View) find(name Name) Member {
-	i, ok := slices.BinarySearchFunc(v.Members, name.ID, func(m Member, id string) int { return strings.Compare(m.ID, id) })
-	if !ok || v.Members[i].Name != name {
-		return Member{}
+// findID returns the instance that is listed under an id, or the zero value.
+func (v *View) findID(id string) Member {
+	if i, ok := slices.BinarySearchFunc(v.Members, id, func(m Member, id string) int { return strings.Compare(m.ID, id) }); ok {
+		return v.Members[i]
 	}
-	return v.Members[i]
+	return Member{}
 }
 
-func (v *View) hasDeparted(name Name) bool {
-	state := v.find(name).State
-	return state == Left || state == Failed
+func (v *View) find(name Name) Member {
+	if m := v.findID(name.ID); m.Name == name {
+		return m
+	}
+	return Member{}
 }

@@ -5,18 +5,15 @@ package exclusive
 // This file has the registries, watches, clients and events of the simulation. member_test.go has the members.
 
 import (
+	"cmp"
 	"container/heap"
-	"flag"
+	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
-	"strings"
-	"testing"
 	"time"
 )
-
-var seeds = flag.Uint64("seeds", 2, "the number of histories of each scenario")
 
 const (
 	hop        = 20 * time.Millisecond // the mean delay of a message
@@ -24,41 +21,11 @@ const (
 	drainDelay = time.Second
 	ttl        = 3 * limit
 	keyCount   = 8
-	ids        = "abcdefghijkl"
+	spareIDs   = 8 // besides those of the founders
+	noKey      = -1
 )
 
 func positionOf(key int) uint64 { return uint64(key)<<61 | uint64(key)<<32 }
-
-type scenario struct {
-	events           []string
-	count            int
-	isReliable       bool // calls between members succeed
-	hasCopies        bool
-	hasFaults        bool // state may be lost, if a reset reports that
-	mayFailRequests  bool
-	middle           string // an event after half of the others
-	startsWithTen    bool
-	waitsBetweenEach bool
-}
-
-var (
-	planned = []string{"join", "leave", "points", "restart"}
-	marks   = append([]string{"drain", "pin", "replace", "failover"}, planned...)
-
-	// An announcement that stays makes copies, which the other events then overtake.
-	copies = append([]string{"announce", "announce", "announce", "drain", "points", "points"}, marks...)
-
-	scenarios = map[string]scenario{
-		"one":    {events: planned[:3], count: 4, isReliable: true, waitsBetweenEach: true},
-		"many":   {events: planned, count: 20, isReliable: true},
-		"marks":  {events: marks, count: 20},
-		"copies": {events: copies, count: 40, hasCopies: true},
-		"ten":    {events: []string{"leave"}, count: 9, startsWithTen: true},
-		"pause":  {events: marks, count: 20, middle: "pause"},
-		"outage": {events: marks, count: 20, middle: "outage", mayFailRequests: true},
-		"faults": {events: append([]string{"crash", "hang", "cut", "announce"}, marks...), count: 20, hasCopies: true, hasFaults: true, mayFailRequests: true},
-	}
-)
 
 // A shape says which keys a member competes for: it has a bit for each disabled point.
 type shape int
@@ -71,31 +38,45 @@ func shapeOf(weight int) shape { return shape(weight - 1) }
 
 // A record is a member's lease, or an operator's mark.
 type record struct {
-	stamp       [2]uint64
+	stamp       uint64
 	member      *member
 	state       State
 	isJoining   bool
+	isHealthy   bool
 	shape, next shape
 	mark        string
 }
 
+// hides reports whether a registry lists this instance of an id instead of another one.
+func (r record) hides(other record) bool {
+	switch {
+	case (r.state == Running) != (other.state == Running):
+		return r.state == Running
+	case r.isHealthy != other.isHealthy:
+		return r.isHealthy
+	}
+	return r.member.Instance > other.member.Instance
+}
+
 type table map[string]record
+
+func pinOf(key int) string { return "pin " + string(rune('0'+key)) }
 
 // owner ranks the members in a fixed order for each key, apart from pins and disabled points.
 func (w *world) owner(t table, key int, isNext bool) (owner *member) {
-	best, pinned := math.MaxInt, t["pin "+ids[key:key+1]].mark
+	best, pinned := math.MaxInt, t[pinOf(key)].mark
 	for rank, id := range w.order[key] {
-		r := t[ids[id:id+1]]
+		r := t[w.ids[id]]
 		if isNext && r.next != none {
 			r.shape = r.next
 		}
-		if r.state != Running || r.shape == out || t["drain "+r.member.ID].mark != "" {
+		if r.state != Running || !r.isHealthy || r.shape == out || t["drain "+r.member.ID].mark != "" {
 			continue
 		}
 		if pinned == r.member.ID {
 			return r.member
 		}
-		if rank += int(r.shape) >> key & 1 * len(ids); rank < best {
+		if rank += int(r.shape) >> key & 1 * len(w.ids); rank < best {
 			best, owner = rank, r.member
 		}
 	}
@@ -126,17 +107,29 @@ func (q *queue) Pop() (e any) {
 type world struct {
 	scenario
 	*rand.Rand
-	now, outageEnd, busyUntil, end time.Duration
-	queue                          queue
-	counter                        uint64
-	tables                         [3]table
-	order                          [keyCount][]int
-	watchers                       []*watcher
-	members                        []*member
-	acknowledged                   [keyCount][]time.Duration
-	isUnknowable                   [keyCount]bool // one of two members that held it has died, or given up a transfer
-	errors                         map[string]bool
-	copiesUsed                     int
+	now, outageEnd, busyUntil time.Duration
+	repairAt                  time.Duration // the end of the faults, and of the requests
+	faultsEnd                 time.Duration // of those that end by themselves
+	queue                     queue
+	counter                   uint64
+	ids                       []string
+	tables                    [3]table
+	versions                  [3]int                // of the tables
+	leases                    [3]map[*member]record // including the standbys
+	order                     [keyCount][]int
+	watchers                  []*watcher
+	members                   []*member
+	batchShare                float64
+	awaitedAt                 [keyCount]*member
+
+	links                       map[[2]*member]time.Duration // are cut in one direction until then
+	transferTime, questionDelay time.Duration
+	badKey, hugeKey, busyKey    int
+	hasOneVictim                bool
+
+	histories  [keyCount]history
+	errors     map[string]bool
+	copiesUsed int
 }
 
 func (w *world) next() uint64 { w.counter++; return w.counter }
@@ -152,7 +145,17 @@ func (w *world) delay() time.Duration {
 	return w.between(hop/5, hop*7/5)
 }
 
-func (w *world) hasTrouble() bool { return !w.isReliable && w.IntN(25) == 0 }
+func (w *world) hasTrouble() bool { return w.IntN(100) < w.trouble }
+
+// endOfFault returns the end of a fault that begins now.
+func (w *world) endOfFault(duration time.Duration) time.Duration {
+	w.faultsEnd = max(w.faultsEnd, w.now+duration)
+	return w.now + duration
+}
+
+func (w *world) cutLink(from, to *member, duration time.Duration) {
+	w.links[[2]*member{from, to}] = w.endOfFault(duration)
+}
 
 // after runs a function later, unless its actor is dead by then. It waits while the actor is paused.
 func (w *world) after(wait time.Duration, actor *watcher, run func()) {
@@ -167,7 +170,7 @@ func (w *world) until(actor *watcher, isDone func() bool, timeout time.Duration,
 		if isDone() || w.now-start >= timeout {
 			then()
 		} else {
-			w.after(hop/10+min(w.now-start, time.Second)/10, actor, poll)
+			w.after(hop/10+min(w.now-start, time.Second)/3, actor, poll)
 		}
 	}
 	poll()
@@ -179,23 +182,45 @@ func (w *world) store(name string, r record, writer *watcher, reply func(record)
 	if writer != nil {
 		first, start = writer.registry, max(start, writer.cutEnd)
 	}
-	apply := func(t table) {
-		if old := t[name]; slices.Compare(old.stamp[:], r.stamp[:]) < 0 {
-			t[name] = r
-		}
-		for _, watcher := range w.watchers {
-			watcher.notify()
-		}
-	}
 	w.after(max(start-w.now, 0)+w.delay(), nil, func() {
-		apply(w.tables[first])
+		w.apply(first, name, r)
 		if listed := w.tables[first][name]; writer != nil {
 			w.after(w.delay(), writer, func() { reply(listed) })
 		}
-		for _, t := range w.tables {
-			w.after(w.delay(), nil, func() { apply(t) })
+		for registry := range w.tables {
+			w.after(w.delay(), nil, func() { w.apply(registry, name, r) })
 		}
 	})
+}
+
+func (w *world) apply(registry int, name string, r record) {
+	t, leases := w.tables[registry], w.leases[registry]
+	if r.member == nil && r.stamp <= t[name].stamp || r.stamp <= leases[r.member].stamp {
+		return
+	}
+	if r.member != nil {
+		leases[r.member] = r
+	}
+	for m, lease := range leases {
+		if m.ID == name && lease.hides(r) {
+			r = lease
+		}
+	}
+	t[name] = r
+	w.versions[registry]++
+	for _, watcher := range w.watchers {
+		watcher.notify()
+	}
+}
+
+func (w *world) mark(name, value string) {
+	w.store(name, record{stamp: w.next(), mark: value}, nil, nil)
+}
+
+func (w *world) pinAll(m *member) {
+	for key := range keyCount {
+		w.mark(pinOf(key), m.ID)
+	}
 }
 
 // A watcher is a process with a copy of one registry's table. The copy lags, and skips versions.
@@ -203,6 +228,8 @@ type watcher struct {
 	*world
 	registry              int
 	table                 table
+	version               int
+	lagEnd                time.Duration // until then its copy stays behind, although it seems current
 	isCurrent, isUpdating bool
 	isDead                bool
 	pauseEnd, cutEnd      time.Duration
@@ -217,14 +244,17 @@ func (w *world) watch() *watcher {
 }
 
 func (x *watcher) notify() {
-	if x.isUpdating || x.isDead || x.isCurrent && maps.Equal(x.table, x.tables[x.registry]) {
+	if x.isUpdating || x.isDead || x.isCurrent && x.version == x.versions[x.registry] {
 		return
 	}
 	x.isUpdating = true
-	sent := maps.Clone(x.tables[x.registry])
-	x.after(max(x.outageEnd-x.now, x.cutEnd-x.now, 0)+x.delay(), x, func() {
+	sent, version, sentAt := maps.Clone(x.tables[x.registry]), x.versions[x.registry], x.now
+	x.after(max(x.outageEnd, x.cutEnd, x.lagEnd, x.now)-x.now+x.delay(), x, func() {
+		if x.now > sentAt+limit/5 { // it has connected again
+			sent, version = maps.Clone(x.tables[x.registry]), x.versions[x.registry]
+		}
 		if x.isUpdating, x.isCurrent = false, x.now >= max(x.outageEnd, x.cutEnd); x.isCurrent {
-			x.table = sent
+			x.table, x.version = sent, version
 		}
 		x.onChange()
 		x.notify()
@@ -243,14 +273,20 @@ func (w *world) client(key int, x *watcher) {
 	if w.now < w.busyUntil && (key%2 == 1 || !w.hasCopies) { // a first copy stays valid for the other keys
 		pause = 4 * hop
 	}
-	if w.now < w.end {
+	if w.hasFaults && key%4 == 0 { // so that it often stays unused after a reset
+		pause = 8 * limit
+	}
+	if w.now < w.repairAt {
 		w.after(w.between(0, pause), nil, func() { w.request(key, x, w.now) })
 	}
 }
 
 func (w *world) request(key int, x *watcher, start time.Duration) {
+	if w.now >= w.repairAt {
+		return
+	}
 	if w.now > start+limit*9/10 {
-		w.errors["a request has failed"] = !w.mayFailRequests
+		w.check(w.mayFailRequests || w.hasFaults, "a request has failed")
 		w.client(key, x)
 		return
 	}
@@ -265,9 +301,11 @@ func (w *world) request(key int, x *watcher, start time.Duration) {
 		return !isAvailable() || m.holds(key) || !m.machine.Awaits(func(Placement) uint64 { return positionOf(key) })
 	}
 	w.after(w.delay(), nil, func() {
+		w.awaitedAt[key] = m
 		w.until(nil, isDecided, 25*hop, func() {
+			w.awaitedAt[key] = nil
 			if isAvailable() && m.holds(key) {
-				m.serve(key, func() { w.client(key, x) })
+				m.serve(key, w.between(1, 2*w.delay()), func() { w.client(key, x) })
 			} else {
 				retry()
 			}
@@ -275,134 +313,127 @@ func (w *world) request(key int, x *watcher, start time.Duration) {
 	})
 }
 
-func (w *world) holding(key int) []*member {
-	return slices.DeleteFunc(slices.Clone(w.members), func(m *member) bool { return m.isDead || !m.holds(key) })
-}
-
-// destroy notes that a member's entries are gone. No rule can report that if another one has them too.
-func (w *world) destroy(victim *member, keys Set) {
-	for _, m := range w.members {
-		both := keys.intersect(m.machine.held.union(m.machine.sending()).union(m.machine.resetting()))
-		for key := range keyCount {
-			w.isUnknowable[key] = w.isUnknowable[key] || m != victim && !m.isDead && both.Contains(positionOf(key))
-		}
-	}
-}
-
 func (w *world) isRunning(id string) bool {
 	return slices.ContainsFunc(w.members, func(m *member) bool { return m.ID == id && !m.isDead })
 }
 
 func (w *world) happen(kind string) {
-	mark := func(name, value string) { w.store(name, record{stamp: [2]uint64{w.next()}, mark: value}, nil, nil) }
-	idle := slices.DeleteFunc(slices.Clone(w.members), func(m *member) bool {
-		keepsRing := m.ID == "a" && kind != "points" && kind != "announce" && kind != "replace"
-		return keepsRing || m.isDead || !m.isIdle() || max(m.pauseEnd, m.cutEnd) > w.now-hop
+	idle := slices.DeleteFunc(w.living(), func(m *member) bool {
+		keepsRing := m.ID == w.ids[0] && slices.Contains([]string{"leave", "restart", "drain", "crash"}, kind)
+		return keepsRing || !m.isServing() || m.isReplacing || max(m.pauseEnd, m.cutEnd) > w.now-hop
 	})
-	switch id := string(ids[w.IntN(len(ids))]); {
-	case kind == "join" && !w.isRunning(id):
-		w.start(id)
+	switch id := w.ids[w.IntN(len(w.ids))]; {
+	case kind == "join":
+		if !w.isRunning(id) {
+			w.start(id)
+		}
+	case kind == "canary":
+		// A replaced instance that is cut off counts as failed.
+		if !w.isRunning(id) || w.hasFaults || w.trouble == 0 {
+			w.start(id).breakDown()
+		}
 	case kind == "pin":
-		mark("pin "+string(ids[w.IntN(keyCount)]), string("abcde-"[w.IntN(6)]))
+		w.mark(pinOf(w.IntN(keyCount)), w.ids[w.IntN(6)])
 	case kind == "outage":
-		w.outageEnd, w.busyUntil = w.now+2*limit, w.now+2*limit+200*hop
+		w.outageEnd = w.endOfFault(w.between(limit, 4*limit))
 		for _, x := range w.watchers {
 			x.disconnect()
 		}
-	case kind == "drain" && len(idle) > 0:
-		mark("drain "+idle[w.IntN(len(idle))].ID, []string{"", "on", "on"}[w.IntN(3)])
-	case kind != "join" && len(idle) > 0:
+		w.happen("leave")
+	case len(idle) == 0:
+	case kind == "drain":
+		w.mark("drain "+idle[w.IntN(len(idle))].ID, []string{"", "on", "on"}[w.IntN(3)])
+	default:
 		idle[w.IntN(len(idle))].suffer(kind)
 	}
 }
 
 func (w *world) script(done int) {
 	if done == w.count {
-		w.end = max(w.now, w.outageEnd) + limit/2
-		if w.hasFaults {
-			w.end += 7 * limit
-		}
+		w.repairAt = max(w.now+w.lasts, w.faultsEnd) + limit/2
 		return
 	}
 	w.happen(w.events[w.IntN(len(w.events))])
 	wait := []time.Duration{hop / 2, 2 * hop, 5 * hop, 20 * hop}[w.IntN(4)]
-	switch {
-	case w.startsWithTen:
-		wait = w.between(0, hop)
-	case w.waitsBetweenEach:
-		wait = 90 * hop
-	case done == w.count/2 && w.middle != "":
+	if w.gap != 0 {
+		wait = w.between(0, w.gap)
+	}
+	if done == w.count/2 && w.middle != "" {
 		w.happen(w.middle)
 	}
 	w.after(max(wait, w.outageEnd-w.now), nil, func() { w.script(done + 1) })
 }
 
-func simulate(s scenario, seed uint64) *world {
-	w := &world{scenario: s, Rand: rand.New(rand.NewPCG(seed, 0)), tables: [3]table{{}, {}, {}}, errors: map[string]bool{}}
-	w.busyUntil, w.end = 700*hop, time.Hour
-	founders := 4
-	if s.startsWithTen {
-		founders = 10
+// runUntil checks its condition twice in a simulated second.
+func (w *world) runUntil(isDone func() bool) {
+	for !isDone() {
+		end := w.now + time.Second/2
+		for len(w.queue) > 0 && w.queue[0].at <= end {
+			e := heap.Pop(&w.queue).(event)
+			if w.now = e.at; e.actor == nil || !e.actor.isDead && e.actor.pauseEnd <= w.now {
+				e.run()
+			} else if !e.actor.isDead {
+				w.after(e.actor.pauseEnd-w.now+w.delay(), e.actor, e.run)
+			}
+		}
+		w.now = end
 	}
-	for _, id := range w.Perm(founders) {
-		w.after(w.between(0, 10*hop), nil, func() { w.start(ids[id : id+1]) })
+}
+
+// settle waits until the group has been at rest for a second, so that no change is still on its way.
+func (w *world) settle() {
+	end, unsettledAt := w.now+20*limit, w.now
+	w.runUntil(func() bool {
+		if !w.isSettled() {
+			unsettledAt = w.now
+		}
+		return w.now > min(end, unsettledAt+time.Second)
+	})
+}
+
+// found starts the first members and the clients, and waits until each key has a write.
+func (w *world) found() {
+	founders := cmp.Or(w.founders, 4)
+	for i := range founders + spareIDs {
+		w.ids = append(w.ids, fmt.Sprintf("m%03d", i))
+	}
+	for _, i := range w.Perm(founders) {
+		w.after(w.between(0, 10*hop), nil, func() { w.start(w.ids[i]) })
 	}
 	for key := range keyCount {
-		w.order[key] = w.Perm(len(ids))
+		w.order[key] = w.Perm(len(w.ids))
 		w.client(key, w.watch())
 	}
-	w.after(200*hop, nil, func() { w.script(0) })
-	for w.now < w.end+limit {
-		e := heap.Pop(&w.queue).(event)
-		if w.now = e.at; e.actor == nil || !e.actor.isDead && e.actor.pauseEnd <= w.now {
-			e.run()
-		} else if !e.actor.isDead {
-			w.after(e.actor.pauseEnd-w.now+w.delay(), e.actor, e.run)
-		}
-	}
-	w.judge()
-	maps.DeleteFunc(w.errors, func(_ string, isError bool) bool { return !isError })
-	return w
-}
-
-func (w *world) judge() {
+	w.settle()
 	for key := range keyCount {
-		servers := w.holding(key)
-		if len(servers) != 1 || servers[0] != w.owner(w.tables[0], key, false) {
-			w.errors["the group has not settled"] = true
-			continue
-		}
-		e := servers[0].entries[key]
-		isLost := func(write time.Duration) bool { return write > e.resetAt && !slices.Contains(e.writes, write) }
-		if slices.ContainsFunc(w.acknowledged[key], isLost) && !(w.hasFaults && w.isUnknowable[key]) {
-			w.errors["no reset has reported a lost write"] = true
+		for _, m := range w.holding(key) {
+			m.serve(key, 0, func() {})
 		}
 	}
-	for _, m := range w.members {
-		for key, e := range m.entries {
-			if !m.isDead && !m.holds(key) && e.writes != nil && len(m.machine.arrivals) == 0 {
-				w.errors["entries are left behind"] = true
-			}
-		}
-	}
+	w.settle()
 }
 
-func TestSimulation(t *testing.T) {
-	for name, s := range scenarios {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			failed, copiesUsed := 0, 0
-			for seed := range *seeds {
-				w := simulate(s, seed)
-				if copiesUsed += w.copiesUsed; len(w.errors) > 0 {
-					if failed++; failed <= 3 {
-						t.Logf("seed %d: %s", seed, strings.Join(slices.Sorted(maps.Keys(w.errors)), "; "))
-					}
-				}
-			}
-			if failed > 0 || s.hasCopies && copiesUsed == 0 {
-				t.Errorf("%d of %d histories have failed; %d transfers have built on a copy", failed, *seeds, copiesUsed)
-			}
-		})
+func simulate(s scenario, seed uint64) *world {
+	w := &world{scenario: s, Rand: rand.New(rand.NewPCG(seed, 0)), repairAt: forever, errors: map[string]bool{}}
+	w.tables, w.leases, w.links = [3]table{{}, {}, {}}, [3]map[*member]record{{}, {}, {}}, map[[2]*member]time.Duration{}
+	w.badKey, w.hugeKey, w.busyKey, w.batchShare = noKey, noKey, noKey, []float64{0, 0.2}[seed%2]
+	w.found()
+	w.busyUntil = w.now + limit/2
+	if s.prepare != nil {
+		s.prepare(w)
 	}
+	if s.patience != 0 {
+		w.watchAvailability()
+	}
+	w.script(0)
+	w.runUntil(func() bool { return w.now >= w.repairAt })
+
+	w.badKey, w.hugeKey, w.trouble, w.installErrors, w.transferTime, w.questionDelay = noKey, noKey, 0, 0, 0, 0
+	for _, m := range w.living() {
+		m.repair()
+		w.mark("drain "+m.ID, "")
+	}
+	w.settle()
+	w.judge()
+	return w
 }

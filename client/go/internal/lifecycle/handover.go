@@ -27,7 +27,7 @@ func (m *Machine) announce() {
 
 // join reports whether the member may take its first weight.
 func (m *Machine) join() bool {
-	if m.options.Handover == Exclusive && !m.transfers.IsFounded {
+	if m.options.Handover == Exclusive && (!m.transfers.IsFounded || m.transfers.IsOnTrial) {
 		return false
 	}
 	if !m.wantsCopies() {
@@ -55,6 +55,10 @@ func (m *Machine) awaitCopies() bool {
 	}
 	if m.isRefused {
 		m.copyTimer = timer{} // no other member has seen the announcement
+		return false
+	}
+	if m.transfers.IsCopying {
+		m.copyTimer = timer{} // the limit counts the time without progress
 		return false
 	}
 	if m.group.IsUnusable || m.hasElapsed(&m.copyTimer, m.options.Limit) {
@@ -117,7 +121,7 @@ func (m *Machine) handOver() bool {
 	} else if m.hasElapsed(&m.drainTimer, m.drainDelay) && !m.transfers.HasKeys {
 		return true
 	}
-	if !m.hasElapsed(&m.leaveTimer, m.drainDelay+2*m.options.Limit) {
+	if !m.hasElapsed(&m.leaveTimer, m.drainDelay+2*m.options.Limit) || m.transfers.IsTrying {
 		return false
 	}
 	if m.group.self.InRing {

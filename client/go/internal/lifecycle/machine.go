@@ -98,6 +98,12 @@ func (m *Machine) Fields() Fields { return m.fields }
 // IsStarting reports whether the member has neither announced nor taken its first weight.
 func (m *Machine) IsStarting() bool { return m.phase <= Joining && m.wanted.NextWeight == None }
 
+// IsHealthy reports the result of the application's own check.
+func (m *Machine) IsHealthy() bool { return !m.health.IsUnhealthy }
+
+// IsHandingOver reports whether the member is leaving, and no longer waits for copies.
+func (m *Machine) IsHandingOver() bool { return m.phase >= Leaving && m.wanted.NextWeight == None }
+
 // IsRefused reports whether the member keeps an earlier weight, because the registries refuse the new one.
 func (m *Machine) IsRefused() bool { return m.isRefused }
 
@@ -224,7 +230,8 @@ func (m *Machine) Step(now time.Duration, group Group, transfers Transfers) time
 		return Never
 	}
 	if m.phase != Reading {
-		m.fields = Fields{m.chooseWeights(), m.health, m.report, m.chooseStatus()}
+		status, problem := m.chooseStatus()
+		m.fields = Fields{m.chooseWeights(), m.chooseHealth(), m.report, status, problem}
 	}
 	return m.wake
 }
@@ -280,18 +287,31 @@ func (m *Machine) fallback() Weights {
 	return w
 }
 
-func (m *Machine) chooseStatus() string {
+// chooseHealth keeps a member that is on trial from hiding a running instance with its id.
+func (m *Machine) chooseHealth() Health {
+	switch {
+	case !m.transfers.IsOnTrial:
+		return m.health
+	case m.health.IsUnhealthy:
+		return Health{IsUnhealthy: true, Failure: FailureNeverPassed, Output: m.health.Output}
+	}
+	return Health{IsUnhealthy: true, Failure: FailureNeverPassed, Output: trialOutput}
+}
+
+// chooseStatus changes both together, so that nobody sees an empty member without the report of its loss.
+func (m *Machine) chooseStatus() (status, problem string) {
 	if m.options.Handover != Exclusive {
-		return ""
+		return "", ""
 	}
+	t, f := &m.transfers, &m.fields
 	if m.phase == Joining {
-		return StatusJoining
+		return StatusJoining, t.Problem
 	}
-	if m.transfers.Status == m.fields.Status || m.statusTimer.isStarted && !m.hasElapsed(&m.statusTimer, statusInterval) {
-		return m.fields.Status
+	if t.Status == f.Status && t.Problem == f.Problem || m.statusTimer.isStarted && !m.hasElapsed(&m.statusTimer, statusInterval) {
+		return f.Status, f.Problem
 	}
 	m.statusTimer = timer{m.now, true}
-	return m.transfers.Status
+	return t.Status, t.Problem
 }
 
 // hasElapsed reports whether a timer has run for a duration, and otherwise asks for a step then.

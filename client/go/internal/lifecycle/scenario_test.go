@@ -106,9 +106,9 @@ func describe(m *Machine) []string {
 		outcome = outcomes[m.Outcome()]
 	}
 	return strings.Fields(fmt.Sprintf(
-		"%s weight=%s next=%s percent=%d status=%s health=%s load=%d refused=%t reads=%t incomplete=%d outcome=%s",
+		"%s weight=%s next=%s percent=%d status=%s problem=%s health=%s load=%d refused=%t reads=%t incomplete=%d outcome=%s",
 		phases[m.Phase()], formatWeight(f.Weight, "default"), formatWeight(f.NextWeight, "none"), f.SlowStartPercent,
-		cmp.Or(f.Status, "none"), health, f.Load, m.IsRefused(), m.NeedsReads(), m.Incomplete(), outcome))
+		cmp.Or(f.Status, "none"), cmp.Or(f.Problem, "none"), health, f.Load, m.IsRefused(), m.NeedsReads(), m.Incomplete(), outcome))
 }
 
 func (s *scenario) step() { s.wake = s.machine.Step(s.now, s.group, s.transfers) }
@@ -154,7 +154,10 @@ func (s *scenario) apply(command string, args words) (err error) {
 	case "group":
 		s.group = parseGroup(args)
 	case "transfers":
-		s.transfers = Transfers{args.has("copies"), args.has("founded"), args.has("keys"), args.value("status", s.transfers.Status)}
+		s.transfers = Transfers{
+			HasCopies: args.has("copies"), IsCopying: args.has("copying"), IsFounded: args.has("founded"), IsOnTrial: args.has("trial"),
+			HasKeys: args.has("keys"), IsTrying: args.has("trying"), Status: args.value("status", s.transfers.Status), Problem: args.value("problem", ""),
+		}
 	case "read":
 		m.SetRead(Read{Peers(slices.Index(peers, args[0])), args.has("drained"), args.has("kept")})
 	case "pause":

@@ -16,6 +16,9 @@ const UsualWeight = 1000
 // StatusJoining is the status of an exclusive member until it has taken its first weight.
 const StatusJoining = "joining"
 
+// trialOutput explains the health of a member that is on trial.
+const trialOutput = "it has not received entries from another member yet"
+
 // A Handover says how a member moves its entries.
 type Handover uint8
 
@@ -94,7 +97,8 @@ type Fields struct {
 	Weights
 	Health
 	Report
-	Status string // empty without the exclusive handover
+	Status  string // empty without the exclusive handover
+	Problem string // of the exclusive handover, or empty
 }
 
 // Transfers are the answers of a member's handover. They are based on the same copy as the Group.
@@ -102,9 +106,13 @@ type Transfers struct {
 	HasCopies bool // the copies for the next ring are complete in both directions
 
 	// Only the exclusive handover sets these.
-	IsFounded bool   // the member may take its first weight
+	IsCopying bool   // a copy makes progress
+	IsFounded bool   // the member may take its first weight, unless it is on trial
+	IsOnTrial bool   // it has yet to show that it can receive entries
 	HasKeys   bool   // leaving now would lose state
+	IsTrying  bool   // it has keys, and has not given up handing them over
 	Status    string // what the member publishes once it has joined
+	Problem   string // what it publishes about a move that is stuck, or empty
 }
 
 // A Member is an entry of the group's list.

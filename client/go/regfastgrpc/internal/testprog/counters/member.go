@@ -117,11 +117,22 @@ func (s *store) serveGRPC(member *regfast.Registration, listener net.Listener) (
 	return server.GracefulStop
 }
 
+func withReadiness(member *regfast.Registration, next http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet || r.URL.Path != "/ready" {
+			next.ServeHTTP(w, r)
+		} else if err := member.Ready(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	}
+}
+
 func (s *store) serveHTTP(member *regfast.Registration, listener net.Listener) (stop func()) {
 	keyOf := func(r *http.Request) string { return r.URL.Path[1:] }
 	server := http.Server{Handler: faultyMiddleware(member, keyOf, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, s.add(keyOf(r)))
 	}))}
+	server.Handler = withReadiness(member, server.Handler)
 	if config := tlsConfig(); config != nil {
 		listener = tls.NewListener(listener, config)
 	}
@@ -131,7 +142,8 @@ func (s *store) serveHTTP(member *regfast.Registration, listener net.Listener) (
 
 func serve(stopping context.Context, client *regfast.Client, id, addr string) {
 	s := &store{id: id, entries: map[string][]byte{}}
-	options := &regfast.Exclusive{Pack: s.pack, Install: s.install, Drop: s.drop, Reset: s.reset, FirstCopy: isSet("FIRST_COPY"),
+	options := &regfast.Exclusive{Pack: s.pack, Install: s.install, Drop: s.drop, Reset: s.reset, Conflict: s.reset,
+		FirstCopy: isSet("FIRST_COPY"), RefuseVersion1: isSet("REFUSE_VERSION_1"),
 		Secret: os.Getenv("HANDOVER_SECRET"), SecondSecret: os.Getenv("SECOND_SECRET")}
 	start := s.serveHTTP
 	if isSet("GRPC") {

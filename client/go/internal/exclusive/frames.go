@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: MIT
+
+package exclusive
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"hash"
+	"io"
+	"slices"
+)
+
+const (
+	maxHeaderSize = 2 << 10
+	maxFrameSize  = 64 << 10
+)
+
+func prove(secret string, data []byte) []byte {
+	mac := hmac.New(sha256.New, []byte(secret))
+	mac.Write(data)
+	return mac.Sum(nil)
+}
+
+// A chain computes the MACs of successive frames. Each covers the one before, so no frame can be moved.
+type chain struct {
+	mac  hash.Hash
+	last [sha256.Size]byte
+}
+
+func newChain(secret string) *chain {
+	return &chain{mac: hmac.New(sha256.New, prove(secret, []byte("regfast handover 2")))}
+}
+
+func (c *chain) next(data []byte) []byte {
+	c.mac.Reset()
+	c.mac.Write(c.last[:])
+	c.mac.Write(le.AppendUint32(nil, uint32(len(data))))
+	c.mac.Write(data)
+	return c.mac.Sum(c.last[:0])
+}
+
+// A frameWriter sends each write in as few frames as possible.
+type frameWriter struct {
+	out    io.Writer
+	chain  *chain
+	buffer []byte // precedes the next frame
+}
+
+// add appends a frame to the buffer.
+func (w *frameWriter) add(data []byte) {
+	w.buffer = append(le.AppendUint32(w.buffer, uint32(len(data))), data...)
+	w.buffer = append(w.buffer, w.chain.next(data)...)
+}
+
+func (w *frameWriter) Write(p []byte) (n int, err error) {
+	for data := range slices.Chunk(p, maxFrameSize) {
+		w.add(data)
+		if _, err := w.out.Write(w.buffer); err != nil {
+			return n, err
+		}
+		n, w.buffer = n+len(data), w.buffer[:0]
+	}
+	return n, nil
+}
+
+// A frameReader returns only the bytes of frames that it has checked.
+type frameReader struct {
+	in           io.Reader
+	chains       []*chain // one for each secret that has matched so far
+	buffer, rest []byte
+}
+
+// next returns a frame, which is valid until the next call.
+func (r *frameReader) next(maxSize uint32) ([]byte, error) {
+	size, err := readUint32(r.in)
+	if err != nil {
+		return nil, err
+	}
+	if size == 0 || size > maxSize {
+		return nil, ErrMalformed
+	}
+	total := int(size) + sha256.Size
+	r.buffer = slices.Grow(r.buffer[:0], total)[:total]
+	if _, err := io.ReadFull(r.in, r.buffer); err != nil {
+		return nil, unexpected(err)
+	}
+	data, mac := r.buffer[:size], r.buffer[size:]
+	i := slices.IndexFunc(r.chains, func(c *chain) bool { return hmac.Equal(c.next(data), mac) })
+	if i < 0 {
+		return nil, ErrProof
+	}
+	r.chains = r.chains[i : i+1]
+	return data, nil
+}
+
+func (r *frameReader) Read(p []byte) (n int, err error) {
+	if len(r.rest) == 0 {
+		r.rest, err = r.next(maxFrameSize)
+	}
+	n = copy(p, r.rest)
+	r.rest = r.rest[n:]
+	return n, err
+}

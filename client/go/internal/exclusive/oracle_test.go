@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: MIT
+
+package exclusive
+
+// This file judges a history of the simulation. It excuses only what docs/guarantees.md lists.
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// A write extends the entries of a key, which are the chain of its predecessors.
+type write struct {
+	previous *write
+	length   int
+	at       time.Duration
+	member   *member
+	isFinal  bool // the key has it in the end
+	hasDied  bool // with a member
+	isHidden bool // that member was one of two holders, so nobody can report it
+}
+
+func (w *write) includes(other *write) bool {
+	for w != nil && w.length > other.length {
+		w = w.previous
+	}
+	return w == other
+}
+
+// A history is what has happened to one key.
+type history struct {
+	writes      []*write
+	reportedAt  time.Duration // by the last reset or conflict
+	availableAt time.Duration
+	isSplit     bool // it was reset for a good reason while another member had it
+}
+
+func (w *world) trace(words ...any) {
+	if *isTraced {
+		fmt.Println(w.now.Round(time.Millisecond), words)
+	}
+}
+
+func numbersOf(keys Set) (numbers []int) {
+	for key := range keyCount {
+		if keys.Contains(positionOf(key)) {
+			numbers = append(numbers, key)
+		}
+	}
+	return numbers
+}
+
+func (w *world) check(isRight bool, text string) {
+	if !isRight && !w.errors[text] {
+		w.trace("ERROR:", text)
+		w.errors[text] = true
+	}
+}
+
+func (w *world) living() []*member {
+	return slices.DeleteFunc(slices.Clone(w.members), func(m *member) bool { return m.isDead })
+}
+
+func (w *world) holding(key int) []*member {
+	return slices.DeleteFunc(w.living(), func(m *member) bool { return !m.holds(key) })
+}
+
+func (m *member) keeps(key int) bool {
+	return m.machine.kept.Contains(positionOf(key)) || m.machine.arriving().Contains(positionOf(key))
+}
+
+// checkReset follows a step in which the member has begun to hold a key.
+func (m *member) checkReset(key int) {
+	h, position := &m.histories[key], positionOf(key)
+	isCrash := slices.ContainsFunc(m.machine.missing, func(g missing) bool { return g.reason == Crash && g.keys.Contains(position) })
+	for _, other := range m.living() {
+		if other == m || !other.keeps(key) && !other.machine.expected().Contains(position) {
+			continue
+		}
+		listed := m.view.find(other.Name)
+		mayBeSilent := isCrash && m.now-m.lacksSince[key] >= limit
+		if m.hasFaults && (listed.State != Running || listed.IsJoining || mayBeSilent) {
+			h.isSplit = true
+		}
+		m.check(h.isSplit || !other.holds(key), "a key is reset while a running member holds it")
+	}
+}
+
+// die notes the writes that end with the member. It returns whether no other member has some of them.
+func (m *member) die() (hadOnlyCopy bool) {
+	m.isDead = true
+	for key, last := range m.entries {
+		if !m.keeps(key) {
+			continue
+		}
+		isElsewhere := func(o *member) bool { return o.keeps(key) && o.entries[key].includes(last) }
+		hadOnlyCopy = hadOnlyCopy || last != nil && m.holds(key) && !slices.ContainsFunc(m.living(), isElsewhere)
+		for w := last; w != nil; w = w.previous {
+			w.hasDied, w.isHidden = true, w.isHidden || m.histories[key].isSplit
+		}
+	}
+	return hadOnlyCopy
+}
+
+func (w *world) watchAvailability() {
+	for key := range keyCount {
+		owner, h := w.owner(w.tables[0], key, false), &w.histories[key]
+		isExcused := key == w.badKey || key == w.hugeKey || key == w.busyKey || owner.isDead || owner.isolatedEnd > w.now
+		if isExcused || owner.holds(key) || h.availableAt == 0 {
+			h.availableAt = w.now
+		}
+		w.check(w.now-h.availableAt <= w.patience, "a key is unavailable for too long")
+	}
+	if w.now+4*hop < w.repairAt {
+		w.after(4*hop, nil, w.watchAvailability)
+	}
+}
+
+func (w *world) isSettled() bool {
+	for key := range keyCount {
+		if !slices.Equal(w.holding(key), []*member{w.owner(w.tables[0], key, false)}) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(w.living(), func(m *member) bool {
+		return !m.machine.IsSettled() || len(m.machine.cleanups) > 0 || !m.isServing() || m.machine.Problem().Cause != "" && !w.hasFaults
+	})
+}
+
+func (w *world) judge() {
+	if !w.isSettled() {
+		w.check(len(w.living()) == 0 && w.hasFaults, "the group has not settled")
+		return
+	}
+	for key := range keyCount {
+		for final := w.holding(key)[0].entries[key]; final != nil; final = final.previous {
+			final.isFinal = true
+		}
+		for _, each := range w.histories[key].writes {
+			if !each.isFinal {
+				w.judgeLoss(&w.histories[key], each)
+			}
+		}
+	}
+	for _, m := range w.living() {
+		w.check(m.machine.Ready() == nil || w.tables[0][m.ID].member != m, "a sound member is not ready")
+		for key, last := range m.entries {
+			w.check(last == nil || m.holds(key) || len(m.machine.arrivals) > 0, "entries are left behind")
+		}
+	}
+}
+
+func (w *world) judgeLoss(h *history, lost *write) {
+	isFork := func(other *write) bool { return !other.includes(lost) && !lost.includes(other) }
+	w.check(w.hasFaults && !w.losesNothing && (lost.hasDied || h.isSplit && slices.ContainsFunc(h.writes, isFork)), "a write is lost")
+	w.check(h.reportedAt >= lost.at || lost.isHidden, "nothing has reported a lost write")
+	w.check(!w.hasOneVictim || lost.member.wasFailed || lost.includes(h.writes[0]), "a returning member has erased a write of its successor")
+}
