@@ -245,7 +245,9 @@ func (m *Machine) entriesReplied(p *peer, message *Message, reply Reply) {
 		m.copyReplied(p, message, reply)
 		return
 	}
-	if reply != OK && t.obstacle == Rejected {
+	if reply == Gone && t.obstacle == Rejected {
+		t.obstacle = Declined // a smaller transfer would not help
+	} else if reply != OK && t.obstacle == Rejected {
 		t.obstacle = Interrupted
 	}
 	switch {

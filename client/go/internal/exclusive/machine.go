@@ -92,9 +92,10 @@ type Machine struct {
 
 	usesNotedAt time.Duration
 
-	peers    []*peer
-	byName   map[Name]*peer
-	arrivals []*Arrival // including the complete copies
+	peers     []*peer
+	byName    map[Name]*peer
+	arrivals  []*Arrival    // including the complete copies
+	receiveAt time.Duration // no transfer begins before
 
 	search
 	joining
@@ -237,10 +238,12 @@ func (m *Machine) Step(now time.Duration) time.Duration {
 
 // advance restarts the timers that count only while the member runs and follows its group.
 func (m *Machine) advance(now time.Duration) {
-	wasPaused := now-m.now > m.window
+	wasPaused := m.now != 0 && now-m.now > m.window
 	m.now = now
 	if wasPaused {
-		m.takenAt = now
+		// It may have been listed as failed, so the senders of buffered transfers may be serving their keys again.
+		m.cancel(func(a *Arrival) bool { return a.kind == Transfer })
+		m.receiveAt, m.takenAt = now+m.interval, now
 		for _, p := range m.peers {
 			p.out.silentSince, p.seenAt = now, now
 			p.out.isAccepted, p.out.withdrawn = false, m.nextNumber() // the peer may be gone by now

@@ -77,6 +77,7 @@ func (m *member) repair() {
 		m.check(m.machine.Ready() != nil && m.life.Fields().Problem != "", "a canary does not report its fault")
 	}
 	m.isBroken, m.isolatedEnd = false, 0
+	m.write() // a renewal tells a standby that it is listed by now
 }
 
 // publish writes the lifecycle's fields if they have changed.
@@ -352,7 +353,8 @@ func (m *member) Busy(keys Set) (busy Set) {
 
 func (m *member) Clear(c *Cleanup) {
 	m.trace(m.addr, "clears", numbersOf(c.Ranges), c.Reason)
-	m.check(c.Reason == "" || c.Reason == NewGroup || m.hasFaults || m.mayConflict && c.Reason == Conflict, "a needless reset or conflict")
+	isHarmless := c.Reason == Conflict || len(numbersOf(c.Ranges)) == 0 // a transfer without entries leaves no spares
+	m.check(c.Reason == "" || c.Reason == NewGroup || m.hasFaults || m.mayConflict && isHarmless, "a needless reset or conflict")
 	m.after(max(m.blockedEnd-m.now, m.delay()/4), m.watcher, func() {
 		for key := range keyCount {
 			if !c.Has(positionOf(key)) {

@@ -100,7 +100,7 @@ func (m *Machine) Begin(now time.Duration, t *Ticket) (*Arrival, Reply) {
 		return m.beginVersion1(p, t)
 	case t.Echo != p.ownNonce || t.Number <= p.in.begun:
 		return nil, Gone
-	case t.Kind == Transfer && len(p.in.expected) == 0, t.Kind == Sample && !m.isOnTrial:
+	case t.Kind == Transfer && (len(p.in.expected) == 0 || now < m.receiveAt), t.Kind == Sample && !m.isOnTrial:
 		return nil, Gone
 	case t.Kind == Transfer:
 		return m.beginTransfer(p, t, t.Labels)
@@ -118,6 +118,8 @@ func (m *Machine) beginVersion1(p *peer, t *Ticket) (*Arrival, Reply) {
 		return nil, Gone
 	case t.Number == p.in.ended:
 		return nil, OK
+	case m.now < m.receiveAt:
+		return nil, Retry
 	}
 	return m.beginTransfer(p, t, labelAll(t.Ranges, Label{Born: m.tick(), Cut: Infinite, IsHeld: true}))
 }

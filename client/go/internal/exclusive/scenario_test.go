@@ -79,6 +79,7 @@ var (
 		"old canary": {prepare: startOldCanary, lasts: 3 * limit, mayFailRequests: true},
 		"forgotten":  {founders: 2, prepare: leaveWithoutListedPeers, lasts: limit},
 		"reborn":     {founders: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
+		"frozen":     {founders: 1, prepare: freezeReceiver, lasts: 6 * limit, hasFaults: true, losesNothing: true},
 		"dodge":      {prepare: dodge, lasts: 5 * limit, mayFailRequests: true},
 		"no outcome": {prepare: loseOutcome, lasts: 4 * limit, mayFailRequests: true, mayConflict: true},
 		"crash":      {prepare: crash, lasts: limit, patience: limit / 5, hasFaults: true},
@@ -107,6 +108,23 @@ func blockReceiver(w *world) {
 	w.members[0].blockedEnd = w.now + 6*limit
 	w.pinAll(w.members[0])
 	w.after(limit/5, nil, func() { w.pinAll(w.members[1]) })
+}
+
+// freezeReceiver lets a joiner's lease expire while its first transfer is on the way.
+func freezeReceiver(w *world) {
+	giver, m := w.members[0], w.start(w.ids[1])
+	w.pinAll(m)
+	var poll func()
+	poll = func() {
+		if len(giver.machine.sending()) == 0 {
+			w.after(hop/10, nil, poll)
+			return
+		}
+		m.pauseEnd = w.endOfFault(ttl + limit)
+		m.expire(ttl, ttl+limit)
+		w.after(ttl, nil, func() { w.cutLink(giver, m, 2*limit) }) // so that no newer transfer overtakes it
+	}
+	poll()
 }
 
 func startOldCanary(w *world) { w.startAs(w.ids[len(w.ids)-1], Version1, "").isBroken = true }
