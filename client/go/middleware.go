@@ -70,7 +70,7 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // Other requests get the status 421 with the header "Regfast-Misdirected: 1", and a [Transport] repeats
 // them at the owner. A member that cannot find the owner, as before its first copy, answers 503.
 // A request that has reached next may finish, even if its key moves. It counts for [Registration.Served].
-// Its response never has that header, so that nobody repeats it.
+// If it has a key, its response never has that header, so that nobody repeats it.
 //
 // With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it accepts
 // text/event-stream, or asks for an upgrade to a protocol other than HTTP/2 and TLS. If a handler goes on after its key
@@ -95,6 +95,7 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			defer admission.Release()
 			if err == nil {
 				member.Served(key, 1)
+				w = admittedWriter{w}
 			}
 			if admission.request != nil {
 				defer interruptAfterMove(r.Context(), w, admission.request.isStream, member.exclusive.grace)()
@@ -103,7 +104,7 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 		// The replies name no address, since a proxy may pass them to a visitor.
 		switch {
 		case err == nil:
-			next.ServeHTTP(admittedWriter{w}, r)
+			next.ServeHTTP(w, r)
 		case errors.Is(err, errKeyTooLong):
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		case isNotOwner(err):

@@ -95,11 +95,8 @@ func TestRefusedRequestIsRepeatedAtTheNewOwner(t *testing.T) {
 func TestWhichRefusalsAreRepeated(t *testing.T) {
 	s := newSite(t)
 	var count, refusals atomic.Int64
-	var isRelayed atomic.Bool
+	key := "" // without one, the handler may refuse by itself
 	s.serve("a", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !isRelayed.Load() { // it plays the middleware
-			w = w.(interface{ Unwrap() http.ResponseWriter }).Unwrap()
-		}
 		if count.Add(1) <= refusals.Load() {
 			w.Header().Set("Regfast-Misdirected", r.Header.Get("Mark"))
 			w.WriteHeader(http.StatusMisdirectedRequest)
@@ -109,7 +106,7 @@ func TestWhichRefusalsAreRepeated(t *testing.T) {
 	fetch := func(mark string, n int64) string {
 		count.Store(0)
 		refusals.Store(n)
-		request := s.request("POST", "", strings.NewReader("body"))
+		request := s.request("POST", key, strings.NewReader("body"))
 		request.Header.Set("Mark", mark)
 		return fmt.Sprint(s.fetch(request), " after ", count.Load())
 	}
@@ -120,7 +117,7 @@ func TestWhichRefusalsAreRepeated(t *testing.T) {
 	s.transport = &regfast.Transport{Watch: Must(s.Client().Watch("web")), Key: keyOf}
 	wantPrefix(t, fetch("1", 20), "421")
 
-	isRelayed.Store(true) // the handler has run, and passes on the refusal of a later hop
+	key = "key" // the handler has run, and passes on the refusal of a later hop
 	wantPrefix(t, fetch("1", 3), "421 <nil> after 1")
 }
 

@@ -197,7 +197,7 @@ def test_a_fault_during_a_transfer_is_reported(repeat, fault, role, group, langu
         if fault is partition:  # it keeps writing on the sender's side
             counters.send(host=sender.host)
         receiver = counters.launch("b")
-        sender.wait_for("pack ")
+        sender.wait_for(r"(?s)pack .*pack ")  # the first is the sample
         time.sleep(0.3)  # of more than two seconds
         fault(counters, sender if role == "sender" else receiver)
         alive = [member for member in (sender, receiver) if member.running()]
@@ -217,7 +217,7 @@ def test_a_fault_during_a_transfer_is_reported(repeat, fault, role, group, langu
         lost, unreported = lost_writes(requests), unreported_losses(requests, resets)
         print(f"result: {len(lost)} keys lost writes, {len(set().union(*(reset.keys for reset in resets)))} were reset "
               f"({' '.join(sorted({reset.reason for reset in resets}))}), {len(unreported)} losses were not reported")
-        assert lost and not unreported
+        assert bool(lost) == (role == "sender") and not unreported
     repeat(scenario, has_hosts=fault is partition, languages=[language], TTL="3s", LIMIT="6s", TIMEOUT="1s", **GROUPS[group][1])
 
 
@@ -234,7 +234,8 @@ def test_tls_and_a_change_of_the_secret(repeat, languages, group):
         counters.stop(new)
         assert_nothing_is_lost(counters)
         counters.stop(old)
-        assert stats(old) == stats(new) == {"Sent": 1, "Received": 1, "Failed": 0, "Resets": 0, "Refused": 0}
+        assert stats(old)["Sent"] == stats(new)["Received"] > 0 and stats(new)["Sent"] == stats(old)["Received"] > 0
+        assert not any(stats(member)[name] for member in (old, new) for name in ("Failed", "Resets", "Refused", "Conflicts"))
     repeat(scenario, languages=languages, LIMIT=LONG_LIMIT, **GROUPS[group][1])
 
 
@@ -242,16 +243,15 @@ def test_tls_and_a_change_of_the_secret(repeat, languages, group):
 @pytest.mark.parametrize("language", ["go", pytest.param("java", marks=full)])
 def test_members_with_different_secrets_take_nothing_from_each_other(repeat, language, group, secret):
     def scenario(counters):
-        a, = counters.start("a")
-        b, = counters.start("b", HANDOVER_SECRET=secret, LIMIT="2s")
-        a.wait_for("does not take its keys.* reply=denied")
-        b.wait_for("refused.* no proof of the group's secret")
-        b.wait_for("reset .* timeout")
-        b.terminate()
-        assert b.wait() == 1 and "without handing over all keys" in b.log()
-        until(lambda: counters.listing(b)["reason"] == "crashed", "it is listed as crashed")
-        counters.stop(a)
-        assert stats(a)["Refused"] > 0 and stats(b)["Failed"] == 1
+        a, = counters.start("a", LIMIT="2s")
+        b = counters.launch("b", HANDOVER_SECRET=secret)
+        b.wait_for("denied: a does not accept")
+        a.wait_for("refused.* no proof of the group's secret")
+        a.terminate()
+        assert a.wait() == 1 and "without handing over all keys" in a.log()
+        until(lambda: counters.listing(a)["reason"] == "crashed", "it is listed as crashed")
+        counters.stop(b)
+        assert stats(a)["Refused"] > 0 and stats(a)["Failed"] == 1
         assert (stats(a)["Resets"], stats(a)["Received"], stats(b)["Received"]) == (0, 0, 0)
     repeat(scenario, languages=[language], DRAIN_DELAY="100ms", **GROUPS[group][1])
 

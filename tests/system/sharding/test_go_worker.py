@@ -135,7 +135,13 @@ def test_it_passes_its_probe_with_the_arguments_and_variables_of_the_manifest(cl
     probe = re.search(r"httpGet: {path: /(\w+), port: (\d+)}", manifest)
     worker.addr = f"{cluster.ip}:{probe[2]}"
     until(lambda: get(worker, probe[1])[0] == 200, "the probe passes")
-    assert count(worker, "alice") == "w1 1"
+    assert until(lambda: get(worker, "alice")[0] == 200)
+
+    addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+    canary = cluster.start(program, "w2", addr, registry.addr, env=env | {"HANDOVER_SECRET": SECRET.upper()})
+    canary.addr = addr
+    canary.wait_for("denied: w1")
+    assert (get(canary, probe[1])[0], count(worker, "alice")) == (503, "w1 2")
 
 
 def test_workers_that_disagree_forward_once(cluster, start):

@@ -79,7 +79,7 @@ func (c *counts) drop(keys regfast.Keys) {
 }
 
 // route sends a visitor's request to the owner of its key. Forwarded requests and transfers are served here.
-func route(here http.Handler, toOwner http.RoundTripper) http.HandlerFunc {
+func route(here http.Handler, toOwner http.RoundTripper, ready func() error) http.HandlerFunc {
 	forward := &httputil.ReverseProxy{Transport: toOwner, Rewrite: func(r *httputil.ProxyRequest) {
 		r.Out.URL.Scheme, r.Out.URL.Host = "http", "workers"
 		r.Out.Header.Set("Worker-Hop", "1")
@@ -91,6 +91,9 @@ func route(here http.Handler, toOwner http.RoundTripper) http.HandlerFunc {
 	}}
 	return func(out http.ResponseWriter, r *http.Request) {
 		switch isValid := validPath.MatchString(r.URL.Path); {
+		case r.URL.Path == "/ready" && ready() != nil:
+			http.Error(out, "this worker does not have its keys; see its log", http.StatusServiceUnavailable)
+		case r.URL.Path == "/ready": // the probe of kubernetes.yaml passes
 		case isValid && r.Header.Get("Worker-Hop") == "":
 			body, err := io.ReadAll(http.MaxBytesReader(out, r.Body, 1<<20)) // kept to repeat a refused request
 			if err != nil {
@@ -125,7 +128,7 @@ func serve(stopping context.Context, c *counts, listener net.Listener, registrie
 	if err != nil {
 		return err
 	}
-	server := http.Server{Handler: route(regfast.Middleware(member, keyOf, c), &regfast.Transport{Watch: watch, Key: keyOf})}
+	server := http.Server{Handler: route(regfast.Middleware(member, keyOf, c), &regfast.Transport{Watch: watch, Key: keyOf}, member.Ready)}
 	go server.Serve(listener)
 	<-stopping.Done()
 	return errors.Join(member.Shutdown(context.Background()), server.Shutdown(context.Background()))
@@ -135,8 +138,7 @@ func main() {
 	if len(os.Args) != 4 {
 		log.Fatal("usage: worker ID HOST:PORT REGISTRY:9800[,REGISTRY:9800...]")
 	}
-	stopping, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
+	stopping, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	listener, err := net.Listen("tcp", os.Args[2])
 	if err == nil {
 		err = serve(stopping, &counts{id: os.Args[1], byKey: map[string]int{}}, listener, os.Args[3])

@@ -208,6 +208,7 @@ func plainArcs(from, to *Ring) iter.Seq[Arc] {
 
 // Table lists the longest arcs that have one owner: the last Position of each, and its member.
 func (r *Ring) Table() (lasts []uint64, owners []int32) {
+	lasts, owners = make([]uint64, 0, r.weight+1), make([]int32, 0, r.weight+1) // about one arc for each point
 	for a := range Arcs(r, r) {
 		if r.points != nil && a.Last != math.MaxUint64 {
 			a.Last &^= memberMask // a point of crc32 has no bits there
