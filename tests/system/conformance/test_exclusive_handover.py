@@ -379,7 +379,7 @@ def test_a_newcomer_passes_its_trial_and_takes_each_key_separately(cluster, prog
     new.launch()
     offer = new.await_offer(lambda offer: "sample" in offer.flags)
     new.await_problem("unanswered")
-    assert (new.listing()["state"], new.listing()["in_ring"], new.is_ready()) == ("unhealthy", False, False)
+    assert (new.listing()["health"], new.listing()["in_ring"], new.is_ready()) == ("unhealthy", False, False)
     assert send(new.addr, dataclasses.replace(new.message("offer", 1, ALL, version=1), sender=("old", 1)).encode()) == "invalid"
     assert new.send("sample", 1, ALL, (KEYS[0], 9), echo=offer.nonce) == "ok"
     until(lambda: new.listing()["in_ring"], "the member takes its weight")

@@ -69,7 +69,7 @@ def test_an_event_stream_ends_at_once_and_keys_move_below_a_context_path(cluster
 
 
 @pytest.mark.full
-def test_a_silent_client_costs_nothing_and_a_stuck_request_only_its_key(cluster, registry, start):
+def test_a_silent_client_costs_nothing_and_a_stuck_request_delays_only_its_key(cluster, registry, start):
     a = start("a")
     assert [add(a, key) for key in KEYS] == [1] * len(KEYS)
     begin(cluster, a, "key-0", "stuck", "Content-Length: 0")
@@ -77,10 +77,11 @@ def test_a_silent_client_costs_nothing_and_a_stuck_request_only_its_key(cluster,
     begin(cluster, a, "key-2", "follow", "Content-Length: 0")
     b = start("b")
     registry.regfast("drain", GROUP, "a")
-    assert [add(b, key) for key in KEYS] == [1] + [2] * (len(KEYS) - 1)
+    assert [add(b, key) for key in KEYS[1:]] == [2] * (len(KEYS) - 1)
+    a.wait_for("has a problem: busy: ")
     registry.regfast("undrain", GROUP, "a")
     b.stop()
-    assert [add(a, key) for key in KEYS[1:]] == [3] * (len(KEYS) - 1)
+    assert [add(a, key) for key in KEYS] == [2] + [3] * (len(KEYS) - 1)
 
 
 def test_waiting_requests_leave_a_thread_for_their_transfer(cluster, registry, start):

@@ -3,8 +3,8 @@ package regfast;
 
 /**
  * The permission to serve one request for a key. With the {@link Exclusive} handover, the key stays
- * at this member until the admission is closed. If it is still open half the handover timeout after
- * the key had to move, the key's state is lost. Other keys are not affected.
+ * at this member until the admission is closed. From when the key has to move until then, it is
+ * unavailable. Other keys are not affected.
  *
  * <p>Any thread may use it. Actions run on a thread of the client, each at most once, and none
  * starts after {@link #close}.

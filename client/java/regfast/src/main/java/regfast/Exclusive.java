@@ -12,9 +12,9 @@ import regfast.internal.exclusive.HttpSender;
 
 /**
  * Configures the exclusive handover of docs/reference/exclusive-handover.md. A member then serves
- * only the keys that it holds, and sends their entries to the next owner when the ring changes.
- * Unless a member fails or the handover timeout passes, at most one member holds a key, with all
- * its acknowledged writes. The group may mix members in Java, Go, Python and C.
+ * only the keys that it holds, and sends their entries to the next owner when the ring changes. It
+ * deletes them only when that member has taken them. docs/guarantees.md lists the ways in which
+ * state can be lost. The group may mix members in Java, Go, Python and C.
  *
  * <p>Pass it to {@link Service.Builder#exclusive}. Serve requests through {@link
  * regfast.http.OwnershipHandler}, the interceptor of regfast-grpc, or {@link
@@ -22,27 +22,32 @@ import regfast.internal.exclusive.HttpSender;
  *
  * <p>Those need the registration before the server can start. So register with {@link
  * Service.Builder#startUnhealthy}, and call {@link Registration#setHealthy} once the server runs.
- * Otherwise a start that takes longer than the handover timeout costs the state of the member's
- * keys.
+ * The member then passes a trial, and takes its keys.
  */
 public final class Exclusive {
     /**
      * The state of the application, as entries with a key and a value. Except for {@link #pack},
      * the methods are called one at a time, while requests for other keys go on. None of them may
-     * close the registration. Their threads are interrupted only when the client is closed.
+     * close the registration. Their threads are interrupted only when the client is closed. After
+     * an exception or an error in one, only its keys wait until a repetition succeeds.
      */
     public interface Store {
         /**
          * Adds all entries of the keys to a sink. A key may have many entries. Calls may be
          * concurrent. The sink blocks while the receiver is behind, so hold no lock meanwhile that
-         * requests or the other methods need. After an exception the message is repeated.
+         * requests or the other methods need.
+         *
+         * <p>It must not delete the entries. Requests for the keys go on during a {@linkplain
+         * Keys#isCopy copy}, and resume when a transfer is aborted. A transfer starts again if
+         * nothing is added for the handover timeout.
          */
         void pack(Keys keys, Sink sink) throws IOException;
 
         /**
          * Stores an entry, and may keep both arrays. The old entries of its key have been dropped,
          * and the new ones arrive in the order in which they were packed. After an exception the
-         * message is repeated.
+         * key stays with its sender, which tries again. A new member installs and drops a few
+         * entries as a trial.
          */
         void install(byte[] key, byte[] value) throws IOException;
 
@@ -57,6 +62,44 @@ public final class Exclusive {
          * from elsewhere. After an exception, the keys are dropped and reset again.
          */
         default void reset(Keys keys, Reason reason) {}
+
+        /**
+         * Learns that the entries of keys may lack acknowledged writes, because another member may
+         * have served them too. The entries are kept, and the reason is {@code CONFLICT}.
+         *
+         * <p>If the store overrides {@link #reset}, the default drops and resets the keys. So
+         * override this method too if outdated entries are better than none.
+         */
+        default void conflict(Keys keys, Reason reason) {
+            if (overridesReset(this)) {
+                drop(keys);
+                reset(keys, reason);
+            }
+        }
+    }
+
+    /**
+     * A store without entries to move, such as the cache of a database. It drops keys whenever they
+     * have moved on and before a conflict, and its member loses nothing by leaving.
+     */
+    public interface StatelessStore extends Store {
+        /** Adds nothing. Do not override it. */
+        @Override
+        default void pack(Keys keys, Sink sink) {}
+
+        /** Refuses the entry, which therefore stays with its sender. */
+        @Override
+        default void install(byte[] key, byte[] value) throws IOException {
+            throw new IOException(
+                    "this member is stateless; override install to discard entries if that is"
+                            + " intended");
+        }
+
+        /** Resets the keys, which have been dropped. */
+        @Override
+        default void conflict(Keys keys, Reason reason) {
+            reset(keys, reason);
+        }
     }
 
     /** Takes the entries of one message, from one thread at a time. It keeps no array. */
@@ -66,8 +109,8 @@ public final class Exclusive {
          * Adds an entry.
          *
          * @param key up to 65264 bytes
-         * @param value up to 16 MiB
-         * @throws IOException if the entry is too large, or the message has failed or is obsolete
+         * @param value up to 16 MiB; a key with a larger one stays at this member
+         * @throws IOException if the message has failed, is obsolete, or needs no more entries
          */
         void add(byte[] key, byte[] value) throws IOException;
 
@@ -77,7 +120,7 @@ public final class Exclusive {
         }
     }
 
-    /** Why keys start without entries. */
+    /** Why keys start without entries, or may lack writes. */
     public enum Reason {
         /** This member has founded the group. */
         NEW_GROUP,
@@ -98,7 +141,8 @@ public final class Exclusive {
     public interface Sender {
         /**
          * Passes a message to {@link Registration#receive} of the member at an address, and returns
-         * its reply. It must end when its thread is interrupted.
+         * its reply. It must end when its thread is interrupted. Calls are concurrent, also for one
+         * address. It should not limit the total time of a message.
          */
         String send(String group, String address, Message message)
                 throws IOException, InterruptedException;
@@ -116,6 +160,7 @@ public final class Exclusive {
     private final Store store;
     private final List<String> secrets;
     private final boolean firstCopy;
+    private final boolean refuseVersion1;
     private final Sender sender;
 
     private Exclusive(Builder builder) {
@@ -125,10 +170,20 @@ public final class Exclusive {
                         ? List.of(builder.secret)
                         : List.of(builder.secret, builder.secondSecret);
         firstCopy = builder.firstCopy;
+        refuseVersion1 = builder.refuseVersion1;
         sender =
                 builder.sender != null
                         ? builder.sender
                         : new HttpSender(builder.tls, builder.contextPath);
+    }
+
+    private static boolean overridesReset(Store store) {
+        try {
+            return store.getClass().getMethod("reset", Keys.class, Reason.class).getDeclaringClass()
+                    != Store.class;
+        } catch (NoSuchMethodException withoutReflection) {
+            return true; // the store may rely on hearing of every loss
+        }
     }
 
     /** Starts a configuration for the state of an application. */
@@ -151,6 +206,21 @@ public final class Exclusive {
         return firstCopy;
     }
 
+    /** Returns whether the member refuses to exchange keys with members of regfast 0.2. */
+    public boolean refuseVersion1() {
+        return refuseVersion1;
+    }
+
+    /** Returns a builder with these settings, in which the transport is set as a sender. */
+    public Builder toBuilder() {
+        return builder(store)
+                .secret(secrets.get(0))
+                .secondSecret(secrets.size() > 1 ? secrets.get(1) : "")
+                .firstCopy(firstCopy)
+                .refuseVersion1(refuseVersion1)
+                .sender(sender);
+    }
+
     /** Returns the transport, which is HTTP unless another one was set. */
     public Sender sender() {
         return sender;
@@ -162,6 +232,7 @@ public final class Exclusive {
         private String secret = "";
         private String secondSecret = "";
         private boolean firstCopy;
+        private boolean refuseVersion1;
         private SSLContext tls;
         private String contextPath = "";
         private Sender sender;
@@ -193,6 +264,15 @@ public final class Exclusive {
          */
         public Builder firstCopy(boolean firstCopy) {
             this.firstCopy = firstCopy;
+            return this;
+        }
+
+        /**
+         * Refuses to exchange keys with members of regfast 0.2, whose protocol does not
+         * authenticate receivers. Set it once the group has no such member.
+         */
+        public Builder refuseVersion1(boolean refuseVersion1) {
+            this.refuseVersion1 = refuseVersion1;
             return this;
         }
 

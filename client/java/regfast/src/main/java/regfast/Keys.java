@@ -12,4 +12,12 @@ public interface Keys {
     default boolean includes(String key) {
         return includes(key.getBytes(UTF_8));
     }
+
+    /**
+     * Returns whether {@link Exclusive.Store#pack} is called for a first copy or a trial. Requests
+     * for the keys then go on.
+     */
+    default boolean isCopy() {
+        return false;
+    }
 }

@@ -39,7 +39,11 @@ public final class RegfastException extends RuntimeException {
         /** A request was ended because its key is moving to another member. */
         KEY_MOVED,
         /** The object or its client has been closed. */
-        CLOSED
+        CLOSED,
+        /** An exclusive member has not received its keys yet, or has left. */
+        NOT_READY,
+        /** An exclusive member has left, and no other member has taken some of its keys. */
+        STATE_LOST
     }
 
     /** The kind of this failure. */

@@ -20,8 +20,9 @@ public interface Registration extends AutoCloseable {
 
     /**
      * Completes when the member is registered with its latest weight and health. It does not wait
-     * for the transfers of a handover. The future has no time limit, and may be canceled. It fails
-     * if the registration has ended, or the registries refuse it.
+     * for the transfers of a handover, nor for a trial: see {@link #readinessError}. The future has
+     * no time limit, and may be canceled. It fails if the registration has ended, or the registries
+     * refuse it.
      */
     CompletableFuture<Void> registered();
 
@@ -31,6 +32,17 @@ public interface Registration extends AutoCloseable {
      * weight, the code is {@code LIMIT}, but the member stays registered with its previous weight.
      */
     Optional<RegfastException> error();
+
+    /**
+     * Returns why an exclusive member is not ready, with the code {@code NOT_READY}. It is ready
+     * once it has founded its group or has received its keys, and from then on until it has left,
+     * also while no registry is reachable. Use it for a readiness probe, so that a broken
+     * deployment stops. Never pass it to {@link #setUnhealthy}, because an unhealthy member gets no
+     * keys.
+     *
+     * @throws IllegalStateException without the {@link Exclusive} handover
+     */
+    Optional<RegfastException> readinessError();
 
     /**
      * Calls a listener after {@link #error} may have changed. Its calls do not overlap, and several
@@ -120,7 +132,11 @@ public interface Registration extends AutoCloseable {
     /**
      * Takes one message of the exclusive handover from another member, and returns the reply. Call
      * it only for a {@linkplain Exclusive.Sender transport} of your own. It blocks until the
-     * entries are installed, and interrupts a read that goes beyond the handover timeout.
+     * entries are installed, so calls must be able to run concurrently.
+     *
+     * <p>Reads of the message must end when their thread is interrupted. That happens after the
+     * handover timeout without progress, and to the oldest of more than 16 messages that have not
+     * proved the secret. Do not wait for the rest of the message afterwards.
      */
     String receive(InputStream message);
 
@@ -171,8 +187,9 @@ public interface Registration extends AutoCloseable {
      * may still list the member.
      *
      * <p>With the {@link Exclusive} handover it also waits until all keys have been handed over. It
-     * fails if that takes longer than the drain delay and twice the handover timeout, or if {@link
-     * #close} leaves keys behind.
+     * gives up when no member has taken a key for three times the handover timeout. It fails with
+     * {@code STATE_LOST} if keys were lost, also by {@link #close}, unless the whole group has
+     * ended.
      */
     CompletableFuture<Void> shutdown();
 

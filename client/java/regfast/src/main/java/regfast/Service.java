@@ -7,8 +7,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import regfast.internal.Checks;
-import regfast.internal.exclusive.ExclusiveHandover;
-import regfast.internal.lifecycle.Fields;
+import regfast.internal.exclusive.Metadata;
 import regfast.internal.ring.Placement;
 import regfast.internal.wire.ListedMember;
 
@@ -341,11 +340,7 @@ public final class Service {
             }
             Map<String, String> sent = new HashMap<>(metadata);
             sent.put(ListedMember.NEXT_WEIGHT_KEY, "65535");
-            String key = ExclusiveHandover.METADATA_KEY;
-            if (exclusive.isPresent() && sent.put(key, Fields.JOINING) != null) {
-                throw new IllegalArgumentException(
-                        "metadata '" + key + "': the library sets this key; remove it");
-            }
+            exclusive.ifPresent(options -> Metadata.reserve(options, sent));
             String suffix = ", with that of the handover,";
             Checks.range(
                     "the number of pairs in the metadata" + suffix,

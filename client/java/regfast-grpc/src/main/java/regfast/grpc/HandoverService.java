@@ -33,6 +33,8 @@ public final class HandoverService implements BindableService {
                     .setFullMethodName("regfast.v1.Handover/Transfer")
                     .build();
 
+    private static final int MAX_CHUNK_SIZE = 1 << 20;
+
     private final Registration member;
 
     /** Creates the service that receives messages for a member. */
@@ -55,7 +57,10 @@ public final class HandoverService implements BindableService {
                 .build();
     }
 
-    /** Receiving blocks, and must not occupy the executor that delivers its chunks. */
+    /**
+     * Receiving blocks, and must not occupy the executor that delivers its chunks. The member
+     * bounds these threads, by ending the oldest messages that have not proved the secret.
+     */
     private ServerCall.Listener<byte[]> start(ServerCall<byte[], byte[]> call) {
         Chunks chunks = new Chunks(call);
         Thread thread = new Thread(() -> receive(call, chunks), "regfast-transfer");
@@ -64,7 +69,9 @@ public final class HandoverService implements BindableService {
         return new ServerCall.Listener<>() {
             @Override
             public void onMessage(byte[] chunk) {
-                chunks.queue.add(Optional.of(chunk));
+                // A larger chunk ends the message, because the budget does not cover it.
+                chunks.queue.add(
+                        chunk.length <= MAX_CHUNK_SIZE ? Optional.of(chunk) : Optional.empty());
             }
 
             @Override

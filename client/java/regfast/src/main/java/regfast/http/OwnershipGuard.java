@@ -14,6 +14,7 @@ import regfast.Registration;
 import regfast.internal.Checks;
 import regfast.internal.exclusive.HttpSender;
 import regfast.internal.handover.Admissions;
+import regfast.internal.lease.LeasedRegistration;
 
 /**
  * The rules of an HTTP server that serves only its own keys, for use in any framework's filter.
@@ -88,7 +89,18 @@ public final class OwnershipGuard {
 
     /** Takes the body of a transfer, as {@link Registration#receive} does. It blocks. */
     public Reply receive(InputStream body) {
-        String word = member.receive(body);
+        return replyOf(member.receive(body));
+    }
+
+    /** Blocks only until a message with entries has proved the secret. */
+    CompletableFuture<Reply> receiveAsync(InputStream body) {
+        if (member instanceof LeasedRegistration leased) {
+            return leased.receiveBody(body).thenApply(reply -> replyOf(reply.word()));
+        }
+        return CompletableFuture.completedFuture(receive(body));
+    }
+
+    private static Reply replyOf(String word) {
         int status = regfast.internal.exclusive.Reply.of(word).httpStatus();
         return new Reply(status, Map.of("Content-Type", TEXT), word);
     }

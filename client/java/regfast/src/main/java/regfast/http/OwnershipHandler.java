@@ -7,6 +7,7 @@ import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpHandler;
 import java.io.IOException;
 import java.io.InputStream;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
 import regfast.Admission;
@@ -52,7 +53,7 @@ public final class OwnershipHandler implements HttpHandler {
     @Override
     public void handle(HttpExchange exchange) throws IOException {
         if (isTransfer(exchange)) {
-            reply(exchange, guard.receive(exchange.getRequestBody()));
+            receive(exchange);
             return;
         }
         String key = keyOf.apply(exchange);
@@ -66,7 +67,9 @@ public final class OwnershipHandler implements HttpHandler {
             admission = guard.admit(key.getBytes(UTF_8), header);
         } catch (RegfastException refused) {
             discardBody(exchange.getRequestBody());
-            reply(exchange, OwnershipGuard.refusal(refused));
+            try (exchange) {
+                write(exchange, OwnershipGuard.refusal(refused));
+            }
             return;
         }
         Interrupter interrupter = new Interrupter();
@@ -77,6 +80,53 @@ public final class OwnershipHandler implements HttpHandler {
             }
             admission.onOverdue(interrupter::cancel);
             next.handle(AdmittedExchanges.wrap(exchange));
+        } finally {
+            interrupter.exit();
+        }
+    }
+
+    /** Transfers go on in threads of the client, so that they never keep an offer waiting. */
+    private void receive(HttpExchange exchange) throws IOException {
+        CompletableFuture<OwnershipGuard.Reply> result =
+                guard.receiveAsync(exchange.getRequestBody());
+        if (result.isDone()) {
+            endMessage(exchange, result.join());
+            return;
+        }
+        var unused =
+                result.thenAccept(
+                        reply -> {
+                            try {
+                                endMessage(exchange, reply);
+                            } catch (IOException ignored) {
+                                // The sender repeats a message without a reply.
+                            }
+                        });
+    }
+
+    private static void endMessage(HttpExchange exchange, OwnershipGuard.Reply reply)
+            throws IOException {
+        if (reply.status() != 200) {
+            exchange.getResponseHeaders().set("Connection", "close");
+        }
+        try {
+            write(exchange, reply);
+            exchange.getResponseBody().flush();
+        } finally {
+            closeWithoutWaiting(exchange.getRequestBody());
+            exchange.close();
+        }
+    }
+
+    /** Closing a body reads its rest. With an interrupt, that closes the connection instead. */
+    private static void closeWithoutWaiting(InputStream body) {
+        Interrupter interrupter = new Interrupter();
+        try {
+            interrupter.enter();
+            interrupter.cancel();
+            body.close();
+        } catch (IOException unfinished) {
+            // Nothing more is wanted from this sender.
         } finally {
             interrupter.exit();
         }
@@ -104,17 +154,15 @@ public final class OwnershipHandler implements HttpHandler {
         }
     }
 
-    private static void reply(HttpExchange exchange, OwnershipGuard.Reply reply)
+    private static void write(HttpExchange exchange, OwnershipGuard.Reply reply)
             throws IOException {
-        try (exchange) {
-            reply.headers().forEach(exchange.getResponseHeaders()::set);
-            if (exchange.getRequestMethod().equals("HEAD")) {
-                exchange.sendResponseHeaders(reply.status(), -1);
-                return;
-            }
-            byte[] body = reply.body().getBytes(UTF_8);
-            exchange.sendResponseHeaders(reply.status(), body.length);
-            exchange.getResponseBody().write(body);
+        reply.headers().forEach(exchange.getResponseHeaders()::set);
+        if (exchange.getRequestMethod().equals("HEAD")) {
+            exchange.sendResponseHeaders(reply.status(), -1);
+            return;
         }
+        byte[] body = reply.body().getBytes(UTF_8);
+        exchange.sendResponseHeaders(reply.status(), body.length);
+        exchange.getResponseBody().write(body);
     }
 }

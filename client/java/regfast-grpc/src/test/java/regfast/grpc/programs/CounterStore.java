@@ -43,7 +43,7 @@ final class CounterStore implements Exclusive.Store {
 
     private void failOnce(String method) {
         if (failing.remove(method)) {
-            throw new IllegalStateException(method + " fails once");
+            throw new AssertionError(method + " fails once");
         }
     }
 
@@ -82,6 +82,11 @@ final class CounterStore implements Exclusive.Store {
             failOnce("drop");
         }
         entries.keySet().removeIf(keys::includes);
+    }
+
+    @Override
+    public void conflict(Keys keys, Exclusive.Reason reason) {
+        reset(keys, reason);
     }
 
     @Override

@@ -103,6 +103,7 @@ public final class Counters {
                 Exclusive.builder(store)
                         .secret(text("HANDOVER_SECRET"))
                         .secondSecret(text("SECOND_SECRET"))
+                        .refuseVersion1(isSet("REFUSE_VERSION_1"))
                         .firstCopy(isSet("FIRST_COPY"));
         Server server =
                 isSet("GRPC")
@@ -135,13 +136,15 @@ public final class Counters {
             server.stop();
             HandoverStats stats = member.handoverStats();
             System.out.println(
-                    "stats Sent:%d Received:%d Failed:%d Resets:%d Refused:%d"
+                    "stats Sent:%d Received:%d Failed:%d Resets:%d Refused:%d Conflicts:%d MessagesFailed:%d"
                             .formatted(
                                     stats.sent(),
                                     stats.received(),
                                     stats.failed(),
                                     stats.resets(),
-                                    stats.refused()));
+                                    stats.refused(),
+                                    stats.conflicts(),
+                                    stats.messagesFailed()));
         }
     }
 

@@ -65,7 +65,13 @@ final class HttpCounterServer implements Counters.Server {
                 contextPath + "/",
                 new OwnershipHandler(guard, this::keyOf, exchange -> serve(exchange, store)));
         server.createContext("/acquire/", exchange -> acquire(exchange, member));
+        server.createContext("/ready", exchange -> reportReadiness(exchange, member));
         server.start();
+    }
+
+    private static void reportReadiness(HttpExchange exchange, Registration member)
+            throws IOException {
+        exchange.sendResponseHeaders(member.readinessError().isEmpty() ? 200 : 503, -1);
     }
 
     /** Answers /acquire/ACCEPT/KEY without the guard. */

@@ -8,13 +8,13 @@ import regfast.internal.ring.Placement;
 /** A ring as a table that gives every position an owner. It never changes. */
 final class Arcs {
     /** The keys that one member owns. */
-    record Part(Peer owner, Ranges keys) {}
+    record Part(Listing owner, Ranges keys) {}
 
     /** Stands for an empty ring, for another placement, and for the lack of a next ring. */
     static final Arcs EMPTY = new Arcs(Placement.V2, List.of(), new long[0], new int[0]);
 
     private final Placement placement;
-    private final List<Peer> members;
+    private final List<Listing> members;
     private final long[] lasts;
     private final int[] owners;
 
@@ -22,7 +22,7 @@ final class Arcs {
      * Takes the last position of each arc, ascending up to the greatest position, and its owner as
      * an index in the members.
      */
-    Arcs(Placement placement, List<Peer> members, long[] lasts, int[] owners) {
+    Arcs(Placement placement, List<Listing> members, long[] lasts, int[] owners) {
         this.placement = placement;
         this.members = members;
         this.lasts = lasts;
@@ -33,12 +33,16 @@ final class Arcs {
         return placement;
     }
 
+    List<Listing> members() {
+        return members;
+    }
+
     boolean isEmpty() {
         return lasts.length == 0;
     }
 
     Ranges keysOf(Name name) {
-        int index = members.stream().map(Peer::name).toList().indexOf(name);
+        int index = members.stream().map(Listing::name).toList().indexOf(name);
         Ranges.Builder keys = new Ranges.Builder();
         for (int arc = 0; index >= 0 && arc < lasts.length; arc++) {
             if (owners[arc] == index) {

@@ -1,34 +1,43 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-/** A transfer or a copy whose entries are being installed, or else the reply to a message. */
+import java.util.HashSet;
+import java.util.Set;
+import regfast.internal.exclusive.Ticket.Kind;
+
+/** A message whose entries are being installed, or a complete copy. */
 final class Arrival {
-    final Ticket ticket;
+    /**
+     * Bounds the keys that a transfer leaves out for their entries. With more, nothing is taken,
+     * because each such key splits a range.
+     */
+    static final int MAX_FAILURES = 1024;
 
-    /** Is set if no entries are wanted, and the machine need not hear of the message again. */
-    final Reply reply;
+    final Kind kind;
+    final Peer sender;
+    final long number;
+    final Cleanup cleanup; // drops the old entries
+    Ranges keys; // whose entries are wanted
+    Labels labels = Labels.NONE; // of a transfer
+    Ranges beaten = Ranges.NONE; // the keys for which this member has the greater label
+    Ranges conflicts = Ranges.NONE; // the keys that may lack writes of the former entries
 
-    /** The keys whose entries are wanted. */
-    Ranges keys = Ranges.NONE;
+    final Set<Long> failed = new HashSet<>(); // positions
+    boolean hasEntries; // some have been installed
+    boolean hasInstallError;
 
-    /** Drops their old entries. */
-    Cleanup cleanup;
-
-    long deadline;
+    boolean isReading; // the host waits for the network, and not for the application
+    long progressAt;
     boolean isComplete;
     boolean isCanceled;
 
-    Arrival(Ticket ticket, Reply reply) {
-        this.ticket = ticket;
-        this.reply = reply;
-    }
-
-    boolean isCopy() {
-        return ticket.kind() == Ticket.Kind.COPY;
-    }
-
-    boolean isFrom(Name sender) {
-        return ticket.sender().equals(sender);
+    Arrival(Peer sender, Ticket ticket, Cleanup cleanup, long now) {
+        this.sender = sender;
+        this.cleanup = cleanup;
+        kind = ticket.kind;
+        number = ticket.number;
+        keys = cleanup.ranges();
+        progressAt = now;
     }
 
     /** Reports whether the old entries are gone. No entry may be installed before that. */
@@ -38,6 +47,33 @@ final class Arrival {
 
     /** Reports whether an entry should be installed. No cleanup may run between the two. */
     boolean wants(long position) {
-        return !isCanceled && keys.contains(position);
+        return !isCanceled
+                && failed.size() <= MAX_FAILURES
+                && !failed.contains(position)
+                && keys.contains(position);
+    }
+
+    /** Reports the result for a wanted entry. */
+    void installed(long now, long position, boolean isStored) {
+        progressAt = now;
+        if (isStored) {
+            hasEntries = true;
+        } else {
+            failed.add(position);
+            hasInstallError = true;
+        }
+    }
+
+    /** Reports the mark of an oversized entry. */
+    void skip(long position) {
+        if (kind != Kind.SAMPLE && wants(position)) {
+            failed.add(position);
+        }
+    }
+
+    /** Reports that the host begins or ceases to wait for the next bytes. */
+    void reading(long now, boolean isReading) {
+        this.isReading = isReading;
+        progressAt = now;
     }
 }

@@ -4,31 +4,17 @@ package regfast.internal.exclusive;
 import regfast.Exclusive.Reason;
 
 /**
- * Drops the entries of keys, and then resets them if it has a reason. It starts when their requests
- * have finished, and so have all earlier cleanups of these keys.
+ * Drops the entries of keys, and then resets them if it has a reason. With the reason CONFLICT it
+ * keeps the entries, and only reports them. It starts when their requests have finished, and so
+ * have all earlier cleanups of these keys. The keys are neither served nor sent until it has ended.
  */
 final class Cleanup {
-    static final long NEVER = Long.MAX_VALUE;
-
-    /** Is null unless the keys are reset. */
-    final Reason reason;
-
-    KeySet keys;
-
-    /** The keys that are held afterwards. */
-    Ranges holds = Ranges.NONE;
-
-    /** When it goes on without the keys whose requests still run. */
-    long waitsUntil = NEVER;
-
-    /** It only waits for the requests. */
-    boolean keepsEntries;
-
-    /** It has one key, whose request has ignored its cancellation. */
-    boolean isOverdue;
-
+    final KeySet keys;
+    final Reason reason; // may be null
+    boolean onlyWaits; // for the requests
     boolean isStarted;
     boolean isDone;
+    long startedAt;
 
     Cleanup(KeySet keys, Reason reason) {
         this.keys = keys;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import java.io.BufferedOutputStream;
 import java.io.IOException;
 import java.io.OutputStream;
 import regfast.Exclusive;
@@ -9,17 +8,16 @@ import regfast.internal.Interrupter;
 
 /**
  * One attempt to send a message. An abort interrupts the transport, but never the store's own code,
- * whose next write fails instead. So does the end mark, since the keys may have been dropped while
- * they were packed.
+ * whose next write fails instead.
  */
 final class Delivery {
-    static final int BUFFER_SIZE = 64 << 10;
-
+    private final Keeper keeper;
     private final Outgoing message;
     private final Exclusive options;
     private final Interrupter interrupter = new Interrupter();
 
-    Delivery(Outgoing message, Exclusive options) {
+    Delivery(Keeper keeper, Outgoing message, Exclusive options) {
+        this.keeper = keeper;
         this.message = message;
         this.options = options;
     }
@@ -28,7 +26,7 @@ final class Delivery {
     String send() throws IOException, InterruptedException {
         interrupter.enter();
         try {
-            return options.sender().send(message.ticket.group(), message.address, this::writeTo);
+            return options.sender().send(message.ticket.group, message.address, this::writeTo);
         } finally {
             interrupter.exit();
         }
@@ -41,10 +39,10 @@ final class Delivery {
     private void writeTo(OutputStream transport) throws IOException {
         interrupter.exit();
         Ticket ticket = message.ticket;
-        OutputStream out = new BufferedOutputStream(new AbortableStream(transport), BUFFER_SIZE);
+        OutputStream out = new AbortableStream(transport);
         MessageWriter writer = new MessageWriter(out, ticket, options.secrets().get(0));
-        if (ticket.kind() != Ticket.Kind.OFFER && !ticket.ranges().isEmpty()) {
-            options.store().pack(ticket.keys(), writer);
+        if (ticket.kind.hasEntries() && !keeper.pack(message, writer)) {
+            throw new IOException("its entries could not all be packed");
         }
         writer.finish();
         interrupter.enter();
@@ -55,6 +53,19 @@ final class Delivery {
 
         AbortableStream(OutputStream transport) {
             this.transport = transport;
+        }
+
+        @Override
+        public void flush() throws IOException {
+            if (!message.ticket.kind.hasEntries()) {
+                return; // the transport may send the whole request at once
+            }
+            interrupter.enter();
+            try {
+                transport.flush();
+            } finally {
+                interrupter.exit();
+            }
         }
 
         @Override

@@ -2,6 +2,7 @@
 package regfast.internal.exclusive;
 
 import static java.lang.System.Logger.Level.ERROR;
+import static java.lang.System.Logger.Level.WARNING;
 
 import java.io.InputStream;
 import java.time.Duration;
@@ -13,6 +14,7 @@ import regfast.HandoverStats;
 import regfast.RegfastException;
 import regfast.Service;
 import regfast.internal.Errors;
+import regfast.internal.HostPort;
 import regfast.internal.Task;
 import regfast.internal.handover.Listed;
 import regfast.internal.handover.MemberLog;
@@ -24,7 +26,6 @@ import regfast.internal.watch.GroupWatch;
 
 /** Runs the exclusive handover of a member, whose lifecycle joins and leaves for it. */
 public final class ExclusiveHandover {
-    public static final String METADATA_KEY = "exclusive-handover";
 
     /** A copy stops being current without an event. */
     private static final Duration MAX_STEP_INTERVAL = Duration.ofSeconds(1);
@@ -56,11 +57,17 @@ public final class ExclusiveHandover {
         log = new MemberLog(service);
         listed = new Listed(service, lease.instance());
         keeper = new Keeper(service, lease, watch.threads());
-        inbox = new Inbox(service, keeper, watch.threads());
+        inbox = new Inbox(service, keeper);
         views = new Views(log);
     }
 
     public void start() {
+        if (log.service().exclusive().orElseThrow().secrets().get(0).isEmpty()) {
+            log.log(
+                    WARNING,
+                    "the exclusive handover has no secret, so whoever reaches this member can read"
+                            + " and replace its state; call Exclusive.Builder.secret");
+        }
         watch.listen(keeper::wake);
         following = watch.threads().submit(() -> Errors.repeat(this::follow));
     }
@@ -75,7 +82,7 @@ public final class ExclusiveHandover {
         boolean wasCurrent = watch.state() == ClusterState.CURRENT;
         GroupSnapshot latest = watch.current();
         boolean isCurrent = wasCurrent && watch.state() == ClusterState.CURRENT;
-        View view = latest == null ? null : views.of(latest, isCurrent);
+        View view = latest == null ? null : views.of(latest, isCurrent, ownAddress());
         if (latest != null && latest != snapshot) {
             copy = listed.describe(latest);
             snapshot = latest;
@@ -86,8 +93,20 @@ public final class ExclusiveHandover {
         long delay = keeper.step(view, new Group(copy, isUnknown, obstacle));
         refusal.ifPresent(e -> lease.explainDelay("the exclusive handover must read the group", e));
         lease.changed();
+        inbox.expire();
         keeper.awaitStep(Math.min(delay, MAX_STEP_INTERVAL.toNanos()));
         return true;
+    }
+
+    /** Is empty until a missing host has been filled in. */
+    private String ownAddress() {
+        String address = lease.wanted().address();
+        return HostPort.parse(address).orElseThrow().isUnspecified() ? "" : address;
+    }
+
+    /** Reports that the member's health has changed, or that it has begun to leave. */
+    public void wake() {
+        keeper.wake();
     }
 
     /** Also closes the lifecycle, whose outcome then says whether keys were left behind. */
@@ -101,7 +120,7 @@ public final class ExclusiveHandover {
 
     /** Returns whether the member holds exactly the keys that it owns, and none are moving. */
     public boolean isSettled() {
-        return keeper.apply(Machine::isSettled);
+        return keeper.apply(machine -> machine.status.isSettled());
     }
 
     public boolean holds(byte[] key) {
@@ -117,7 +136,24 @@ public final class ExclusiveHandover {
         return inbox.receive(message);
     }
 
+    /** Reads an HTTP body. It blocks only until a message with entries has proved the secret. */
+    public CompletableFuture<Reply> receiveBody(InputStream body) {
+        return inbox.receiveBody(body, watch.threads().callbacks());
+    }
+
     public HandoverStats stats() {
-        return keeper.stats(inbox.refused());
+        return keeper.apply(machine -> machine.status.stats());
+    }
+
+    public Optional<String> whyNotReady() {
+        if (keeper.isBroken()) {
+            return Optional.of("an error has broken its handover; restart it");
+        }
+        return keeper.apply(machine -> machine.status.whyNotReady());
+    }
+
+    /** Returns why a member that has left has lost state, if it has. */
+    public Optional<String> loss() {
+        return keeper.loss();
     }
 }

@@ -24,6 +24,8 @@ final class Gate {
 
     private volatile KeySet held = new KeySet(Placement.V2, Ranges.NONE);
     private volatile boolean isClosed;
+    private Ranges tracked = Ranges.NONE;
+    private Set<Long> used = new HashSet<>(); // the tracked positions of finished requests
     private BitSet noted; // null without a first copy
 
     /** Calls wake when the request of a stopped key has finished. */
@@ -53,7 +55,7 @@ final class Gate {
         return request;
     }
 
-    synchronized void hold(KeySet keys, long now) {
+    synchronized void admit(KeySet keys, long now) {
         held = keys;
         for (Request request : requests) {
             if (!keys.contains(request.position) && stopped.add(request)) {
@@ -72,7 +74,7 @@ final class Gate {
             if (timers.isDue(request.stoppedAt + (request.isStream ? 0 : tenth))) {
                 request.keyMoved();
             }
-            // A reply may acknowledge a write, so it gets almost all the time that there is.
+            // A reply may acknowledge a write, so it gets more time.
             if (timers.isDue(request.stoppedAt + (request.isStream ? tenth : 4 * tenth))) {
                 request.overdue();
             }
@@ -81,13 +83,21 @@ final class Gate {
     }
 
     synchronized Ranges busy(Ranges keys) {
-        Ranges.Builder busy = new Ranges.Builder();
-        stopped.stream()
-                .map(request -> request.position)
-                .filter(keys::contains)
-                .sorted(Long::compareUnsigned)
-                .forEachOrdered(position -> busy.add(position, position));
-        return busy.build();
+        return Ranges.of(stopped.stream().map(request -> request.position).toList())
+                .intersect(keys);
+    }
+
+    synchronized void track(Ranges keys) {
+        tracked = keys;
+    }
+
+    Ranges used() {
+        Set<Long> positions;
+        synchronized (this) {
+            positions = used;
+            used = new HashSet<>();
+        }
+        return positions.size() > Holding.MAX_USED ? Ranges.ALL : Ranges.of(positions);
     }
 
     synchronized void note(boolean isOn) {
@@ -100,6 +110,9 @@ final class Gate {
 
     /** Returns whether the key had stopped. */
     private synchronized boolean remove(Request request) {
+        if (used.size() <= Holding.MAX_USED && tracked.contains(request.position)) {
+            used.add(request.position);
+        }
         if (noted != null) {
             noted.set(KeySet.bitOf(request.position));
         }

@@ -1,324 +1,357 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import java.util.BitSet;
-import java.util.LinkedHashMap;
-import java.util.List;
-import java.util.Map;
-import java.util.concurrent.TimeUnit;
-import regfast.internal.exclusive.Arcs.Part;
+import regfast.internal.exclusive.Listing.Version;
+import regfast.internal.exclusive.Problem.Cause;
 import regfast.internal.exclusive.Ticket.Kind;
 
-/** The sender's rules: the sections "Giving keys" and "First copies". */
+/** Sends transfers, and concludes them. */
 final class Giving {
-    /** How many times the limit a first copy is kept. */
-    static final int COPY_LIFETIME = 3;
+    private static final int MAX_RECEIVERS = 16; // of messages with entries at one time
 
-    private static final int MAX_RECEIVERS = 16;
-    private static final long FIRST_PAUSE = TimeUnit.MILLISECONDS.toNanos(2);
-    private static final long MAX_PAUSE = TimeUnit.MILLISECONDS.toNanos(250);
+    // These bound the halving of transfers that keep breaking off.
+    private static final int MAX_RETRIES = 64;
+    private static final double MIN_RETRY_SHARE = 1.0 / (1 << 20);
 
-    /** A member that gets keys or copies from this one. */
-    private static final class Receiver {
-        Peer peer;
-        Outgoing message; // that is being sent, or null
-        Transfer transfer; // from the reply to an offer until the keys are dropped, or null
-        Copy copy = new Copy();
-        int failures;
-        long resumeAt;
-        boolean isWanted; // in this step
-
-        boolean isActive() {
-            return message != null || transfer != null;
-        }
-    }
-
-    private static final class Transfer {
-        long number;
-        long copy; // that the first attempt may build on
+    /** Has keys that stay stopped, with their labels, until its outcome is known. */
+    static final class Transfer {
+        final long number;
+        final long time; // in its ticket
+        final long deadline; // of the repetitions for a member of version 1
         Ranges keys;
-        Ranges away; // those of the keys that have not come back
-        boolean isIdle; // their requests have finished
-        long idleBy;
-        long deadline;
-    }
+        boolean isSealed; // it has got its end mark, so the receiver may be serving the keys
+        boolean isInDoubt; // a member of version 1 has not refused every attempt since then
+        boolean isEmpty; // the keys have no entries
+        Cause obstacle = Cause.REJECTED; // explains the keys that are not taken
 
-    private static final class Copy {
-        long number;
-        Ranges keys = Ranges.NONE;
-        boolean isInstalled;
-        long expiry;
-
-        boolean has(Ranges wanted) {
-            return isInstalled && keys.covers(wanted);
-        }
-    }
-
-    private final Host host;
-    private final Timers timers;
-    private final HeldKeys held;
-    private final String group;
-    private final Name self;
-    private final Map<Name, Receiver> receivers = new LinkedHashMap<>();
-    private long lastNumber;
-    private boolean isNoting;
-
-    Giving(Host host, Timers timers, HeldKeys held, String group, Name self) {
-        this.host = host;
-        this.timers = timers;
-        this.held = held;
-        this.group = group;
-        this.self = self;
-    }
-
-    /** Returns the keys of the transfers that have not ended. */
-    Ranges sending() {
-        return Ranges.unionOf(
-                receivers.values(), r -> r.transfer == null ? Ranges.NONE : r.transfer.away);
-    }
-
-    boolean hasTransfers() {
-        return receivers.values().stream().anyMatch(receiver -> receiver.transfer != null);
-    }
-
-    /** Ceases to hold keys, whose first copies are then worthless. */
-    void stop(Ranges keys) {
-        held.remove(keys);
-        for (Receiver receiver : receivers.values()) {
-            receiver.copy.keys = receiver.copy.keys.minus(keys);
-        }
-    }
-
-    /** Notes keys that are coming back, so that the end of their transfer does not drop them. */
-    void keep(Ranges keys) {
-        for (Receiver receiver : receivers.values()) {
-            if (receiver.transfer != null) {
-                receiver.transfer.away = receiver.transfer.away.minus(keys);
-            }
-        }
-    }
-
-    /** Gives more time to requests that were paused along with the process. */
-    void extendWaits() {
-        for (Receiver receiver : receivers.values()) {
-            Transfer transfer = receiver.transfer;
-            if (transfer != null) {
-                transfer.idleBy = Math.max(transfer.idleBy, timers.now + timers.limit / 5);
-            }
-        }
-    }
-
-    void abandon(String problem) {
-        for (Receiver receiver : receivers.values()) {
-            abort(receiver);
-            if (receiver.transfer != null) {
-                endTransfer(receiver, problem);
-            }
-        }
-    }
-
-    /** Sends the messages that are due. */
-    void step(View view, Ranges owned) {
-        for (Receiver receiver : receivers.values()) {
-            receiver.isWanted = false;
-            if (receiver.transfer != null) {
-                continueTransfer(receiver, view);
-            } else if (receiver.message != null && timers.isDue(receiver.message.deadline)) {
-                abort(receiver);
-                pause(receiver);
-            }
-            if (!receiver.copy.keys.isEmpty() && timers.isDue(receiver.copy.expiry)) {
-                receiver.copy = new Copy();
-            }
-        }
-        view.ring().split(held.ranges().minus(owned)).forEach(this::offer);
-        announced(view, owned).forEach(this::copy);
-        receivers.values().removeIf(r -> !r.isWanted && !r.isActive() && r.copy.keys.isEmpty());
-        note(receivers.values().stream().anyMatch(Giving::needsBitmap));
-    }
-
-    private static boolean needsBitmap(Receiver receiver) {
-        return !receiver.copy.keys.isEmpty()
-                || (receiver.transfer != null && receiver.transfer.copy != 0);
-    }
-
-    private void offer(Part part) {
-        if (!part.owner().isExclusive()) {
-            stop(part.keys());
-            held.drop(part.keys());
-            host.gave(part.owner(), part.keys(), "it has no exclusive handover");
-            return;
-        }
-        Receiver receiver = receiver(part.owner());
-        Outgoing message = receiver.message;
-        if (message != null && message.ticket.kind() == Kind.COPY) {
-            // The receiver may have changed the ring because it has the copy, and has replied.
-            message.deadline = Math.min(message.deadline, timers.now + timers.limit / 100);
-            timers.isDue(message.deadline);
-        }
-        if (isFree(receiver)) {
-            long deadline = timers.now + timers.limit / 5;
-            send(receiver, Kind.OFFER, ++lastNumber, 0, part.keys(), deadline);
-        }
-    }
-
-    private void copy(Part part) {
-        Receiver receiver = receiver(part.owner());
-        if (receiver.copy.keys.covers(part.keys()) || !isFree(receiver)) {
-            return;
-        }
-        note(true);
-        receiver.copy = new Copy();
-        receiver.copy.number = ++lastNumber;
-        receiver.copy.keys = part.keys();
-        receiver.copy.expiry = timers.now + COPY_LIFETIME * timers.limit;
-        send(receiver, Kind.COPY, lastNumber, 0, part.keys(), timers.now + timers.limit);
-    }
-
-    /** Returns the keys that need first copies. */
-    private List<Part> announced(View view, Ranges owned) {
-        if (view.next().isEmpty()) {
-            return List.of();
-        }
-        return view.next().split(held.ranges().intersect(owned)).stream()
-                .filter(part -> part.owner().isExclusive() && !part.owner().name().equals(self))
-                .toList();
-    }
-
-    boolean hasSentCopies(View view, Ranges owned) {
-        for (Part part : announced(view, owned)) {
-            Receiver receiver = receivers.get(part.owner().name());
-            if (receiver == null || !receiver.copy.has(part.keys())) {
-                return false;
-            }
-        }
-        return true;
-    }
-
-    private void note(boolean isOn) {
-        if (isOn != isNoting) {
-            isNoting = isOn;
-            host.note(isOn);
-        }
-    }
-
-    private Receiver receiver(Peer peer) {
-        Receiver receiver = receivers.computeIfAbsent(peer.name(), name -> new Receiver());
-        receiver.peer = peer;
-        receiver.isWanted = true;
-        return receiver;
-    }
-
-    /** Reports whether an offer or a copy may be sent to a receiver now. */
-    private boolean isFree(Receiver receiver) {
-        return !receiver.isActive()
-                && receivers.values().stream().filter(Receiver::isActive).count() < MAX_RECEIVERS
-                && timers.isDue(receiver.resumeAt);
-    }
-
-    private void send(Receiver to, Kind kind, long number, long copy, Ranges keys, long deadline) {
-        BitSet changed = copy == 0 ? null : host.noted();
-        KeySet selected = new KeySet(held.placement(), keys, changed);
-        Ticket ticket = new Ticket(kind, group, self, to.peer.name(), number, copy, selected);
-        to.message = new Outgoing(ticket, to.peer.address(), to.failures, deadline);
-        timers.isDue(deadline);
-        host.send(to.message);
-    }
-
-    private void abort(Receiver receiver) {
-        if (receiver.message == null) {
-            return;
-        }
-        if (receiver.message.ticket.kind() == Kind.COPY) {
-            receiver.copy = new Copy();
-        }
-        host.abort(receiver.message);
-        receiver.message = null;
-    }
-
-    private void pause(Receiver receiver) {
-        long pause = Math.min(FIRST_PAUSE << Math.min(receiver.failures, 16), MAX_PAUSE);
-        receiver.resumeAt = timers.now + pause;
-        receiver.failures++;
-    }
-
-    void replied(Outgoing message, Reply reply) {
-        Receiver receiver = receivers.get(message.ticket.receiver());
-        if (receiver == null || receiver.message != message) {
-            return; // it has been aborted
-        }
-        receiver.message = null;
-        Kind kind = message.ticket.kind();
-        if (reply != Reply.OK) {
-            pause(receiver);
-            if (kind == Kind.COPY) {
-                receiver.copy = new Copy();
-            } else if (kind == Kind.TRANSFER && reply == Reply.GONE) {
-                endTransfer(receiver, "it no longer takes the transfer");
-            }
-            return;
-        }
-        receiver.failures = 0;
-        switch (kind) {
-            case OFFER -> beginTransfer(receiver, message.ticket);
-            case TRANSFER -> endTransfer(receiver, null);
-            case COPY -> receiver.copy.isInstalled = true;
-        }
-    }
-
-    private void beginTransfer(Receiver receiver, Ticket offer) {
-        Transfer transfer = new Transfer();
-        transfer.number = offer.number();
-        transfer.keys = offer.ranges().intersect(held.ranges());
-        transfer.away = transfer.keys;
-        transfer.idleBy = timers.now + timers.limit / 2;
-        transfer.deadline = timers.now + timers.limit;
-        if (!transfer.keys.isEmpty() && receiver.copy.has(transfer.keys)) {
-            transfer.copy = receiver.copy.number;
-        }
-        receiver.transfer = transfer;
-        stop(transfer.keys);
-    }
-
-    private void continueTransfer(Receiver receiver, View view) {
-        Transfer t = receiver.transfer;
-        if (view.find(receiver.peer.name()).hasDeparted()) {
-            endTransfer(receiver, "it has left or failed");
-        } else if (timers.isDue(t.deadline)) {
-            endTransfer(receiver, "the time limit has passed");
-        } else if (receiver.message == null
-                && isIdle(receiver)
-                && timers.isDue(receiver.resumeAt)) {
-            send(receiver, Kind.TRANSFER, t.number, t.copy, t.keys, t.deadline);
-            t.copy = 0; // a repetition is complete
+        Transfer(Ticket ticket, long deadline) {
+            number = ticket.number;
+            time = ticket.time;
+            keys = ticket.ranges;
+            this.deadline = deadline;
         }
     }
 
     /**
-     * Reports whether the entries of a transfer can be packed. After half the limit it leaves out
-     * the keys whose requests still run, so that they do not cost the state of all others.
+     * The result of the store's pack method.
+     *
+     * @param oversized the keys that have been marked, up to {@link Arrival#MAX_FAILURES}
      */
-    private boolean isIdle(Receiver receiver) {
-        Transfer transfer = receiver.transfer;
-        Ranges busy = transfer.isIdle ? Ranges.NONE : host.busy(transfer.away);
-        if (!busy.isEmpty()) {
-            if (!timers.isDue(transfer.idleBy)) {
-                return false;
+    record Packing(boolean hasFailed, boolean hasEntries, Ranges oversized) {}
+
+    private final Machine machine;
+    private final Timers timers;
+
+    Giving(Machine machine) {
+        this.machine = machine;
+        timers = machine.timers;
+    }
+
+    Ranges sending() {
+        return Ranges.unionOf(machine.peers, peer -> peer.out.sending());
+    }
+
+    /** Starts the messages with entries that are due. */
+    void give() {
+        machine.peers.forEach(this::supervise);
+        machine.leaving.chooseHeir();
+        assignKeys();
+        machine.copying.assignCopies();
+        long active = machine.peers.stream().filter(peer -> peer.out.isActive()).count();
+        for (Peer peer : machine.peers) {
+            Outbound out = peer.out;
+            boolean wasActive = out.isActive();
+            boolean isFree = out.isProven && out.message == null && out.transfer == null;
+            if (!isFree || (!wasActive && active >= MAX_RECEIVERS)) {
+                continue;
             }
-            transfer.keys = transfer.keys.minus(busy);
-            transfer.away = transfer.away.minus(busy);
-            held.dropOverdue(busy);
-            host.gave(receiver.peer, busy, "their requests have not finished");
+            if (out.isAccepted) {
+                startTransfer(peer);
+            }
+            if (!out.isActive()) {
+                machine.copying.startCopy(peer);
+            }
+            if (!wasActive && out.isActive()) {
+                active++;
+            }
         }
-        transfer.isIdle = true;
+        machine.copying.note(machine.hasPeer(peer -> !peer.out.copy.keys.isEmpty()));
+    }
+
+    /** Ends a message without progress, and a transfer whose outcome will not become known. */
+    private void supervise(Peer peer) {
+        Outbound out = peer.out;
+        if (out.message != null && timers.isDue(out.message.deadline)) {
+            machine.host.abort(out.message);
+            entriesReplied(peer, null);
+        }
+        Transfer transfer = out.transfer;
+        if (transfer == null) {
+            return;
+        }
+        boolean isLeaving = machine.leaving.isLeaving;
+        if (peer.hasDeparted() || (peer.version == Version.V1 && timers.isDue(transfer.deadline))) {
+            giveUpTransfer(peer);
+        } else if (peer.version == Version.V1) {
+            if (out.message == null && timers.isDue(out.resumeAt)) {
+                sendEntries(peer, new Ticket(Kind.TRANSFER, transfer.number, transfer.keys));
+            }
+        } else if (!transfer.isSealed && !isLeaving && !transfer.keys.overlaps(out.owed)) {
+            giveUpTransfer(peer); // the move has been undone
+        } else if ((!peer.isRunning() || isLeaving)
+                && timers.isDue(out.silentSince + timers.limit)) {
+            giveUpTransfer(peer);
+        }
+    }
+
+    /** Decides which keys each peer should get. */
+    private void assignKeys() {
+        for (Peer peer : machine.peers) {
+            peer.out.keys = Ranges.NONE;
+            peer.out.owed = Ranges.NONE;
+        }
+        if (!machine.leaving.hasGivenUp()) {
+            distribute();
+        }
+        for (Peer peer : machine.peers) {
+            Outbound out = peer.out;
+            out.stopped = out.stopped.intersect(out.keys);
+            out.isGathering &= out.isProven && out.isAccepted;
+            out.retries.replaceAll(out.keys::intersect);
+            out.retries.removeIf(Ranges::isEmpty);
+        }
+    }
+
+    private void distribute() {
+        Ranges sending = sending();
+        Peer heir = machine.leaving.heir;
+        for (Arcs.Part part :
+                machine.view.ring().split(machine.holding.kept.minus(machine.owned))) {
+            Peer peer = machine.peer(part.owner().name());
+            peer.out.owed = part.keys();
+            if (heir == null) {
+                assign(peer, part.keys().minus(sending));
+            }
+        }
+        if (heir != null) {
+            heir.out.keys = machine.holding.kept.minus(sending);
+        }
+    }
+
+    private void assign(Peer peer, Ranges keys) {
+        if (peer.version == Version.NONE) {
+            machine.status.lose(keys, Event.LOST_TO_PLAIN_MEMBER, peer);
+            machine.holding.drop(keys);
+        } else if (peer.version == Version.V1 && !machine.options.refusesVersion1()) {
+            Ranges spares = keys.minus(machine.holding.held);
+            machine.status.lose(spares, Event.LOST_TO_VERSION_1, peer);
+            machine.holding.drop(spares);
+            peer.out.keys = keys.minus(spares);
+            peer.out.owed = Ranges.NONE;
+        } else {
+            peer.out.keys = keys;
+        }
+    }
+
+    /** Returns further keys to stop. Those that the peer has not taken before come last. */
+    private Ranges nextBatch(Peer peer) {
+        Outbound out = peer.out;
+        Ranges fresh = out.keys.minus(out.stopped).minus(Ranges.unionOf(out.retries, keys -> keys));
+        if (fresh.isEmpty() && !out.retries.isEmpty() && timers.isDue(out.resumeAt)) {
+            return out.retries.remove(0);
+        }
+        if (machine.options.batchShare() == 0 || peer.version == Version.V1) {
+            return fresh;
+        }
+        return fresh.prefix(machine.options.batchShare()).plus(fresh.intersect(out.awaited));
+    }
+
+    /** Stops a batch, and sends its idle keys. The busy ones stay stopped, and follow later. */
+    private void startTransfer(Peer peer) {
+        Outbound out = peer.out;
+        Ranges batch = out.isGathering ? Ranges.NONE : nextBatch(peer);
+        if (!batch.isEmpty()) {
+            out.stopped = out.stopped.plus(batch);
+            out.isGathering = true;
+            out.idleBy = timers.now + timers.interval / 10;
+            machine.holding.admit();
+        }
+        Ranges busy =
+                machine.host
+                        .busy(out.stopped)
+                        .plus(out.stopped.intersect(machine.holding.clearing()));
+        if (!busy.isEmpty() && !timers.isDue(out.idleBy)) {
+            return;
+        }
+        Ranges keys = out.stopped.minus(busy);
+        out.stopped = busy;
+        out.isGathering = false;
+        // Only a transfer ends the expectation of a member of version 1.
+        boolean mustWithdraw = peer.version == Version.V1 && out.keys.isEmpty();
+        if (!keys.isEmpty() || mustWithdraw) {
+            sendTransfer(peer, keys);
+        }
+    }
+
+    private void sendTransfer(Peer peer, Ranges keys) {
+        Outbound out = peer.out;
+        machine.holding.noteUses();
+        Ticket ticket = new Ticket(Kind.TRANSFER, out.offerNumber, keys);
+        if (peer.version == Version.V2) {
+            ticket.number = machine.nextNumber();
+            ticket.labels = machine.holding.labels.within(keys);
+        }
+        if (out.copy.has(keys)) {
+            ticket.copy = out.copy.number;
+            ticket.changed = machine.host.noted();
+        }
+        out.keys = out.keys.minus(keys);
+        out.copy.keys = out.copy.keys.minus(keys);
+        sendEntries(peer, ticket);
+        out.transfer = new Transfer(ticket, timers.now + timers.limit);
+    }
+
+    void sendEntries(Peer peer, Ticket ticket) {
+        ticket.echo = peer.out.nonce;
+        peer.out.message = machine.offering.send(peer, peer.address, ticket);
+        peer.out.isProven = false;
+    }
+
+    /**
+     * Reports whether a message with entries may get its end mark. Without one, the member knows
+     * that the receiver has taken nothing.
+     */
+    boolean packed(Outgoing message, Packing result) {
+        Peer peer = machine.byName.get(message.ticket.receiver);
+        if (peer == null || peer.out.message != message) {
+            return false;
+        }
+        Transfer transfer = peer.out.transfer;
+        if (transfer == null) {
+            return !result.hasFailed();
+        }
+        if (result.hasFailed()) {
+            transfer.obstacle = Cause.PACK_FAILS;
+            return false;
+        }
+        if (!result.oversized().isEmpty()) {
+            transfer.obstacle = Cause.OVERSIZED;
+        }
+        if (transfer.obstacle == Cause.OVERSIZED && peer.version == Version.V1) {
+            // It knows no marks, so the other keys start again.
+            if (!transfer.isSealed) {
+                transfer.keys = transfer.keys.intersect(result.oversized());
+            }
+            return false;
+        }
+        transfer.isSealed = true;
+        transfer.isEmpty = !result.hasEntries() && message.ticket.copy == 0;
         return true;
     }
 
-    /** Never takes the keys back, because the receiver may be serving them. */
-    private void endTransfer(Receiver receiver, String problem) {
-        abort(receiver);
-        held.drop(receiver.transfer.away);
-        host.gave(receiver.peer, receiver.transfer.keys, problem);
-        receiver.transfer = null;
+    void entriesReplied(Peer peer, Reply reply) {
+        Outbound out = peer.out;
+        Kind kind = out.message.ticket.kind;
+        out.message = null;
+        out.offerAt = 0;
+        out.isProven = false;
+        if (reply != Reply.OK) {
+            machine.status.messagesFailed++;
+        }
+        Transfer transfer = out.transfer;
+        if (transfer == null) {
+            machine.copying.copyReplied(peer, kind, reply);
+            return;
+        }
+        if (reply != Reply.OK && transfer.obstacle == Cause.REJECTED) {
+            // After GONE, a smaller transfer would not help.
+            transfer.obstacle = reply == Reply.GONE ? Cause.DECLINED : Cause.INTERRUPTED;
+        }
+        if (!transfer.isSealed) {
+            conclude(peer, Ranges.NONE);
+        } else if (peer.version != Version.V2) {
+            version1Replied(peer, reply);
+        }
+    }
+
+    /** A reply is not authenticated, so in version 2 the outcome comes with an answer instead. */
+    private void version1Replied(Peer peer, Reply reply) {
+        Transfer transfer = peer.out.transfer;
+        boolean isLate = timers.now >= transfer.deadline - timers.limit / 2;
+        if (reply == Reply.OK) {
+            conclude(peer, transfer.keys);
+        } else if (reply == Reply.GONE) {
+            giveUpTransfer(peer);
+        } else if (reply == Reply.RETRY && !transfer.isInDoubt && isLate) {
+            // The next offer is then in time to keep the receiver from resetting the keys.
+            transfer.obstacle = Cause.REJECTED;
+            conclude(peer, Ranges.NONE);
+        } else {
+            transfer.isInDoubt |= reply != Reply.RETRY;
+            resumeLater(peer, timers.interval / 4);
+        }
+    }
+
+    void resumeLater(Peer peer, long longest) {
+        peer.out.resumeAt = timers.now + Offering.pause(peer.out.failures, longest);
+        peer.out.failures++;
+    }
+
+    /** Drops the keys that the peer has taken, and serves the others again. */
+    void conclude(Peer peer, Ranges outcome) {
+        Outbound out = peer.out;
+        Transfer transfer = out.transfer;
+        if (!transfer.isSealed && transfer.obstacle == Cause.REJECTED) {
+            transfer.obstacle = Cause.INTERRUPTED;
+        }
+        endTransfer(out);
+        Ranges taken = outcome.intersect(transfer.keys);
+        if (!taken.isEmpty()) {
+            machine.missing.dropGiven(taken);
+            out.failures = 0;
+            out.obstacle = null;
+            out.stuckSince = timers.now;
+            machine.leaving.takenAt = timers.now;
+            machine.status.sent++;
+            machine.host.log(Event.SENT, peer, taken);
+        }
+        Ranges rest = transfer.keys.minus(taken);
+        if (rest.isEmpty()) {
+            return;
+        }
+        out.obstacle = transfer.obstacle;
+        resumeLater(peer, timers.window);
+        // A smaller transfer may fit a transport's limits, or lack the key that cannot be packed.
+        boolean mayShrink = out.obstacle == Cause.INTERRUPTED || out.obstacle == Cause.PACK_FAILS;
+        if (mayShrink && out.retries.size() < MAX_RETRIES && rest.share() > MIN_RETRY_SHARE) {
+            Ranges half = rest.prefix(rest.share() / 2);
+            out.retries.add(half);
+            rest = rest.minus(half);
+        }
+        out.retries.add(rest);
+    }
+
+    /** Ends a transfer without its outcome. It never serves keys that the receiver may have. */
+    void giveUpTransfer(Peer peer) {
+        Transfer transfer = peer.out.transfer;
+        if (!transfer.isSealed) {
+            conclude(peer, Ranges.NONE);
+            return;
+        }
+        endTransfer(peer.out);
+        if (transfer.isEmpty) { // the application may still have a cache of them
+            machine.missing.dropGiven(transfer.keys);
+            return;
+        }
+        machine.holding.relabel(transfer.keys, label -> label.asSpare(transfer.time));
+        machine.host.log(Event.KEPT_AS_SPARES, peer, transfer.keys);
+    }
+
+    private void endTransfer(Outbound out) {
+        if (out.message != null) {
+            machine.host.abort(out.message);
+        }
+        out.message = null;
+        out.transfer = null;
     }
 }

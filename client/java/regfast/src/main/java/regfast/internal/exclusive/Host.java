@@ -6,10 +6,19 @@ import java.util.BitSet;
 /** Acts for a {@link Machine}. Its methods neither block nor call the machine. */
 interface Host {
     /** Admits requests for exactly these keys from now on. */
-    void hold(KeySet keys);
+    void admit(KeySet keys);
 
     /** Returns those positions that have admitted requests. A step is due when one finishes. */
     Ranges busy(Ranges keys);
+
+    /** Returns the positions for which requests wait, up to {@link Answering#MAX_AWAITED}. */
+    Ranges awaited();
+
+    /** Collects those of these positions whose requests finish from now on. */
+    void track(Ranges keys);
+
+    /** Returns and forgets the collected positions, or all above {@link Holding#MAX_USED}. */
+    Ranges used();
 
     /** Starts to note the requests that finish in an empty bitmap, or ends that. */
     void note(boolean isOn);
@@ -17,15 +26,21 @@ interface Host {
     /** Returns a copy of that bitmap. */
     BitSet noted();
 
-    /** Starts to send a message, and calls {@link Machine#replied} afterwards. */
+    /**
+     * Starts to send a message, and calls {@link Offering#replied} afterwards. If it has entries,
+     * the host calls {@link Giving#packed} before it writes the end mark.
+     */
     void send(Outgoing message);
 
-    /** Ends a message. It must get no end mark unless its entries have been packed already. */
+    /** Ends a message. */
     void abort(Outgoing message);
 
-    /** Starts a cleanup, and calls {@link Machine#cleared} afterwards. */
+    /** Starts a cleanup, and calls {@link Holding#cleared} when it has succeeded. */
     void clear(Cleanup cleanup);
 
-    /** Learns that keys were given up. The problem is null if the receiver has installed them. */
-    void gave(Peer receiver, Ranges keys, String problem);
+    /** Reports what has happened to keys. The peer may be null. */
+    void log(Event event, Peer peer, Ranges keys);
+
+    /** Returns the wall clock, in microseconds since 1970. */
+    long clock();
 }

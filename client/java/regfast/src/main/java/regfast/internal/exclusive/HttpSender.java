@@ -32,6 +32,9 @@ public final class HttpSender implements Exclusive.Sender {
     private static final int MAX_LINES = 200;
     private static final int MAX_LINE_SIZE = 16384;
 
+    /** Lets an offer go out in one write, which an early refusal cannot fail. */
+    private static final int BUFFER_SIZE = 64 << 10;
+
     private final SSLContext tls;
     private final String contextPath;
 
@@ -54,7 +57,7 @@ public final class HttpSender implements Exclusive.Sender {
             if (tls != null) {
                 socket = secure(socket, group, peer);
             }
-            OutputStream out = new BufferedOutputStream(socket.getOutputStream());
+            OutputStream out = new BufferedOutputStream(socket.getOutputStream(), BUFFER_SIZE);
             write(out, "POST " + contextPath + PATH + " HTTP/1.1\r\nHost: " + address + "\r\n");
             write(out, "Content-Type: application/octet-stream\r\n");
             write(out, "Transfer-Encoding: chunked\r\nConnection: close\r\n\r\n");
@@ -127,6 +130,11 @@ public final class HttpSender implements Exclusive.Sender {
 
         Chunks(OutputStream out) {
             this.out = out;
+        }
+
+        @Override
+        public void flush() throws IOException {
+            out.flush();
         }
 
         @Override

@@ -1,151 +1,227 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import static java.lang.System.Logger.Level.WARNING;
-
 import java.io.BufferedInputStream;
-import java.io.FilterInputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.time.Duration;
-import java.util.List;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Future;
+import java.util.concurrent.Executor;
+import regfast.Exclusive;
 import regfast.Service;
 import regfast.internal.Deadline;
+import regfast.internal.Errors;
 import regfast.internal.Interrupter;
-import regfast.internal.Threads;
 import regfast.internal.handover.MemberLog;
 
-/** Receives the messages of other members, on the threads of the application's server. */
+/** Receives the messages of other members. */
 final class Inbox {
-    private static final Duration REFUSAL_LOG_INTERVAL = Duration.ofSeconds(10);
-
     private final Keeper keeper;
-    private final Threads threads;
-    private final MemberLog log;
-    private final List<String> secrets;
+    private final Exclusive options;
     private final Duration limit;
-    private final Set<Interrupter> readers = ConcurrentHashMap.newKeySet();
-    private long refused;
-    private Deadline nextLogLine = Deadline.now();
+    private final Warnings warnings;
+    private final Budget unproven = new Budget();
+    private final Set<Incoming> messages = ConcurrentHashMap.newKeySet();
+    private volatile boolean isClosed;
 
-    Inbox(Service service, Keeper keeper, Threads threads) {
+    Inbox(Service service, Keeper keeper) {
         this.keeper = keeper;
-        this.threads = threads;
-        log = new MemberLog(service);
-        secrets = service.exclusive().orElseThrow().secrets();
+        options = service.exclusive().orElseThrow();
         limit = service.handoverTimeout();
+        warnings = new Warnings(new MemberLog(service));
     }
 
-    /** Interrupts a read that blocks beyond the limit, so that a frozen sender keeps no thread. */
+    /** Reads a message up to its end mark, on the calling thread. */
     Reply receive(InputStream message) {
-        Interrupter interrupter = new Interrupter();
-        Future<?> timeout = threads.schedule(limit, interrupter::cancel);
-        readers.add(interrupter);
+        return start(new Incoming(message, false), Runnable::run).join();
+    }
+
+    /** Reads a body to its end, and leaves the entries of a proven message to the executor. */
+    CompletableFuture<Reply> receiveBody(InputStream body, Executor executor) {
+        return start(new Incoming(body, true), executor);
+    }
+
+    private CompletableFuture<Reply> start(Incoming message, Executor executor) {
         try {
-            InputStream in = new InterruptibleStream(message, interrupter);
-            return receive(
-                    new MessageReader(new BufferedInputStream(in, Delivery.BUFFER_SIZE), secrets));
-        } catch (RefusedMessageException e) {
-            countRefusal(e.getMessage());
-            return e.reply();
-        } catch (IOException brokenOff) {
-            return Reply.RETRY;
+            message.open();
+            MessageReader in =
+                    new MessageReader(new BufferedInputStream(message), message, options.secrets());
+            return CompletableFuture.supplyAsync(
+                    () -> finish(in, message),
+                    in.ticket().kind.hasEntries() ? executor : Runnable::run);
+        } catch (IOException | RuntimeException | Error e) {
+            message.close();
+            return CompletableFuture.completedFuture(refuse(e));
+        }
+    }
+
+    private Reply finish(MessageReader in, Incoming message) {
+        try (message) {
+            Reply reply = take(in, message);
+            message.awaitEnd();
+            return reply;
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             return Reply.RETRY;
-        } finally {
-            readers.remove(interrupter);
-            timeout.cancel(false);
+        } catch (IOException | RuntimeException | Error e) {
+            return refuse(e);
         }
     }
 
-    private Reply receive(MessageReader in) throws IOException, InterruptedException {
+    private Reply take(MessageReader in, Incoming message)
+            throws IOException, InterruptedException {
         Ticket ticket = in.ticket();
-        boolean isOffer = ticket.kind() == Ticket.Kind.OFFER;
-        if (isOffer) {
+        if (!ticket.kind.hasEntries()) {
             in.skipEntries(); // it counts only with its end mark
         }
-        Arrival arrival = keeper.begin(ticket);
-        if (arrival == null) {
-            return Reply.GONE;
+        Receiving.Start start = keeper.begin(ticket);
+        if (start.reply() == Reply.INVALID) {
+            String problem =
+                    "it has the version %s, and comes from '%s' in the group '%s'"
+                            .formatted(ticket.version, ticket.sender.id(), ticket.group);
+            throw new RefusedMessageException(Reply.INVALID, Errors.cleanText(problem));
         }
-        if (arrival.reply == Reply.INVALID) {
-            throw new RefusedMessageException(Reply.INVALID, "the message is for another group");
+        if (start.arrival() != null) {
+            message.arrival = start.arrival();
+            return install(in, start.arrival());
         }
-        if (arrival.reply != null) {
-            if (!isOffer) {
-                in.skipEntries(); // so that the sender gets the reply
-            }
-            return arrival.reply;
+        if (ticket.kind.hasEntries()) {
+            in.skipEntries(); // only so that the sender gets the reply
         }
-        boolean isComplete = false;
+        return start.reply();
+    }
+
+    private Reply install(MessageReader in, Arrival arrival)
+            throws IOException, InterruptedException {
+        boolean hasEndMark = false;
         Reply reply;
         try {
-            isComplete = install(in, arrival);
+            if (keeper.await(machine -> arrival.isReady(), Deadline.never())) {
+                while (in.next()) {
+                    keeper.install(arrival, in);
+                }
+                hasEndMark = true;
+            }
         } finally {
-            reply = keeper.end(arrival, isComplete);
-        }
-        if (!isComplete) {
-            in.skipEntries();
+            reply = keeper.end(arrival, hasEndMark);
         }
         return reply;
     }
 
-    /** Returns whether it has reached the end mark. */
-    private boolean install(MessageReader in, Arrival arrival)
-            throws IOException, InterruptedException {
-        if (!keeper.await(machine -> arrival.isReady(), Deadline.after(limit))) {
-            return false;
+    /** Returns the reply to a message that cannot be read. */
+    private Reply refuse(Throwable error) {
+        if (error instanceof RefusedMessageException refusal) {
+            warnings.rarely(
+                    "a message of the exclusive handover was refused", refusal.getMessage(), null);
+            keeper.update(machine -> machine.status.refused());
+            return refusal.reply();
         }
-        while (in.next()) {
-            try {
-                keeper.install(arrival, in.key(), in.value());
-            } catch (IOException | RuntimeException e) {
-                log.log(
-                        WARNING,
-                        "the store cannot install an entry from " + in.ticket().sender().id(),
-                        e);
-                return false;
+        if (!(error instanceof IOException)) {
+            warnings.rarely(
+                    "a message of the exclusive handover cannot be read",
+                    "its sender repeats it",
+                    error);
+        }
+        return isClosed ? Reply.GONE : Reply.RETRY;
+    }
+
+    /** Interrupts the reads that block beyond the limit, so that no sender keeps a thread. */
+    void expire() {
+        for (Incoming message : messages) {
+            if (message.deadline.hasPassed()) {
+                message.interrupter.cancel();
             }
         }
-        return true;
-    }
-
-    private synchronized void countRefusal(String problem) {
-        refused++;
-        if (nextLogLine.hasPassed()) {
-            nextLogLine = Deadline.after(REFUSAL_LOG_INTERVAL);
-            log.log(WARNING, "has refused a message of the exclusive handover: " + problem);
-        }
-    }
-
-    synchronized long refused() {
-        return refused;
     }
 
     void close() {
-        readers.forEach(Interrupter::cancel);
+        isClosed = true;
+        messages.forEach(message -> message.interrupter.cancel());
     }
 
-    private static final class InterruptibleStream extends FilterInputStream {
-        private final Interrupter interrupter;
+    /** Limits the reads of one message. Closing it leaves its source open. */
+    private final class Incoming extends InputStream implements MessageReader.Guard {
+        private final InputStream source;
+        private final boolean isBody;
+        private boolean isProven;
+        volatile Interrupter interrupter = new Interrupter();
+        volatile Deadline deadline = Deadline.after(limit);
+        Arrival arrival; // null unless entries are being installed
 
-        InterruptibleStream(InputStream in, Interrupter interrupter) {
-            super(in);
-            this.interrupter = interrupter;
+        Incoming(InputStream source, boolean isBody) {
+            this.source = source;
+            this.isBody = isBody;
+        }
+
+        void open() {
+            messages.add(this);
+            unproven.add(interrupter);
+        }
+
+        @Override
+        public void allowVersion1(int size) throws IOException {
+            if (options.refuseVersion1()) {
+                throw new RefusedMessageException(Reply.INVALID, "this member refuses version 1");
+            }
+            unproven.charge(interrupter, size);
+        }
+
+        @Override
+        public void proved() {
+            isProven = true;
+            deadline = Deadline.never();
+            unproven.remove(interrupter);
+            interrupter = new Interrupter(); // it may have been evicted while its proof was checked
+        }
+
+        @Override
+        public int read() throws IOException {
+            byte[] one = new byte[1];
+            return read(one) < 0 ? -1 : Byte.toUnsignedInt(one[0]);
         }
 
         @Override
         public int read(byte[] bytes, int offset, int length) throws IOException {
-            interrupter.enter();
+            if (isClosed) {
+                throw new IOException("the registration has been closed");
+            }
+            setReading(true);
             try {
-                return in.read(bytes, offset, length);
+                interrupter.enter();
+                return source.read(bytes, offset, length);
             } finally {
                 interrupter.exit();
+                setReading(false);
             }
+        }
+
+        /** Lets the limit run only while the sender is awaited, because the store may be slow. */
+        private void setReading(boolean isReading) {
+            if (isProven) {
+                deadline = isReading ? Deadline.after(limit) : Deadline.never();
+            }
+            if (arrival != null) {
+                keeper.update(machine -> arrival.reading(keeper.now(), isReading));
+            }
+        }
+
+        /** Lets the server use the connection again. */
+        void awaitEnd() {
+            try {
+                if (isBody) {
+                    var unused = read();
+                }
+            } catch (IOException ignored) {
+                // The message has been taken, so its reply must not change.
+            }
+        }
+
+        @Override
+        public void close() {
+            unproven.remove(interrupter);
+            messages.remove(this);
         }
     }
 }

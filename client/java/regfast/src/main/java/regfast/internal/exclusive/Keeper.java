@@ -1,34 +1,40 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import static java.lang.System.Logger.Level.ERROR;
 import static java.lang.System.Logger.Level.INFO;
 import static java.lang.System.Logger.Level.WARNING;
+import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
+import java.security.SecureRandom;
 import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.BitSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import regfast.Admission;
 import regfast.Exclusive;
 import regfast.Exclusive.Reason;
-import regfast.HandoverStats;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.Service;
 import regfast.internal.Deadline;
 import regfast.internal.Errors;
 import regfast.internal.Threads;
+import regfast.internal.exclusive.Listing.Version;
+import regfast.internal.exclusive.Ticket.Kind;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.lease.Lease;
 import regfast.internal.lifecycle.Group;
@@ -41,13 +47,12 @@ import regfast.internal.lifecycle.Transfers;
  * with that monitor held.
  */
 final class Keeper implements Host {
-    /** Offers fail while two watches disagree. So many failures have lasted for two seconds. */
-    private static final int FAILURES_UNTIL_LOG = 14;
 
     private static final Duration PAUSE_AFTER_DROP = Duration.ofSeconds(1);
 
     /** A broken machine may have any keys, and must not take its first weight. */
-    private static final Transfers BROKEN = new Transfers(false, false, true, "1");
+    private static final Transfers BROKEN =
+            new Transfers(false, false, false, false, true, false, "1", "");
 
     /** A request for a key that is on its way here. */
     private static final class Waiter {
@@ -68,6 +73,7 @@ final class Keeper implements Host {
     private final Lease lease;
     private final Threads threads;
     private final MemberLog log;
+    private final Warnings warnings;
     private final Duration limit;
     private final Gate gate;
     private final Machine machine;
@@ -75,25 +81,32 @@ final class Keeper implements Host {
     private Group group = Group.UNREAD; // as the machine knows it
     private int tasks;
     private boolean isClosed;
-    private volatile String loss; // the warning about keys with which the member has left, or null
     private volatile boolean isBroken;
-    private long sent;
-    private long received;
-    private long failed;
-    private long resets;
+    private boolean hasLost; // state, by the time that it has left
+    private Problem logged = Problem.NONE;
 
     Keeper(Service service, Lease lease, Threads threads) {
         this.options = service.exclusive().orElseThrow();
         this.lease = lease;
         this.threads = threads;
         log = new MemberLog(service);
+        warnings = new Warnings(log);
         limit = service.handoverTimeout();
         gate = new Gate(limit.toNanos(), threads.callbacks(), this::wake);
         Name name = new Name(service.id(), lease.instance());
-        machine = new Machine(this, service.group(), name, limit.toNanos());
+        Machine.Options rules =
+                new Machine.Options(
+                        service.group(),
+                        name,
+                        limit.toNanos(),
+                        new SecureRandom().nextLong(),
+                        0,
+                        options.store() instanceof Exclusive.StatelessStore,
+                        options.refuseVersion1());
+        machine = new Machine(this, rules);
     }
 
-    private long now() {
+    long now() {
         return System.nanoTime() - startedAt;
     }
 
@@ -115,16 +128,25 @@ final class Keeper implements Host {
         long now = now();
         group = summary;
         if (group.isUnknown()) {
-            change(machine::expectReturns);
+            change(machine.joining::expectReturns);
         }
         if (view != null) {
             change(() -> machine.observe(now, view));
         }
         long due = changeOr(Long.MAX_VALUE, () -> machine.step(now));
         report();
+        logProblem();
         waiters.removeIf(this::decide);
         notifyAll();
         return Math.min(due, gate.cancelStopped(now())) - now();
+    }
+
+    private void logProblem() {
+        Problem problem = machine.status.problem;
+        if (problem.exists() && !problem.equals(logged)) {
+            logLater(WARNING, "the exclusive handover has a problem: " + problem.text());
+        }
+        logged = problem;
     }
 
     /**
@@ -137,19 +159,27 @@ final class Keeper implements Host {
         if (isClosed) {
             return;
         }
-        lease.observe(group, isBroken ? BROKEN : machine.transfers(group));
-        if (!lease.hasLeft()) {
+        lease.observe(group, isBroken ? BROKEN : machine.status.transfers(group));
+        if (lease.hasLeft()) {
+            hasLost = true; // unless the machine says otherwise
+            change(() -> hasLost = machine.leaving.leave());
+            isClosed = true;
             return;
         }
-        boolean hasState = !isBroken && machine.holdsKeys();
-        change(machine::leave);
-        isClosed = true;
-        if (lease.ask(Lifecycle::outcome) == Lifecycle.Outcome.CRASHED) {
-            failed++;
-            loss = "leaves before its handover has ended, so its keys will be reset";
-        } else if (hasState) {
-            loss = "no other member is in the ring, so the state of its keys is lost";
+        boolean isHealthy = lease.ask(Lifecycle::isHealthy);
+        if (machine.leaving.follow(now(), isHealthy, lease.ask(Lifecycle::isHandingOver))) {
+            wake();
         }
+    }
+
+    /** Returns why a member that has left has lost state, if it has. */
+    synchronized Optional<String> loss() {
+        if (!hasLost) {
+            return Optional.empty();
+        }
+        Problem problem = machine.status.lastProblem;
+        return Optional.of(
+                problem.exists() ? problem.text() : "see its log, and let shutdown complete");
     }
 
     /**
@@ -187,6 +217,10 @@ final class Keeper implements Host {
         return action.apply(machine);
     }
 
+    synchronized void update(Consumer<Machine> action) {
+        action.accept(machine);
+    }
+
     /** Returns false if the deadline has passed, or the member was closed first. */
     synchronized boolean await(Predicate<Machine> condition, Deadline deadline)
             throws InterruptedException {
@@ -197,10 +231,6 @@ final class Keeper implements Host {
             TimeUnit.NANOSECONDS.timedWait(this, deadline.remainingNanos());
         }
         return true;
-    }
-
-    synchronized HandoverStats stats(long refused) {
-        return new HandoverStats(sent, received, failed, resets, refused);
     }
 
     boolean holds(byte[] key) {
@@ -239,7 +269,7 @@ final class Keeper implements Host {
             }
         } else if (isBroken
                 || now() >= waiter.deadline
-                || !machine.awaits(machine.placement().position(waiter.key))) {
+                || !machine.holding.awaits(machine.placement.position(waiter.key))) {
             waiter.result.completeExceptionally(
                     new RegfastException(
                             Code.MISDIRECTED,
@@ -248,42 +278,59 @@ final class Keeper implements Host {
         return waiter.result.isDone();
     }
 
-    /** Returns null if the machine is broken, or the member has left. */
-    synchronized Arrival begin(Ticket ticket) {
+    synchronized Receiving.Start begin(Ticket ticket) {
         wake();
-        Arrival arrival = changeOr(null, () -> machine.begin(now(), ticket));
+        Receiving.Start gone = new Receiving.Start(Reply.GONE);
+        Receiving.Start start = changeOr(gone, () -> machine.receiving.begin(now(), ticket));
         report();
-        return isClosed ? null : arrival;
+        return isClosed ? gone : start;
     }
 
-    void install(Arrival arrival, byte[] key, byte[] value) throws IOException {
-        long position = arrival.ticket.keys().placement().position(key);
+    /** Takes the entry that has just been read. */
+    void install(Arrival arrival, MessageReader entry) {
+        long position = entry.position();
+        if (entry.isOversized()) {
+            update(unused -> arrival.skip(position));
+            return;
+        }
         synchronized (storeLock) {
-            if (apply(unused -> arrival.wants(position))) {
-                options.store().install(key, value);
+            if (apply(unused -> !isClosed && arrival.wants(position))) {
+                boolean isStored = tryToInstall(entry);
+                update(unused -> arrival.installed(now(), position, isStored));
             }
         }
     }
 
-    synchronized Reply end(Arrival arrival, boolean isComplete) {
-        wake();
-        Reply reply = changeOr(Reply.GONE, () -> machine.end(now(), arrival, isComplete));
-        Ticket ticket = arrival.ticket;
-        if (reply == Reply.OK && !arrival.isCopy() && !ticket.ranges().isEmpty()) {
-            received++;
-            log.log(
-                    INFO,
-                    "has received " + share(ticket.ranges()) + " from " + ticket.sender().id());
+    private boolean tryToInstall(MessageReader entry) {
+        try {
+            options.store().install(entry.key(), entry.value());
+            return true;
+        } catch (Exception | Error e) {
+            String key = Errors.cleanText(new String(entry.key(), UTF_8));
+            String details = "the key '" + key + "' from " + entry.ticket().sender.id();
+            warnings.rarely("the store cannot install an entry", details, e);
+            return false;
         }
-        return reply;
+    }
+
+    synchronized Reply end(Arrival arrival, boolean hasEndMark) {
+        wake();
+        return changeOr(Reply.GONE, () -> machine.receiving.end(now(), arrival, hasEndMark));
+    }
+
+    /** Writes the entries of a message, and returns whether it may get its end mark. */
+    boolean pack(Outgoing message, MessageWriter writer) throws IOException {
+        Giving.Packing result =
+                new Packer(message.ticket, writer, limit, warnings).pack(options.store());
+        synchronized (this) {
+            return changeOr(false, () -> machine.giving.packed(message, result));
+        }
     }
 
     /** Ends the machine of a member that has left, and waits for the store's methods. */
     void close() {
         report();
-        if (loss != null) {
-            log.log(WARNING, loss);
-        }
+
         awaitTasks();
         synchronized (storeLock) {
             // An entry may have been in the middle of its installation.
@@ -322,8 +369,32 @@ final class Keeper implements Host {
     }
 
     @Override
-    public void hold(KeySet keys) {
-        gate.hold(keys, now());
+    public void admit(KeySet keys) {
+        gate.admit(keys, now());
+    }
+
+    @Override
+    public Ranges awaited() {
+        return Ranges.of(
+                waiters.stream()
+                        .limit(Answering.MAX_AWAITED)
+                        .map(waiter -> machine.placement.position(waiter.key))
+                        .toList());
+    }
+
+    @Override
+    public void track(Ranges keys) {
+        gate.track(keys);
+    }
+
+    @Override
+    public Ranges used() {
+        return gate.used();
+    }
+
+    @Override
+    public long clock() {
+        return Math.max(ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now()), 0);
     }
 
     @Override
@@ -343,53 +414,47 @@ final class Keeper implements Host {
 
     @Override
     public void send(Outgoing message) {
-        Delivery delivery = new Delivery(message, options);
+        Delivery delivery = new Delivery(this, message, options);
         deliveries.put(message, delivery);
         start(() -> deliver(message, delivery));
     }
 
     private void deliver(Outgoing message, Delivery delivery) {
-        Reply reply = Reply.RETRY;
-        Throwable error = null;
+        Reply reply = null;
         try {
             reply = Reply.of(delivery.send());
         } catch (Exception | Error e) {
-            error = e;
-        }
-        replied(message, reply);
-        boolean isFinal = reply == Reply.DENIED || reply == Reply.INVALID;
-        if (reply != Reply.OK
-                && (message.failures == FAILURES_UNTIL_LOG || (message.failures == 0 && isFinal))) {
-            log.log(
-                    WARNING,
-                    ("%s at %s does not take its keys; check that it is reachable, and has the same"
-                                    + " secret and transport: reply=%s")
-                            .formatted(
-                                    message.ticket.receiver().id(),
-                                    message.address,
-                                    error == null ? reply.word() : "none"),
-                    error);
+            if (message.ticket.kind != Kind.ANSWER
+                    && apply(unused -> deliveries.containsKey(message))) {
+                String details = "to " + message.ticket.receiver.id() + " at " + message.address;
+                warnings.rarely("a message of the exclusive handover has failed", details, e);
+            }
+        } finally {
+            replied(message, reply);
         }
     }
 
     private synchronized void replied(Outgoing message, Reply reply) {
         deliveries.remove(message);
-        change(() -> machine.replied(now(), message, reply));
+        change(() -> machine.offering.replied(now(), message, reply));
     }
 
     @Override
     public void abort(Outgoing message) {
-        deliveries.get(message).abort();
+        deliveries.remove(message).abort();
     }
 
     @Override
     public void clear(Cleanup cleanup) {
-        if (cleanup.reason != null) {
-            boolean isLoss = cleanup.reason != Reason.NEW_GROUP;
-            resets += isLoss ? 1 : 0;
+        if (cleanup.reason == Reason.CONFLICT) {
+            logLater(
+                    WARNING,
+                    share(cleanup.ranges())
+                            + " may lack writes, because another member may have served them too");
+        } else if (cleanup.reason != null) {
             String reason = cleanup.reason.name().toLowerCase(Locale.ROOT);
-            log.log(
-                    isLoss ? WARNING : INFO,
+            logLater(
+                    cleanup.reason == Reason.NEW_GROUP ? INFO : WARNING,
                     share(cleanup.ranges()) + " start without their state: " + reason);
         }
         start(() -> Errors.repeat(() -> !tryToClear(cleanup)));
@@ -399,37 +464,47 @@ final class Keeper implements Host {
     private boolean tryToClear(Cleanup cleanup) throws InterruptedException {
         try {
             synchronized (storeLock) {
-                options.store().drop(cleanup.keys);
-                if (cleanup.reason != null) {
-                    options.store().reset(cleanup.keys, cleanup.reason);
-                }
+                clean(options.store(), cleanup);
             }
         } catch (Exception | Error e) {
-            log.log(
-                    ERROR,
-                    "the store cannot drop or reset keys, which are not served meanwhile",
+            warnings.rarely(
+                    "the store cannot drop or reset keys, or report their conflict",
+                    "they are not served meanwhile",
                     e);
             return await(unused -> isClosed, Deadline.after(PAUSE_AFTER_DROP));
         }
         synchronized (this) {
-            change(() -> machine.cleared(cleanup));
+            change(() -> machine.holding.cleared(cleanup));
         }
         return true;
     }
 
+    static void clean(Exclusive.Store store, Cleanup cleanup) {
+        // A cache is never the only copy.
+        if (cleanup.reason != Reason.CONFLICT || store instanceof Exclusive.StatelessStore) {
+            store.drop(cleanup.keys);
+        }
+        if (cleanup.reason == Reason.CONFLICT) {
+            store.conflict(cleanup.keys, cleanup.reason);
+        } else if (cleanup.reason != null) {
+            store.reset(cleanup.keys, cleanup.reason);
+        }
+    }
+
     @Override
-    public void gave(Peer receiver, Ranges keys, String problem) {
-        if (keys.isEmpty()) {
-            return;
+    public void log(Event event, Peer peer, Ranges keys) {
+        String text = event.text + ": " + share(keys);
+        if (peer != null) {
+            text += ", peer " + peer.name.id() + " at " + peer.address;
+            text += ", handover_version=" + Ticket.VERSIONS.indexOf(peer.version);
         }
-        String what = share(keys) + " to " + receiver.name().id() + " at " + receiver.address();
-        if (problem == null) {
-            sent++;
-            log.log(INFO, "has handed over " + what);
-        } else {
-            failed++;
-            log.log(WARNING, "cannot hand over " + what + ", so they may be reset: " + problem);
-        }
+        boolean isMove = event == Event.SENT || event == Event.RECEIVED;
+        logLater(isMove && peer.version == Version.V2 ? INFO : WARNING, text);
+    }
+
+    /** The logger belongs to the application, so it is not called with the monitor held. */
+    private void logLater(System.Logger.Level level, String text) {
+        start(() -> log.log(level, text));
     }
 
     private static String share(Ranges keys) {

@@ -10,9 +10,9 @@ import regfast.internal.ring.Placement;
  *
  * @param changed null, or the bitmap of a first copy, in which a key's bit must be set too
  */
-record KeySet(Placement placement, Ranges ranges, BitSet changed) implements Keys {
+record KeySet(Placement placement, Ranges ranges, BitSet changed, boolean isCopy) implements Keys {
     KeySet(Placement placement, Ranges ranges) {
-        this(placement, ranges, null);
+        this(placement, ranges, null, false);
     }
 
     static int bitOf(long position) {

@@ -1,311 +1,255 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import java.math.BigDecimal;
-import java.util.concurrent.TimeUnit;
+import java.util.Collection;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Objects;
 import java.util.function.Predicate;
+import java.util.stream.Stream;
 import regfast.Exclusive.Reason;
-import regfast.internal.lifecycle.Fields;
-import regfast.internal.lifecycle.Group;
-import regfast.internal.lifecycle.Transfers;
+import regfast.internal.exclusive.Listing.State;
+import regfast.internal.exclusive.Ticket.Kind;
 import regfast.internal.ring.Placement;
 
 /**
- * One member under the rules of docs/reference/exclusive-handover.md.
+ * One member under the rules of docs/reference/exclusive-handover.md. Each of its parts has the
+ * rules of one file in client/go/internal/exclusive.
  *
  * <p>It has no sockets, clocks or threads. Its caller reports events, one at a time, and calls
- * {@link #step} after each. Times are nanoseconds since the machine was created.
+ * {@link #step} after them. Times are nanoseconds since the machine was created.
  */
 final class Machine {
-    /** Lets members that start together see each other. */
-    private static final long FOUNDING_DELAY = TimeUnit.SECONDS.toNanos(1);
+    private static final int PEER_LIFETIME = 10; // times the limit
 
-    /** Lets running members register again. */
-    private static final long RETURN_DELAY = TimeUnit.SECONDS.toNanos(3);
+    /**
+     * What does not change during a member's life.
+     *
+     * @param firstNonce is random
+     * @param batchShare of all positions, that a transfer has besides the awaited keys; 0 sends
+     *     everything
+     * @param isStateless whether the member has no entries to move
+     */
+    record Options(
+            String group,
+            Name self,
+            long limit,
+            long firstNonce,
+            double batchShare,
+            boolean isStateless,
+            boolean refusesVersion1) {}
 
-    private static final long UNLISTED = -1;
+    final Options options;
+    final Host host;
+    final Timers timers;
+    final Holding holding;
+    final Offering offering;
+    final Answering answering;
+    final Giving giving;
+    final Copying copying;
+    final Receiving receiving;
+    final MissingKeys missing;
+    final Joining joining;
+    final Leaving leaving;
+    final Status status;
 
-    private final String group;
-    private final Name self;
-    private final Timers timers;
-    private final HeldKeys held;
-    private final Giving giving;
-    private final Receiving receiving;
-    private final MissingKeys missing;
+    final Map<Name, Peer> byName = new LinkedHashMap<>();
+    final Collection<Peer> peers = byName.values();
 
-    private View view = View.NONE;
-    private Ranges owned = Ranges.NONE;
-    private boolean hadRing;
-    private long foundingDelay = FOUNDING_DELAY;
-    private long listedSince = UNLISTED; // as healthy, in a current view
-    private boolean isFounder;
-    private boolean isFounded;
-    private boolean hasLeft;
+    View view = View.NONE;
+    Ranges owned = Ranges.NONE; // by the view
+    Placement placement = Placement.V2;
+    long clock; // is above every time that the member has read or received
+    long number; // of its last message
 
-    Machine(Host host, String group, Name self, long limit) {
-        this.group = group;
-        this.self = self;
-        timers = new Timers(limit);
-        held = new HeldKeys(host, timers);
-        giving = new Giving(host, timers, held, group, self);
-        receiving = new Receiving(timers, held, giving);
-        missing = new MissingKeys(timers);
-    }
+    private long nonce; // that it has last drawn
+    private boolean hasRing; // a ring has set the placement
 
-    /** Reports that a registry cannot tell yet whether the group has members. */
-    void expectReturns() {
-        foundingDelay = RETURN_DELAY;
+    Machine(Host host, Options options) {
+        this.host = host;
+        this.options = options;
+        nonce = options.firstNonce();
+        timers = new Timers(options.limit());
+        holding = new Holding(this);
+        offering = new Offering(this);
+        answering = new Answering(this);
+        giving = new Giving(this);
+        copying = new Copying(this);
+        receiving = new Receiving(this);
+        missing = new MissingKeys(this);
+        joining = new Joining(this);
+        leaving = new Leaving(this);
+        status = new Status(this);
     }
 
     /** Reports what the watch shows, once it has a copy. */
     void observe(long now, View next) {
-        if (hasLeft) {
+        if (leaving.hasLeft) {
             return;
         }
         advance(now);
         View old = view;
         view = next;
-        isFounded = isFounded || hasOther(peer -> !peer.isJoining());
+        updatePeers();
         if (view.ring() == old.ring()) {
             return;
         }
-        owned = view.ring().keysOf(self);
+        owned = view.ring().keysOf(options.self());
         if (view.ring().isEmpty()) {
+            leaving.emptySince = now;
             return;
         }
-        if (view.ring().placement() == held.placement()) {
-            findOrphans(old);
-        } else {
+        if (view.ring().placement() != placement) {
             changePlacement();
+        } else {
+            missing.findOrphans(old);
         }
-        hadRing = true;
+        hasRing = true;
     }
 
-    private boolean hasOther(Predicate<Peer> matches) {
-        return view.members().values().stream()
-                .anyMatch(
-                        peer ->
-                                peer.isRunning()
-                                        && !peer.name().equals(self)
-                                        && matches.test(peer));
-    }
-
-    /** Notes the new keys whose previous owners will not send them. */
-    private void findOrphans(View old) {
-        for (Arcs.Part part : old.ring().split(owned.minus(held.ranges()))) {
-            Peer owner = part.owner();
-            if (view.find(owner.name()).hasFailed()) {
-                missing.addOrphans(part.keys(), Reason.CRASH);
-            } else if (!owner.isExclusive()) {
-                missing.addOrphans(part.keys(), Reason.NOT_EXCLUSIVE);
-            } else if (isPredecessor(owner) && old.isCurrent() && view.isCurrent()) {
-                // It may have handed its keys over, and left a moment ago.
-                missing.add(part.keys(), Reason.CRASH, timers.limit / 10);
+    private void updatePeers() {
+        for (Peer peer : peers) {
+            peer.state = State.UNLISTED;
+        }
+        for (Listing listed : view.members().values()) {
+            Name name = listed.name();
+            if (!name.equals(options.self()) && (listed.isRunning() || byName.containsKey(name))) {
+                peer(name).update(listed);
             }
         }
     }
 
-    /** Two running processes cannot have one address. */
-    private boolean isPredecessor(Peer peer) {
-        return peer.name().id().equals(self.id())
-                && !peer.name().equals(self)
-                && peer.address().equals(view.find(self).address());
+    /** Begins to remember a process if that is needed. */
+    Peer peer(Name name) {
+        Peer peer = byName.get(name);
+        if (peer == null) {
+            peer = new Peer(name, view.find(name).state(), ++nonce, timers.now);
+            byName.put(name, peer);
+        }
+        return peer;
+    }
+
+    boolean hasPeer(Predicate<Peer> matches) {
+        return peers.stream().anyMatch(matches);
+    }
+
+    private void forgetPeers() {
+        for (Peer peer : peers) {
+            if (peer.isRunning()) {
+                peer.seenAt = timers.now;
+            }
+        }
+        peers.removeIf(
+                peer -> !peer.isInUse() && timers.now - peer.seenAt > PEER_LIFETIME * timers.limit);
     }
 
     /** Handles a ring in which the positions stand for other keys. */
     private void changePlacement() {
-        boolean holdsAll = held.ranges().plus(held.resetting()).equals(Ranges.ALL);
-        abandon("the placement has changed");
+        abandon();
+        placement = view.ring().placement();
         missing.clear();
-        held.changePlacement(view.ring().placement());
-        if (holdsAll) {
-            Cleanup cleanup = held.clear(held.keys(Ranges.ALL), null);
-            cleanup.holds = Ranges.ALL;
-            cleanup.keepsEntries = true;
-        } else if (hadRing) {
-            held.clear(held.keys(Ranges.ALL), null);
+        if (holding.held.covers(Ranges.ALL)) {
+            holding.keep(Labels.of(Ranges.ALL, Label.bornAt(tick())));
+            holding.clear(keys(Ranges.ALL), null).onlyWaits = true;
+            return;
+        }
+        if (hasRing || !holding.kept.isEmpty()) {
+            status.lose(holding.kept, Event.LOST_TO_PLACEMENT, null);
+            holding.drop(Ranges.ALL);
             // Members that have not seen the change yet still acknowledge writes.
-            missing.add(owned, Reason.PLACEMENT, timers.limit / 5);
+            missing.add(owned, Reason.PLACEMENT, timers.window);
         }
     }
 
-    /** Stops all keys, and ends the messages in both directions. */
-    private void abandon(String problem) {
-        giving.abandon(problem);
-        receiving.abandon();
-        held.cancelResets(Ranges.ALL);
-        giving.stop(Ranges.ALL);
+    /** Ends the messages in both directions. */
+    void abandon() {
+        receiving.cancel(arrival -> true);
+        missing.endRound();
+        for (Peer peer : peers) {
+            if (peer.out.transfer != null) {
+                giving.giveUpTransfer(peer);
+            }
+            Stream.of(peer.out.offer, peer.out.message, peer.in.answer)
+                    .filter(Objects::nonNull)
+                    .forEach(host::abort);
+            peer.out = new Outbound();
+            peer.out.answered = number;
+            peer.in.answer = null;
+            peer.in.offer = null;
+            peer.in.expected = Ranges.NONE;
+            peer.in.neededUntil = 0;
+        }
     }
 
     /** Applies the rules, and returns the time at which the next step is due. */
     long step(long now) {
         advance(now);
-        timers.wake = now + timers.limit / 20;
-        if (hasLeft) {
+        timers.wake = now + timers.interval / 2;
+        if (leaving.hasLeft) {
             return timers.wake;
         }
-        found();
-        missing.addOrphans(receiving.expire(view), Reason.CRASH);
-        held.startCleanups(); // before giving, because one may end at once
-        giving.step(view, owned);
-        resetMissing();
-        held.startCleanups();
+        if (now >= holding.usesNotedAt + timers.interval) { // it may rebuild many labels
+            holding.noteUses();
+        }
+        joining.join();
+        answering.expire();
+        holding.startCleanups(); // before giving, because one may end at once
+        giving.give();
+        missing.takeMissing();
+        offering.sendOffers();
+        answering.sendAnswers();
+        holding.startCleanups();
+        status.diagnose();
+        forgetPeers();
         return timers.wake;
     }
 
     /** Restarts the timers that count only while the member runs and follows its group. */
-    private void advance(long now) {
-        boolean wasPaused = now - timers.now > timers.limit / 5;
+    void advance(long now) {
+        boolean wasPaused = timers.now != 0 && now - timers.now > timers.window;
         timers.now = now;
         if (wasPaused) {
-            giving.extendWaits();
+            // It may have been listed as failed, so the senders of buffered transfers may be
+            // serving their keys again.
+            receiving.cancel(arrival -> arrival.kind == Kind.TRANSFER);
+            receiving.receiveAt = now + timers.interval;
+            leaving.takenAt = now;
+            for (Peer peer : peers) {
+                peer.out.silentSince = now;
+                peer.seenAt = now;
+                peer.out.isAccepted = false; // the peer may be gone by now
+                peer.out.withdrawn = nextNumber();
+            }
         }
         if (wasPaused || !view.isCurrent()) {
-            listedSince = UNLISTED;
-            missing.restartLimit();
+            joining.foundAt = 0;
+            missing.restartSearch();
+        }
+        if (view.isCurrent()) {
+            missing.noteCurrentView();
         }
     }
 
-    private void found() {
-        if (isFounded || isFounder) {
-            return;
-        }
-        Predicate<Peer> isCandidate = peer -> peer.isRunning() && peer.isHealthy();
-        if (!view.isCurrent() || !isCandidate.test(view.find(self))) {
-            listedSince = UNLISTED;
-            return;
-        }
-        if (listedSince == UNLISTED) {
-            listedSince = timers.now;
-        }
-        Peer least = view.members().values().stream().filter(isCandidate).findFirst().orElseThrow();
-        if (timers.isDue(listedSince + foundingDelay) && least.name().equals(self)) {
-            isFounder = true;
-            receiving.reset(Ranges.ALL, Reason.NEW_GROUP);
-        }
+    long tick() {
+        clock = Math.max(host.clock(), clock + 1);
+        return clock;
     }
 
-    private void resetMissing() {
-        Ranges keys = owned.minus(held.ranges()).minus(held.resetting());
-        if (keys.isEmpty()) {
-            missing.clear();
-            return;
-        }
-        Ranges moving = receiving.expected().plus(receiving.arriving()).plus(giving.sending());
-        Ranges blocked = view.isCurrent() ? moving.plus(held.clearing()) : Ranges.ALL;
-        missing.update(keys, blocked, receiving::reset);
+    long nextNumber() {
+        return ++number;
     }
 
-    /** Reports the end of a cleanup. */
-    void cleared(Cleanup cleanup) {
-        held.cleared(cleanup);
-        isFounded = isFounded || cleanup.reason == Reason.NEW_GROUP;
+    KeySet keys(Ranges ranges) {
+        return new KeySet(placement, ranges);
     }
 
-    /** Reports the end of a message, which is ignored if it has been aborted. */
-    void replied(long now, Outgoing message, Reply reply) {
-        advance(now);
-        giving.replied(message, reply);
+    Listing self() {
+        return view.find(options.self());
     }
 
-    /** Takes an authentic ticket. Unless the result has a reply, {@link #end} must follow. */
-    Arrival begin(long now, Ticket ticket) {
-        advance(now);
-        if (!ticket.group().equals(group)) {
-            return new Arrival(ticket, Reply.INVALID);
-        }
-        if (hasLeft || !ticket.receiver().equals(self)) {
-            return new Arrival(ticket, Reply.GONE);
-        }
-        if (ticket.keys().placement() != held.placement()) {
-            return new Arrival(ticket, Reply.RETRY);
-        }
-        return receiving.begin(ticket, owned);
-    }
-
-    /** Reports whether all entries of an arrival have been installed, and returns the reply. */
-    Reply end(long now, Arrival arrival, boolean isComplete) {
-        advance(now);
-        return receiving.end(arrival, isComplete);
-    }
-
-    /** Ends the member. It admits no request, and takes no message from now on. */
-    void leave() {
-        abandon("this member has left");
-        hasLeft = true;
-    }
-
-    Placement placement() {
-        return held.placement();
-    }
-
-    /** Reports whether a request for a key that is not held should wait. */
-    boolean awaits(long position) {
-        return !hasLeft
-                && (owned.contains(position)
-                        || receiving.isExpected(position)
-                        || held.isResetting(position));
-    }
-
-    /** Reports whether the member may take its weight. */
-    boolean isFounded() {
-        return isFounded;
-    }
-
-    boolean holdsKeys() {
-        return !held.ranges().isEmpty();
-    }
-
-    /** Answers the lifecycle. It walks the next ring only while the member announces a weight. */
-    Transfers transfers(Group summary) {
-        boolean isAnnouncing = summary.self().nextWeight() != Fields.NONE;
-        return new Transfers(isAnnouncing && hasCopies(), isFounded(), !canLeave(), progress());
-    }
-
-    /** Reports whether keys are on their way to or from the member. */
-    private boolean isBusy() {
-        return giving.hasTransfers()
-                || !receiving.expected().isEmpty()
-                || !receiving.arrivingInTransfers().isEmpty()
-                || !held.resetting().isEmpty();
-    }
-
-    /** Reports whether the member holds exactly the keys that it owns, and none are moving. */
-    boolean isSettled() {
-        return !isBusy() && held.ranges().equals(owned);
-    }
-
-    /** Reports whether the member holds, sends and expects nothing. */
-    private boolean isEmpty() {
-        return !holdsKeys() && !isBusy();
-    }
-
-    /** Returns the value of the metadata for a member that has taken its weight. */
-    String progress() {
-        if (isEmpty()) {
-            return "empty";
-        }
-        double share = held.ranges().minus(owned).plus(giving.sending()).share();
-        return BigDecimal.valueOf((long) Math.ceil(share * 1e4), 4)
-                .stripTrailingZeros()
-                .toPlainString();
-    }
-
-    /** Reports whether no keys count any more. */
-    private boolean canLeave() {
-        boolean hasGroupEnded =
-                view.ring().isEmpty() && !hasOther(peer -> peer.isHealthy() && peer.isJoining());
-        return hasLeft || isEmpty() || (hasGroupEnded && !isBusy());
-    }
-
-    /**
-     * Reports whether the first copies for the announced changes are complete in both directions.
-     */
-    private boolean hasCopies() {
-        Ranges present = owned.plus(held.ranges()).plus(receiving.copied());
-        Ranges lacking = view.next().keysOf(self).minus(present);
-        return giving.hasSentCopies(view, owned)
-                && view.ring().split(lacking).stream()
-                        .noneMatch(part -> part.owner().isExclusive());
+    /** Returns the member's own address, which is empty if it is not known yet. */
+    String address() {
+        Listing self = self();
+        return self.isRunning() ? self.address() : view.ownAddress();
     }
 }

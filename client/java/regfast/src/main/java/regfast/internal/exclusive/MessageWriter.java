@@ -1,64 +1,65 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import java.io.DataOutputStream;
+import java.io.BufferedOutputStream;
 import java.io.IOException;
 import java.io.OutputStream;
-import regfast.Exclusive;
+import regfast.internal.exclusive.Listing.Version;
+import regfast.internal.wire.Encoder;
 
-/** Encodes one message. Once an entry has failed, the message gets no end mark. */
-final class MessageWriter implements Exclusive.Sink {
-    private final DataOutputStream out;
+/** Encodes one message. */
+final class MessageWriter {
+    private final OutputStream out;
     private int count;
-    private boolean isBroken;
 
-    /** Writes a ticket and its proof. */
-    MessageWriter(OutputStream out, Ticket ticket, String secret) throws IOException {
-        this.out = new DataOutputStream(out);
-        byte[] encoded = ticket.encode();
-        writeInt(encoded.length);
-        out.write(encoded);
-        out.write(Ticket.prove(secret, encoded));
+    /** Begins a message with its ticket. */
+    MessageWriter(OutputStream sink, Ticket ticket, String secret) throws IOException {
+        byte[] header = TicketCodec.header(ticket);
+        byte[] body = TicketCodec.body(ticket);
+        if (ticket.version == Version.V1) {
+            // Members of version 2 refuse the further byte, so nobody can pass this on to them.
+            byte[] whole = new Encoder().bytes(header).bytes(body).u8(2).toBytes();
+            out = new BufferedOutputStream(sink, Frames.MAX_SIZE);
+            writeInt(whole.length);
+            out.write(whole);
+            out.write(Frames.prove(secret, whole));
+            return;
+        }
+        int size = ticket.kind.hasEntries() ? Frames.MAX_SIZE : body.length + 3 * Integer.BYTES;
+        out = new BufferedOutputStream(new Frames.Writer(sink, secret, header), size);
+        writeInt(body.length);
+        out.write(body);
     }
 
-    @Override
-    public void add(byte[] key, byte[] value) throws IOException {
-        checkIntact();
-        isBroken = true; // stays set after any exception, which the application may swallow
-        if (key.length > MessageReader.MAX_KEY_SIZE
-                || value.length > MessageReader.MAX_VALUE_SIZE) {
-            throw new IOException(
-                    ("an entry has a key of %d bytes and a value of %d, allowed are %d and %d;"
-                                    + " split a large value into several entries")
-                            .formatted(
-                                    key.length,
-                                    value.length,
-                                    MessageReader.MAX_KEY_SIZE,
-                                    MessageReader.MAX_VALUE_SIZE));
-        }
+    /** Writes an entry that is within the limits of {@link MessageReader}. */
+    void add(byte[] key, byte[] value) throws IOException {
         writeInt(key.length);
         writeInt(value.length);
         out.write(key);
         out.write(value);
         count++;
-        isBroken = false;
+    }
+
+    /** Tells a receiver of version 2 to leave out the key at a position. */
+    void markOversized(long position) throws IOException {
+        writeInt(MessageReader.OVERSIZED_MARK);
+        writeInt(Long.BYTES);
+        out.write(new Encoder().u64(position).toBytes());
+        count++;
+    }
+
+    void flush() throws IOException {
+        out.flush();
     }
 
     /** Writes the end mark, and flushes. */
     void finish() throws IOException {
-        checkIntact();
         writeInt(MessageReader.END_MARK);
         writeInt(count);
-        out.flush();
-    }
-
-    private void checkIntact() throws IOException {
-        if (isBroken) {
-            throw new IOException("an earlier entry of this message has failed");
-        }
+        flush();
     }
 
     private void writeInt(int value) throws IOException {
-        out.writeInt(Integer.reverseBytes(value));
+        out.write(Frames.encodeInt(value));
     }
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
+import java.util.List;
 import java.util.function.Function;
 
 /** An immutable set of key positions, which are unsigned, as ascending ranges with gaps between. */
@@ -19,6 +21,16 @@ final class Ranges {
 
     static Ranges of(long first, long last) {
         return new Ranges(new long[] {first, last});
+    }
+
+    static Ranges of(Collection<Long> positions) {
+        List<Long> sorted = new ArrayList<>(positions);
+        sorted.sort(Long::compareUnsigned);
+        Builder ranges = new Builder();
+        for (long position : sorted) {
+            ranges.add(position, position);
+        }
+        return ranges.build();
     }
 
     static <T> Ranges unionOf(Collection<T> items, Function<T, Ranges> keysOf) {
@@ -74,6 +86,20 @@ final class Ranges {
         return Math.min(positions / 0x1p64, 1);
     }
 
+    /** Returns the lowest positions, up to a share of all that is below 1, and at least one. */
+    Ranges prefix(double share) {
+        long half = (long) (share * 0x1p63); // a cast cannot give an unsigned number
+        long left = half == 0 ? 1 : 2 * half;
+        for (int i = 0; i < size(); i++) {
+            long width = last(i) - first(i);
+            if (!isBelow(width, left - 1)) {
+                return intersect(of(0, first(i) + left - 1));
+            }
+            left -= width + 1;
+        }
+        return this;
+    }
+
     Ranges plus(Ranges other) {
         if (isEmpty() || other.isEmpty()) {
             return isEmpty() ? other : this;
@@ -94,6 +120,9 @@ final class Ranges {
     }
 
     Ranges intersect(Ranges other) {
+        if (isEmpty() || other.isEmpty()) {
+            return NONE;
+        }
         Builder common = new Builder();
         int i = 0;
         int j = 0;
@@ -110,6 +139,9 @@ final class Ranges {
     Ranges minus(Ranges other) {
         if (isEmpty() || other.isEmpty()) {
             return this;
+        }
+        if (equals(other)) {
+            return NONE;
         }
         Builder gaps = new Builder();
         long next = 0;

@@ -1,213 +1,285 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
+import static regfast.internal.exclusive.Ranges.isBelow;
+
 import java.util.ArrayList;
-import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.Map;
 import java.util.function.Predicate;
-import regfast.Exclusive.Reason;
+import regfast.internal.exclusive.Listing.Version;
+import regfast.internal.exclusive.Ticket.Flag;
+import regfast.internal.exclusive.Ticket.Kind;
 
-/** The receiver's rules: the sections "Receiving keys" and "First copies". */
+/** Takes the messages that have entries. */
 final class Receiving {
-    private static final int SENDER_LIFETIME = 10; // times the limit
+    /** An arrival, for which {@link #end} must follow, or else null and the reply. */
+    record Start(Arrival arrival, Reply reply) {
+        Start(Arrival arrival) {
+            this(arrival, Reply.OK);
+        }
 
-    /** The last offer of a sender. */
-    private static final class Offer {
-        Name sender;
-        long number;
-        boolean isInstalled; // its transfer
-        Ranges expected;
-        long deadline; // of the expectation
-        long heardAt;
+        Start(Reply reply) {
+            this(null, reply);
+        }
     }
 
+    /** The arriving keys that lose, and those whose winner may lack writes. */
+    private record Comparison(Ranges beaten, Ranges conflicts) {}
+
+    private final Machine machine;
     private final Timers timers;
-    private final HeldKeys held;
-    private final Giving giving;
-    private final Map<Name, Offer> offers = new LinkedHashMap<>();
-    private final List<Arrival> arrivals = new ArrayList<>(); // including the complete copies
 
-    Receiving(Timers timers, HeldKeys held, Giving giving) {
-        this.timers = timers;
-        this.held = held;
-        this.giving = giving;
-    }
+    final List<Arrival> arrivals = new ArrayList<>(); // including the complete copies
+    long receiveAt; // no transfer begins before
 
-    Ranges expected() {
-        return Ranges.unionOf(offers.values(), offer -> offer.expected);
-    }
-
-    boolean isExpected(long position) {
-        return offers.values().stream().anyMatch(offer -> offer.expected.contains(position));
+    Receiving(Machine machine) {
+        this.machine = machine;
+        timers = machine.timers;
     }
 
     Ranges arriving() {
-        return keysOf(arrival -> !arrival.isComplete);
-    }
-
-    Ranges arrivingInTransfers() {
-        return keysOf(arrival -> !arrival.isCopy());
+        return Ranges.unionOf(arrivals, a -> a.kind == Kind.TRANSFER ? a.keys : Ranges.NONE);
     }
 
     Ranges copied() {
-        return keysOf(arrival -> arrival.isComplete);
+        return Ranges.unionOf(arrivals, a -> a.isComplete ? a.keys : Ranges.NONE);
     }
 
-    private Ranges keysOf(Predicate<Arrival> matches) {
-        return Ranges.unionOf(arrivals, a -> matches.test(a) ? a.keys : Ranges.NONE);
-    }
-
-    /** Takes a ticket for this member and its placement. */
-    Arrival begin(Ticket ticket, Ranges owned) {
-        Offer last = offers.get(ticket.sender());
-        if (last != null) {
-            last.heardAt = timers.now;
+    /** Takes an authentic ticket; that of an offer or an answer only after its end mark. */
+    Start begin(long now, Ticket ticket) {
+        machine.advance(now);
+        Name self = machine.options.self();
+        if (!ticket.group.equals(machine.options.group()) || ticket.sender.equals(self)) {
+            return new Start(Reply.INVALID);
         }
-        boolean isNew = last == null || Long.compareUnsigned(ticket.number(), last.number) > 0;
-        return switch (ticket.kind()) {
-            case OFFER -> new Arrival(ticket, isNew ? accept(ticket, owned) : Reply.RETRY);
-            case COPY -> isNew ? beginCopy(ticket) : new Arrival(ticket, Reply.RETRY);
-            case TRANSFER -> {
-                if (last == null || ticket.number() != last.number) {
-                    yield new Arrival(ticket, Reply.GONE);
-                }
-                yield last.isInstalled ? new Arrival(ticket, Reply.OK) : beginTransfer(ticket);
-            }
-        };
-    }
-
-    private Reply accept(Ticket ticket, Ranges owned) {
-        if (!ticket.ranges().overlaps(owned)) {
-            return Reply.RETRY;
+        if (!ticket.receiver.equals(self) || machine.leaving.hasLeft) {
+            return new Start(Reply.GONE);
         }
-        Offer offer = new Offer();
-        offer.sender = ticket.sender();
-        offer.number = ticket.number();
-        offer.expected = ticket.ranges();
-        offer.deadline = timers.now + timers.limit;
-        offer.heardAt = timers.now;
-        offers.put(offer.sender, offer);
-        return Reply.OK;
-    }
-
-    private Arrival beginTransfer(Ticket ticket) {
-        Name sender = ticket.sender();
-        Ranges all = ticket.ranges();
-        Ranges wanted = all.minus(held.overdue()); // to wait for those could cost all others
-        if (keysOf(a -> !a.isCopy() && !a.isFrom(sender)).overlaps(all)
-                || held.clearing().minus(held.resetting()).overlaps(wanted)
-                || (ticket.copy() != 0 && arrivals.stream().noneMatch(a -> isBase(a, ticket)))) {
-            return new Arrival(ticket, Reply.RETRY);
+        if (ticket.placement != machine.placement) {
+            return new Start(Reply.RETRY);
         }
-        cancel(a -> !a.isComplete && (a.isFrom(sender) || a.keys.overlaps(all)));
-        Ranges heldTwice = held.ranges().plus(held.resetting()).intersect(all);
-        reset(heldTwice, Reason.CONFLICT);
-        Ranges keys = wanted.minus(heldTwice);
-        giving.keep(keys);
-        return arrive(ticket, keys);
+        Peer peer = machine.peer(ticket.sender);
+        if (ticket.version.compareTo(peer.version) < 0) {
+            return new Start(Reply.INVALID);
+        }
+        peer.version = ticket.version;
+        peer.seenAt = now;
+        peer.isLeaving |= ticket.has(Flag.IS_LEAVING);
+        machine.clock = Math.max(machine.clock, ticket.time);
+        if (ticket.kind == Kind.OFFER) {
+            return new Start(machine.answering.takeOffer(peer, ticket));
+        }
+        if (ticket.kind == Kind.ANSWER) {
+            return new Start(machine.offering.takeAnswer(peer, ticket));
+        }
+        return ticket.version == Version.V1
+                ? beginVersion1(peer, ticket)
+                : beginVersion2(peer, ticket);
     }
 
-    private static boolean isBase(Arrival copy, Ticket transfer) {
+    private Start beginVersion2(Peer peer, Ticket ticket) {
+        boolean takesTransfer = !peer.in.expected.isEmpty() && timers.now >= receiveAt;
+        if (ticket.echo != peer.ownNonce
+                || !isBelow(peer.in.begun, ticket.number)
+                || (ticket.kind == Kind.TRANSFER && !takesTransfer)
+                || (ticket.kind == Kind.SAMPLE && !machine.joining.isOnTrial)) {
+            return new Start(Reply.GONE);
+        }
+        return ticket.kind == Kind.TRANSFER
+                ? beginTransfer(peer, ticket, ticket.labels)
+                : beginCopy(peer, ticket);
+    }
+
+    private Start beginVersion1(Peer peer, Ticket ticket) {
+        if (ticket.kind == Kind.COPY) {
+            boolean isNew =
+                    isBelow(peer.in.offerNumber, ticket.number)
+                            && isBelow(peer.in.begun, ticket.number);
+            return isNew ? beginCopy(peer, ticket) : new Start(Reply.RETRY);
+        }
+        if (ticket.number != peer.in.offerNumber) {
+            return new Start(Reply.GONE);
+        }
+        if (ticket.number == peer.in.ended) {
+            return new Start(Reply.OK);
+        }
+        if (timers.now < receiveAt) {
+            return new Start(Reply.RETRY);
+        }
+        return beginTransfer(peer, ticket, Labels.of(ticket.ranges, Label.bornAt(machine.tick())));
+    }
+
+    private static boolean isBase(Arrival copy, Peer peer, Ticket transfer) {
         return copy.isComplete
-                && copy.isFrom(transfer.sender())
-                && copy.ticket.number() == transfer.copy()
-                && copy.keys.covers(transfer.ranges());
+                && copy.sender == peer
+                && copy.number == transfer.copy
+                && copy.keys.covers(transfer.ranges);
     }
 
-    private Arrival beginCopy(Ticket ticket) {
-        Predicate<Arrival> isOtherCopy = a -> a.isCopy() && a.isFrom(ticket.sender());
-        if (arrivals.stream()
-                .filter(isOtherCopy)
-                .anyMatch(a -> Long.compareUnsigned(a.ticket.number(), ticket.number()) >= 0)) {
-            return new Arrival(ticket, Reply.RETRY);
+    private Start beginTransfer(Peer peer, Ticket ticket, Labels sent) {
+        if (ticket.copy != 0 && arrivals.stream().noneMatch(a -> isBase(a, peer, ticket))) {
+            return new Start(Reply.RETRY);
         }
-        Ranges inUse = held.ranges().plus(held.clearing()).plus(giving.sending());
-        Ranges keys = ticket.ranges().minus(inUse).minus(arrivingInTransfers());
-        cancel(isOtherCopy);
-        return arrive(ticket, keys);
+        cancelArrival(peer);
+
+        // The member's own labels can be compared only while no request changes them.
+        peer.in.stopped = peer.in.stopped.plus(ticket.ranges.intersect(machine.holding.held));
+        machine.holding.admit();
+        Ranges unavailable =
+                machine.host.busy(ticket.ranges).plus(machine.giving.sending()).plus(arriving());
+        machine.holding.noteUses();
+        if (ticket.version == Version.V1 && unavailable.overlaps(ticket.ranges)) {
+            return new Start(Reply.RETRY);
+        }
+        Labels labels = sent.without(unavailable);
+        peer.in.stopped = peer.in.stopped.minus(labels.keys());
+
+        Comparison result = compare(labels, ticket.version);
+        machine.holding.reportConflict(result.conflicts.intersect(result.beaten));
+        Arrival arrival = arrive(peer, ticket, labels.keys().minus(result.beaten));
+        arrival.labels = labels;
+        arrival.beaten = result.beaten;
+        arrival.conflicts = result.conflicts.minus(result.beaten);
+        return new Start(arrival);
     }
 
-    private Arrival arrive(Ticket ticket, Ranges keys) {
+    private Comparison compare(Labels labels, Version version) {
+        Ranges.Builder beaten = new Ranges.Builder();
+        Ranges.Builder conflicts = new Ranges.Builder();
+        machine.holding.labels.eachOverlap(
+                labels,
+                (first, last, own, arriving) -> {
+                    boolean isUsed = own.isHeld() && !own.isUnused();
+                    boolean isBeaten = !arriving.beats(own) || (version == Version.V1 && isUsed);
+                    if (isBeaten) {
+                        beaten.add(first, last);
+                    }
+                    if (isBeaten ? !arriving.isPartOf(own) : !own.isPartOf(arriving)) {
+                        conflicts.add(first, last);
+                    }
+                });
+        return new Comparison(beaten.build(), conflicts.build());
+    }
+
+    private Start beginCopy(Peer peer, Ticket ticket) {
+        cancel(arrival -> arrival.sender == peer);
+        if (ticket.kind == Kind.SAMPLE && peer == machine.joining.sampler) {
+            machine.joining.hasSample = true;
+        }
+        Ranges inUse = machine.holding.kept.plus(arriving()).plus(machine.host.busy(ticket.ranges));
+        return new Start(arrive(peer, ticket, ticket.ranges.minus(inUse)));
+    }
+
+    private Arrival arrive(Peer peer, Ticket ticket, Ranges keys) {
+        machine.holding.forget(keys);
         takeFromCopies(keys);
-        Arrival arrival = new Arrival(ticket, null);
-        arrival.keys = keys;
-        arrival.deadline = timers.now + timers.limit;
-        arrival.cleanup =
-                held.clear(new KeySet(held.placement(), keys, ticket.keys().changed()), null);
+        KeySet old = new KeySet(machine.placement, keys, ticket.changed, false);
+        Arrival arrival = new Arrival(peer, ticket, machine.holding.clear(old, null), timers.now);
         arrivals.add(arrival);
+        peer.in.arrival = arrival;
+        peer.in.begun = ticket.number;
         return arrival;
     }
 
-    /** Stops keys, and holds them again without their entries. */
-    void reset(Ranges keys, Reason reason) {
-        if (!keys.isEmpty()) {
-            giving.stop(keys);
-            takeFromCopies(keys);
-            held.reset(keys, reason);
-        }
-    }
-
-    private void takeFromCopies(Ranges keys) {
+    void takeFromCopies(Ranges keys) {
         for (Arrival arrival : arrivals) {
-            if (arrival.isCopy()) {
+            if (arrival.kind != Kind.TRANSFER) {
                 arrival.keys = arrival.keys.minus(keys);
             }
         }
     }
 
+    boolean hasExpired(Arrival arrival) {
+        if (!arrival.isComplete && arrival.isReading) {
+            return timers.isDue(arrival.progressAt + timers.limit);
+        }
+        if (!arrival.isComplete) { // the sender gets its keys back from an application that hangs
+            return timers.isDue(arrival.progressAt + Leaving.GIVE_UP_AFTER * timers.limit);
+        }
+        if (!machine.view.next().isEmpty()) {
+            arrival.progressAt = timers.now;
+        }
+        return arrival.keys.isEmpty()
+                || timers.isDue(arrival.progressAt + Copying.COPY_LIFETIME * timers.limit);
+    }
+
     /** Ends the matching arrivals and copies, and drops their entries. */
-    private void cancel(Predicate<Arrival> matches) {
-        for (Arrival arrival : arrivals.stream().filter(matches).toList()) {
-            arrival.isCanceled = true;
-            arrivals.remove(arrival);
-            held.drop(arrival.keys);
+    void cancel(Predicate<Arrival> matches) {
+        for (Arrival arrival : List.copyOf(arrivals)) {
+            if (matches.test(arrival)) {
+                arrival.isCanceled = true;
+                finish(arrival, Ranges.NONE);
+            }
         }
     }
 
-    Reply end(Arrival arrival, boolean isComplete) {
-        if (!isComplete || arrival.isCanceled) {
-            cancel(arrival::equals);
+    void cancelArrival(Peer peer) {
+        cancel(arrival -> arrival == peer.in.arrival);
+    }
+
+    /** Removes an arrival, and drops the entries of the keys that are not taken. */
+    private void finish(Arrival arrival, Ranges taken) {
+        arrivals.remove(arrival);
+        machine.holding.reportConflict(arrival.conflicts);
+        machine.holding.drop(arrival.keys.minus(taken));
+        if (arrival.isComplete) {
+            return;
+        }
+        Inbound in = arrival.sender.in;
+        in.arrival = null;
+        in.hasCopyFailed |= arrival.kind == Kind.COPY;
+        boolean mayBeRepeated = arrival.isCanceled && arrival.sender.version == Version.V1;
+        if (arrival.kind == Kind.TRANSFER && !mayBeRepeated) {
+            in.ended = arrival.number;
+            in.taken = taken;
+            in.expected = in.expected.minus(taken);
+        }
+    }
+
+    /** Reports whether an arrival has had its end mark, and returns the reply. */
+    Reply end(long now, Arrival arrival, boolean hasEndMark) {
+        machine.advance(now);
+        if (arrival.isCanceled) {
             return Reply.RETRY;
         }
-        if (arrival.isCopy()) {
-            arrival.isComplete = true;
-            arrival.deadline = timers.now + Giving.COPY_LIFETIME * timers.limit;
-            return Reply.OK;
+        machine.status.noteInstallation(arrival);
+        Peer peer = arrival.sender;
+        boolean isDivisible = arrival.kind == Kind.TRANSFER && peer.version == Version.V2;
+        if (!hasEndMark || (!arrival.failed.isEmpty() && !isDivisible)) {
+            cancelArrival(peer);
+            return Reply.RETRY;
         }
-        arrivals.remove(arrival);
-        held.add(arrival.keys);
-        Offer offer = offers.get(arrival.ticket.sender());
-        if (offer != null && offer.number == arrival.ticket.number()) {
-            offer.isInstalled = true;
-            offer.expected = Ranges.NONE;
+        if (arrival.kind == Kind.TRANSFER) {
+            take(arrival);
+        } else if (arrival.kind == Kind.COPY) {
+            arrival.isComplete = true;
+            arrival.progressAt = now;
+            peer.in.arrival = null;
+        } else {
+            finish(arrival, Ranges.NONE);
+            machine.joining.takeSample(peer, arrival.hasEntries);
         }
         return Reply.OK;
     }
 
-    void abandon() {
-        cancel(arrival -> true);
-        offers.values().forEach(offer -> offer.expected = Ranges.NONE);
-    }
-
-    /** Ends what has taken too long. Returns the keys that were expected from failed senders. */
-    Ranges expire(View view) {
-        cancel(a -> timers.isDue(a.deadline) || (a.isComplete && a.keys.isEmpty()));
-        Ranges orphans = Ranges.NONE;
-        for (Offer offer : List.copyOf(offers.values())) {
-            Peer sender = view.find(offer.sender);
-            if (!offer.expected.isEmpty() && sender.hasFailed()) {
-                orphans = orphans.plus(offer.expected);
-                cancel(arrival -> arrival.isFrom(offer.sender));
-            }
-            if (sender.hasDeparted() || timers.isDue(offer.deadline)) {
-                offer.expected = Ranges.NONE;
-            }
-            if (!sender.isRunning()
-                    && timers.now - offer.heardAt > SENDER_LIFETIME * timers.limit) {
-                offers.remove(offer.sender);
-            }
+    private void take(Arrival arrival) {
+        if (arrival.failed.size() > Arrival.MAX_FAILURES
+                || (arrival.hasInstallError && !machine.joining.hasJoined)) {
+            finish(arrival, Ranges.NONE);
+            return;
         }
-        return orphans;
+        Peer peer = arrival.sender;
+        Ranges installed = arrival.keys.minus(Ranges.of(arrival.failed));
+        machine.holding.keep(arrival.labels.within(installed));
+        finish(arrival, installed.plus(arrival.beaten));
+        if (peer.version == Version.V1 && peer.in.offerNumber == arrival.number) {
+            peer.in.expected = Ranges.NONE;
+        }
+        if (!peer.in.taken.isEmpty()) {
+            machine.joining.hasJoined = true;
+            machine.status.received++;
+            machine.host.log(Event.RECEIVED, peer, peer.in.taken);
+        }
+        machine.holding.admit();
     }
 }

@@ -19,6 +19,11 @@ final class RefusedMessageException extends IOException {
                 Reply.INVALID, "the message is malformed, or has another version");
     }
 
+    static RefusedMessageException unproven() {
+        return new RefusedMessageException(
+                Reply.DENIED, "the message has no proof of the group's secret");
+    }
+
     Reply reply() {
         return reply;
     }

@@ -3,7 +3,7 @@ package regfast.internal.exclusive;
 
 import java.util.Locale;
 
-/** The receiver's answer to a message. */
+/** The word with which a receiver ends a message. */
 public enum Reply {
     OK(200),
     RETRY(503),
@@ -17,14 +17,14 @@ public enum Reply {
         this.httpStatus = httpStatus;
     }
 
-    /** Returns the reply for a word, and RETRY for anything else, including null. */
+    /** Returns the reply for a word, and null for anything else. */
     public static Reply of(String word) {
         for (Reply reply : values()) {
             if (reply.word().equals(word)) {
                 return reply;
             }
         }
-        return RETRY;
+        return null;
     }
 
     public String word() {

@@ -6,17 +6,16 @@ import java.util.Map;
 /**
  * One version of a watch's copy. Versions share a ring while no key changes its owner.
  *
+ * @param ownAddress that this member has registered; empty if it is not known yet
  * @param members by id, in the bytewise order of the ids
  * @param next the ring after the announced changes
  */
-record View(boolean isCurrent, Map<String, Peer> members, Arcs ring, Arcs next) {
-    static final View NONE = new View(false, Map.of(), Arcs.EMPTY, Arcs.EMPTY);
+record View(
+        boolean isCurrent, String ownAddress, Map<String, Listing> members, Arcs ring, Arcs next) {
+    static final View NONE = new View(false, "", Map.of(), Arcs.EMPTY, Arcs.EMPTY);
 
-    Peer find(Name name) {
-        Peer peer = members.get(name.id());
-        if (peer != null && peer.name().equals(name)) {
-            return peer;
-        }
-        return new Peer(name, "", Peer.State.UNLISTED, false, false, false);
+    Listing find(Name name) {
+        Listing listed = members.getOrDefault(name.id(), Listing.NONE);
+        return listed.name().equals(name) ? listed : Listing.NONE;
     }
 }

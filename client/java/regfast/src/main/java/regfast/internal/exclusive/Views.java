@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import regfast.Member;
 import regfast.RegfastException;
+import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.lifecycle.Fields;
 import regfast.internal.ring.GroupSnapshot;
@@ -17,7 +18,7 @@ import regfast.internal.ring.Ring;
 final class Views {
     private final MemberLog log;
     private GroupSnapshot snapshot;
-    private Map<String, Peer> members;
+    private Map<String, Listing> members;
     private Arcs ring = Arcs.EMPTY;
     private Ring nextSource = Ring.EMPTY;
     private Arcs next = Arcs.EMPTY;
@@ -26,12 +27,12 @@ final class Views {
         this.log = log;
     }
 
-    View of(GroupSnapshot latest, boolean isCurrent) {
+    View of(GroupSnapshot latest, boolean isCurrent, String ownAddress) {
         if (latest != snapshot) {
             convert(latest);
             snapshot = latest;
         }
-        return new View(isCurrent, members, ring, next);
+        return new View(isCurrent, ownAddress, members, ring, next);
     }
 
     private void convert(GroupSnapshot latest) {
@@ -43,7 +44,7 @@ final class Views {
                             + latest.placement());
         }
         members = new LinkedHashMap<>();
-        latest.members().forEach(member -> members.put(member.id(), peer(member)));
+        latest.members().forEach(member -> members.put(member.id(), listing(member)));
         if (snapshot == null || latest.ring() != snapshot.ring()) {
             ring = arcs(latest.ring());
         }
@@ -74,24 +75,26 @@ final class Views {
         if (!ring.isComputed()) {
             return Arcs.EMPTY;
         }
-        List<Peer> owners = ring.members().stream().map(Views::peer).toList();
+        List<Listing> owners = ring.members().stream().map(Views::listing).toList();
         Ring.Table table = ring.table();
         return new Arcs(ring.placement(), owners, table.lasts(), table.owners());
     }
 
-    static Peer peer(Member member) {
-        Peer.State state =
+    static Listing listing(Member member) {
+        Listing.State state =
                 switch (member.state()) {
-                    case LEFT -> Peer.State.LEFT;
-                    case FAILED -> Peer.State.FAILED;
-                    default -> Peer.State.RUNNING;
+                    case LEFT -> Listing.State.LEFT;
+                    case FAILED -> Listing.State.FAILED;
+                    default -> Listing.State.RUNNING;
                 };
-        String progress = member.metadata().get(ExclusiveHandover.METADATA_KEY);
-        return new Peer(
+        String progress = member.metadata().get(Metadata.STATUS_KEY);
+        boolean isOld = member.metadata().getOrDefault(Metadata.VERSION_KEY, "").isEmpty();
+        Version version = isOld ? Version.V1 : Version.V2;
+        return new Listing(
                 new Name(member.id(), member.instance()),
                 member.address(),
                 state,
-                progress != null,
+                progress == null ? Version.NONE : version,
                 Fields.JOINING.equals(progress),
                 member.healthy());
     }

@@ -185,8 +185,8 @@ public final class Lease {
 
     /** Returns whether the member is listed with all that it should have. */
     synchronized boolean isRegistered() {
-        // An unhealthy member may have to wait for ever, and has no keys anyway.
-        boolean awaitsWeight = lifecycle.isStarting() && lifecycle.isHealthy();
+        // A member that is unhealthy or on trial may have to wait for ever, and has no keys anyway.
+        boolean awaitsWeight = lifecycle.isStarting() && wanted.fields.health().isHealthy();
         return !awaitsWeight && errorOrRefusal() == null && wanted.equals(stored);
     }
 

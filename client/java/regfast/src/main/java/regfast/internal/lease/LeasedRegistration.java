@@ -213,6 +213,24 @@ public final class LeasedRegistration implements Registration {
         return (exclusive == null ? Reply.GONE : exclusive.receive(message)).word();
     }
 
+    /** Is {@link ExclusiveHandover#receiveBody} of an exclusive member. */
+    public CompletableFuture<Reply> receiveBody(InputStream body) {
+        return exclusive.receiveBody(body);
+    }
+
+    @Override
+    public Optional<RegfastException> readinessError() {
+        if (exclusive == null) {
+            throw new IllegalStateException(
+                    "readinessError needs a member with the exclusive handover; use error");
+        }
+        String suffix = error().map(e -> " (" + e.getMessage() + ")").orElse("");
+        return exclusive
+                .whyNotReady()
+                .map(reason -> "the member is not ready: " + reason + suffix)
+                .map(text -> new RegfastException(Code.NOT_READY, text));
+    }
+
     @Override
     public HandoverStats handoverStats() {
         return exclusive == null ? new HandoverStats(0, 0, 0, 0, 0) : exclusive.stats();
@@ -266,6 +284,13 @@ public final class LeasedRegistration implements Registration {
                     }
                     life.setHealth(health);
                 });
+        wakeHandover();
+    }
+
+    private void wakeHandover() {
+        if (exclusive != null) {
+            exclusive.wake();
+        }
     }
 
     @Override
@@ -295,6 +320,7 @@ public final class LeasedRegistration implements Registration {
     public CompletableFuture<Void> shutdown() {
         lease.report(
                 life -> life.leave(service.drainDelay().toNanos(), client.timeout().toNanos()));
+        wakeHandover();
         return runAfter(CompletableFuture.completedFuture(null), this::closeAfterLeaving);
     }
 
@@ -306,9 +332,10 @@ public final class LeasedRegistration implements Registration {
         }
         RegfastException failure = closed.join().orElse(null);
         Outcome outcome = lease.ask(Lifecycle::outcome);
-        if (outcome == Outcome.CRASHED) {
-            String text = "the member has left without handing over all keys; see its log";
-            throw new RegfastException(Code.UNAVAILABLE, text, failure);
+        Optional<String> loss = exclusive == null ? Optional.empty() : exclusive.loss();
+        if (loss.isPresent()) {
+            String text = "the member has left without handing over all keys; " + loss.get();
+            throw new RegfastException(Code.STATE_LOST, text, failure);
         }
         if (failure != null && failure.code() != Code.CLOSED) {
             throw failure;

@@ -10,7 +10,7 @@ import regfast.Service;
 import regfast.internal.Checks;
 import regfast.internal.Errors;
 import regfast.internal.Names;
-import regfast.internal.exclusive.ExclusiveHandover;
+import regfast.internal.exclusive.Metadata;
 import regfast.internal.lifecycle.Fields;
 import regfast.internal.wire.Decoder;
 import regfast.internal.wire.Encoder;
@@ -72,7 +72,9 @@ record Writes(Service service, long instance) {
             pairs.put(SlowStart.PERCENT_KEY, String.valueOf(fields.weights().slowStartPercent()));
         }
         if (!fields.status().isEmpty()) {
-            pairs.put(ExclusiveHandover.METADATA_KEY, fields.status());
+            pairs.putAll(
+                    Metadata.of(
+                            service.exclusive().orElseThrow(), fields.status(), fields.problem()));
         }
         if (pairs.size() > Checks.MAX_METADATA_PAIRS
                 || Checks.sizeOf(pairs) > Checks.MAX_METADATA_SIZE) {

@@ -5,8 +5,9 @@ package regfast.internal.lifecycle;
  * All that a member publishes and can change, apart from its address.
  *
  * @param status empty without the exclusive handover
+ * @param problem of the exclusive handover, or empty
  */
-public record Fields(Weights weights, Health health, Load load, String status) {
+public record Fields(Weights weights, Health health, Load load, String status, String problem) {
     /** In place of a weight, it lets the registry choose. */
     public static final int DEFAULT = -1;
 

@@ -29,6 +29,10 @@ public final class Lifecycle {
     /** Limits the updates that every watch of the group gets. */
     private static final long STATUS_INTERVAL = TimeUnit.SECONDS.toNanos(1);
 
+    /** Explains the health of a member that is on trial. */
+    private static final String TRIAL_OUTPUT =
+            "it has not received entries from another member yet";
+
     /** Only ANNOUNCING is ever followed by an earlier phase. */
     public enum Phase {
         READING, // it must know its group first, and publishes nothing
@@ -54,6 +58,8 @@ public final class Lifecycle {
         DELETED
     }
 
+    private record Status(String value, String problem) {}
+
     private final Options options;
     private final Ramp ramp;
     private final Schedule schedule = new Schedule();
@@ -64,7 +70,7 @@ public final class Lifecycle {
     private final Timer drainTimer = schedule.new Timer();
 
     private Phase phase = Phase.READING;
-    private Fields fields = new Fields(Weights.of(0), Health.PASSING, Load.UNREPORTED, "");
+    private Fields fields = new Fields(Weights.of(0), Health.PASSING, Load.UNREPORTED, "", "");
     private Group group = Group.UNREAD;
     private Transfers transfers = Transfers.ofCopies(false);
 
@@ -108,6 +114,11 @@ public final class Lifecycle {
     /** Returns whether the member has neither announced nor taken its first weight. */
     public boolean isStarting() {
         return !isPast(Phase.JOINING) && wanted.next() == NONE;
+    }
+
+    /** Returns whether the member is leaving, and no longer waits for copies. */
+    public boolean isHandingOver() {
+        return isPast(Phase.ANNOUNCING) && wanted.next() == NONE;
     }
 
     /** Returns whether the member keeps an earlier weight, because the new one is refused. */
@@ -267,7 +278,9 @@ public final class Lifecycle {
             advance();
         }
         if (phase != Phase.READING && phase != Phase.LEFT) {
-            fields = new Fields(chooseWeights(), health, load, chooseStatus());
+            Status status = chooseStatus();
+            fields =
+                    new Fields(chooseWeights(), chooseHealth(), load, status.value, status.problem);
         }
         return phase == Phase.LEFT ? NEVER : schedule.wake;
     }
@@ -313,19 +326,30 @@ public final class Lifecycle {
         return present.withNext(wanted.next() > 0 ? NONE : wanted.next());
     }
 
-    private String chooseStatus() {
+    /** Keeps a member that is on trial from hiding a running instance with its id. */
+    private Health chooseHealth() {
+        if (!transfers.isOnTrial()) {
+            return health;
+        }
+        return new Health(false, Health.NEVER_PASSED, isHealthy() ? TRIAL_OUTPUT : health.output());
+    }
+
+    /** Changes both together, so that nobody sees an empty member without its report of a loss. */
+    private Status chooseStatus() {
         if (!options.isExclusive()) {
-            return "";
+            return new Status("", "");
         }
         if (phase == Phase.JOINING) {
-            return Fields.JOINING;
+            return new Status(Fields.JOINING, transfers.problem());
         }
-        if (transfers.status().equals(fields.status())
+        Status published = new Status(fields.status(), fields.problem());
+        Status present = new Status(transfers.status(), transfers.problem());
+        if (present.equals(published)
                 || (statusTimer.isStarted() && !statusTimer.hasElapsed(STATUS_INTERVAL))) {
-            return fields.status();
+            return published;
         }
         statusTimer.restart();
-        return transfers.status();
+        return present;
     }
 
     private boolean isPast(Phase earlier) {
@@ -378,7 +402,7 @@ public final class Lifecycle {
 
     /** Returns whether the member may take its first weight. */
     private boolean join() {
-        if (options.isExclusive() && !transfers.isFounded()) {
+        if (options.isExclusive() && (!transfers.isFounded() || transfers.isOnTrial())) {
             return false;
         }
         if (!wantsCopies()) {
@@ -406,6 +430,10 @@ public final class Lifecycle {
         }
         if (isRefused()) {
             copyTimer.stop(); // no other member has seen the announcement
+            return false;
+        }
+        if (transfers.isCopying()) {
+            copyTimer.stop(); // the limit counts the time without progress
             return false;
         }
         if (group.obstacle() != null || copyTimer.hasElapsed(options.limit())) {
@@ -467,7 +495,7 @@ public final class Lifecycle {
         } else if (drainTimer.hasElapsed(drainDelay) && !transfers.hasKeys()) {
             return true;
         }
-        if (!leaveTimer.hasElapsed(drainDelay + 2 * options.limit())) {
+        if (!leaveTimer.hasElapsed(drainDelay + 2 * options.limit()) || transfers.isTrying()) {
             return false;
         }
         if (group.self().inRing()) {

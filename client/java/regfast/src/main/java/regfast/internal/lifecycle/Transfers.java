@@ -6,12 +6,24 @@ package regfast.internal.lifecycle;
  * handover gives only the first.
  *
  * @param hasCopies whether the copies for the next ring are complete in both directions
- * @param isFounded whether the member may take its first weight
+ * @param isCopying whether a copy makes progress
+ * @param isFounded whether the member may take its first weight, unless it is on trial
+ * @param isOnTrial whether it has yet to show that it can receive entries
  * @param hasKeys whether leaving now would lose state
+ * @param isTrying whether it has keys, and has not given up handing them over
  * @param status what the member publishes once it has joined
+ * @param problem what it publishes about a move that is stuck, or empty
  */
-public record Transfers(boolean hasCopies, boolean isFounded, boolean hasKeys, String status) {
+public record Transfers(
+        boolean hasCopies,
+        boolean isCopying,
+        boolean isFounded,
+        boolean isOnTrial,
+        boolean hasKeys,
+        boolean isTrying,
+        String status,
+        String problem) {
     public static Transfers ofCopies(boolean hasCopies) {
-        return new Transfers(hasCopies, false, false, "");
+        return new Transfers(hasCopies, false, false, false, false, false, "", "");
     }
 }

@@ -2,6 +2,7 @@
 package regfast.internal.wire;
 
 import java.io.ByteArrayOutputStream;
+import java.nio.ByteBuffer;
 import regfast.internal.Names;
 
 /** Writes the types of docs/reference/binary-protocol.md. The caller has checked their ranges. */
@@ -22,7 +23,7 @@ public final class Encoder {
     }
 
     public Encoder u64(long value) {
-        return u32((int) value).u32((int) (value >>> 32));
+        return bytes(ByteBuffer.allocate(Long.BYTES).putLong(Long.reverseBytes(value)).array());
     }
 
     public Encoder bytes(byte[] bytes) {

@@ -3,6 +3,7 @@ package regfast.internal.exclusive;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -17,7 +18,6 @@ import java.io.ByteArrayOutputStream;
 import java.io.EOFException;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.nio.ByteOrder;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Arrays;
@@ -25,24 +25,54 @@ import java.util.BitSet;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import regfast.internal.exclusive.Labels.Span;
+import regfast.internal.exclusive.Listing.Version;
+import regfast.internal.exclusive.Ticket.Kind;
 import regfast.internal.ring.Placement;
+import regfast.internal.wire.Encoder;
 
 class MessageTest {
     private static final HexFormat HEX = HexFormat.of();
 
+    private static final MessageReader.Guard NO_LIMITS =
+            new MessageReader.Guard() {
+                @Override
+                public void allowVersion1(int size) {}
+
+                @Override
+                public void proved() {}
+            };
+
     static Stream<JsonObject> vectors() throws IOException {
-        Path path =
-                Path.of(System.getProperty("regfast.root"), "tests/vectors/handover/messages.json");
+        return Stream.concat(read("messages.json"), read("messages-2.json"));
+    }
+
+    private static Stream<JsonObject> read(String name) throws IOException {
+        Path path = Path.of(System.getProperty("regfast.root"), "tests/vectors/handover", name);
         return JsonParser.parseString(Files.readString(path)).getAsJsonArray().asList().stream()
                 .map(JsonElement::getAsJsonObject);
     }
 
     static Stream<byte[]> messages() throws IOException {
-        return vectors().map(vector -> HEX.parseHex(text(vector, "message")));
+        return vectors().map(MessageTest::ticket).map(MessageTest::withoutProof);
+    }
+
+    /** Has the size of the first part, which the first proof covers, that part, and the rest. */
+    private static byte[] withoutProof(Ticket ticket) {
+        byte[] header = TicketCodec.header(ticket);
+        byte[] body = TicketCodec.body(ticket);
+        Encoder out = new Encoder();
+        if (ticket.version == Version.V1) {
+            out.u32(header.length + body.length).bytes(header);
+        } else {
+            out.u32(header.length).bytes(header).u32(body.length);
+        }
+        return out.bytes(body).u32(1).u32(1).u16(0).u32(MessageReader.END_MARK).u32(1).toBytes();
     }
 
     static Stream<byte[]> responses() {
@@ -61,65 +91,145 @@ class MessageTest {
         return pair.getAsJsonArray().get(index).getAsString();
     }
 
-    private static Ticket ticket(JsonObject vector) {
-        Ranges.Builder ranges = new Ranges.Builder();
-        for (JsonElement range : vector.getAsJsonArray("ranges")) {
-            ranges.add(
-                    HexFormat.fromHexDigitsToLong(element(range, 0)),
-                    HexFormat.fromHexDigitsToLong(element(range, 1)));
-        }
-        long copy = vector.get("copy").getAsLong();
-        BitSet bits = new BitSet();
-        vector.getAsJsonArray("bits").forEach(bit -> bits.set(bit.getAsInt()));
-        Placement placement = Placement.of(text(vector, "placement"));
-        return new Ticket(
-                Ticket.Kind.valueOf(text(vector, "kind").toUpperCase(Locale.ROOT)),
-                text(vector, "group"),
-                new Name(text(vector, "sender_id"), vector.get("sender_instance").getAsLong()),
-                new Name(text(vector, "receiver_id"), vector.get("receiver_instance").getAsLong()),
-                vector.get("number").getAsLong(),
-                copy,
-                new KeySet(placement, ranges.build(), copy == 0 ? null : bits));
+    private static long number(JsonObject vector, String field) {
+        return vector.has(field) ? vector.get(field).getAsLong() : 0;
     }
 
-    private static MessageReader open(byte[] message, String... secrets) throws IOException {
-        return new MessageReader(new ByteArrayInputStream(message), List.of(secrets));
+    private static List<JsonElement> list(JsonObject vector, String field) {
+        return vector.has(field) ? vector.getAsJsonArray(field).asList() : List.of();
+    }
+
+    private static long hex(JsonElement row, int index) {
+        return HexFormat.fromHexDigitsToLong(element(row, index));
+    }
+
+    private static Ranges ranges(JsonObject vector, String field) {
+        return Ranges.unionOf(list(vector, field), row -> Ranges.of(hex(row, 0), hex(row, 1)));
+    }
+
+    private static Span span(JsonElement row) {
+        Label label = new Label(hex(row, 2), hex(row, 3), hex(row, 4) == 1);
+        return new Span(hex(row, 0), hex(row, 1), label);
+    }
+
+    private static Ticket ticket(JsonObject vector) {
+        Kind kind = Kind.valueOf(text(vector, "kind").toUpperCase(Locale.ROOT));
+        Ranges ranges = ranges(vector, "ranges").plus(ranges(vector, "labels"));
+        Ticket ticket = new Ticket(kind, number(vector, "number"), ranges);
+        ticket.version = number(vector, "version") == 2 ? Version.V2 : Version.V1;
+        ticket.placement = Placement.of(text(vector, "placement"));
+        ticket.group = text(vector, "group");
+        ticket.sender = new Name(text(vector, "sender_id"), number(vector, "sender_instance"));
+        ticket.receiver =
+                new Name(text(vector, "receiver_id"), number(vector, "receiver_instance"));
+        ticket.address = vector.has("addr") ? text(vector, "addr") : "";
+        ticket.flags = (int) number(vector, "flags");
+        ticket.copy = number(vector, "copy");
+        ticket.nonce = number(vector, "nonce");
+        ticket.echo = number(vector, "echo");
+        ticket.time = number(vector, "time");
+        ticket.transfer = number(vector, "transfer");
+        ticket.arriving = number(vector, "arriving");
+        ticket.coverage = number(vector, "coverage");
+        ticket.asked = ranges(vector, "asked");
+        ticket.claimed = ranges(vector, "claimed");
+        ticket.awaited = ranges(vector, "awaited");
+        ticket.labels = new Labels(list(vector, "labels").stream().map(MessageTest::span).toList());
+        ticket.changed = ticket.copy == 0 ? null : new BitSet();
+        list(vector, "bits").forEach(bit -> ticket.changed.set(bit.getAsInt()));
+        return ticket;
+    }
+
+    static Ticket ticket(Kind kind, Ranges ranges) {
+        Ticket ticket = new Ticket(kind, 1, ranges);
+        ticket.version = Version.V2;
+        ticket.placement = Placement.V2;
+        ticket.group = "web";
+        ticket.sender = new Name("a", 1);
+        ticket.receiver = new Name("b", 2);
+        return ticket;
+    }
+
+    static MessageReader open(byte[] message, String... secrets) throws IOException {
+        return new MessageReader(new ByteArrayInputStream(message), NO_LIMITS, List.of(secrets));
+    }
+
+    private static Reply refusalOf(byte[] message, String secret) {
+        return assertThrows(RefusedMessageException.class, () -> open(message, secret)).reply();
+    }
+
+    private static byte[] encode(Ticket ticket) throws IOException {
+        ByteArrayOutputStream out = new ByteArrayOutputStream();
+        new MessageWriter(out, ticket, "").finish();
+        return out.toByteArray();
+    }
+
+    @Test
+    void writesTheVectors() throws IOException {
+        for (JsonObject vector : read("messages-2.json").toList()) {
+            ByteArrayOutputStream out = new ByteArrayOutputStream();
+            MessageWriter writer = new MessageWriter(out, ticket(vector), text(vector, "secret"));
+            for (JsonElement entry : list(vector, "entries")) {
+                writer.add(HEX.parseHex(element(entry, 0)), HEX.parseHex(element(entry, 1)));
+            }
+            for (JsonElement position : list(vector, "oversized")) {
+                writer.markOversized(HexFormat.fromHexDigitsToLong(position.getAsString()));
+            }
+            writer.finish();
+            assertEquals(text(vector, "message"), HEX.formatHex(out.toByteArray()));
+        }
     }
 
     @ParameterizedTest(name = "{index}")
     @MethodSource("vectors")
-    void readsAndWritesTheVectors(JsonObject vector) throws IOException {
+    void readsTheVectors(JsonObject vector) throws IOException {
         byte[] message = HEX.parseHex(text(vector, "message"));
         String secret = text(vector, "secret");
+        assertEquals(Reply.DENIED, refusalOf(message, "wrong"));
+        if (number(vector, "version") == 1) { // a member of version 2 has sent it
+            assertEquals(Reply.INVALID, refusalOf(message, secret));
+            return;
+        }
         MessageReader reader = open(message, "the secret of tomorrow", secret);
-        assertEquals(ticket(vector), reader.ticket());
-        ByteArrayOutputStream out = new ByteArrayOutputStream();
-        MessageWriter writer = new MessageWriter(out, ticket(vector), secret);
-        for (JsonElement entry : vector.getAsJsonArray("entries")) {
+        assertArrayEquals(encode(ticket(vector)), encode(reader.ticket()));
+        assertEquals(ticket(vector).keys(), reader.ticket().keys());
+        for (JsonElement entry : list(vector, "entries")) {
             assertTrue(reader.next());
             assertEquals(element(entry, 0), HEX.formatHex(reader.key()));
             assertEquals(element(entry, 1), HEX.formatHex(reader.value()));
-            writer.add(reader.key(), reader.value());
+        }
+        for (JsonElement position : list(vector, "oversized")) {
+            assertTrue(reader.next() && reader.isOversized());
+            assertEquals(HexFormat.fromHexDigitsToLong(position.getAsString()), reader.position());
         }
         assertFalse(reader.next());
-        writer.finish();
-        assertArrayEquals(message, out.toByteArray());
 
-        assertEquals(
-                Reply.DENIED,
-                assertThrows(RefusedMessageException.class, () -> open(message, "wrong")).reply());
         for (int size = 0; size < message.length; size += 1 + message.length / 200) {
             byte[] start = Arrays.copyOf(message, size);
             assertThrows(EOFException.class, () -> open(start, secret).skipEntries());
+            if (reader.ticket().version == Version.V2) {
+                byte[] changed = message.clone();
+                changed[size] ^= 1;
+                assertThrows(IOException.class, () -> open(changed, secret).skipEntries());
+            }
         }
     }
 
     @Test
-    void aMessageGetsNoEndMarkAfterAFailedEntry() throws IOException {
-        Ticket ticket = ticket(vectors().findFirst().orElseThrow());
-        MessageWriter writer = new MessageWriter(new ByteArrayOutputStream(), ticket, "");
-        assertThrows(IOException.class, () -> writer.add(new byte[65265], new byte[0]));
-        assertThrows(IOException.class, writer::finish);
+    void refusesMalformedTickets() throws IOException {
+        Span span = new Span(1, 2, Label.bornAt(1));
+        List<Consumer<Ticket>> changes =
+                List.of(
+                        ticket -> ticket.number = 0,
+                        ticket -> ticket.time = 1L << 62,
+                        ticket -> ticket.labels = new Labels(List.of(span, span)),
+                        ticket -> ticket.labels = Labels.of(Ranges.of(2, 1), span.label()));
+        for (Consumer<Ticket> change : changes) {
+            Ticket ticket = ticket(Kind.TRANSFER, Ranges.NONE);
+            change.accept(ticket);
+            assertEquals(Reply.INVALID, refusalOf(encode(ticket), ""));
+        }
+        assertEquals(Reply.INVALID, refusalOf(encode(ticket(Kind.OFFER, Ranges.of(2, 1))), ""));
     }
 
     @Test
@@ -137,17 +247,41 @@ class MessageTest {
     /** Gives the input a valid proof, so that the fuzzer gets past it. */
     @MethodSource("messages")
     @FuzzTest(maxDuration = "60s")
-    void fuzzMessage(byte[] input) {
-        byte[] message = input == null ? new byte[0] : input.clone();
-        ByteBuffer buffer = ByteBuffer.wrap(message).order(ByteOrder.LITTLE_ENDIAN);
-        int size = message.length < 4 ? -1 : buffer.getInt();
-        if (size >= 0 && size <= buffer.remaining() - 32) {
-            buffer.put(4 + size, Ticket.prove("", Arrays.copyOfRange(message, 4, 4 + size)));
+    void fuzzMessage(byte[] input) throws IOException {
+        byte[] bytes = input == null ? new byte[0] : input;
+        checkReading(bytes);
+        int size = bytes.length < 4 ? -1 : Frames.readInt(new ByteArrayInputStream(bytes));
+        if (size < 0 || size > bytes.length - 4) {
+            return;
         }
+        byte[] first = Arrays.copyOfRange(bytes, 4, 4 + size);
+        byte[] rest = Arrays.copyOfRange(bytes, 4 + size, bytes.length);
+        checkReading(
+                new Encoder()
+                        .u32(size)
+                        .bytes(first)
+                        .bytes(Frames.prove("", first))
+                        .bytes(rest)
+                        .toBytes());
+        ByteArrayOutputStream frames = new ByteArrayOutputStream();
+        new Frames.Writer(frames, "", first).write(rest);
+        checkReading(frames.toByteArray());
+    }
+
+    private static void checkReading(byte[] message) {
         try {
             MessageReader reader = open(message, "");
-            byte[] encoded = reader.ticket().encode();
-            assertArrayEquals(Arrays.copyOfRange(message, 4, 4 + encoded.length), encoded);
+            Ticket ticket = reader.ticket();
+            byte[] header = TicketCodec.header(ticket);
+            int start = ticket.version == Version.V1 ? 4 : 8;
+            assertArrayEquals(Arrays.copyOfRange(message, start, start + header.length), header);
+            ByteBuffer body = ByteBuffer.wrap(TicketCodec.body(ticket));
+            Ticket again =
+                    assertDoesNotThrow(
+                            () ->
+                                    TicketCodec.decode(
+                                            ticket.version, ByteBuffer.wrap(header), body));
+            assertArrayEquals(encode(ticket), encode(again));
             reader.skipEntries();
         } catch (IOException refused) {
             // This is the only way in which the reader may fail.

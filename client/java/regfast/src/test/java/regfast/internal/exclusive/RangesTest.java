@@ -34,5 +34,8 @@ class RangesTest {
         assertEquals(Ranges.ALL, of(63));
         assertEquals(1, Ranges.ALL.share());
         assertEquals(0.5, of(7).share());
+        assertEquals(of(7), Ranges.ALL.prefix(0.5));
+        assertEquals(of(1), Ranges.ALL.prefix(0));
+        assertEquals(of(22), of(54).prefix(0.5));
     }
 }

@@ -2,227 +2,387 @@
 package regfast.internal.exclusive;
 
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static regfast.internal.exclusive.World.DRAIN_DELAY;
+import static regfast.internal.exclusive.World.FOREVER;
 import static regfast.internal.exclusive.World.HOP;
 import static regfast.internal.exclusive.World.KEYS;
 import static regfast.internal.exclusive.World.LIMIT;
-import static regfast.internal.exclusive.World.position;
+import static regfast.internal.exclusive.World.TTL;
+import static regfast.internal.exclusive.World.pointOf;
+import static regfast.internal.exclusive.World.positionOf;
 
 import java.util.ArrayList;
 import java.util.BitSet;
+import java.util.HashMap;
 import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
-import java.util.TreeMap;
-import java.util.function.Consumer;
+import java.util.concurrent.TimeUnit;
+import java.util.function.IntPredicate;
+import java.util.stream.IntStream;
+import java.util.stream.LongStream;
 import regfast.Exclusive.Reason;
 import regfast.RegfastException;
-import regfast.internal.exclusive.World.Listing;
+import regfast.internal.exclusive.Listing.State;
+import regfast.internal.exclusive.Listing.Version;
+import regfast.internal.exclusive.Registries.Lease;
 import regfast.internal.lifecycle.Fields;
 import regfast.internal.lifecycle.Group;
 import regfast.internal.lifecycle.Lifecycle;
 import regfast.internal.lifecycle.Options;
 import regfast.internal.ring.Placement;
 
-/**
- * The host of a machine in a {@link World}, with a counter for each key. Its lifecycle carries a
- * shape as a weight that is greater by one, so that OUT is the weight 0.
- */
-final class SimulatedMember implements Host {
-    private static final long DRAIN_DELAY = 50 * HOP;
-
+/** The host of a machine, with its lifecycle, its faults, and a service that appends to entries. */
+final class SimulatedMember extends Watcher implements Host {
     final Name name;
+    final String address;
     final Machine machine;
-    final int[] counts = new int[KEYS];
-    final boolean[] wasReset = new boolean[KEYS]; // moves with the count
-    final int[] requests = new int[KEYS];
-    boolean isDead;
-    long pausedUntil;
+    final Lifecycle life;
+    final Oracle.Write[] entries = new Oracle.Write[KEYS];
+    final long[] lacksSince = new long[KEYS];
+    final Set<Outgoing> aborted = new HashSet<>();
+    final Map<Name, Long> cutLinks = new HashMap<>(); // until when it does not reach others
+    Lease lease;
+    Ranges tracked = Ranges.NONE;
+    Ranges used = Ranges.NONE;
+    boolean isBroken; // it can install nothing
+    boolean wasFailed;
+    long blockedEnd; // until then its cleanups hang
+    long isolatedEnd; // until then it reaches only the registries
 
-    private final World world;
-    private final Set<Outgoing> aborted = new HashSet<>();
-    private final Lifecycle life;
-    private Group group = Group.UNREAD;
-    private Listing listing;
-    private Map<String, Listing> copy = Map.of();
-    private List<SimulatedMember> owners = List.of();
-    private Arcs ring = Arcs.EMPTY;
-    private KeySet held = new KeySet(Placement.V2, Ranges.NONE);
+    private final Version version; // one of version 1 sees all others as of that version too
+    private final long skew; // of its wall clock
+    private final int[] requests = new int[KEYS];
+    private Ranges admitted = Ranges.NONE;
     private BitSet noted;
-    private boolean isUpdating;
+    private Group group;
+    private List<Listing> owners = List.of();
+    private int lasting = Fields.NONE; // an announcement that is never taken
+    private boolean isReplacing; // it is one of two instances with its id
+    private boolean isCanary; // it is broken, or isolated from its start
     private long wakeAt;
 
-    SimulatedMember(World world, Name name) {
-        this.world = world;
+    SimulatedMember(World world, Name name, Version version, String address) {
+        super(world);
         this.name = name;
-        machine = new Machine(this, "group", name, LIMIT);
-        boolean hasFirstCopies = world.random.nextBoolean();
-        life = new Lifecycle(new Options(1, true, hasFirstCopies, LIMIT, 0, false));
+        this.version = version;
+        this.address = address;
+        skew = world.between(0, TimeUnit.HOURS.toNanos(1));
+        long nonce = world.random.nextLong();
+        machine =
+                new Machine(
+                        this,
+                        new Machine.Options(
+                                "group", name, LIMIT, nonce, world.batchShare, false, false));
+        life = new Lifecycle(new Options(1, true, world.scenario.hasCopies, LIMIT, 0, false));
     }
 
-    Peer peer(Peer.State state, boolean isJoining) {
-        return new Peer(name, name.toString(), state, true, isJoining, true);
-    }
-
-    void join() {
-        observe(world.registry);
-    }
-
-    /** Returns whether it is neither joining, nor leaving, nor changing its points. */
-    boolean isIdle() {
+    boolean isServing() {
         return life.phase() == Lifecycle.Phase.SERVING;
     }
 
-    void change(int shape) {
-        life.setWeight(shape + 1, true);
+    boolean isIdle() {
+        return isServing() && !isReplacing && Math.max(pauseEnd, cutEnd) <= world.now - HOP;
+    }
+
+    boolean isReady() {
+        return machine.status.whyNotReady().isEmpty();
+    }
+
+    boolean holds(int key) {
+        return admitted.contains(positionOf(key));
+    }
+
+    boolean keeps(int key) {
+        return machine.holding.kept.plus(machine.receiving.arriving()).contains(positionOf(key));
+    }
+
+    void breakDown() {
+        isCanary = true;
+        isBroken = world.oneIn(2);
+        isolatedEnd = isBroken ? 0 : FOREVER;
+    }
+
+    /** First checks a canary, unless other faults may have kept it from getting entries. */
+    void repair() {
+        if (isCanary && world.scenario.patience != 0) {
+            world.check(
+                    !isReady() && !life.fields().problem().isEmpty(),
+                    "a canary does not report its fault");
+        }
+        isBroken = false;
+        isolatedEnd = 0;
+        write(); // a renewal tells a standby that it is listed by now
+    }
+
+    /** Writes the lifecycle's fields if they have changed. */
+    private void publish() {
+        Fields fields = life.fields();
+        int next = fields.weights().next() == Fields.NONE ? lasting : fields.weights().next();
+        State state = life.phase() == Lifecycle.Phase.LEFT ? end() : State.RUNNING;
+        Lease wanted =
+                new Lease(
+                        this,
+                        state,
+                        fields.status().equals(Fields.JOINING),
+                        fields.health().isHealthy(),
+                        new Fields.Weights(fields.weights().weight(), next, 0));
+        if (!wanted.equals(lease)) {
+            lease = wanted;
+            write();
+        }
+    }
+
+    private State end() {
+        boolean hasFaults = world.scenario.hasFaults;
+        boolean hasCrashed = life.outcome() == Lifecycle.Outcome.CRASHED;
+        world.check(!hasCrashed || hasFaults, "a member has left with keys");
+        boolean hadOnlyCopy = world.oracle.kill(this);
+        boolean isLast = machine.leaving.isLast();
+        world.check(
+                machine.leaving.leave() || !hadOnlyCopy || (isLast && hasFaults),
+                "leaving has hidden a loss");
+        return hasCrashed ? State.FAILED : State.LEFT;
+    }
+
+    private void write() {
+        Fields.Weights weights = life.fields().weights();
+        world.registries.store(
+                lease,
+                this,
+                reply -> {
+                    life.stored(weights, !reply.lists(this));
+                    step();
+                });
+    }
+
+    private int randomWeight() {
+        return 1 + world.random.nextInt(1 << KEYS);
+    }
+
+    private void changePoints() {
+        lasting = Fields.NONE;
+        life.setWeight(randomWeight(), true);
         step();
     }
 
     /** Also asks for a weight during the drain. */
     void leave() {
+        lasting = Fields.NONE;
         life.leave(DRAIN_DELAY, 0);
         step();
-        world.after(
-                world.random.nextLong(DRAIN_DELAY),
-                this,
-                () -> assertThrows(RegfastException.class, () -> change(0)));
+        after(
+                world.between(0, DRAIN_DELAY),
+                () -> assertThrows(RegfastException.class, this::changePoints));
     }
 
-    private void deregister() {
-        boolean hasCrashed = life.outcome() == Lifecycle.Outcome.CRASHED;
-        if (hasCrashed && !world.hasFaults) {
-            world.errors.add("a member has left with keys");
-        }
-        machine.leave();
-        isDead = true;
-        world.store(ended(hasCrashed ? Peer.State.FAILED : Peer.State.LEFT));
-    }
-
-    void crash() {
-        isDead = true;
-        world.after(2 * HOP, null, () -> world.store(ended(Peer.State.FAILED)));
-    }
-
-    /** Pauses for longer than the lease lasts. */
-    void freeze() {
-        pausedUntil = world.now + 2 * LIMIT;
-        world.after(LIMIT, null, () -> world.store(ended(Peer.State.FAILED)));
-        world.after(LIMIT, this, () -> world.store(listing));
-    }
-
-    private Listing ended(Peer.State state) {
-        return new Listing(this, state, false, Listing.OUT, Listing.NONE);
-    }
-
-    /** Writes the lifecycle's fields if they have changed. */
-    private void publish() {
-        Fields.Weights weights = life.fields().weights();
-        boolean isJoining = life.fields().status().equals(Fields.JOINING);
-        Listing next =
-                new Listing(
-                        this,
-                        Peer.State.RUNNING,
-                        isJoining,
-                        weights.weight() - 1,
-                        weights.next() - 1);
-        if (next.equals(listing)) {
-            return;
-        }
-        listing = next;
-        world.store(next);
-        world.after(
-                world.delay(),
-                this,
-                () -> {
-                    life.stored(weights, world.registry.get(name.id()).member() != this);
-                    step();
-                });
-    }
-
-    void update() {
-        Map<String, Listing> sent = world.registry;
-        if (!isUpdating && !sent.equals(copy)) {
-            isUpdating = true;
-            world.after(
-                    world.delay(),
-                    this,
-                    () -> {
-                        isUpdating = false;
-                        observe(sent);
-                        update();
-                    });
+    void suffer(String event) {
+        switch (event) {
+            case "drain" -> world.registries.drain(name.id(), !world.oneIn(3));
+            case "points" -> changePoints();
+            case "announce" -> {
+                lasting = world.oneIn(2) ? 0 : randomWeight();
+                step();
+            }
+            case "failover" -> {
+                registry = world.registries.any(); // its copy may go backwards
+                update();
+            }
+            case "replace", "rollback" -> replace(event.equals("rollback"));
+            case "restart" -> {
+                world.operator.when(() -> isDead, () -> world.join(name.id()));
+                leave();
+            }
+            case "leave" -> leave();
+            case "pause" -> pauseEnd = world.endOfFault(LIMIT / 2);
+            case "lag" -> lagEnd = world.endOfFault(world.between(0, 3 * LIMIT));
+            case "link" -> cutLink(world.pick(world.members), world.between(0, 4 * LIMIT));
+            case "isolate" -> isolatedEnd = world.endOfFault(world.between(0, 3 * LIMIT));
+            case "crash" -> crash(world.oneIn(2) ? 2 * HOP : TTL);
+            case "hang" -> hang(world.between(LIMIT, 6 * LIMIT));
+            case "cut" -> cutOff(world.between(LIMIT, 6 * LIMIT));
+            case "partition" -> {
+                suffer("cut");
+                isolatedEnd = cutEnd;
+            }
+            default -> throw new IllegalArgumentException("unknown event " + event);
         }
     }
 
-    private void observe(Map<String, Listing> next) {
-        copy = next;
-        group = new Group(describeCopy(), false, null);
-        if (!owners.equals(world.owners(copy, false))) {
-            owners = world.owners(copy, false);
-            ring = World.arcs(owners);
+    /** Starts another instance with this id, and stops one of the two when that is listed. */
+    private void replace(boolean isRolledBack) {
+        SimulatedMember successor = world.start(name.id());
+        isReplacing = true;
+        successor.isReplacing = true;
+        SimulatedMember leaver = isRolledBack ? successor : this;
+        SimulatedMember stayer = isRolledBack ? this : successor;
+        long wait = isRolledBack ? world.between(0, LIMIT / 5) : 0;
+        world.operator.when(() -> table.lists(successor), () -> leaver.after(wait, leaver::leave));
+        world.operator.when(() -> leaver.isDead, () -> stayer.isReplacing = false);
+    }
+
+    void crash(long noticedAfter) {
+        world.oracle.kill(this);
+        world.endOfFault(noticedAfter);
+        expire(noticedAfter, FOREVER);
+    }
+
+    void hang(long duration) {
+        pauseEnd = world.endOfFault(duration);
+        expire(TTL, duration);
+    }
+
+    void cutLink(SimulatedMember to, long duration) {
+        cutLinks.put(to.name, world.endOfFault(duration));
+    }
+
+    /** Cuts the member off from the registries. */
+    void cutOff(long duration) {
+        cutEnd = world.endOfFault(duration);
+        disconnect();
+        expire(TTL, duration);
+    }
+
+    /** Shows the member a ring in which one member owns all keys. */
+    void pretend(SimulatedMember owner) {
+        for (int key = 0; key < KEYS; key++) {
+            table = table.withPin(key, owner.name.id());
         }
-        Map<String, Peer> peers = new TreeMap<>();
-        copy.forEach((id, l) -> peers.put(id, l.member().peer(l.state(), l.joining())));
-        machine.observe(
-                world.now, new View(true, peers, ring, World.arcs(world.owners(copy, true))));
+        observe();
+    }
+
+    /** Lists the member as failed from one time until another. */
+    private void expire(long from, long until) {
+        if (from < until) {
+            world.after(from, this::fail);
+            after(until, this::write);
+        }
+    }
+
+    private void fail() {
+        wasFailed = true;
+        world.registries.store(lease.asFailed(), null, null);
+    }
+
+    private Listing listing(
+            SimulatedMember other, State state, boolean isJoining, boolean isHealthy) {
+        return new Listing(
+                other.name,
+                other.address,
+                state,
+                version == Version.V1 ? version : other.version,
+                isJoining,
+                isHealthy);
+    }
+
+    /** Returns the owner of each key, or none. */
+    private List<Listing> owners(boolean isNext) {
+        return IntStream.range(0, KEYS)
+                .mapToObj(key -> world.owner(table, key, isNext))
+                .filter(Objects::nonNull)
+                .map(owner -> listing(owner, State.RUNNING, false, false))
+                .toList();
+    }
+
+    private static Arcs ring(List<Listing> owners) {
+        List<Listing> members = owners.stream().distinct().toList();
+        long[] lasts = LongStream.rangeClosed(1, owners.size()).map(n -> (n << 61) - 1).toArray();
+        int[] indexes = owners.stream().mapToInt(members::indexOf).toArray();
+        return new Arcs(Placement.V2, members, lasts, indexes);
+    }
+
+    @Override
+    void observe() {
+        List<Lease> leases =
+                world.ids.stream().map(table.listed()::get).filter(Objects::nonNull).toList();
+        Map<String, Listing> members = new LinkedHashMap<>();
+        boolean isAnnounced = false;
+        for (Lease each : leases) {
+            members.put(
+                    each.member().name.id(),
+                    listing(each.member(), each.state(), each.isJoining(), each.isHealthy()));
+            isAnnounced |= each.state() == State.RUNNING && each.weights().next() != Fields.NONE;
+        }
+        List<Listing> before = owners;
+        owners = owners(false);
+        Arcs ring = owners.equals(before) ? machine.view.ring() : ring(owners);
+        Arcs next = isAnnounced ? ring(owners(true)) : Arcs.EMPTY;
+        group = summarize(leases);
+        machine.observe(world.now, new View(isCurrent, address, members, ring, next));
         step();
     }
 
-    private Group.Copy describeCopy() {
+    private Group summarize(List<Lease> leases) {
         Group.Entry self = Group.Entry.UNLISTED;
         boolean hasTwin = false;
         List<Group.Entry> others = new ArrayList<>();
-        for (Listing listed : copy.values()) {
-            var entry =
-                    new Group.Entry(true, listed.shape() != Listing.OUT, false, listed.next() + 1);
-            if (listed.member() == this) {
+        for (Lease each : leases) {
+            String id = each.member().name.id();
+            boolean isRunning = each.state() == State.RUNNING;
+            boolean inRing = isRunning && !table.isDrained(id) && each.weights().weight() > 0;
+            Group.Entry entry =
+                    new Group.Entry(
+                            each.isHealthy(), inRing, table.isDrained(id), each.weights().next());
+            if (each.member() == this) {
                 self = entry;
-            } else if (listed.member().name.id().equals(name.id())) {
-                hasTwin = listed.state() == Peer.State.RUNNING;
+            } else if (id.equals(name.id())) {
+                hasTwin = isRunning;
             } else {
                 others.add(entry);
             }
         }
-        return new Group.Copy(1, Group.USUAL_WEIGHT, self, hasTwin, others);
+        return new Group(new Group.Copy(1, 1, self, hasTwin, others), false, null);
     }
 
     void step() {
-        long transfersDue = machine.step(world.now);
-        life.observe(group, machine.transfers(group));
-        long due = Math.min(transfersDue, life.step(world.now));
-        if (life.phase() == Lifecycle.Phase.LEFT) {
-            deregister();
-            return;
+        Ranges before = machine.holding.held;
+        long due = machine.step(world.now);
+        for (int key = 0; key < KEYS; key++) {
+            long position = positionOf(key);
+            if (machine.holding.held.contains(position) && !before.contains(position)) {
+                world.oracle.checkReset(this, key);
+            }
+            if (holds(key) || !machine.owned.contains(position)) {
+                lacksSince[key] = world.now;
+            }
+        }
+        life.observe(group, machine.status.transfers(group));
+        due = Math.min(due, life.step(world.now));
+        if (machine.leaving.follow(world.now, life.isHealthy(), life.isHandingOver())) {
+            due = world.now;
         }
         publish();
         if (due < wakeAt || wakeAt <= world.now) {
-            wakeAt = due;
-            world.after(
-                    due - world.now,
-                    this,
-                    () -> {
-                        if (wakeAt == due) {
-                            step();
-                        }
-                    });
+            wakeAt(due);
         }
     }
 
-    boolean holds(int key) {
-        return held.contains(position(key));
+    private void wakeAt(long time) {
+        wakeAt = time;
+        after(
+                time - world.now,
+                () -> {
+                    if (wakeAt == time) {
+                        step();
+                    }
+                });
     }
 
     /** Takes a while, and writes at its end. */
-    void serve(int key) {
+    void serve(int key, long duration) {
+        world.oracle.checkRequest(key);
         requests[key]++;
-        world.after(2 * world.delay(), this, () -> finish(key));
+        after(duration, () -> finish(key));
     }
 
-    void finish(int key) {
-        counts[key]++;
-        world.acknowledged[key]++;
+    private void finish(int key) {
+        entries[key] = world.oracle.write(this, key);
+        used = used.plus(tracked.intersect(pointOf(key)));
         if (noted != null) {
-            noted.set(KeySet.bitOf(position(key)));
+            noted.set(KeySet.bitOf(positionOf(key)));
         }
         requests[key]--;
         if (!holds(key)) {
@@ -230,20 +390,36 @@ final class SimulatedMember implements Host {
         }
     }
 
+    private static Ranges keysWhere(IntPredicate matches) {
+        return Ranges.of(
+                IntStream.range(0, KEYS).filter(matches).mapToObj(World::positionOf).toList());
+    }
+
     @Override
-    public void hold(KeySet keys) {
-        held = keys;
+    public void admit(KeySet keys) {
+        admitted = keys.ranges();
     }
 
     @Override
     public Ranges busy(Ranges keys) {
-        Ranges.Builder busy = new Ranges.Builder();
-        for (int key = 0; key < KEYS; key++) {
-            if (requests[key] > 0 && keys.contains(position(key))) {
-                busy.add(position(key), position(key));
-            }
-        }
-        return busy.build();
+        return keysWhere(key -> requests[key] > 0).intersect(keys);
+    }
+
+    @Override
+    public Ranges awaited() {
+        return keysWhere(key -> world.awaitedAt[key] == this);
+    }
+
+    @Override
+    public void track(Ranges keys) {
+        tracked = keys;
+    }
+
+    @Override
+    public Ranges used() {
+        Ranges collected = used;
+        used = Ranges.NONE;
+        return collected;
     }
 
     @Override
@@ -257,93 +433,50 @@ final class SimulatedMember implements Host {
     }
 
     @Override
-    public void clear(Cleanup cleanup) {
-        world.after(world.delay() / 4, this, () -> drop(cleanup));
+    public void send(Outgoing message) {
+        new SimulatedMessage(this, message).send();
     }
-
-    private void drop(Cleanup cleanup) {
-        boolean isLoss = cleanup.reason != null && cleanup.reason != Reason.NEW_GROUP;
-        world.resets += isLoss ? 1 : 0;
-        for (int key = 0; key < KEYS; key++) {
-            if (cleanup.keys.contains(position(key))) {
-                if (holds(key) || requests[key] > 0) {
-                    world.errors.add("a key is dropped while it is served");
-                }
-                counts[key] = 0;
-                wasReset[key] = isLoss;
-            }
-        }
-        machine.cleared(cleanup);
-        step();
-    }
-
-    @Override
-    public void gave(Peer receiver, Ranges keys, String problem) {}
 
     @Override
     public void abort(Outgoing message) {
         aborted.add(message);
     }
 
-    /** Packs a little later. The message may be late, break off, or lose its reply. */
     @Override
-    public void send(Outgoing message) {
-        Consumer<Reply> replied =
-                reply -> {
-                    machine.replied(world.now, message, reply);
-                    step();
-                };
-        world.after(25 * HOP, this, () -> replied.accept(Reply.RETRY));
-        world.after(world.delay() / 4, this, () -> pack(message, replied));
+    public void clear(Cleanup cleanup) {
+        boolean isUsual = cleanup.reason == null || cleanup.reason == Reason.NEW_GROUP;
+        // A transfer without entries leaves no spares.
+        boolean isHarmless =
+                cleanup.reason == Reason.CONFLICT
+                        || !cleanup.ranges().overlaps(keysWhere(key -> true));
+        boolean isExcused = world.scenario.mayConflict && isHarmless;
+        world.check(
+                isUsual || isExcused || world.scenario.hasFaults, "a needless reset or conflict");
+        after(Math.max(blockedEnd - world.now, world.delay() / 4), () -> clean(cleanup));
     }
 
-    private void pack(Outgoing message, Consumer<Reply> replied) {
-        boolean breaks = aborted.contains(message) || world.hasTrouble();
-        Delivery delivery =
-                new Delivery(
-                        message.ticket,
-                        counts.clone(),
-                        wasReset.clone(),
-                        breaks ? world.random.nextInt(KEYS + 1) : -1,
-                        reply -> {
-                            if (!world.hasTrouble()) {
-                                world.after(world.delay(), this, () -> replied.accept(reply));
-                            }
-                        });
-        long latency = world.delay() + (world.hasTrouble() ? 30 * HOP : 0);
-        for (SimulatedMember receiver : world.members) {
-            if (receiver.name.equals(message.ticket.receiver())) {
-                world.after(latency, receiver, () -> receiver.receive(delivery));
+    private void clean(Cleanup cleanup) {
+        for (int key = 0; key < KEYS; key++) {
+            if (!cleanup.keys.contains(positionOf(key))) {
+                continue;
+            }
+            world.check(!holds(key) && requests[key] == 0, "a key is dropped while it is served");
+            if (cleanup.reason != Reason.CONFLICT) {
+                entries[key] = null;
+            }
+            if (cleanup.reason != null) {
+                world.oracle.noteReport(key);
             }
         }
-    }
-
-    @SuppressWarnings("ArrayRecordComponent")
-    private record Delivery(
-            Ticket ticket, int[] counts, boolean[] wasReset, int breaksAt, Consumer<Reply> reply) {}
-
-    private void receive(Delivery delivery) {
-        Arrival arrival = machine.begin(world.now, delivery.ticket());
+        machine.holding.cleared(cleanup);
         step();
-        if (arrival.reply != null) {
-            delivery.reply().accept(arrival.reply);
-        } else {
-            world.when(this, arrival::isReady, () -> install(delivery, arrival, 0));
-        }
     }
 
-    private void install(Delivery delivery, Arrival arrival, int key) {
-        if (key == KEYS || key == delivery.breaksAt()) {
-            Reply reply = machine.end(world.now, arrival, key != delivery.breaksAt());
-            step();
-            world.copiesUsed += reply == Reply.OK && delivery.ticket().copy() != 0 ? 1 : 0;
-            delivery.reply().accept(reply);
-            return;
-        }
-        if (delivery.ticket().keys().contains(position(key)) && arrival.wants(position(key))) {
-            counts[key] += delivery.counts()[key]; // shows old entries that have not been dropped
-            wasReset[key] = delivery.wasReset()[key];
-        }
-        world.after(world.delay() / KEYS, this, () -> install(delivery, arrival, key + 1));
+    @Override
+    public void log(Event event, Peer peer, Ranges keys) {}
+
+    @Override
+    public long clock() {
+        return TimeUnit.NANOSECONDS.toMicros(world.now + skew);
     }
 }

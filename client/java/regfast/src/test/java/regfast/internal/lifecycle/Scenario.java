@@ -18,7 +18,8 @@ final class Scenario {
     private final Lifecycle life;
     private List<String> state = describe(new Lifecycle(options(List.of())));
     private Group group = Group.UNREAD;
-    private Transfers transfers = new Transfers(false, false, false, "empty");
+    private Transfers transfers =
+            new Transfers(false, false, false, false, false, false, "empty", "");
     private long now;
     private long wake;
 
@@ -134,9 +135,13 @@ final class Scenario {
     private Transfers transfers(List<String> words) {
         return new Transfers(
                 words.contains("copies"),
+                words.contains("copying"),
                 words.contains("founded"),
+                words.contains("trial"),
                 words.contains("keys"),
-                value(words, "status", transfers.status()));
+                words.contains("trying"),
+                value(words, "status", transfers.status()),
+                value(words, "problem", ""));
     }
 
     private static Read read(List<String> words) {
@@ -154,6 +159,7 @@ final class Scenario {
                 "next=" + (weights.next() == Fields.NONE ? "none" : weights.next()),
                 "percent=" + weights.slowStartPercent(),
                 "status=" + (fields.status().isEmpty() ? "none" : fields.status()),
+                "problem=" + (fields.problem().isEmpty() ? "none" : fields.problem()),
                 "health=" + (health.isHealthy() ? "passing" : FAILURES.get(health.failure())),
                 "load=" + fields.load().perMinute(),
                 "refused=" + life.isRefused(),

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+/** What has happened to keys, with a sentence for the log. */
+enum Event {
+    SENT("keys have been handed over"),
+    RECEIVED("keys have been received"),
+    KEPT_AS_SPARES("a transfer has no outcome, so its entries are kept but not served"),
+    GROUP_ENDED(
+            "no other member remains in the group, so the state of this member's keys ends with"
+                    + " it"),
+    LOST_TO_PLAIN_MEMBER(
+            "keys were dropped for their new owner, because it has no exclusive handover"),
+    LOST_TO_VERSION_1(
+            "keys were dropped after a transfer without an outcome, because their owner runs"
+                    + " regfast 0.2"),
+    LOST_TO_PLACEMENT("keys were dropped, because the placement has changed"),
+    LOST_BY_LEAVING("the member has left without handing over all keys, so they will be reset");
+
+    final String text;
+
+    Event(String text) {
+        this.text = text;
+    }
+}

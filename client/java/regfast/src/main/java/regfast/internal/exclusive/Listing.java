@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+/** A process as a watch lists it. */
+record Listing(
+        Name name,
+        String address,
+        State state,
+        Version version,
+        boolean isJoining,
+        boolean isHealthy) {
+    static final Listing NONE =
+            new Listing(new Name("", 0), "", State.UNLISTED, Version.NONE, false, false);
+
+    enum State {
+        /** This includes an instance whose id another one has taken. */
+        UNLISTED,
+        RUNNING,
+        LEFT,
+        FAILED
+    }
+
+    /**
+     * The version of a member's exclusive handover. The libraries of regfast 0.2 have the first.
+     */
+    enum Version {
+        NONE,
+        V1,
+        V2
+    }
+
+    boolean isRunning() {
+        return state == State.RUNNING;
+    }
+}
