@@ -58,14 +58,21 @@ func startTally(t *testing.T, client *regfast.Client) *tally {
 		Group: "web", ID: "a", Addr: listener.Addr().String(), HandoverTimeout: 10 * time.Minute,
 		Exclusive: &regfast.Exclusive{
 			Send: regfastgrpc.Sender(plaintext),
-			Pack: func(_ regfast.Keys, add func(string, []byte) error) error {
+			Pack: func(keys regfast.Keys, add func(string, []byte) error) error {
+				if keys.IsCopy() || !keys.Includes("key") {
+					return nil
+				}
 				return add("key", make([]byte, y.count.Load()<<22)) // larger than a gRPC message
 			},
 			Install: func(_ string, value []byte) error {
 				y.count.Store(int64(len(value) >> 22))
 				return nil
 			},
-			Drop: func(regfast.Keys) { y.count.Store(0) },
+			Drop: func(keys regfast.Keys) {
+				if keys.Includes("key") {
+					y.count.Store(0)
+				}
+			},
 		},
 	}))
 	keyOf := func(_ context.Context, request any) (string, bool) {

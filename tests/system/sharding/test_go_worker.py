@@ -32,7 +32,8 @@ def program(tmp_path_factory):
 def start(cluster, program):
     def start(name, *registries):
         addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
-        worker = cluster.start(program, name, addr, ",".join(registry.addr for registry in registries), name=name)
+        worker = cluster.start(program, name, addr, ",".join(registry.addr for registry in registries), name=name,
+                               env={"HANDOVER_SECRET": SECRET})
         worker.addr = addr
         registries[0].await_state("workers", name, "alive")
         return worker
