@@ -2,10 +2,11 @@
 """A Spring application as a member: health, the servlet filter, the exclusive handover, and bad properties."""
 import collections
 import contextlib
+import select
 import socket
 
 import spring
-from harness import until
+from harness import TIMEOUT_S, until
 
 pytestmark = spring.MARKS
 
@@ -130,6 +131,44 @@ def test_the_exclusive_handover_loses_no_write(cluster, boot):
     assert all(sorted(seen) == list(range(1, len(seen) + 1)) for seen in counts.values()), counts
     assert second.metric("regfast.handover.events", "event:received") >= 2
     assert second.metric("regfast.handover.events", "event:reset") == 0
+
+
+@spring.both_boots
+def test_only_the_readiness_probe_fails_until_a_member_has_its_keys(cluster, boot):
+    spring.built(cluster.build)
+    registry = cluster.registry("-allow-leases")
+    settings = {"spring.profiles.active": "exclusive", "regfast.member.health-group": "readiness",
+                "management.endpoint.health.probes.add-additional-paths": "true"}
+
+    def statuses(member):
+        paths = "/actuator/health/readiness", "/readyz", "/actuator/health/liveness", "/actuator/health"
+        return [member.request("GET", path).status for path in paths]
+    first = start_counter(cluster, boot, registry, "a", settings).ready()
+    until(lambda: statuses(first) == [200] * 4, "the founder is ready")
+    canary = start_counter(cluster, boot, registry, "b", settings | {"handover.secret": "the secret of another group"}).ready()
+    canary.wait_for("has a problem: denied: ")
+    assert statuses(canary) == [503, 503, 200, 200]
+    assert first.metric("regfast.handover.events", "event:refused") > 0
+    assert canary.metric("regfast.handover.events", "event:message_failed") > 0
+
+
+@spring.both_boots
+def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_server(cluster, boot):
+    spring.built(cluster.build)
+    member = start_counter(cluster, boot, cluster.registry("-allow-leases"), "a", {
+        "spring.profiles.active": "exclusive", "regfast.member.refuse-version1": "true", "server.tomcat.connection-timeout": "1h",
+        "server.tomcat.threads.max": 2, "server.tomcat.threads.min-spare": 2}).ready()
+    until(lambda: member.request("POST", "/count", "key").status == 200, "the group is founded")
+
+    def begin(start):
+        connection = cluster.enter(socket.create_connection(("127.0.0.1", member.port), TIMEOUT_S))
+        connection.sendall(b"POST /.regfast/handover HTTP/1.1\r\nHost: web\r\nContent-Length: 100\r\n\r\n" + start)
+        return connection
+    assert begin(b"\x10\0\0\0").makefile("rb").read().endswith(b"invalid")  # version 1
+    connections = [begin(b"RFH2") for _ in range(20)]
+    until(lambda: len(select.select(connections, [], [], 0)[0]) == 4, "all but 16 messages are evicted")
+    assert member.request("POST", "/count", "key").status == 200
+    assert all(connection.makefile("rb").read().endswith(b"retry") for connection in connections)
 
 
 @spring.both_boots

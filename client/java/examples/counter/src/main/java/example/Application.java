@@ -8,6 +8,7 @@ import java.io.InputStream;
 import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
+import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.boot.availability.AvailabilityChangeEvent;
@@ -45,8 +46,8 @@ public class Application {
 
     @Bean
     @Profile("exclusive")
-    Exclusive exclusive() {
-        return Exclusive.builder(counts).build();
+    Exclusive exclusive(@Value("${handover.secret:}") String secret) {
+        return Exclusive.builder(counts).secret(secret).build();
     }
 
     @PostMapping("/count")

@@ -8,13 +8,17 @@ import org.springframework.boot.actuate.health.CompositeHealth;
 import org.springframework.boot.actuate.health.Health;
 import org.springframework.boot.actuate.health.HealthComponent;
 import org.springframework.boot.actuate.health.HealthEndpoint;
+import org.springframework.boot.actuate.health.HealthEndpointGroup;
 import org.springframework.boot.actuate.health.HealthEndpointGroups;
+import org.springframework.boot.actuate.health.HealthEndpointGroupsPostProcessor;
 import org.springframework.boot.actuate.health.HealthIndicator;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import regfast.Exclusive;
 
 /** Connects to the health classes of Spring Boot 3, which are in other packages in Boot 4. */
 @Configuration(proxyBeanMethods = false)
@@ -23,10 +27,26 @@ class Boot3HealthConfiguration {
     @Bean
     @ConditionalOnProperty(name = "management.health.regfast.enabled", matchIfMissing = true)
     HealthIndicator regfastHealthIndicator(Groups groups, ObjectProvider<RegfastMember> member) {
-        return () -> {
-            RegfastHealth health = RegfastHealth.of(groups, member.getIfAvailable());
-            return Health.status(health.status()).withDetails(health.details()).build();
-        };
+        return () -> convert(RegfastHealth.of(groups, member.getIfAvailable()));
+    }
+
+    @Bean
+    @ConditionalOnBean(Exclusive.class)
+    HealthIndicator regfastReadinessHealthIndicator(ObjectProvider<RegfastMember> member) {
+        return () -> convert(Readiness.of(member.getIfAvailable()));
+    }
+
+    @Bean
+    @ConditionalOnBean(Exclusive.class)
+    HealthEndpointGroupsPostProcessor regfastReadinessGroup() {
+        return groups ->
+                (HealthEndpointGroups)
+                        Readiness.confine(
+                                groups, HealthEndpointGroup.class, groups.get("readiness"));
+    }
+
+    private static Health convert(RegfastHealth health) {
+        return Health.status(health.status()).withDetails(health.details()).build();
     }
 
     @Bean

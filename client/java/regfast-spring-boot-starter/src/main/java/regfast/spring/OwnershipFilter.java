@@ -68,7 +68,7 @@ final class OwnershipFilter implements Filter, Ordered {
         OwnershipGuard current = guard;
         String path = request.getRequestURI().substring(request.getContextPath().length());
         if (current != null && current.isTransfer(request.getMethod(), path)) {
-            write(current.receive(request.getInputStream()), response);
+            receive(current, request, response);
             return;
         }
         byte[] key = KeyedRequest.key(request.getHeader(properties.keyHeader()));
@@ -96,6 +96,16 @@ final class OwnershipFilter implements Filter, Ordered {
         }
     }
 
+    private static void receive(
+            OwnershipGuard guard, HttpServletRequest request, HttpServletResponse response)
+            throws IOException {
+        if (request.isAsyncSupported()) {
+            ServletMessage.receive(guard, request);
+        } else {
+            write(guard.receive(request.getInputStream()), response);
+        }
+    }
+
     private static void release(Admission admission, HttpServletRequest request) {
         if (!request.isAsyncStarted()) {
             admission.close();
@@ -109,8 +119,7 @@ final class OwnershipFilter implements Filter, Ordered {
         }
     }
 
-    private static void write(OwnershipGuard.Reply reply, HttpServletResponse response)
-            throws IOException {
+    static void write(OwnershipGuard.Reply reply, HttpServletResponse response) throws IOException {
         byte[] body = reply.body().getBytes(UTF_8);
         response.setStatus(reply.status());
         reply.headers().forEach(response::setHeader);

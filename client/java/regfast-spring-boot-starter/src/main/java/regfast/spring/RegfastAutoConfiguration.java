@@ -20,6 +20,9 @@ import regfast.Client;
 @AutoConfiguration(
         afterName = {
             "org.springframework.cloud.loadbalancer.config.LoadBalancerAutoConfiguration",
+            // These add the health group "readiness", in Boot 3 and in Boot 4.
+            "org.springframework.boot.actuate.autoconfigure.availability.AvailabilityProbesAutoConfiguration",
+            "org.springframework.boot.health.autoconfigure.actuate.endpoint.AvailabilityProbesAutoConfiguration",
             // Its customizer of channels would otherwise replace our balancing policy.
             "org.springframework.grpc.autoconfigure.client.GrpcClientAutoConfiguration"
         },

@@ -13,9 +13,9 @@ import regfast.RegfastException;
 import regfast.Registration;
 
 /**
- * What the health indicator reports, independent of the version of Spring Boot. Its status is UP or
- * UNKNOWN, and Spring ignores UNKNOWN when it combines indicators. So an outage of the registries
- * fails no probe, and the indicator cannot make the member unhealthy.
+ * What a health indicator reports, independent of the version of Spring Boot. The status of the
+ * indicator "regfast" is UP or UNKNOWN, and Spring ignores UNKNOWN when it combines indicators. So
+ * an outage of the registries fails no probe, and the indicator cannot make the member unhealthy.
  */
 record RegfastHealth(String status, Map<String, Object> details) {
     static RegfastHealth of(Groups groups, RegfastMember bean) {

@@ -154,7 +154,7 @@ public final class RegfastMember {
         }
         HealthMonitor.Check actuator =
                 context.getBeanProvider(HealthMonitor.Check.class).getIfAvailable();
-        return actuator == null ? Optional.empty() : actuator.failure();
+        return actuator == null ? Optional.empty() : Readiness.ignoredIn(actuator);
     }
 
     /**

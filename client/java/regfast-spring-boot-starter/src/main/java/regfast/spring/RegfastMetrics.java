@@ -71,7 +71,13 @@ record RegfastMetrics(Groups groups, RegfastMember member) implements MeterBinde
                         "failed",
                         HandoverStats::failed,
                         "reset",
-                        HandoverStats::resets);
+                        HandoverStats::resets,
+                        "refused",
+                        HandoverStats::refused,
+                        "conflict",
+                        HandoverStats::conflicts,
+                        "message_failed",
+                        HandoverStats::messagesFailed);
         events.forEach(
                 (event, count) ->
                         FunctionCounter.builder(

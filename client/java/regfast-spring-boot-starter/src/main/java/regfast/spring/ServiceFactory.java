@@ -60,6 +60,12 @@ final class ServiceFactory {
         context.getBeanProvider(ServiceCustomizer.class)
                 .orderedStream()
                 .forEach(customizer -> customizer.customize(service));
+        if (properties.refuseVersion1()) {
+            service.build()
+                    .exclusive()
+                    .map(given -> given.toBuilder().refuseVersion1(true).build())
+                    .ifPresent(service::exclusive);
+        }
         return service;
     }
 
