@@ -4,9 +4,7 @@ package regfast.grpc;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.grpc.CallOptions;
-import io.grpc.ChannelCredentials;
 import io.grpc.ClientCall;
-import io.grpc.Grpc;
 import io.grpc.ManagedChannel;
 import io.grpc.Metadata;
 import io.grpc.Status;
@@ -28,23 +26,11 @@ final class HandoverCall extends OutputStream {
         this.call = call;
     }
 
-    static String send(
-            ChannelCredentials credentials, String group, String address, Exclusive.Message message)
+    static String send(ManagedChannel channel, Exclusive.Message message)
             throws IOException, InterruptedException {
-        String target = "dns:///" + address.replace("[", "%5B").replace("]", "%5D");
-        ManagedChannel channel =
-                Grpc.newChannelBuilder(target, credentials)
-                        .overrideAuthority(group.replaceAll("[^\\w.-]", "-"))
-                        .proxyDetector(peer -> null)
-                        .disableServiceConfigLookUp()
-                        .disableRetry()
-                        .build();
-        try {
-            return new HandoverCall(channel.newCall(HandoverService.METHOD, CallOptions.DEFAULT))
-                    .run(message);
-        } finally {
-            channel.shutdownNow();
-        }
+
+        return new HandoverCall(channel.newCall(HandoverService.METHOD, CallOptions.DEFAULT))
+                .run(message);
     }
 
     private String run(Exclusive.Message message) throws IOException, InterruptedException {

@@ -43,11 +43,11 @@ public final class HandoverService implements BindableService {
     }
 
     /**
-     * Returns a transport that opens a connection for each message, without a proxy. With TLS it
-     * expects the group's name in the members' certificates.
+     * Returns a transport that uses no proxy, and closes a connection after two idle seconds. With
+     * TLS it expects the group's name in the members' certificates.
      */
     public static Exclusive.Sender sender(ChannelCredentials credentials) {
-        return (group, address, message) -> HandoverCall.send(credentials, group, address, message);
+        return new HandoverSender(credentials);
     }
 
     @Override

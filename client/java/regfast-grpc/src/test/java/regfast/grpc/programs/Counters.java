@@ -136,7 +136,8 @@ public final class Counters {
             server.stop();
             HandoverStats stats = member.handoverStats();
             System.out.println(
-                    "stats Sent:%d Received:%d Failed:%d Resets:%d Refused:%d Conflicts:%d MessagesFailed:%d"
+                    ("stats Sent:%d Received:%d Failed:%d Resets:%d Refused:%d"
+                                    + " Conflicts:%d MessagesFailed:%d")
                             .formatted(
                                     stats.sent(),
                                     stats.received(),
