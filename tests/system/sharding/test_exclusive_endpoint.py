@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from counters import GROUP, LANGUAGES, assert_each_write_counts, connect, language_id
+from harness import until
 from harness.handover import LONG_LIMIT, PATH
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
@@ -48,14 +49,23 @@ def usage(member):
     return int(fields["RssAnon"]) / 1024, int(fields["Threads"])
 
 
+def is_idle(member):
+    try:
+        return not any("State:\tR" in status.read_text() for status in Path(f"/proc/{member.pid}/task").glob("*/status"))
+    except OSError:  # a thread has just ended
+        return False
+
+
 def cost_of(request, member, cluster):
     """Leaves COUNT requests open. Returns the growth of the member's usage."""
     before = usage(member)
-    for _ in range(COUNT):
+    for number in range(COUNT):
         connection = cluster.enter(connect(member))
         with contextlib.suppress(ConnectionError):  # the member may refuse it at once
             connection.sendall(request)
         time.sleep(0.003)
+        if number % 10 == 0:  # on a busy machine, a backlog in the server's own buffers would be measured instead
+            until(lambda: is_idle(member), "the member has caught up")
     time.sleep(3)
     return [round(now - earlier) for now, earlier in zip(usage(member), before)]
 
