@@ -68,7 +68,7 @@ def test_a_weight_during_shutdown_fails_and_loses_no_key(registry):
 
 
 def test_a_shutdown_fails_if_closing_leaves_keys_behind(registry):
-    assert "its keys will be reset" in run(*scenario(registry, "close_during_shutdown"), timeout=120).stderr
+    assert "so they will be reset" in run(*scenario(registry, "close_during_shutdown"), timeout=120).stderr
     until(lambda: registry.members("web")["a"]["reason"] == "crashed")
 
 

@@ -8,18 +8,19 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.lang.reflect.Field;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.BooleanSupplier;
-import java.util.logging.Logger;
 import java.util.stream.IntStream;
 import regfast.Admission;
 import regfast.Client;
@@ -141,20 +142,25 @@ public final class Scenarios {
         assertTrue(successor.ownership("alice").mine());
     }
 
-    /** The handover logs in the middle of its steps, so a log filter can fail one of them. */
+    /** A step runs no code of the application, so only damage to the machine can fail it. */
     private void errorInAHandover() throws InterruptedException {
-        Logger log = Logger.getLogger("regfast");
-        log.setFilter(
-                line -> {
-                    if (line.getMessage().contains("start without their state")) {
-                        throw new OutOfMemoryError("from the test");
-                    }
-                    return true;
-                });
-        Registration member = new KeepingMember(client, service("a", 1)).registration;
+        Registration member = found().registration;
+        Object keeper = field(field(member, "exclusive"), "keeper");
+        synchronized (keeper) {
+            ((List<?>) field(field(field(keeper, "machine"), "holding"), "cleanups")).add(null);
+        }
         until(() -> member.error().filter(error -> error.code() == Code.CLOSED).isPresent());
         assertThrows(RegfastException.class, () -> member.acquire("alice"));
-        log.setFilter(null);
+    }
+
+    private static Object field(Object owner, String name) {
+        try {
+            Field field = owner.getClass().getDeclaredField(name);
+            field.setAccessible(true);
+            return field.get(owner);
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalStateException(e);
+        }
     }
 
     private void weightDuringShutdown() throws InterruptedException {
@@ -184,12 +190,14 @@ public final class Scenarios {
         Registration a = found().registration;
         Admission request = a.acquire("alice");
         Registration b = new KeepingMember(client, service("b", 2)).registration;
-        b.registered().join();
+        until(() -> b.handoverStats().received() > 0);
+        assertEquals(Optional.empty(), a.readinessError());
         CompletableFuture<Void> shutdown = a.shutdown();
         until(() -> !a.ownership("alice").mine());
         assertEquals(Code.CLOSED, codeOf(a.setWeight(900)));
         a.close();
-        assertEquals(Code.UNAVAILABLE, codeOf(shutdown));
+        assertEquals(Code.STATE_LOST, codeOf(shutdown));
+        assertEquals(Code.NOT_READY, a.readinessError().orElseThrow().code());
         request.close();
     }
 
