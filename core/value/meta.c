@@ -157,14 +157,19 @@ bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
     return true;
 }
 
-struct rf_slice rf_meta_handover_status(const char *meta)
+static struct rf_slice find_value(const char *meta, const char *key)
 {
     for (struct rf_meta_pair pair; rf_meta_next(&meta, &pair);) {
-        if (rf_slice_equal_text(pair.key, RF_HANDOVER_KEY)) {
+        if (rf_slice_equal_text(pair.key, key)) {
             return pair.value;
         }
     }
     return (struct rf_slice){0};
+}
+
+struct rf_slice rf_meta_handover_status(const char *meta)
+{
+    return find_value(meta, RF_HANDOVER_KEY);
 }
 
 const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE])
@@ -218,6 +223,11 @@ void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings)
     ret_strings->count = count;
 }
 
+bool rf_meta_has_handover_version(const char *meta)
+{
+    return find_value(meta, RF_HANDOVER_VERSION_KEY).size > 0;
+}
+
 int32_t rf_meta_next_weight(const char *meta)
 {
     const int32_t weight = find_number(meta, RF_NEXT_WEIGHT_KEY);
@@ -230,7 +240,7 @@ uint32_t rf_meta_slow_start_percent(const char *meta)
     return percent > 0 && percent < 100 ? (uint32_t)percent : 100;
 }
 
-enum { ADDED_PAIRS_MAX = 2 };
+enum { ADDED_PAIRS_MAX = 3 };
 
 /* Adds pairs of the library to a user's metadata. */
 static int add_pairs(const char *meta, const struct rf_meta_pair *added, size_t added_count,
@@ -260,7 +270,7 @@ const char *rf_meta_add_slow_start(const char *meta, uint32_t percent,
 }
 
 int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,
-                         char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                         const char *problem, char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
                          struct rf_error *err)
 {
     char number[sizeof("-2147483648")];
@@ -275,6 +285,10 @@ int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *stat
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text(RF_HANDOVER_KEY), rf_slice_text(status)};
     }
+    if (problem != NULL) {
+        pairs[count++] =
+            (struct rf_meta_pair){rf_slice_text(RF_HANDOVER_PROBLEM_KEY), rf_slice_text(problem)};
+    }
     const int code = add_pairs(meta, pairs, count, buffer, ret_meta, err);
     return code < 0 ? rf_error_prefix(err, code,
                                       status != NULL ? "with the exclusive handover"
@@ -282,10 +296,29 @@ int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *stat
                     : 0;
 }
 
+int rf_meta_add_exclusive(const char *meta, bool has_secret, char buffer[RF_META_TEXT_SIZE],
+                          const char **ret_meta, struct rf_error *err)
+{
+    const struct rf_meta_pair pairs[] = {
+        {rf_slice_text(RF_HANDOVER_VERSION_KEY), rf_slice_text("2")},
+        {rf_slice_text(RF_HANDOVER_SECRET_KEY), rf_slice_text("none")},
+    };
+    char scratch[RF_META_TEXT_SIZE];
+    const char *largest;
+    if (add_pairs(meta, pairs, 2, scratch, &largest, err) < 0) {
+        return rf_error_prefix(err, -EINVAL, "with the exclusive handover");
+    }
+    char problem[RF_HANDOVER_PROBLEM_SIZE] = "";
+    memset(problem, 'x', sizeof(problem) - 1);
+    const int code = rf_meta_add_handover(largest, UINT16_MAX, RF_HANDOVER_JOINING, problem,
+                                          scratch, &largest, err);
+    return code < 0 ? code : add_pairs(meta, pairs, has_secret ? 1 : 2, buffer, ret_meta, err);
+}
+
 int rf_meta_add_next_weight(const char *meta, int32_t next_weight, char buffer[RF_META_TEXT_SIZE],
                             const char **ret_meta, struct rf_error *err)
 {
-    return rf_meta_add_handover(meta, next_weight, NULL, buffer, ret_meta, err);
+    return rf_meta_add_handover(meta, next_weight, NULL, NULL, buffer, ret_meta, err);
 }
 
 int rf_meta_check(const char *meta, struct rf_error *err)

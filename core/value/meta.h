@@ -23,10 +23,15 @@
 #define RF_HANDOVER_KEY "exclusive-handover"
 #define RF_HANDOVER_JOINING "joining"
 #define RF_HANDOVER_EMPTY "empty"
+/* The further keys of an exclusive member: docs/reference/exclusive-handover.md. */
+#define RF_HANDOVER_VERSION_KEY "exclusive-version"
+#define RF_HANDOVER_SECRET_KEY "exclusive-secret"
+#define RF_HANDOVER_PROBLEM_KEY "exclusive-problem"
 
 enum {
     RF_NO_NEXT_WEIGHT = -1,
     RF_HANDOVER_STATUS_SIZE = sizeof(RF_HANDOVER_JOINING), /* the longest value, with its NUL */
+    RF_HANDOVER_PROBLEM_SIZE = 256,                        /* likewise */
     RF_META_BYTES_MAX = 4096,                              /* bytes of all keys and values */
     RF_META_PAIRS_MAX = 256,
     RF_ZONE_SIZE = 256, /* of a zone's name and NUL: one length byte on the wire */
@@ -82,6 +87,9 @@ const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE]);
 /* The value of RF_HANDOVER_KEY in valid metadata. It is absent unless the member is exclusive. */
 struct rf_slice rf_meta_handover_status(const char *meta);
 
+/* Whether valid metadata has a value for RF_HANDOVER_VERSION_KEY. */
+bool rf_meta_has_handover_version(const char *meta);
+
 /* Validates the name of a zone, which may be empty. Errors: -EINVAL. */
 RF_NODISCARD int rf_zone_check(struct rf_slice zone, struct rf_error *err);
 
@@ -105,9 +113,15 @@ RF_NODISCARD int rf_meta_add_next_weight(const char *meta, int32_t next_weight,
                                          char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
                                          struct rf_error *err);
 
-/* The same, and adds `status` under RF_HANDOVER_KEY unless it is NULL. */
+/* The same, and adds the status and the problem of an exclusive member unless they are NULL. */
 RF_NODISCARD int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,
-                                      char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
-                                      struct rf_error *err);
+                                      const char *problem, char buffer[RF_META_TEXT_SIZE],
+                                      const char **ret_meta, struct rf_error *err);
+
+/* Adds those pairs of an exclusive member that never change, in the same way.
+ * Errors: -EINVAL `meta` has one of that member's keys, or no room for all of them. */
+RF_NODISCARD int rf_meta_add_exclusive(const char *meta, bool has_secret,
+                                       char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                                       struct rf_error *err);
 
 #endif

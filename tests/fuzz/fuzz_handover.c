@@ -1,65 +1,109 @@
 /* SPDX-License-Identifier: MIT
  *
- * fuzz_handover.c - the input as a message of the exclusive handover. It is given a valid proof,
+ * fuzz_handover.c - the input as a message of the exclusive handover. It is given valid proofs,
  * which the fuzzer could not find.
  */
-#include <openssl/hmac.h>
 #include <stdlib.h>
 
-#include "client/c/member/exclusive/message.h"
-#include "client/c/member/exclusive/segments.h"
+#include "client/c/member/exclusive/rules/message.h"
 #include "core/base/assert.h"
 #include "core/encoding/bytes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { PROOF_SIZE = 32 };
-
 static const char secret[] = "sixteen bytes or more";
 
-/* A ticket is encoded as it was, and its ranges select exactly themselves. */
+static void prove_version_1(uint8_t *message, size_t size)
+{
+    const size_t ticket_size = rf_load_le32(message);
+    if (4 + ticket_size + RF_MAC_SIZE <= size) {
+        (void)rf_mac_compute(rf_slice_text(secret), rf_slice(message + 4, ticket_size),
+                             message + 4 + ticket_size);
+    }
+}
+
+/* RF_MAC_SIZE zeros precede the message. */
+static void prove_frames(uint8_t *message, size_t size)
+{
+    uint8_t key[RF_MAC_SIZE];
+    (void)rf_frame_key(secret, key);
+    memset(message, 0, 4);
+    for (size_t at = 4; at + 4 <= size;) {
+        const size_t data_size = rf_load_le32(message + at);
+        const size_t end = at + 4 + data_size + RF_MAC_SIZE;
+        if (end <= size) {
+            (void)rf_frame_seal(key, message + at - RF_MAC_SIZE, data_size);
+        }
+        at = end;
+    }
+    memcpy(message, "RFH2", 4);
+}
+
+/* The operations on sets and labels rely on their order. */
+static void check_set(struct rf_heap *heap, const struct rf_set *set)
+{
+    const struct rf_set *all = rf_set_all(heap);
+    const struct rf_set *rest = rf_set_minus(all, set);
+    RF_ASSERT(!rf_set_overlaps(set, rest) && rf_set_equal(rf_set_union(rest, set), all));
+    RF_ASSERT(rf_set_equal(rf_set_minus(all, rest), set));
+}
+
+static struct rf_slice encode(const struct rf_ticket *ticket)
+{
+    const size_t size = rf_ticket_encode_header(ticket, NULL) + rf_ticket_encode_body(ticket, NULL);
+    uint8_t *bytes = rf_calloc_waiting(size);
+    (void)rf_ticket_encode_body(ticket, bytes + rf_ticket_encode_header(ticket, bytes));
+    return rf_slice(bytes, size);
+}
+
+/* Version 1 has one encoding of a ticket. Version 2 ignores some bytes, and merges labels. */
 static void check_ticket(const struct rf_ticket *ticket, const uint8_t *message)
 {
-    size_t size = 0;
-    uint8_t *encoded = rf_ticket_encode(ticket, secret, &size);
-    RF_ASSERT(encoded != NULL && memcmp(encoded + 4, message + 4, size - 4 - PROOF_SIZE) == 0);
-    free(encoded);
-
-    struct rf_segments segments;
-    const struct regfast_keys *keys = &ticket->keys;
-    const bool has_memory =
-        rf_segments_init(&segments) &&
-        rf_segments_split(&segments, &(struct rf_range){5, UINT64_MAX / 2}, 1) &&
-        rf_segments_split(&segments, keys->ranges, keys->count);
-    RF_ASSERT(has_memory);
-    const struct regfast_keys selected = rf_segments_selected(&segments, keys->placement);
-    RF_ASSERT(selected.count == keys->count &&
-              memcmp(selected.ranges, keys->ranges, keys->count * sizeof(keys->ranges[0])) == 0);
-    rf_segments_fini(&segments);
+    struct rf_heap heap = {0};
+    const struct rf_slice encoded = encode(ticket);
+    RF_ASSERT(ticket->version == RF_HANDOVER_V2 ||
+              memcmp(encoded.data, message + 4, encoded.size) == 0);
+    struct rf_ticket copy = {0};
+    struct rf_slice input = encoded;
+    const bool is_valid = rf_ticket_decode_header(&copy, &input, ticket->version) &&
+                          rf_ticket_decode_body(&copy, &input, &heap);
+    RF_ASSERT(is_valid && input.size == 0);
+    const struct rf_slice again = encode(&copy);
+    RF_ASSERT(rf_slice_equal(encoded, again));
+    check_set(&heap, copy.keys.ranges);
+    check_set(&heap, copy.asked);
+    check_set(&heap, copy.claimed);
+    check_set(&heap, copy.awaited);
+    RF_ASSERT(rf_labels_without(copy.labels, copy.keys.ranges) == NULL);
+    free((void *)encoded.data);
+    free((void *)again.data);
+    rf_heap_sweep(&heap);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    uint8_t *message = malloc(size + 1);
-    RF_ASSERT(message != NULL);
-    memcpy(message, data, size);
-    const size_t ticket_size = size < 4 ? 0 : rf_load_le32(message);
-    if (4 + ticket_size + PROOF_SIZE <= size) {
-        (void)HMAC(EVP_sha256(), secret, sizeof(secret) - 1, message + 4, ticket_size,
-                   message + 4 + ticket_size, NULL);
+    uint8_t *buffer = rf_calloc_waiting(RF_MAC_SIZE + size);
+    uint8_t *message = memcpy(buffer + RF_MAC_SIZE, data, size);
+    if (size >= 4 && memcmp(message, "RFH2", 4) == 0) {
+        prove_frames(message, size);
+    } else if (size >= 4) {
+        prove_version_1(message, size);
     }
     struct rf_parser parser = {.secrets = {secret}};
     struct rf_slice input = rf_slice(message, size);
-    for (int event; (event = rf_parser_next(&parser, &input)) > RF_PARSED_NOTHING;) {
+    int event;
+    while ((event = rf_parser_next(&parser, &input)) > RF_PARSED_NOTHING) {
         if (event == RF_PARSED_TICKET) {
             check_ticket(&parser.ticket, message);
-        } else if (event == RF_PARSED_ENTRY) {
+        } else if (event == RF_PARSED_ENTRY && parser.ticket.version == RF_HANDOVER_V1) {
             RF_ASSERT(
                 memcmp(parser.value.data, input.data - parser.value.size, parser.value.size) == 0);
         }
     }
-    RF_ASSERT(parser.capacity <= 2 * size);
+    RF_ASSERT(event != RF_EDENIED);
+    RF_ASSERT(parser.part.capacity <= 2 * size &&
+              parser.frames.frame.capacity <= 2 * (RF_MAC_SIZE + size));
     rf_parser_fini(&parser);
-    free(message);
+    free(buffer);
     return 0;
 }

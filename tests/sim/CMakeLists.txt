@@ -36,10 +36,11 @@ set_tests_properties(sim.leases PROPERTIES TIMEOUT 900 LABELS sim)
 add_test(NAME sim.leases_1000_seeds COMMAND test_sim_leases)
 set_tests_properties(sim.leases_1000_seeds PROPERTIES TIMEOUT 1800 LABELS "sim;full" ENVIRONMENT RF_SIM_SEEDS=1000)
 
-add_executable(test_sim_handover handover/world.c handover/test_handover.c)
+add_executable(test_sim_handover handover/faults.c handover/member.c handover/network.c handover/oracle.c
+               handover/world.c handover/test_handover.c)
 set_target_properties(test_sim_handover PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(test_sim_handover PRIVATE rf_client rf_cmocka m)
-target_link_options(test_sim_handover PRIVATE LINKER:--wrap=malloc LINKER:--wrap=calloc
+target_link_options(test_sim_handover PRIVATE LINKER:--wrap=rf_clock_sleep LINKER:--wrap=malloc LINKER:--wrap=calloc
                     LINKER:--wrap=realloc LINKER:--wrap=aligned_alloc LINKER:--wrap=posix_memalign)
 add_test(NAME sim.handover COMMAND test_sim_handover)
 set_tests_properties(sim.handover PROPERTIES TIMEOUT 900 LABELS sim)

@@ -114,6 +114,11 @@ static int start_lease(struct regfast_registration *registration,
         (code = rf_register_read_meta(options, meta, &member->meta, err)) < 0) {
         return code;
     }
+    if (options->exclusive != NULL &&
+        rf_meta_add_exclusive(member->meta, options->exclusive->secret != NULL, meta, &member->meta,
+                              err) < 0) {
+        return -EINVAL;
+    }
     return rf_lease_renewer_start(&request, options->registries, options->lease, state_changed,
                                   registration, &registration->lease, err);
 }
@@ -138,14 +143,9 @@ static int exclusive_new(struct regfast_registration *registration,
         return rf_error_set(err, -EINVAL,
                             "handover_watch is NULL: the exclusive handover needs a watch");
     }
-    char buffer[RF_META_TEXT_SIZE];
-    const char *meta;
-    int code;
-    if ((code = rf_watch_check_background(options->handover_watch, "handover_watch", options->group,
-                                          err)) < 0 ||
-        (code = rf_register_read_meta(options, buffer, &meta, err)) < 0 ||
-        (code = rf_meta_add_handover(meta, RF_REPLICAS_MAX, RF_HANDOVER_JOINING, buffer, &meta,
-                                     err)) < 0) {
+    const int code =
+        rf_watch_check_background(options->handover_watch, "handover_watch", options->group, err);
+    if (code < 0) {
         return code;
     }
     return rf_exclusive_new(options, registration->runner, &registration->exclusive, err);
@@ -174,6 +174,21 @@ int regfast_receiver_new(struct regfast_registration *registration,
 {
     const int code = check_exclusive(registration, ret_receiver);
     return code < 0 ? code : rf_exclusive_receiver_new(registration->exclusive, ret_receiver);
+}
+
+int regfast_exclusive_ready(struct regfast_registration *registration, char *errbuf,
+                            size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    int code = check_handle(registration, &err);
+    if (code == 0 && registration->exclusive == NULL) {
+        code = rf_error_set(&err, -EINVAL,
+                            "the member is not exclusive: call regfast_registration_wait instead");
+    }
+    if (code == 0) {
+        code = rf_exclusive_ready(registration->exclusive, &err);
+    }
+    return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
 int regfast_exclusive_status(struct regfast_registration *registration,
@@ -381,10 +396,23 @@ static bool is_unhealthy(struct regfast_registration *registration)
     return result;
 }
 
+/* A successor is a standby until its trial has passed, for which its server must be running. */
+static bool waits_only_for_trial(struct regfast_registration *registration)
+{
+    const struct rf_lifecycle *life = rf_runner_lock(registration->runner);
+    const bool result =
+        life->transfers.is_on_trial && !life->health.is_unhealthy && life->group.has_other_instance;
+    rf_runner_unlock(registration->runner);
+    return result;
+}
+
 /* With handover a member joins with weight 0, so its real weight may still be rejected. */
 static int check_started(struct regfast_registration *registration, struct rf_error *err)
 {
     int code = check_joined(registration, err);
+    if (code == -EEXIST && waits_only_for_trial(registration)) {
+        return 0;
+    }
     if (code == -ETIMEDOUT && registration->exclusive != NULL) {
         const int watch_code =
             rf_handover_watch_refusal(rf_exclusive_watch(registration->exclusive), err);
@@ -521,8 +549,8 @@ static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
 {
     stop(registration);
     if (registration->lease != NULL) {
-        const bool has_lost_keys = rf_exclusive_stop(registration->exclusive);
-        const int code = rf_lease_renewer_leave(registration->lease, has_lost_keys, timeout_ms);
+        const bool has_keys = rf_exclusive_stop(registration->exclusive);
+        const int code = rf_lease_renewer_leave(registration->lease, has_keys, timeout_ms);
         rf_lease_renewer_free(registration->lease);
         registration->lease = NULL;
         state_changed(registration, REGFAST_REGISTRATION_LEFT);
@@ -584,10 +612,13 @@ static int drain_and_leave(struct regfast_registration *registration, uint32_t d
     return code < 0 ? code : leave_code;
 }
 
-static int report_leave(int code, char *errbuf, size_t errbuf_size)
+static int report_leave(const struct regfast_registration *registration, int code, char *errbuf,
+                        size_t errbuf_size)
 {
     struct rf_error err = {0};
-    if (code < 0) {
+    if (rf_exclusive_check_loss(registration->exclusive, &err) < 0) {
+        code = REGFAST_ESTATELOST;
+    } else if (code < 0) {
         (void)rf_error_set(&err, code, "the cluster may not know that this member has left: %s",
                            regfast_strerror(code));
     }
@@ -599,8 +630,9 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
 {
     struct rf_error err = {0};
     const int code = check_handle(registration, &err);
-    return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size)
-                    : report_leave(leave(registration, timeout_ms), errbuf, errbuf_size);
+    return code < 0
+               ? rf_client_report(code, &err, errbuf, errbuf_size)
+               : report_leave(registration, leave(registration, timeout_ms), errbuf, errbuf_size);
 }
 
 int regfast_drain_and_leave(struct regfast_registration *registration, uint32_t drain_ms,
@@ -609,6 +641,7 @@ int regfast_drain_and_leave(struct regfast_registration *registration, uint32_t 
     struct rf_error err = {0};
     const int code = check_handle(registration, &err);
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size)
-                    : report_leave(drain_and_leave(registration, drain_ms, leave_timeout_ms),
+                    : report_leave(registration,
+                                   drain_and_leave(registration, drain_ms, leave_timeout_ms),
                                    errbuf, errbuf_size);
 }

@@ -184,7 +184,7 @@ const char *regfast_strerror(int code)
 {
     switch (code) {
     case REGFAST_ENOTREADY:
-        return "the watch has no copy of its group yet";
+        return "the watch has no copy of its group yet, or the member is not ready";
     case REGFAST_EQUEUEFULL:
         return "too many outstanding requests";
     case REGFAST_ERETRY:
@@ -193,6 +193,8 @@ const char *regfast_strerror(int code)
         return "the handle belongs to the parent process: create another one after the fork";
     case REGFAST_EMISDIRECTED:
         return "another member should serve the key: retry at its owner";
+    case REGFAST_ESTATELOST:
+        return "the member has left without handing over all keys";
     default:
         return rf_strerror(code);
     }

@@ -20,11 +20,12 @@ enum {
     REGFAST_EUNAUTHENTICATED = -5004, /* the token is missing, unknown or revoked */
     REGFAST_EDENIED = -5009,          /* the token lacks a grant, or the registry requires TLS */
     REGFAST_ETLS = -5010,             /* no valid certificate, no TLS, or a token that needs TLS */
-    REGFAST_ENOTREADY = -5100,        /* the watch has no copy of its group yet */
+    REGFAST_ENOTREADY = -5100,        /* a watch lacks its copy, or a member its keys */
     REGFAST_EQUEUEFULL = -5101,       /* too many requests are submitted and not yet collected */
     REGFAST_ERETRY = -5102,           /* a list kept changing while it was read */
     REGFAST_EFORKED = -5103,          /* the handle belongs to the parent of this process */
     REGFAST_EMISDIRECTED = -5104,     /* another member should serve the key */
+    REGFAST_ESTATELOST = -5105,       /* a member has left without handing over all its keys */
 };
 
 /* Describes a code in a few words.

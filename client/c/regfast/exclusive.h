@@ -8,15 +8,19 @@
  *
  * With the exclusive handover, a member serves only the keys that it holds. When the ring gives
  * some of them to another member, the library stops them, waits for their requests, and sends their
- * entries. Unless a member fails or the time limit passes, at most one member holds a key, with all
- * its acknowledged writes. A crash loses the member's state, and in a partition two members can
- * hold a key. The callback `reset` names the keys that have lost their state.
+ * entries. It deletes them only when that member has taken them. A crash loses the member's state,
+ * and in a partition two members can hold a key. The callbacks `reset` and `conflict` name those
+ * keys.
  *
  * To turn it on, register by lease with the options `exclusive` and `handover_watch`. The time
  * limit is `handover_timeout_ms`. The group's placement must be "v2" or "crc32". Listen before you
  * register. Read and change a key's state only between regfast_acquire and regfast_release. Leave
- * with regfast_drain_and_leave, which takes at most three times the limit besides its own times.
- * After regfast_leave, the keys are reset as after a crash.
+ * with regfast_drain_and_leave, which takes at most three times the limit besides its own times,
+ * unless `no_leave_deadline` is set. After regfast_leave, the keys are reset as after a crash. Both
+ * fail with REGFAST_ESTATELOST if they have lost state, unless the group ends with this member.
+ *
+ * If memory runs out, the handover and the calls that concern it wait for memory. Meanwhile the
+ * member keeps its lease and its keys, and regfast_acquire still admits requests for them.
  *
  * The application carries the messages between members: see regfast_message_write. The rules and
  * the messages are defined in docs/reference/exclusive-handover.md.
@@ -37,16 +41,20 @@ enum {
 /*
  * The options of an exclusive member. The callbacks run on the library's threads, or within the
  * functions of a receiver, possibly before regfast_register returns. They must not call functions
- * on the registration. `install`, `drop` and `reset` are called one at a time. They run beside
- * `pack` and beside requests for other keys, so the state needs a lock.
+ * on the registration. `install`, `drop`, `reset` and `conflict` are called one at a time. They run
+ * beside `pack` and beside requests for other keys, so the state needs a lock.
  */
 struct regfast_exclusive_options {
     size_t size;   /* sizeof(struct regfast_exclusive_options) */
     void *context; /* of all callbacks */
     /* Calls regfast_message_add for each entry of `keys`, and returns 0 or a negative code. Hold no
-     * lock of the state during that call, which waits for the network; required */
+     * lock of the state during that call, which waits for the network. Several may run at once. A
+     * transfer starts again if it adds nothing for the time limit. NULL: the member has no entries
+     * to move, as when it caches a database */
     int (*pack)(void *context, const struct regfast_keys *keys, struct regfast_message *message);
-    /* Stores one entry, and returns 0. After a negative code the transfer is repeated; required */
+    /* Stores one entry, and returns 0. After a negative code the key stays with its sender, which
+     * tries again. A new member installs and drops a few entries as a trial. It is required with
+     * `pack`. NULL: every entry fails */
     int (*install)(void *context, const void *key, size_t key_size, const void *value,
                    size_t value_size);
     /* Deletes the entries of `keys`; required */
@@ -54,12 +62,13 @@ struct regfast_exclusive_options {
     /* Learns that `keys` start empty, before they are served. The reason is "new_group", "crash",
      * "timeout", "conflict", "not_exclusive" or "placement". NULL: none */
     void (*reset)(void *context, const struct regfast_keys *keys, const char *reason);
-    /* Sends one message: see regfast_message_write. Several may run at once; required */
+    /* Sends one message: see regfast_message_write. Several may run at once, also for one address,
+     * and none may wait for another; required */
     void (*send)(void *context, struct regfast_message *message);
     /* Called when keys have stopped or arrived. An event loop then checks its waiting requests and
      * its permits. NULL: none */
     void (*on_change)(void *context);
-    /* Receives a warning, without a newline, about lost state or a failed message. NULL: none */
+    /* Receives a warning, without a newline, about lost state or keys that are stuck. NULL: none */
     void (*log)(void *context, const char *line);
     /* Shared by the members of the group: 16 to 1024 bytes. A message without proof of it is
      * refused. NULL is allowed only without a token and TLS toward the registries */
@@ -68,6 +77,18 @@ struct regfast_exclusive_options {
     /* 1: before this member joins, leaves or calls regfast_handover, the entries are copied while
      * their keys are still served. The keys then pause only for what has changed since */
     uint64_t first_copy;
+    /* Learns that the entries of `keys` may lack acknowledged writes, because another member may
+     * have served them too. The entries are kept, and the reason is "conflict". NULL: a member that
+     * has `reset` gets `drop` and `reset` for those keys instead */
+    void (*conflict)(void *context, const struct regfast_keys *keys, const char *reason);
+    /* Like `log`, for ordinary events such as a completed transfer. NULL: none */
+    void (*log_info)(void *context, const char *line);
+    /* 1: exchanges no keys with members of regfast 0.2, whose protocol does not authenticate
+     * receivers. Set it once the group has no such member */
+    uint64_t refuse_version_1;
+    /* 1: regfast_drain_and_leave goes on for as long as keys are being taken. It gives up when none
+     * has been taken for three times the limit, and its transfers have ended */
+    uint64_t no_leave_deadline;
 };
 
 /*
@@ -79,6 +100,18 @@ REGFAST_API int regfast_keys_include(const struct regfast_keys *keys, const void
 
 /* The share of the ring that the set is taken from: 0..1. */
 REGFAST_API double regfast_keys_share(const struct regfast_keys *keys);
+
+/*
+ * Tests whether `pack` is called for a first copy or a trial. Requests for the keys then go on.
+ * Returns 1 if it is, otherwise 0.
+ */
+REGFAST_API int regfast_keys_is_copy(const struct regfast_keys *keys);
+
+/*
+ * Reports from within `drop`, `reset` or `conflict` that the call has failed. The keys then wait,
+ * and the call is repeated after a second. A repeated `reset` follows another `drop`.
+ */
+REGFAST_API void regfast_keys_fail(const struct regfast_keys *keys);
 
 /*
  * Admits a request for a key that this member holds. If the key is on its way here, it waits for up
@@ -94,9 +127,8 @@ REGFAST_API int regfast_acquire(struct regfast_registration *registration, const
                                 struct regfast_permit **ret_permit);
 
 /*
- * Tests whether the key is to move. All keys of its transfer then wait for the release. After half
- * of the time limit they move, and this key loses its state. So a stream or a long request must
- * end.
+ * Tests whether the key is to move. It is then unavailable until the release, so a stream or a long
+ * request must end.
  * Returns 1 if it is, otherwise 0.
  * Threads: any.
  */
@@ -108,6 +140,18 @@ REGFAST_API int regfast_permit_is_stopped(const struct regfast_permit *permit);
  */
 REGFAST_API void regfast_release(struct regfast_permit *permit);
 
+/*
+ * Succeeds once the member has founded its group or has received its keys, and from then on until
+ * it has left, also while no registry is reachable. It does not wait. Use it for a readiness probe,
+ * so that a broken deployment stops. Never pass its result to regfast_set_healthy, because an
+ * unhealthy member gets no keys.
+ * Threads: any, until regfast_registration_free.
+ * Errors: REGFAST_ENOTREADY, and the message says why; -EINVAL the registration is NULL, or the
+ * member is not exclusive.
+ */
+REGFAST_API int regfast_exclusive_ready(struct regfast_registration *registration, char *errbuf,
+                                        size_t errbuf_size);
+
 /* The counters of an exclusive member, for the application's metrics. */
 struct regfast_exclusive_status {
     size_t size;          /* sizeof(struct regfast_exclusive_status); set it before the call */
@@ -115,9 +159,11 @@ struct regfast_exclusive_status {
     double pending_share; /* that it has still to hand over */
     uint64_t transfers_sent;
     uint64_t transfers_received;
-    uint64_t transfers_failed; /* were given up, or left a key out; that state is probably lost */
+    uint64_t transfers_failed; /* times that it has dropped keys that nobody had taken */
     uint64_t messages_failed; /* could not be sent, authenticated or installed; they are repeated */
-    uint64_t resets;          /* for any reason but "new_group" */
+    uint64_t resets;          /* times that keys have started empty, other than in a new group */
+    uint64_t messages_refused; /* as malformed, or for a wrong secret */
+    uint64_t conflicts;        /* times that it has reported entries that may lack writes */
 };
 
 /*
@@ -136,14 +182,18 @@ REGFAST_API int regfast_exclusive_status(struct regfast_registration *registrati
  * address, and return the word as the body of the response.
  *
  * The callback `send` connects, calls regfast_message_write, and stores the reply. The server
- * passes the body of each such request to a receiver.
+ * passes the body of each such request to a receiver. It must take in several messages at once,
+ * also while requests wait in regfast_acquire. Neither side should limit the total time or the size
+ * of a message. If one does, the library tries again with fewer keys.
  */
 
 /* A message to another member. Valid until `send` returns. */
 struct regfast_message {
-    const char *id;      /* of the receiver */
-    const char *addr;    /* of the receiver */
-    uint32_t timeout_ms; /* `send` should return within this time */
+    const char *id;   /* of the receiver */
+    const char *addr; /* of the receiver */
+    /* `send` should give up after this time without progress. With regfast_message_on_abort it
+     * needs that only for connecting, and then also outlasts a receiver that installs slowly */
+    uint32_t timeout_ms;
     /* `send` stores the receiver's reply here, as a string. After a failure it stores the reason,
      * for the log */
     char reply[REGFAST_ERROR_SIZE];
@@ -161,15 +211,26 @@ REGFAST_API int regfast_message_write(struct regfast_message *message,
 
 /*
  * Adds an entry, from the callback `pack`. A key may have many entries, which are installed in the
- * same order. After an error the whole message fails.
- * Errors: -ECANCELED the message is no longer wanted; REGFAST_ELIMIT the key or the value is too
- * large; -EINVAL an argument is invalid; the code of `write`.
+ * same order. A key with too large an entry stays at this member, which is logged and is no error.
+ * Return from `pack` with the first error.
+ * Errors: -ECANCELED no further entries are wanted; -EINVAL an argument is invalid; -ENOMEM; the
+ * code of `write`.
  */
 REGFAST_API int regfast_message_add(struct regfast_message *message, const void *key,
                                     size_t key_size, const void *value, size_t value_size);
 
 /*
- * Takes in one message. It keeps the ticket and one entry at a time in memory.
+ * Sets a function that is called once if the library aborts the message, because it makes no
+ * progress or is no longer wanted. It should make `send` return, for example by shutdown(2) on the
+ * socket. It runs on any thread, or within this call if the message is aborted already. It must
+ * neither block nor call the library. Set NULL before you close the socket or return: when that
+ * call returns, the function is not running. Threads: any, until `send` returns.
+ */
+REGFAST_API void regfast_message_on_abort(struct regfast_message *message,
+                                          void (*on_abort)(void *context), void *context);
+
+/*
+ * Takes in one message. It keeps the ticket, 64 KiB and one entry at a time in memory.
  * Threads: one at a time. Different receivers are independent.
  */
 struct regfast_receiver;
@@ -184,9 +245,35 @@ REGFAST_API int regfast_receiver_new(struct regfast_registration *registration,
                                      struct regfast_receiver **ret_receiver);
 
 /*
- * Passes the next bytes of the message, in pieces of any size. It may call `drop` and `install`.
+ * Sets a function that is called once if the library aborts the message. It does so if the secret
+ * is not proved within the time limit, or if later no bytes arrive for that long. It also evicts
+ * the oldest of more than 64 messages that have not proved the secret. The function should make the
+ * server stop reading and finish. It has the rules of regfast_message_on_abort, and is not called
+ * after regfast_receiver_finish.
+ */
+REGFAST_API void regfast_receiver_on_abort(struct regfast_receiver *receiver,
+                                           void (*on_abort)(void *context), void *context);
+
+/*
+ * Tests whether the message has proved the secret.
+ * Returns 1 if it has, otherwise 0.
+ */
+REGFAST_API int regfast_receiver_is_proven(const struct regfast_receiver *receiver);
+
+/*
+ * The number of bytes that the next regfast_receiver_write can take without calling `install` or
+ * waiting for `drop`. It is positive until the message has proved the secret, and for the whole of
+ * a message without entries. An event loop writes up to that many bytes itself, and asks again.
+ * Once the result is 0, it leaves the rest of the message to a thread.
+ */
+REGFAST_API size_t regfast_receiver_nonblocking_size(const struct regfast_receiver *receiver);
+
+/*
+ * Passes the next bytes of the message, in pieces of any size. It may wait for `drop`, and call
+ * `install`. The other functions of a receiver do neither.
  * Errors: REGFAST_EDENIED the proof of the secret is wrong; REGFAST_EMALFORMED the bytes are no
- * message; -EINVAL an argument is NULL; -ENOMEM. After any of them, stop reading and finish.
+ * message; -ECANCELED the message is aborted; -EINVAL an argument is NULL; -ENOMEM. After any of
+ * them, stop reading and finish.
  */
 REGFAST_API int regfast_receiver_write(struct regfast_receiver *receiver, const void *data,
                                        size_t size);

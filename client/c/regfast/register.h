@@ -115,8 +115,8 @@ struct regfast_register_options {
      * a test can shorten them. 0: 10000 */
     uint32_t load_interval_ms;
     /* Turns on the exclusive handover: see regfast_acquire. It needs `lease` and `handover_watch`,
-     * and excludes `handover_send`, slow start and the metadata key exclusive-handover. NULL: off
-     */
+     * and excludes `handover_send`, slow start and the metadata keys exclusive-handover,
+     * exclusive-version, exclusive-secret and exclusive-problem. NULL: off */
     const struct regfast_exclusive_options *exclusive;
 };
 
@@ -170,7 +170,7 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
 /*
  * Waits until this member has joined, that is, until it sees another live member or registry. With
  * `timeout_ms` 0 it only checks. With handover it also waits until the weight is announced, but not
- * for the transfers, and reports a refusal of `handover_watch`.
+ * for the transfers or a trial, and reports a refusal of `handover_watch`.
  *
  * If another member has the same id, the library waits indefinitely for the id to become free. A
  * service that crashes and restarts at another address thus gets its keys back within 3 s after the
@@ -252,7 +252,8 @@ REGFAST_API int regfast_set_unhealthy(struct regfast_registration *registration,
  * Errors: the registration has ended in any case. -ETIMEDOUT some members may not have been
  * notified. -EHOSTUNREACH no member has responded for several seconds, because this host is
  * isolated or they are down. Any survivors will detect the member as failed. A lease
- * also has the refusals of regfast_registration_wait.
+ * also has the refusals of regfast_registration_wait. REGFAST_ESTATELOST an exclusive member has
+ * not handed over all its keys, and the message says why.
  */
 REGFAST_API int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms,
                               char *errbuf, size_t errbuf_size);

@@ -1,736 +1,513 @@
-/* SPDX-License-Identifier: MIT */
+/* SPDX-License-Identifier: MIT
+ *
+ * world.c - the events, registries, watches and clients of the simulation.
+ */
 #include "tests/sim/handover/world.h"
 
-#include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include <limits.h>
 
-#include "client/c/member/exclusive/give.h"
-#include "client/c/member/exclusive/membership.h"
-#include "client/c/member/exclusive/receive.h"
+#include "core/base/grow.h"
 
-enum { DEFAULT_WEIGHT = 3 };
+enum { SPARE_IDS = 8 }; /* besides those of the founders */
 
-static const char *const ids[IDS_COUNT] = {"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"};
+static const struct record no_record;
 
-struct write {
-    struct rf_list_link link;
-    uint64_t due_ms;
-    int registry;
-    int id;
-    struct listing listing; /* a part with the stamp 0 is not written */
-};
-
-struct message {
-    struct rf_list_link link;
-    enum { TO_BEGIN, TO_INSTALL, TO_END, TO_REPLY } phase;
-    uint64_t due_ms;
-    struct member *sender;
-    uint64_t attempt;
-    bool is_canceled;
-    bool is_replied;
-    bool has_end_mark;
-    struct rf_ticket ticket;
-    uint8_t bitmap[RF_BITMAP_SIZE];
-    struct entry entries[KEYS_COUNT];
-    uint64_t arrival;
-    enum rf_reply reply;
-    struct rf_range ranges[];
-};
-
-/* Runs a call of the rules, during which allocations may be made to fail. */
-#define IN_RULES(world, call)                \
-    do {                                     \
-        if ((world)->before_rules != NULL) { \
-            (world)->before_rules(world);    \
-        }                                    \
-        call;                                \
-        if ((world)->after_rules != NULL) {  \
-            (world)->after_rules(world);     \
-        }                                    \
-    } while (0)
-
-static void *allocate(size_t size)
+void *world_allocate(struct world *world, size_t size)
 {
-    void *memory = calloc(1, size);
-    RF_ASSERT(memory != NULL);
-    return memory;
+    struct rf_heap_header *header = rf_calloc_waiting(sizeof(*header) + size);
+    rf_heap_add(&world->heap, header);
+    return header + 1;
 }
 
-static void fail(struct world *world, const char *failure)
+int world_below(struct world *world, int bound)
 {
-    world->failure = world->failure != NULL ? world->failure : failure;
+    return (int)rf_random_below(&world->random, (uint64_t)bound);
 }
 
-uint64_t world_below(struct world *world, uint64_t bound)
+uint64_t world_between(struct world *world, uint64_t low_ns, uint64_t high_ns)
 {
-    return rf_random_below(&world->random, bound);
+    return low_ns + rf_random_below(&world->random, high_ns - low_ns);
 }
 
-static uint64_t after_delay(struct world *world)
+uint64_t world_delay(struct world *world)
 {
-    const uint64_t delay_ms = DELAY_MS / 5 + world_below(world, DELAY_MS * 6 / 5);
-    return world->now_ms + (world_below(world, 20) == 0 ? 6 * delay_ms : delay_ms);
+    const uint64_t delay_ns = world_between(world, HOP_NS / 5, HOP_NS * 7 / 5);
+    return world_below(world, 20) == 0 ? 6 * delay_ns : delay_ns;
 }
 
-static bool has_trouble(struct world *world)
+uint64_t world_time_until(const struct world *world, uint64_t at_ns)
 {
-    return world_below(world, 100) < world->trouble_percent;
+    return at_ns > world->now_ns ? at_ns - world->now_ns : 0;
 }
 
-static uint64_t now_ns(const struct world *world)
+uint64_t world_end_of_fault(struct world *world, uint64_t duration_ns)
 {
-    return (world->now_ms + 1) * RF_MS;
+    world->faults_end_ns = MAX(world->faults_end_ns, world->now_ns + duration_ns);
+    return world->now_ns + duration_ns;
 }
 
-/* Keys are single bytes. */
-static bool has_key(const struct regfast_keys *keys, int key)
+struct member *world_living(const struct world *world, int index)
 {
-    return regfast_keys_include(keys, &(uint8_t){(uint8_t)key}, 1) != 0;
-}
-
-static uint64_t position_of(enum rf_placement placement, int key)
-{
-    return rf_placement_hash(placement, &(uint8_t){(uint8_t)key}, 1);
-}
-
-/* ---- registries and watches ---- */
-
-static void store(struct world *world, int first_registry, int id, struct listing listing)
-{
-    const uint64_t first_ms = after_delay(world);
-    for (int registry = 0; registry < REGISTRIES_COUNT; registry++) {
-        struct write *write = allocate(sizeof(*write));
-        const uint64_t later_ms =
-            registry == first_registry ? 0 : after_delay(world) - world->now_ms;
-        *write = (struct write){
-            .due_ms = first_ms + later_ms, .registry = registry, .id = id, .listing = listing};
-        rf_list_append(&world->writes, &write->link);
-    }
-}
-
-static void store_record(struct member *member, enum rf_member_state state)
-{
-    const uint64_t stamp = member->holding.self.instance << 32 | ++member->world->stamp;
-    member->written.weights = member->life.fields.weights;
-    memcpy(member->written.status, member->life.fields.status, RF_HANDOVER_STATUS_SIZE);
-    store(member->world, member->watch.registry, member->id,
-          (struct listing){.record = {stamp, member, state, member->written}});
-}
-
-void world_mark(struct world *world, int id, bool is_drained, uint32_t weight)
-{
-    store(world, (int)world_below(world, REGISTRIES_COUNT), id,
-          (struct listing){.mark = {++world->stamp, is_drained, weight}});
-}
-
-void world_set_placement(struct world *world, enum rf_placement placement)
-{
-    for (int i = 0; i < REGISTRIES_COUNT; i++) {
-        world->tables[i].placement = placement;
-        world->tables[i].version = ++world->stamp;
-    }
-}
-
-static void apply_writes(struct world *world)
-{
-    struct write *next = RF_LIST_FIRST(&world->writes, struct write, link);
-    while (next != NULL && world->now_ms >= world->outage_ms) {
-        struct write *write = next;
-        next = RF_LIST_NEXT(write, struct write, link);
-        if (write->due_ms > world->now_ms) {
-            continue;
+    for (; index < world->members_count; index++) {
+        if (!world->members[index]->watcher.is_dead) {
+            return world->members[index];
         }
-        struct table *table = &world->tables[write->registry];
-        struct listing *listing = &table->listings[write->id];
-        if (write->listing.record.stamp > listing->record.stamp) {
-            listing->record = write->listing.record;
-        }
-        if (write->listing.mark.stamp > listing->mark.stamp) {
-            listing->mark = write->listing.mark;
-        }
-        struct member *writer = write->listing.record.member;
-        if (writer != NULL && writer->watch.registry == write->registry &&
-            write->listing.record.state == RF_MEMBER_ALIVE) {
-            rf_lifecycle_stored(&writer->life, write->listing.record.lease.weights,
-                                listing->record.member != writer);
-            writer->wake_ms = 0;
-        }
-        table->version = ++world->stamp;
-        rf_list_remove(&world->writes, &write->link);
-        free(write);
-    }
-}
-
-static const struct rf_ring *build_ring(const struct snapshot *snapshot, bool is_next)
-{
-    struct rf_ring_member members[IDS_COUNT];
-    size_t count = 0;
-    bool is_announced = false;
-    for (size_t i = 0; i < snapshot->view.members_count; i++) {
-        const struct rf_member *member = &snapshot->members[i];
-        const int32_t next_weight = is_next ? rf_member_next_weight(member) : RF_NO_NEXT_WEIGHT;
-        const uint32_t weight = next_weight >= 0 ? (uint32_t)next_weight : member->weight;
-        is_announced |= next_weight >= 0;
-        if (weight > 0) {
-            members[count++] = (struct rf_ring_member){.id = member->id, .replicas = weight};
-        }
-    }
-    struct rf_ring *ring = NULL;
-    if (count > 0 && is_announced == is_next) {
-        const int code = rf_ring_build(snapshot->table.placement, members, count, &ring, NULL);
-        RF_ASSERT(code == 0);
-    }
-    return ring;
-}
-
-static void list_member(struct snapshot *snapshot, int id)
-{
-    const struct listing *listing = &snapshot->table.listings[id];
-    const struct lease lease = listing->record.lease;
-    const size_t at = snapshot->view.members_count++;
-    uint32_t weight = lease.weights.weight < 0 ? DEFAULT_WEIGHT : (uint32_t)lease.weights.weight;
-    weight = weight > 0 && listing->mark.weight > 0 ? listing->mark.weight : weight;
-    const bool is_running = rf_member_state_is_running(listing->record.state);
-    const bool is_active = is_running && weight > 0 && !listing->mark.is_drained;
-    (void)snprintf(snapshot->metas[at], sizeof(snapshot->metas[at]),
-                   RF_HANDOVER_KEY "=%s\n" RF_NEXT_WEIGHT_KEY "=%d\n", lease.status,
-                   lease.weights.next_weight);
-    snapshot->members[at] = (struct rf_member){
-        .id = ids[id],
-        .addr = listing->record.member->holding.self.instance % 2 == 0 ? "even" : "odd",
-        .meta = snapshot->metas[at],
-        .instance = listing->record.member->holding.self.instance,
-        .weight = is_active ? weight : 0,
-        .state = is_running && !is_active ? RF_MEMBER_DRAINING : listing->record.state,
-        .reason =
-            is_running && listing->mark.is_drained ? RF_REASON_DRAINED : RF_REASON_REGISTERED};
-    snapshot->pointers[at] = &snapshot->members[at];
-}
-
-static struct snapshot *snapshot_new(const struct table *table)
-{
-    struct snapshot *snapshot = allocate(sizeof(*snapshot));
-    snapshot->table = *table;
-    snapshot->view =
-        (struct rf_holding_view){.members = snapshot->pointers, .default_weight = DEFAULT_WEIGHT};
-    for (int id = 0; id < IDS_COUNT; id++) {
-        if (table->listings[id].record.member != NULL) {
-            list_member(snapshot, id);
-        }
-    }
-    snapshot->view.ring = build_ring(snapshot, false);
-    snapshot->view.next_ring = snapshot->view.ring == NULL ? NULL : build_ring(snapshot, true);
-    return snapshot;
-}
-
-static void snapshot_free(struct snapshot *snapshot)
-{
-    if (snapshot != NULL) {
-        rf_ring_free((struct rf_ring *)snapshot->view.ring);
-        rf_ring_free((struct rf_ring *)snapshot->view.next_ring);
-        free(snapshot);
-    }
-}
-
-/* Returns the snapshot that an update has replaced, if any. */
-static struct snapshot *follow(struct world *world, struct watch *watch)
-{
-    const struct table *table = &world->tables[watch->registry];
-    struct snapshot *old = watch->snapshot;
-    if (world->now_ms < world->outage_ms || world->now_ms < watch->cut_ms) {
-        watch->is_current = false;
-        watch->pending_ms = 0;
-    } else if (watch->pending_ms == 0 &&
-               (!watch->is_current || old->table.version != table->version)) {
-        watch->pending = *table;
-        watch->pending_ms = after_delay(world);
-    } else if (watch->pending_ms != 0 && watch->pending_ms <= world->now_ms) {
-        watch->snapshot = snapshot_new(&watch->pending);
-        watch->pending_ms = 0;
-        watch->is_current = true;
-        return old;
     }
     return NULL;
 }
 
-static struct member *owner_in(const struct snapshot *snapshot, int key)
+bool world_is_running(const struct world *world, int id)
 {
-    const struct rf_ring *ring = snapshot == NULL ? NULL : snapshot->view.ring;
-    if (ring == NULL) {
-        return NULL;
-    }
-    const char *id =
-        rf_ring_member(ring, rf_ring_owner(ring, position_of(snapshot->table.placement, key)))->id;
-    return snapshot->table.listings[id[0] - 'a'].record.member;
-}
-
-/* ---- the effects of the rules ---- */
-
-static bool admit(void *context, const struct regfast_keys *keys)
-{
-    return rf_gate_admit(&((struct member *)context)->gate, keys) >= 0;
-}
-
-static void delay(void *context, const struct regfast_keys *keys)
-{
-    (void)rf_gate_delay(&((struct member *)context)->gate, keys);
-}
-
-static bool find_request(void *context, const struct regfast_keys *keys, uint64_t *ret_position)
-{
-    return rf_gate_find_request(&((struct member *)context)->gate, keys, ret_position);
-}
-
-static void forget_changes(void *context)
-{
-    rf_gate_clear_changes(&((struct member *)context)->gate);
-}
-
-static void drop(void *context, const struct regfast_keys *keys)
-{
-    struct member *member = context;
-    for (int key = 0; key < KEYS_COUNT; key++) {
-        if (has_key(keys, key)) {
-            member->entries[key] = (struct entry){0};
-        }
-        if (has_key(keys, key) && member->requests_counts[key] > 0) {
-            fail(member->world, "an entry was dropped during a request");
+    LIVING_EACH(member, world) {
+        if (member->id == id) {
+            return true;
         }
     }
+    return false;
 }
 
-static void reset(void *context, const struct regfast_keys *keys, enum rf_reset_reason reason)
+/* ---- events ---- */
+
+static bool precedes(const struct event *a, const struct event *b)
 {
-    struct member *member = context;
-    struct world *world = member->world;
-    if (!world->has_faults && (reason != RF_RESET_NEW_GROUP || world->clients[0].watch != NULL)) {
-        fail(world, "keys were reset although nothing has failed");
+    return a->at_ns != b->at_ns ? a->at_ns < b->at_ns : a->order < b->order;
+}
+
+void world_after(struct world *world, uint64_t wait_ns, struct event event)
+{
+    event.at_ns = world->now_ns + wait_ns;
+    event.order = ++world->counter;
+    while (!RF_GROW(world->queue, world->queue_count, world->queue_capacity)) {
+        rf_wait_for_memory();
     }
-    for (int key = 0; key < KEYS_COUNT; key++) {
-        if (has_key(keys, key)) {
-            member->entries[key] =
-                (struct entry){.is_present = true, .reset_at = world->acknowledged[key]};
+    size_t at = world->queue_count++;
+    for (; at > 0 && precedes(&event, &world->queue[(at - 1) / 2]); at = (at - 1) / 2) {
+        world->queue[at] = world->queue[(at - 1) / 2];
+    }
+    world->queue[at] = event;
+}
+
+static struct event pop_event(struct world *world)
+{
+    struct event *queue = world->queue;
+    const struct event first = queue[0];
+    const struct event last = queue[--world->queue_count];
+    size_t at = 0;
+    for (size_t child = 1; child < world->queue_count; child = 2 * at + 1) {
+        child += child + 1 < world->queue_count && precedes(&queue[child + 1], &queue[child]);
+        if (precedes(&last, &queue[child])) {
+            break;
+        }
+        queue[at] = queue[child];
+        at = child;
+    }
+    queue[at] = last;
+    return first;
+}
+
+void world_poll(struct world *world, struct event event)
+{
+    if (event.polled_since_ns == 0) {
+        event.polled_since_ns = world->now_ns;
+    }
+    world_after(world, HOP_NS / 10 + MIN(world->now_ns - event.polled_since_ns, RF_S) / 3, event);
+}
+
+static void run_half_a_second(struct world *world)
+{
+    const uint64_t end_ns = world->now_ns + RF_S / 2;
+    while (world->queue_count > 0 && world->queue[0].at_ns <= end_ns) {
+        const struct event event = pop_event(world);
+        const struct watcher *actor = event.actor;
+        world->now_ns = event.at_ns;
+        if (world->before_event != NULL) {
+            world->before_event(world);
+        }
+        if (actor == NULL || (!actor->is_dead && actor->pause_end_ns <= world->now_ns)) {
+            event.run(world, event);
+        } else if (!actor->is_dead) {
+            world_after(world, actor->pause_end_ns - world->now_ns + world_delay(world), event);
         }
     }
+    world->now_ns = end_ns;
 }
 
-static bool send_message(void *context, uint64_t attempt, const struct rf_ticket *ticket,
-                         const char *addr, uint64_t deadline_ns)
+/* ---- registries ---- */
+
+const struct table *world_table_with(struct world *world, const struct table *table, int slot,
+                                     const struct record *record)
 {
-    (void)addr;
-    (void)deadline_ns;
-    struct member *member = context;
-    struct world *world = member->world;
-    const size_t ranges_size = ticket->keys.count * sizeof(struct rf_range);
-    struct message *message = calloc(1, sizeof(*message) + ranges_size);
-    if (message == NULL) {
-        return false;
+    const int count = lease_slot(world->ids_count);
+    struct table *copy = world_allocate(world, sizeof(*copy) + count * sizeof(copy->slots[0]));
+    copy->slots_count = count;
+    for (int i = 0; i < count; i++) {
+        copy->slots[i] = table != NULL ? table->slots[i] : &no_record;
     }
-    *message = (struct message){
-        .due_ms = after_delay(world), .sender = member, .attempt = attempt, .ticket = *ticket};
-    message->ticket.keys.ranges = memcpy(message->ranges, ticket->keys.ranges, ranges_size);
-    if (ticket->copy != 0) {
-        rf_gate_get_changes(&member->gate, message->bitmap);
-        message->ticket.keys.bitmap = message->bitmap;
-        world->partial_transfers_count++;
-    }
-    /* Packing takes time: some entries are read now, and the others when the message begins. */
-    for (int key = 0; key < KEYS_COUNT; key += 2) {
-        message->entries[key] = member->entries[key];
-    }
-    rf_list_append(&world->messages, &message->link);
-    return true;
+    copy->slots[slot] = memcpy(world_allocate(world, sizeof(*record)), record, sizeof(*record));
+    return copy;
 }
 
-static void cancel(void *context, uint64_t attempt)
+/* It ranks the members in a fixed order for each key, apart from pins and disabled points. */
+struct member *world_owner(const struct world *world, const struct table *table, int key,
+                           bool is_next)
 {
-    struct member *member = context;
-    RF_LIST_EACH(message, &member->world->messages, struct message, link) {
-        message->is_canceled |= message->sender == member && message->attempt == attempt;
-    }
-}
-
-/* Nobody can learn of the writes that `member` loses, if another member serves the key too. */
-static void note_unknowable(struct member *member, const struct regfast_keys *keys)
-{
-    struct world *world = member->world;
-    for (size_t i = 0; i < world->members_count; i++) {
-        const struct member *other = world->members[i];
-        for (int key = 0; key < KEYS_COUNT && other != member && other->is_alive; key++) {
-            const enum rf_segment_state state =
-                rf_segments_find(&other->holding.segments,
-                                 position_of(other->holding.placement, key))
-                    ->state;
-            const bool is_lost =
-                keys != NULL ? has_key(keys, key) : member->entries[key].is_present;
-            world->is_unknowable[key] |=
-                is_lost && (state == RF_SEGMENT_HELD || state == RF_SEGMENT_OUTGOING);
-        }
-    }
-}
-
-static void report(void *context, const char *receiver, const char *failure)
-{
-    (void)receiver;
-    struct member *member = context;
-    member->world->transfers_count++;
-    if (failure != NULL) {
-        const struct regfast_keys keys = rf_holding_selected(&member->holding);
-        note_unknowable(member, &keys);
-    }
-}
-
-/* ---- messages ---- */
-
-static struct member *receiver_of(struct world *world, const struct message *message)
-{
-    struct member *receiver = world->members[message->ticket.receiver.instance - 1];
-    return receiver->is_alive ? receiver : NULL;
-}
-
-static void reply(struct world *world, struct message *message, enum rf_reply word)
-{
-    struct member *sender = message->sender;
-    if (!message->is_replied && sender->is_alive) {
-        IN_RULES(world, rf_give_replied(&sender->holding, message->attempt, word, now_ns(world)));
-        sender->wake_ms = 0;
-    }
-    message->is_replied = true;
-}
-
-static void begin_message(struct world *world, struct message *message, struct member *receiver)
-{
-    for (int key = 1; key < KEYS_COUNT; key += 2) {
-        message->entries[key] = message->sender->entries[key];
-    }
-    message->has_end_mark =
-        !message->is_canceled && message->sender->is_alive && !has_trouble(world);
-    IN_RULES(world, message->reply = rf_receive_begin(&receiver->holding, &message->ticket,
-                                                      now_ns(world), &message->arrival));
-}
-
-static void install_entries(struct world *world, const struct message *message,
-                            struct member *receiver)
-{
-    for (int key = 0; key < KEYS_COUNT && message->arrival != 0; key++) {
-        if (!message->entries[key].is_present || !has_key(&message->ticket.keys, key) ||
-            !rf_receive_wants(&receiver->holding, message->arrival,
-                              position_of(message->ticket.keys.placement, key))) {
+    struct member *owner = NULL;
+    int best = INT_MAX;
+    for (int i = 0; i < world->ids_count; i++) {
+        const int id = world->ranking[key][i];
+        const struct record *record = table->slots[lease_slot(id)];
+        const bool has_next = is_next && record->next_weight != RF_NO_NEXT_WEIGHT;
+        const int32_t weight = has_next ? record->next_weight : record->weight;
+        if (record->state != RF_LISTED_RUNNING || !record->is_healthy || weight == 0 ||
+            table->slots[drain_slot(id)]->mark != 0) {
             continue;
         }
-        if (receiver->entries[key].is_present) {
-            fail(world, "an entry was installed over an old one");
+        if (table->slots[key]->mark == 1 + id) {
+            return record->member;
         }
-        receiver->entries[key] = message->entries[key];
+        const int rank = i + ((weight - 1) >> key & 1) * world->ids_count;
+        if (rank < best) {
+            best = rank;
+            owner = record->member;
+        }
+    }
+    return owner;
+}
+
+/* Whether a registry lists this instance of an id instead of another one. */
+static bool hides(const struct record *record, const struct record *other)
+{
+    if ((record->state == RF_LISTED_RUNNING) != (other->state == RF_LISTED_RUNNING)) {
+        return record->state == RF_LISTED_RUNNING;
+    }
+    if (record->is_healthy != other->is_healthy) {
+        return record->is_healthy;
+    }
+    return record->member->index > other->member->index;
+}
+
+/* Returns the lease that the registry then lists under the id. */
+static const struct record *store_lease(struct world *world, int registry,
+                                        const struct record *record)
+{
+    record->member->leases[registry] = record;
+    for (int i = 0; i < world->members_count; i++) {
+        const struct record *lease = world->members[i]->leases[registry];
+        if (lease != NULL && lease->member->id == record->member->id && hides(lease, record)) {
+            record = lease;
+        }
+    }
+    return record;
+}
+
+struct update {
+    int slot;
+    struct record record;
+    struct rf_weights weights;
+};
+
+static void apply(struct world *world, struct event event)
+{
+    const struct update *update = event.object;
+    const int registry = event.number;
+    const struct record *record = &update->record;
+    const struct record *old = record->member != NULL
+                                   ? record->member->leases[registry]
+                                   : world->tables[registry]->slots[update->slot];
+    if (old != NULL && record->stamp <= old->stamp) {
+        return;
+    }
+    if (record->member != NULL) {
+        record = store_lease(world, registry, record);
+    }
+    world->tables[registry] =
+        world_table_with(world, world->tables[registry], update->slot, record);
+    for (int key = 0; key < KEYS_COUNT; key++) {
+        world_notify(world, &world->clients[key]);
+    }
+    LIVING_EACH(member, world) {
+        world_notify(world, &member->watcher);
     }
 }
 
-/* Returns false when the message is over. */
-static bool advance(struct world *world, struct message *message)
+static void confirm(struct world *world, struct event event)
 {
-    struct member *receiver = receiver_of(world, message);
-    if (message->phase == TO_REPLY || receiver == NULL) {
-        const bool is_heard =
-            message->phase == TO_REPLY && message->has_end_mark && !has_trouble(world);
-        reply(world, message, is_heard ? message->reply : RF_REPLY_RETRY);
+    (void)world;
+    const struct update *update = event.object;
+    rf_lifecycle_stored(&event.member->life, update->weights, event.number != 0);
+    member_step(event.member);
+}
+
+static void apply_first(struct world *world, struct event event)
+{
+    struct update *update = event.object;
+    apply(world, event);
+    if (event.member != NULL) {
+        const bool is_standby =
+            world->tables[event.number]->slots[update->slot]->member != event.member;
+        AFTER(world, world_delay(world), confirm, &event.member->watcher, event.member, update,
+              is_standby);
+    }
+    for (int registry = 0; registry < REGISTRIES_COUNT; registry++) {
+        AFTER(world, world_delay(world), apply, .object = update, .number = registry);
+    }
+}
+
+void world_store(struct world *world, int slot, struct record record, struct member *writer)
+{
+    struct update *update = world_allocate(world, sizeof(*update));
+    *update = (struct update){.slot = slot, .record = record};
+    update->record.stamp = ++world->counter;
+    int registry = world_below(world, REGISTRIES_COUNT);
+    uint64_t start_ns = world->outage_end_ns;
+    if (writer != NULL) {
+        update->weights = writer->life.fields.weights;
+        registry = writer->watcher.registry;
+        start_ns = MAX(start_ns, writer->watcher.cut_end_ns);
+    }
+    AFTER(world, world_time_until(world, start_ns) + world_delay(world), apply_first,
+          .member = writer, .object = update, .number = registry);
+}
+
+void world_mark(struct world *world, int slot, int mark)
+{
+    world_store(world, slot, (struct record){.mark = mark}, NULL);
+}
+
+/* ---- watches ---- */
+
+static void report_change(struct world *world, struct event event)
+{
+    (void)world;
+    if (event.actor->member != NULL) {
+        member_observe(event.actor->member);
+    }
+}
+
+static void update_copy(struct world *world, struct event event)
+{
+    struct watcher *watcher = event.actor;
+    const bool has_reconnected = world->now_ns > event.time_ns + LIMIT_NS / 5;
+    watcher->is_updating = false;
+    watcher->is_current = world->now_ns >= MAX(world->outage_end_ns, watcher->cut_end_ns);
+    if (watcher->is_current) {
+        watcher->table = has_reconnected ? world->tables[watcher->registry] : event.object;
+    }
+    report_change(world, event);
+    world_notify(world, watcher);
+}
+
+void world_notify(struct world *world, struct watcher *watcher)
+{
+    const struct table *table = world->tables[watcher->registry];
+    if (watcher->is_updating || (watcher->is_current && watcher->table == table)) {
+        return;
+    }
+    watcher->is_updating = true;
+    const uint64_t start_ns =
+        MAX(world->outage_end_ns, MAX(watcher->cut_end_ns, watcher->lag_end_ns));
+    AFTER(world, world_time_until(world, start_ns) + world_delay(world), update_copy, watcher,
+          .object = (void *)table, .time_ns = world->now_ns);
+}
+
+void world_watch(struct world *world, struct watcher *watcher)
+{
+    watcher->registry = world_below(world, REGISTRIES_COUNT);
+    watcher->table = world->tables[watcher->registry];
+    watcher->is_current = world->now_ns >= world->outage_end_ns;
+    world_notify(world, watcher);
+}
+
+void world_disconnect(struct world *world, struct watcher *watcher)
+{
+    watcher->is_current = false;
+    AFTER(world, 0, report_change, watcher);
+    world_notify(world, watcher);
+}
+
+/* ---- clients; an event has the key, and the time at which its request began ---- */
+
+static void send_request(struct world *world, struct event event);
+
+/* A client writes to one key, and repeats a request until a member admits it. */
+static void run_client(struct world *world, struct event event)
+{
+    const int key = event.number;
+    uint64_t pause_ns = 80 * HOP_NS;
+    if (world->now_ns < world->busy_until_ns && (key % 2 == 1 || !world->scenario.has_copies)) {
+        pause_ns = 4 * HOP_NS; /* a first copy stays valid for the other keys */
+    }
+    if (world->scenario.has_faults && key % 4 == 0) {
+        pause_ns = 8 * LIMIT_NS; /* so that it often stays unused after a reset */
+    }
+    pause_ns = world_between(world, 0, pause_ns);
+    AFTER(world, pause_ns, send_request, .number = key, .time_ns = world->now_ns + pause_ns);
+}
+
+/* Returns false if the member refuses the request. */
+static bool serve_or_delay(struct world *world, struct event event)
+{
+    struct member *member = event.member;
+    const int key = event.number;
+    member->waiting[key] = 0;
+    if (member->watcher.is_dead || member->watcher.pause_end_ns > world->now_ns) {
         return false;
     }
-    message->due_ms = message->ticket.kind == RF_MESSAGE_OFFER && message->phase != TO_END
-                          ? 0
-                          : after_delay(world);
-    if (has_trouble(world)) { /* the sender gives up, but the rest of the message still arrives */
-        reply(world, message, RF_REPLY_RETRY);
-        message->due_ms = world->now_ms + world_below(world, 3 * DRAIN_MS / 2);
+    if (member_holds(member, key)) {
+        const uint64_t duration_ns = world_between(world, 1, 2 * world_delay(world));
+        AFTER(world, duration_ns, run_client, .number = key);
+        member_serve(member, key, duration_ns);
         return true;
     }
-    if (message->phase == TO_BEGIN) {
-        begin_message(world, message, receiver);
-    } else if (message->phase == TO_INSTALL) {
-        install_entries(world, message, receiver);
-    } else if (message->arrival != 0) {
-        IN_RULES(world, message->reply = rf_receive_end(&receiver->holding, message->arrival,
-                                                        message->has_end_mark, now_ns(world)));
+    const bool is_late =
+        event.polled_since_ns != 0 && world->now_ns >= event.polled_since_ns + 25 * HOP_NS;
+    if (is_late || !rf_set_contains(member->delayed, position_of(key))) {
+        return false;
     }
-    message->phase++;
-    receiver->wake_ms = 0;
+    member->waiting[key] = 1;
+    world_poll(world, event);
     return true;
 }
 
-static void advance_messages(struct world *world)
+static void receive_request(struct world *world, struct event event)
 {
-    struct message *next = RF_LIST_FIRST(&world->messages, struct message, link);
-    while (next != NULL) {
-        struct message *message = next;
-        next = RF_LIST_NEXT(message, struct message, link);
-        const struct member *actor =
-            message->phase == TO_REPLY ? message->sender : receiver_of(world, message);
-        if (message->due_ms <= world->now_ms &&
-            (actor == NULL || actor->paused_ms <= world->now_ms) && !advance(world, message)) {
-            rf_list_remove(&world->messages, &message->link);
-            free(message);
-        }
+    if (event.member == NULL || !serve_or_delay(world, event)) {
+        AFTER(world, world_delay(world) + (world->now_ns - event.time_ns) / 10, send_request,
+              .number = event.number, .time_ns = event.time_ns);
     }
 }
 
-/* ---- members ---- */
-
-struct member *world_start(struct world *world, int id)
+static void send_request(struct world *world, struct event event)
 {
-    if (world->members_count == MEMBERS_MAX) {
-        return NULL;
-    }
-    struct member *member = allocate(sizeof(*member));
-    world->members[world->members_count++] = member;
-    member->world = world;
-    member->id = id;
-    member->is_alive = true;
-    member->watch.registry = (int)world_below(world, REGISTRIES_COUNT);
-    member->holding =
-        (struct rf_holding){.group = "g",
-                            .self = {.id = {ids[id][0]}, .instance = world->members_count},
-                            .limit_ns = LIMIT_MS * RF_MS,
-                            .effects = {member, admit, delay, find_request, forget_changes, drop,
-                                        reset, send_message, cancel, report}};
-    const struct rf_lifecycle_options options = {.weight = RF_WEIGHT_BY_DEFAULT,
-                                                 .is_exclusive = true,
-                                                 .makes_copies = world->has_first_copies &&
-                                                                 world_below(world, 4) > 0,
-                                                 .limit_ns = LIMIT_MS * RF_MS};
-    rf_lifecycle_init(&member->life, options);
-    const bool has_memory = rf_holding_init(&member->holding);
-    RF_ASSERT(has_memory);
-    (void)sem_init(&member->on_release, 0, 0);
-    rf_gate_init(&member->gate, &member->on_release);
-    return member;
-}
-
-void world_crash(struct world *world, struct member *member)
-{
-    member->is_alive = false;
-    note_unknowable(member, NULL);
-    /* Its connection closes at once, or its lease expires. */
-    member->silent_ms = world_below(world, 2) == 0 || world->now_ms < TTL_MS
-                            ? world->now_ms
-                            : world->now_ms - TTL_MS;
-}
-
-static bool is_written(const struct member *member)
-{
-    return rf_weights_equal(member->written.weights, member->life.fields.weights) &&
-           strcmp(member->written.status, member->life.fields.status) == 0;
-}
-
-static void renew(struct world *world, struct member *member)
-{
-    const bool is_heard = member->is_alive && member->paused_ms <= world->now_ms &&
-                          member->watch.cut_ms <= world->now_ms;
-    if (is_heard && member->life.phase != RF_PHASE_READING &&
-        (member->has_expired || !is_written(member))) {
-        store_record(member, RF_MEMBER_ALIVE);
-    }
-    if (is_heard) {
-        member->silent_ms = 0;
-        member->has_expired = false;
-    } else if (member->silent_ms == 0) {
-        member->silent_ms = world->now_ms;
-    } else if (!member->has_expired && member->written.status[0] != '\0' &&
-               world->now_ms >= member->silent_ms + TTL_MS) {
-        member->has_expired = true;
-        store_record(member, RF_MEMBER_FAILED);
-    }
-}
-
-static void end_member(struct world *world, struct member *member)
-{
-    member->is_alive = false;
-    member->has_expired = true;
-    if (member->holding.has_lost_keys && !world->has_faults) {
-        fail(world, "a member has left with keys");
-    }
-    note_unknowable(member, NULL);
-    if (member->written.status[0] != '\0') {
-        store_record(member, member->holding.has_lost_keys ? RF_MEMBER_FAILED : RF_MEMBER_LEFT);
-    }
-    if (member->must_restart) {
-        (void)world_start(world, member->id);
-    }
-}
-
-static void step_member(struct world *world, struct member *member)
-{
-    const bool was_current = member->watch.is_current;
-    struct snapshot *old = follow(world, &member->watch);
-    if (old != NULL || was_current != member->watch.is_current ||
-        member->wake_ms <= world->now_ms || sem_trywait(&member->on_release) == 0) {
-        const struct rf_holding_view *view =
-            member->watch.snapshot == NULL ? NULL : &member->watch.snapshot->view;
-        IN_RULES(world, member->wake_ms = rf_holding_step(&member->holding, view,
-                                                          member->watch.is_current, now_ns(world)) /
-                                          RF_MS);
-        rf_membership_report(&member->holding, &member->life);
-        member->wake_ms =
-            rf_earlier(member->wake_ms, rf_lifecycle_step(&member->life, now_ns(world)) / RF_MS);
-    }
-    snapshot_free(old);
-    if (member->life.phase == RF_PHASE_LEFT) {
-        rf_membership_end(&member->holding);
-        end_member(world, member);
-    }
-}
-
-/* ---- clients ---- */
-
-void world_start_clients(struct world *world)
-{
-    for (int key = 0; key < KEYS_COUNT; key++) {
-        world->clients[key].watch = &world->watches[key % 2];
-    }
-}
-
-static bool admits(struct member *member, int key)
-{
-    return member->is_alive &&
-           rf_keys_have(&member->gate.admitted, position_of(member->gate.admitted.placement, key));
-}
-
-static void finish_request(struct world *world, int key)
-{
-    struct client *client = &world->clients[key];
-    struct entry *entry = &client->server->entries[key];
-    if (client->server->is_alive) {
-        if (!world->has_faults &&
-            entry->reset_at + entry->writes_count != world->acknowledged[key]) {
-            fail(world, "an acknowledged write was lost");
-        }
-        entry->writes_count++;
-        world->acknowledged[key]++;
-    }
-    client->server->requests_counts[key]--;
-    regfast_release(client->permit);
-    /* Some keys are rarely written, so that a first copy stays valid for them. */
-    *client =
-        (struct client){.watch = client->watch,
-                        .due_ms = world->now_ms + world_below(world, key % 3 == 0 ? 2000 : 80)};
-}
-
-/* Some requests come from the side of a member that is cut off. */
-static struct member *choose_server(struct world *world, int key)
-{
-    const struct snapshot *snapshot = world->clients[key].watch->snapshot;
-    for (size_t i = 0; i < world->members_count; i++) {
-        const struct member *member = world->members[i];
-        if (member->is_alive && member->watch.cut_ms > world->now_ms &&
-            world_below(world, 3) == 0) {
-            snapshot = member->watch.snapshot;
-        }
-    }
-    return owner_in(snapshot, key);
-}
-
-static void try_request(struct world *world, int key)
-{
-    struct client *client = &world->clients[key];
-    struct member *server = choose_server(world, key);
-    client->started_ms = client->started_ms != 0 ? client->started_ms : world->now_ms;
-    client->due_ms = after_delay(world);
-    if (server == NULL || !server->is_alive || server->paused_ms > world->now_ms ||
-        rf_gate_acquire(&server->gate, &(uint8_t){(uint8_t)key}, 1, 0, &client->permit) < 0) {
-        client->started_ms = world->now_ms < world->outage_ms ? 0 : client->started_ms;
-        if (!world->has_faults && client->started_ms != 0 &&
-            world->now_ms > client->started_ms + LIMIT_MS * 9 / 10) {
-            fail(world, "a request has failed");
-        }
+    if (world->now_ns >= world->repair_ns) {
         return;
     }
-    client->server = server;
-    server->requests_counts[key]++;
-    for (size_t i = 0; i < world->members_count && !world->has_faults; i++) {
-        if (world->members[i] != server && admits(world->members[i], key)) {
-            fail(world, "two members serve a key");
-        }
-    }
-}
-
-static void step_client(struct world *world, int key)
-{
-    const struct client *client = &world->clients[key];
-    if (client->watch == NULL || client->due_ms > world->now_ms) {
+    if (world->now_ns > event.time_ns + LIMIT_NS * 9 / 10) {
+        oracle_check(world, world->scenario.may_fail_requests || world->scenario.has_faults,
+                     "a request has failed");
+        run_client(world, event);
         return;
     }
-    if (client->permit != NULL && client->server->paused_ms <= world->now_ms) {
-        finish_request(world, key);
-    } else if (client->permit == NULL &&
-               (world->quiet_ms == 0 || world->now_ms < world->quiet_ms)) {
-        try_request(world, key);
+    const struct table *table = world->clients[event.number].table;
+    LIVING_EACH(member, world) {
+        if (member->watcher.cut_end_ns > world->now_ns && world_below(world, 3) == 0) {
+            table = member->watcher.table; /* a client on its side of the partition */
+        }
+    }
+    event.run = receive_request;
+    event.member = world_owner(world, table, event.number, false);
+    world_after(world, world_delay(world), event);
+}
+
+/* ---- a history ---- */
+
+static void run_script(struct world *world, struct event event)
+{
+    static const uint64_t waits_ns[] = {HOP_NS / 2, 2 * HOP_NS, 5 * HOP_NS, 20 * HOP_NS};
+    const struct scenario *scenario = &world->scenario;
+    if (event.number == scenario->count) {
+        world->repair_ns =
+            MAX(world->now_ns + scenario->lasts_ns, world->faults_end_ns) + LIMIT_NS / 2;
+        return;
+    }
+    int count = 0;
+    while (scenario->changes[count] != NO_CHANGE) {
+        count++;
+    }
+    world_happen(world, scenario->changes[world_below(world, count)]);
+    if (event.number == scenario->count / 2 && scenario->middle != NO_CHANGE) {
+        world_happen(world, scenario->middle);
+    }
+    const uint64_t wait_ns = scenario->gap_ns != 0 ? world_between(world, 0, scenario->gap_ns)
+                                                   : waits_ns[world_below(world, 4)];
+    AFTER(world, MAX(wait_ns, world_time_until(world, world->outage_end_ns)), run_script,
+          .number = event.number + 1);
+}
+
+/* Waits until the group has been at rest for a second, so that no change is still on its way. */
+static void settle(struct world *world)
+{
+    const uint64_t end_ns = world->now_ns + 20 * LIMIT_NS;
+    for (uint64_t unsettled_ns = world->now_ns;
+         world->now_ns <= MIN(end_ns, unsettled_ns + RF_S);) {
+        run_half_a_second(world);
+        if (!oracle_is_settled(world)) {
+            unsettled_ns = world->now_ns;
+        }
     }
 }
 
-/* ---- the world ---- */
-
-void world_run(struct world *world, uint64_t duration_ms)
+static void start_founder(struct world *world, struct event event)
 {
-    for (const uint64_t end_ms = world->now_ms + duration_ms; world->now_ms < end_ms;) {
-        world->now_ms += TICK_MS;
-        apply_writes(world);
-        advance_messages(world);
-        for (size_t i = 0; i < world->members_count; i++) {
-            struct member *member = world->members[i];
-            if (member->is_alive && member->paused_ms <= world->now_ms) {
-                step_member(world, member);
-            }
-            renew(world, member);
-        }
-        snapshot_free(follow(world, &world->watches[0]));
-        snapshot_free(follow(world, &world->watches[1]));
-        for (int key = 0; key < KEYS_COUNT; key++) {
-            step_client(world, key);
-        }
-    }
+    member_start(world, event.number);
 }
 
-static void check_key(struct world *world, const struct snapshot *truth, int key)
+/* Starts the first members and the clients, and waits until each key has a write. */
+static void found(struct world *world)
 {
-    const struct member *owner = owner_in(truth, key);
-    for (size_t i = 0; i < world->members_count; i++) {
-        struct member *member = world->members[i];
-        if (admits(member, key) != (member == owner)) {
-            fail(world, "the group has not settled");
-        }
-        if (member->is_alive && member != owner && member->entries[key].is_present) {
-            fail(world, "an entry was left behind");
-        }
+    const int founders = world->scenario.founders != 0 ? world->scenario.founders : 4;
+    world->ids_count = founders + SPARE_IDS;
+    for (int i = 0; i < REGISTRIES_COUNT; i++) {
+        world->tables[i] = world_table_with(world, NULL, 0, &no_record);
     }
-    if (owner == NULL || (!world->is_unknowable[key] &&
-                          owner->entries[key].reset_at + owner->entries[key].writes_count !=
-                              world->acknowledged[key])) {
-        fail(world, "a write was lost without a reset");
+    for (int id = 0; id < founders; id++) {
+        AFTER(world, world_between(world, 0, 10 * HOP_NS), start_founder, .number = id);
     }
-}
-
-const char *world_end(struct world *world)
-{
-    struct snapshot *truth = snapshot_new(&world->tables[0]);
     for (int key = 0; key < KEYS_COUNT; key++) {
-        check_key(world, truth, key);
-        regfast_release(world->clients[key].permit);
+        for (int id = 0; id < world->ids_count; id++) {
+            const int rank = world_below(world, id + 1);
+            world->ranking[key][id] = world->ranking[key][rank];
+            world->ranking[key][rank] = id;
+        }
+        world_watch(world, &world->clients[key]);
+        AFTER(world, 0, run_client, .number = key);
     }
-    snapshot_free(truth);
-    snapshot_free(world->watches[0].snapshot);
-    snapshot_free(world->watches[1].snapshot);
-    for (size_t i = 0; i < world->members_count; i++) {
-        struct member *member = world->members[i];
-        snapshot_free(member->watch.snapshot);
-        rf_holding_fini(&member->holding);
-        rf_gate_fini(&member->gate);
-        (void)sem_destroy(&member->on_release);
-        free(member);
+    settle(world);
+    for (int key = 0; key < KEYS_COUNT; key++) {
+        struct member *holder = oracle_holder(world, key);
+        RF_ASSERT(holder != NULL);
+        member_serve(holder, key, 0);
     }
-    for (void *write; (write = RF_LIST_POP(&world->writes, struct write, link)) != NULL;) {
-        free(write);
+    settle(world);
+}
+
+static void repair(struct world *world)
+{
+    world->bad_key = world->huge_key = NO_KEY;
+    world->scenario.trouble = world->scenario.install_errors = 0;
+    world->transfer_ns = world->question_delay_ns = 0;
+    LIVING_EACH(member, world) {
+        member_repair(member);
+        world_mark(world, drain_slot(member->id), 0);
     }
-    for (void *message; (message = RF_LIST_POP(&world->messages, struct message, link)) != NULL;) {
-        free(message);
+}
+
+void world_simulate(struct world *world, uint64_t seed)
+{
+    world->random.state = seed;
+    world->now_ns = 100 * RF_S; /* a monotonic clock does not start with the process */
+    world->repair_ns = FOREVER_NS;
+    world->bad_key = world->huge_key = world->busy_key = NO_KEY;
+    world->batch_share = seed % 2 == 0 ? 0 : 0.2;
+    found(world);
+    world->busy_until_ns = world->now_ns + LIMIT_NS / 2;
+    if (world->scenario.prepare != NULL) {
+        world->scenario.prepare(world);
     }
-    return world->failure;
+    if (world->scenario.patience_ns != 0) {
+        AFTER(world, 0, oracle_watch_availability);
+    }
+    AFTER(world, 0, run_script);
+    while (world->now_ns < world->repair_ns) {
+        run_half_a_second(world);
+    }
+    repair(world);
+    settle(world);
+    oracle_judge(world);
+
+    for (int i = 0; i < world->members_count; i++) {
+        member_fini(world->members[i]);
+    }
+    free(world->queue);
+    rf_heap_sweep(&world->heap);
 }

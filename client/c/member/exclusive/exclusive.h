@@ -3,8 +3,8 @@
  * exclusive.h - runs the state machine of an exclusive member with a watch and threads.
  *
  * One thread takes all steps, and another one wakes it when the watch changes. The application's
- * callbacks `install`, `drop` and `reset` are called under the lock of the state machine. That lock
- * precedes the runner's.
+ * callbacks run on further threads, and without the lock of the state machine. The order of the
+ * locks is: `calling`, the machine's, and then the runner's or the gate's.
  */
 #ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_EXCLUSIVE_H
 #define RF_CLIENT_C_MEMBER_EXCLUSIVE_EXCLUSIVE_H
@@ -37,6 +37,7 @@ int rf_exclusive_acquire(struct rf_exclusive *exclusive, const void *key, size_t
                          uint32_t timeout_ms, struct regfast_permit **ret_permit);
 int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
                               struct regfast_receiver **ret_receiver);
+int rf_exclusive_ready(struct rf_exclusive *exclusive, struct rf_error *err);
 void rf_exclusive_get_status(struct rf_exclusive *exclusive,
                              struct regfast_exclusive_status *ret_status);
 
@@ -45,8 +46,12 @@ void rf_exclusive_get_status(struct rf_exclusive *exclusive,
 /* Whether keys are on their way from or to this member. Threads: any. */
 bool rf_exclusive_is_moving(struct rf_exclusive *exclusive);
 
-/* Ends the holding and its threads. Returns whether that has lost keys. */
+/* Ends the threads, after rf_runner_close. Returns whether the member has left with keys. */
 bool rf_exclusive_stop(struct rf_exclusive *exclusive);
+
+/* It follows rf_exclusive_stop. Errors: REGFAST_ESTATELOST. */
+RF_NODISCARD int rf_exclusive_check_loss(const struct rf_exclusive *exclusive,
+                                         struct rf_error *err);
 
 /* Stops, and waits for the callback `send`. */
 void rf_exclusive_free(struct rf_exclusive *exclusive);

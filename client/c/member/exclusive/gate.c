@@ -4,22 +4,26 @@
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/param.h>
 
 #include "core/base/clock.h"
+#include "core/base/random.h"
 #include "core/base/thread.h"
+
+enum { INDEX_SLOTS = 2 * RF_USED_MAX };
 
 struct regfast_permit {
     struct rf_list_link link;
     struct rf_gate *gate;
-    enum rf_placement placement;
     uint64_t position;
     atomic_bool is_stopped;
 };
 
 void rf_gate_init(struct rf_gate *gate, sem_t *on_release)
 {
-    *gate = (struct rf_gate){.on_release = on_release};
+    gate->on_release = on_release;
+    gate->admitted.placement = RF_PLACEMENT_V2;
+    gate->multiplier = rf_random_seed() | 1;
     (void)pthread_mutex_init(&gate->mutex, NULL); /* cannot fail without attributes */
     rf_cond_init(&gate->has_changed);
 }
@@ -28,68 +32,25 @@ void rf_gate_fini(struct rf_gate *gate)
 {
     (void)pthread_cond_destroy(&gate->has_changed);
     (void)pthread_mutex_destroy(&gate->mutex);
-    free((void *)gate->admitted.ranges);
-    free((void *)gate->delayed.ranges);
 }
 
-/* The caller holds the mutex. Returns as rf_gate_admit. */
-static int replace(struct rf_gate *gate, struct regfast_keys *own, const struct regfast_keys *keys)
-{
-    const size_t size = keys->count * sizeof(keys->ranges[0]);
-    if (own->placement == keys->placement && own->count == keys->count &&
-        (size == 0 || memcmp(own->ranges, keys->ranges, size) == 0)) {
-        return 0;
-    }
-    (void)pthread_cond_broadcast(&gate->has_changed);
-    free((void *)own->ranges);
-    *own = (struct regfast_keys){.placement = keys->placement};
-    struct rf_range *ranges = malloc(size + 1);
-    if (ranges == NULL) {
-        return -ENOMEM;
-    }
-    own->ranges = memcpy(ranges, keys->ranges, size);
-    own->count = keys->count;
-    return 1;
-}
-
-int rf_gate_admit(struct rf_gate *gate, const struct regfast_keys *keys)
-{
-    (void)pthread_mutex_lock(&gate->mutex);
-    const int code = replace(gate, &gate->admitted, keys);
-    RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
-        if (permit->placement != keys->placement || !rf_keys_have(keys, permit->position)) {
-            atomic_store(&permit->is_stopped, true);
-        }
-    }
-    (void)pthread_mutex_unlock(&gate->mutex);
-    return code;
-}
-
-int rf_gate_delay(struct rf_gate *gate, const struct regfast_keys *keys)
-{
-    (void)pthread_mutex_lock(&gate->mutex);
-    int code = replace(gate, &gate->delayed, keys);
-    if (!gate->is_open) {
-        gate->is_open = true;
-        (void)pthread_cond_broadcast(&gate->has_changed);
-        code = code < 0 ? code : 1;
-    }
-    (void)pthread_mutex_unlock(&gate->mutex);
-    return code;
-}
+/* ---- requests ---- */
 
 /* The caller holds the mutex. Returns 0, or -ETIMEDOUT if the request should wait. */
 static int try_to_admit(struct rf_gate *gate, const void *key, size_t key_size,
                         struct regfast_permit *permit)
 {
-    permit->placement = gate->admitted.placement;
-    permit->position = rf_placement_hash(permit->placement, key, key_size);
+    permit->position = rf_placement_hash(gate->admitted.placement, key, key_size);
     if (rf_keys_have(&gate->admitted, permit->position)) {
         rf_list_append(&gate->permits, &permit->link);
+        gate->permits_count++;
         return 0;
     }
-    return !gate->is_open || rf_keys_have(&gate->delayed, permit->position) ? -ETIMEDOUT
-                                                                            : REGFAST_EMISDIRECTED;
+    if (gate->is_open && !rf_set_contains(gate->delayed, permit->position)) {
+        return REGFAST_EMISDIRECTED;
+    }
+    gate->awaited[gate->awaited_count++ % RF_AWAITED_MAX] = permit->position;
+    return -ETIMEDOUT;
 }
 
 int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint32_t timeout_ms,
@@ -123,6 +84,25 @@ int regfast_permit_is_stopped(const struct regfast_permit *permit)
     return permit != NULL && atomic_load(&permit->is_stopped);
 }
 
+/* Returns the slot of the index that has a position, or the free one that would get it. */
+static uint32_t *find_use(struct rf_gate *gate, uint64_t position)
+{
+    size_t slot = position * gate->multiplier / (UINT64_MAX / INDEX_SLOTS + 1);
+    while (gate->used_index[slot] != 0 && gate->used[gate->used_index[slot] - 1] != position) {
+        slot = (slot + 1) % INDEX_SLOTS;
+    }
+    return &gate->used_index[slot];
+}
+
+static void note_use(struct rf_gate *gate, uint64_t position)
+{
+    uint32_t *slot = find_use(gate, position);
+    if (*slot == 0 && gate->used_count <= RF_USED_MAX) {
+        gate->used[gate->used_count++] = position;
+        *slot = (uint32_t)gate->used_count;
+    }
+}
+
 void regfast_release(struct regfast_permit *permit)
 {
     if (permit == NULL) {
@@ -131,9 +111,10 @@ void regfast_release(struct regfast_permit *permit)
     struct rf_gate *gate = permit->gate;
     (void)pthread_mutex_lock(&gate->mutex);
     rf_list_remove(&gate->permits, &permit->link);
-    rf_bitmap_set(gate->changes, permit->position);
-    if (permit->placement != gate->admitted.placement) {
-        memset(gate->changes, 0xff, sizeof(gate->changes));
+    gate->permits_count--;
+    rf_bitmap_set(gate->noted, permit->position);
+    if (rf_set_contains(gate->tracked, permit->position)) {
+        note_use(gate, permit->position);
     }
     if (atomic_load(&permit->is_stopped)) {
         (void)sem_post(gate->on_release); /* fails only if it has been posted very often */
@@ -142,32 +123,114 @@ void regfast_release(struct regfast_permit *permit)
     free(permit);
 }
 
-bool rf_gate_find_request(struct rf_gate *gate, const struct regfast_keys *keys,
-                          uint64_t *ret_position)
+/* ---- for the machine ---- */
+
+bool rf_gate_open(struct rf_gate *gate)
 {
-    bool is_busy = false;
     (void)pthread_mutex_lock(&gate->mutex);
-    RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
-        if (permit->placement != keys->placement || rf_keys_have(keys, permit->position)) {
-            *ret_position = permit->position;
-            is_busy = true;
-            break;
-        }
+    const bool is_change = !gate->is_open;
+    gate->is_open = true;
+    if (is_change) {
+        (void)pthread_cond_broadcast(&gate->has_changed);
     }
     (void)pthread_mutex_unlock(&gate->mutex);
-    return is_busy;
+    return is_change;
 }
 
-void rf_gate_get_changes(struct rf_gate *gate, uint8_t ret_bitmap[RF_BITMAP_SIZE])
+void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys)
 {
     (void)pthread_mutex_lock(&gate->mutex);
-    memcpy(ret_bitmap, gate->changes, RF_BITMAP_SIZE);
+    gate->admitted = keys;
+    RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
+        if (!rf_keys_have(&keys, permit->position)) {
+            atomic_store(&permit->is_stopped, true);
+        }
+    }
+    (void)pthread_cond_broadcast(&gate->has_changed);
     (void)pthread_mutex_unlock(&gate->mutex);
 }
 
-void rf_gate_clear_changes(struct rf_gate *gate)
+void rf_gate_delay(struct rf_gate *gate, const struct rf_set *keys)
 {
     (void)pthread_mutex_lock(&gate->mutex);
-    memset(gate->changes, 0, sizeof(gate->changes));
+    gate->delayed = keys;
+    (void)pthread_cond_broadcast(&gate->has_changed);
     (void)pthread_mutex_unlock(&gate->mutex);
+}
+
+void rf_gate_track(struct rf_gate *gate, const struct rf_set *keys)
+{
+    (void)pthread_mutex_lock(&gate->mutex);
+    gate->tracked = keys;
+    (void)pthread_mutex_unlock(&gate->mutex);
+}
+
+void rf_gate_note(struct rf_gate *gate)
+{
+    (void)pthread_mutex_lock(&gate->mutex);
+    memset(gate->noted, 0, sizeof(gate->noted));
+    (void)pthread_mutex_unlock(&gate->mutex);
+}
+
+/* Takes the mutex, and returns an array for *count positions, which it has allocated without it. */
+static uint64_t *lock_with_array(struct rf_gate *gate, const size_t *count)
+{
+    uint64_t *positions = NULL;
+    for (size_t capacity = 64;;) {
+        positions = rf_realloc_waiting(positions, capacity * sizeof(positions[0]));
+        (void)pthread_mutex_lock(&gate->mutex);
+        if (*count <= capacity) {
+            return positions;
+        }
+        capacity = 2 * *count;
+        (void)pthread_mutex_unlock(&gate->mutex);
+    }
+}
+
+const struct rf_set *rf_gate_busy(struct rf_gate *gate, struct rf_heap *heap)
+{
+    uint64_t *positions = lock_with_array(gate, &gate->permits_count);
+    size_t count = 0;
+    RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
+        positions[count++] = permit->position;
+    }
+    (void)pthread_mutex_unlock(&gate->mutex);
+    const struct rf_set *busy = rf_set_of(heap, positions, count);
+    free(positions);
+    return busy;
+}
+
+const struct rf_set *rf_gate_awaited(struct rf_gate *gate, struct rf_heap *heap)
+{
+    uint64_t positions[RF_AWAITED_MAX];
+    (void)pthread_mutex_lock(&gate->mutex);
+    const size_t count = MIN(gate->awaited_count, RF_AWAITED_MAX);
+    memcpy(positions, gate->awaited, count * sizeof(positions[0]));
+    (void)pthread_mutex_unlock(&gate->mutex);
+    return rf_set_of(heap, positions, count);
+}
+
+const struct rf_set *rf_gate_used(struct rf_gate *gate, struct rf_heap *heap)
+{
+    uint64_t *positions = lock_with_array(gate, &gate->used_count);
+    const size_t count = gate->used_count;
+    memcpy(positions, gate->used, count * sizeof(positions[0]));
+    /* In reverse order, each search still passes the slots that it passed when it inserted. */
+    while (gate->used_count > 0) {
+        *find_use(gate, gate->used[--gate->used_count]) = 0;
+    }
+    (void)pthread_mutex_unlock(&gate->mutex);
+    const struct rf_set *used =
+        count > RF_USED_MAX ? rf_set_all(heap) : rf_set_of(heap, positions, count);
+    free(positions);
+    return used;
+}
+
+const struct rf_bitmap *rf_gate_noted(struct rf_gate *gate, struct rf_heap *heap)
+{
+    uint8_t bytes[RF_BITMAP_SIZE];
+    (void)pthread_mutex_lock(&gate->mutex);
+    memcpy(bytes, gate->noted, sizeof(bytes));
+    (void)pthread_mutex_unlock(&gate->mutex);
+    return rf_bitmap_new(heap, bytes);
 }

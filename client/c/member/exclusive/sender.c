@@ -1,156 +1,284 @@
-/* SPDX-License-Identifier: MIT */
-#include "client/c/member/exclusive/sender.h"
-
+/* SPDX-License-Identifier: MIT
+ *
+ * sender.c - sends each message through the application's callbacks, on a thread of its own.
+ */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
+#include "client/c/member/exclusive/keys.h"
+#include "client/c/member/exclusive/private.h"
+#include "core/base/text.h"
 #include "core/base/thread.h"
-#include "core/encoding/bytes.h"
 
-static struct rf_sender *sender_of(struct regfast_message *message)
+/* The state of regfast_message_write. */
+struct packer {
+    int code; /* the first error of regfast_message_add, even if `pack` ignores it */
+    bool is_sample_full;
+    uint64_t flushed_ns;
+    size_t entries_count, values_size, oversized_count;
+    uint64_t oversized[RF_FAILED_KEYS_MAX];
+    struct rf_message_writer writer;
+};
+
+struct sender {
+    struct regfast_message message;
+    struct rf_exclusive *exclusive;
+    struct rf_outgoing *outgoing;
+    struct packer *packer; /* during `pack`, otherwise NULL */
+    bool is_written;
+
+    /* The mutex guards these. */
+    struct rf_list_link link;
+    struct rf_abort_signal abort;
+    pthread_t thread;
+    bool has_thread;
+    bool is_done;
+};
+
+static struct sender *sender_of(struct regfast_message *message)
 {
-    return RF_CONTAINER(message, struct rf_sender, message);
+    return RF_CONTAINER(message, struct sender, message);
 }
 
-/* Keeps the first error, so that a callback that ignores one cannot complete the message. */
-static int fail(struct rf_sender *sender, int code)
+/* ---- packing ---- */
+
+static int flush(struct packer *packer)
 {
-    if (sender->code == 0) {
-        sender->code = code < 0 ? code : -EIO;
+    packer->flushed_ns = rf_clock_ns();
+    return rf_message_flush(&packer->writer);
+}
+
+static int leave_out(struct sender *sender, struct rf_slice key, size_t value_size)
+{
+    struct rf_exclusive *exclusive = sender->exclusive;
+    struct packer *packer = sender->packer;
+    const struct rf_ticket *ticket = &sender->outgoing->ticket;
+    char start[RF_QUOTE_SIZE] = "";
+    if (key.size > 0) {
+        memcpy(start, key.data, MIN(key.size, sizeof(start) - 1));
     }
-    return sender->code;
-}
-
-static int check(struct rf_sender *sender)
-{
-    return atomic_load(&sender->is_canceled) ? fail(sender, -ECANCELED) : sender->code;
-}
-
-static int flush(struct rf_sender *sender)
-{
-    if (sender->code < 0 || sender->buffered_size == 0) {
-        return sender->code;
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    rf_exclusive_warn(exclusive, RF_WARN_OVERSIZED,
+                      "entry_oversized key=%s key_size=%zu value_size=%zu max_key_size=%d "
+                      "max_value_size=%d error='a key cannot move, because an entry is too large; "
+                      "split its value into several entries'",
+                      RF_QUOTED(start), key.size, value_size, REGFAST_KEY_SIZE_MAX,
+                      REGFAST_VALUE_SIZE_MAX);
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    const uint64_t position = rf_placement_hash(ticket->keys.placement, key.data, key.size);
+    if (packer->oversized_count < RF_FAILED_KEYS_MAX) {
+        packer->oversized[packer->oversized_count++] = position;
     }
-    const int code = sender->write(sender->write_context, sender->buffer, sender->buffered_size);
-    sender->buffered_size = 0;
-    return code != 0 ? fail(sender, code) : 0;
-}
-
-static void append(struct rf_sender *sender, struct rf_slice bytes)
-{
-    while (bytes.size > 0 && sender->code == 0) {
-        const size_t room = sizeof(sender->buffer) - sender->buffered_size;
-        const size_t size = bytes.size < room ? bytes.size : room;
-        memcpy(sender->buffer + sender->buffered_size, bytes.data, size);
-        sender->buffered_size += size;
-        bytes = rf_slice_after(bytes, size);
-        if (size == room) {
-            (void)flush(sender); /* an error is kept */
-        }
+    if (ticket->version == RF_HANDOVER_V1) {
+        return 0; /* the message gets no end mark */
     }
+    return rf_message_mark_oversized(&packer->writer, position);
 }
 
-static void append_head(struct rf_sender *sender, uint32_t first, uint32_t second)
+static int add(struct sender *sender, struct rf_slice key, struct rf_slice value)
 {
-    uint8_t head[RF_ENTRY_HEAD_SIZE];
-    rf_store_le32(head, first);
-    rf_store_le32(head + 4, second);
-    append(sender, rf_slice(head, sizeof(head)));
+    struct packer *packer = sender->packer;
+    if ((key.data == NULL && key.size > 0) || (value.data == NULL && value.size > 0)) {
+        return -EINVAL;
+    }
+    if (atomic_load(&sender->abort.is_raised)) {
+        return -ECANCELED;
+    }
+    if (key.size > REGFAST_KEY_SIZE_MAX || value.size > REGFAST_VALUE_SIZE_MAX) {
+        return leave_out(sender, key, value.size);
+    }
+    const int code = rf_message_add(&packer->writer, key, value);
+    if (code < 0) {
+        return code;
+    }
+    packer->entries_count++;
+    packer->values_size += value.size;
+    if (sender->outgoing->ticket.kind == RF_MESSAGE_SAMPLE &&
+        (packer->entries_count == RF_SAMPLE_ENTRIES || packer->values_size >= RF_SAMPLE_SIZE)) {
+        packer->is_sample_full = true;
+        return -ECANCELED;
+    }
+    /* The receiver must see the progress of a slow `pack`. */
+    const uint64_t due_ns = packer->flushed_ns + sender->exclusive->machine.options.limit_ns / 10;
+    return rf_clock_ns() > due_ns ? flush(packer) : 0;
 }
 
 int regfast_message_add(struct regfast_message *message, const void *key, size_t key_size,
                         const void *value, size_t value_size)
 {
-    if (message == NULL) {
+    if (message == NULL || sender_of(message)->packer == NULL) {
         return -EINVAL;
     }
-    struct rf_sender *sender = sender_of(message);
-    if (sender->write == NULL || (key == NULL && key_size > 0) ||
-        (value == NULL && value_size > 0)) {
-        return fail(sender, -EINVAL);
+    struct sender *sender = sender_of(message);
+    if (sender->packer->code == 0) {
+        sender->packer->code = add(sender, rf_slice(key, key_size), rf_slice(value, value_size));
     }
-    if (key_size > REGFAST_KEY_SIZE_MAX || value_size > REGFAST_VALUE_SIZE_MAX) {
-        return fail(sender, REGFAST_ELIMIT);
+    return sender->packer->code;
+}
+
+static int call_pack(struct sender *sender, struct packer *packer)
+{
+    const struct regfast_exclusive_options *options = &sender->exclusive->options;
+    const struct rf_ticket *ticket = &sender->outgoing->ticket;
+    if (ticket->keys.ranges == NULL || options->pack == NULL) {
+        return 0;
     }
-    if (check(sender) == 0) {
-        append_head(sender, (uint32_t)key_size, (uint32_t)value_size);
-        append(sender, rf_slice(key, key_size));
-        append(sender, rf_slice(value, value_size));
-        sender->entries_count++;
+    const struct regfast_keys keys = {.keys = ticket->keys,
+                                      .is_copy = ticket->kind != RF_MESSAGE_TRANSFER};
+    sender->packer = packer;
+    const int code = options->pack(options->context, &keys, &sender->message);
+    sender->packer = NULL;
+    if (packer->code < 0) {
+        return packer->is_sample_full ? 0 : packer->code;
     }
-    return sender->code;
+    return code > 0 ? -EIO : code;
+}
+
+/* Returns 0 if the message may get its end mark. */
+static int write_entries(struct sender *sender, struct packer *packer)
+{
+    struct rf_exclusive *exclusive = sender->exclusive;
+    int code = flush(packer); /* the receiver drops its old entries while the new ones are packed */
+    if (code == 0) {
+        code = atomic_load(&sender->abort.is_raised) ? -ECANCELED : call_pack(sender, packer);
+    }
+    if (code < 0 && (packer->writer.code < 0 || atomic_load(&sender->abort.is_raised))) {
+        return code;
+    }
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    if (code < 0) {
+        rf_exclusive_warn(exclusive, RF_WARN_PACK_FAILED, "pack_failed member=%s error='%s'",
+                          RF_QUOTED(sender->message.id), regfast_strerror(code));
+    }
+    const struct rf_packing result = {
+        .has_failed = code<0, .has_entries = packer->entries_count + packer->oversized_count> 0,
+        .oversized =
+            rf_set_of(&exclusive->machine.heap, packer->oversized, packer->oversized_count),
+    };
+    const bool may_end = rf_machine_packed(&exclusive->machine, sender->outgoing, result);
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    return code == 0 && !may_end ? -ECANCELED : code;
 }
 
 int regfast_message_write(struct regfast_message *message,
                           int (*write)(void *context, const void *data, size_t size), void *context)
 {
-    if (message == NULL || write == NULL || sender_of(message)->write != NULL) {
+    if (message == NULL || write == NULL || sender_of(message)->is_written) {
         return -EINVAL;
     }
-    struct rf_sender *sender = sender_of(message);
-    const struct regfast_exclusive_options *options = sender->options;
-    sender->write = write;
-    sender->write_context = context;
-    size_t size;
-    uint8_t *ticket = rf_ticket_encode(&sender->ticket, options->secret, &size);
-    if (ticket == NULL) {
-        return fail(sender, -ENOMEM);
+    struct sender *sender = sender_of(message);
+    sender->is_written = true;
+    struct packer *packer = malloc(sizeof(*packer));
+    if (packer == NULL) {
+        return -ENOMEM;
     }
-    append(sender, rf_slice(ticket, size));
-    free(ticket);
-    /* The receiver drops its old entries while the new ones are packed. */
-    if (sender->ticket.kind != RF_MESSAGE_OFFER && flush(sender) == 0 && check(sender) == 0) {
-        const int code = options->pack(options->context, &sender->ticket.keys, message);
-        if (code != 0) {
-            return fail(sender, code);
-        }
+    memset(packer, 0, offsetof(struct packer, oversized)); /* most messages need few pages */
+    const struct rf_ticket *ticket = &sender->outgoing->ticket;
+    int code = rf_message_begin(&packer->writer, ticket, sender->exclusive->options.secret, write,
+                                context);
+    if (code == 0 && rf_ticket_has_entries(ticket)) {
+        code = write_entries(sender, packer);
     }
-    /* The keys of a canceled message may have been dropped while they were packed. */
-    if (check(sender) == 0) {
-        append_head(sender, RF_END_MARK, sender->entries_count);
+    if (code == 0) {
+        code = rf_message_end(&packer->writer);
     }
-    return flush(sender);
+    explicit_bzero(packer->writer.key, sizeof(packer->writer.key));
+    free(packer);
+    return code;
+}
+
+void regfast_message_on_abort(struct regfast_message *message, void (*on_abort)(void *context),
+                              void *context)
+{
+    if (message == NULL) {
+        return;
+    }
+    struct rf_exclusive *exclusive = sender_of(message)->exclusive;
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    rf_abort_signal_connect(&sender_of(message)->abort, on_abort, context);
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+}
+
+/* ---- threads ---- */
+
+/* The caller holds the mutex. */
+static void report_reply(struct sender *sender)
+{
+    struct regfast_message *message = &sender->message;
+    message->reply[sizeof(message->reply) - 1] = '\0';
+    rf_text_clean(message->reply);
+    const enum rf_reply reply = rf_reply_parse(message->reply);
+    const bool has_failed =
+        reply == RF_REPLY_NONE || reply == RF_REPLY_DENIED || reply == RF_REPLY_INVALID;
+    if (has_failed && !atomic_load(&sender->abort.is_raised) &&
+        sender->outgoing->ticket.kind != RF_MESSAGE_ANSWER) {
+        rf_exclusive_warn(sender->exclusive, RF_WARN_MESSAGE_FAILED,
+                          "message_failed member=%s error='%s%s' addr=%s", RF_QUOTED(message->id),
+                          message->reply,
+                          reply == RF_REPLY_DENIED ? "; give all members the same secret" : "",
+                          RF_QUOTED(message->addr));
+    }
+    rf_machine_replied(&sender->exclusive->machine, rf_clock_ns(), sender->outgoing, reply);
+    sender->is_done = true;
 }
 
 static void *run(void *context)
 {
-    struct rf_sender *sender = context;
+    struct sender *sender = context;
+    struct rf_exclusive *exclusive = sender->exclusive;
     (void)pthread_setname_np(pthread_self(), "rf-transfer"); /* cosmetic */
-    sender->options->send(sender->options->context, &sender->message);
-    sender->message.reply[sizeof(sender->message.reply) - 1] = '\0';
-    atomic_store(&sender->is_done, true);
-    (void)sem_post(sender->on_done); /* fails only if it has been posted very often */
+    exclusive->options.send(exclusive->options.context, &sender->message);
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    report_reply(sender);
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    rf_exclusive_wake(exclusive);
     return NULL;
 }
 
-struct rf_sender *rf_sender_start(const struct regfast_exclusive_options *options,
-                                  const struct rf_ticket *ticket, const char *addr,
-                                  uint32_t timeout_ms, sem_t *on_done)
+void rf_exclusive_send(void *context, struct rf_outgoing *message)
 {
-    const size_t ranges_size = ticket->keys.count * sizeof(ticket->keys.ranges[0]);
-    struct rf_sender *sender = calloc(1, sizeof(*sender) + ranges_size);
-    if (sender == NULL) {
-        return NULL;
+    struct rf_exclusive *exclusive = context;
+    struct sender *sender = rf_calloc_waiting(sizeof(*sender));
+    sender->message.id = message->ticket.receiver.id;
+    sender->message.addr = message->to;
+    sender->message.timeout_ms =
+        (uint32_t)rf_timeout_ms(message->deadline_ns, exclusive->machine.now_ns);
+    sender->exclusive = exclusive;
+    sender->outgoing = message;
+    message->context = sender;
+    rf_list_append(&exclusive->senders, &sender->link);
+    sender->has_thread = rf_thread_start(&sender->thread, run, sender) == 0;
+    if (!sender->has_thread) {
+        strcpy(sender->message.reply, "no memory or thread");
+        rf_exclusive_wake(exclusive);
     }
-    sender->options = options;
-    sender->on_done = on_done;
-    sender->ticket = *ticket;
-    sender->ticket.keys.ranges = memcpy(sender->ranges, ticket->keys.ranges, ranges_size);
-    if (ticket->keys.bitmap != NULL) {
-        sender->ticket.keys.bitmap = memcpy(sender->bitmap, ticket->keys.bitmap, RF_BITMAP_SIZE);
-    }
-    sender->message = (struct regfast_message){.id = sender->ticket.receiver.id,
-                                               .addr = strcpy(sender->addr, addr),
-                                               .timeout_ms = timeout_ms};
-    if (rf_thread_start(&sender->thread, run, sender) < 0) {
-        free(sender);
-        return NULL;
-    }
-    return sender;
 }
 
-void rf_sender_free(struct rf_sender *sender)
+void rf_exclusive_abort(void *context, struct rf_outgoing *message)
 {
-    (void)pthread_join(sender->thread, NULL);
-    free(sender);
+    (void)context;
+    struct sender *sender = message->context;
+    rf_abort_signal_raise(&sender->abort);
+}
+
+/* Only the caller's thread changes the list. */
+void rf_exclusive_join_senders(struct rf_exclusive *exclusive, bool must_wait)
+{
+    struct sender *next = RF_LIST_FIRST(&exclusive->senders, struct sender, link);
+    while (next != NULL) {
+        struct sender *sender = next;
+        next = RF_LIST_NEXT(sender, struct sender, link);
+        if (!sender->has_thread) {
+            report_reply(sender);
+        } else if (sender->is_done || must_wait) {
+            (void)pthread_mutex_unlock(&exclusive->mutex);
+            (void)pthread_join(sender->thread, NULL);
+            (void)pthread_mutex_lock(&exclusive->mutex);
+        }
+        if (sender->is_done) {
+            rf_list_remove(&exclusive->senders, &sender->link);
+            free(sender);
+        }
+    }
 }

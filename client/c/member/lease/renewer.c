@@ -789,6 +789,7 @@ static bool are_fields_equal(const struct rf_lifecycle_fields *a,
                              const struct rf_lifecycle_fields *b)
 {
     return rf_weights_equal(a->weights, b->weights) && strcmp(a->status, b->status) == 0 &&
+           strcmp(a->problem, b->problem) == 0 &&
            a->health.is_unhealthy == b->health.is_unhealthy &&
            a->health.failure == b->health.failure && a->report.load == b->report.load &&
            strcmp(a->report.disabled, b->report.disabled) == 0;
@@ -808,9 +809,9 @@ static int set_fields(struct rf_lease_renewer *renewer, const struct rf_lifecycl
     }
     struct rf_member *member = &renewer->request.lease.member;
     const struct rf_weights weights = fields->weights;
-    const int code =
-        rf_meta_add_handover(renewer->meta, weights.next_weight, null_if_empty(fields->status),
-                             renewer->next_meta, &member->meta, err);
+    const int code = rf_meta_add_handover(
+        renewer->meta, weights.next_weight, null_if_empty(fields->status),
+        null_if_empty(fields->problem), renewer->next_meta, &member->meta, err);
     if (code < 0) {
         return code;
     }

@@ -42,6 +42,11 @@ bool rf_lifecycle_is_starting(const struct rf_lifecycle *life)
     return life->phase <= RF_PHASE_JOINING && life->wanted.next_weight == RF_NO_NEXT_WEIGHT;
 }
 
+bool rf_lifecycle_is_handing_over(const struct rf_lifecycle *life)
+{
+    return life->phase >= RF_PHASE_LEAVING && life->wanted.next_weight == RF_NO_NEXT_WEIGHT;
+}
+
 /* Starts the timer unless it is running. If it has not run for so long, asks for a step then. */
 static bool has_elapsed(struct rf_lifecycle *life, uint64_t *since_ns, uint64_t duration_ns)
 {
@@ -237,6 +242,10 @@ static bool await_copies(struct rf_lifecycle *life)
         life->copies_since_ns = 0; /* no other member has seen the announcement */
         return false;
     }
+    if (life->transfers.is_copying) {
+        life->copies_since_ns = 0; /* the limit counts the time without progress */
+        return false;
+    }
     if (life->group.is_unusable ||
         has_elapsed(life, &life->copies_since_ns, life->options.limit_ns)) {
         life->incomplete_count++;
@@ -248,7 +257,8 @@ static bool await_copies(struct rf_lifecycle *life)
 /* Returns whether the member may take its first weight. */
 static bool join(struct rf_lifecycle *life)
 {
-    if (life->options.is_exclusive && !life->transfers.is_founded) {
+    if (life->options.is_exclusive &&
+        (!life->transfers.is_founded || life->transfers.is_on_trial)) {
         return false;
     }
     if (!wants_copies(life)) {
@@ -289,7 +299,8 @@ static bool hand_over(struct rf_lifecycle *life)
                !life->transfers.has_keys) {
         return true;
     }
-    if (!has_elapsed(life, &life->leave_since_ns, life->drain_ns + 2 * life->options.limit_ns)) {
+    if (!has_elapsed(life, &life->leave_since_ns, life->drain_ns + 2 * life->options.limit_ns) ||
+        life->transfers.is_trying) {
         return false;
     }
     if (life->group.self.is_in_ring) {
@@ -364,15 +375,38 @@ static struct rf_weights choose_weights(struct rf_lifecycle *life)
     return life->wanted;
 }
 
+/* A member that is on trial must not hide a running instance with its id. */
+static struct rf_own_health choose_health(const struct rf_lifecycle *life)
+{
+    struct rf_own_health health = life->health;
+    if (!life->transfers.is_on_trial) {
+        return health;
+    }
+    if (!health.is_unhealthy) {
+        strcpy(health.output, "it has not received entries from another member yet");
+    }
+    health.is_unhealthy = true;
+    health.failure = RF_FAILURE_NEVER_PASSED;
+    return health;
+}
+
+/* Both change together, so that nobody sees an empty member without the report of its loss. */
 static void update_status(struct rf_lifecycle *life)
 {
+    struct rf_lifecycle_fields *fields = &life->fields;
+    const struct rf_lifecycle_transfers *transfers = &life->transfers;
     if (life->phase == RF_PHASE_JOINING) {
-        strcpy(life->fields.status, RF_HANDOVER_JOINING);
-    } else if (strcmp(life->fields.status, life->transfers.status) != 0 &&
-               (life->status_since_ns == 0 ||
-                has_elapsed(life, &life->status_since_ns, STATUS_MS * RF_MS))) {
+        strcpy(fields->status, RF_HANDOVER_JOINING);
+        memcpy(fields->problem, transfers->problem, sizeof(fields->problem));
+        return;
+    }
+    const bool has_changed = strcmp(fields->status, transfers->status) != 0 ||
+                             strcmp(fields->problem, transfers->problem) != 0;
+    if (has_changed && (life->status_since_ns == 0 ||
+                        has_elapsed(life, &life->status_since_ns, STATUS_MS * RF_MS))) {
         life->status_since_ns = life->now_ns;
-        memcpy(life->fields.status, life->transfers.status, sizeof(life->fields.status));
+        memcpy(fields->status, transfers->status, sizeof(fields->status));
+        memcpy(fields->problem, transfers->problem, sizeof(fields->problem));
     }
 }
 
@@ -388,7 +422,7 @@ uint64_t rf_lifecycle_step(struct rf_lifecycle *life, uint64_t now_ns)
         return life->wake_ns;
     }
     life->fields.weights = choose_weights(life);
-    life->fields.health = life->health;
+    life->fields.health = choose_health(life);
     life->fields.report = life->report;
     if (life->options.is_exclusive) {
         update_status(life);

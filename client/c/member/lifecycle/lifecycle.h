@@ -56,7 +56,8 @@ struct rf_lifecycle_fields {
     struct rf_weights weights;
     struct rf_own_health health;
     struct rf_load_report report;
-    char status[RF_HANDOVER_STATUS_SIZE]; /* empty without the exclusive handover */
+    char status[RF_HANDOVER_STATUS_SIZE];   /* empty without the exclusive handover */
+    char problem[RF_HANDOVER_PROBLEM_SIZE]; /* of the exclusive handover, or empty */
 };
 
 /* A summary of what the member's watch shows. It is all zero without a watch. */
@@ -76,12 +77,16 @@ struct rf_lifecycle_group {
     bool has_others, has_owner, has_healthy_owner, has_lasting_owner, has_joiner;
 };
 
-/* The answers of the member's handover. Only the exclusive handover sets the last three. */
+/* The answers of the member's handover. Only the exclusive handover sets more than the first. */
 struct rf_lifecycle_transfers {
     int missing_count; /* of copies for the next ring, in both directions */
-    bool is_founded;   /* the member may take its first weight */
+    bool is_copying;   /* a copy makes progress */
+    bool is_founded;   /* the member may take its first weight, unless it is on trial */
+    bool is_on_trial;  /* it has yet to show that it can receive entries */
     bool has_keys;     /* leaving now would lose state */
+    bool is_trying;    /* it has keys, and has not given up handing them over */
     char status[RF_HANDOVER_STATUS_SIZE];
+    char problem[RF_HANDOVER_PROBLEM_SIZE];
 };
 
 /* What a slow start's read of the group has shown about the other members. */
@@ -190,6 +195,9 @@ bool rf_lifecycle_is_ready(const struct rf_lifecycle *life);
 
 /* Whether it has neither announced nor taken its first weight. */
 bool rf_lifecycle_is_starting(const struct rf_lifecycle *life);
+
+/* Whether it is leaving, and no longer waits for copies. */
+bool rf_lifecycle_is_handing_over(const struct rf_lifecycle *life);
 
 /* Whether the caller should read the group periodically, for rf_lifecycle_set_read. */
 bool rf_lifecycle_needs_reads(const struct rf_lifecycle *life);

@@ -8,10 +8,12 @@
 #include <jansson.h>
 #include <openssl/crypto.h>
 
-#include "client/c/member/exclusive/message.h"
+#include "client/c/member/exclusive/rules/message.h"
 #include "core/base/assert.h"
 
-static json_t *vectors;
+enum { OLD_VECTORS_COUNT = 5, TRANSFER_V2 = OLD_VECTORS_COUNT + 4, END_MARK_SIZE = 8 };
+
+static json_t *vectors; /* those of regfast 0.2, and then the later ones */
 
 static const char *text_of(const json_t *vector, const char *name)
 {
@@ -45,32 +47,81 @@ static void assert_bytes(struct rf_slice actual, const char *hex)
     OPENSSL_free((void *)expected.data);
 }
 
+static uint64_t hex_of(const json_t *vector, const char *name, size_t index, size_t part)
+{
+    return strtoull(item_of(vector, name, index, part), NULL, 16);
+}
+
+static void assert_set(const struct rf_set *set, const json_t *vector, const char *name)
+{
+    assert_int_equal(rf_set_count(set), json_array_size(json_object_get(vector, name)));
+    for (size_t i = 0; i < rf_set_count(set); i++) {
+        assert_int_equal(set->ranges[i].first, hex_of(vector, name, i, 0));
+        assert_int_equal(set->ranges[i].last, hex_of(vector, name, i, 1));
+    }
+}
+
+static void assert_version_2(const struct rf_ticket *ticket, const json_t *vector)
+{
+    assert_string_equal(ticket->addr, text_of(vector, "addr"));
+    assert_int_equal(ticket->nonce, number_of(vector, "nonce"));
+    assert_int_equal(ticket->echo, number_of(vector, "echo"));
+    assert_int_equal(ticket->time, number_of(vector, "time"));
+    assert_int_equal(ticket->transfer, number_of(vector, "transfer"));
+    assert_int_equal(ticket->arriving, number_of(vector, "arriving"));
+    assert_int_equal(ticket->coverage_ms, number_of(vector, "coverage"));
+    assert_int_equal(ticket->is_leaving | ticket->has_ended << 1 | ticket->is_for_anyone << 2 |
+                         ticket->wants_sample << 3 | ticket->is_accepted << 4 |
+                         ticket->is_standby << 5,
+                     number_of(vector, "flags"));
+    assert_set(ticket->asked, vector, "asked");
+    assert_set(ticket->claimed, vector, "claimed");
+    assert_set(ticket->awaited, vector, "awaited");
+    assert_int_equal(rf_labels_count(ticket->labels),
+                     json_array_size(json_object_get(vector, "labels")));
+    for (size_t i = 0; i < rf_labels_count(ticket->labels); i++) {
+        const struct rf_span span = ticket->labels->spans[i];
+        const uint64_t parts[] = {span.range.first, span.range.last, span.label.born,
+                                  span.label.cut, span.label.is_held};
+        for (size_t part = 0; part < 5; part++) {
+            assert_int_equal(parts[part], hex_of(vector, "labels", i, part));
+        }
+    }
+}
+
 static void assert_ticket(const struct rf_ticket *ticket, const json_t *vector)
 {
-    static const char *const kinds[] = {"", "offer", "transfer", "copy"};
+    static const char *const kinds[] = {"", "offer", "transfer", "copy", "answer", "sample"};
     assert_string_equal(kinds[ticket->kind], text_of(vector, "kind"));
     assert_string_equal(rf_placement_name(ticket->keys.placement), text_of(vector, "placement"));
     assert_string_equal(ticket->group, text_of(vector, "group"));
-    assert_true(rf_process_is(&ticket->sender, text_of(vector, "sender_id"),
-                              number_of(vector, "sender_instance")));
-    assert_true(rf_process_is(&ticket->receiver, text_of(vector, "receiver_id"),
-                              number_of(vector, "receiver_instance")));
+    assert_string_equal(ticket->sender.id, text_of(vector, "sender_id"));
+    assert_int_equal(ticket->sender.instance, number_of(vector, "sender_instance"));
+    assert_string_equal(ticket->receiver.id, text_of(vector, "receiver_id"));
+    assert_int_equal(ticket->receiver.instance, number_of(vector, "receiver_instance"));
     assert_int_equal(ticket->number, number_of(vector, "number"));
     assert_int_equal(ticket->copy, number_of(vector, "copy"));
-    assert_int_equal(ticket->keys.count, json_array_size(json_object_get(vector, "ranges")));
-    for (size_t i = 0; i < ticket->keys.count; i++) {
-        assert_int_equal(ticket->keys.ranges[i].first,
-                         strtoull(item_of(vector, "ranges", i, 0), NULL, 16));
-        assert_int_equal(ticket->keys.ranges[i].last,
-                         strtoull(item_of(vector, "ranges", i, 1), NULL, 16));
+    if (ticket->labels == NULL) {
+        assert_set(ticket->keys.ranges, vector, "ranges");
+    }
+    if (ticket->version == RF_HANDOVER_V2) {
+        assert_version_2(ticket, vector);
     }
     uint8_t bitmap[RF_BITMAP_SIZE] = {0};
     const json_t *bits = json_object_get(vector, "bits");
     for (size_t i = 0; i < json_array_size(bits); i++) {
         rf_bitmap_set(bitmap, (uint64_t)json_integer_value(json_array_get(bits, i)) << 32);
     }
-    assert_true(ticket->copy == 0 ? ticket->keys.bitmap == NULL
-                                  : memcmp(ticket->keys.bitmap, bitmap, sizeof(bitmap)) == 0);
+    assert_true(ticket->copy == 0
+                    ? ticket->keys.changed == NULL
+                    : memcmp(ticket->keys.changed->bytes, bitmap, sizeof(bitmap)) == 0);
+}
+
+/* A vector has at most one mark. Returns 0 without one. */
+static uint64_t oversized_of(const json_t *vector)
+{
+    const char *hex = json_string_value(json_array_get(json_object_get(vector, "oversized"), 0));
+    return hex != NULL ? strtoull(hex, NULL, 16) : 0;
 }
 
 /* Returns the last event or the error. With a vector, it compares everything with that. */
@@ -88,6 +139,9 @@ static int parse(struct rf_parser *parser, struct rf_slice message, size_t piece
             if (vector != NULL && event == RF_PARSED_ENTRY) {
                 assert_bytes(parser->key, item_of(vector, "entries", count, 0));
                 assert_bytes(parser->value, item_of(vector, "entries", count++, 1));
+            }
+            if (vector != NULL && event == RF_PARSED_OVERSIZED) {
+                assert_int_equal(parser->position, oversized_of(vector));
             }
             last = event;
         }
@@ -107,20 +161,48 @@ static int parse_whole(struct rf_slice message, const char *secret, const char *
     return last;
 }
 
+static struct rf_message_writer writer;
+
+static int collect(void *output, const void *data, size_t size)
+{
+    assert_in_range(size, 1, RF_MESSAGE_PIECE_SIZE);
+    struct rf_slice piece = rf_slice(data, size);
+    return rf_collect(output, SIZE_MAX, &piece);
+}
+
+static void assert_encoding(const struct rf_ticket *ticket, const json_t *vector)
+{
+    struct rf_collector output = {0};
+    assert_int_equal(rf_message_begin(&writer, ticket, text_of(vector, "secret"), collect, &output),
+                     0);
+    for (size_t i = 0; i < json_array_size(json_object_get(vector, "entries")); i++) {
+        const struct rf_slice key = bytes_of(item_of(vector, "entries", i, 0));
+        const struct rf_slice value = bytes_of(item_of(vector, "entries", i, 1));
+        assert_int_equal(rf_message_add(&writer, key, value), 0);
+        OPENSSL_free((void *)key.data);
+        OPENSSL_free((void *)value.data);
+    }
+    if (oversized_of(vector) != 0) {
+        assert_int_equal(rf_message_mark_oversized(&writer, oversized_of(vector)), 0);
+    }
+    assert_int_equal(rf_message_end(&writer), 0);
+    assert_bytes(rf_slice(output.bytes, output.size), text_of(vector, "message"));
+    free(output.bytes);
+}
+
 static void the_vectors_are_parsed_in_any_pieces_and_encoded(void **state)
 {
     (void)state;
-    assert_int_equal(json_array_size(vectors), 5);
-    for (size_t i = 0; i < json_array_size(vectors); i++) {
+    assert_int_equal(json_array_size(vectors), OLD_VECTORS_COUNT + 9);
+    for (size_t i = 0; i < json_array_size(vectors) - 1; i++) {
         const json_t *vector = json_array_get(vectors, i);
         const struct rf_slice message = bytes_of(text_of(vector, "message"));
         for (size_t piece_size = 1; piece_size < 20000; piece_size = piece_size * 3 / 2 + 1) {
             struct rf_parser parser = {.secrets = {text_of(vector, "secret")}};
             assert_int_equal(parse(&parser, message, piece_size, vector), RF_PARSED_END);
-            size_t size = 0;
-            uint8_t *encoded = rf_ticket_encode(&parser.ticket, parser.secrets[0], &size);
-            assert_memory_equal(encoded, message.data, size);
-            free(encoded);
+            if (i >= OLD_VECTORS_COUNT) {
+                assert_encoding(&parser.ticket, vector);
+            }
             rf_parser_fini(&parser);
         }
         OPENSSL_free((void *)message.data);
@@ -137,7 +219,7 @@ static void a_proof_covers_each_byte_of_the_ticket(void **state)
     assert_int_equal(parse_whole(message, "new", "newer"), RF_EDENIED);
     assert_int_equal(parse_whole(message, "new", secret), RF_PARSED_END);
     uint8_t *bytes = (uint8_t *)message.data;
-    for (size_t i = 4; i < message.size - RF_ENTRY_HEAD_SIZE; i++) {
+    for (size_t i = 4; i < message.size - END_MARK_SIZE; i++) {
         bytes[i] ^= 1;
         assert_int_equal(parse_whole(message, secret, NULL), RF_EDENIED);
         bytes[i] ^= 1;
@@ -165,14 +247,81 @@ static void a_message_that_is_cut_or_miscounted_has_no_end(void **state)
     OPENSSL_free(bytes);
 }
 
+static void a_message_for_version_1_is_refused_by_version_2(void **state)
+{
+    (void)state;
+    const json_t *vector = json_array_get(vectors, json_array_size(vectors) - 1);
+    const struct rf_slice message = bytes_of(text_of(vector, "message"));
+    struct rf_parser parser = {.secrets = {text_of(vector, "secret")}};
+    assert_int_equal(parse(&parser, message, SIZE_MAX, NULL), RF_EMALFORMED);
+    assert_ticket(&parser.ticket, vector);
+    assert_encoding(&parser.ticket, vector);
+    rf_parser_fini(&parser);
+    OPENSSL_free((void *)message.data);
+}
+
+static void frames_cover_each_byte_of_the_message(void **state)
+{
+    (void)state;
+    const json_t *vector = json_array_get(vectors, TRANSFER_V2);
+    const char *secret = text_of(vector, "secret");
+    const struct rf_slice message = bytes_of(text_of(vector, "message"));
+    assert_int_equal(parse_whole(message, "new", "newer"), RF_EDENIED);
+    assert_int_equal(parse_whole(message, "new", secret), RF_PARSED_END);
+    uint8_t *bytes = (uint8_t *)message.data;
+    for (size_t i = 0; i < message.size; i++) {
+        assert_int_equal(parse_whole(rf_slice(bytes, i), secret, NULL), RF_PARSED_NOTHING);
+        bytes[i] ^= 1;
+        assert_true(parse_whole(message, secret, NULL) <= RF_PARSED_NOTHING);
+        bytes[i] ^= 1;
+    }
+    OPENSSL_free(bytes);
+}
+
+static void a_large_value_spans_frames_and_follows_the_proof(void **state)
+{
+    (void)state;
+    static uint8_t value[3 * RF_FRAME_DATA_SIZE_MAX];
+    for (size_t i = 0; i < sizeof(value); i++) {
+        value[i] = (uint8_t)(i % 251);
+    }
+    const struct rf_ticket ticket = {
+        .version = RF_HANDOVER_V2, .kind = RF_MESSAGE_COPY, .number = 1};
+    struct rf_collector output = {0};
+    (void)rf_message_begin(&writer, &ticket, "", collect, &output);
+    (void)rf_message_add(&writer, rf_slice_text("key"), rf_slice(value, sizeof(value)));
+    assert_int_equal(rf_message_end(&writer), 0);
+
+    struct rf_parser parser = {.secrets = {""}};
+    struct rf_slice input = rf_slice(output.bytes, output.size);
+    for (size_t size; (size = rf_parser_unproven_size(&parser)) > 0;) {
+        assert_int_equal(parse(&parser, rf_slice(input.data, size), size, NULL), RF_PARSED_NOTHING);
+        input = rf_slice_after(input, size);
+    }
+    assert_int_equal(output.size - input.size,
+                     8 + rf_ticket_encode_header(&ticket, NULL) + RF_MAC_SIZE);
+    assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_TICKET);
+    assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_ENTRY);
+    assert_true(rf_slice_equal(parser.value, rf_slice(value, sizeof(value))));
+    assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_END);
+    rf_parser_fini(&parser);
+    free(output.bytes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_vectors_are_parsed_in_any_pieces_and_encoded),
         cmocka_unit_test(a_proof_covers_each_byte_of_the_ticket),
         cmocka_unit_test(a_message_that_is_cut_or_miscounted_has_no_end),
+        cmocka_unit_test(a_message_for_version_1_is_refused_by_version_2),
+        cmocka_unit_test(frames_cover_each_byte_of_the_message),
+        cmocka_unit_test(a_large_value_spans_frames_and_follows_the_proof),
     };
     vectors = json_load_file(RF_TESTS_DIR "/vectors/handover/messages.json", 0, NULL);
+    json_t *later = json_load_file(RF_TESTS_DIR "/vectors/handover/messages-2.json", 0, NULL);
+    (void)json_array_extend(vectors, later);
+    json_decref(later);
     const int failures_count = cmocka_run_group_tests(tests, NULL, NULL);
     json_decref(vectors);
     return failures_count;

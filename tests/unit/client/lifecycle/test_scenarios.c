@@ -143,6 +143,12 @@ static void set_transfers(char **words)
     life.transfers.missing_count = has(words, "copies") ? 0 : 1;
     life.transfers.is_founded = has(words, "founded");
     life.transfers.has_keys = has(words, "keys");
+    life.transfers.is_copying = has(words, "copying");
+    life.transfers.is_on_trial = has(words, "trial");
+    life.transfers.is_trying = has(words, "trying");
+    const char *problem = value(words, "problem=");
+    (void)snprintf(life.transfers.problem, sizeof(life.transfers.problem), "%s",
+                   problem != NULL ? problem : "");
     const char *status = value(words, "status=");
     if (status != NULL) {
         (void)snprintf(life.transfers.status, sizeof(life.transfers.status), "%s", status);
@@ -230,10 +236,11 @@ static void describe(char text[LINE_SIZE], char *ret_words[WORDS_MAX], bool is_i
         (void)snprintf(next, sizeof(next), "%d", fields->weights.next_weight);
     }
     (void)snprintf(text, LINE_SIZE,
-                   "%s weight=%s next=%s percent=%u status=%s health=%s load=%u refused=%s "
-                   "reads=%s incomplete=%u outcome=%s",
+                   "%s weight=%s next=%s percent=%u status=%s problem=%s health=%s load=%u "
+                   "refused=%s reads=%s incomplete=%u outcome=%s",
                    phases[life.phase], weight, next, fields->weights.slow_start_percent,
                    fields->status[0] != '\0' ? fields->status : "none",
+                   fields->problem[0] != '\0' ? fields->problem : "none",
                    fields->health.is_unhealthy ? failures[fields->health.failure] : "passing",
                    (unsigned)fields->report.load, life.is_refused ? "true" : "false",
                    rf_lifecycle_needs_reads(&life) && !is_initial ? "true" : "false",

@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * callbacks.c - calls the application on two threads, so that the rules never wait for it. One does
+ * the cleanups. The other has the news, which thus arrive even while a cleanup hangs.
+ */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client/c/member/exclusive/keys.h"
+#include "client/c/member/exclusive/private.h"
+
+enum {
+    LINES_MAX = 4096, /* that wait for the application */
+    WARNING_PERIOD_S = 10,
+    WARNING_SIZE = 512,
+    CLEANUP_RETRY_MS = 1000,
+};
+
+void rf_abort_signal_raise(struct rf_abort_signal *signal)
+{
+    if (!atomic_exchange(&signal->is_raised, true) && signal->notify != NULL) {
+        signal->notify(signal->context);
+    }
+}
+
+void rf_abort_signal_connect(struct rf_abort_signal *signal, void (*notify)(void *context),
+                             void *context)
+{
+    signal->notify = notify;
+    signal->context = context;
+    if (atomic_load(&signal->is_raised) && notify != NULL) {
+        notify(context);
+    }
+}
+
+/* ---- news ---- */
+
+struct line {
+    struct rf_list_link link;
+    void (*log)(void *context, const char *line);
+    char text[];
+};
+
+void rf_exclusive_queue_line(void *context, enum rf_log_level level, const char *line)
+{
+    struct rf_exclusive *exclusive = context;
+    void (*log)(void *, const char *) =
+        level == RF_LOG_INFO ? exclusive->options.log_info : exclusive->options.log;
+    if (log == NULL || exclusive->ends_news || exclusive->lines_count == LINES_MAX) {
+        return;
+    }
+    struct line *queued = rf_calloc_waiting(sizeof(*queued) + strlen(line) + 1);
+    queued->log = log;
+    strcpy(queued->text, line);
+    rf_list_append(&exclusive->lines, &queued->link);
+    exclusive->lines_count++;
+    (void)pthread_cond_signal(&exclusive->has_news);
+}
+
+void rf_exclusive_warn(struct rf_exclusive *exclusive, enum rf_warning warning, const char *format,
+                       ...)
+{
+    struct rf_log_limit *limit = &exclusive->log_limits[warning];
+    if (!rf_log_admit(limit, rf_clock_ns(), 1, WARNING_PERIOD_S)) {
+        return;
+    }
+    char text[WARNING_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    rf_log(&exclusive->log, RF_LOG_WARN, "%s%s", text, limit->suffix);
+}
+
+void rf_exclusive_notify_change(struct rf_exclusive *exclusive)
+{
+    if (exclusive->options.on_change != NULL) {
+        exclusive->has_gate_changed = true;
+        (void)pthread_cond_signal(&exclusive->has_news);
+    }
+}
+
+/* It releases the mutex meanwhile. Returns false if there are no news. */
+static bool deliver_news(struct rf_exclusive *exclusive)
+{
+    const bool has_gate_changed = exclusive->has_gate_changed;
+    struct line *line = RF_LIST_POP(&exclusive->lines, struct line, link);
+    if (line == NULL && !has_gate_changed) {
+        return false;
+    }
+    exclusive->has_gate_changed = false;
+    exclusive->lines_count -= line != NULL;
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    if (has_gate_changed) {
+        exclusive->options.on_change(exclusive->options.context);
+    }
+    if (line != NULL) {
+        line->log(exclusive->options.context, line->text);
+        free(line);
+    }
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    return true;
+}
+
+void *rf_exclusive_run_news(void *context)
+{
+    struct rf_exclusive *exclusive = context;
+    (void)pthread_setname_np(pthread_self(), "rf-news"); /* cosmetic */
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    for (;;) {
+        if (deliver_news(exclusive)) {
+            continue;
+        }
+        if (exclusive->ends_news) {
+            break;
+        }
+        (void)pthread_cond_wait(&exclusive->has_news, &exclusive->mutex);
+    }
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    return NULL;
+}
+
+/* ---- cleanups ---- */
+
+struct task {
+    struct rf_list_link link;
+    struct rf_cleanup *cleanup;
+    uint64_t due_ns;
+};
+
+void rf_exclusive_clear(void *context, struct rf_cleanup *cleanup)
+{
+    struct rf_exclusive *exclusive = context;
+    const double share = rf_set_share(cleanup->keys.ranges);
+    if (cleanup->reason == RF_RESET_CONFLICT) {
+        rf_log(&exclusive->log, RF_LOG_WARN,
+               "keys_in_conflict reason=conflict share=%.4f message='keys may lack writes, because "
+               "another member may have served them too'",
+               share);
+    } else if (cleanup->reason != RF_RESET_NONE) {
+        rf_log(&exclusive->log, cleanup->reason == RF_RESET_NEW_GROUP ? RF_LOG_INFO : RF_LOG_WARN,
+               "keys_reset reason=%s share=%.4f message='keys start without their state'",
+               rf_reset_reason_name(cleanup->reason), share);
+    }
+    struct task *task = rf_calloc_waiting(sizeof(*task));
+    task->cleanup = cleanup;
+    rf_list_append(&exclusive->cleanups, &task->link);
+    (void)pthread_cond_signal(&exclusive->has_cleanups);
+}
+
+/* Returns whether it has succeeded. */
+static bool clean(const struct regfast_exclusive_options *options, const struct rf_cleanup *cleanup)
+{
+    bool has_failed = false;
+    const struct regfast_keys keys = {.keys = cleanup->keys, .has_failed = &has_failed};
+    void (*notify)(void *, const struct regfast_keys *, const char *) = options->reset;
+    bool must_drop = true;
+    if (cleanup->reason == RF_RESET_CONFLICT &&
+        (options->conflict != NULL || options->reset == NULL)) {
+        notify = options->conflict;
+        must_drop = options->pack == NULL; /* a cache is never the only copy */
+    }
+    if (must_drop) {
+        options->drop(options->context, &keys);
+    }
+    if (!has_failed && cleanup->reason != RF_RESET_NONE && notify != NULL) {
+        notify(options->context, &keys, rf_reset_reason_name(cleanup->reason));
+    }
+    return !has_failed;
+}
+
+/* It releases the mutex meanwhile. */
+static void run_task(struct rf_exclusive *exclusive, struct task *task)
+{
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    (void)pthread_mutex_lock(&exclusive->calling);
+    const bool is_done = clean(&exclusive->options, task->cleanup);
+    (void)pthread_mutex_unlock(&exclusive->calling);
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    if (is_done) {
+        rf_machine_cleared(&exclusive->machine, task->cleanup);
+        rf_exclusive_wake(exclusive);
+    } else {
+        rf_exclusive_warn(
+            exclusive, RF_WARN_CLEANUP_FAILED,
+            "cleanup_failed error='drop, reset or conflict has failed, so its keys wait'");
+        task->due_ns = rf_clock_ns() + CLEANUP_RETRY_MS * RF_MS;
+    }
+    if (is_done || exclusive->ends_cleanups) {
+        rf_list_remove(&exclusive->cleanups, &task->link);
+        free(task);
+    }
+}
+
+static struct task *earliest_task(const struct rf_exclusive *exclusive)
+{
+    struct task *earliest = NULL;
+    RF_LIST_EACH(task, &exclusive->cleanups, struct task, link) {
+        if (earliest == NULL || task->due_ns < earliest->due_ns) {
+            earliest = task;
+        }
+    }
+    return earliest;
+}
+
+void *rf_exclusive_run_cleanups(void *context)
+{
+    struct rf_exclusive *exclusive = context;
+    (void)pthread_setname_np(pthread_self(), "rf-cleanup"); /* cosmetic */
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    while (exclusive->cleanups.first != NULL || !exclusive->ends_cleanups) {
+        struct task *task = earliest_task(exclusive);
+        if (task != NULL && (task->due_ns <= rf_clock_ns() || exclusive->ends_cleanups)) {
+            run_task(exclusive, task);
+            continue;
+        }
+        const struct timespec end = rf_clock_timespec(task != NULL ? task->due_ns : UINT64_MAX);
+        (void)pthread_cond_timedwait(&exclusive->has_cleanups, &exclusive->mutex, &end);
+    }
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    return NULL;
+}

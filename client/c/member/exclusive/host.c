@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * host.c - what the machine acts through: see struct rf_machine_host.
+ */
+#include "client/c/member/exclusive/private.h"
+#include "core/base/text.h"
+
+static struct rf_gate *gate_of(void *context)
+{
+    return &((struct rf_exclusive *)context)->gate;
+}
+
+static void admit(void *context, struct rf_keys keys)
+{
+    rf_gate_admit(gate_of(context), keys);
+    rf_exclusive_notify_change(context);
+}
+
+static void delay(void *context, const struct rf_set *keys)
+{
+    rf_gate_delay(gate_of(context), keys);
+    rf_exclusive_notify_change(context);
+}
+
+static const struct rf_set *busy(void *context, struct rf_heap *heap)
+{
+    return rf_gate_busy(gate_of(context), heap);
+}
+
+static const struct rf_set *awaited(void *context, struct rf_heap *heap)
+{
+    return rf_gate_awaited(gate_of(context), heap);
+}
+
+static void track(void *context, const struct rf_set *keys)
+{
+    rf_gate_track(gate_of(context), keys);
+}
+
+static const struct rf_set *used(void *context, struct rf_heap *heap)
+{
+    return rf_gate_used(gate_of(context), heap);
+}
+
+static void note(void *context)
+{
+    rf_gate_note(gate_of(context));
+}
+
+static const struct rf_bitmap *noted(void *context, struct rf_heap *heap)
+{
+    return rf_gate_noted(gate_of(context), heap);
+}
+
+static const char *name_of(enum rf_keys_event event)
+{
+    switch (event) {
+    case RF_KEYS_SENT:
+        return "transfer_sent";
+    case RF_KEYS_RECEIVED:
+        return "transfer_received";
+    case RF_KEYS_KEPT_AS_SPARES:
+        return "transfer_in_doubt";
+    case RF_KEYS_GROUP_ENDED:
+        return "group_ended";
+    default:
+        return "transfer_failed";
+    }
+}
+
+static void log_event(void *context, enum rf_keys_event event, const struct rf_listed *peer,
+                      const struct rf_set *keys)
+{
+    struct rf_exclusive *exclusive = context;
+    if (peer == NULL) {
+        rf_log(&exclusive->log, RF_LOG_WARN, "%s share=%.4f message=\"%s\"", name_of(event),
+               rf_set_share(keys), rf_keys_event_text(event));
+        return;
+    }
+    /* Version 1 does not authenticate receivers, so its transfers are warnings. */
+    const bool is_ordinary =
+        (event == RF_KEYS_SENT || event == RF_KEYS_RECEIVED) && peer->version == RF_HANDOVER_V2;
+    rf_log(&exclusive->log, is_ordinary ? RF_LOG_INFO : RF_LOG_WARN,
+           "%s member=%s addr=%s handover_version=%d share=%.4f message=\"%s\"", name_of(event),
+           RF_QUOTED(peer->name.id), RF_QUOTED(peer->addr), (int)peer->version, rf_set_share(keys),
+           rf_keys_event_text(event));
+}
+
+static uint64_t read_clock(void *context)
+{
+    (void)context;
+    return rf_clock_wall_ns() / 1000;
+}
+
+const struct rf_machine_host rf_exclusive_host = {
+    .admit = admit,
+    .delay = delay,
+    .busy = busy,
+    .awaited = awaited,
+    .track = track,
+    .used = used,
+    .note = note,
+    .noted = noted,
+    .send = rf_exclusive_send,
+    .abort = rf_exclusive_abort,
+    .clear = rf_exclusive_clear,
+    .log = log_event,
+    .clock = read_clock,
+};
+
+void rf_exclusive_leave(struct rf_exclusive *exclusive)
+{
+    if (!exclusive->machine.has_left) {
+        exclusive->has_left_with_keys = rf_machine_transfers(&exclusive->machine, false).has_keys;
+        exclusive->has_lost_state = rf_machine_leave(&exclusive->machine);
+    }
+}

@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * receiver.c - takes in the messages that the application's server passes on.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/c/member/exclusive/private.h"
+#include "core/base/text.h"
+
+/* The messages that have not proved the secret yet share a budget of bytes. */
+enum {
+    UNPROVEN_BUDGET = 16 * 1024 * 1024,
+    UNPROVEN_COST_MIN = UNPROVEN_BUDGET / 64,
+};
+
+struct regfast_receiver {
+    struct rf_exclusive *exclusive;
+    struct rf_parser parser;
+    enum rf_reply reply; /* if the message ends as it should */
+    int code;            /* the first error */
+    bool is_proven;
+    bool is_complete;
+
+    /* The mutex guards these. */
+    struct rf_list_link link;
+    struct rf_abort_signal abort;
+    struct rf_arrival *arrival; /* NULL unless entries are being installed */
+    size_t cost;                /* in the budget */
+    uint64_t deadline_ns;
+};
+
+/* ---- limits; the caller holds the mutex ---- */
+
+static void set_cost(struct regfast_receiver *receiver, size_t cost)
+{
+    receiver->exclusive->unproven_cost -= receiver->cost;
+    receiver->exclusive->unproven_cost += cost;
+    receiver->cost = cost;
+}
+
+static void remove_receiver(struct regfast_receiver *receiver)
+{
+    set_cost(receiver, 0);
+    rf_list_set(&receiver->exclusive->receivers, &receiver->link, false);
+}
+
+/* It also evicts the oldest unproven messages, so that idle visitors cannot crowd out members. */
+void rf_exclusive_expire_receivers(struct rf_exclusive *exclusive)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    struct regfast_receiver *next =
+        RF_LIST_FIRST(&exclusive->receivers, struct regfast_receiver, link);
+    while (next != NULL) {
+        struct regfast_receiver *receiver = next;
+        next = RF_LIST_NEXT(receiver, struct regfast_receiver, link);
+        if (now_ns >= receiver->deadline_ns ||
+            (receiver->cost > 0 && exclusive->unproven_cost > UNPROVEN_BUDGET)) {
+            remove_receiver(receiver);
+            rf_abort_signal_raise(&receiver->abort);
+        }
+    }
+}
+
+static void charge(struct regfast_receiver *receiver, size_t size)
+{
+    set_cost(receiver, MAX(size, UNPROVEN_COST_MIN));
+    rf_exclusive_expire_receivers(receiver->exclusive);
+}
+
+/* Once the message is proven, the time limit runs only while the sender is awaited, because the
+ * application may be slow. */
+static void set_reading(struct regfast_receiver *receiver, bool is_reading)
+{
+    if (!receiver->is_proven) {
+        return;
+    }
+    const uint64_t now_ns = rf_clock_ns();
+    set_cost(receiver, 0);
+    receiver->deadline_ns =
+        is_reading ? now_ns + receiver->exclusive->machine.options.limit_ns : UINT64_MAX;
+    if (receiver->arrival != NULL) {
+        rf_arrival_reading(receiver->arrival, now_ns, is_reading);
+    }
+}
+
+/* ---- the parser's events; the caller holds the mutex ---- */
+
+/*
+ * Any thread may take the step in which the lifecycle leaves. So that must either have happened
+ * before a message is accepted, or wait for the machine's next report.
+ */
+static void begin(struct regfast_receiver *receiver)
+{
+    struct rf_exclusive *exclusive = receiver->exclusive;
+    struct rf_lifecycle *life = rf_runner_lock(exclusive->runner);
+    life->transfers.has_keys = life->transfers.is_trying = true;
+    const bool has_left = life->phase == RF_PHASE_LEFT;
+    (void)rf_machine_follow(&exclusive->machine, rf_clock_ns(), life);
+    rf_runner_unlock(exclusive->runner);
+    if (has_left) {
+        rf_exclusive_leave(exclusive);
+    }
+    receiver->reply = rf_machine_begin(&exclusive->machine, rf_clock_ns(), &receiver->parser.ticket,
+                                       &receiver->arrival);
+    rf_exclusive_wake(exclusive);
+}
+
+/* It releases the mutex meanwhile. */
+static void install(struct regfast_receiver *receiver, uint64_t position)
+{
+    struct rf_exclusive *exclusive = receiver->exclusive;
+    const struct rf_parser *parser = &receiver->parser;
+    int code = -ENOTSUP;
+    const char *error = "this member has no install function; give it one that discards the entry "
+                        "if that is intended";
+    if (exclusive->options.install != NULL) {
+        (void)pthread_mutex_unlock(&exclusive->mutex);
+        code = exclusive->options.install(exclusive->options.context, parser->key.data,
+                                          parser->key.size, parser->value.data, parser->value.size);
+        error = code != 0 ? regfast_strerror(code) : "";
+        (void)pthread_mutex_lock(&exclusive->mutex);
+    }
+    rf_machine_installed(&exclusive->machine, rf_clock_ns(), receiver->arrival, position,
+                         code == 0);
+    if (code != 0) {
+        char start[RF_QUOTE_SIZE] = "";
+        memcpy(start, parser->key.data, MIN(parser->key.size, sizeof(start) - 1));
+        rf_exclusive_warn(exclusive, RF_WARN_INSTALL_FAILED,
+                          "install_failed member=%s error='%s' key=%s",
+                          RF_QUOTED(parser->ticket.sender.id), error, RF_QUOTED(start));
+    }
+}
+
+/* It releases the mutex meanwhile, because `calling` precedes that. */
+static void take_entry(struct regfast_receiver *receiver)
+{
+    struct rf_exclusive *exclusive = receiver->exclusive;
+    const struct rf_parser *parser = &receiver->parser;
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    const uint64_t position =
+        rf_placement_hash(parser->ticket.keys.placement, parser->key.data, parser->key.size);
+    (void)pthread_mutex_lock(&exclusive->calling);
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    if (rf_arrival_wants(receiver->arrival, position)) {
+        install(receiver, position);
+    }
+    (void)pthread_mutex_unlock(&exclusive->calling);
+}
+
+static void end(struct regfast_receiver *receiver, bool has_end_mark)
+{
+    receiver->reply = rf_machine_end(&receiver->exclusive->machine, rf_clock_ns(),
+                                     receiver->arrival, has_end_mark);
+    receiver->arrival = NULL;
+    rf_exclusive_wake(receiver->exclusive);
+}
+
+static void continue_arrival(struct regfast_receiver *receiver, int event)
+{
+    struct rf_exclusive *exclusive = receiver->exclusive;
+    while (!rf_arrival_is_ready(receiver->arrival)) {
+        (void)pthread_cond_wait(&exclusive->has_stepped, &exclusive->mutex);
+    }
+    if (event == RF_PARSED_END) {
+        end(receiver, true);
+    } else if (event == RF_PARSED_OVERSIZED) {
+        rf_machine_skip(&exclusive->machine, receiver->arrival, receiver->parser.position);
+    } else if (!receiver->arrival->is_canceled) {
+        take_entry(receiver);
+    }
+}
+
+static int take_event(struct regfast_receiver *receiver, int event)
+{
+    if (atomic_load(&receiver->abort.is_raised)) {
+        return -ECANCELED;
+    }
+    receiver->is_proven = rf_parser_unproven_size(&receiver->parser) == 0;
+    set_reading(receiver, event == RF_PARSED_NOTHING);
+    if (event == RF_PARSED_VERSION_1) {
+        if (receiver->exclusive->options.refuse_version_1 != 0) {
+            return RF_EMALFORMED;
+        }
+        charge(receiver, receiver->parser.wanted_size);
+        return 0;
+    }
+    /* An offer or an answer counts only with its end mark. */
+    const bool has_entries = rf_ticket_has_entries(&receiver->parser.ticket);
+    if (event == (has_entries ? RF_PARSED_TICKET : RF_PARSED_END)) {
+        begin(receiver);
+    } else if (event != RF_PARSED_NOTHING && receiver->arrival != NULL) {
+        continue_arrival(receiver, event);
+    }
+    if (receiver->reply == RF_REPLY_INVALID) {
+        return RF_EMALFORMED;
+    }
+    receiver->is_complete |= event == RF_PARSED_END;
+    return 0;
+}
+
+/* Returns the reply to a message that has not been read up to its end mark. */
+static enum rf_reply refuse(struct regfast_receiver *receiver)
+{
+    if (receiver->code != RF_EDENIED && receiver->code != RF_EMALFORMED) {
+        return RF_REPLY_RETRY;
+    }
+    const bool is_denied = receiver->code == RF_EDENIED;
+    rf_machine_refused(&receiver->exclusive->machine);
+    rf_exclusive_warn(receiver->exclusive, RF_WARN_MESSAGE_REFUSED,
+                      "message_refused member=%s error='%s'",
+                      RF_QUOTED(receiver->parser.ticket.sender.id),
+                      is_denied ? "a wrong proof; give all members the same secret"
+                                : "it is malformed, or has another version or group");
+    return is_denied ? RF_REPLY_DENIED : RF_REPLY_INVALID;
+}
+
+/* ---- the public functions ---- */
+
+int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
+                              struct regfast_receiver **ret_receiver)
+{
+    struct regfast_receiver *receiver = malloc(sizeof(*receiver));
+    if (receiver == NULL) {
+        return -ENOMEM;
+    }
+    *receiver = (struct regfast_receiver){
+        .exclusive = exclusive,
+        .parser = {.secrets = {exclusive->options.secret, exclusive->options.second_secret}},
+    };
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    receiver->deadline_ns = rf_clock_ns() + exclusive->machine.options.limit_ns;
+    rf_list_append(&exclusive->receivers, &receiver->link);
+    charge(receiver, 0);
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    *ret_receiver = receiver;
+    return 0;
+}
+
+void regfast_receiver_on_abort(struct regfast_receiver *receiver, void (*on_abort)(void *context),
+                               void *context)
+{
+    if (receiver == NULL) {
+        return;
+    }
+    struct rf_exclusive *exclusive = receiver->exclusive;
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    rf_abort_signal_connect(&receiver->abort, on_abort, context);
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+}
+
+int regfast_receiver_is_proven(const struct regfast_receiver *receiver)
+{
+    return receiver != NULL && receiver->is_proven;
+}
+
+size_t regfast_receiver_nonblocking_size(const struct regfast_receiver *receiver)
+{
+    if (receiver == NULL || receiver->code < 0) {
+        return SIZE_MAX;
+    }
+    if (!receiver->is_proven) {
+        return rf_parser_unproven_size(&receiver->parser);
+    }
+    return rf_ticket_has_entries(&receiver->parser.ticket) ? 0 : SIZE_MAX;
+}
+
+int regfast_receiver_write(struct regfast_receiver *receiver, const void *data, size_t size)
+{
+    if (receiver == NULL || (data == NULL && size > 0)) {
+        return -EINVAL;
+    }
+    struct rf_exclusive *exclusive = receiver->exclusive;
+    struct rf_slice input = rf_slice(data, size);
+    for (bool has_more = size > 0; has_more && receiver->code == 0;) {
+        const int event = rf_parser_next(&receiver->parser, &input);
+        (void)pthread_mutex_lock(&exclusive->mutex);
+        receiver->code = event < 0 ? event : take_event(receiver, event);
+        (void)pthread_mutex_unlock(&exclusive->mutex);
+        has_more = event != RF_PARSED_NOTHING;
+    }
+    return receiver->code;
+}
+
+int regfast_receiver_finish(struct regfast_receiver *receiver, const char **ret_reply)
+{
+    if (receiver == NULL || ret_reply == NULL) {
+        return -EINVAL;
+    }
+    struct rf_exclusive *exclusive = receiver->exclusive;
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    remove_receiver(receiver);
+    if (receiver->arrival != NULL) {
+        end(receiver, false);
+    }
+    const enum rf_reply reply = receiver->is_complete ? receiver->reply : refuse(receiver);
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    rf_parser_fini(&receiver->parser);
+    free(receiver);
+    *ret_reply = rf_reply_word(reply);
+    return rf_reply_http_status(reply);
+}

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/c/member/exclusive/rules/frames.h"
+
+#include <errno.h>
+#include <openssl/crypto.h>
+#include <openssl/hmac.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "core/base/thread.h"
+#include "core/encoding/bytes.h"
+
+int rf_mac_compute(struct rf_slice key, struct rf_slice data, uint8_t ret_mac[RF_MAC_SIZE])
+{
+    rf_fork_block();
+    const uint8_t *mac =
+        HMAC(EVP_sha256(), key.data, (int)key.size, data.data, data.size, ret_mac, NULL);
+    rf_fork_unblock();
+    return mac != NULL ? 0 : -ENOMEM;
+}
+
+int rf_mac_check(struct rf_slice key, struct rf_slice data)
+{
+    uint8_t mac[RF_MAC_SIZE];
+    if (rf_mac_compute(key, data, mac) < 0) {
+        return -ENOMEM;
+    }
+    return CRYPTO_memcmp(mac, data.data + data.size, sizeof(mac)) == 0 ? 0 : RF_EDENIED;
+}
+
+int rf_frame_key(const char *secret, uint8_t ret_key[RF_MAC_SIZE])
+{
+    return rf_mac_compute(rf_slice_text(secret), rf_slice_text("regfast handover 2"), ret_key);
+}
+
+int rf_frame_seal(const uint8_t key[RF_MAC_SIZE], uint8_t *prefix, size_t size)
+{
+    rf_store_le32(prefix + RF_MAC_SIZE, (uint32_t)size);
+    const struct rf_slice covered = rf_slice(prefix, RF_FRAME_PREFIX_SIZE + size);
+    return rf_mac_compute(rf_slice(key, RF_MAC_SIZE), covered, prefix + covered.size);
+}
+
+int rf_collect(struct rf_collector *part, size_t size, struct rf_slice *input)
+{
+    if (part->size >= size || input->size == 0) {
+        return part->size >= size;
+    }
+    const size_t added_size = MIN(input->size, size - part->size);
+    if (part->size + added_size > part->capacity) {
+        const size_t capacity = MIN(2 * (part->size + added_size), size);
+        uint8_t *bytes = realloc(part->bytes, capacity);
+        if (bytes == NULL) {
+            return -ENOMEM;
+        }
+        part->bytes = bytes;
+        part->capacity = capacity;
+    }
+    memcpy(part->bytes + part->size, input->data, added_size);
+    part->size += added_size;
+    *input = rf_slice_after(*input, added_size);
+    return part->size == size;
+}
+
+/* The first frame decides which secret the message has. */
+static int check_frame(struct rf_frame_reader *reader, const char *const secrets[2])
+{
+    const struct rf_slice key = rf_slice(reader->key, RF_MAC_SIZE);
+    const struct rf_slice covered = rf_slice(reader->frame.bytes, reader->frame.size - RF_MAC_SIZE);
+    if (reader->has_key) {
+        return rf_mac_check(key, covered);
+    }
+    int code = RF_EDENIED;
+    for (size_t i = 0; i < 2 && secrets[i] != NULL && code == RF_EDENIED; i++) {
+        code = rf_frame_key(secrets[i], reader->key) < 0 ? -ENOMEM : rf_mac_check(key, covered);
+    }
+    reader->has_key = code == 0;
+    return code;
+}
+
+int rf_frame_read(struct rf_frame_reader *reader, const char *const secrets[2],
+                  struct rf_slice *input)
+{
+    struct rf_collector *frame = &reader->frame;
+    struct rf_slice previous = rf_slice(reader->mac, RF_MAC_SIZE);
+    int code;
+    if ((code = rf_collect(frame, RF_MAC_SIZE, &previous)) <= 0 ||
+        (code = rf_collect(frame, RF_FRAME_PREFIX_SIZE, input)) <= 0) {
+        return code;
+    }
+    const size_t size = rf_load_le32(frame->bytes + RF_MAC_SIZE);
+    if (size == 0 || size > (reader->has_key ? RF_FRAME_DATA_SIZE_MAX : RF_FIRST_FRAME_SIZE_MAX)) {
+        return RF_EMALFORMED;
+    }
+    reader->data_size = size;
+    if ((code = rf_collect(frame, RF_FRAME_PREFIX_SIZE + size + RF_MAC_SIZE, input)) <= 0 ||
+        (code = check_frame(reader, secrets)) < 0) {
+        return code;
+    }
+    reader->data = rf_slice(frame->bytes + RF_FRAME_PREFIX_SIZE, size);
+    memcpy(reader->mac, reader->data.data + size, RF_MAC_SIZE);
+    frame->size = reader->data_size = 0;
+    return 1;
+}
+
+size_t rf_frame_missing_size(const struct rf_frame_reader *reader)
+{
+    const size_t size = RF_FRAME_PREFIX_SIZE + reader->data_size + RF_MAC_SIZE;
+    return size - MAX(reader->frame.size, RF_MAC_SIZE);
+}

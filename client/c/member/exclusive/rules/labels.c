@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/c/member/exclusive/rules/labels.h"
+
+#include <sys/param.h>
+
+bool rf_label_beats(struct rf_label label, struct rf_label other)
+{
+    if (label.born != other.born) {
+        return label.born > other.born;
+    }
+    if (label.cut != other.cut) {
+        return label.cut > other.cut;
+    }
+    return label.is_held && !other.is_held;
+}
+
+bool rf_label_is_part_of(struct rf_label loser, struct rf_label winner)
+{
+    return loser.born == 0 || (loser.born == winner.born && loser.cut != RF_CUT_INFINITE);
+}
+
+bool rf_label_is_held(struct rf_label label)
+{
+    return label.is_held;
+}
+
+bool rf_label_is_unused(struct rf_label label)
+{
+    return label.is_held && label.cut != RF_CUT_INFINITE;
+}
+
+static bool continues(const struct rf_span *previous, struct rf_span span)
+{
+    return previous->range.last + 1 == span.range.first &&
+           previous->label.born == span.label.born && previous->label.cut == span.label.cut &&
+           previous->label.is_held == span.label.is_held;
+}
+
+void rf_labels_add(struct rf_labels_builder *builder, struct rf_span span)
+{
+    const size_t count = rf_labels_count(builder->labels);
+    if (count > 0 && continues(&builder->labels->spans[count - 1], span)) {
+        builder->labels->spans[count - 1].range.last = span.range.last;
+        return;
+    }
+    if (builder->labels == NULL || count == builder->capacity) {
+        builder->capacity = 2 * count + 4;
+        builder->labels = rf_realloc_waiting(builder->labels, sizeof(struct rf_labels) +
+                                                                  builder->capacity * sizeof(span));
+    }
+    builder->labels->spans[count] = span;
+    builder->labels->count = count + 1;
+}
+
+const struct rf_labels *rf_labels_finish(struct rf_labels_builder *builder, struct rf_heap *heap)
+{
+    rf_heap_add(heap, builder->labels);
+    return builder->labels;
+}
+
+const struct rf_labels *rf_label_all(const struct rf_set *keys, struct rf_label label)
+{
+    if (keys == NULL) {
+        return NULL;
+    }
+    struct rf_labels_builder result = {0};
+    for (size_t i = 0; i < keys->count; i++) {
+        rf_labels_add(&result, (struct rf_span){keys->ranges[i], label});
+    }
+    return rf_labels_finish(&result, keys->header.heap);
+}
+
+const struct rf_labels *rf_labels_copy(struct rf_heap *heap, const struct rf_labels *labels)
+{
+    struct rf_labels_builder result = {0};
+    for (size_t i = 0; i < rf_labels_count(labels); i++) {
+        rf_labels_add(&result, labels->spans[i]);
+    }
+    return rf_labels_finish(&result, heap);
+}
+
+const struct rf_set *rf_labels_where(const struct rf_labels *labels,
+                                     bool (*matches)(struct rf_label))
+{
+    if (labels == NULL) {
+        return NULL;
+    }
+    struct rf_set_builder keys = {0};
+    for (size_t i = 0; i < labels->count; i++) {
+        if (matches == NULL || matches(labels->spans[i].label)) {
+            rf_set_add(&keys, labels->spans[i].range);
+        }
+    }
+    return rf_set_finish(&keys, labels->header.heap);
+}
+
+const struct rf_set *rf_labels_keys(const struct rf_labels *labels)
+{
+    return rf_labels_where(labels, NULL);
+}
+
+bool rf_labels_next_overlap(const struct rf_labels *own, const struct rf_labels *other,
+                            struct rf_overlap *overlap)
+{
+    while (overlap->own_at < rf_labels_count(own) && overlap->other_at < rf_labels_count(other)) {
+        const struct rf_span *a = &own->spans[overlap->own_at];
+        const struct rf_span *b = &other->spans[overlap->other_at];
+        if (a->range.last <= b->range.last) {
+            overlap->own_at++;
+        } else {
+            overlap->other_at++;
+        }
+        overlap->range.first = MAX(a->range.first, b->range.first);
+        overlap->range.last = MIN(a->range.last, b->range.last);
+        if (overlap->range.first <= overlap->range.last) {
+            overlap->own = a->label;
+            overlap->other = b->label;
+            return true;
+        }
+    }
+    return false;
+}
+
+const struct rf_labels *rf_labels_within(const struct rf_labels *labels, const struct rf_set *keys)
+{
+    if (labels == NULL) {
+        return NULL;
+    }
+    const struct rf_labels *mask = rf_label_all(keys, (struct rf_label){0});
+    struct rf_labels_builder result = {0};
+    for (struct rf_overlap overlap = {0}; rf_labels_next_overlap(labels, mask, &overlap);) {
+        rf_labels_add(&result, (struct rf_span){overlap.range, overlap.own});
+    }
+    return rf_labels_finish(&result, labels->header.heap);
+}
+
+const struct rf_labels *rf_labels_without(const struct rf_labels *labels, const struct rf_set *keys)
+{
+    if (keys == NULL) {
+        return labels;
+    }
+    return rf_labels_within(labels, rf_set_minus(rf_set_all(keys->header.heap), keys));
+}
+
+const struct rf_labels *rf_labels_with(const struct rf_labels *labels,
+                                       const struct rf_labels *other)
+{
+    const struct rf_labels *rest = rf_labels_without(labels, rf_labels_keys(other));
+    if (rest == NULL || other == NULL) {
+        return rest != NULL ? rest : other;
+    }
+    struct rf_labels_builder result = {0};
+    for (size_t i = 0, j = 0; i < rest->count || j < other->count;) {
+        if (j == other->count ||
+            (i < rest->count && rest->spans[i].range.first < other->spans[j].range.first)) {
+            rf_labels_add(&result, rest->spans[i++]);
+        } else {
+            rf_labels_add(&result, other->spans[j++]);
+        }
+    }
+    return rf_labels_finish(&result, rest->header.heap);
+}

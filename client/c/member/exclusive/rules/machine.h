@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * machine.h - the rules of docs/reference/exclusive-handover.md.
+ *
+ * A machine is one member. It has no sockets, clocks or threads: its caller reports events, one at
+ * a time, and takes a step after them. The machine acts through a struct rf_machine_host.
+ *
+ * The files and names follow client/go/internal/exclusive, so that a change can be carried over.
+ * Functions that would make the files depend on each other in a cycle are in common.c or machine.c.
+ */
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_MACHINE_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_MACHINE_H
+
+#include "client/c/member/exclusive/rules/state.h"
+#include "client/c/member/lifecycle/lifecycle.h"
+
+/* The machine holds nothing at first, and must not move. */
+void rf_machine_init(struct rf_machine *machine, const struct rf_machine_options *options,
+                     const struct rf_machine_host *host, void *context);
+
+/* It also frees the messages, cleanups and arrivals that have not ended. */
+void rf_machine_fini(struct rf_machine *machine);
+
+/* Applies the rules, and returns the time at which it is due again. It sweeps the heap. */
+uint64_t rf_machine_step(struct rf_machine *machine, uint64_t now_ns);
+
+/* ---- events ---- */
+
+/* Reports what the watch shows, once it has a copy. The view's members and rings must stay valid
+ * until the next call has returned. */
+void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
+                        const struct rf_group_view *view);
+
+/* Reports that a registry cannot tell yet whether the group has members. */
+void rf_machine_expect_returns(struct rf_machine *machine);
+
+/* Reports whether the application is healthy, and whether the member has given up its weight to
+ * leave. Returns whether that is news, for which a step is due. */
+bool rf_machine_follow(struct rf_machine *machine, uint64_t now_ns,
+                       const struct rf_lifecycle *life);
+
+/* Reports the end of a cleanup, and frees it. */
+void rf_machine_cleared(struct rf_machine *machine, struct rf_cleanup *cleanup);
+
+/* Ends the member. It admits no request, and takes no message from now on. Returns whether state
+ * was lost, other than by the end of the group. */
+bool rf_machine_leave(struct rf_machine *machine);
+
+/* ---- sending ---- */
+
+/* The result of the application's pack function. */
+struct rf_packing {
+    bool has_failed;
+    bool has_entries;
+    const struct rf_set *oversized; /* the keys that have been marked, up to RF_FAILED_KEYS_MAX */
+};
+
+/* Returns whether a message with entries may get its end mark. Without one, the member knows that
+ * the receiver has taken nothing. */
+bool rf_machine_packed(struct rf_machine *machine, const struct rf_outgoing *message,
+                       struct rf_packing result);
+
+/* Reports the end of a message, and frees it. */
+void rf_machine_replied(struct rf_machine *machine, uint64_t now_ns, struct rf_outgoing *message,
+                        enum rf_reply reply);
+
+/* ---- receiving ---- */
+
+/* Takes a copy of an authentic ticket; that of an offer or an answer only after its end mark.
+ * Returns the reply, unless it sets *ret_arrival. The caller must then call rf_machine_end. */
+enum rf_reply rf_machine_begin(struct rf_machine *machine, uint64_t now_ns,
+                               const struct rf_ticket *ticket, struct rf_arrival **ret_arrival);
+
+/* Whether the old entries are gone. Wait for that before an entry or the end mark. */
+bool rf_arrival_is_ready(const struct rf_arrival *arrival);
+
+/* Whether an entry should be installed. No cleanup may start between the two. */
+bool rf_arrival_wants(const struct rf_arrival *arrival, uint64_t position);
+
+/* Reports the result for a wanted entry. */
+void rf_machine_installed(struct rf_machine *machine, uint64_t now_ns, struct rf_arrival *arrival,
+                          uint64_t position, bool is_stored);
+
+/* Reports the mark of an oversized entry. */
+void rf_machine_skip(struct rf_machine *machine, struct rf_arrival *arrival, uint64_t position);
+
+/* Reports that the host begins or ceases to wait for the next bytes. */
+void rf_arrival_reading(struct rf_arrival *arrival, uint64_t now_ns, bool is_reading);
+
+/* Returns the reply. The caller must not use the arrival afterwards. */
+enum rf_reply rf_machine_end(struct rf_machine *machine, uint64_t now_ns,
+                             struct rf_arrival *arrival, bool has_end_mark);
+
+/* Counts a message that got the reply "denied" or "invalid". */
+void rf_machine_refused(struct rf_machine *machine);
+
+/* ---- questions ---- */
+
+/* Returns 0 from when the member has founded its group or has served all its keys, until it has
+ * left. Errors: REGFAST_ENOTREADY. */
+int rf_machine_ready(const struct rf_machine *machine, struct rf_error *err);
+
+/* Answers the member's lifecycle. Checking the copies walks the whole next ring, so that is done
+ * only while the member announces a weight. */
+struct rf_lifecycle_transfers rf_machine_transfers(struct rf_machine *machine, bool is_announcing);
+
+/* Whether the member serves exactly the keys that it owns, and no others are on their way. */
+bool rf_machine_is_settled(const struct rf_machine *machine);
+
+/* The share of all keys that it has still to hand over. */
+double rf_machine_pending_share(const struct rf_machine *machine);
+
+/* Returns `text`, which is empty without a problem. */
+const char *rf_problem_format(const struct rf_problem *problem,
+                              char text[RF_HANDOVER_PROBLEM_SIZE]);
+const char *rf_keys_event_text(enum rf_keys_event event);
+const char *rf_reset_reason_name(enum rf_reset_reason reason);
+
+#endif

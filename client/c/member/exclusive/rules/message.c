@@ -1,0 +1,329 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/c/member/exclusive/rules/message.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/c/regfast.h"
+#include "core/encoding/bytes.h"
+
+enum {
+    MAGIC = 0x32484652, /* "RFH2", which version 1 refuses as the size of a ticket */
+    TICKET_V1_SIZE_MAX = 8 * 1024 * 1024,
+    BODY_SIZE_MAX = 32 * 1024 * 1024,
+    HEAD_SIZE = 8, /* of an entry or a mark */
+};
+
+/* These stand in place of the size of a key. */
+#define END_MARK UINT32_MAX
+#define OVERSIZED_MARK (UINT32_MAX - 1)
+
+static const struct {
+    const char *word;
+    int http_status;
+} replies[] = {
+    [RF_REPLY_OK] = {"ok", 200},           [RF_REPLY_RETRY] = {"retry", 503},
+    [RF_REPLY_GONE] = {"gone", 410},       [RF_REPLY_DENIED] = {"denied", 403},
+    [RF_REPLY_INVALID] = {"invalid", 400},
+};
+
+const char *rf_reply_word(enum rf_reply reply)
+{
+    return replies[reply].word;
+}
+
+int rf_reply_http_status(enum rf_reply reply)
+{
+    return replies[reply].http_status;
+}
+
+enum rf_reply rf_reply_parse(const char *text)
+{
+    for (enum rf_reply reply = RF_REPLY_OK; reply <= RF_REPLY_INVALID; reply++) {
+        if (strcmp(text, replies[reply].word) == 0) {
+            return reply;
+        }
+    }
+    return RF_REPLY_NONE;
+}
+
+/* ---- writing ---- */
+
+static int seal_frame(struct rf_message_writer *writer)
+{
+    uint8_t *prefix = writer->buffer + writer->data_at - RF_FRAME_PREFIX_SIZE;
+    writer->code = rf_frame_seal(writer->key, prefix, writer->end_at - writer->data_at);
+    writer->end_at += RF_MAC_SIZE;
+    return writer->code;
+}
+
+int rf_message_flush(struct rf_message_writer *writer)
+{
+    if (writer->code < 0 || writer->end_at == writer->data_at ||
+        (writer->has_frames && seal_frame(writer) < 0)) {
+        return writer->code;
+    }
+    const int code = writer->write(writer->context, writer->buffer + writer->piece_at,
+                                   writer->end_at - writer->piece_at);
+    writer->code = code > 0 ? -EIO : code;
+    if (writer->has_frames) {
+        memmove(writer->buffer, writer->buffer + writer->end_at - RF_MAC_SIZE, RF_MAC_SIZE);
+        writer->piece_at = RF_MAC_SIZE;
+        writer->data_at = RF_FRAME_PREFIX_SIZE;
+    }
+    writer->end_at = writer->data_at;
+    return writer->code;
+}
+
+static void append(struct rf_message_writer *writer, struct rf_slice bytes)
+{
+    while (bytes.size > 0 && writer->code == 0) {
+        const size_t room = sizeof(writer->buffer) - RF_MAC_SIZE - writer->end_at;
+        const size_t size = MIN(bytes.size, room);
+        memcpy(writer->buffer + writer->end_at, bytes.data, size);
+        writer->end_at += size;
+        bytes = rf_slice_after(bytes, size);
+        if (size == room) {
+            (void)rf_message_flush(writer); /* an error is kept */
+        }
+    }
+}
+
+static void append_number(struct rf_message_writer *writer, uint64_t number, size_t size)
+{
+    uint8_t bytes[8];
+    rf_store_le64(bytes, number);
+    append(writer, rf_slice(bytes, size));
+}
+
+static void write_ticket_v1(struct rf_message_writer *writer, const struct rf_ticket *ticket,
+                            const char *secret, uint8_t *scratch)
+{
+    size_t size = rf_ticket_encode_header(ticket, scratch);
+    size += rf_ticket_encode_body(ticket, scratch + size);
+    /* Members of version 2 refuse this byte, so nobody can pass the message on to one of them. */
+    scratch[size++] = RF_HANDOVER_V2;
+    writer->code = rf_mac_compute(rf_slice_text(secret), rf_slice(scratch, size), scratch + size);
+    append_number(writer, size, 4);
+    append(writer, rf_slice(scratch, size + RF_MAC_SIZE));
+}
+
+static void write_ticket_v2(struct rf_message_writer *writer, const struct rf_ticket *ticket,
+                            const char *secret, uint8_t *scratch)
+{
+    memset(writer->buffer, 0, RF_MAC_SIZE);
+    writer->has_frames = true;
+    writer->data_at = writer->end_at = RF_FRAME_PREFIX_SIZE;
+    writer->end_at += rf_ticket_encode_header(ticket, writer->buffer + writer->data_at);
+    if ((writer->code = rf_frame_key(secret, writer->key)) < 0 || seal_frame(writer) < 0) {
+        return;
+    }
+    writer->piece_at = RF_MAC_SIZE - 4;
+    rf_store_le32(writer->buffer + writer->piece_at, MAGIC);
+    writer->end_at += 4; /* for the size of the second frame, which shares the piece */
+    writer->data_at = writer->end_at;
+    const size_t size = rf_ticket_encode_body(ticket, scratch);
+    append_number(writer, size, 4);
+    append(writer, rf_slice(scratch, size));
+}
+
+int rf_message_begin(struct rf_message_writer *writer, const struct rf_ticket *ticket,
+                     const char *secret, rf_piece_fn *write, void *context)
+{
+    memset(writer, 0, offsetof(struct rf_message_writer, buffer));
+    writer->write = write;
+    writer->context = context;
+    uint8_t *scratch = malloc(rf_ticket_encode_header(ticket, NULL) +
+                              rf_ticket_encode_body(ticket, NULL) + 1 + RF_MAC_SIZE);
+    if (scratch == NULL) {
+        writer->code = -ENOMEM;
+    } else if (ticket->version == RF_HANDOVER_V1) {
+        write_ticket_v1(writer, ticket, secret, scratch);
+    } else {
+        write_ticket_v2(writer, ticket, secret, scratch);
+    }
+    free(scratch);
+    return writer->code;
+}
+
+int rf_message_add(struct rf_message_writer *writer, struct rf_slice key, struct rf_slice value)
+{
+    writer->entries_count++;
+    append_number(writer, key.size, 4);
+    append_number(writer, value.size, 4);
+    append(writer, key);
+    append(writer, value);
+    return writer->code;
+}
+
+int rf_message_mark_oversized(struct rf_message_writer *writer, uint64_t position)
+{
+    writer->entries_count++;
+    append_number(writer, OVERSIZED_MARK, 4);
+    append_number(writer, sizeof(position), 4);
+    append_number(writer, position, sizeof(position));
+    return writer->code;
+}
+
+int rf_message_end(struct rf_message_writer *writer)
+{
+    append_number(writer, END_MARK, 4);
+    append_number(writer, writer->entries_count, 4);
+    return rf_message_flush(writer);
+}
+
+/* ---- parsing; each parse_ function interprets a part, and returns an event or an error ---- */
+
+static void expect(struct rf_parser *parser, int at, size_t size)
+{
+    parser->at = at;
+    parser->wanted_size = size;
+}
+
+static int parse_start(struct rf_parser *parser, size_t number)
+{
+    if (number == MAGIC) {
+        expect(parser, RF_AT_HEADER, 0);
+        return RF_PARSED_NOTHING;
+    }
+    expect(parser, RF_AT_TICKET_V1, number + RF_MAC_SIZE);
+    return number > TICKET_V1_SIZE_MAX ? RF_EMALFORMED : RF_PARSED_VERSION_1;
+}
+
+static int parse_ticket_v1(struct rf_parser *parser, struct rf_slice part)
+{
+    part.size -= RF_MAC_SIZE;
+    int code = RF_EDENIED;
+    for (size_t i = 0; i < 2 && parser->secrets[i] != NULL && code == RF_EDENIED; i++) {
+        code = rf_mac_check(rf_slice_text(parser->secrets[i]), part);
+    }
+    if (code < 0) {
+        return code;
+    }
+    if (!rf_ticket_decode_header(&parser->ticket, &part, RF_HANDOVER_V1) ||
+        !rf_ticket_decode_body(&parser->ticket, &part, &parser->heap) || part.size > 0) {
+        return RF_EMALFORMED;
+    }
+    expect(parser, RF_AT_HEAD, HEAD_SIZE);
+    return RF_PARSED_TICKET;
+}
+
+static int parse_header(struct rf_parser *parser)
+{
+    if (!rf_ticket_decode_header(&parser->ticket, &parser->frames.data, RF_HANDOVER_V2)) {
+        return RF_EMALFORMED;
+    }
+    parser->frames.data.size = 0; /* later versions may add fields */
+    expect(parser, RF_AT_BODY_SIZE, 4);
+    return RF_PARSED_NOTHING;
+}
+
+static int parse_head(struct rf_parser *parser, size_t key_size, size_t value_size)
+{
+    if (key_size == END_MARK && value_size == parser->entries_count) {
+        expect(parser, RF_AT_END, 0);
+        return RF_PARSED_END;
+    }
+    parser->entries_count++;
+    if (!rf_ticket_has_entries(&parser->ticket)) {
+        return RF_EMALFORMED;
+    }
+    if (key_size == OVERSIZED_MARK && value_size == sizeof(parser->position) &&
+        parser->ticket.version == RF_HANDOVER_V2) {
+        expect(parser, RF_AT_MARK, value_size);
+        return RF_PARSED_NOTHING;
+    }
+    if (key_size > REGFAST_KEY_SIZE_MAX || value_size > REGFAST_VALUE_SIZE_MAX) {
+        return RF_EMALFORMED;
+    }
+    parser->key.size = key_size;
+    expect(parser, RF_AT_ENTRY, key_size + value_size);
+    return RF_PARSED_NOTHING;
+}
+
+static int parse_part(struct rf_parser *parser, struct rf_slice part)
+{
+    switch (parser->at) {
+    case RF_AT_START:
+        return parse_start(parser, rf_load_le32(part.data));
+    case RF_AT_TICKET_V1:
+        return parse_ticket_v1(parser, part);
+    case RF_AT_HEADER:
+        return parse_header(parser);
+    case RF_AT_BODY_SIZE:
+        expect(parser, RF_AT_BODY, rf_load_le32(part.data));
+        return parser->wanted_size > BODY_SIZE_MAX ? RF_EMALFORMED : RF_PARSED_NOTHING;
+    case RF_AT_BODY:
+        expect(parser, RF_AT_HEAD, HEAD_SIZE);
+        return rf_ticket_decode_body(&parser->ticket, &part, &parser->heap) ? RF_PARSED_TICKET
+                                                                            : RF_EMALFORMED;
+    case RF_AT_HEAD:
+        return parse_head(parser, rf_load_le32(part.data), rf_load_le32(part.data + 4));
+    case RF_AT_MARK:
+        parser->position = rf_load_le64(part.data);
+        expect(parser, RF_AT_HEAD, HEAD_SIZE);
+        return RF_PARSED_OVERSIZED;
+    default:
+        parser->key.data = part.data;
+        parser->value = rf_slice_after(part, parser->key.size);
+        expect(parser, RF_AT_HEAD, HEAD_SIZE);
+        return RF_PARSED_ENTRY;
+    }
+}
+
+static size_t part_size(const struct rf_parser *parser)
+{
+    return parser->at == RF_AT_START ? 4 : parser->wanted_size;
+}
+
+/* Returns 1 when the next part is complete. */
+static int collect_part(struct rf_parser *parser, struct rf_slice *input)
+{
+    if (parser->at == RF_AT_HEADER) {
+        return rf_frame_read(&parser->frames, parser->secrets, input);
+    }
+    if (parser->ticket.version != RF_HANDOVER_V2) {
+        return rf_collect(&parser->part, part_size(parser), input);
+    }
+    for (;;) {
+        int code;
+        if ((code = rf_collect(&parser->part, part_size(parser), &parser->frames.data)) != 0 ||
+            (code = rf_frame_read(&parser->frames, parser->secrets, input)) <= 0) {
+            return code;
+        }
+    }
+}
+
+int rf_parser_next(struct rf_parser *parser, struct rf_slice *input)
+{
+    if (parser->at == RF_AT_END) {
+        return input->size + parser->frames.data.size > 0 ? RF_EMALFORMED : RF_PARSED_NOTHING;
+    }
+    int event = RF_PARSED_NOTHING;
+    while (event == RF_PARSED_NOTHING) {
+        const int code = collect_part(parser, input);
+        if (code <= 0) {
+            return code;
+        }
+        event = parse_part(parser, rf_slice(parser->part.bytes, parser->part.size));
+        parser->part.size = 0;
+    }
+    return event;
+}
+
+size_t rf_parser_unproven_size(const struct rf_parser *parser)
+{
+    if (parser->at == RF_AT_HEADER) {
+        return rf_frame_missing_size(&parser->frames);
+    }
+    return parser->at < RF_AT_HEADER ? part_size(parser) - parser->part.size : 0;
+}
+
+void rf_parser_fini(struct rf_parser *parser)
+{
+    free(parser->part.bytes);
+    free(parser->frames.frame.bytes);
+    explicit_bzero(parser->frames.key, sizeof(parser->frames.key));
+    rf_heap_sweep(&parser->heap);
+}

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * message.h - the messages between exclusive members: docs/reference/handover-messages.md.
+ */
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_MESSAGE_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_MESSAGE_H
+
+#include "client/c/member/exclusive/rules/frames.h"
+#include "client/c/member/exclusive/rules/ticket.h"
+
+enum { RF_MESSAGE_PIECE_SIZE = 64 * 1024 };
+
+enum rf_reply {
+    RF_REPLY_NONE,
+    RF_REPLY_OK,
+    RF_REPLY_RETRY,
+    RF_REPLY_GONE,
+    RF_REPLY_DENIED,
+    RF_REPLY_INVALID,
+};
+
+const char *rf_reply_word(enum rf_reply reply);
+int rf_reply_http_status(enum rf_reply reply);
+
+/* Returns RF_REPLY_NONE for any other text. */
+enum rf_reply rf_reply_parse(const char *text);
+
+/* Sends a piece of a message, and returns 0 or a negative code. */
+typedef int rf_piece_fn(void *context, const void *data, size_t size);
+
+/* Encodes one message. After an error it writes nothing more, so the message has no end mark. Its
+ * functions return the first error: the code of `write`, or -ENOMEM. The fields are private. */
+struct rf_message_writer {
+    rf_piece_fn *write;
+    void *context;
+    int code;
+    bool has_frames;
+    uint32_t entries_count;
+    uint8_t key[RF_MAC_SIZE];
+    size_t piece_at, data_at, end_at; /* in the buffer; `data_at` is that of the open frame */
+    uint8_t buffer[RF_MESSAGE_PIECE_SIZE];
+};
+
+/* Initializes the writer, and writes the ticket. */
+int rf_message_begin(struct rf_message_writer *writer, const struct rf_ticket *ticket,
+                     const char *secret, rf_piece_fn *write, void *context);
+
+/* The entry is within REGFAST_KEY_SIZE_MAX and REGFAST_VALUE_SIZE_MAX. */
+int rf_message_add(struct rf_message_writer *writer, struct rf_slice key, struct rf_slice value);
+
+/* Tells a receiver of version 2 to leave out the key at a position. */
+int rf_message_mark_oversized(struct rf_message_writer *writer, uint64_t position);
+int rf_message_flush(struct rf_message_writer *writer);
+
+/* Writes the end mark, and flushes. */
+int rf_message_end(struct rf_message_writer *writer);
+
+/* A parser for one message, which may arrive in any pieces. Set `secrets`, and zero the rest. */
+struct rf_parser {
+    const char *secrets[2]; /* a proof must match one of them; the second may be NULL */
+
+    /* Valid from the event that reports them: the ticket until rf_parser_fini, and the others until
+     * the next call. */
+    struct rf_ticket ticket;
+    struct rf_slice key;
+    struct rf_slice value;
+    uint64_t position;
+    size_t wanted_size; /* of the next part */
+
+    /* private */
+    enum {
+        RF_AT_START,
+        RF_AT_TICKET_V1,
+        RF_AT_HEADER,
+        RF_AT_BODY_SIZE,
+        RF_AT_BODY,
+        RF_AT_HEAD,
+        RF_AT_ENTRY,
+        RF_AT_MARK,
+        RF_AT_END,
+    } at;
+    struct rf_frame_reader frames;
+    struct rf_collector part;
+    uint32_t entries_count;
+    struct rf_heap heap;
+};
+
+enum rf_parser_event {
+    RF_PARSED_NOTHING,   /* the input is used up */
+    RF_PARSED_VERSION_1, /* a ticket of `wanted_size` bytes follows, with its proof at the end */
+    RF_PARSED_TICKET,    /* with a valid proof */
+    RF_PARSED_ENTRY,
+    RF_PARSED_OVERSIZED, /* the mark for `position` */
+    RF_PARSED_END,
+};
+
+/*
+ * Consumes `input` up to the next event, and returns that. Memory grows only with the bytes that
+ * have arrived, up to the size of one ticket, one frame and one entry.
+ * Errors, which are final: RF_EDENIED a wrong proof; RF_EMALFORMED; -ENOMEM.
+ */
+int rf_parser_next(struct rf_parser *parser, struct rf_slice *input);
+
+/* A number of further bytes that do not go beyond the first proof. It is 0 once that has been found
+ * valid, and the ticket's header is known. Do not call it after an error. */
+size_t rf_parser_unproven_size(const struct rf_parser *parser);
+
+void rf_parser_fini(struct rf_parser *parser);
+
+#endif

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * set.h - immutable sets of key positions. NULL is the empty set, and no other set is empty.
+ *
+ * A result belongs to the heap of the operands, and may be one of them. See heap.h.
+ */
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_SET_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_SET_H
+
+#include "client/c/member/exclusive/rules/heap.h"
+#include "core/placement/placement.h"
+
+enum { RF_BITMAP_SIZE = 8192 };
+
+/* Both ends are included. */
+struct rf_range {
+    uint64_t first;
+    uint64_t last;
+};
+
+struct rf_set {
+    struct rf_heap_header header;
+    size_t count;
+    struct rf_range ranges[]; /* ascending; they neither overlap nor touch */
+};
+
+static inline size_t rf_set_count(const struct rf_set *set)
+{
+    return set != NULL ? set->count : 0;
+}
+
+/* It starts zeroed, and must be finished. */
+struct rf_set_builder {
+    struct rf_set *set;
+    size_t capacity;
+};
+
+/* Appends a range that starts no earlier than the last one. */
+void rf_set_add(struct rf_set_builder *builder, struct rf_range range);
+const struct rf_set *rf_set_finish(struct rf_set_builder *builder, struct rf_heap *heap);
+
+const struct rf_set *rf_set_all(struct rf_heap *heap);
+const struct rf_set *rf_set_copy(struct rf_heap *heap, const struct rf_set *set);
+
+/* Sorts the positions, which may repeat. */
+const struct rf_set *rf_set_of(struct rf_heap *heap, uint64_t *positions, size_t count);
+
+const struct rf_set *rf_set_union(const struct rf_set *a, const struct rf_set *b);
+const struct rf_set *rf_set_intersect(const struct rf_set *a, const struct rf_set *b);
+const struct rf_set *rf_set_minus(const struct rf_set *a, const struct rf_set *b);
+
+/* The lowest positions, up to a share of all that is below 1. It has at least one, if `set` has. */
+const struct rf_set *rf_set_prefix(const struct rf_set *set, double share);
+
+/* These do not allocate. */
+bool rf_set_contains(const struct rf_set *set, uint64_t position);
+bool rf_set_overlaps(const struct rf_set *a, const struct rf_set *b);
+bool rf_set_covers(const struct rf_set *set, const struct rf_set *part);
+bool rf_set_equal(const struct rf_set *a, const struct rf_set *b);
+double rf_set_share(const struct rf_set *set);
+
+/* Marks the keys that requests may have changed since a first copy. Many keys share a bit. */
+struct rf_bitmap {
+    struct rf_heap_header header;
+    uint8_t bytes[RF_BITMAP_SIZE];
+};
+
+const struct rf_bitmap *rf_bitmap_new(struct rf_heap *heap, const uint8_t bytes[RF_BITMAP_SIZE]);
+
+static inline void rf_bitmap_set(uint8_t bytes[RF_BITMAP_SIZE], uint64_t position)
+{
+    const uint16_t bit = (uint16_t)(position >> 32);
+    bytes[bit / 8] |= (uint8_t)(1u << bit % 8);
+}
+
+/* Selects the keys that have these positions in a placement. */
+struct rf_keys {
+    enum rf_placement placement;
+    const struct rf_set *ranges;
+    const struct rf_bitmap *changed; /* if it is not NULL, a key's bit must be set too */
+};
+
+bool rf_keys_have(const struct rf_keys *keys, uint64_t position);
+
+#endif

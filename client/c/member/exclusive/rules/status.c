@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * status.c - tells the lifecycle, the application and the operator how the handover is doing.
+ */
+#include <math.h>
+#include <stdio.h>
+
+#include "client/c/member/exclusive/rules/private.h"
+#include "client/c/regfast.h"
+
+static const char *const events[] = {
+    [RF_KEYS_NO_EVENT] = "",
+    [RF_KEYS_SENT] = "keys have been handed over",
+    [RF_KEYS_RECEIVED] = "keys have been received",
+    [RF_KEYS_KEPT_AS_SPARES] = "a transfer has no outcome, so its entries are kept but not served",
+    [RF_KEYS_GROUP_ENDED] =
+        "no other member remains in the group, so the state of this member's keys ends with it",
+    [RF_KEYS_LOST_TO_PLAIN_MEMBER] =
+        "keys were dropped for their new owner, because it has no exclusive handover",
+    [RF_KEYS_LOST_TO_VERSION_1] = "keys were dropped after a transfer without an outcome, because "
+                                  "their owner runs regfast 0.2",
+    [RF_KEYS_LOST_TO_PLACEMENT] = "keys were dropped, because the placement has changed",
+    [RF_KEYS_LOST_BY_LEAVING] =
+        "the member has left without handing over all keys, so they will be reset",
+};
+
+/* Each is a word, and a sentence with the remedy. PEER stands for the other member's id. */
+static const char *const causes[] = {
+    [RF_CAUSE_NONE] = "",
+    [RF_CAUSE_UNREACHABLE] = "unreachable: messages do not reach PEER; check the firewall, and its "
+                             "address, TLS and handover path, or drain it",
+    [RF_CAUSE_WRONG_SECRET] =
+        "denied: PEER does not accept this member's secret; give all members the same one",
+    [RF_CAUSE_UNANSWERED] = "unanswered: PEER cannot reach this member; check the firewall, and "
+                            "this member's address, secret, TLS and handover path",
+    [RF_CAUSE_DECLINED] =
+        "declined: PEER does not accept its keys yet; check that both members reach the registries",
+    [RF_CAUSE_REJECTED] =
+        "rejected: PEER does not take some keys; see its log, and repair or drain it",
+    [RF_CAUSE_INTERRUPTED] = "interrupted: messages with entries break off between this member and "
+                             "PEER; see both logs, and check limits on a request's size and time",
+    [RF_CAUSE_INSTALL_FAILS] = "install: this member cannot install entries from PEER; see its "
+                               "log, and deploy a version that reads their format",
+    [RF_CAUSE_PACK_FAILS] = "pack: this member cannot pack the entries for PEER; see its log, and "
+                            "undo the move or pin the key to this member",
+    [RF_CAUSE_OVERSIZED] = "oversized: an entry for PEER exceeds 16 MiB; undo the move or pin its "
+                           "key to this member, and split the value",
+    [RF_CAUSE_KEYS_ARE_BUSY] =
+        "busy: keys for PEER wait for requests that do not end; end those, or undo the move",
+    [RF_CAUSE_BLOCKED] = "blocked: the application's install, drop, reset or conflict function "
+                         "hangs or keeps failing; see this member's log",
+    [RF_CAUSE_OLD_VERSION] = "version: PEER runs regfast 0.2, and this member refuses version 1 of "
+                             "the handover; upgrade it, or allow version 1",
+    [RF_CAUSE_LOST] = "lost: ",
+};
+
+const char *rf_keys_event_text(enum rf_keys_event event)
+{
+    return events[event];
+}
+
+const char *rf_reset_reason_name(enum rf_reset_reason reason)
+{
+    static const char *const names[] = {
+        [RF_RESET_NONE] = "",
+        [RF_RESET_NEW_GROUP] = "new_group",
+        [RF_RESET_CRASH] = "crash",
+        [RF_RESET_TIMEOUT] = "timeout",
+        [RF_RESET_CONFLICT] = "conflict",
+        [RF_RESET_NOT_EXCLUSIVE] = "not_exclusive",
+        [RF_RESET_PLACEMENT] = "placement",
+    };
+    return names[reason];
+}
+
+const char *rf_problem_format(const struct rf_problem *problem, char text[RF_HANDOVER_PROBLEM_SIZE])
+{
+    const char *cause = causes[problem->cause];
+    const char *peer = strstr(cause, "PEER");
+    if (peer == NULL) {
+        (void)snprintf(text, RF_HANDOVER_PROBLEM_SIZE, "%s%s", cause, events[problem->loss]);
+    } else {
+        (void)snprintf(text, RF_HANDOVER_PROBLEM_SIZE, "%.*s%s%s", (int)(peer - cause), cause,
+                       problem->peer, peer + strlen("PEER"));
+    }
+    return text;
+}
+
+void rf_machine_refused(struct rf_machine *machine)
+{
+    machine->stats.refused++;
+    machine->stats.messages_failed++;
+}
+
+void rf_machine_note_installation(struct rf_machine *machine, const struct rf_arrival *arrival)
+{
+    if (!arrival->has_install_error) {
+        return;
+    }
+    machine->stats.messages_failed++;
+    machine->install_error_ns = machine->now_ns;
+    if (machine->install_problem.cause == RF_CAUSE_NONE) {
+        machine->install_problem = rf_problem_with(RF_CAUSE_INSTALL_FAILS, arrival->sender);
+    }
+    if (arrival->kind == RF_MESSAGE_SAMPLE) {
+        machine->turn_pause_ns = MIN(machine->turn_pause_ns + machine->window_ns,
+                                     RF_GIVE_UP_LIMITS * machine->options.limit_ns);
+        machine->turn_end_ns = machine->now_ns + machine->turn_pause_ns;
+    }
+}
+
+static enum rf_cause why_stuck(const struct rf_machine *machine, const struct rf_counterpart *peer)
+{
+    const struct rf_outbound *out = &peer->out;
+    if (out->keys == NULL && !out->transfer.is_open && !rf_question_is_open(&out->question)) {
+        return RF_CAUSE_NONE;
+    }
+    if (machine->now_ns >= out->silent_since_ns + machine->window_ns) {
+        return rf_outbound_why_silent(out);
+    }
+    if (machine->now_ns < out->stuck_since_ns + machine->window_ns) {
+        return RF_CAUSE_NONE;
+    }
+    if (peer->member.version == RF_HANDOVER_V1 && machine->options.refuses_version_1) {
+        return RF_CAUSE_OLD_VERSION;
+    }
+    if (out->obstacle != RF_CAUSE_NONE || out->transfer.is_open || out->is_gathering) {
+        return out->obstacle;
+    }
+    if (!out->is_accepted) {
+        return RF_CAUSE_DECLINED;
+    }
+    return rf_set_covers(out->stopped, out->keys) ? RF_CAUSE_KEYS_ARE_BUSY : RF_CAUSE_NONE;
+}
+
+static bool is_blocked(const struct rf_machine *machine)
+{
+    RF_LIST_EACH(cleanup, &machine->cleanups, struct rf_cleanup, link) {
+        if (cleanup->is_started &&
+            machine->now_ns > cleanup->started_ns + machine->options.limit_ns) {
+            return true;
+        }
+    }
+    RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
+        if (!arrival->is_complete && !arrival->is_reading &&
+            machine->now_ns > arrival->progress_ns + machine->options.limit_ns) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct rf_problem find_problem(const struct rf_machine *machine)
+{
+    if (machine->loss != RF_KEYS_NO_EVENT) {
+        return (struct rf_problem){.cause = RF_CAUSE_LOST, .loss = machine->loss};
+    }
+    if (is_blocked(machine)) {
+        return (struct rf_problem){.cause = RF_CAUSE_BLOCKED};
+    }
+    if (machine->install_problem.cause != RF_CAUSE_NONE) {
+        return machine->install_problem;
+    }
+    if (machine->is_on_trial) {
+        return machine->trial_problem;
+    }
+    RF_PEERS_EACH(peer, machine) {
+        const enum rf_cause cause = why_stuck(machine, peer);
+        if (cause != RF_CAUSE_NONE) {
+            return rf_problem_with(cause, peer);
+        }
+    }
+    return (struct rf_problem){0};
+}
+
+void rf_machine_diagnose(struct rf_machine *machine)
+{
+    RF_PEERS_EACH(peer, machine) {
+        if (peer->out.keys == NULL && !peer->out.transfer.is_open) {
+            peer->out.obstacle = RF_CAUSE_NONE;
+            peer->out.stuck_since_ns = machine->now_ns;
+        }
+    }
+    if (machine->has_joined &&
+        (machine->now_ns >= machine->install_error_ns + machine->options.limit_ns ||
+         !rf_machine_is_busy(machine))) {
+        machine->install_problem = (struct rf_problem){0};
+    }
+    if (machine->loss != RF_KEYS_NO_EVENT && machine->owned != NULL && !machine->is_leaving &&
+        rf_machine_is_settled(machine)) {
+        machine->loss = RF_KEYS_NO_EVENT;
+    }
+    const struct rf_listed *self = rf_group_view_find(&machine->view, &machine->options.self);
+    if (!machine->is_ready && self->state == RF_LISTED_RUNNING && self->is_healthy &&
+        !self->is_joining) {
+        machine->is_ready = rf_set_covers(machine->admitted.ranges, machine->owned) &&
+                            !rf_set_overlaps(machine->owned, machine->unconfirmed);
+    }
+    machine->problem = find_problem(machine);
+    if (machine->problem.cause != RF_CAUSE_NONE || !machine->is_leaving) {
+        machine->last_problem = machine->problem;
+    }
+}
+
+int rf_machine_ready(const struct rf_machine *machine, struct rf_error *err)
+{
+    if (machine->is_ready && !machine->has_left) {
+        return 0;
+    }
+    char problem[RF_HANDOVER_PROBLEM_SIZE];
+    const char *reason = "it has not joined its group yet";
+    if (machine->has_left) {
+        reason = "it has left its group";
+    } else if (machine->problem.cause != RF_CAUSE_NONE) {
+        reason = rf_problem_format(&machine->problem, problem);
+    } else if (rf_set_overlaps(machine->owned, machine->unconfirmed)) {
+        reason = "its keys have not arrived, and were reset; check its secret and address, and "
+                 "restart it";
+    } else if (machine->has_joined) {
+        reason = "it is waiting for its keys";
+    }
+    return rf_error_set(err, REGFAST_ENOTREADY, "the member is not ready: %s", reason);
+}
+
+bool rf_machine_is_settled(const struct rf_machine *machine)
+{
+    return !rf_machine_is_busy(machine) && rf_set_equal(machine->kept, machine->owned) &&
+           rf_set_equal(machine->admitted.ranges, machine->owned);
+}
+
+double rf_machine_pending_share(const struct rf_machine *machine)
+{
+    return rf_set_share(
+        rf_set_union(rf_set_minus(machine->kept, machine->owned), rf_machine_sending(machine)));
+}
+
+/* The value of the metadata for a member that has taken its weight. */
+static void format_status(const struct rf_machine *machine, char status[RF_HANDOVER_STATUS_SIZE])
+{
+    if (machine->kept == NULL && !rf_machine_is_busy(machine)) {
+        strcpy(status, RF_HANDOVER_EMPTY);
+        return;
+    }
+    /* Not %f, which follows the locale. */
+    const unsigned parts = (unsigned)ceil(rf_machine_pending_share(machine) * 10000);
+    (void)snprintf(status, RF_HANDOVER_STATUS_SIZE, parts % 10000 == 0 ? "%u" : "%u.%04u",
+                   parts / 10000, parts % 10000);
+}
+
+struct rf_lifecycle_transfers rf_machine_transfers(struct rf_machine *machine, bool is_announcing)
+{
+    const bool has_keys = !rf_machine_can_leave(machine);
+    struct rf_lifecycle_transfers transfers = {
+        .missing_count = is_announcing && rf_machine_has_copies(machine) ? 0 : 1,
+        .is_copying = is_announcing && rf_machine_is_copying(machine),
+        .is_founded = machine->has_joined || machine->is_on_trial,
+        .is_on_trial = machine->is_on_trial,
+        .has_keys = has_keys,
+        .is_trying =
+            has_keys && (!rf_machine_has_given_up(machine) || rf_machine_sending(machine) != NULL),
+    };
+    format_status(machine, transfers.status);
+    (void)rf_problem_format(&machine->problem, transfers.problem);
+    return transfers;
+}

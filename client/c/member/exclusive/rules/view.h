@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * view.h - what the watch of an exclusive member shows, in the form that the rules take.
+ */
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_VIEW_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_VIEW_H
+
+#include <string.h>
+
+#include "client/c/member/exclusive/rules/set.h"
+#include "core/value/member.h"
+
+/* One process of a group. */
+struct rf_process {
+    uint64_t instance;
+    char id[RF_NAME_SIZE_MAX + 1];
+};
+
+static inline bool rf_process_equal(const struct rf_process *a, const struct rf_process *b)
+{
+    return a->instance == b->instance && strcmp(a->id, b->id) == 0;
+}
+
+/* RF_UNLISTED includes an instance whose id another one has taken. */
+enum rf_listed_state { RF_UNLISTED, RF_LISTED_RUNNING, RF_LISTED_LEFT, RF_LISTED_FAILED };
+
+/* The libraries of regfast 0.2 have the first version. */
+enum rf_handover_version { RF_NO_HANDOVER, RF_HANDOVER_V1, RF_HANDOVER_V2 };
+
+/* A process as a watch lists it. */
+struct rf_listed {
+    enum rf_listed_state state;
+    enum rf_handover_version version;
+    bool is_joining, is_healthy;
+    struct rf_process name;
+    char addr[RF_NAME_SIZE_MAX + 1];
+};
+
+struct rf_owned_arc {
+    struct rf_range range;
+    size_t slot;
+};
+
+/* A ring, which gives every position an owner. The owners never change. */
+struct rf_ownership {
+    enum rf_placement placement;
+    const struct rf_listed **members; /* by slot; NULL for a free one */
+    size_t slots_count;
+    const void *source;
+    /* Returns an arc that begins at `first`. */
+    struct rf_owned_arc (*find_arc)(const void *source, uint64_t first);
+    const struct rf_set *(*find_keys)(const void *source, size_t slot, struct rf_heap *heap);
+
+    /* The arcs of the last split, which the next step usually needs again. They start zeroed. */
+    struct rf_owned_arc *arcs;
+    size_t arcs_count;
+};
+
+/* Frees `members` and `arcs`. */
+void rf_ownership_fini(struct rf_ownership *ring);
+
+/* The keys that one member owns. */
+struct rf_portion {
+    const struct rf_listed *owner;
+    const struct rf_set *keys;
+};
+
+/* Divides keys among their owners, of which a NULL ring has none. The array belongs to the heap of
+ * `keys`, and ends with an element without an owner. */
+const struct rf_portion *rf_ownership_split(struct rf_ownership *ring, const struct rf_set *keys);
+
+const struct rf_set *rf_ownership_keys_of(const struct rf_ownership *ring,
+                                          const struct rf_process *name, struct rf_heap *heap);
+
+/* One version of a watch's copy. */
+struct rf_group_view {
+    bool is_current;
+    char own_addr[RF_NAME_SIZE_MAX + 1]; /* as registered; empty if it is not known yet */
+    const struct rf_listed *members;     /* sorted by id */
+    size_t members_count;
+    struct rf_ownership *ring; /* NULL if it is empty, or its placement is not v2 or crc32 */
+    struct rf_ownership *next; /* after the announced changes; NULL without any */
+};
+
+/* These return a zeroed member if there is none. */
+const struct rf_listed *rf_group_view_find_id(const struct rf_group_view *view, const char *id);
+const struct rf_listed *rf_group_view_find(const struct rf_group_view *view,
+                                           const struct rf_process *name);
+
+#endif

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * snapshot.h - a view of the replica, in the forms that the machine and the lifecycle take.
+ */
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_SNAPSHOT_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_SNAPSHOT_H
+
+#include "client/c/member/exclusive/rules/view.h"
+#include "client/c/member/lifecycle/lifecycle.h"
+#include "client/c/replica/view.h"
+
+struct rf_group_snapshot {
+    struct rf_hazard_record *record; /* keeps `source` alive */
+    const struct rf_view *source;
+    struct rf_group_view view;
+    struct rf_lifecycle_group group;
+    struct rf_ownership rings[2];
+};
+
+/* Converts `source`. It waits for memory, as the rules do. */
+void rf_group_snapshot_fill(struct rf_group_snapshot *snapshot, const struct rf_process *self);
+
+/* Releases everything but the record. */
+void rf_group_snapshot_clear(struct rf_group_snapshot *snapshot);
+
+#endif
