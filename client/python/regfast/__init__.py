@@ -28,8 +28,8 @@ from ._changes import Change
 from ._client import Client, watch
 from ._exclusive import Exclusive, ExclusiveStatus, Keys, Permit, Receiver
 from ._handover import Transfer
-from ._library import DeniedError, Error, ForkedError, MisdirectedError, NotFoundError, RefusedError, TLSError
-from ._library import UnauthenticatedError, UnavailableError, version
+from ._library import DeniedError, Error, ForkedError, MisdirectedError, NotFoundError, RefusedError
+from ._library import StateLostError, TLSError, UnauthenticatedError, UnavailableError, version
 from ._register import Registration, RegistrationState, register
 from ._tracker import Move, Moves, Tracker
 from ._values import Choice, ClusterState, Failure, Group, GroupList, Health, Member, MemberList, MemberState
@@ -69,6 +69,7 @@ __all__ = [
     "Registration",
     "RegistrationState",
     "Source",
+    "StateLostError",
     "TLSError",
     "Tracker",
     "Transfer",

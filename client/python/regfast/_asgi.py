@@ -3,11 +3,15 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, MutableMapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any, Literal
 
-from ._exclusive import PATH, Exclusive, Permit
+from ._connection import PATH
+from ._exclusive import Exclusive, Permit
 from ._library import Error, MisdirectedError
 from ._load import Meter, meters
+from ._threads import running_loop
 from ._values import Member, WatchState
 from ._watch import Watch
 
@@ -198,21 +202,69 @@ async def run_until_stopped(
             await send({"type": "websocket.close", "code": SERVICE_RESTART})
 
 
+class IncomingMessage:
+    """Passes the body of a request to a Receiver. Offers, answers and messages that have not proved the secret
+    stay in the event loop. A message with entries calls the application, and so gets a thread of its own: those
+    of a pool may all be waiting for the keys that it brings."""
+
+    def __init__(self, exclusive: Exclusive) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._limit: asyncio.Timeout | None = None  # during `read`
+        self._thread: ThreadPoolExecutor | None = None
+        self._receiver = exclusive.receiver(self._on_abort)
+
+    async def read(self, receive: Receive) -> bool:
+        """Returns whether the whole body has been read."""
+        try:
+            async with asyncio.timeout(None) as self._limit:
+                while (event := await receive())["type"] == "http.request" and await self._write(event.get("body", b"")):
+                    if not event.get("more_body"):
+                        return True
+                return False
+        except TimeoutError:
+            return False
+        finally:
+            self._limit = None
+
+    async def finish(self) -> tuple[int, bytes]:
+        if self._thread is None:
+            return self._receiver.finish()
+        reply = self._loop.run_in_executor(self._thread, self._receiver.finish)  # a write may still be running
+        self._thread.shutdown(wait=False)
+        return await asyncio.shield(reply)
+
+    async def _write(self, data: bytes) -> bool:
+        while data and self._thread is None:
+            size = self._receiver._nonblocking_size()
+            if size == 0:
+                self._thread = ThreadPoolExecutor(1, "regfast-receiver")
+            elif not self._receiver.write(data[:size]):
+                return False
+            data = data[size:]
+        return not data or await self._loop.run_in_executor(self._thread, self._receiver.write, data)
+
+    def _on_abort(self) -> None:
+        if running_loop() is self._loop:  # a wake-up for each eviction could fill the socket that also carries signals
+            self._loop.call_soon(self._end_read)
+            return
+        with suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(self._end_read)
+
+    def _end_read(self) -> None:
+        if self._limit is not None:
+            self._limit.reschedule(self._loop.time())
+
+
 async def receive_message(exclusive: Exclusive, scope: Message, receive: Receive, send: Send) -> None:
-    """The receiver calls the application and takes a lock, so it runs outside the event loop. It does not
-    use the loop's own threads, which may all be waiting for the keys that this message brings."""
-    receiver, loop, threads = exclusive.receiver(), asyncio.get_running_loop(), exclusive._receiving
+    message = IncomingMessage(exclusive)
     try:
-        while (event := await receive())["type"] == "http.request":
-            wants_more = await loop.run_in_executor(threads, receiver.write, event.get("body", b""))
-            if not wants_more or not event.get("more_body"):
-                break
+        is_read = await message.read(receive)
     finally:
-        status, body = await loop.run_in_executor(threads, receiver.finish)
-    await respond(scope, send, status, body)
+        status, body = await message.finish()
+    await respond(scope, send, status, body, must_close=not is_read)  # the server would wait for the rest
 
 
-async def respond(scope: Message, send: Send, status: int, body: bytes) -> None:
+async def respond(scope: Message, send: Send, status: int, body: bytes, *, must_close: bool = False) -> None:
     is_websocket = scope["type"] == "websocket"
     if is_websocket and "websocket.http.response" not in (scope.get("extensions") or {}):
         await send({"type": "websocket.close"})  # the server then answers 403
@@ -221,5 +273,7 @@ async def respond(scope: Message, send: Send, status: int, body: bytes) -> None:
     headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store"), (b"content-length", b"%d" % len(body))]
     if status == MISDIRECTED:
         headers.append((MISDIRECTED_HEADER, b"1"))
+    if must_close and scope.get("http_version") == "1.1":
+        headers.append((b"connection", b"close"))
     await send({"type": f"{prefix}.start", "status": status, "headers": headers})
     await send({"type": f"{prefix}.body", "body": body})

@@ -4,37 +4,40 @@
 import asyncio
 import ctypes
 import errno
-import http.client
 import inspect
 import logging
 import ssl
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, fields
+from functools import partial
 from typing import Any, Self
 
 from . import _library
 from ._client import Client
+from ._connection import Connection
 from ._guard import ClosedError, Guard
 from ._library import error_of, key_of, lib, local, secret_of, text_of
 from ._load import Meter
 
-PATH = "/.regfast/handover"
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
+TRACEBACK_INTERVAL_S = 10.0  # for each callback, since `install` may fail for every entry
 logger = logging.getLogger("regfast")
 
 
 class Keys:
     """A set of keys: test `key in keys`. It is valid until the callback that has received it ends.
-    `share` is the part of the ring that it is taken from, 0..1."""
+    `share` is the part of the ring that it is taken from, 0..1. `is_copy` is true if `pack` is called
+    for a first copy or for the trial of a new member. Requests for the keys then go on."""
 
     def __init__(self, handle: int) -> None:
         self._handle: int | None = handle
         self._lock = threading.Lock()  # the callback may pass it to other threads
         self.share: float = local.regfast_keys_share(handle)
+        self.is_copy = bool(local.regfast_keys_is_copy(handle))
 
     def __contains__(self, key: bytes | str) -> bool:
         data = key_of(key)
@@ -59,6 +62,8 @@ class ExclusiveStatus:
     transfers_failed: int
     messages_failed: int
     resets: int
+    messages_refused: int = 0
+    conflicts: int = 0
 
 
 class Permit:
@@ -74,7 +79,7 @@ class Permit:
 
     @property
     def is_stopped(self) -> bool:
-        """Whether the key is to move. Its transfer then waits for the end of the block."""
+        """Whether the key is to move. It is then unavailable until the end of the block."""
         with self._exclusive._lock:
             return not self._handle or bool(lib.regfast_permit_is_stopped(self._handle))
 
@@ -114,19 +119,25 @@ class Permit:
 
 
 class Receiver:
-    """Takes in one message from another member. Exclusive.receiver creates it. Its methods may call
-    `drop` and `install`, and wait for those of other messages."""
+    """Takes in one message from another member. Exclusive.receiver creates it. Its `write` may call
+    `install`, and wait for the other functions of the application."""
 
     def __init__(self, exclusive: "Exclusive") -> None:
         self._exclusive = exclusive
         self._lock = threading.Lock()
         self._handle = ctypes.c_void_p()
         self._reply = 503, b"retry"
+        self._on_abort = _library.OnAbort(0)  # it must live as long as the handle
 
     def write(self, data: bytes) -> bool:
         """Passes the next bytes of the request's body. Returns False if the rest need not be read."""
         with self._lock:
             return bool(self._handle) and lib.regfast_receiver_write(self._handle, bytes(data), len(data)) == 0
+
+    def _nonblocking_size(self) -> int:
+        """How many bytes `write` can take without waiting for the application. It refuses any after `finish`."""
+        with self._lock:
+            return int(lib.regfast_receiver_nonblocking_size(self._handle)) if self._handle else sys.maxsize
 
     def finish(self) -> tuple[int, bytes]:
         """Ends the message, also one that has broken off. Returns the status and the body of the response."""
@@ -144,35 +155,51 @@ class Exclusive:
     ASGIMiddleware, which then admits requests and receives transfers. It serves one registration.
 
     `pack(keys)` returns or yields the pairs of key and value of the entries in `keys`. A value is
-    bytes, up to 16 MiB. `install(key, value)` stores one entry, and gets both as bytes. `drop(keys)`
-    deletes entries. `reset(keys, reason)` learns that keys start empty: see regfast_acquire(3).
+    bytes, up to 16 MiB; a key with a larger one stays at this member. `install(key, value)` stores
+    one entry, and gets both as bytes. A new member installs and drops a few entries as a trial. Omit
+    both functions if there are no entries to move, as in a cache of a database. `drop(keys)` deletes
+    entries.
+
+    `reset(keys, reason)` learns that keys start empty: see regfast_acquire(3). `conflict(keys, reason)`
+    learns that the entries of keys were kept, but may lack acknowledged writes. A member that has
+    `reset` but not `conflict` gets `drop` and `reset` for those keys instead.
 
     These are plain functions that run on other threads, beside requests for other keys. So iterate
     over a copy of a dict. They must not use the registration. After an exception in `pack` or
-    `install`, the transfer is repeated. Lost state is also a warning of the logger "regfast".
+    `install`, the keys stay with their sender, which tries again. After one in another function, its
+    keys wait until a repetition succeeds. The logger "regfast" gets exceptions, a warning for lost
+    state or stuck keys, and each transfer at the level INFO.
 
     All members of the group share `secret`, of at least 16 ASCII characters. It may be None only
     without a token and TLS toward the registries. `second_secret` is accepted too, for a change of
     the secret. With `tls`, transfers are sent by HTTPS. With `first_copy`, a member that starts or
     stops has the entries copied ahead, so that keys pause only for what has changed since.
+
+    With `refuse_version_1`, no keys are exchanged with members of regfast 0.2, whose protocol does not
+    authenticate receivers. Set it once the group has no such member.
     """
 
     def __init__(
         self,
         *,
-        pack: Callable[[Keys], Iterable[tuple[bytes | str, bytes]]],
-        install: Callable[[bytes, bytes], object],
+        pack: Callable[[Keys], Iterable[tuple[bytes | str, bytes]]] | None = None,
+        install: Callable[[bytes, bytes], object] | None = None,
         drop: Callable[[Keys], object],
         reset: Callable[[Keys, str], object] | None = None,
+        conflict: Callable[[Keys, str], object] | None = None,
         secret: str | None = None,
         second_secret: str | None = None,
         tls: ssl.SSLContext | None = None,
         first_copy: bool = False,
+        refuse_version_1: bool = False,
     ) -> None:
-        for name, function in {"pack": pack, "install": install, "drop": drop, "reset": reset or drop}.items():
-            if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
-                raise TypeError(f"{name} {function!r}: expected a plain function, which runs on another thread")
-        self._pack, self._install, self._drop, self._reset, self._tls = pack, install, drop, reset, tls
+        check_plain("drop", drop)
+        for name, function in {"pack": pack, "install": install, "reset": reset, "conflict": conflict}.items():
+            if function is not None:
+                check_plain(name, function)
+        if pack is not None and install is None:
+            raise TypeError("pack needs install: pass both, or neither if there are no entries to move")
+        self._tls = tls
         self._limit = 10.0
         self._client: Client | None = None
         self._registration: int | None = None
@@ -184,45 +211,81 @@ class Exclusive:
         self._listeners: dict[Callable[[], object], asyncio.AbstractEventLoop] = {}
         self._notified: set[asyncio.AbstractEventLoop] = set()  # these have yet to call their listeners
         self._receivers: set[Receiver] = set()
-        self._receiving = ThreadPoolExecutor(4, "regfast-receiver")  # for the middleware; its threads end with this object
+        self._quiet_until: dict[str, float] = {}  # when the exceptions of each callback are logged again
         self._thread = threading.local()
         self._options = _library.ExclusiveOptions(
             size=ctypes.sizeof(_library.ExclusiveOptions),
-            pack=_library.Pack(self._callback("pack", self._pack_all)),
-            install=_library.Install(self._callback("install", self._install_one)),
-            drop=_library.Drop(self._callback("drop", self._drop_all)),
-            reset=_library.Reset(self._callback("reset", self._reset_all)),
+            drop=_library.Drop(self._callback("drop", partial(call_with_keys, drop))),
             send=_library.Send(self._callback("send", self._send)),
             on_change=_library.OnChange(self._callback("on_change", self._notify)),
             log=_library.Log(self._callback("log", lambda line: logger.warning("%s", text_of(line)))),
+            log_info=_library.Log(self._callback("log", lambda line: logger.info("%s", text_of(line)))),
             secret=secret_of(secret, "secret"),
             second_secret=secret_of(second_secret, "second_secret"),
             first_copy=bool(first_copy),
+            refuse_version_1=bool(refuse_version_1),
+            no_leave_deadline=True,
         )
+        # The library's rules depend on which of these are NULL.
+        if pack is not None:
+            self._options.pack = _library.Pack(self._callback("pack", partial(pack_all, pack)))
+        if install is not None:
+            self._options.install = _library.Install(self._callback("install", partial(install_one, install)))
+        if reset is not None:
+            self._options.reset = _library.Reset(self._callback("reset", partial(call_with_keys, reset)))
+        if conflict is not None:
+            self._options.conflict = _library.Reset(self._callback("conflict", partial(call_with_keys, conflict)))
 
     def acquire(self, key: bytes | str, timeout: float | None = None) -> Permit:
         """Admits a request, for programs without ASGIMiddleware: `with state.acquire(key): ...`.
         Read and change the key's state only in that block. If the key is on its way here, entering
-        waits for `timeout` seconds, by default a little more than `handover_timeout`."""
-        return Permit(self, key_of(key), 1.2 * self._limit if timeout is None else timeout)
+        waits for `timeout` seconds, by default twice `handover_timeout`."""
+        return Permit(self, key_of(key), 2 * self._limit if timeout is None else timeout)
 
-    def receiver(self) -> Receiver:
+    def receiver(self, on_abort: Callable[[], object] | None = None) -> Receiver:
         """Begins to receive the body of a request POST /.regfast/handover, for programs without
-        ASGIMiddleware. Always call its `finish`."""
+        ASGIMiddleware. Always call its `finish`. The server must take in several messages at once, also
+        while requests wait in `acquire`.
+
+        `on_abort` is called if the message stalls for `handover_timeout`, or is the oldest of too many
+        that have not proved the secret. It should end the server's read, for example by
+        `connection.shutdown(socket.SHUT_RD)`. It runs on any thread before `finish` returns, and must
+        neither block nor use this module. Without it, give each read a timeout.
+        """
         receiver = Receiver(self)
+        if on_abort is not None:
+            receiver._on_abort = _library.OnAbort(self._callback("on_abort", on_abort))
 
         def begin() -> None:
             if lib.regfast_receiver_new(self._registration, ctypes.byref(receiver._handle)) == 0:
                 self._receivers.add(receiver)
+                lib.regfast_receiver_on_abort(receiver._handle, receiver._on_abort, None)
 
         with suppress(ClosedError):
             self._guard.run(begin)
         return receiver
 
+    def check_ready(self) -> None:
+        """Succeeds if the member has founded its group or has received its keys, and from then on until
+        it has left, also while no registry is reachable. Otherwise it raises Error with the name
+        "REGFAST_ENOTREADY" and the reason. It never waits.
+
+        Use it for a readiness probe, so that a broken deployment stops. Never pass its result to
+        `set_healthy`, because an unhealthy member gets no keys.
+        """
+        if self._is_in_callback():  # the library may hold the lock that this needs
+            raise RuntimeError("a callback cannot check the readiness")
+        if not self._is_started.is_set():
+            raise error_of(_library.ENOTREADY, "the member has not registered yet")
+        try:
+            self._guard.run(_library.call, "regfast_exclusive_ready", self._registration)
+        except ClosedError:
+            raise error_of(_library.ENOTREADY, "the member has left") from None
+
     @property
     def status(self) -> ExclusiveStatus:
         """The counters, for the application's metrics. All are 0 without a registration."""
-        if self._is_in_callback():  # the library holds the lock that this needs
+        if self._is_in_callback():  # the library may hold the lock that this needs
             raise RuntimeError("a callback cannot read the status")
         status = _library.CExclusiveStatus(size=ctypes.sizeof(_library.CExclusiveStatus))
         with suppress(ClosedError):
@@ -278,13 +341,13 @@ class Exclusive:
 
     # ---- callbacks of the library ----
 
-    def _callback(self, name: str, function: Callable[..., int | None]) -> Callable[..., int | None]:
-        def call(_context: int | None, *arguments: object) -> int | None:
+    def _callback(self, name: str, function: Callable[..., object]) -> Callable[..., object]:
+        def call(_context: int | None, *arguments: object) -> object:
             was_inside, self._thread.is_inside = self._is_in_callback(), True
             try:
                 return function(*arguments)
             except BaseException:  # none can pass through the library
-                logger.exception("`%s` of the exclusive handover has failed", name)
+                self._log_exception(name)
                 return -errno.EIO
             finally:
                 self._thread.is_inside = was_inside
@@ -294,39 +357,20 @@ class Exclusive:
     def _is_in_callback(self) -> bool:
         return getattr(self._thread, "is_inside", False)
 
-    def _pack_all(self, handle: int, message: Any) -> int:
-        with closing(Keys(handle)) as keys:
-            for key, value in self._pack(keys):
-                data, value = key_of(key), bytes(memoryview(value))
-                if (code := lib.regfast_message_add(message, data, len(data), value, len(value))) < 0:
-                    return int(code)
-        return 0
-
-    def _install_one(self, key: int, key_size: int, value: int, value_size: int) -> int:
-        self._install(ctypes.string_at(key, key_size), ctypes.string_at(value, value_size))
-        return 0
-
-    def _drop_all(self, handle: int) -> None:
-        with closing(Keys(handle)) as keys:
-            self._drop(keys)
-
-    def _reset_all(self, handle: int, reason: bytes) -> None:
-        with closing(Keys(handle)) as keys:
-            if self._reset is not None:
-                self._reset(keys, text_of(reason))
+    def _log_exception(self, name: str) -> None:
+        now = time.monotonic()
+        if now >= self._quiet_until.get(name, now):
+            self._quiet_until[name] = now + TRACEBACK_INTERVAL_S
+            logger.exception("`%s` of the exclusive handover has failed", name)
 
     def _send(self, message: Any) -> None:
-        addr, timeout = text_of(message.contents.addr), message.contents.timeout_ms / 1000
-        try:
-            if self._tls is None:
-                connection = http.client.HTTPConnection(addr, timeout=timeout)
-            else:
-                connection = http.client.HTTPSConnection(addr, timeout=timeout, context=self._tls)
-            with closing(connection):
-                reply = post(connection, message)
-        except (OSError, http.client.HTTPException) as error:
-            reply = f"{addr}: {error}".encode(errors="replace")
-        message.contents.reply = reply[: _library.ERROR_SIZE - 1]
+        with closing(Connection(message, self._tls)) as connection:
+            on_abort = _library.OnAbort(self._callback("on_abort", connection.abort))
+            lib.regfast_message_on_abort(message, on_abort, None)
+            try:
+                message.contents.reply = connection.post()[: _library.ERROR_SIZE - 1]
+            finally:
+                lib.regfast_message_on_abort(message, _library.OnAbort(0), None)
 
     # ---- for the registration ----
 
@@ -358,25 +402,30 @@ class Exclusive:
             self._client.close()
 
 
-def post(connection: http.client.HTTPConnection, message: Any) -> bytes:
-    """Sends a message in chunks. Returns the reply, or the reason why there is none."""
+def check_plain(name: str, function: object) -> None:
+    if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"{name} {function!r}: expected a plain function, which runs on another thread")
 
-    def write(_context: int | None, data: int, size: int) -> int:
-        try:
-            connection.send(b"%x\r\n%b\r\n" % (size, ctypes.string_at(data, size)))
-            return 0
-        except BaseException as error:  # none can pass through the library
-            return -(getattr(error, "errno", None) or errno.EIO)
 
-    connection.putrequest("POST", PATH)
-    connection.putheader("Content-Type", "application/octet-stream")
-    connection.putheader("Transfer-Encoding", "chunked")
-    connection.endheaders()
-    code = lib.regfast_message_write(message, _library.Write(write), None)
-    with suppress(OSError):  # the receiver may have replied early
-        connection.send(b"0\r\n\r\n")
-    response = connection.getresponse()
-    body = response.read(_library.ERROR_SIZE)
-    if code < 0 and body != b"denied":
-        return bytes(lib.regfast_strerror(code))
-    return body if body.isalpha() else b"HTTP status %d from a server that takes no transfers" % response.status
+def pack_all(pack: Callable[[Keys], Iterable[tuple[bytes | str, bytes]]], handle: int, message: Any) -> int:
+    with closing(Keys(handle)) as keys:
+        for key, value in pack(keys):
+            data, value = key_of(key), bytes(memoryview(value))
+            if (code := lib.regfast_message_add(message, data, len(data), value, len(value))) < 0:
+                return int(code)
+    return 0
+
+
+def install_one(install: Callable[[bytes, bytes], object], key: int, key_size: int, value: int, value_size: int) -> int:
+    install(ctypes.string_at(key, key_size), ctypes.string_at(value, value_size))
+    return 0
+
+
+def call_with_keys(function: Callable[..., object], handle: int, *reason: bytes) -> None:
+    """Calls `drop`, `reset` or `conflict`. After an exception, the library repeats the call."""
+    try:
+        with closing(Keys(handle)) as keys:
+            function(keys, *map(text_of, reason))
+    except BaseException:
+        lib.regfast_keys_fail(handle)
+        raise

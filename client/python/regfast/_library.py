@@ -28,6 +28,7 @@ EQUEUEFULL = -5101
 ERETRY = -5102
 EFORKED = -5103
 EMISDIRECTED = -5104
+ESTATELOST = -5105
 INFO_TEXT = 0
 INFO_U64 = 1
 
@@ -207,6 +208,8 @@ class CExclusiveStatus(Structure):
         ("transfers_failed", c_uint64),
         ("messages_failed", c_uint64),
         ("resets", c_uint64),
+        ("messages_refused", c_uint64),
+        ("conflicts", c_uint64),
     ]
 
 
@@ -216,6 +219,7 @@ Drop = ctypes.CFUNCTYPE(None, c_void_p, c_void_p)
 Reset = ctypes.CFUNCTYPE(None, c_void_p, c_void_p, c_char_p)
 Send = ctypes.CFUNCTYPE(None, c_void_p, POINTER(CMessage))
 OnChange = ctypes.CFUNCTYPE(None, c_void_p)
+OnAbort = ctypes.CFUNCTYPE(None, c_void_p)
 Log = ctypes.CFUNCTYPE(None, c_void_p, c_char_p)
 Write = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, c_size_t)
 
@@ -234,6 +238,10 @@ class ExclusiveOptions(Structure):
         ("secret", c_char_p),
         ("second_secret", c_char_p),
         ("first_copy", c_uint64),
+        ("conflict", Reset),
+        ("log_info", Log),
+        ("refuse_version_1", c_uint64),
+        ("no_leave_deadline", c_uint64),
     ]
 
 
@@ -386,13 +394,19 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_served": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32]),
     "regfast_keys_include": (c_int, [c_void_p, c_char_p, c_size_t]),
     "regfast_keys_share": (ctypes.c_double, [c_void_p]),
+    "regfast_keys_is_copy": (c_int, [c_void_p]),
+    "regfast_keys_fail": (None, [c_void_p]),
     "regfast_acquire": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32, POINTER(c_void_p)]),
     "regfast_permit_is_stopped": (c_int, [c_void_p]),
     "regfast_release": (None, [c_void_p]),
+    "regfast_exclusive_ready": (c_int, [c_void_p, *ERRBUF]),
     "regfast_exclusive_status": (c_int, [c_void_p, POINTER(CExclusiveStatus)]),
     "regfast_message_write": (c_int, [POINTER(CMessage), Write, c_void_p]),
     "regfast_message_add": (c_int, [POINTER(CMessage), c_char_p, c_size_t, c_char_p, c_size_t]),
+    "regfast_message_on_abort": (None, [POINTER(CMessage), OnAbort, c_void_p]),
     "regfast_receiver_new": (c_int, [c_void_p, POINTER(c_void_p)]),
+    "regfast_receiver_on_abort": (None, [c_void_p, OnAbort, c_void_p]),
+    "regfast_receiver_nonblocking_size": (c_size_t, [c_void_p]),
     "regfast_receiver_write": (c_int, [c_void_p, c_char_p, c_size_t]),
     "regfast_receiver_finish": (c_int, [c_void_p, POINTER(c_char_p)]),
     "regfast_set_healthy": (c_int, [c_void_p, c_int, *ERRBUF]),
@@ -487,6 +501,10 @@ class MisdirectedError(Error):
     """Another member should serve the key. Refuse the request, so that its client retries."""
 
 
+class StateLostError(Error):
+    """An exclusive member has left without handing over all its keys. The message says why."""
+
+
 REFUSALS = {EUNAUTHENTICATED: UnauthenticatedError, EDENIED: DeniedError, ETLS: TLSError}
 NAMES = {
     EMALFORMED: "REGFAST_EMALFORMED",
@@ -503,6 +521,7 @@ NAMES = {
     ERETRY: "REGFAST_ERETRY",
     EFORKED: "REGFAST_EFORKED",
     EMISDIRECTED: "REGFAST_EMISDIRECTED",
+    ESTATELOST: "REGFAST_ESTATELOST",
 }
 
 
@@ -513,6 +532,8 @@ def error_of(code: int, text: str) -> Error:
         return ForkedError(code, text)
     if code == EMISDIRECTED:
         return MisdirectedError(code, text)
+    if code == ESTATELOST:
+        return StateLostError(code, text)
     if code in (EUNAVAILABLE, -errno.ETIMEDOUT, -errno.EHOSTUNREACH):
         return UnavailableError(code, text)
     return REFUSALS.get(code, Error)(code, text)

@@ -87,6 +87,7 @@ class Registration:
         self._guard = Guard("the registration", is_exclusive=True)
         self._reporter, self._sender, self._drain, self._timeout = reporter, sender, drain, timeout
         self._leave_error: _library.Error | None = None
+        self._has_raised = False  # `leave` has raised that error
         # For `state` and `handover_received`, which must work while another thread hands over or drains.
         self._shared_guard = Guard("the registration", is_exclusive=False)
         self._unfreed: int | None = None  # the handle, also while it leaves
@@ -120,7 +121,7 @@ class Registration:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._close(self._drain)
+        self._end_block()
 
     async def __aenter__(self) -> Self:
         try:
@@ -131,7 +132,13 @@ class Registration:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        await in_thread(lambda _: self._close(self._drain), must_finish=True)
+        await in_thread(lambda _: self._end_block(), must_finish=True)
+
+    def _end_block(self) -> None:
+        """Raises only for lost state, and not if `leave` has done so already."""
+        self._close(self._drain)
+        if isinstance(self._leave_error, _library.StateLostError) and not self._has_raised:
+            raise self._leave_error
 
     def _await_join(self, canceled: threading.Event) -> None:
         self._check_process()
@@ -267,10 +274,16 @@ class Registration:
 
         Raises UnavailableError if some members may not have been notified within `timeout`
         seconds. The registration has ended in any case.
+
+        An exclusive member hands over for as long as its keys are being taken, which `timeout` does
+        not limit. It gives up when none has been taken for three times `handover_timeout`, or at once
+        if `drain` and `timeout` are 0. It raises StateLostError if it has lost state, unless the
+        group ends with this member.
         """
         self._check_may_block()
         self._close(self._drain if drain is None else drain, timeout)
         if self._leave_error is not None:
+            self._has_raised = True
             raise self._leave_error
 
     def _end(self, drain: float, timeout: float) -> None:
@@ -378,7 +391,8 @@ def register(
     is called again. It must not use this registration.
 
     `exclusive` turns on the exclusive handover instead, which loses no write. It needs `lease`, and
-    its time limit is `handover_timeout`.
+    its time limit is `handover_timeout`. The block may start before the member has its keys: see
+    Exclusive.check_ready. The end of the block raises StateLostError as Registration.leave does.
     """
     if handover is None and exclusive is None and handover_timeout is not None:
         raise ValueError("handover_timeout needs handover or exclusive")

@@ -5,6 +5,7 @@ import collections
 import concurrent.futures
 import contextlib
 import signal
+import socket
 import ssl
 import threading
 import time
@@ -12,7 +13,8 @@ import time
 import pytest
 from harness import TIMEOUT_S, until
 from harness.certificates import Certificate
-from harness.handover import GROUP, SECRET, Peer, post
+from harness.handover import ALL, GROUP, MAGIC, PATH, SECRET, Message, Peer, post
+from harness.handover import send as send_message
 
 pytestmark = pytest.mark.unsanitized
 
@@ -70,9 +72,22 @@ class Member:
                 self.entries[key] += values
         return self
 
+    def why_unready(self):
+        try:
+            self.state.check_ready()
+        except self.regfast.Error as error:
+            assert error.name == "REGFAST_ENOTREADY"
+            return str(error)
+        return ""
+
     def await_keys(self):
-        until(lambda: self.state.status.held_share > 0.3, "it holds its keys")
+        until(lambda: not self.why_unready() and self.state.status.held_share > 0.3, "it holds its keys")
         return self
+
+
+def message_to(registry, name, kind):
+    """A message of version 1 for all keys, without entries."""
+    return Message(kind, ("peer", 1), (name, registry.members(GROUP)[name]["instance"]), 1, ALL).encode()
 
 
 @pytest.fixture
@@ -89,12 +104,17 @@ def test_large_entries_move_in_order_by_tls_after_a_first_copy(cluster, start):
     certificate = Certificate(cluster, "member", host=cluster.ip)
     options = {"certificate": certificate, "tls": ssl.create_default_context(cafile=certificate.cert), "first_copy": True}
     values = [b"", b"x" * 100_000, b"last"]
-    a = start("a", **options).fill(*values)
-    packed, pack = [], a.state._pack
-    a.state._pack = lambda keys: (packed.append(entry) or entry for entry in pack(keys))
+    packs = []
+
+    def pack(keys):
+        entries = list(a.pack(keys))
+        packs.append((keys.is_copy, len(entries)))
+        return entries
+    a = start("a", pack=pack, **options).fill(*values)
     b = start("b", **options).await_keys()
-    until(lambda: a.state.status.transfers_sent == 1)
-    assert len(packed) == 3 * len(b.entries) and a.entries | b.entries == dict.fromkeys(KEYS, values)
+    until(lambda: a.state.status.transfers_sent == 1 and len(a.entries) + len(b.entries) == len(KEYS))
+    assert [each for each in packs if each != (True, 3 * len(KEYS))] == [(True, 3 * len(b.entries)), (False, 0)]  # besides the trial
+    assert a.entries | b.entries == dict.fromkeys(KEYS, values)
     assert a.entries.keys().isdisjoint(b.entries)
     a.registration.leave()
     assert b.entries == dict.fromkeys(KEYS, values) and (b.resets, b.state.status.transfers_received) == ([], 2)
@@ -137,7 +157,7 @@ def test_a_slow_receiver_slows_the_sender(start):
 
     def pack(keys):
         key = next(key for key in KEYS if key in keys)
-        for _ in range(100):
+        for _ in range(0 if keys.is_copy else 100):
             produced.append(None)
             yield key, bytes(1 << 20)
     start("a", pack=pack).fill()
@@ -152,41 +172,179 @@ def test_a_slow_receiver_slows_the_sender(start):
 
 @pytest.mark.parametrize("failing", ["pack", "install"])
 def test_a_transfer_is_repeated_after_an_exception(start, caplog, failing):
-    a = start("a").fill(b"1")
-    calls = []
+    calls, members, is_transferring = [], [], threading.Event()
 
-    def fail_once():
-        calls.append(None)
-        if len(calls) == 10:
-            raise OSError("the disk is full")
-    if failing == "pack":
-        a.state._pack = lambda keys: (fail_once() or entry for entry in a.pack(keys))
-    members = []
-    members.append(start("b", install=lambda *entry: (failing == "install" and fail_once(), until(lambda: members)[0].install(*entry))))
+    def fail_once(name):
+        if name == failing and is_transferring.is_set():
+            calls.append(None)
+            if len(calls) == 10:
+                raise OSError("the disk is full")
+
+    def pack(keys):
+        if not keys.is_copy:
+            is_transferring.set()
+        return (fail_once("pack") or entry for entry in a.pack(keys))
+    a = start("a", pack=pack).fill(b"1")
+    members.append(start("b", install=lambda *entry: (fail_once("install"), until(lambda: members)[0].install(*entry))))
     b = members[0].await_keys()
-    until(lambda: a.state.status.transfers_sent == 1)
+    until(lambda: len(a.entries) + len(b.entries) == len(KEYS), "the sender drops the keys")
     assert a.entries | b.entries == dict.fromkeys(KEYS, [b"1"]) and not b.resets
-    assert "the disk is full" in caplog.text and (a if failing == "pack" else b).state.status.messages_failed == 1
+    assert "the disk is full" in caplog.text and (a if failing == "pack" else b).state.status.messages_failed >= 1  # late offers count too
+
+
+@pytest.mark.extended
+def test_keys_wait_until_their_reset_succeeds(start, caplog):
+    reasons = []
+
+    def reset(keys, reason):
+        reasons.append(reason)
+        if len(reasons) == 1:
+            raise OSError("the database is down")
+    start("a", reset=reset).fill()
+    assert reasons == ["new_group"] * 2 and "the database is down" in caplog.text
+
+
+@pytest.mark.extended
+def test_a_member_that_cannot_install_is_not_ready(regfast, start, caplog):
+    with pytest.raises(regfast.Error, match="not registered"):
+        regfast.Exclusive(drop=id).check_ready()
+    a = start("a").fill(b"text").await_keys()
+    b = start("b", install=lambda key, value: int(value))
+    until(lambda: "install: " in b.why_unready())
+    assert a.state.status.held_share == 1 and 1 <= caplog.text.count("Traceback") < 16  # not one for each entry
+    b.registration.leave()
+    assert "has left" in b.why_unready()
+
+
+@pytest.mark.extended
+def test_a_member_without_pack_moves_only_its_keys(start):
+    a = start("a", pack=None, install=None).fill(b"cached")
+    b = start("b", pack=None, install=None).await_keys()
+    until(lambda: 0 < len(a.entries) < len(KEYS))
+    assert not b.entries and not b.resets
+    a.registration.leave(timeout=TIMEOUT_S)
+    assert b.state.status.held_share == 1
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("function, values", [("conflict", [b"1"]), ("reset", []), (None, [b"1"])])
+def test_a_conflict_drops_entries_only_for_a_member_with_reset_alone(registry, start, function, values):
+    calls = []
+    options = {function: lambda keys, reason: calls.append((reason, KEYS[0] in keys))} if function else {"reset": None}
+    a = start("a", **options).fill(b"1")
+    assert [send_message(a.addr, message_to(registry, "a", kind)) for kind in ("offer", "transfer")] == ["ok", "ok"]
+    until(lambda: a.state.status.conflicts == 1)
+    with a.state.acquire(KEYS[0]):
+        assert a.entries[KEYS[0]] == values and (("conflict", True) in calls) == bool(function)
 
 
 @pytest.mark.realtime
-def test_a_permit_that_is_not_released_costs_only_its_key_and_is_reported(start, caplog):
+@pytest.mark.parametrize("way", ["leave", pytest.param("with", marks=pytest.mark.full), "async_with"])
+def test_an_oversized_entry_costs_only_its_key_and_fails_the_leaving(regfast, start, way):
+    a = start("a", limit=3).fill(b"1")
+    b = start("b", limit=3).await_keys()
+    until(lambda: len(a.entries) + len(b.entries) == len(KEYS))
+    key = next(iter(a.entries))
+    a.entries[key].append(bytes((16 << 20) + 1))
+    expected = pytest.raises(regfast.StateLostError, match="oversized")
+
+    async def block():
+        async with a.registration:
+            pass
+    if way == "leave":
+        with a.registration, expected:  # the block does not raise it again
+            a.registration.leave()
+    elif way == "with":
+        with expected, a.registration:
+            pass
+    else:
+        with expected:
+            asyncio.run(block())
+    assert until(lambda: b.resets) == [("crash", {key})]
+    assert b.entries == dict.fromkeys(set(KEYS) - {key}, [b"1"])
+
+
+@pytest.mark.full
+@pytest.mark.realtime
+def test_leaving_waits_for_a_transfer_that_makes_progress(start):
+    """The sender has written everything at once, and gets its reply after four times the limit."""
+    delay, installed = 0, set()
+
+    def install(key, value):
+        time.sleep(delay)
+        installed.add(key)
+    a = start("a", limit=2).fill(b"1")
+    b = start("b", limit=2, install=install).await_keys()
+    until(lambda: a.state.status.transfers_sent and len(a.entries) < len(KEYS))
+    delay = 8 / len(a.entries)
+    a.registration.leave()
+    assert installed == set(KEYS) and not b.resets
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("tls", [None, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)], ids=["plain", "tls"])
+def test_an_aborted_message_does_not_wait_for_its_receiver(cluster, registry, start, tls):
+    a = start("a", limit=3600, tls=tls).fill(b"1")
+    listener = cluster.enter(socket.create_server((cluster.ip, 0)))
+    listener.settimeout(TIMEOUT_S)
+    peer = Peer(cluster, registry, version=2)
+    peer.addr = "%s:%d" % listener.getsockname()
+    peer.register()
+    with listener.accept()[0] as connection:
+        connection.settimeout(TIMEOUT_S)
+        while connection.recv(65536):  # until the member gives up the offer
+            pass
+    assert until(lambda: a.state.status.messages_failed) and len(a.entries) == len(KEYS)
+
+
+def begin_message(cluster, member, data):
+    connection = cluster.enter(socket.create_connection((cluster.ip, member.port), TIMEOUT_S))
+    connection.sendall(f"POST {PATH} HTTP/1.1\r\nHost: a\r\nContent-Length: {len(data) + 1}\r\n\r\n".encode() + data)
+    return connection
+
+
+def assert_is_aborted(connection):
+    with connection.makefile("rb") as stream:
+        response = stream.read()
+    assert b"connection: close" in response.lower() and response.endswith(b"retry")
+
+
+def test_unproven_messages_take_no_thread_and_the_oldest_is_evicted(cluster, registry, start):
+    a = start("a", limit=3600).fill(b"1")
+    before = set(threading.enumerate())
+    oldest = begin_message(cluster, a, MAGIC)
+    until(lambda: a.state._receivers)
+    for _ in range(64):
+        begin_message(cluster, a, MAGIC)
+    assert_is_aborted(oldest)
+    assert not [thread for thread in set(threading.enumerate()) - before if thread.name.startswith("regfast")]
+    assert send_message(a.addr, message_to(registry, "a", "offer")) == "ok"
+
+
+@pytest.mark.realtime
+def test_a_stalled_message_ends(cluster, registry, start):
+    a = start("a", limit=2, reset=None).fill(b"1")
+    assert send_message(a.addr, message_to(registry, "a", "offer")) == "ok"
+    for connection in [begin_message(cluster, a, data) for data in (b"", MAGIC, message_to(registry, "a", "transfer")[:-8])]:
+        assert_is_aborted(connection)
+    assert a.fill(b"2").entries == dict.fromkeys(KEYS, [b"1", b"2"])
+
+
+@pytest.mark.realtime
+def test_a_permit_that_is_not_released_holds_up_only_its_key_and_is_reported(start, caplog):
     a = start("a", limit=3).fill(b"1")
     with contextlib.ExitStack() as stack:
         permits = {key: stack.enter_context(a.state.acquire(key)) for key in KEYS[:20]}
         b = start("b", limit=3)
-        until(lambda: b.resets and a.state.status.transfers_sent == 1)
-        lost = {key for key, permit in permits.items() if permit.is_stopped}
-        assert b.resets == [("timeout", lost)] and (a.state.status.transfers_failed, b.state.status.resets) == (len(lost), 1)
-        assert a.entries.keys() | b.entries.keys() == set(KEYS) and b.entries  # nothing is dropped during a request
-        b.registration.leave()  # nor do these requests hold up the keys that return
-        assert a.entries.keys() == set(KEYS) and len(a.resets) == 1
-    until(lambda: a.state.status.held_share == 1 and not a.entries.keys() & lost)
-    assert a.entries.keys() == set(KEYS) - lost
+        until(lambda: b.state.status.held_share > 0.3 and "busy: " in caplog.text)
+        busy = {key for key, permit in permits.items() if permit.is_stopped}
+        assert busy and busy <= a.entries.keys() and busy.isdisjoint(b.entries) and b.why_unready()
+    b.await_keys()
+    assert busy <= b.entries.keys() and not b.resets
+    b.registration.leave()
+    assert a.entries == dict.fromkeys(KEYS, [b"1"]) and a.state.status.transfers_failed == 0
     a.registration.leave()
-    assert "transfer_failed member='a' error='it leaves, and no other member is in the ring'" in caplog.text
-    assert "keys_reset reason=timeout" in caplog.text
-    assert "transfer_failed member='b' error='a key is left out, because its request did not finish'" in caplog.text
+    assert "no other member remains in the group" in caplog.text
 
 
 @pytest.mark.realtime
@@ -270,7 +428,7 @@ def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
 def test_a_write_after_its_key_has_gone_does_not_come_back(start):
     a = start("a").fill(b"1")
     b = start("b").await_keys()
-    until(lambda: a.state.status.transfers_sent == 1)
+    until(lambda: len(a.entries) + len(b.entries) == len(KEYS))
     a.entries[next(iter(b.entries))].append(b"from a handler that was not canceled")
     b.registration.leave()
     assert a.entries == dict.fromkeys(KEYS, [b"1"])
@@ -279,8 +437,7 @@ def test_a_write_after_its_key_has_gone_does_not_come_back(start):
 def test_a_callback_cannot_deadlock_on_the_status(start, caplog):
     members = []
     members.append(start("a", reset=lambda *_: until(lambda: members)[0].state.status))
-    members[0].fill()
-    assert "a callback cannot read the status" in caplog.text
+    until(lambda: "a callback cannot read the status" in caplog.text)
 
 
 def test_a_secret_can_be_changed_and_a_wrong_one_is_reported(start, caplog):
@@ -288,17 +445,18 @@ def test_a_secret_can_be_changed_and_a_wrong_one_is_reported(start, caplog):
     a = start("a", second_secret=new).fill(b"1")
     b = start("b", secret=new, second_secret=SECRET).await_keys()
     b.registration.leave()
-    assert len(a.entries) == len(KEYS) and not caplog.text
+    # On a slow machine, there may also be a warning about a late answer.
+    assert len(a.entries) == len(KEYS) and a.state.status.messages_refused == 0 and "message_refused" not in caplog.text
     c = start("c", secret=new)
-    until(lambda: a.state.status.messages_failed > 0 and c.state.status.messages_failed > 0)
-    assert "message_failed member='c' error='denied; give all members the same secret'" in caplog.text
+    until(lambda: c.state.status.messages_refused > 0 and "secret" in c.why_unready() and "secret" in caplog.text)
     assert len(a.entries) == len(KEYS) and not c.entries
 
 
 def test_a_member_that_leaves_without_a_handover_counts_as_crashed(registry, start):
     a = start("a").fill(b"1")
     b = start("b").await_keys()
-    a.registration._call("regfast_leave", TIMEOUT_S * 1000)
+    with pytest.raises(a.regfast.StateLostError):
+        a.registration._call("regfast_leave", TIMEOUT_S * 1000)
     until(lambda: b.state.status.held_share == 1)
     assert b.resets == [("crash", set(KEYS) - b.entries.keys())] and registry.members(GROUP)["a"]["state"] == "failed"
 
@@ -310,6 +468,7 @@ def test_a_member_that_leaves_without_a_handover_counts_as_crashed(registry, sta
     ({}, {"slow_start": 10}, "exclusive with slow start"),
     ({}, {"meta": {"exclusive-handover": "0"}}, "with the exclusive handover"),
     ({}, {"lease": False}, "exclusive needs lease=True"),
+    ({"install": None}, {}, "pack needs install"),
     ({"pack": asyncio.sleep}, {}, "expected a plain function")])
 def test_wrong_options_are_named(regfast, options, register, text):
     with pytest.raises((regfast.Error, ValueError, TypeError), match=text):
