@@ -5,8 +5,9 @@
  *     HANDOVER_SECRET=... counter counter-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800
  *
  * It joins the group "counters", and stops on SIGTERM. POST /KEY answers with the member's id and
- * the new count. For brevity it speaks just enough HTTP/1.1, with a thread for each connection.
- * A variable such as LIMIT=60s sets the time limit of a handover, in seconds.
+ * the new count, and GET /ready is for a readiness probe. For brevity it speaks just enough
+ * HTTP/1.1, with a thread for each connection. A variable such as LIMIT=60s sets the time limit of
+ * a handover, in seconds. REFUSE_VERSION_1=1 refuses members of regfast 0.2.
  *
  * Shown in regfast_acquire(3), regfast_message_write(3).
  */
@@ -22,7 +23,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { BUCKETS = 4096, COUNTERS_MAX = 1 << 20, KEY_SIZE = 64, WAIT_MS = 12000, DRAIN_MS = 2000 };
+enum { BUCKETS = 4096, COUNTERS_MAX = 1 << 20, KEY_SIZE = 64, WAIT_MS = 20000, DRAIN_MS = 2000 };
 
 struct counter {
     struct counter *next;
@@ -107,7 +108,11 @@ static int install(void *context, const void *key, size_t key_size, const void *
     char value_text[24];
     snprintf(key_text, sizeof(key_text), "%.*s", (int)key_size, (const char *)key);
     snprintf(value_text, sizeof(value_text), "%.*s", (int)value_size, (const char *)value);
-    return add(key_text, strtoul(value_text, NULL, 10)) > 0 ? 0 : -ENOMEM;
+    const unsigned long count = strtoul(value_text, NULL, 10);
+    if (count == 0 || strlen(key_text) != key_size) {
+        return -EINVAL; /* the key stays with its sender */
+    }
+    return add(key_text, count) > 0 ? 0 : -ENOMEM;
 }
 
 static void drop(void *context, const struct regfast_keys *keys)
@@ -128,15 +133,21 @@ static void drop(void *context, const struct regfast_keys *keys)
     pthread_mutex_unlock(&mutex);
 }
 
+static void conflict(void *context, const struct regfast_keys *keys, const char *reason)
+{
+    (void)context;
+    warnx("%s: %.2g%% of the counts may be too low", reason, 100 * regfast_keys_share(keys));
+}
+
 static void write_log(void *context, const char *line)
 {
     (void)context;
-    warnx("%s", line);
+    fprintf(stderr, "%s\n", line); /* one call, so that the lines of threads do not mix */
 }
 
 /* ---- HTTP ---- */
 
-/* Returns a connected or a listening socket, or -1. */
+/* Returns a connected or a listening socket, or -1. The timeout is only for connecting. */
 static int open_socket(const char *addr, int is_listener, uint32_t timeout_ms)
 {
     char host[REGFAST_NAME_SIZE];
@@ -154,11 +165,11 @@ static int open_socket(const char *addr, int is_listener, uint32_t timeout_ms)
     int fd = socket(found->ai_family, SOCK_STREAM, 0);
     if (fd >= 0 &&
         (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) < 0 ||
-         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) < 0 ||
          setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) < 0 ||
          setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) < 0 ||
          (is_listener ? bind(fd, found->ai_addr, found->ai_addrlen) < 0 || listen(fd, SOMAXCONN) < 0
-                      : connect(fd, found->ai_addr, found->ai_addrlen) < 0))) {
+                      : connect(fd, found->ai_addr, found->ai_addrlen) < 0) ||
+         setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &(struct timeval){0}, sizeof(timeout)) < 0)) {
         close(fd);
         fd = -1;
     }
@@ -221,6 +232,12 @@ static int write_chunk(void *context, const void *data, size_t size)
     return is_sent ? 0 : -EIO;
 }
 
+/* The library calls this when a message has stalled, or is no longer wanted. */
+static void abort_sending(void *fd)
+{
+    shutdown(*(int *)fd, SHUT_RDWR);
+}
+
 static void send_message(void *context, struct regfast_message *message)
 {
     (void)context;
@@ -231,6 +248,7 @@ static void send_message(void *context, struct regfast_message *message)
         close(fd);
         return;
     }
+    regfast_message_on_abort(message, abort_sending, &fd);
     dprintf(fd,
             "POST /.regfast/handover HTTP/1.1\r\nHost: %s\r\nContent-Type: "
             "application/octet-stream\r\nTransfer-Encoding: chunked\r\n\r\n",
@@ -243,6 +261,7 @@ static void send_message(void *context, struct regfast_message *message)
         snprintf(message->reply, sizeof(message->reply), "%s",
                  code < 0 ? regfast_strerror(code) : "no reply");
     }
+    regfast_message_on_abort(message, NULL, NULL);
     fclose(stream);
 }
 
@@ -252,6 +271,11 @@ static void respond(FILE *stream, int status, const char *body)
             status == 421 ? "Regfast-Misdirected: 1\r\n" : "", strlen(body), body);
 }
 
+static void abort_receiving(void *fd)
+{
+    shutdown(*(int *)fd, SHUT_RD);
+}
+
 /* Returns whether the connection can go on. */
 static int receive_message(FILE *stream, long size)
 {
@@ -259,6 +283,8 @@ static int receive_message(FILE *stream, long size)
     if (regfast_receiver_new(registration, &receiver) < 0) {
         return 0;
     }
+    int fd = fileno(stream);
+    regfast_receiver_on_abort(receiver, abort_receiving, &fd);
     const int is_read = read_body(stream, size, receiver);
     const char *reply = "";
     const int status = regfast_receiver_finish(receiver, &reply);
@@ -281,19 +307,41 @@ static void count(FILE *stream, const char *key)
     respond(stream, value > 0 ? 200 : 507, body);
 }
 
+static void report_readiness(FILE *stream)
+{
+    char error[REGFAST_ERROR_SIZE];
+    const int is_ready = regfast_exclusive_ready(registration, error, sizeof(error)) == 0;
+    respond(stream, is_ready ? 200 : 503, is_ready ? "ready" : error);
+}
+
+/* Returns whether the connection can go on. */
+static int serve_request(FILE *stream, const char *method, const char *path)
+{
+    const long size = read_headers(stream);
+    if (strcmp(path, ".regfast/handover") == 0) {
+        return receive_message(stream, size);
+    }
+    if (!read_body(stream, size, NULL)) {
+        return 0;
+    }
+    if (strcmp(method, "POST") == 0) {
+        count(stream, path);
+    } else if (strcmp(path, "ready") == 0) {
+        report_readiness(stream);
+    } else {
+        respond(stream, 404, "not found");
+    }
+    return 1;
+}
+
 static void *serve(void *stream)
 {
     char line[256];
-    char key[KEY_SIZE];
-    while (fgets(line, sizeof(line), stream) != NULL &&
-           sscanf(line, "POST /%63s HTTP/1.", key) == 1) {
-        const long size = read_headers(stream);
-        const int is_message = strcmp(key, ".regfast/handover") == 0;
-        if (is_message ? !receive_message(stream, size) : !read_body(stream, size, NULL)) {
+    char method[8];
+    char path[KEY_SIZE];
+    while (fgets(line, sizeof(line), stream) != NULL) {
+        if (sscanf(line, "%7s /%63s", method, path) != 2 || !serve_request(stream, method, path)) {
             break;
-        }
-        if (!is_message) {
-            count(stream, key);
         }
     }
     fclose(stream);
@@ -336,13 +384,19 @@ int main(int argc, char **argv)
 
     const struct regfast_options background = {.size = sizeof(background), .background = 1};
     const struct regfast_lease_options lease = {.size = sizeof(lease)};
-    const struct regfast_exclusive_options exclusive = {.size = sizeof(exclusive),
-                                                        .pack = pack,
-                                                        .install = install,
-                                                        .drop = drop,
-                                                        .send = send_message,
-                                                        .log = write_log,
-                                                        .secret = getenv("HANDOVER_SECRET")};
+    const struct regfast_exclusive_options exclusive = {
+        .size = sizeof(exclusive),
+        .pack = pack,
+        .install = install,
+        .drop = drop,
+        .conflict = conflict,
+        .send = send_message,
+        .log = write_log,
+        .log_info = write_log,
+        .secret = getenv("HANDOVER_SECRET"),
+        .refuse_version_1 = getenv("REFUSE_VERSION_1") != NULL,
+        .no_leave_deadline = 1,
+    };
     struct regfast_register_options options = {.size = sizeof(options),
                                                .group = "counters",
                                                .id = id,

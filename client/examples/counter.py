@@ -3,9 +3,11 @@
 
     HANDOVER_SECRET=... python3 counter.py counter-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800
 
-A variable such as LIMIT=60s sets the time limit of a handover, in seconds.
+POST /KEY answers with the member's id and the new count, and GET /ready is for a readiness probe. A variable such as
+LIMIT=60s sets the time limit of a handover, in seconds. REFUSE_VERSION_1=1 refuses members of regfast 0.2.
 """
 
+import logging
 import os
 import sys
 
@@ -32,20 +34,42 @@ def drop(keys):
             del counts[key]
 
 
+def conflict(keys, reason):
+    logging.warning("%d counts may be too low", sum(key in keys for key in counts.copy()))
+
+
 def key_of(scope):
-    return scope["path"][1:].encode()
+    return scope["path"][1:].encode() if scope.get("method") == "POST" else None
 
 
-async def count(scope, receive, send):
-    key = key_of(scope)
-    counts[key] = counts.get(key, 0) + 1
-    body = f"{member_id} {counts[key]}\n".encode()
-    await send({"type": "http.response.start", "status": 200})
-    await send({"type": "http.response.body", "body": body})
+def answer(scope):
+    if key := key_of(scope):
+        counts[key] = counts.get(key, 0) + 1
+        return 200, f"{member_id} {counts[key]}"
+    if scope["path"] != "/ready":
+        return 404, "not found"
+    try:
+        state.check_ready()
+        return 200, "ready"
+    except regfast.Error as error:
+        return 503, str(error)
 
 
-state = regfast.Exclusive(pack=pack, install=install, drop=drop, secret=os.environ.get("HANDOVER_SECRET"))
-app = regfast.ASGIMiddleware(count, exclusive=state, key=key_of)
+async def serve(scope, receive, send):
+    status, text = answer(scope)
+    await send({"type": "http.response.start", "status": status})
+    await send({"type": "http.response.body", "body": f"{text}\n".encode()})
+
+
+state = regfast.Exclusive(
+    pack=pack,
+    install=install,
+    drop=drop,
+    conflict=conflict,
+    secret=os.environ.get("HANDOVER_SECRET"),
+    refuse_version_1="REFUSE_VERSION_1" in os.environ,
+)
+app = regfast.ASGIMiddleware(serve, exclusive=state, key=key_of)
 
 
 class Server(uvicorn.Server):
@@ -56,7 +80,8 @@ class Server(uvicorn.Server):
             await super().main_loop()
 
 
+logging.basicConfig(level=logging.INFO)
 host, port = addr.rsplit(":", 1)
 # A POST fails if the server closes an idle connection just as the client reuses it. Go's clients keep one for 90 s.
 config = uvicorn.Config(app, host=host, port=int(port), lifespan="off", log_level="warning", timeout_keep_alive=120)
-Server(config).run()
+Server(config).run()  # raises StateLostError if the counts could not be handed over
