@@ -410,7 +410,9 @@ def check_plain(name: str, function: object) -> None:
 def pack_all(pack: Callable[[Keys], Iterable[tuple[bytes | str, bytes]]], handle: int, message: Any) -> int:
     with closing(Keys(handle)) as keys:
         for key, value in pack(keys):
-            data, value = key_of(key), bytes(memoryview(value))
+            data = key_of(key)
+            if not isinstance(value, bytes):
+                value = bytes(memoryview(value))
             if (code := lib.regfast_message_add(message, data, len(data), value, len(value))) < 0:
                 return int(code)
     return 0
