@@ -5,6 +5,7 @@ package regfast
 import (
 	"context"
 	"fmt"
+	"math/bits"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,7 +19,6 @@ import (
 const (
 	slotBits   = 9
 	slotProbes = 8
-	indexBits  = 12
 )
 
 var (
@@ -169,13 +169,15 @@ type gateState struct {
 // An index is a set that finds a position with few reads.
 type index struct {
 	ranges exclusive.Set
-	starts [1 << indexBits]uint32 // by a position's upper bits, the first range that may have it
+	shift  uint8
+	starts []uint32 // by a position's upper bits, the first range that may have it
 }
 
 func newIndex(ranges exclusive.Set) *index {
-	x, i := &index{ranges: ranges}, 0
+	size := bits.Len(uint(len(ranges))) + 2
+	x, i := &index{ranges: ranges, shift: uint8(64 - size), starts: make([]uint32, 1<<size)}, 0
 	for n := range x.starts {
-		for i < len(ranges) && ranges[i].Last < uint64(n)<<(64-indexBits) {
+		for i < len(ranges) && ranges[i].Last < uint64(n)<<x.shift {
 			i++
 		}
 		x.starts[n] = uint32(i)
@@ -184,7 +186,7 @@ func newIndex(ranges exclusive.Set) *index {
 }
 
 func (x *index) has(position uint64) bool {
-	for _, r := range x.ranges[x.starts[position>>(64-indexBits)]:] {
+	for _, r := range x.ranges[x.starts[position>>x.shift]:] {
 		if position <= r.Last {
 			return position >= r.First
 		}
