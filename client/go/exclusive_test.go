@@ -341,6 +341,18 @@ func TestABrokenMemberIsNeverReadyAndGetsNoKeys(t *testing.T) {
 	}
 }
 
+func TestWaitReturnsBeforeTheServerRuns(t *testing.T) {
+	ctx, client := begin(t), Start(t, 1).Client()
+	startKeeper(t, client, service("a"), nil).fill(ctx, t)
+	for _, id := range []string{"a", "b"} {
+		s := service(id)
+		s.Addr, s.Exclusive = NewIP()+":1", &regfast.Exclusive{Drop: func(regfast.Keys) {}}
+		member := Must(client.Register(s))
+		Check(member.Wait(ctx))
+		wantError(t, member.Ready(), regfast.ErrNotReady)
+	}
+}
+
 func TestAPanicInDropIsRepeated(t *testing.T) {
 	ctx, s := begin(t), service("a")
 	var calls atomic.Int64

@@ -290,7 +290,10 @@ func (r *Registration) Changed() <-chan struct{} {
 // registries refuse it. If ctx ends, the result wraps both that error and the error of ctx.
 func (r *Registration) Wait(ctx context.Context) error {
 	return r.wait(ctx, func() bool {
-		return r.err == nil && r.stored == r.fields && (!r.life.IsStarting() || r.fields.IsUnhealthy)
+		// A successor is a standby until its trial has passed, for which its server must be running.
+		isOnTrial := r.fields.IsUnhealthy && r.life.IsHealthy()
+		isStored := r.err == nil || isOnTrial && errors.Is(r.err, ErrStandby)
+		return isStored && r.stored == r.fields && (!r.life.IsStarting() || r.fields.IsUnhealthy)
 	})
 }
 
