@@ -17,7 +17,8 @@ import (
 	"regfast/internal/exclusive"
 )
 
-// The messages that have not proved the secret yet share a budget of bytes. Each counts for a 64th at least.
+// Unproven messages share a budget of bytes, and each counts for a 64th at least. A valid MAC may have been
+// recorded, so only the machine proves a message, by accepting its entries.
 const (
 	unprovenBudget  = 16 << 20
 	minUnprovenCost = unprovenBudget / 64
@@ -66,13 +67,12 @@ func (b *budget) remove(in *incoming) {
 	b.messages = slices.DeleteFunc(b.messages, func(other *incoming) bool { return other == in })
 }
 
-// An incoming message limits the reads from its source. It is an [exclusive.Guard].
+// An incoming message limits the reads from its source.
 type incoming struct {
-	member   *exclusiveMember
-	source   io.Reader
-	cost     int // belongs to the budget
-	isProven bool
-	arrival  *exclusive.Arrival // nil unless entries are being installed
+	member  *exclusiveMember
+	source  io.Reader
+	cost    int                // belongs to the budget
+	arrival *exclusive.Arrival // nil unless entries are being installed
 }
 
 func (in *incoming) setDeadline(t time.Time) {
@@ -81,7 +81,7 @@ func (in *incoming) setDeadline(t time.Time) {
 	}
 }
 
-func (in *incoming) AllowVersion1(size int) error {
+func (in *incoming) allowVersion1(size int) error {
 	if in.member.options.RefuseVersion1 {
 		return errVersion1
 	}
@@ -89,13 +89,8 @@ func (in *incoming) AllowVersion1(size int) error {
 	return nil
 }
 
-func (in *incoming) Proved() {
-	in.isProven = true
-	in.member.unproven.remove(in)
-}
-
 func (in *incoming) Read(p []byte) (int, error) {
-	if in.isProven {
+	if in.arrival != nil {
 		in.setReading(true)
 		defer in.setReading(false)
 	} else if !in.member.unproven.has(in) {
@@ -111,11 +106,9 @@ func (in *incoming) setReading(isReading bool) {
 		deadline = time.Now().Add(e.limit)
 	}
 	in.setDeadline(deadline)
-	if in.arrival != nil {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		in.arrival.Reading(e.now(), isReading)
-	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	in.arrival.Reading(e.now(), isReading)
 }
 
 // Receive takes one message of the exclusive handover from another member, and returns the reply. Call it
@@ -137,7 +130,7 @@ func (e *exclusiveMember) receive(source io.Reader) (exclusive.Reply, error) {
 	in.setDeadline(time.Now().Add(e.limit))
 	e.unproven.charge(in, 0)
 	defer e.unproven.remove(in)
-	entries, t, err := exclusive.NewReader(in, in, e.options.Secret, cmp.Or(e.options.SecondSecret, e.options.Secret))
+	entries, t, err := exclusive.NewReader(in, in.allowVersion1, e.options.Secret, cmp.Or(e.options.SecondSecret, e.options.Secret))
 	if err == nil && !t.Kind.HasEntries() {
 		err = entries.Skip()
 	}
@@ -150,6 +143,8 @@ func (e *exclusiveMember) receive(source io.Reader) (exclusive.Reply, error) {
 	case reply == exclusive.Invalid:
 		err = fmt.Errorf("%w: it has version %d, and comes from %q in the group %q", exclusive.ErrMalformed, t.Version, t.Sender.ID, t.Group)
 	case in.arrival != nil:
+		e.unproven.remove(in)
+		in.setDeadline(time.Time{})
 		err = e.install(entries, t, in.arrival)
 		e.report(func() { reply = e.machine.End(e.now(), in.arrival, err == nil) })
 	case t.Kind.HasEntries():

@@ -245,20 +245,14 @@ REGFAST_API int regfast_receiver_new(struct regfast_registration *registration,
                                      struct regfast_receiver **ret_receiver);
 
 /*
- * Sets a function that is called once if the library aborts the message. It does so if the secret
- * is not proved within the time limit, or if later no bytes arrive for that long. It also evicts
- * the oldest of more than 64 messages that have not proved the secret. The function should make the
- * server stop reading and finish. It has the rules of regfast_message_on_abort, and is not called
- * after regfast_receiver_finish.
+ * Sets a function that is called once if the library aborts the message. It does so if the message
+ * is not accepted within the time limit, or if later no bytes arrive for that long. It also evicts
+ * the oldest of more than 64 messages that are not accepted. The function should make the server
+ * stop reading and finish, which frees the message's memory. It has the rules of
+ * regfast_message_on_abort, and is not called after regfast_receiver_finish.
  */
 REGFAST_API void regfast_receiver_on_abort(struct regfast_receiver *receiver,
                                            void (*on_abort)(void *context), void *context);
-
-/*
- * Tests whether the message has proved the secret.
- * Returns 1 if it has, otherwise 0.
- */
-REGFAST_API int regfast_receiver_is_proven(const struct regfast_receiver *receiver);
 
 /*
  * The number of bytes that the next regfast_receiver_write can take without calling `install` or

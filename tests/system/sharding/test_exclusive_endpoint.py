@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from counters import GROUP, LANGUAGES, assert_each_write_counts, connect, language_id
 from harness import until
-from harness.handover import LONG_LIMIT, PATH
+from harness.handover import LONG_LIMIT, PATH, Message
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
 
@@ -18,6 +18,8 @@ COUNT = 1000
 SPARE_MIB, SPARE_THREADS = 16, 32  # for the fixed budget of unproven messages, and for garbage that is not collected yet
 # Each message ends before its proof.
 BEGINNINGS = {"version_1": struct.pack("<IB", 1 << 20, 1) + bytes(48_000), "version_2": b"RFH2" + struct.pack("<I", 2048) + bytes(2000)}
+# This one has a valid header, which whoever has seen a message can repeat.
+BEGINNINGS["recorded"] = Message("copy", ("a", 1), ("b", 1), 1, entries=[(b"key", bytes(60_000))], version=2).encode()[:48_000]
 
 
 def http_request(body, is_message):

@@ -9,7 +9,8 @@
 #include "client/c/member/exclusive/private.h"
 #include "core/base/text.h"
 
-/* The messages that have not proved the secret yet share a budget of bytes. */
+/* Unproven messages share a budget of bytes. A valid MAC may have been recorded, so only the
+ * machine proves a message, by accepting its entries. */
 enum {
     UNPROVEN_BUDGET = 16 * 1024 * 1024,
     UNPROVEN_COST_MIN = UNPROVEN_BUDGET / 64,
@@ -20,7 +21,7 @@ struct regfast_receiver {
     struct rf_parser parser;
     enum rf_reply reply; /* if the message ends as it should */
     int code;            /* the first error */
-    bool is_proven;
+    bool has_valid_mac;
     bool is_complete;
 
     /* The mutex guards these. */
@@ -73,7 +74,7 @@ static void charge(struct regfast_receiver *receiver, size_t size)
  * application may be slow. */
 static void set_reading(struct regfast_receiver *receiver, bool is_reading)
 {
-    if (!receiver->is_proven) {
+    if (receiver->arrival == NULL && receiver->cost > 0) {
         return;
     }
     const uint64_t now_ns = rf_clock_ns();
@@ -177,7 +178,7 @@ static int take_event(struct regfast_receiver *receiver, int event)
     if (atomic_load(&receiver->abort.is_raised)) {
         return -ECANCELED;
     }
-    receiver->is_proven = rf_parser_unproven_size(&receiver->parser) == 0;
+    receiver->has_valid_mac = rf_parser_unproven_size(&receiver->parser) == 0;
     set_reading(receiver, event == RF_PARSED_NOTHING);
     if (event == RF_PARSED_VERSION_1) {
         if (receiver->exclusive->options.refuse_version_1 != 0) {
@@ -190,6 +191,7 @@ static int take_event(struct regfast_receiver *receiver, int event)
     const bool has_entries = rf_ticket_has_entries(&receiver->parser.ticket);
     if (event == (has_entries ? RF_PARSED_TICKET : RF_PARSED_END)) {
         begin(receiver);
+        set_reading(receiver, false);
     } else if (event != RF_PARSED_NOTHING && receiver->arrival != NULL) {
         continue_arrival(receiver, event);
     }
@@ -250,17 +252,12 @@ void regfast_receiver_on_abort(struct regfast_receiver *receiver, void (*on_abor
     (void)pthread_mutex_unlock(&exclusive->mutex);
 }
 
-int regfast_receiver_is_proven(const struct regfast_receiver *receiver)
-{
-    return receiver != NULL && receiver->is_proven;
-}
-
 size_t regfast_receiver_nonblocking_size(const struct regfast_receiver *receiver)
 {
     if (receiver == NULL || receiver->code < 0) {
         return SIZE_MAX;
     }
-    if (!receiver->is_proven) {
+    if (!receiver->has_valid_mac) {
         return rf_parser_unproven_size(&receiver->parser);
     }
     return rf_ticket_has_entries(&receiver->parser.ticket) ? 0 : SIZE_MAX;

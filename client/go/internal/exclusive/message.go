@@ -104,13 +104,8 @@ func (w *Writer) Close() error {
 	return w.Flush()
 }
 
-// A Guard decides what a message may cost before it has proved the secret.
-type Guard interface {
-	// AllowVersion1 precedes the reading of a ticket of version 1 with this size.
-	AllowVersion1(size int) error
-	// Proved follows the first valid proof.
-	Proved()
-}
+// A Guard decides whether a ticket of version 1 with this size may be read, which precedes its proof.
+type Guard func(size int) error
 
 // A Reader decodes one message.
 type Reader struct {
@@ -136,7 +131,6 @@ func NewReader(in io.Reader, guard Guard, secrets ...string) (*Reader, *Ticket, 
 	if d.rest, err = frames.next(maxHeaderSize); err != nil {
 		return nil, nil, err
 	}
-	guard.Proved()
 	t := d.header(Version2)
 	size, err := readUint32(frames)
 	if err != nil {
@@ -158,7 +152,7 @@ func readVersion1(in io.Reader, size uint32, guard Guard, secrets []string) (*Re
 	if size > maxTicketSize {
 		return nil, nil, ErrMalformed
 	}
-	if err := guard.AllowVersion1(int(size)); err != nil {
+	if err := guard(int(size)); err != nil {
 		return nil, nil, err
 	}
 	b, err := readGradually(in, size+sha256.Size)
@@ -168,7 +162,6 @@ func readVersion1(in io.Reader, size uint32, guard Guard, secrets []string) (*Re
 	if !slices.ContainsFunc(secrets, func(secret string) bool { return hmac.Equal(b[size:], prove(secret, b[:size])) }) {
 		return nil, nil, ErrProof
 	}
-	guard.Proved()
 	d := decoder{rest: b[:size]}
 	t := d.header(Version1)
 	if d.body(t); d.isMalformed || len(d.rest) > 0 {

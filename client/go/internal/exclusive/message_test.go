@@ -96,13 +96,8 @@ func encode(t *Ticket, secret string, entries []Entry) []byte {
 	return b.Bytes()
 }
 
-type noLimits struct{}
-
-func (noLimits) AllowVersion1(int) error { return nil }
-func (noLimits) Proved()                 {}
-
 func decode(message []byte, secrets ...string) (t *Ticket, entries []Entry, err error) {
-	r, t, err := NewReader(bytes.NewReader(message), noLimits{}, secrets...)
+	r, t, err := NewReader(bytes.NewReader(message), func(int) error { return nil }, secrets...)
 	for err == nil {
 		var entry Entry
 		if entry, err = r.Next(); err == io.EOF {

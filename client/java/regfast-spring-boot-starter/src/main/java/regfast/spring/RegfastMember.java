@@ -180,7 +180,7 @@ public final class RegfastMember {
             registration.shutdown().join();
             LOG.info("Deregistered " + name(registration));
         } catch (CompletionException e) {
-            LOG.warn("Cannot drain " + name(registration) + ": " + e.getCause().getMessage());
+            LOG.error("Cannot drain " + name(registration) + ": " + e.getCause().getMessage());
         }
     }
 

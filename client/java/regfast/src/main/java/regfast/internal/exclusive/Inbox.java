@@ -84,7 +84,7 @@ final class Inbox {
             throw new RefusedMessageException(Reply.INVALID, Errors.cleanText(problem));
         }
         if (start.arrival() != null) {
-            message.arrival = start.arrival();
+            message.accept(start.arrival());
             return install(in, start.arrival());
         }
         if (ticket.kind.hasEntries()) {
@@ -145,10 +145,9 @@ final class Inbox {
     private final class Incoming extends InputStream implements MessageReader.Guard {
         private final InputStream source;
         private final boolean isBody;
-        private boolean isProven;
         volatile Interrupter interrupter = new Interrupter();
         volatile Deadline deadline = Deadline.after(limit);
-        Arrival arrival; // null unless entries are being installed
+        private Arrival arrival; // null unless entries are being installed
 
         Incoming(InputStream source, boolean isBody) {
             this.source = source;
@@ -168,9 +167,9 @@ final class Inbox {
             unproven.charge(interrupter, size);
         }
 
-        @Override
-        public void proved() {
-            isProven = true;
+        /** Ends the limits of an unproven message. A valid MAC alone may have been recorded. */
+        void accept(Arrival accepted) {
+            arrival = accepted;
             deadline = Deadline.never();
             unproven.remove(interrupter);
             interrupter = new Interrupter(); // it may have been evicted while its proof was checked
@@ -199,10 +198,8 @@ final class Inbox {
 
         /** Lets the limit run only while the sender is awaited, because the store may be slow. */
         private void setReading(boolean isReading) {
-            if (isProven) {
-                deadline = isReading ? Deadline.after(limit) : Deadline.never();
-            }
             if (arrival != null) {
+                deadline = isReading ? Deadline.after(limit) : Deadline.never();
                 keeper.update(machine -> arrival.reading(keeper.now(), isReading));
             }
         }

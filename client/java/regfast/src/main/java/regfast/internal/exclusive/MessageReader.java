@@ -26,9 +26,6 @@ final class MessageReader {
     interface Guard {
         /** Precedes the reading of a ticket of version 1 with this size. */
         void allowVersion1(int size) throws IOException;
-
-        /** Follows the first valid proof. */
-        void proved();
     }
 
     private final InputStream in;
@@ -48,7 +45,6 @@ final class MessageReader {
         }
         Frames.Reader frames = new Frames.Reader(source, secrets);
         ByteBuffer header = frames.next(Frames.MAX_HEADER_SIZE);
-        guard.proved();
         in = frames;
         byte[] body = in.readNBytes(checkSize(Frames.readInt(in), MAX_BODY_SIZE));
         ticket = TicketCodec.decode(Version.V2, header, ByteBuffer.wrap(body));
@@ -63,7 +59,6 @@ final class MessageReader {
                 .noneMatch(s -> MessageDigest.isEqual(proof, Frames.prove(s, encoded)))) {
             throw RefusedMessageException.unproven();
         }
-        guard.proved();
         ByteBuffer buffer = ByteBuffer.wrap(encoded);
         return TicketCodec.decode(Version.V1, buffer, buffer);
     }

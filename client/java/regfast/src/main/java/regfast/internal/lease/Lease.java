@@ -187,7 +187,10 @@ public final class Lease {
     synchronized boolean isRegistered() {
         // A member that is unhealthy or on trial may have to wait for ever, and has no keys anyway.
         boolean awaitsWeight = lifecycle.isStarting() && wanted.fields.health().isHealthy();
-        return !awaitsWeight && errorOrRefusal() == null && wanted.equals(stored);
+        // A successor is a standby until its trial has passed, for which its server must run.
+        boolean isOnTrial = lifecycle.isHealthy() && !wanted.fields.health().isHealthy();
+        boolean isAccepted = errorOrRefusal() == null || (isOnTrial && isStored());
+        return !awaitsWeight && isAccepted && wanted.equals(stored);
     }
 
     /** Also counts the lease of a standby. Throws a RegfastException once the member leaves. */

@@ -39,14 +39,7 @@ import regfast.internal.wire.Encoder;
 class MessageTest {
     private static final HexFormat HEX = HexFormat.of();
 
-    private static final MessageReader.Guard NO_LIMITS =
-            new MessageReader.Guard() {
-                @Override
-                public void allowVersion1(int size) {}
-
-                @Override
-                public void proved() {}
-            };
+    private static final MessageReader.Guard NO_LIMITS = size -> {};
 
     static Stream<JsonObject> vectors() throws IOException {
         return Stream.concat(read("messages.json"), read("messages-2.json"));
