@@ -339,6 +339,7 @@ static void check_exclusive(const char *registry)
     await_ring(options.handover_watch, 2);
     CHECK(regfast_drain_and_leave(members[0], 0, TIMEOUT_MS, ERRBUF) == 0);
     struct regfast_permit *permit;
+    CHECK(regfast_exclusive_ready(members[0], ERRBUF) == REGFAST_ENOTREADY);
     CHECK(regfast_acquire(members[0], "k", 1, 0, &permit) == REGFAST_EMISDIRECTED);
     CHECK(regfast_acquire(members[1], "k", 1, TIMEOUT_MS, &permit) == 0);
     regfast_release(permit);

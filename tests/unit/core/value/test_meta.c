@@ -84,6 +84,25 @@ static void the_largest_metadata_fills_the_buffer(void **state)
     assert_string_equal(err.text, "meta: 4097 bytes of keys and values, allowed 4096");
 }
 
+static void an_exclusive_member_needs_its_keys_and_room_for_a_problem(void **state)
+{
+    (void)state;
+    const char *meta = NULL;
+    assert_int_equal(rf_meta_add_exclusive("a=b\n", true, buffer, &meta, NULL), 0);
+    assert_string_equal(meta, "a=b\nexclusive-version=2\n");
+    assert_int_equal(rf_meta_add_exclusive(NULL, false, buffer, &meta, NULL), 0);
+    assert_string_equal(meta, "exclusive-secret=none\nexclusive-version=2\n");
+
+    char large[RF_META_TEXT_SIZE];
+    (void)snprintf(large, sizeof(large), "a=%0*d\n", RF_META_BYTES_MAX - RF_HANDOVER_PROBLEM_SIZE,
+                   0);
+    const char *const refused[] = {large, "exclusive-handover=0\n", "exclusive-problem=x\n",
+                                   "exclusive-secret=x\n", "exclusive-version=1\n"};
+    for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
+        assert_int_equal(rf_meta_add_exclusive(refused[i], true, buffer, &meta, NULL), -EINVAL);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -91,6 +110,7 @@ int main(void)
         cmocka_unit_test(only_canonical_strings_are_valid),
         cmocka_unit_test(pairs_are_sorted_by_key_and_split_again),
         cmocka_unit_test(the_largest_metadata_fills_the_buffer),
+        cmocka_unit_test(an_exclusive_member_needs_its_keys_and_room_for_a_problem),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

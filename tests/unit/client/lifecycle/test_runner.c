@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "client/c/member/lifecycle/runner.h"
+#include "core/base/clock.h"
+
+enum { LIMIT_MS = 10 };
+
+/* A handover that makes progress until a time. */
+struct handover {
+    struct rf_runner *runner;
+    uint64_t end_ns;
+};
+
+static void report(void *context, struct rf_lifecycle *life)
+{
+    const struct handover *handover = context;
+    life->transfers.has_keys = life->transfers.is_trying = rf_clock_ns() < handover->end_ns;
+    if (life->phase == RF_PHASE_LEAVING && handover->end_ns != UINT64_MAX) {
+        rf_runner_wake(handover->runner);
+    }
+}
+
+static int publish(void *context, const struct rf_lifecycle *life, unsigned parts,
+                   struct rf_error *err)
+{
+    (void)context;
+    (void)life;
+    (void)parts;
+    (void)err;
+    return 0;
+}
+
+/* Returns the outcome. */
+static int leave(uint64_t no_leave_deadline, uint64_t end_ns)
+{
+    const struct regfast_exclusive_options exclusive = {.no_leave_deadline = no_leave_deadline};
+    const struct regfast_register_options options = {.exclusive = &exclusive,
+                                                     .handover_timeout_ms = LIMIT_MS};
+    struct handover handover = {rf_runner_new(&options), end_ns};
+    const struct rf_runner_transport transport = {&handover, report, publish};
+    assert_int_equal(rf_runner_start(handover.runner, transport, NULL), 0);
+    assert_int_equal(rf_runner_leave(handover.runner, 0), 0);
+    rf_runner_close(handover.runner);
+    const int outcome = rf_runner_lock(handover.runner)->outcome;
+    rf_runner_unlock(handover.runner);
+    rf_runner_free(handover.runner);
+    return outcome;
+}
+
+static void an_endless_handover_ends_at_the_deadline(void **state)
+{
+    (void)state;
+    const uint64_t start_ns = rf_clock_ns();
+    assert_int_equal(leave(0, UINT64_MAX), RF_LEFT_CRASHED);
+    assert_true(rf_clock_ns() >= start_ns + 3 * LIMIT_MS * RF_MS);
+}
+
+static void an_option_lifts_the_deadline(void **state)
+{
+    (void)state;
+    assert_int_equal(leave(1, rf_clock_ns() + 10 * LIMIT_MS * RF_MS), RF_LEFT_CLEAN);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_endless_handover_ends_at_the_deadline),
+        cmocka_unit_test(an_option_lifts_the_deadline),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
