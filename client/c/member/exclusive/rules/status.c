@@ -17,8 +17,8 @@ static const char *const events[] = {
         "no other member remains in the group, so the state of this member's keys ends with it",
     [RF_KEYS_LOST_TO_PLAIN_MEMBER] =
         "keys were dropped for their new owner, because it has no exclusive handover",
-    [RF_KEYS_LOST_TO_VERSION_1] = "keys were dropped after a transfer without an outcome, because "
-                                  "their owner runs regfast 0.2",
+    [RF_KEYS_LOST_TO_VERSION_1] = ("keys were dropped after a transfer without an outcome, because "
+                                   "their owner runs regfast 0.2"),
     [RF_KEYS_LOST_TO_PLACEMENT] = "keys were dropped, because the placement has changed",
     [RF_KEYS_LOST_BY_LEAVING] =
         "the member has left without handing over all keys, so they will be reset",
@@ -27,30 +27,33 @@ static const char *const events[] = {
 /* Each is a word, and a sentence with the remedy. PEER stands for the other member's id. */
 static const char *const causes[] = {
     [RF_CAUSE_NONE] = "",
-    [RF_CAUSE_UNREACHABLE] = "unreachable: messages do not reach PEER; check the firewall, and its "
-                             "address, TLS and handover path, or drain it",
+    [RF_CAUSE_UNREACHABLE] =
+        ("unreachable: messages do not reach PEER; check the firewall, and its "
+         "address, TLS and handover path, or drain it"),
     [RF_CAUSE_WRONG_SECRET] =
         "denied: PEER does not accept this member's secret; give all members the same one",
-    [RF_CAUSE_UNANSWERED] = "unanswered: PEER cannot reach this member; check the firewall, and "
-                            "this member's address, secret, TLS and handover path",
+    [RF_CAUSE_UNANSWERED] = ("unanswered: PEER cannot reach this member; check the firewall, and "
+                             "this member's address, secret, TLS and handover path"),
     [RF_CAUSE_DECLINED] =
         "declined: PEER does not accept its keys yet; check that both members reach the registries",
     [RF_CAUSE_REJECTED] =
         "rejected: PEER does not take some keys; see its log, and repair or drain it",
-    [RF_CAUSE_INTERRUPTED] = "interrupted: messages with entries break off between this member and "
-                             "PEER; see both logs, and check limits on a request's size and time",
-    [RF_CAUSE_INSTALL_FAILS] = "install: this member cannot install entries from PEER; see its "
-                               "log, and deploy a version that reads their format",
-    [RF_CAUSE_PACK_FAILS] = "pack: this member cannot pack the entries for PEER; see its log, and "
-                            "undo the move or pin the key to this member",
-    [RF_CAUSE_OVERSIZED] = "oversized: an entry for PEER exceeds 16 MiB; undo the move or pin its "
-                           "key to this member, and split the value",
+    [RF_CAUSE_INTERRUPTED] =
+        ("interrupted: messages with entries break off between this member and "
+         "PEER; see both logs, and check limits on a request's size and time"),
+    [RF_CAUSE_INSTALL_FAILS] = ("install: this member cannot install entries from PEER; see its "
+                                "log, and deploy a version that reads their format"),
+    [RF_CAUSE_PACK_FAILS] = ("pack: this member cannot pack the entries for PEER; see its log, and "
+                             "undo the move or pin the key to this member"),
+    [RF_CAUSE_OVERSIZED] = ("oversized: an entry for PEER exceeds 16 MiB; undo the move or pin its "
+                            "key to this member, and split the value"),
     [RF_CAUSE_KEYS_ARE_BUSY] =
         "busy: keys for PEER wait for requests that do not end; end those, or undo the move",
-    [RF_CAUSE_BLOCKED] = "blocked: the application's install, drop, reset or conflict function "
-                         "hangs or keeps failing; see this member's log",
-    [RF_CAUSE_OLD_VERSION] = "version: PEER runs regfast 0.2, and this member refuses version 1 of "
-                             "the handover; upgrade it, or allow version 1",
+    [RF_CAUSE_BLOCKED] = ("blocked: the application's install, drop, reset or conflict function "
+                          "hangs or keeps failing; see this member's log"),
+    [RF_CAUSE_OLD_VERSION] =
+        ("version: PEER runs regfast 0.2, and this member refuses version 1 of "
+         "the handover; upgrade it, or allow version 1"),
     [RF_CAUSE_LOST] = "lost: ",
 };
 
