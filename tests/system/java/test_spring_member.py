@@ -4,9 +4,11 @@ import collections
 import contextlib
 import select
 import socket
+import time
 
 import spring
 from harness import TIMEOUT_S, until
+from harness.handover import Message, send
 
 pytestmark = spring.MARKS
 
@@ -169,6 +171,21 @@ def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_ser
     until(lambda: len(select.select(connections, [], [], 0)[0]) == 4, "all but 16 messages are evicted")
     assert member.request("POST", "/count", "key").status == 200
     assert all(connection.makefile("rb").read().endswith(b"retry") for connection in connections)
+
+
+@spring.both_boots
+def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
+    spring.built(cluster.build)
+    member = start_counter(cluster, boot, cluster.registry("-allow-leases"), "a", {"spring.profiles.active": "exclusive"}).ready()
+    until(lambda: member.request("POST", "/count", "key").status == 200, "the group is founded")
+    entries = [(b"key", bytes(1 << 20))] * 24
+    message = Message("copy", ("b", 1), ("another", 1), 1, entries=entries, group="counter", version=2).encode("")
+
+    def chunks():
+        for start in range(0, len(message), 100_000):
+            yield message[start:start + 100_000]
+            time.sleep(0.05)
+    assert send(f"127.0.0.1:{member.port}", chunks()) == "gone"  # which follows only an authentic end mark
 
 
 @spring.both_boots
