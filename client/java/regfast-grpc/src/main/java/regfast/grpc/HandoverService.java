@@ -94,6 +94,7 @@ public final class HandoverService implements BindableService {
             call.sendMessage(reply);
             status = Status.OK;
         } finally {
+            chunks.close();
             call.close(status, new Metadata());
         }
     }
@@ -106,6 +107,13 @@ public final class HandoverService implements BindableService {
 
         Chunks(ServerCall<byte[], byte[]> call) {
             this.call = call;
+        }
+
+        /** Frees the last chunk, because the call may outlive its reply. */
+        @Override
+        public void close() {
+            rest = null;
+            queue.clear();
         }
 
         @Override
