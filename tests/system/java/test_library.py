@@ -67,6 +67,10 @@ def test_a_weight_during_shutdown_fails_and_loses_no_key(registry):
     registry.await_state("web", "b", "left")
 
 
+def test_a_successor_is_registered_before_its_server_runs(registry):
+    run(*scenario(registry, "successor_without_server"), timeout=120)
+
+
 def test_a_shutdown_fails_if_closing_leaves_keys_behind(registry):
     assert "so they will be reset" in run(*scenario(registry, "close_during_shutdown"), timeout=120).stderr
     until(lambda: registry.members("web")["a"]["reason"] == "crashed")

@@ -24,6 +24,7 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.IntStream;
 import regfast.Admission;
 import regfast.Client;
+import regfast.Exclusive;
 import regfast.ClusterState;
 import regfast.Member;
 import regfast.Owner;
@@ -61,6 +62,7 @@ public final class Scenarios {
                 case "out_of_memory_in_a_search" -> scenarios.outOfMemoryInASearch();
                 case "error_in_a_handover" -> scenarios.errorInAHandover();
                 case "weight_during_shutdown" -> scenarios.weightDuringShutdown();
+                case "successor_without_server" -> scenarios.successorWithoutServer();
                 case "close_during_shutdown" -> scenarios.closeDuringShutdown();
                 case "drain_after_a_lost_lease" -> scenarios.drainAfterALostLease();
                 default -> throw new IllegalArgumentException(arguments[1]);
@@ -183,6 +185,13 @@ public final class Scenarios {
         KeepingMember founder = new KeepingMember(client, service("a", 1));
         until(() -> founder.registration.member().filter(Member::inRing).isPresent());
         return founder;
+    }
+
+    private void successorWithoutServer() throws InterruptedException {
+        found();
+        Exclusive.StatelessStore store = keys -> {};
+        Registration successor = join(service("a", 2).exclusive(Exclusive.builder(store).build()));
+        assertEquals(Code.NOT_READY, successor.readinessError().orElseThrow().code());
     }
 
     /** A request that does not finish keeps the member from handing over its key. */
