@@ -39,7 +39,7 @@ static bool continues(const struct rf_span *previous, struct rf_span span)
 void rf_labels_add(struct rf_labels_builder *builder, struct rf_span span)
 {
     const size_t count = rf_labels_count(builder->labels);
-    if (count > 0 && continues(&builder->labels->spans[count - 1], span)) {
+    if (builder->labels != NULL && continues(&builder->labels->spans[count - 1], span)) {
         builder->labels->spans[count - 1].range.last = span.range.last;
         return;
     }

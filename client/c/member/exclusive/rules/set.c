@@ -10,7 +10,7 @@
 void rf_set_add(struct rf_set_builder *builder, struct rf_range range)
 {
     const size_t count = rf_set_count(builder->set);
-    if (count > 0) {
+    if (builder->set != NULL) {
         struct rf_range *previous = &builder->set->ranges[count - 1];
         if (range.first <= previous->last || range.first - 1 == previous->last) {
             previous->last = MAX(previous->last, range.last);
