@@ -148,6 +148,27 @@ static void lose_outcome(struct world *world)
     AFTER(world, world_between(world, 2 * HOP_NS, 8 * HOP_NS), cut_from_receiver, .member = giver);
 }
 
+/* The ticket of an abandoned transfer arrives after its keys have come by another way. */
+static void deliver_outdated_ticket(struct world *world)
+{
+    struct member *holder = oracle_holder(world, 0);
+    struct rf_machine *machine = &holder->machine;
+    struct rf_counterpart *peer =
+        rf_machine_peer(machine, &world->members[holder->index == 0]->self.name);
+    peer->in.expected = machine->held;
+    const struct rf_ticket ticket = {
+        .version = RF_HANDOVER_V2,
+        .kind = RF_MESSAGE_TRANSFER,
+        .number = peer->in.begun + 1,
+        .keys.ranges = machine->held,
+        .echo = peer->own_nonce,
+        .labels = machine->labels,
+    };
+    struct rf_arrival *arrival = NULL;
+    assert_int_equal(rf_machine_begin_entries(machine, peer, &ticket, &arrival), RF_REPLY_OK);
+    assert_int_equal(rf_machine_end(machine, world->now_ns, arrival, false), RF_REPLY_RETRY);
+}
+
 static void crash_holder(struct world *world, struct event event)
 {
     (void)event;
@@ -238,6 +259,7 @@ static const struct scenario scenarios[] = {
     {"dodge", .prepare = dodge, .lasts_ns = 5 * LIMIT_NS, .may_fail_requests = true},
     {"no outcome", .prepare = lose_outcome, .lasts_ns = 4 * LIMIT_NS, .may_fail_requests = true,
      .may_conflict = true},
+    {"outdated", .prepare = deliver_outdated_ticket},
     {"crash", .prepare = crash, .lasts_ns = LIMIT_NS, .patience_ns = LIMIT_NS / 5,
      .has_faults = true},
     {"silence", .prepare = crash_beside_silence, .lasts_ns = 3 * LIMIT_NS,

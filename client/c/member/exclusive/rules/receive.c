@@ -137,12 +137,15 @@ static struct rf_arrival *begin_transfer(struct rf_machine *machine, struct rf_c
     keys = rf_labels_keys(labels);
     peer->in.stopped = rf_set_minus(peer->in.stopped, keys);
 
-    const struct comparison result = compare(machine, labels, ticket->version);
-    rf_machine_report_conflict(machine, rf_set_intersect(result.conflicts, result.beaten));
+    struct comparison result = compare(machine, labels, ticket->version);
+    if (ticket->version == RF_HANDOVER_V1) { /* no key can be left out at its end */
+        rf_machine_report_conflict(machine, rf_set_intersect(result.conflicts, result.beaten));
+        result.conflicts = rf_set_minus(result.conflicts, result.beaten);
+    }
     struct rf_arrival *arrival = arrive(machine, peer, ticket, rf_set_minus(keys, result.beaten));
     arrival->labels = labels;
     arrival->beaten = result.beaten;
-    arrival->conflicts = rf_set_minus(result.conflicts, result.beaten);
+    arrival->conflicts = result.conflicts;
     return arrival;
 }
 
@@ -216,7 +219,9 @@ static void finish(struct rf_machine *machine, struct rf_arrival *arrival,
                    const struct rf_set *taken)
 {
     rf_list_remove(&machine->arrivals, &arrival->link);
-    rf_machine_report_conflict(machine, arrival->conflicts);
+    /* Beaten entries are lost only if they are taken. Otherwise the ticket may be long outdated. */
+    rf_machine_report_conflict(
+        machine, rf_set_minus(arrival->conflicts, rf_set_minus(arrival->beaten, taken)));
     rf_machine_drop(machine, rf_set_minus(arrival->keys, taken));
     if (arrival->is_complete) {
         free(arrival);
@@ -281,7 +286,10 @@ static void take(struct rf_machine *machine, struct rf_arrival *arrival)
     struct rf_counterpart *peer = arrival->sender;
     const struct rf_set *installed = rf_set_minus(arrival->keys, arrival->failed);
     rf_machine_keep(machine, rf_labels_within(arrival->labels, installed));
-    finish(machine, arrival, rf_set_union(installed, arrival->beaten));
+    /* A conflict cannot be reported for keys that have moved on, so those stay with the sender. */
+    const struct rf_set *moved =
+        rf_set_minus(arrival->conflicts, rf_set_minus(machine->kept, rf_machine_sending(machine)));
+    finish(machine, arrival, rf_set_union(installed, rf_set_minus(arrival->beaten, moved)));
     if (peer->member.version == RF_HANDOVER_V1 && peer->in.offer_number == peer->in.ended) {
         peer->in.expected = NULL;
     }

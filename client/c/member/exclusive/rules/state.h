@@ -108,7 +108,7 @@ struct rf_arrival {
     const struct rf_set *keys;      /* whose entries are wanted */
     const struct rf_labels *labels; /* of a transfer */
     const struct rf_set *beaten;    /* the keys for which this member has the greater label */
-    const struct rf_set *conflicts; /* those of `keys` that may lack this member's former writes */
+    const struct rf_set *conflicts; /* the keys whose winner may lack writes of the loser */
     struct rf_cleanup *cleanup;     /* NULL once it has ended */
 
     const struct rf_set *failed;
