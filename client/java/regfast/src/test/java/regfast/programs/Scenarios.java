@@ -24,8 +24,8 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.IntStream;
 import regfast.Admission;
 import regfast.Client;
-import regfast.Exclusive;
 import regfast.ClusterState;
+import regfast.Exclusive;
 import regfast.Member;
 import regfast.Owner;
 import regfast.RegfastException;
@@ -190,7 +190,9 @@ public final class Scenarios {
     private void successorWithoutServer() throws InterruptedException {
         found();
         Exclusive.StatelessStore store = keys -> {};
-        Registration successor = join(service("a", 2).exclusive(Exclusive.builder(store).build()));
+        Service service = service("a", 2).exclusive(Exclusive.builder(store).build()).build();
+        Registration successor = client.register(service);
+        successor.registered().join();
         assertEquals(Code.NOT_READY, successor.readinessError().orElseThrow().code());
     }
 
