@@ -367,10 +367,13 @@ def test_a_transfer_needs_the_nonce_and_begins_only_once(new):
     answer = new.ask(3, ALL, transfer=2, flags={"ended"})
     assert (answer.transfer, answer.ranges, send(new.addr, transfer(2, 10).encode())) == (2, [], "gone")
     assert send(new.addr, transfer(4, 20).encode().replace(b"unused20", b"unused21")) == "denied"
-    assert [send(new.addr, transfer(5, 30).encode(frame_size=7)) for _ in range(2)] == ["ok", "gone"]
-    assert new.ask(6, ALL, transfer=5, flags={"ended"}).ranges == ALL
+    assert send(new.addr, transfer(5, 20).encode(frame_size=7)[:-1]) == "retry"
+    assert new.add(KEYS[1]) == 2 and "may lack writes" not in new.member.log()  # its ticket may have been outdated
+    assert [send(new.addr, transfer(6, 30).encode(frame_size=7)) for _ in range(2)] == ["ok", "gone"]
+    new.member.wait_for("may lack writes")
+    assert new.ask(7, ALL, transfer=6, flags={"ended"}).ranges == ALL
     assert [new.add("unused"), new.add(KEYS[0])] == [31, 2]  # the greater label wins
-    assert new.send("offer", 7, ALL, version=1) == "invalid"
+    assert new.send("offer", 8, ALL, version=1) == "invalid"
 
 
 def test_a_newcomer_passes_its_trial_and_takes_each_key_separately(cluster, program):

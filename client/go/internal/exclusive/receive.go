@@ -21,7 +21,7 @@ type Arrival struct {
 	keys      Set    // whose entries are wanted
 	labels    Labels // of a transfer
 	beaten    Set    // the keys for which this member has the greater label
-	conflicts Set    // those of the keys that may lack writes of this member's former entries
+	conflicts Set    // the keys whose winner may lack writes of the loser
 	cleanup   *Cleanup
 
 	failed          map[uint64]bool // positions
@@ -145,9 +145,12 @@ func (m *Machine) beginTransfer(p *peer, t *Ticket, labels Labels) (*Arrival, Re
 	p.in.stopped = p.in.stopped.minus(labels.keys())
 
 	beaten, conflicts := m.compare(labels, t.Version)
-	m.reportConflict(conflicts.intersect(beaten))
+	if t.Version == Version1 { // no key can be left out at its end
+		m.reportConflict(conflicts.intersect(beaten))
+		conflicts = conflicts.minus(beaten)
+	}
 	a := m.arrive(p, t, labels.keys().minus(beaten))
-	a.labels, a.beaten, a.conflicts = labels, beaten, conflicts.minus(beaten)
+	a.labels, a.beaten, a.conflicts = labels, beaten, conflicts
 	return a, OK
 }
 
@@ -220,7 +223,8 @@ func (m *Machine) cancelArrival(p *peer) {
 // finish removes an arrival, and drops the entries of the keys that are not taken.
 func (m *Machine) finish(a *Arrival, taken Set) {
 	m.arrivals = slices.DeleteFunc(m.arrivals, func(other *Arrival) bool { return other == a })
-	m.reportConflict(a.conflicts)
+	// Beaten entries are lost only if they are taken. Otherwise the ticket may be long outdated.
+	m.reportConflict(a.conflicts.minus(a.beaten.minus(taken)))
 	m.drop(a.keys.minus(taken))
 	if a.isComplete {
 		return
@@ -264,7 +268,9 @@ func (m *Machine) take(a *Arrival) {
 	}
 	p, installed := a.sender, a.keys.minus(SetOf(a.failed))
 	m.keep(a.labels.within(installed))
-	m.finish(a, installed.union(a.beaten))
+	// A conflict cannot be reported for keys that have moved on, so those stay with the sender.
+	moved := a.conflicts.minus(m.kept.minus(m.sending()))
+	m.finish(a, installed.union(a.beaten.minus(moved)))
 	if p.Version == Version1 && p.in.offerNumber == a.number {
 		p.in.expected = nil
 	}

@@ -80,6 +80,7 @@ var (
 		"forgotten":  {founders: 2, prepare: leaveWithoutListedPeers, lasts: limit},
 		"reborn":     {founders: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
 		"frozen":     {founders: 1, prepare: freezeReceiver, lasts: 6 * limit, hasFaults: true, losesNothing: true},
+		"outdated":   {prepare: deliverOutdatedTicket},
 		"dodge":      {prepare: dodge, lasts: 5 * limit, mayFailRequests: true},
 		"no outcome": {prepare: loseOutcome, lasts: 4 * limit, mayFailRequests: true, mayConflict: true},
 		"crash":      {prepare: crash, lasts: limit, patience: limit / 5, hasFaults: true},
@@ -166,6 +167,14 @@ func loseOutcome(w *world) {
 		w.cutLink(receiver, giver, 3*limit)
 		w.cutLink(giver, receiver, 3*limit)
 	})
+}
+
+// deliverOutdatedTicket begins an abandoned transfer after its keys have come by another way.
+func deliverOutdatedTicket(w *world) {
+	m := w.holding(0)[0].machine
+	p := m.peers[0]
+	a, _ := m.beginTransfer(p, &Ticket{Version: Version2, Kind: Transfer, Number: p.in.begun + 1, Keys: m.keys(m.held)}, m.labels)
+	m.End(w.now, a, false)
 }
 
 // crash waits until the group is at rest.

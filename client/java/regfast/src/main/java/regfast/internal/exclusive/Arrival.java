@@ -20,7 +20,7 @@ final class Arrival {
     Ranges keys; // whose entries are wanted
     Labels labels = Labels.NONE; // of a transfer
     Ranges beaten = Ranges.NONE; // the keys for which this member has the greater label
-    Ranges conflicts = Ranges.NONE; // the keys that may lack writes of the former entries
+    Ranges conflicts = Ranges.NONE; // the keys whose winner may lack writes of the loser
 
     final Set<Long> failed = new HashSet<>(); // positions
     boolean hasEntries; // some have been installed

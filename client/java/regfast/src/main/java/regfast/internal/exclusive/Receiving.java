@@ -135,11 +135,15 @@ final class Receiving {
         peer.in.stopped = peer.in.stopped.minus(labels.keys());
 
         Comparison result = compare(labels, ticket.version);
-        machine.holding.reportConflict(result.conflicts.intersect(result.beaten));
+        Ranges conflicts = result.conflicts;
+        if (ticket.version == Version.V1) { // no key can be left out at its end
+            machine.holding.reportConflict(conflicts.intersect(result.beaten));
+            conflicts = conflicts.minus(result.beaten);
+        }
         Arrival arrival = arrive(peer, ticket, labels.keys().minus(result.beaten));
         arrival.labels = labels;
         arrival.beaten = result.beaten;
-        arrival.conflicts = result.conflicts.minus(result.beaten);
+        arrival.conflicts = conflicts;
         return new Start(arrival);
     }
 
@@ -220,7 +224,8 @@ final class Receiving {
     /** Removes an arrival, and drops the entries of the keys that are not taken. */
     private void finish(Arrival arrival, Ranges taken) {
         arrivals.remove(arrival);
-        machine.holding.reportConflict(arrival.conflicts);
+        // Beaten entries are lost only if they are taken. Otherwise the ticket may be outdated.
+        machine.holding.reportConflict(arrival.conflicts.minus(arrival.beaten.minus(taken)));
         machine.holding.drop(arrival.keys.minus(taken));
         if (arrival.isComplete) {
             return;
@@ -271,7 +276,10 @@ final class Receiving {
         Peer peer = arrival.sender;
         Ranges installed = arrival.keys.minus(Ranges.of(arrival.failed));
         machine.holding.keep(arrival.labels.within(installed));
-        finish(arrival, installed.plus(arrival.beaten));
+        // A conflict cannot be reported for keys that have moved on, so those stay with the sender.
+        Ranges present = machine.holding.kept.minus(machine.giving.sending());
+        Ranges moved = arrival.conflicts.minus(present);
+        finish(arrival, installed.plus(arrival.beaten.minus(moved)));
         if (peer.version == Version.V1 && peer.in.offerNumber == arrival.number) {
             peer.in.expected = Ranges.NONE;
         }
