@@ -161,6 +161,7 @@ func (m *Machine) peer(name Name) *peer {
 	if p == nil {
 		m.nonce++
 		p = &peer{Member: Member{Name: name, State: m.view.find(name).State}, ownNonce: m.nonce, seenAt: m.now}
+		p.out.silentSince, p.out.stuckSince = m.now, m.now
 		m.byName[name], m.peers = p, append(m.peers, p)
 	}
 	return p

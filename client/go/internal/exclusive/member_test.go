@@ -83,6 +83,7 @@ func (m *member) repair() {
 // publish writes the lifecycle's fields if they have changed.
 func (m *member) publish() {
 	f := m.life.Fields()
+	m.check(f.Problem == "" || !m.hasNoProblems, "a member reports a problem that does not exist")
 	r := record{stamp: m.record.stamp, member: m, state: Running, isJoining: f.Status == lifecycle.StatusJoining,
 		isHealthy: !f.IsUnhealthy, shape: shapeOf(f.Weight), next: shapeOf(f.NextWeight)}
 	if r.next == none {

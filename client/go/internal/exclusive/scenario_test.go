@@ -36,6 +36,7 @@ type scenario struct {
 	hasOldMembers bool
 
 	// These say which oracles apply.
+	hasNoProblems   bool
 	mayFailRequests bool
 	mayConflict     bool          // a transfer may end without an outcome
 	hasFaults       bool          // members may die, or be listed as failed
@@ -54,7 +55,7 @@ var (
 	copies = append([]string{"announce", "announce", "announce", "drain", "points", "points"}, marks...)
 
 	scenarios = map[string]scenario{
-		"one":    {events: planned[:3], count: 4, gap: 180 * hop},
+		"one":    {events: planned[:3], count: 4, gap: 180 * hop, hasNoProblems: true},
 		"many":   {events: planned, count: 20},
 		"marks":  {events: marks, count: 20, trouble: 2, installErrors: 5},
 		"copies": {events: copies, count: 40, trouble: 2, hasCopies: true},
@@ -71,7 +72,7 @@ var (
 
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
 		"cut group":  {prepare: cutGroup, hasFaults: true, losesNothing: true},
-		"standby":    {founders: 1, events: []string{"replace", "rollback"}, count: 1},
+		"standby":    {founders: 1, events: []string{"replace", "rollback"}, count: 1, hasNoProblems: true},
 		"slow":       {events: []string{"join", "leave", "replace"}, count: 1, prepare: slowLinks, lasts: 5 * limit, mayFailRequests: true},
 		"stuck":      {prepare: stuckKeys, lasts: 5 * limit, patience: limit / 2, mayFailRequests: true},
 		"canary":     {events: []string{"canary"}, count: 3, lasts: 2 * limit, patience: hop},
@@ -81,6 +82,7 @@ var (
 		"reborn":     {founders: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
 		"frozen":     {founders: 1, prepare: freezeReceiver, lasts: 6 * limit, hasFaults: true, losesNothing: true},
 		"outdated":   {prepare: deliverOutdatedTicket},
+		"successor":  {events: []string{"replace"}, count: 1, hasNoProblems: true},
 		"dodge":      {prepare: dodge, lasts: 5 * limit, mayFailRequests: true},
 		"no outcome": {prepare: loseOutcome, lasts: 4 * limit, mayFailRequests: true, mayConflict: true},
 		"crash":      {prepare: crash, lasts: limit, patience: limit / 5, hasFaults: true},

@@ -25,6 +25,8 @@ final class Peer {
         this.state = state;
         this.ownNonce = ownNonce;
         seenAt = now;
+        out.silentSince = now;
+        out.stuckSince = now;
     }
 
     void update(Listing listed) {
