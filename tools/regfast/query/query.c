@@ -108,7 +108,8 @@ static void print_problems(const struct cli_listing *listing)
 
 static int print_members(const struct regfast_member_list *list, const struct cli_listing *listing)
 {
-    bool has_meta = !rf_terminal(stdout).is_tty; /* a script gets these two columns in any case */
+    const bool is_tty = rf_terminal(stdout).is_tty; /* later it would replace a write's errno */
+    bool has_meta = !is_tty; /* a script gets these two columns in any case */
     bool has_leases = false;
     bool has_load = false;
     for (size_t i = 0; i < listing->count; i++) {
@@ -156,7 +157,7 @@ static int print_members(const struct regfast_member_list *list, const struct cl
         rf_table_print(&table, stdout);
     }
     rf_cli_print_omitted(&listing->counts);
-    if (rf_terminal(stdout).is_tty) {
+    if (is_tty) {
         print_problems(listing);
     }
     return CLI_OK;
