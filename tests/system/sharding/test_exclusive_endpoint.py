@@ -3,6 +3,7 @@
 import contextlib
 import re
 import resource
+import select
 import struct
 import time
 from pathlib import Path
@@ -18,8 +19,6 @@ COUNT = 1000
 SPARE_MIB, SPARE_THREADS = 16, 32  # for the fixed budget of unproven messages, and for garbage that is not collected yet
 # Each message ends before its proof.
 BEGINNINGS = {"version_1": struct.pack("<IB", 1 << 20, 1) + bytes(48_000), "version_2": b"RFH2" + struct.pack("<I", 2048) + bytes(2000)}
-# This one has a valid header, which whoever has seen a message can repeat.
-BEGINNINGS["recorded"] = Message("copy", ("a", 1), ("b", 1), 1, entries=[(b"key", bytes(60_000))], version=2).encode()[:48_000]
 
 
 def http_request(body, is_message):
@@ -97,3 +96,13 @@ def test_unfinished_messages(cluster, new_group, language, protocol, version):
     counters.await_replies(peer)
     counters.stop(peer)
     assert_each_write_counts(counters.finish())
+
+
+@pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
+def test_a_recorded_header_stays_in_the_budget(cluster, new_group, language):
+    member, = new_group(REFUSE_VERSION_1=1, LIMIT=LONG_LIMIT).start("a", language=language)
+    recorded = Message("copy", ("b", 1), ("c", 1), 1, version=2).encode()[:-1]
+    connections = [cluster.enter(connect(member)) for _ in range(100)]
+    for connection in connections:
+        connection.sendall(http_request(recorded, is_message=True))
+    until(lambda: len(select.select(connections, [], [], 0)[0]) >= 100 - 64, "the oldest messages have ended")
