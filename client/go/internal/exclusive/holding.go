@@ -157,16 +157,17 @@ func (m *Machine) reportConflict(keys Set) {
 
 func (m *Machine) startCleanups() {
 	m.admit()
-	var earlier Set
-	for _, c := range slices.Clone(m.cleanups) {
-		if !c.isStarted && !c.Ranges.overlaps(earlier) && len(m.host.Busy(c.Ranges)) == 0 {
-			if c.isStarted, c.startedAt = true, m.now; c.onlyWaits {
-				m.Cleared(c)
-				continue
-			}
+	cleanups := slices.Clone(m.cleanups)
+	for i, c := range cleanups {
+		isInTheWay := func(earlier *Cleanup) bool { return !earlier.isDone && earlier.Ranges.overlaps(c.Ranges) }
+		if c.isStarted || slices.ContainsFunc(cleanups[:i], isInTheWay) || len(m.host.Busy(c.Ranges)) > 0 {
+			continue
+		}
+		if c.isStarted, c.startedAt = true, m.now; c.onlyWaits {
+			m.Cleared(c)
+		} else {
 			m.host.Clear(c)
 		}
-		earlier = earlier.union(c.Ranges)
 	}
 }
 
@@ -177,7 +178,9 @@ func (m *Machine) Cleared(c *Cleanup) {
 	if c.Reason == NewGroup {
 		m.hasJoined, m.isReady = true, true
 	}
-	m.admit()
+	if c.Ranges.overlaps(m.held) {
+		m.admit()
+	}
 }
 
 func (m *Machine) clearing() Set { return unite(m.cleanups, func(c *Cleanup) Set { return c.Ranges }) }

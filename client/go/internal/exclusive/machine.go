@@ -285,10 +285,14 @@ func (m *Machine) addr() string {
 	return m.view.OwnAddr
 }
 
-// unite returns the union of a set for each item.
-func unite[T any](items []T, keysOf func(T) Set) (keys Set) {
-	for _, item := range items {
-		keys = keys.union(keysOf(item))
+// unite returns the union of a set for each item. It merges halves, so that each range is copied only a few times.
+func unite[T any](items []T, keysOf func(T) Set) Set {
+	switch len(items) {
+	case 0:
+		return nil
+	case 1:
+		return keysOf(items[0])
 	}
-	return keys
+	half := len(items) / 2
+	return unite(items[:half], keysOf).union(unite(items[half:], keysOf))
 }

@@ -68,6 +68,7 @@ func (s Set) union(other Set) (result Set) {
 	if len(other) == 0 {
 		return s
 	}
+	result = make(Set, 0, len(s)+len(other))
 	for len(s)+len(other) > 0 {
 		if len(s) == 0 || len(other) > 0 && other[0].First < s[0].First {
 			s, other = other, s
