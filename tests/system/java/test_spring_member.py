@@ -176,16 +176,19 @@ def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_ser
 @spring.both_boots
 def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
     spring.built(cluster.build)
-    member = start_counter(cluster, boot, cluster.registry("-allow-leases"), "a", {"spring.profiles.active": "exclusive"}).ready()
+    registry = cluster.registry("-allow-leases")
+    member = start_counter(cluster, boot, registry, "a", {"spring.profiles.active": "exclusive", "regfast.member.refuse-version1": "false"}).ready()
     until(lambda: member.request("POST", "/count", "key").status == 200, "the group is founded")
     entries = [(b"key", bytes(1 << 20))] * 24
-    message = Message("copy", ("b", 1), ("another", 1), 1, entries=entries, group="counter", version=2).encode("")
+    receiver = "a", registry.members("counter")["a"]["instance"]
+    # Only an accepted message may take that long, and one of version 1 is accepted without a nonce.
+    message = Message("copy", ("b", 1), receiver, 1, entries=entries, group="counter").encode("")
 
     def chunks():
         for start in range(0, len(message), 100_000):
             yield message[start:start + 100_000]
             time.sleep(0.05)
-    assert send(f"127.0.0.1:{member.port}", chunks()) == "gone"  # which follows only an authentic end mark
+    assert send(f"127.0.0.1:{member.port}", chunks()) == "ok"
 
 
 @spring.both_boots
