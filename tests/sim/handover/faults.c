@@ -145,7 +145,7 @@ static void start_canary(struct world *world, int id)
 /* It first checks a canary, unless other faults may have kept it from a sample with entries. */
 void member_repair(struct member *member)
 {
-    if (member->is_canary && member->world->scenario.patience_ns != 0) {
+    if (member->is_canary && member->world->scenario.downtime_ns != 0) {
         oracle_check(member->world,
                      rf_machine_ready(&member->machine, NULL) < 0 &&
                          member->life.fields.problem[0] != '\0',

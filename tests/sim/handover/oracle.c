@@ -109,7 +109,7 @@ void oracle_watch_availability(struct world *world, struct event event)
         if (is_excused || member_holds(owner, key) || history->available_ns == 0) {
             history->available_ns = world->now_ns;
         }
-        oracle_check(world, world->now_ns - history->available_ns <= world->scenario.patience_ns,
+        oracle_check(world, world->now_ns - history->available_ns <= world->scenario.downtime_ns,
                      "a key is unavailable for too long");
     }
     if (world->now_ns + 4 * HOP_NS < world->repair_ns) {

@@ -494,7 +494,7 @@ void world_simulate(struct world *world, uint64_t seed)
     if (world->scenario.prepare != NULL) {
         world->scenario.prepare(world);
     }
-    if (world->scenario.patience_ns != 0) {
+    if (world->scenario.downtime_ns != 0) {
         AFTER(world, 0, oracle_watch_availability);
     }
     AFTER(world, 0, run_script);

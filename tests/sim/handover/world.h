@@ -89,7 +89,7 @@ struct scenario {
     bool has_faults;    /* members may die, or be listed as failed */
     bool loses_nothing; /* despite those faults */
     bool has_one_victim;
-    uint64_t patience_ns; /* for which a key may be unavailable; 0 is unlimited */
+    uint64_t downtime_ns; /* for which a key may be unavailable; 0 is unlimited */
 };
 
 /* A member's lease, or an operator's mark. A positive weight is 1 + a bit for each key whose point

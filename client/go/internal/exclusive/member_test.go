@@ -73,7 +73,7 @@ func (m *member) breakDown() {
 
 // repair first checks a canary, unless other faults may have kept it from getting a sample with entries.
 func (m *member) repair() {
-	if m.isCanary && m.patience != 0 {
+	if m.isCanary && m.downtime != 0 {
 		m.check(m.machine.Ready() != nil && m.life.Fields().Problem != "", "a canary does not report its fault")
 	}
 	m.isBroken, m.isolatedEnd = false, 0

@@ -110,7 +110,7 @@ func (w *world) watchAvailability() {
 		if isExcused || owner.holds(key) || h.availableAt == 0 {
 			h.availableAt = w.now
 		}
-		w.check(w.now-h.availableAt <= w.patience, "a key is unavailable for too long")
+		w.check(w.now-h.availableAt <= w.downtime, "a key is unavailable for too long")
 	}
 	if w.now+4*hop < w.repairAt {
 		w.after(4*hop, nil, w.watchAvailability)

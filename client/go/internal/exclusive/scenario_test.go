@@ -41,7 +41,7 @@ type scenario struct {
 	mayConflict     bool          // a transfer may end without an outcome
 	hasFaults       bool          // members may die, or be listed as failed
 	losesNothing    bool          // despite those faults
-	patience        time.Duration // for which a key may be unavailable; 0 is unlimited
+	downtime        time.Duration // for which a key may be unavailable; 0 is unlimited
 }
 
 var (
@@ -74,9 +74,9 @@ var (
 		"cut group":  {prepare: cutGroup, hasFaults: true, losesNothing: true},
 		"standby":    {founders: 1, events: []string{"replace", "rollback"}, count: 1, hasNoProblems: true},
 		"slow":       {events: []string{"join", "leave", "replace"}, count: 1, prepare: slowLinks, lasts: 5 * limit, mayFailRequests: true},
-		"stuck":      {prepare: stuckKeys, lasts: 5 * limit, patience: limit / 2, mayFailRequests: true},
-		"canary":     {events: []string{"canary"}, count: 3, lasts: 2 * limit, patience: hop},
-		"blocked":    {prepare: blockReceiver, lasts: 6 * limit, patience: 7 * limit / 2, mayFailRequests: true},
+		"stuck":      {prepare: stuckKeys, lasts: 5 * limit, downtime: limit / 2, mayFailRequests: true},
+		"canary":     {events: []string{"canary"}, count: 3, lasts: 2 * limit, downtime: hop},
+		"blocked":    {prepare: blockReceiver, lasts: 6 * limit, downtime: 7 * limit / 2, mayFailRequests: true},
 		"old canary": {prepare: startOldCanary, lasts: 3 * limit, mayFailRequests: true},
 		"forgotten":  {founders: 2, prepare: leaveWithoutListedPeers, lasts: limit},
 		"reborn":     {founders: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
@@ -85,8 +85,8 @@ var (
 		"successor":  {events: []string{"replace"}, count: 1, hasNoProblems: true},
 		"dodge":      {prepare: dodge, lasts: 5 * limit, mayFailRequests: true},
 		"no outcome": {prepare: loseOutcome, lasts: 4 * limit, mayFailRequests: true, mayConflict: true},
-		"crash":      {prepare: crash, lasts: limit, patience: limit / 5, hasFaults: true},
-		"silence":    {prepare: crashBesideSilence, lasts: 3 * limit, patience: limit * 7 / 5, hasFaults: true},
+		"crash":      {prepare: crash, lasts: limit, downtime: limit / 5, hasFaults: true},
+		"silence":    {prepare: crashBesideSilence, lasts: 3 * limit, downtime: limit * 7 / 5, hasFaults: true},
 	}
 )
 

@@ -422,7 +422,7 @@ func simulate(s scenario, seed uint64) *world {
 	if s.prepare != nil {
 		s.prepare(w)
 	}
-	if s.patience != 0 {
+	if s.downtime != 0 {
 		w.watchAvailability()
 	}
 	w.script(0)

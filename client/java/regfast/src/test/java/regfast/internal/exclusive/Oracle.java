@@ -127,7 +127,7 @@ final class Oracle {
                 history.availableAt = world.now;
             }
             world.check(
-                    world.now - history.availableAt <= world.scenario.patience,
+                    world.now - history.availableAt <= world.scenario.downtime,
                     "a key is unavailable for too long");
         }
         if (world.now + 4 * HOP < world.repairAt) {

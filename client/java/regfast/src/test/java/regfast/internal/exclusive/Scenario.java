@@ -24,7 +24,7 @@ final class Scenario {
     boolean mayConflict; // a transfer may end without an outcome
     boolean hasFaults; // members may die, or be listed as failed
     boolean losesNothing; // despite those faults
-    long patience; // for which a key may be unavailable; 0 is unlimited
+    long downtime; // for which a key may be unavailable; 0 is unlimited
 
     Scenario(String name) {
         this.name = name;
@@ -72,8 +72,8 @@ final class Scenario {
         return this;
     }
 
-    Scenario patience(long patience) {
-        this.patience = patience;
+    Scenario downtime(long downtime) {
+        this.downtime = downtime;
         return this;
     }
 

@@ -108,7 +108,7 @@ final class SimulatedMember extends Watcher implements Host {
 
     /** First checks a canary, unless other faults may have kept it from getting entries. */
     void repair() {
-        if (isCanary && world.scenario.patience != 0) {
+        if (isCanary && world.scenario.downtime != 0) {
             world.check(
                     !isReady() && !life.fields().problem().isEmpty(),
                     "a canary does not report its fault");

@@ -98,10 +98,10 @@ class SimulationTest {
                 new Scenario("standby").founders(1).events(1, "replace rollback"),
                 waiting("slow", world -> world.transferTime = 2 * LIMIT, 5 * LIMIT)
                         .events(1, "join leave replace"),
-                waiting("stuck", SimulationTest::stickKeys, 5 * LIMIT).patience(LIMIT / 2),
-                new Scenario("canary").events(3, "canary").lasts(2 * LIMIT).patience(HOP),
+                waiting("stuck", SimulationTest::stickKeys, 5 * LIMIT).downtime(LIMIT / 2),
+                new Scenario("canary").events(3, "canary").lasts(2 * LIMIT).downtime(HOP),
                 waiting("blocked", SimulationTest::blockReceiver, 6 * LIMIT)
-                        .patience(7 * LIMIT / 2),
+                        .downtime(7 * LIMIT / 2),
                 waiting("old canary", SimulationTest::startOldCanary, 3 * LIMIT),
                 new Scenario("forgotten")
                         .founders(2)
@@ -115,7 +115,7 @@ class SimulationTest {
                 waiting("no outcome", SimulationTest::loseOutcome, 4 * LIMIT).mayConflict(),
                 oneCrash(),
                 crashing("silence", SimulationTest::crashBesideSilence, 3 * LIMIT)
-                        .patience(LIMIT * 7 / 5));
+                        .downtime(LIMIT * 7 / 5));
     }
 
     private static Scenario waiting(String name, Consumer<World> prepare, long lasts) {
@@ -127,7 +127,7 @@ class SimulationTest {
     }
 
     private static Scenario oneCrash() {
-        return crashing("crash", SimulationTest::crash, LIMIT).patience(LIMIT / 5);
+        return crashing("crash", SimulationTest::crash, LIMIT).downtime(LIMIT / 5);
     }
 
     /** Lets all leases expire. The members return one after another. */

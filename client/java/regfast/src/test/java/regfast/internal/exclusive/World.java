@@ -282,7 +282,7 @@ final class World {
     private void disturb() {
         busyUntil = now + LIMIT / 2;
         scenario.prepare.accept(this);
-        if (scenario.patience != 0) {
+        if (scenario.downtime != 0) {
             oracle.watchAvailability();
         }
         script(0);
