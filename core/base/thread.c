@@ -5,6 +5,8 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "core/base/clock.h"
 
@@ -38,6 +40,43 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
             }
         }
     }
+}
+
+/* In a page that the kernel clears in a child, even if no fork handler runs. NULL: unsupported. */
+static _Atomic(pid_t) *cached_process_id;
+
+/* For emulators that accept MADV_WIPEONFORK and ignore it. */
+static void forget_process_id(void)
+{
+    atomic_store_explicit(cached_process_id, 0, memory_order_relaxed);
+}
+
+__attribute__((constructor)) static void map_process_id(void)
+{
+    const size_t size = sizeof(*cached_process_id);
+    void *page = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (page == MAP_FAILED) {
+        return;
+    }
+    if (madvise(page, size, MADV_WIPEONFORK) < 0) {
+        (void)munmap(page, size);
+        return;
+    }
+    cached_process_id = page;
+    (void)pthread_atfork(NULL, NULL, forget_process_id); /* nobody could handle ENOMEM */
+}
+
+pid_t rf_process_id(void)
+{
+    if (cached_process_id == NULL) {
+        return getpid();
+    }
+    pid_t id = atomic_load_explicit(cached_process_id, memory_order_relaxed);
+    if (id == 0) {
+        id = getpid();
+        atomic_store_explicit(cached_process_id, id, memory_order_relaxed);
+    }
+    return id;
 }
 
 static pthread_mutex_t fork_mutex = PTHREAD_MUTEX_INITIALIZER; /* held during a fork */

@@ -11,6 +11,7 @@
 #include <semaphore.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "core/base/error.h"
 
@@ -33,6 +34,9 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
  */
 void rf_fork_block(void);
 void rf_fork_unblock(void);
+
+/* getpid(2), with a system call only the first time in each process. */
+pid_t rf_process_id(void);
 
 /* Initializes a condition variable whose timed waits use the monotonic clock. */
 void rf_cond_init(pthread_cond_t *cond);

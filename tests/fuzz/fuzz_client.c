@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "client/c/connection/client.h"
+#include "client/c/connection/loop.h"
 
 enum {
     OWNERS_COUNT = 3,

@@ -25,6 +25,7 @@ struct pages {
     uint64_t version;
     uint64_t digest;
     char placement[RF_NAME_SIZE_MAX + 1]; /* member lists only */
+    char registry[RF_REGISTRY_TEXT_SIZE]; /* at which the list last changed */
 };
 
 /* The fields common to pages of members and of groups. */
@@ -93,6 +94,7 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
         page_call->serial != 0 &&
         (page_call->serial != page_call->client->serial || page.version != pages->version);
     if (page_call->is_changed) {
+        memcpy(pages->registry, page_call->client->server, sizeof(pages->registry));
         return 0;
     }
     page_call->serial = page_call->client->serial;
@@ -163,9 +165,9 @@ static int read_list(struct rf_request *request, const struct kind *kind, void *
     }
     if (code == 1) {
         code = rf_error_set(&err, REGFAST_ERETRY, "%s: the list changed %d times while it was read",
-                            request->client->server, RESTARTS_MAX);
+                            pages.registry, RESTARTS_MAX);
     }
-    rf_client_leave(request->client);
+    rf_client_unref(request->client);
     if (code == 0 && (*ret_list = kind->make(&pages)) == NULL) {
         code = rf_error_set(&err, -ENOMEM, "no memory for %u %s", pages.count, kind->name);
     }

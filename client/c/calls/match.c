@@ -122,7 +122,7 @@ int regfast_match_many(struct regfast_client *client, const char *group,
                                         .count_max = request.count};
         code = rf_request_send(&request, &owners.call, &err);
     }
-    rf_client_leave(client);
+    rf_client_unref(client);
     return rf_client_report(code < 0 ? code : 0, &err, errbuf, errbuf_size);
 }
 

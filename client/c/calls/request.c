@@ -4,7 +4,13 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+enum {
+    FIXED_FIELDS_SIZE_MAX = 16, /* of any request: its lengths, counts and numeric options */
+    STACK_FRAME_SIZE = 1024,    /* a larger request is allocated */
+};
 
 static int check_group(const char *group, struct rf_error *err)
 {
@@ -62,6 +68,7 @@ static int check(struct rf_request *request, struct rf_error *err)
     if (request->client == NULL) {
         return rf_error_set(err, -EINVAL, "the client is NULL");
     }
+    request->deadline_ns = rf_client_deadline_ns(request->client);
     /* An empty batch needs no result array: an empty vector may have a NULL pointer. */
     if (request->ret == NULL && !(op == RF_WIRE_MATCH_MANY && request->count == 0)) {
         return rf_error_set(err, -EINVAL, "the pointer to the result is NULL");
@@ -86,14 +93,16 @@ static int check(struct rf_request *request, struct rf_error *err)
     return code;
 }
 
+int rf_request_enter(struct rf_request *request, struct rf_error *err)
+{
+    const int code = check(request, err);
+    return code < 0 ? code : rf_client_enter(request->client, request->deadline_ns, err);
+}
+
 int rf_request_begin(struct rf_request *request, struct rf_error *err)
 {
-    int code = check(request, err);
-    if (code < 0) {
-        return code;
-    }
-    request->deadline_ns = rf_client_deadline_ns(request->client);
-    return rf_client_enter(request->client, request->deadline_ns, err);
+    const int code = check(request, err);
+    return code < 0 ? code : rf_client_ref(request->client, err);
 }
 
 size_t rf_request_fit(const struct rf_request *request)
@@ -108,28 +117,40 @@ size_t rf_request_fit(const struct rf_request *request)
     return count;
 }
 
-static size_t encode_keys(const struct rf_request *request, struct rf_slice group)
+static struct rf_slice group_of(const struct rf_request *request)
+{
+    return rf_slice(request->group, request->group == NULL ? 0 : strlen(request->group));
+}
+
+size_t rf_request_size_max(const struct rf_request *request)
+{
+    size_t size = RF_WIRE_HEADER_SIZE + FIXED_FIELDS_SIZE_MAX + group_of(request).size +
+                  request->key.size + request->checked_options.zone.size;
+    for (size_t i = 0; request->op == RF_WIRE_MATCH_MANY && i < request->count; i++) {
+        size += 2 + request->keys[i].size;
+    }
+    return size;
+}
+
+static size_t encode_keys(const struct rf_request *request, uint8_t *out, size_t out_size)
 {
     struct rf_slice keys[RF_WIRE_KEYS_MAX];
     RF_ASSERT(request->count <= RF_WIRE_KEYS_MAX);
     for (size_t i = 0; i < request->count; i++) {
         keys[i] = rf_slice(request->keys[i].data, request->keys[i].size);
     }
-    return rf_wire_match_many_request_encode(request->client->out, sizeof(request->client->out), 0,
-                                             group, keys, request->count);
+    return rf_wire_match_many_request_encode(out, out_size, 0, group_of(request), keys,
+                                             request->count);
 }
 
-size_t rf_request_encode(const struct rf_request *request)
+size_t rf_request_encode(const struct rf_request *request, uint8_t *out, size_t out_size)
 {
-    uint8_t *out = request->client->out;
-    const size_t out_size = sizeof(request->client->out);
-    const struct rf_slice group =
-        rf_slice(request->group, request->group == NULL ? 0 : strlen(request->group));
+    const struct rf_slice group = group_of(request);
     switch (request->op) {
     case RF_WIRE_MATCH:
         return rf_wire_match_request_encode(out, out_size, 0, group, request->key);
     case RF_WIRE_MATCH_MANY:
-        return encode_keys(request, group);
+        return encode_keys(request, out, out_size);
     case RF_WIRE_MATCH_WITH:
         return rf_wire_match_with_request_encode(
             out, out_size, 0,
@@ -162,10 +183,21 @@ size_t rf_request_encode(const struct rf_request *request)
 
 int rf_request_send(const struct rf_request *request, struct rf_call *call, struct rf_error *err)
 {
-    call->frame = request->client->out;
-    call->frame_size = rf_request_encode(request);
+    uint8_t small[STACK_FRAME_SIZE];
+    const size_t size = rf_request_size_max(request);
+    uint8_t *frame = size <= sizeof(small) ? small : malloc(size);
+    if (frame == NULL) {
+        return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", size);
+    }
+    call->frame = frame;
+    call->frame_size = rf_request_encode(request, frame, size);
     call->deadline_ns = request->deadline_ns;
-    return rf_client_call(request->client, call, err);
+    const int code = rf_client_call(request->client, call, err);
+    call->frame = NULL;
+    if (frame != small) {
+        free(frame);
+    }
+    return code;
 }
 
 int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,
@@ -175,7 +207,7 @@ int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf
     int code = rf_request_begin(request, &err);
     if (code == 0) {
         code = rf_request_send(request, call, &err);
-        rf_client_leave(request->client);
+        rf_client_unref(request->client);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }

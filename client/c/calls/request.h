@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * request.h - the steps common to the public calls: validate the arguments, lock the client, send
+ * request.h - the steps common to the public calls: validate the arguments, encode and send
  * requests, and report errors.
  */
 #ifndef RF_CLIENT_C_CALLS_REQUEST_H
@@ -19,31 +19,40 @@ struct rf_request {
     const struct regfast_key *keys;              /* [count], of MATCH_MANY */
     size_t count;                                /* number of keys, or of requested owners */
     const struct regfast_match_options *options; /* of MATCH_WITH; may be NULL */
-    struct rf_match_options checked_options;     /* set by rf_request_begin */
-    uint64_t deadline_ns;                        /* set by rf_request_begin */
+    struct rf_match_options checked_options;     /* set on validation */
+    uint64_t deadline_ns;                        /* set on validation */
 };
 
 /*
  * Validates the arguments and locks the client until rf_client_leave.
  * Errors: -EINVAL names the argument; as for rf_client_enter.
  */
+RF_NODISCARD int rf_request_enter(struct rf_request *request, struct rf_error *err);
+
+/*
+ * Validates the arguments of a blocking call, and references the client until rf_client_unref.
+ * Errors: -EINVAL names the argument; as for rf_client_ref.
+ */
 RF_NODISCARD int rf_request_begin(struct rf_request *request, struct rf_error *err);
 
 /* The number of leading keys that fit in one request. */
 size_t rf_request_fit(const struct rf_request *request);
 
-/* Encodes the request into the client's buffer, and returns its size. */
-size_t rf_request_encode(const struct rf_request *request);
+/* An upper bound of the size of the request's frame. */
+size_t rf_request_size_max(const struct rf_request *request);
+
+/* Encodes the request, and returns its size. `out_size` is at least rf_request_size_max. */
+size_t rf_request_encode(const struct rf_request *request, uint8_t *out, size_t out_size);
 
 /*
  * After rf_request_begin: sends the request and waits for the reply. Only `call->take` must be set.
  * Returns the result of `take`.
- * Errors: as for rf_client_call.
+ * Errors: -ENOMEM; as for rf_client_call.
  */
 RF_NODISCARD int rf_request_send(const struct rf_request *request, struct rf_call *call,
                                  struct rf_error *err);
 
-/* Runs an entire call: begins it, sends it, unlocks the client, and reports any error. */
+/* Runs an entire call: begins it, sends it, releases the client, and reports any error. */
 int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,
                   size_t errbuf_size);
 

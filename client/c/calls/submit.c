@@ -4,10 +4,10 @@
  */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "client/c/calls/match.h"
+#include "client/c/connection/loop.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
@@ -32,31 +32,33 @@ struct submission {
     uint8_t frame[];
 };
 
-/* Call after rf_request_begin. */
+/* Call after rf_request_enter. */
 static int submit(const struct rf_request *request, const union answer *answer, void *user,
                   struct rf_error *err)
 {
     struct regfast_client *client = request->client;
     const bool is_empty = request->op == RF_WIRE_MATCH_MANY && request->count == 0;
-    const size_t frame_size = is_empty ? 0 : rf_request_encode(request);
+    const size_t size_max = rf_request_size_max(request);
+    struct submission *submission = malloc(sizeof(*submission) + size_max);
+    if (submission == NULL) {
+        return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", size_max);
+    }
+    const size_t frame_size =
+        is_empty ? 0 : rf_request_encode(request, submission->frame, size_max);
     const struct rf_submissions *all = &client->submissions;
     if (all->count == REGFAST_SUBMITTED_MAX || frame_size > SUBMITTED_SIZE_MAX - all->size) {
+        free(submission);
         return rf_error_set(
             err, REGFAST_EQUEUEFULL,
             "%zu requests of %zu bytes are submitted and not yet collected: at most %d, of "
             "%d bytes",
             all->count, all->size, REGFAST_SUBMITTED_MAX, SUBMITTED_SIZE_MAX);
     }
-    struct submission *submission = malloc(sizeof(*submission) + frame_size);
-    if (submission == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", frame_size);
-    }
     submission->as = *answer;
     submission->as.call.frame = submission->frame;
     submission->as.call.frame_size = frame_size;
     submission->as.call.is_submitted = true;
     submission->user = user;
-    memcpy(submission->frame, client->out, frame_size);
     client->submissions.count++;
     client->submissions.size += frame_size;
     submission->as.call.deadline_ns = request->deadline_ns;
@@ -73,7 +75,7 @@ static int submit_key(struct rf_request *request, const union answer *answer, vo
                       char *errbuf, size_t errbuf_size)
 {
     struct rf_error err = {0};
-    int code = rf_request_begin(request, &err);
+    int code = rf_request_enter(request, &err);
     if (code == 0) {
         code = submit(request, answer, user, &err);
         rf_client_leave(request->client);
@@ -133,7 +135,7 @@ int regfast_submit_match_many(struct regfast_client *client, const char *group,
                                             .owners = owners,
                                             .count_min = keys_count,
                                             .count_max = keys_count}};
-    int code = rf_request_begin(&request, &err);
+    int code = rf_request_enter(&request, &err);
     if (code == 0) {
         const size_t fit = rf_request_fit(&request);
         code = fit == keys_count
@@ -147,26 +149,16 @@ int regfast_submit_match_many(struct regfast_client *client, const char *group,
 
 /* ---- completions ---- */
 
-/* Removes the oldest call. */
-static struct rf_call *take_first(struct rf_calls *calls)
-{
-    struct rf_call *call = rf_calls_first(calls);
-    if (call != NULL) {
-        rf_calls_remove(calls, call);
-    }
-    return call;
-}
-
 int regfast_next_completion(struct regfast_client *client,
                             struct regfast_completion *ret_completion)
 {
     struct rf_request request = {.op = RF_WIRE_NONE, .client = client, .ret = ret_completion};
-    int code = rf_request_begin(&request, NULL);
+    int code = rf_request_enter(&request, NULL);
     if (code < 0) {
         return code;
     }
     free(client->submissions.taken);
-    client->submissions.taken = take_first(&client->done);
+    client->submissions.taken = rf_calls_pop(&client->done);
     const struct rf_call *call = client->submissions.taken;
     if (call != NULL) {
         RF_ASSERT(client->submissions.count > 0 && client->submissions.size >= call->frame_size);
@@ -186,11 +178,11 @@ void rf_client_drop_submissions(struct regfast_client *client)
 {
     RF_ASSERT(client->submissions.count == client->calls.count + client->done.count);
     struct rf_call *call;
-    while ((call = take_first(&client->calls)) != NULL) {
+    while ((call = rf_calls_pop(&client->calls)) != NULL) {
         RF_ASSERT(call->is_submitted); /* no thread is in a blocking call now */
         free(call);
     }
-    while ((call = take_first(&client->done)) != NULL) {
+    while ((call = rf_calls_pop(&client->done)) != NULL) {
         free(call);
     }
     free(client->submissions.taken);
@@ -224,7 +216,7 @@ int regfast_process(struct regfast_client *client, char *errbuf, size_t errbuf_s
 {
     struct rf_error err = {0};
     struct rf_request request = {.op = RF_WIRE_NONE, .client = client, .ret = &err};
-    int code = rf_request_begin(&request, &err);
+    int code = rf_request_enter(&request, &err);
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }

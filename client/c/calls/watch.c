@@ -15,7 +15,7 @@ static int start_watch(struct regfast_client *client, const char *group,
     struct rf_error err = {0};
     struct rf_request request = {
         .op = RF_WIRE_WATCH, .client = client, .ret = ret_watch, .group = group};
-    int code = rf_request_begin(&request, &err);
+    int code = rf_request_enter(&request, &err);
     if (code == 0) {
         code = rf_client_watch_new(client, group, inherited, ret_watch, &err);
         rf_client_leave(client);
@@ -177,14 +177,11 @@ static int wait_for_update(struct regfast_watch *watch, uint64_t updates_seen, u
 static int wait_in_use(struct regfast_watch *watch, uint64_t updates_seen, uint64_t deadline_ns,
                        struct rf_error *err)
 {
-    struct rf_lock *lock = watch->client->lock;
-    if (lock == NULL) {
-        return wait_for_update(watch, updates_seen, deadline_ns, err);
-    }
-    int code = rf_lock_ref(lock, err);
+    struct regfast_client *client = watch->client;
+    int code = rf_client_ref(client, err);
     if (code == 0) {
         code = wait_for_update(watch, updates_seen, deadline_ns, err);
-        rf_lock_unref(lock);
+        rf_client_unref(client);
     }
     return code;
 }

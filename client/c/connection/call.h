@@ -5,7 +5,6 @@
 #ifndef RF_CLIENT_C_CONNECTION_CALL_H
 #define RF_CLIENT_C_CONNECTION_CALL_H
 
-#include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -16,8 +15,8 @@
 
 /* One request until it completes. Embedded in a struct that says where the result goes. */
 struct rf_call {
-    struct rf_list_link link; /* in the pending or the completed list */
-    pthread_cond_t *waiter;   /* signaled on completion; NULL: no thread is waiting */
+    struct rf_list_link link; /* in the queue, the pending list or a list of completed calls */
+    struct rf_waiter *waiter; /* woken after completion; NULL: no thread sleeps for it */
     const uint8_t *frame;     /* borrowed until completion */
     size_t frame_size;
     /* Decodes a successful reply. The payload is valid only during the callback. */
@@ -66,6 +65,24 @@ static inline void rf_calls_remove(struct rf_calls *calls, struct rf_call *call)
 {
     rf_list_remove(&calls->list, &call->link);
     calls->count--;
+}
+
+/* Removes and returns the oldest call, or returns NULL. */
+static inline struct rf_call *rf_calls_pop(struct rf_calls *calls)
+{
+    struct rf_call *call = rf_calls_first(calls);
+    if (call != NULL) {
+        rf_calls_remove(calls, call);
+    }
+    return call;
+}
+
+/* Removes and returns all calls. */
+static inline struct rf_calls rf_calls_take(struct rf_calls *calls)
+{
+    const struct rf_calls all = *calls;
+    *calls = (struct rf_calls){0};
+    return all;
 }
 
 #endif

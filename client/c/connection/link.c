@@ -13,6 +13,8 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
+enum { EVENTS_MAX = 2 };
+
 /* ---- the epoll set ---- */
 
 /* Opens both descriptors or neither. */
@@ -112,15 +114,30 @@ static void set_waiting_to_send(struct rf_link *link, bool is_waiting)
     }
 }
 
+static void consume_wakeup(const struct rf_link *link)
+{
+    eventfd_t value;
+    (void)eventfd_read(link->event_fd, &value); /* it is readable */
+}
+
+void rf_link_sleep(const struct rf_link *link, int timeout_ms)
+{
+    struct epoll_event events[EVENTS_MAX];
+    const int count = epoll_wait(link->epoll_fd, events, EVENTS_MAX, timeout_ms);
+    for (int i = 0; i < count; i++) {
+        if (events[i].data.fd == link->event_fd) {
+            consume_wakeup(link);
+        }
+    }
+}
+
 void rf_link_wait(struct rf_link *link, int timeout_ms)
 {
-    enum { EVENTS_MAX = 2 };
     struct epoll_event events[EVENTS_MAX];
     int count = epoll_wait(link->epoll_fd, events, EVENTS_MAX, timeout_ms);
     for (int i = 0; i < count; i++) { /* count is -1 after a signal */
-        if (events[i].data.fd == link->event_fd) {
-            eventfd_t value;
-            (void)eventfd_read(link->event_fd, &value); /* another thread may have read it first */
+        if (events[i].data.fd == link->event_fd && !link->has_sleeper) {
+            consume_wakeup(link);
         } else if (events[i].data.fd == link->fd) {
             link->is_readable = link->is_readable || (events[i].events & ~(uint32_t)EPOLLOUT) != 0;
             if ((events[i].events & EPOLLOUT) != 0) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * link.h - a non-blocking socket to one registry at a time: name resolution, connecting, TLS and
- * I/O. Only rf_link_wait blocks, apart from reading the files of the credentials. All events arrive
- * through one epoll descriptor, which an application's event loop can poll.
+ * I/O. Only rf_link_wait and rf_link_sleep block, apart from reading the files of the credentials.
+ * All events arrive through one epoll descriptor, which an application's event loop can poll.
  *
  * Deadlines are CLOCK_MONOTONIC nanoseconds.
  */
@@ -47,6 +47,7 @@ struct rf_link {
     struct rf_tls_client *tls;          /* NULL: plaintext, or no socket */
     uint64_t handshake_deadline_ns;
     bool is_only_registry; /* set by the caller, whose own deadline then limits the handshake */
+    bool has_sleeper;      /* set by the caller: wakeups are left for rf_link_sleep to consume */
 };
 
 /*
@@ -119,6 +120,12 @@ bool rf_link_is_ready(const struct rf_link *link, const struct rf_session *sessi
 
 /* Waits for an event and updates is_readable. `timeout_ms` is as for poll(2). May return early. */
 void rf_link_wait(struct rf_link *link, int timeout_ms);
+
+/*
+ * Waits for an event or a wakeup. Events remain for rf_link_wait. May return early.
+ * Threads: one, while others may use the link.
+ */
+void rf_link_sleep(const struct rf_link *link, int timeout_ms);
 
 /*
  * Wakes a thread that is polling the epoll descriptor.

@@ -86,7 +86,7 @@ static void end_use(struct rf_lock *lock)
     }
 }
 
-static int explain(int code, struct rf_error *err)
+int rf_lock_explain(int code, struct rf_error *err)
 {
     return code == 0
                ? 0
@@ -102,7 +102,7 @@ int rf_lock_ref(struct rf_lock *lock, struct rf_error *err)
     int code = lock->is_closed ? -ESHUTDOWN : 0;
     lock->users_count += code == 0;
     pthread_mutex_unlock(&lock->mutex);
-    return explain(code, err);
+    return rf_lock_explain(code, err);
 }
 
 void rf_lock_unref(struct rf_lock *lock)
@@ -121,7 +121,19 @@ int rf_lock_acquire(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error 
         end_use(lock);
     }
     pthread_mutex_unlock(&lock->mutex);
-    return explain(code, err);
+    return rf_lock_explain(code, err);
+}
+
+bool rf_lock_try_acquire(struct rf_lock *lock)
+{
+    pthread_mutex_lock(&lock->mutex);
+    const bool is_free = !lock->is_held && !lock->is_closed;
+    if (is_free) {
+        lock->is_held = true;
+        lock->users_count++;
+    }
+    pthread_mutex_unlock(&lock->mutex);
+    return is_free;
 }
 
 void rf_lock_release(struct rf_lock *lock)
@@ -129,21 +141,6 @@ void rf_lock_release(struct rf_lock *lock)
     pthread_mutex_lock(&lock->mutex);
     release(lock);
     end_use(lock);
-    pthread_mutex_unlock(&lock->mutex);
-}
-
-int rf_lock_check(const struct rf_lock *lock, struct rf_error *err)
-{
-    RF_ASSERT(lock->is_held);
-    return explain(lock->is_closed ? -ESHUTDOWN : 0, err);
-}
-
-void rf_lock_wait(struct rf_lock *lock, pthread_cond_t *condition, uint64_t deadline_ns)
-{
-    pthread_mutex_lock(&lock->mutex);
-    release(lock);
-    wait_until(lock, condition, deadline_ns);
-    hold(lock);
     pthread_mutex_unlock(&lock->mutex);
 }
 
@@ -157,7 +154,7 @@ int rf_lock_wait_change(struct rf_lock *lock, uint64_t deadline_ns, struct rf_er
         end_use(lock);
     }
     pthread_mutex_unlock(&lock->mutex);
-    return explain(code, err);
+    return rf_lock_explain(code, err);
 }
 
 void rf_lock_notify_change(struct rf_lock *lock)

@@ -2,12 +2,12 @@
  *
  * lock.h - a lock with timeouts and shutdown, for a client that several threads share.
  *
- * No thread waits for the network while it holds the lock: rf_lock_wait releases it.
+ * No thread waits for the network while it holds the lock.
  */
 #ifndef RF_CLIENT_C_CONNECTION_LOCK_H
 #define RF_CLIENT_C_CONNECTION_LOCK_H
 
-#include <pthread.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -27,6 +27,9 @@ void rf_lock_free(struct rf_lock *lock);
 RF_NODISCARD int rf_lock_acquire(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error *err);
 void rf_lock_release(struct rf_lock *lock);
 
+/* Acquires the lock if it is free and open. */
+RF_NODISCARD bool rf_lock_try_acquire(struct rf_lock *lock);
+
 /*
  * Keeps the lock from being freed until rf_lock_unref, without holding it.
  * Errors: -ESHUTDOWN.
@@ -34,17 +37,8 @@ void rf_lock_release(struct rf_lock *lock);
 RF_NODISCARD int rf_lock_ref(struct rf_lock *lock, struct rf_error *err);
 void rf_lock_unref(struct rf_lock *lock);
 
-/*
- * Checks that the lock is still open. The caller holds it.
- * Errors: -ESHUTDOWN.
- */
-RF_NODISCARD int rf_lock_check(const struct rf_lock *lock, struct rf_error *err);
-
-/*
- * Releases the lock, waits for `condition` or until `deadline_ns`, and reacquires the lock without
- * a timeout. May wake up spuriously.
- */
-void rf_lock_wait(struct rf_lock *lock, pthread_cond_t *condition, uint64_t deadline_ns);
+/* Sets the message for -ETIMEDOUT or -ESHUTDOWN, and returns `code`, which may also be 0. */
+int rf_lock_explain(int code, struct rf_error *err);
 
 /*
  * Releases the lock, waits for rf_lock_notify_change or until `deadline_ns`, and reacquires it. May

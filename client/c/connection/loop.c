@@ -1,24 +1,13 @@
-/* SPDX-License-Identifier: MIT
- *
- * loop.c - the client's event loop: selects a registry, connects, sends, receives and fails over.
- *
- * If a watch or a heartbeat fails the connection, the pending calls are not at fault, and are
- * retried.
- *
- * Registries get certificates and tokens one after another, so a refusal is final only after the
- * others have been tried.
- */
-#include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
+/* SPDX-License-Identifier: MIT */
+#include "client/c/connection/loop.h"
 
-#include "client/c/connection/client.h"
+#include <errno.h>
+#include <string.h>
+
 #include "client/c/connection/pending.h"
 #include "client/c/connection/watches.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/base/thread.h"
 
 enum {
     RECEIVES_MAX = 16,      /* consecutive reads before deadlines are checked */
@@ -510,69 +499,13 @@ void rf_client_start(struct regfast_client *client, struct rf_call *call)
     }
 }
 
-/* Waits for progress. With a background thread, that thread polls the socket. */
-static void wait_for(struct regfast_client *client, const struct rf_call *call)
+void rf_client_send(struct regfast_client *client, struct rf_call *call)
 {
-    if (call->waiter == NULL) {
-        rf_client_wait(client, UINT64_MAX);
-    } else {
-        rf_lock_wait(client->lock, call->waiter, rf_client_next_ns(client));
-    }
-}
-
-static void run_call(struct regfast_client *client, struct rf_call *call)
-{
+    /* An EOF that has already arrived must not cost an attempt. */
     if (client->up_ns != 0 && rf_clock_ns() - client->session.received_ns > idle_ns) {
-        rf_link_wait(&client->link,
-                     0); /* an EOF that has already arrived must not cost an attempt */
+        rf_link_wait(&client->link, 0);
         rf_client_receive(client);
     }
     rf_client_start(client, call);
-    while (!call->is_done) {
-        rf_client_step(client);
-        if (!call->is_done) {
-            wait_for(client, call);
-            rf_client_receive(client);
-        }
-    }
-}
-
-/* Copies the frame, because other threads reuse client->out while this call waits. */
-static int run_shared_call(struct regfast_client *client, struct rf_call *call,
-                           struct rf_error *err)
-{
-    pthread_cond_t waiter;
-    int code = rf_lock_check(client->lock, err);
-    if (code < 0) {
-        return code;
-    }
-    uint8_t *frame = malloc(call->frame_size);
-    if (frame == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", call->frame_size);
-    }
-    memcpy(frame, call->frame, call->frame_size);
-    rf_cond_init(&waiter);
-    call->frame = frame;
-    call->waiter = &waiter;
-    run_call(client, call);
-    pthread_cond_destroy(&waiter);
-    free(frame);
-    return 0;
-}
-
-int rf_client_call(struct regfast_client *client, struct rf_call *call, struct rf_error *err)
-{
-    RF_ASSERT(!call->is_submitted);
-    if (client->lock == NULL) {
-        run_call(client, call);
-    } else {
-        int code = run_shared_call(client, call, err);
-        if (code < 0) {
-            return code;
-        }
-    }
-    if (call->code < 0 && err != NULL) {
-        *err = call->err;
-    }
-    return call->code;
+    rf_client_step(client);
 }

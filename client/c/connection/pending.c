@@ -109,9 +109,8 @@ void rf_call_finish(struct regfast_client *client, struct rf_call *call, int cod
     }
     call->is_done = true;
     if (call->waiter != NULL) {
-        pthread_cond_signal(call->waiter);
-    }
-    if (call->is_submitted) {
+        rf_calls_append(&client->to_wake, call);
+    } else if (call->is_submitted) {
         rf_calls_append(&client->done, call);
     }
 }

@@ -9,7 +9,7 @@
 #ifndef RF_CLIENT_C_CONNECTION_PENDING_H
 #define RF_CLIENT_C_CONNECTION_PENDING_H
 
-#include "client/c/connection/client.h"
+#include "client/c/connection/state.h"
 
 /* Starts waiting for a connection to the next registry. */
 void rf_call_wait(struct regfast_client *client, struct rf_call *call, uint64_t now_ns);
@@ -38,6 +38,9 @@ bool rf_call_may_try_others(struct regfast_client *client, const struct rf_call 
  */
 void rf_call_missed(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                     const struct rf_error *err);
+
+/* Fails all pending calls with `err`. */
+void rf_client_end_calls(struct regfast_client *client, const struct rf_error *err);
 
 /* Times out expired retries. Returns whether the attempt of a remaining call has expired. */
 bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns);

@@ -12,7 +12,7 @@
 
 #include <stdint.h>
 
-#include "client/c/connection/client.h"
+#include "client/c/connection/state.h"
 #include "client/c/replica/replica.h"
 
 enum {

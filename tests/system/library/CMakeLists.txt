@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # libregfast as its users have it: against real servers and lying ones.
-foreach(name test_client test_cluster_state test_failover test_handover test_lies test_network test_watching)
+foreach(name test_client test_cluster_state test_failover test_handover test_lies test_network test_threads test_watching)
     add_executable(${name} ${name}.c)
     target_link_libraries(${name} PRIVATE rf_client rf_net rf_gossip rf_core rf_cmocka
                           Threads::Threads)
@@ -17,8 +17,9 @@ add_test(NAME library.lies COMMAND test_lies)
 add_test(NAME library.cluster_state COMMAND test_cluster_state epoll)
 add_test(NAME library.handover COMMAND test_handover epoll)
 add_test(NAME library.network COMMAND test_network epoll)
-set_tests_properties(library.lies library.cluster_state library.handover library.network PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300
-                     LABELS "library;threads;realtime")
+add_test(NAME library.threads COMMAND test_threads epoll)
+set_tests_properties(library.lies library.cluster_state library.handover library.network library.threads
+                     PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300 LABELS "library;threads;realtime")
 
 # For test_newer_library.py, which also runs it with another libregfast.so.
 if(NOT RF_SANITIZE) # mold cannot link the shared library with the sanitizers' static runtimes

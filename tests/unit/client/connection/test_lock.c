@@ -50,6 +50,9 @@ static void a_thread_waits_for_the_lock_no_longer_than_it_wants(void **state)
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
     assert_int_equal(rf_lock_acquire(lock, in_ms(1), &err), -ETIMEDOUT);
     assert_string_equal(err.text, "timed out waiting for other threads to release the client");
+    assert_false(rf_lock_try_acquire(lock));
+    rf_lock_release(lock);
+    assert_true(rf_lock_try_acquire(lock));
     rf_lock_release(lock);
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
     rf_lock_release(lock);
@@ -92,8 +95,9 @@ static void a_closed_lock_ends_all_waiting_and_lets_nobody_in(void **state)
         rf_lock_release(lock);
     }
     rf_lock_close(lock);
-    assert_int_equal(rf_lock_check(lock, &err), -ESHUTDOWN);
+    assert_int_equal(rf_lock_ref(lock, &err), -ESHUTDOWN);
     rf_lock_drain(lock);
+    assert_false(rf_lock_try_acquire(lock));
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(code, -ESHUTDOWN);
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), -ESHUTDOWN);

@@ -6,6 +6,9 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -47,11 +50,26 @@ static void each_item_is_run_once(void **state)
     rf_thread_each(count_one, NULL, 0, sizeof(items[0]));
 }
 
+static void a_child_has_its_own_process_id_even_without_fork_handlers(void **state)
+{
+    (void)state;
+    int status;
+    assert_int_equal(rf_process_id(), getpid());
+    const pid_t child = _Fork();
+    if (child == 0) {
+        (void)syscall(SYS_exit_group, rf_process_id() != getpid()); /* past the sanitizers' hooks */
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    assert_int_equal(rf_process_id(), getpid());
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(thread_takes_no_signals_and_its_starter_those_that_it_took),
         cmocka_unit_test(each_item_is_run_once),
+        cmocka_unit_test(a_child_has_its_own_process_id_even_without_fork_handlers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * test_threads.c - blocking calls of many threads on one background client. Holding the client's
+ * lock keeps their calls in its queue.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "client/c/connection/client.h"
+#include "tests/support/listener.h"
+#include "tests/support/served_io.h"
+
+enum {
+    CALLERS_COUNT = 32,
+    KEY_SIZE_STEP = 100, /* so that some requests do not fit on the stack */
+};
+
+struct caller {
+    pthread_t thread;
+    char key[CALLERS_COUNT * KEY_SIZE_STEP];
+    size_t key_size;
+    struct regfast_owner owner;
+    int code;
+};
+
+static struct served served;
+static struct regfast_client *client;
+static struct caller callers[CALLERS_COUNT];
+
+static void open_client(const char *address, uint32_t timeout_ms)
+{
+    const struct regfast_options options = {
+        .size = sizeof(options), .background = 1, .call_timeout_ms = timeout_ms};
+    assert_int_equal(regfast_open(address, &options, &client, NULL, 0), 0);
+}
+
+/* Opens the client to a port that never answers, and returns the listening socket. */
+static int open_unanswered_client(uint32_t timeout_ms)
+{
+    char address[32];
+    uint16_t port;
+    const int fd = listen_on_loopback(&port);
+    (void)snprintf(address, sizeof(address), "127.0.0.1:%u", port);
+    open_client(address, timeout_ms);
+    return fd;
+}
+
+static void *match(void *context)
+{
+    struct caller *caller = context;
+    caller->code =
+        regfast_match(client, "web", caller->key, caller->key_size, &caller->owner, NULL, 0);
+    return NULL;
+}
+
+static void start_callers(void)
+{
+    for (size_t i = 0; i < CALLERS_COUNT; i++) {
+        callers[i] = (struct caller){.key_size = i * KEY_SIZE_STEP};
+        assert_int_equal(pthread_create(&callers[i].thread, NULL, match, &callers[i]), 0);
+    }
+}
+
+/* Returns with the client locked, and all callers within their calls. */
+static void queue_callers(void)
+{
+    assert_int_equal(rf_client_enter(client, UINT64_MAX, NULL), 0);
+    start_callers();
+    while (atomic_load(&client->callers_count) < CALLERS_COUNT) {
+        served_sleep_ms(1);
+    }
+}
+
+static void expect_results(int code)
+{
+    for (size_t i = 0; i < CALLERS_COUNT; i++) {
+        const struct caller *caller = &callers[i];
+        assert_int_equal(pthread_join(caller->thread, NULL), 0);
+        assert_int_equal(caller->code, code);
+        assert_string_equal(caller->owner.id,
+                            code == 0 ? served_owner(&served, "web", caller->key, caller->key_size)
+                                      : "");
+    }
+}
+
+static void ignore_signal(int number)
+{
+    (void)number;
+}
+
+static void queued_calls_get_their_own_answers_despite_signals(void **state)
+{
+    (void)state;
+    const struct sigaction action = {.sa_handler = ignore_signal};
+    assert_int_equal(sigaction(SIGUSR1, &action, NULL), 0);
+    served_begin(&served, NULL);
+    open_client(served.addr, TIMEOUT_MS);
+    queue_callers();
+    for (size_t i = 0; i < CALLERS_COUNT; i++) {
+        assert_int_equal(pthread_kill(callers[i].thread, SIGUSR1), 0);
+    }
+    rf_client_leave(client);
+    expect_results(0);
+    regfast_close(client);
+    served_stop(&served);
+}
+
+static void queued_calls_time_out_while_the_client_is_locked(void **state)
+{
+    (void)state;
+    const int fd = open_unanswered_client(20);
+    assert_int_equal(rf_client_enter(client, UINT64_MAX, NULL), 0);
+    start_callers();
+    expect_results(-ETIMEDOUT);
+    assert_int_equal(rf_call_queue_take(&client->queue).count, 0);
+    rf_client_leave(client);
+    regfast_close(client);
+    close(fd);
+}
+
+/* Closing races with the background thread, so it finds the calls queued in some rounds. */
+static void closing_fails_queued_and_pending_calls(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 20; i++) {
+        const int fd = open_unanswered_client(10 * TIMEOUT_MS);
+        queue_callers();
+        rf_client_leave(client);
+        regfast_close(client);
+        expect_results(-ESHUTDOWN);
+        close(fd);
+    }
+}
+
+static void *process_until(void *is_done)
+{
+    while (!atomic_load((atomic_bool *)is_done)) {
+        (void)regfast_process(client, NULL, 0);
+        sched_yield();
+    }
+    return NULL;
+}
+
+static void an_event_loop_on_the_same_client_loses_no_wakeup(void **state)
+{
+    (void)state;
+    pthread_t thread;
+    atomic_bool is_done = false;
+    served_begin(&served, NULL);
+    open_client(served.addr, TIMEOUT_MS);
+    assert_int_equal(pthread_create(&thread, NULL, process_until, &is_done), 0);
+    for (int i = 0; i < 20; i++) {
+        start_callers();
+        expect_results(0);
+    }
+    atomic_store(&is_done, true);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    regfast_close(client);
+    served_stop(&served);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(queued_calls_get_their_own_answers_despite_signals),
+        cmocka_unit_test(queued_calls_time_out_while_the_client_is_locked),
+        cmocka_unit_test(closing_fails_queued_and_pending_calls),
+        cmocka_unit_test(an_event_loop_on_the_same_client_loses_no_wakeup),
+    };
+    served_choose_io(argc, argv);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
