@@ -4,6 +4,7 @@ go 1.26.0
 
 require (
 	github.com/golang/groupcache v0.0.0-20241129210726-2c02b8208cf8
+	github.com/redis/rueidis v1.0.79
 	google.golang.org/grpc v1.86.0
 	regfast v0.0.0
 	regfast/regfastgrpc v0.0.0
