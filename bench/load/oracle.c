@@ -13,7 +13,8 @@
 
 enum { ANSWER_SIZE_MAX = 3 * RF_NAME_SIZE_MAX + 32 }; /* the longest is gRPC's: id, group, addr */
 
-const struct rf_bench_member rf_bench_ceiling_member = {"instance-000", "10.20.30.100:80", 1, NULL};
+const struct rf_bench_member rf_bench_ceiling_member = {
+    .id = "instance-000", .addr = "10.20.30.100:80", .replicas = 1};
 
 static struct rf_wire_owner owner_of(const struct rf_bench_member *member)
 {
@@ -105,8 +106,9 @@ static int find_slots(const struct rf_bench_workload *workload, struct rf_placem
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", members_count);
     }
     for (size_t i = 0; i < members_count; i++) {
-        ring_members[i] = (struct rf_weighted_member){members[i].id, members[i].hash_key,
-                                                      members[i].replicas, NULL, NULL};
+        ring_members[i] =
+            (struct rf_weighted_member){members[i].id, members[i].hash_key, members[i].replicas,
+                                        members[i].disabled_points, members[i].pins};
     }
     struct rf_weighted_ring ring;
     int code = rf_weighted_ring_init(spec, ring_members, members_count, &ring, err);
@@ -178,12 +180,6 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_p
                            const struct regfast_member_list *list,
                            struct rf_bench_oracle **ret_oracle, struct rf_error *err)
 {
-    if (strcmp(list->placement, RF_V2_EXCEPTIONS_NAME) == 0) {
-        return rf_error_set(err, -EINVAL,
-                            "group '%s' has pins or disabled points, so its answers cannot be "
-                            "checked; use another group",
-                            workload->config.group);
-    }
     struct rf_bench_member *members = calloc(list->count + 1, sizeof(*members));
     if (members == NULL) {
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", list->count);
@@ -192,8 +188,12 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_p
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = list->members[i];
         if (member->in_ring) {
-            members[count++] = (struct rf_bench_member){member->id, member->addr, member->weight,
-                                                        member->hash_key};
+            members[count++] = (struct rf_bench_member){member->id,
+                                                        member->addr,
+                                                        member->weight,
+                                                        member->hash_key,
+                                                        member->disabled_points,
+                                                        member->pins};
         }
     }
     int code = count == 0 ? rf_error_set(err, RF_ENOTFOUND, "group '%s' has no member in its ring",

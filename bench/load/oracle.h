@@ -58,7 +58,8 @@ struct rf_bench_member {
     const char *id;
     const char *addr;
     uint32_t replicas;
-    const char *hash_key; /* NULL: the id */
+    const char *hash_key;               /* NULL: the id */
+    const char *disabled_points, *pins; /* as in struct regfast_member */
 };
 
 /*

@@ -19,7 +19,8 @@ lists them.
 A registry:
 
 *load*
-	Sends match requests to a registry. Compares each answer with a ring that it builds from the group's members.
+	Sends match requests to a registry. Compares each answer with a ring that it builds from the group's members,
+	with their pins and the points that they have disabled to rebalance.
 	With *-ca* _FILE_ it connects with TLS, and with *-token-file* _FILE_ it sends a token, as *regfast*(1) does.
 	*-protocol* _registry-grpc_ or _registry-http_ selects another protocol. With *-pid* _PID_ it also measures the CPU
 	time of a server on this host, and with *-idle* _N_ its memory.

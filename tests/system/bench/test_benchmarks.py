@@ -74,6 +74,17 @@ def start_group(cluster, *members):
     return registry
 
 
+def start_rebalanced_group(cluster):
+    """The member a has disabled every second point, and a pin has moved the benchmark's first key."""
+    registry, key = cluster.registry("-allow-leases"), "key:000000000000"
+    for member, fields in ("a", {"disabled_points": "a" * 256}), ("b", {}), ("c", {}):
+        assert registry.write("PUT", f"/v1/groups/web/members/{member}", {"addr": f"{member}:80", "ttl": 600} | fields).status == 200
+    last = registry.get(f"/v1/owners/web/{key}?n=3")["owners"][2]["id"]
+    registry.regfast("pin", "web", key, last)
+    until(lambda: registry.get(f"/v1/match/web/{key}")["id"] == last, "the pin applies")
+    return registry
+
+
 @pytest.mark.realtime
 def test_load_verifies_the_certificate_and_sends_the_token(bench, cluster, engines):
     secure = cluster.secure()
@@ -259,6 +270,14 @@ def test_answers_of_each_kind_are_checked(bench, cluster, engines):
             [result] = measured(bench("load", "-s", registry.addr, "--io", client_engine, *SHORT, "--json",
                                       *options.split()).stdout)
             assert (result["engine"], result["client_engine"]) == (cluster.engine, client_engine)
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("options", ["", "-match-many 8", "-protocol registry-grpc", "-protocol registry-http"])
+def test_load_checks_a_group_with_pins_and_disabled_points(bench, cluster, options):
+    registry = start_rebalanced_group(cluster)
+    [result] = measured(bench("load", "-s", registry.addr, *SHORT, "-io", "epoll", "-keys", "64", "-json", *options.split()).stdout)
+    assert result["skipped"] == 0
 
 
 @pytest.mark.realtime

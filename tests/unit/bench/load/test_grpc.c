@@ -11,7 +11,8 @@
 enum { DATA = 0, HEADERS = 1, RESET = 3, SETTINGS = 4, PING = 6, GOAWAY = 7 };
 enum { END_STREAM = 1, END_HEADERS = 4, MESSAGE_SIZE = 18, DEPTH = 32 };
 
-static const struct rf_bench_member members[] = {{"a", "h:1", 100, NULL}, {"b", "h:2", 100, NULL}};
+static const struct rf_bench_member members[] = {{.id = "a", .addr = "h:1", .replicas = 100},
+                                                 {.id = "b", .addr = "h:2", .replicas = 100}};
 static const char *const messages[] = {"\0\0\0\0\15\12\1a\22\3web\32\3h:1",
                                        "\0\0\0\0\15\12\1b\22\3web\32\3h:2"};
 

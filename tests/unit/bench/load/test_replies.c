@@ -15,9 +15,9 @@
 enum { REPLIES = 40, STREAM_MAX = 256 * 1024, VERSION = 42 };
 
 static const struct rf_bench_member members[] = {
-    {"a", "10.0.0.1:80", 50, NULL},
-    {"instance-002", "10.0.0.2:8080", 100, NULL},
-    {"a-much-longer-name-of-a-member.example", "[2001:db8::1]:65535", 70, NULL},
+    {.id = "a", .addr = "10.0.0.1:80", .replicas = 50},
+    {.id = "instance-002", .addr = "10.0.0.2:8080", .replicas = 100},
+    {.id = "a-much-longer-name-of-a-member.example", .addr = "[2001:db8::1]:65535", .replicas = 70},
 };
 
 enum { MEMBERS = sizeof(members) / sizeof(members[0]) };
