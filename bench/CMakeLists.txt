@@ -33,7 +33,7 @@ set(RF_BENCH_DIR ${helpers_from_bin} PARENT_SCOPE) # for tools/regfast
 
 rf_protobuf(rf_etcd_generated scale/etcd.proto)
 
-file(GLOB program_sources CONFIGURE_DEPENDS command/*.c local/*.c scale/*.c)
+file(GLOB program_sources CONFIGURE_DEPENDS client/*.c command/*.c local/*.c scale/*.c)
 add_executable(bench ${program_sources} ring/ring.c)
 target_link_libraries(bench PRIVATE rf_bench rf_etcd_generated PkgConfig::NGHTTP2)
 target_compile_definitions(bench PRIVATE BENCH_REGISTRY="${bin_from_helpers}/registry"

@@ -9,6 +9,7 @@
 
 /* Each command prints its report and returns an exit code. */
 int rf_bench_command_load(struct rf_bench_context *context);
+int rf_bench_command_client(struct rf_bench_context *context);
 int rf_bench_command_ceiling(struct rf_bench_context *context);
 int rf_bench_command_compare(struct rf_bench_context *context);
 int rf_bench_command_scale(struct rf_bench_context *context);

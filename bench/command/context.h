@@ -29,12 +29,13 @@ struct rf_bench_options {
     struct rf_bench_load_config load;
     struct rf_bench_fake_members_config members;
     struct rf_bench_scale_config scale;
-    struct rf_credentials_options access; /* of load */
+    struct rf_credentials_options access; /* of load and client */
     const char *registry;                 /* the program; NULL: the one next to regfast */
     const char *registry_arguments;       /* separated by spaces; may be NULL */
     const char *listen, *distribution, *cpu, *server_cpu, *grid, *plot, *protocols, *baseline,
         *rows;
     uint32_t rounds, request_size, churn_ms, idle, pid;
+    uint32_t callers, in_flight, batch; /* of client */
     bool check, peers, tls, quick, json, csv, help, version;
     int server_cpu_number; /* RF_BENCH_NO_CPU: not pinned */
 };

@@ -54,9 +54,7 @@ static int measure_and_print(struct rf_bench_context *context, const struct rf_b
                            (unsigned long long)result.requests, (unsigned long long)result.errors,
                            first_error.code != 0 ? ", the first: " : "", first_error.text);
     } else if (result.requests == 0) {
-        (void)rf_error_set(&err, -EIO,
-                           "no request was answered during the measurement; use a longer -duration "
-                           "or a less busy host");
+        (void)rf_error_set(&err, -EIO, RF_BENCH_NO_ANSWER);
     }
     if (result.requests == 0) {
         context->options.plot = NULL; /* there is nothing to draw */
@@ -91,12 +89,6 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
     }
     if (code == 0) {
         code = rf_bench_target_prepare(&target, options->check, &err);
-    }
-    if (code == RF_ENOTFOUND) {
-        struct rf_error hint = {0};
-        (void)rf_error_set(&hint, code, "%.160s; select one with -group, see regfast groups",
-                           err.text);
-        err = hint;
     }
     if (code < 0) {
         code = rf_bench_fail(&err);

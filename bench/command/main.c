@@ -38,6 +38,7 @@ enum {
     MEMBERS = 16,
     LOOKUPS = 32,
     SCALE = 64,
+    CLIENT = 128,
     RUNS = LOAD | CEILING | COMPARE
 };
 
@@ -56,6 +57,11 @@ static const struct command {
      "Measures the throughput and latency of a registry with match requests. Verifies each answer "
      "against a ring built from the group's members.",
      rf_bench_command_load, LOAD, NULL},
+    {"client",
+     "Measures a registry as an application does, through libregfast: blocking calls from one "
+     "thread and from many, submitted calls, batches, and the local copy. Each row takes -warmup "
+     "and -duration. Verifies each answer against a ring built from the group's members.",
+     rf_bench_command_client, CLIENT, NULL},
     {"ceiling",
      "Measures the upper bound for this host: runs the same load against a server that answers "
      "every request with fixed bytes, without parsing it.",
@@ -103,19 +109,19 @@ static const struct rf_option table[] = {
      "Client address of the registry. Only the first of a list is measured. Also set by "
      "REGFAST_REGISTRIES.",
      RF_OPTION_HOST_PORTS, .short_name = "s", .is_given = &has_registries,
-     .port_default = REGISTRY_PORT, .scope = LOAD, .default_value = "127.0.0.1:9800",
+     .port_default = REGISTRY_PORT, .scope = LOAD | CLIENT, .default_value = "127.0.0.1:9800",
      .text = &values.load.server},
     {"ca", "FILE",
      "Connect with TLS, and verify the registry's certificate with this CA. Also set by "
      "REGFAST_CA.",
-     RF_OPTION_TEXT, .scope = LOAD, .text = &values.access.ca_file},
+     RF_OPTION_TEXT, .scope = LOAD | CLIENT, .text = &values.access.ca_file},
     {"token-file", "FILE",
      "Send the token in this file. It needs the grant read for the group. Also set by "
      "REGFAST_TOKEN_FILE.",
-     RF_OPTION_TEXT, .scope = LOAD, .text = &values.access.token_file},
+     RF_OPTION_TEXT, .scope = LOAD | CLIENT, .text = &values.access.token_file},
     {"server-name", "NAME",
      "Name that the certificate must have, as for regfast. Also set by REGFAST_SERVER_NAME.",
-     RF_OPTION_TEXT, .scope = LOAD, .text = &values.access.server_name},
+     RF_OPTION_TEXT, .scope = LOAD | CLIENT, .text = &values.access.server_name},
     {"protocol", "NAME",
      "Kind of server: registry (binary protocol), registry-grpc or registry-http; ceiling for "
      "regfast bench respond; redis, memcached, grpc-go or nginx, as regfast bench compare starts "
@@ -135,8 +141,16 @@ static const struct rf_option table[] = {
     {"threads", "N", "Threads that send requests. They share the connections.", RF_OPTION_NUMBER,
      .min = 1, .max = RF_BENCH_THREADS_MAX, .scope = RUNS, .default_value = "1",
      .number32 = &values.load.threads},
+    {"callers", "N", "Threads that call regfast_match on one shared client.", RF_OPTION_NUMBER,
+     .min = 2, .max = RF_BENCH_THREADS_MAX, .scope = CLIENT, .default_value = "64",
+     .number32 = &values.callers},
+    {"in-flight", "N", "Calls of regfast_submit_match that one thread keeps in flight.",
+     RF_OPTION_NUMBER, .min = 1, .max = REGFAST_SUBMITTED_MAX, .scope = CLIENT,
+     .default_value = "256", .number32 = &values.in_flight},
+    {"batch", "N", "Keys in each call of regfast_match_many.", RF_OPTION_NUMBER, .min = 1,
+     .max = RF_WIRE_KEYS_MAX, .scope = CLIENT, .default_value = "256", .number32 = &values.batch},
     {"group", "GROUP", "The group that all requests name, or that the fake members join.",
-     RF_OPTION_TEXT, .scope = RUNS | MEMBERS, .default_value = "web",
+     RF_OPTION_TEXT, .scope = RUNS | MEMBERS | CLIENT, .default_value = "web",
      .text = &values.workload.group},
     {"groups", "N",
      "Spread the keys over this many groups, named GROUP-00000 and up, which must all have the "
@@ -145,12 +159,13 @@ static const struct rf_option table[] = {
      RF_OPTION_NUMBER, .min = 1, .max = RF_BENCH_GROUPS_MAX, .scope = RUNS, .default_value = "1",
      .number32 = &values.workload.groups_count},
     {"keys", "N", "Number of distinct keys, of 16 bytes each.", RF_OPTION_NUMBER, .min = 1,
-     .max = RF_BENCH_KEYS_MAX, .scope = RUNS, .default_value = "10000",
+     .max = RF_BENCH_KEYS_MAX, .scope = RUNS | CLIENT, .default_value = "10000",
      .number32 = &values.workload.keys_count},
     {"distribution", "NAME",
      "Key distribution: uniform, or zipf:EXPONENT, where key i is drawn in proportion to 1 / "
      "i^EXPONENT. zipf means zipf:0.99.",
-     RF_OPTION_TEXT, .scope = RUNS, .default_value = "uniform", .text = &values.distribution},
+     RF_OPTION_TEXT, .scope = RUNS | CLIENT, .default_value = "uniform",
+     .text = &values.distribution},
     {"match-many", "K", "Keys in each request.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_WIRE_KEYS_MAX, .scope = RUNS | RESPOND, .default_value = "1",
      .number32 = &values.workload.keys_per_request},
@@ -160,9 +175,9 @@ static const struct rf_option table[] = {
      RF_OPTION_NUMBER, .max = RF_BENCH_RATE_MAX, .scope = RUNS, .default_value = "0",
      .number = &values.load.rate},
     {"warmup", "DURATION", "Time under load before the measurement begins.", RF_OPTION_DURATION,
-     .max = DAY_MS, .scope = RUNS, .default_value = "500ms", .number = &warmup_ms},
+     .max = DAY_MS, .scope = RUNS | CLIENT, .default_value = "500ms", .number = &warmup_ms},
     {"duration", "DURATION", "Length of the measurement.", RF_OPTION_DURATION, .min = 1,
-     .max = DAY_MS, .scope = RUNS, .default_value = "2s", .number = &duration_ms},
+     .max = DAY_MS, .scope = RUNS | CLIENT, .default_value = "2s", .number = &duration_ms},
     {"io", "ENGINE",
      "I/O engine of the load generator and of the ceiling's server: uring or epoll.",
      RF_OPTION_CHOICE, .choices = io_choices, .scope = LOAD | CEILING | RESPOND,
@@ -223,11 +238,12 @@ static const struct rf_option table[] = {
      .max = RF_WIRE_REQUEST_SIZE_MAX, .scope = RESPOND, .default_value = "32",
      .number32 = &values.request_size},
     {"check", NULL, "Verify each answer against a locally built ring. -check=false disables this.",
-     RF_OPTION_FLAG, .scope = RUNS, .default_value = "true", .flag = &values.check},
+     RF_OPTION_FLAG, .scope = RUNS | CLIENT, .default_value = "true", .flag = &values.check},
     {"seed", "N", "Seed for the order of the keys.", RF_OPTION_NUMBER, .max = UINT64_MAX,
-     .scope = RUNS, .default_value = "1", .number = &values.workload.seed},
-    {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .scope = RUNS | LOOKUPS, .flag = &values.json},
-    {"csv", NULL, "Print comma-separated values.", RF_OPTION_FLAG, .scope = RUNS,
+     .scope = RUNS | CLIENT, .default_value = "1", .number = &values.workload.seed},
+    {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .scope = RUNS | LOOKUPS | CLIENT,
+     .flag = &values.json},
+    {"csv", NULL, "Print comma-separated values.", RF_OPTION_FLAG, .scope = RUNS | CLIENT,
      .flag = &values.csv},
     {"plot", "FILE", "Also plot the results as SVG. Needs gnuplot.", RF_OPTION_TEXT, .scope = RUNS,
      .text = &values.plot},
@@ -381,7 +397,8 @@ static int complete_address(uint32_t scope, struct rf_error *err)
     const bool is_gossip = scope == MEMBERS;
     const char **address = is_gossip ? &values.members.registry : &values.load.server;
     const char *variable = getenv("REGFAST_REGISTRIES");
-    if (scope == LOAD && !has_registries && variable != NULL && variable[0] != '\0') {
+    if ((scope & (LOAD | CLIENT)) != 0 && !has_registries && variable != NULL &&
+        variable[0] != '\0') {
         *address = variable;
     }
     (void)snprintf(text, sizeof(text), "%.*s", (int)strcspn(*address, ", "), *address);
@@ -481,7 +498,8 @@ static int run(const struct command *command, struct rf_bench_context *context)
     if ((command->scope & (MEMBERS | RESPOND)) == 0 && !rf_bench_can_print(&values)) {
         return RF_BENCH_FAILED;
     }
-    if (command->scope != LOAD) { /* these are not meant for the servers that are started here */
+    if ((command->scope & (LOAD | CLIENT)) == 0) {
+        /* These are not meant for the servers that are started here. */
         (void)unsetenv("REGFAST_CA");
         (void)unsetenv("REGFAST_SERVER_NAME");
         (void)unsetenv("REGFAST_TOKEN_FILE");

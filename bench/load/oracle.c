@@ -174,6 +174,22 @@ void rf_bench_oracle_free(struct rf_bench_oracle *oracle)
     }
 }
 
+static bool is_name(const char name[REGFAST_NAME_SIZE], const uint8_t *bytes, size_t size)
+{
+    return memcmp(name, bytes, size) == 0 && name[size] == '\0';
+}
+
+bool rf_bench_oracle_has_owner(const struct rf_bench_oracle *oracle, uint32_t position,
+                               const struct regfast_owner *owner)
+{
+    enum { ID_SIZE_OFFSET = RF_WIRE_HEADER_SIZE + 8, ID_OFFSET = ID_SIZE_OFFSET + 1 };
+    const struct rf_bench_answer *reply = rf_bench_oracle_answer(oracle, position);
+    const size_t id_size = reply->bytes[ID_SIZE_OFFSET];
+    const size_t addr_offset = ID_OFFSET + id_size;
+    return is_name(owner->id, reply->bytes + ID_OFFSET, id_size) &&
+           is_name(owner->addr, reply->bytes + addr_offset, reply->size - addr_offset);
+}
+
 /* ---- from a registry ---- */
 
 static int build_from_list(const struct rf_bench_workload *workload, struct rf_placement_spec spec,

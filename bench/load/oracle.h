@@ -53,6 +53,10 @@ static inline bool rf_bench_oracle_covers(const struct rf_bench_oracle *oracle, 
     return version == oracle->version || oracle->ignores_version;
 }
 
+/* Whether `owner` is the expected answer at `position`. The workload's requests must be MATCH. */
+bool rf_bench_oracle_has_owner(const struct rf_bench_oracle *oracle, uint32_t position,
+                               const struct regfast_owner *owner);
+
 /* A possible owner. The strings are borrowed. */
 struct rf_bench_member {
     const char *id;

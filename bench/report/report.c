@@ -23,7 +23,7 @@ static json_t *kib_if(bool is_known, uint64_t size)
     return is_known ? json_integer((json_int_t)(size / 1024)) : json_null();
 }
 
-static double quantile_us(const struct rf_histogram *latencies, uint32_t ppm)
+double rf_bench_quantile_us(const struct rf_histogram *latencies, uint32_t ppm)
 {
     return (double)rf_histogram_quantile_ns(latencies, ppm) / 1000;
 }
@@ -38,7 +38,7 @@ static json_t *quantiles_json(const struct rf_histogram *latencies)
             break;
         }
         const uint32_t ppm = (uint32_t)lround(RF_HISTOGRAM_PPM * (1 - 1 / inverse));
-        if (json_array_append_new(array, json_real(quantile_us(latencies, ppm))) < 0) {
+        if (json_array_append_new(array, json_real(rf_bench_quantile_us(latencies, ppm))) < 0) {
             json_decref(array);
             return NULL;
         }
@@ -79,11 +79,11 @@ json_t *rf_bench_result_json(const struct bench_result *result)
 
         "min_us", (double)rf_histogram_min_ns(latencies) / 1000,
         "mean_us", (double)rf_histogram_mean_ns(latencies) / 1000,
-        "p50_us", quantile_us(latencies, 500000),
-        "p90_us", quantile_us(latencies, 900000),
-        "p99_us", quantile_us(latencies, 990000),
-        "p999_us", quantile_us(latencies, 999000),
-        "p9999_us", quantile_us(latencies, 999900),
+        "p50_us", rf_bench_quantile_us(latencies, 500000),
+        "p90_us", rf_bench_quantile_us(latencies, 900000),
+        "p99_us", rf_bench_quantile_us(latencies, 990000),
+        "p999_us", rf_bench_quantile_us(latencies, 999000),
+        "p9999_us", rf_bench_quantile_us(latencies, 999900),
         "max_us", (double)rf_histogram_max_ns(latencies) / 1000,
 
         "requests_per_cpu_second", number_if(result->server_cpus > 0, result->requests_per_cpu_second),

@@ -9,6 +9,9 @@
 
 #include "bench/load/result.h"
 
+/* rf_histogram_quantile_ns, in microseconds. */
+double rf_bench_quantile_us(const struct rf_histogram *latencies, uint32_t ppm);
+
 /* The object that regfast-bench(1) describes. The caller owns it. */
 json_t *rf_bench_result_json(const struct bench_result *result);
 

@@ -4,7 +4,7 @@
 
     report.py KIND FORMAT [SVG] < REPORT
 
-KIND is load, scale, ring or local; chart for ready-made curves; or check, which only tests that SVG can be drawn.
+KIND is load, client, scale, ring or local; chart for ready-made curves; or check, which only tests that SVG can be drawn.
 FORMAT is table, csv, json or none.
 """
 import csv
@@ -36,13 +36,18 @@ def fail(message, status=1):
 
 # ---- tables ----
 
+def cell_text(value, spec):
+    if value is None:
+        return "-"
+    return format(value, spec).replace("_", " ") if spec else str(value)
+
+
 def table(rows, *columns):
     """Each column is (title, key, format). A column without a format holds text, and is aligned to the left."""
     if not rows:
         return
     lines = [[title for title, _, _ in columns]]
-    lines += [["-" if row.get(key) is None else format(row[key], spec).replace("_", " ") for _, key, spec in columns]
-              for row in rows]
+    lines += [[cell_text(row.get(key), spec) for _, key, spec in columns] for row in rows]
     widths = [max(map(len, cells)) for cells in zip(*lines)]
     print()
     for line in lines:
@@ -64,6 +69,11 @@ def range_percent(result):
     return 100 * (result["requests_per_second_max"] - result["requests_per_second_min"]) / result["requests_per_second"]
 
 
+def print_checked(results):
+    print(f"checked  {sum(result['checked'] for result in results)} answers; "
+          f"{sum(result['skipped'] for result in results)} skipped because the group changed")
+
+
 def print_load(report):
     results = [{**result, "load": load_text(result), "range": range_percent(result)} for result in report["results"]]
     ratios = [{**ratio, "load": load_text(ratio)} for ratio in report.get("ratios", [])]
@@ -72,8 +82,7 @@ def print_load(report):
           ("requests/s", "requests_per_second", "_.0f"), ("range %", "range", ".1f"), ("p50 us", "p50_us", ".1f"),
           ("p99 us", "p99_us", ".1f"), ("p99.9 us", "p999_us", ".1f"), ("max us", "max_us", ".1f"),
           ("errors", "errors", "_d"), ("of ceiling", "ratio", ".2f"))
-    print(f"checked  {sum(result['checked'] for result in results)} answers; "
-          f"{sum(result['skipped'] for result in results)} skipped because the group changed")
+    print_checked(results)
     for tls in sorted({result["tls"] for result in results if result["tls"]}):
         print(f"tls      {tls}")
     unsteady = [result["range"] for result in results if (result["range"] or 0) > 100 * STEADY_RANGE]
@@ -89,6 +98,13 @@ def print_load(report):
     table([ratio for ratio in ratios if ratio["requests_per_cpu_second"]],
           *server, ("over", "over", ""), load, ("requests/CPU s", "requests_per_cpu_second", ".2f"),
           ("idle MiB", "idle_kib", ".2f"), ("bytes each", "idle_bytes_each", ".2f"))
+
+
+def print_client(report):
+    table(report["results"], ("call", "call", ""), ("threads", "threads", "d"), ("keys in flight", "keys_in_flight", "d"),
+          ("lookups/s", "lookups_per_second", "_.0f"), ("p50 us", "p50_us", ".2f"), ("p99 us", "p99_us", ".2f"),
+          ("p99.9 us", "p999_us", ".2f"), ("max us", "max_us", ".2f"))
+    print_checked(report["results"])
 
 
 def print_scale(report):
@@ -139,7 +155,7 @@ def print_tables(kind, report):
         print(f"load     {environment['load_average']:.2f} in the minute before")
     for warning in environment["warnings"]:
         print(f"warning  {warning}")
-    {"load": print_load, "scale": print_scale, "ring": print_ring, "local": print_local}[kind](report)
+    {"load": print_load, "client": print_client, "scale": print_scale, "ring": print_ring, "local": print_local}[kind](report)
 
 
 def print_csv(results):

@@ -12,7 +12,8 @@ regfast-bench - benchmark a registry or the host
 
 # DESCRIPTION
 
-*regfast bench load* measures a running registry: its throughput and latency.
+*regfast bench load* measures a running registry: its throughput and latency. *regfast bench client* measures what an
+application gets from it through libregfast.
 The other benchmarks measure the limits of the host, compare servers, and time single lookups. *regfast bench*
 lists them.
 
@@ -30,6 +31,19 @@ A registry:
 
 	*-groups* _N_ spreads the keys over the groups _GROUP_-00000 and up, with the binary protocol or HTTP. All answers
 	are compared with the ring of the first, so the groups must have the same members, and must not change.
+
+*client*
+	Looks up keys through libregfast, and prints the rate and the latency percentiles of each kind of call:
+
+	- *regfast_match*(3) from one thread, and from *-callers* threads that share a _background_ client.
+	- *regfast_submit_match*(3) from one event loop, which keeps *-in-flight* calls in flight.
+	- *regfast_match_many*(3) with *-batch* keys. The rate counts keys, and the latency is that of the whole call.
+	- *regfast_local_match*(3) in a local copy. One lookup in 64 is timed, and its latency includes reading the clock.
+	  This row warms up for a second longer, so that the copy has its lookup table.
+
+	TLS and tokens work as for *load*. Each answer is compared with the ring that the group had at the start of its row,
+	and the rates include that comparison. An answer that differs is skipped if the group has changed since then. The
+	first wrong answer or failed call ends the benchmark, without a report.
 
 *members*
 	Adds a group of many fake members to a running registry and answers the registry's probes for all of them. Stop it
@@ -113,6 +127,9 @@ for a second, every request of that second counts as slow. Use it to measure lat
 	Entry _i_ of _quantiles_us_ is the latency that one in 10^(_i_/12) requests reaches.
 	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _idle_kib_ and _idle_bytes_each_.
 
+	A result of *client* has _call_, _threads_, _keys_in_flight_, _lookups_per_second_, _lookups_, _checked_, _skipped_,
+	_p50_us_, _p99_us_, _p999_us_ and _max_us_.
+
 	A result of *ring* has _members_, _replicas_, _method_, _ns_single_, _ns_batch_, _bytes_per_point_, _build_ms_, _add_ms_,
 	_memcpy_ms_ and _max_over_mean_.
 
@@ -125,7 +142,7 @@ for a second, every request of that second counts as slow. Use it to measure lat
 
 *-plot* _FILE_
 	Also plots the results as SVG: throughput against depth, and latency at each percentile; for *scale*, each round.
-	Needs *gnuplot*(1). Not for *ring* and *local*.
+	Needs *gnuplot*(1). Not for *client*, *ring* and *local*.
 
 *-quick*
 	For *ring* and *local*: smaller groups and few rounds. This checks that they work; the figures mean little.
@@ -157,6 +174,10 @@ tables, CSV and plots. The other benchmarks run without Python if they have *-js
 Measure the registry on this host with the keys of the group web:
 
 	regfast bench load -group web
+
+Find the best call of libregfast for a program with 16 threads:
+
+	regfast bench client -s 10.0.0.1:9800 -group web -callers 16
 
 Measure the latency of a registry at 200 000 requests a second, as JSON:
 

@@ -235,6 +235,7 @@ In a pipe, lists are tab-separated and have no header.
 
 	```
 	  load     throughput and latency of a running registry
+	  client   the same through libregfast, for each kind of call
 	  ceiling  upper bound on this host, with a server that does no work
 	  compare  a registry against the ceiling, redis, nginx and others
 	  scale    writes, memory and propagation of a cluster, against etcd

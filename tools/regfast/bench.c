@@ -16,8 +16,8 @@
 #include "tools/regfast/commands.h"
 
 /* Described in the command's help in commands.c. */
-const char *const rf_cli_benchmarks[] = {"load",    "ceiling", "compare", "scale", "members",
-                                         "respond", "ring",    "local",   NULL};
+const char *const rf_cli_benchmarks[] = {"load",    "client",  "ceiling", "compare", "scale",
+                                         "members", "respond", "ring",    "local",   NULL};
 
 enum { BENCHMARKS_COUNT = sizeof(rf_cli_benchmarks) / sizeof(char *) - 1 };
 

@@ -540,6 +540,7 @@ static const struct cli_command commands[] = {
         .help = "Benchmarks a registry or this host:\n"
                 "\n"
                 "  load     throughput and latency of a running registry\n"
+                "  client   the same through libregfast, for each kind of call\n"
                 "  ceiling  upper bound on this host, with a server that does no work\n"
                 "  compare  a registry against the ceiling, redis, nginx and others\n"
                 "  scale    writes, memory and propagation of a cluster, against etcd\n"

@@ -14,7 +14,7 @@ from harness import MissedTimeLimit, need, refuses, run, until
 
 pytestmark = pytest.mark.extended
 
-BENCHMARKS = ("load", "ceiling", "compare", "scale", "members", "respond", "ring", "local")
+BENCHMARKS = ("load", "client", "ceiling", "compare", "scale", "members", "respond", "ring", "local")
 SHORT = ("--warmup", "0.05s", "--duration", "0.3s", "--cpu", "none")
 SHORT_OWN_SERVER = (*SHORT, "--server-cpu", "none")
 FIGURES = ("requests_per_second", "p50_us", "p99_us", "p999_us", "max_us")
@@ -189,6 +189,9 @@ def test_output_that_cannot_be_written_is_an_error(bench, arguments):
     ("-pid", ["load", "--idle", "5"]),
     ("no process 5000000", ["load", "--pid", "5000000"]),  # above the largest pid_max
     ("csv", ["load", "--csv", "--json"]),
+    ("callers", ["load", "--callers", "2"]),
+    *((name, ["client", f"--{name}", value]) for name, value in (("callers", "1"), ("in-flight", "4097"), ("batch", "1025"),
+                                                                 ("plot", "client.svg"))),
     ("'memor'", ["scale", "--rows", "rest,memor"]),
     ("members", ["scale", "--members", "0"]),
     ("grid", ["scale", "--grid", "1x1"]),
@@ -333,6 +336,58 @@ def test_fake_members(build, bench, cluster, churn_ms):
     assert len(registry.members("web")) == 30
     output = bench("load", "-s", registry.addr, *SHORT, "--json").stdout
     assert (results if churn_ms else measured)(output)[0]["errors"] == 0
+
+
+# ---- client ----
+
+CLIENT = "client", "-warmup", "0.05s", "-duration", "0.3s", "-callers", "3", "-in-flight", "5", "-batch", "7", "-keys", "64"
+CLIENT_ROWS = [("regfast_match", 1, 1), ("regfast_match", 3, 3), ("regfast_submit_match", 1, 5), ("regfast_match_many", 1, 7),
+               ("regfast_local_match", 1, 1)]
+
+
+@pytest.mark.realtime
+def test_client_checks_every_answer_of_each_call(bench, cluster):
+    found = results(bench(*CLIENT, "-json", env={"REGFAST_REGISTRIES": start_rebalanced_group(cluster).addr}).stdout)
+    assert [(row["call"], row["threads"], row["keys_in_flight"]) for row in found] == CLIENT_ROWS
+    for row in found:
+        assert row["checked"] == row["lookups"] == pytest.approx(0.3 * row["lookups_per_second"])
+        assert 0 < row["p50_us"] <= row["p99_us"] <= row["p999_us"] <= row["max_us"]
+
+
+@pytest.mark.realtime
+def test_client_prints_a_table_for_a_secured_registry(bench, cluster):
+    secure = cluster.secure()
+    secure.add("reader", "read:web")
+    registry = cluster.registry(*secure.options)
+    registry.hold("web", "a")
+    client = *CLIENT, "-s", registry.addr, "-ca", secure.ca
+    table = bench(*client, env={"REGFAST_TOKEN_FILE": secure.token_file("reader")}).stdout
+    assert re.findall(r"\n(regfast_\w+) +(\d+) +(\d+) +\d", table) == [tuple(map(str, row)) for row in CLIENT_ROWS]
+    assert "token" in bench(*client, code=1).stderr
+    assert "certificate" in bench(*client, "-token-file", secure.token_file(), "-server-name", "other.example", code=1).stderr
+
+
+def test_client_names_what_is_wrong(build, cluster):
+    client = build.regfast, "bench", "client", "-duration", "600s", "-s"
+    refuses(4, "127.0.0.1:1", *client, "127.0.0.1:1")
+    refuses(1, "select one with -group", *client, cluster.registry().addr)
+    refuses(1, "not the member that the local ring gives", *client, address_of(cluster.start(build.dir / "tests/lying_registry")))
+
+
+@pytest.mark.realtime
+def test_client_outlasts_a_change_of_the_group_but_not_its_registry(build, cluster):
+    def await_lookups():
+        goal = registry.info()["requests_match"] + 100
+        until(lambda: registry.info()["requests_match"] >= goal or not client.running(), "keys are looked up")
+
+    registry = start_rebalanced_group(cluster)
+    client = cluster.start(build.regfast, "bench", "client", "-duration", "600s", "-s", registry.addr)
+    await_lookups()
+    registry.hold("web", "d")
+    await_lookups()
+    registry.kill()
+    assert client.wait() == 4
+    assert client.log().startswith("regfast bench: regfast_match: ") and client.output() == ""
 
 
 # ---- reports ----
