@@ -6,16 +6,18 @@ import argparse
 import asyncio
 import functools
 import json
+import random
 import sys
 import time
 
 KEYS = [f"key-{number}" for number in range(1024)]
 WARM_UP_S = 0.2
+MAX_PAUSE_S = 0.02
 
 
 def connect(side, addr, group):
     """Returns a client and its function for one lookup. Each side needs only its own module."""
-    if side == "regfast":
+    if side != "redis":
         import regfast
         client = regfast.AsyncClient(addr)
         return client, functools.partial(client.match, group)
@@ -24,6 +26,14 @@ def connect(side, addr, group):
         sys.exit("the module hiredis is missing: run `pip install hiredis`")
     client = redis.asyncio.from_url(f"redis://{addr}")
     return client, client.get
+
+
+async def print_latency(find, key):
+    await asyncio.sleep(random.uniform(0, MAX_PAUSE_S))
+    start = time.monotonic()
+    owner = await find(key)
+    print(json.dumps({"latency_ms": (time.monotonic() - start) * 1000}))
+    return owner
 
 
 async def repeat(find, first, deadline):
@@ -44,7 +54,7 @@ async def measure(find, callers, seconds):
 
 async def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("side", choices=["regfast", "redis"])
+    parser.add_argument("side", choices=["regfast", "latency", "redis"])
     parser.add_argument("addr", metavar="HOST:PORT")
     parser.add_argument("group")
     parser.add_argument("callers", type=int)
@@ -53,6 +63,8 @@ async def main():
     client, find = connect(options.side, options.addr, options.group)
     async with client:
         await measure(find, options.callers, WARM_UP_S)
+        if options.side == "latency":
+            find = functools.partial(print_latency, find)
         print(json.dumps({"per_second": round(await measure(find, options.callers, options.seconds))}))
 
 

@@ -2,6 +2,7 @@
 """Runs Maven on the modules in client/java, and finds the programs among their tests."""
 import fcntl
 import re
+import shutil
 
 from .cluster import TOP
 from .process import need, run
@@ -35,6 +36,14 @@ def class_path(module, root=ROOT):
 def java_program(main_class, *jvm_options, module="regfast", root=ROOT):
     """The command that starts a program in src/test of a module."""
     return [*JVM, *jvm_options, "-cp", class_path(module, root), main_class]
+
+
+def bench_jvm(directory):
+    """The command of a JVM with the module bench. It builds a copy in `directory`, since tests may be using the classes."""
+    copy = shutil.copytree(ROOT, directory / "java", ignore=shutil.ignore_patterns("target"))
+    maven("test-compile", "--activate-profiles", "bench", "--projects", "bench", "--also-make", cwd=copy)
+    target = copy / "bench/target"
+    return "java", "-Xms512m", "-Xmx512m", "-cp", f"{target / 'classes'}:{(target / 'classpath.txt').read_text()}"
 
 
 def counters_program(root=ROOT):

@@ -11,8 +11,8 @@ COMMITS = {"0.1.0": "1a24b119", "0.2.0": "a0b6a8fe"}
 
 
 def release_tree(version, *targets):
-    """Returns the sources of a release, with these CMake targets built in their build/release."""
-    commit, tree = COMMITS[version], (TOP / "build" / version).resolve()
+    """Returns the sources of a release or a commit, with these CMake targets built in their build/release."""
+    commit, tree = COMMITS.get(version, version), (TOP / "build" / version).resolve()
     if run("git", "-C", TOP, "cat-file", "-e", commit, code=None).returncode != 0:
         pytest.skip(f"this tree has no history with the commit {commit}")
     tree.mkdir(parents=True, exist_ok=True)

@@ -11,7 +11,7 @@
 
   <artifactId>regfast-bench</artifactId>
   <name>regfast benchmarks</name>
-  <description>The benchmarks that tests/system/java/measure_java.py runs</description>
+  <description>The benchmarks that tests/system/java/measure_java.py and bench/scripts/libraries.py run</description>
 
   <properties>
     <grpc.version>1.85.1</grpc.version>
@@ -39,6 +39,11 @@
       <groupId>io.grpc</groupId>
       <artifactId>grpc-util</artifactId>
       <version>${grpc.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.lettuce</groupId>
+      <artifactId>lettuce-core</artifactId>
+      <version>6.8.1.RELEASE</version>
     </dependency>
     <dependency>
       <groupId>org.openjdk.jmh</groupId>

@@ -2,23 +2,18 @@
 """The speed of the Java library: see "Java" in docs/internals/benchmarks.md."""
 import json
 import operator
-import shutil
 import statistics
 
 import pytest
 from harness import run
-from harness.java import ROOT, maven
+from harness.java import bench_jvm
 
 pytestmark = [pytest.mark.full, pytest.mark.unsanitized]
 
 
 @pytest.fixture(scope="module")
 def java(tmp_path_factory):
-    """Builds in a copy, since other tests may be using the classes."""
-    copy = shutil.copytree(ROOT, tmp_path_factory.mktemp("bench") / "java", ignore=shutil.ignore_patterns("target"))
-    maven("test-compile", "--activate-profiles", "bench", "--projects", "bench", "--also-make", cwd=copy)
-    target = copy / "bench/target"
-    return "java", "-Xms512m", "-Xmx512m", "-cp", f"{target / 'classes'}:{(target / 'classpath.txt').read_text()}"
+    return bench_jvm(tmp_path_factory.mktemp("bench"))
 
 
 @pytest.mark.parametrize("members", [10, 100, 1000])

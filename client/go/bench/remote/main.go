@@ -10,6 +10,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"math/rand/v2"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -21,16 +22,17 @@ import (
 )
 
 const (
-	usage    = "usage: remote [-timeout DURATION] regfast|redis HOST:PORT GROUP CALLERS SECONDS"
+	usage    = "usage: remote [-timeout DURATION] regfast|latency|redis HOST:PORT GROUP CALLERS SECONDS"
 	keyCount = 1024
 	warmUp   = 200 * time.Millisecond
+	maxPause = 20 * time.Millisecond
 )
 
 type lookup func(ctx context.Context, key string) error
 
 func connect(side, addr, group string) (lookup, error) {
 	switch side {
-	case "regfast":
+	case "regfast", "latency":
 		client, err := regfast.NewClient(addr, nil)
 		return func(ctx context.Context, key string) error {
 			_, err := client.Match(ctx, group, key)
@@ -51,6 +53,17 @@ func withTimeout(find lookup, timeout time.Duration) lookup {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		return find(ctx, key)
+	}
+}
+
+// withLatency starts each lookup after a random pause, and prints how long it has taken.
+func withLatency(find lookup) lookup {
+	return func(ctx context.Context, key string) error {
+		time.Sleep(rand.N(maxPause))
+		start := time.Now()
+		err := find(ctx, key)
+		fmt.Printf("{\"latency_ms\": %.3f}\n", time.Since(start).Seconds()*1000)
+		return err
 	}
 }
 
@@ -99,5 +112,8 @@ func main() {
 		find = withTimeout(find, *timeout)
 	}
 	measure(find, callers, warmUp)
+	if flag.Arg(0) == "latency" {
+		find = withLatency(find)
+	}
 	fmt.Printf("{\"per_second\": %.0f}\n", measure(find, callers, duration))
 }
