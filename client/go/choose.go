@@ -62,11 +62,11 @@ func (c *Client) MatchWith(ctx context.Context, group, key string, options Match
 	if options.Spread {
 		options.Cost = max(options.Cost, 1)
 	}
-	found, err := c.lookup(ctx, query{opMatchWith, group, options.Cost, append(appendNames(nil, options.Zone), key...)})
+	found, err := c.lookup(ctx, query{op: opMatchWith, group: group, count: options.Cost, zone: options.Zone, key: key})
 	if err != nil {
 		return Choice{}, err
 	}
-	return Choice{found.owners[0], found.zone, found.isOwner}, nil
+	return Choice{found.owner, found.zone, found.isOwner}, nil
 }
 
 // MatchWith is like [Watch.Match], with options. The client finds the hot keys among its own lookups,

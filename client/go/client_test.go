@@ -342,6 +342,22 @@ func TestMatchInABusyGroupDoesNotAllocate(t *testing.T) {
 	}
 }
 
+// It takes the median, because under the race detector a sync.Pool drops a quarter of its items.
+func TestRemoteMatchAllocatesAtMostThreeTimes(t *testing.T) {
+	client := Start(t, 1).Client()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	counts := make([]float64, 201)
+	for i := range counts {
+		counts[i] = testing.AllocsPerRun(1, func() { Must(client.Match(ctx, "registry-group", "key")) })
+	}
+	slices.Sort(counts)
+	median := counts[len(counts)/2]
+	if t.Log(median, "allocations for each lookup"); median > 3 {
+		t.Error("want at most 3")
+	}
+}
+
 func TestTheGossipPortIsRefusedWithTheRemedy(t *testing.T) {
 	t.Parallel()
 	for _, c := range []*Cluster{Start(t, 1), Start(t, 1, "-label", "blue"), StartSecure(t, 1)} {

@@ -11,25 +11,41 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // portHint is for a peer that has never answered as a registry.
 const portHint = "this is a registry's client port (" + defaultPort + " by default), not its gossip port"
 
+const (
+	maxQueueSize   = 128 << 10 // bytes of unsent requests, beyond which calls wait
+	readBufferSize = 16 << 10
+)
+
 // A conn is a connection to one registry, on which requests are pipelined.
 type conn struct {
 	target
-	socket   *net.TCPConn
-	token    string          // the last one that the registry has accepted
-	ctx      context.Context // ends with the connection, and has the reason as its cause
-	fail     context.CancelCauseFunc
-	requests chan frame
-	isPlain  bool // its requests lack the flags that release 0.1.0 refuses
+	socket  *net.TCPConn
+	token   string          // the last one that the registry has accepted
+	ctx     context.Context // ends with the connection, and has the reason as its cause
+	fail    context.CancelCauseFunc
+	isPlain bool // its requests lack the flags that release 0.1.0 refuses
 
-	mu       sync.Mutex
-	lastID   uint32
-	handlers map[uint32]func(frame) // by request id; they run on the reading goroutine
+	idleCalls   sync.Pool
+	activeCalls atomic.Int32
+	queued      chan struct{} // has an element if the writing goroutine should take the queue
+
+	mu         monitor // broadcasts when the queue has been taken
+	queue      []byte  // the encoded requests for the next write
+	lastID     uint32
+	handlers   map[uint32]func(frame) // by request id; they run on the reading goroutine
+	calls      map[uint32]*call       // by request id, until their replies arrive
+	expiry     *time.Timer            // runs expireCalls
+	nextExpiry time.Time              // zero if no call has set the timer
+	endErr     error                  // is set once no more replies can arrive
 }
 
 // dial connects and authenticates. The connection outlives ctx, but not the client.
@@ -51,31 +67,43 @@ func (c *Client) dial(ctx context.Context, to target) (*conn, error) {
 		return nil, err
 	}
 
-	cn := &conn{
-		target:   to,
-		socket:   socket.(*net.TCPConn),
-		requests: make(chan frame, 64),
-		handlers: map[uint32]func(frame){},
-	}
-	cn.ctx, cn.fail = context.WithCancelCause(c.ctx)
-	c.tasks.Go(func() { cn.fail(cn.read(stream)) })
-	c.tasks.Go(func() { cn.fail(cn.write(stream)) })
-	c.tasks.Go(func() {
-		<-cn.ctx.Done()
-		socket.Close()
-	})
+	cn := c.newConn(to, socket, stream)
+	cn.socket = socket.(*net.TCPConn)
 	if token != "" {
 		err = cn.authenticate(ctx, token)
 	}
 	// Without TLS, nothing would keep the token from going to a forged address.
 	if err == nil && !c.options.NoDiscovery && !isExposed {
-		_, err = cn.send(ctx, opRegistries, nil, func(f frame) { c.registries.learn(to, f) })
+		cn.send(opRegistries, nil, func(f frame) { c.registries.learn(to, f) })
 	}
 	if err != nil {
 		cn.close()
 		return nil, err
 	}
 	return cn, nil
+}
+
+// newConn starts the goroutines of a connection. stream is the socket itself, or TLS on top of it.
+func (c *Client) newConn(to target, socket io.Closer, stream io.ReadWriter) *conn {
+	cn := &conn{
+		target:   to,
+		queued:   make(chan struct{}, 1),
+		queue:    []byte(preface),
+		handlers: map[uint32]func(frame){},
+		calls:    map[uint32]*call{},
+	}
+	cn.expiry = time.AfterFunc(time.Hour, cn.expireCalls)
+	cn.ctx, cn.fail = context.WithCancelCause(c.ctx)
+	c.tasks.Go(func() {
+		cn.fail(cn.read(stream))
+		cn.endCalls(context.Cause(cn.ctx))
+	})
+	c.tasks.Go(func() { cn.fail(cn.write(stream)) })
+	c.tasks.Go(func() {
+		<-cn.ctx.Done()
+		socket.Close()
+	})
+	return cn
 }
 
 func handshake(ctx context.Context, socket net.Conn, config *tls.Config) (net.Conn, error) {
@@ -110,7 +138,7 @@ func (cn *conn) close() {
 }
 
 func (cn *conn) read(stream io.Reader) error {
-	r := bufio.NewReader(stream)
+	r := bufio.NewReaderSize(stream, readBufferSize)
 	for isFirst := true; ; isFirst = false {
 		f, err := readFrame(r)
 		if err != nil && isFirst {
@@ -126,53 +154,79 @@ func (cn *conn) read(stream io.Reader) error {
 		if f.op == opWatch && f.status == statusStale && len(f.payload) == 0 {
 			continue // it is meant for release 0.1.0, which knows no exceptions
 		}
-		cn.mu.Lock()
-		handle := cn.handlers[f.id]
-		if f.op != opWatch && f.op != opRegistries {
-			delete(cn.handlers, f.id)
-		}
-		cn.mu.Unlock()
-		if handle != nil {
-			handle(f)
-		}
+		cn.dispatch(f)
 	}
 }
 
-// write sends the requests that are waiting together.
-func (cn *conn) write(stream io.Writer) error {
-	w := bufio.NewWriter(stream)
-	_, err := w.WriteString(preface)
-	for err == nil {
-		select {
-		case f := <-cn.requests:
-			if _, err = w.Write(f.encode()); len(cn.requests) == 0 {
-				err = w.Flush()
-			}
-		case <-cn.ctx.Done():
-			err = net.ErrClosed
-		}
-	}
-	return err
-}
-
-// send queues a request, and passes each of its replies to handle. It returns the request id.
-func (cn *conn) send(ctx context.Context, op uint8, payload []byte, handle func(frame)) (uint32, error) {
+func (cn *conn) dispatch(f frame) {
 	cn.mu.Lock()
+	if c := cn.calls[f.id]; c != nil {
+		delete(cn.calls, f.id)
+		cn.mu.Unlock()
+		c.notify(callEvent{reply: f})
+		return
+	}
+	handle := cn.handlers[f.id]
+	if f.op != opWatch && f.op != opRegistries {
+		delete(cn.handlers, f.id)
+	}
+	cn.mu.Unlock()
+	if handle != nil {
+		handle(f)
+	}
+}
+
+// write sends all queued requests together. Callers never write, because a write may block for longer
+// than their contexts allow.
+func (cn *conn) write(stream io.Writer) error {
+	var batch []byte
+	for {
+		select {
+		case <-cn.queued:
+		case <-cn.ctx.Done():
+			return net.ErrClosed
+		}
+		if cn.hasRunnableCallers() {
+			runtime.Gosched()
+		}
+		cn.mu.update(func() { batch, cn.queue = cn.queue, batch[:0] })
+		if len(batch) == 0 {
+			continue
+		}
+		if _, err := stream.Write(batch); err != nil {
+			return err
+		}
+	}
+}
+
+// hasRunnableCallers reports whether a call is about to be queued, or has a reply that its caller has
+// not seen yet. Such a caller is likely to add a request to the next write.
+func (cn *conn) hasRunnableCallers() bool {
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	return int(cn.activeCalls.Load()) > len(cn.calls)
+}
+
+// enqueue queues a request, and returns its id. The caller holds the lock.
+func (cn *conn) enqueue(op uint8, payload []byte) uint32 {
 	cn.lastID++
-	for cn.handlers[cn.lastID] != nil { // the ids have wrapped around
+	for cn.handlers[cn.lastID] != nil || cn.calls[cn.lastID] != nil { // the ids have wrapped around
 		cn.lastID++
 	}
-	id := cn.lastID
-	cn.handlers[id] = handle
-	cn.mu.Unlock()
+	cn.queue = frame{op: op, id: cn.lastID, payload: payload}.appendTo(cn.queue)
 	select {
-	case cn.requests <- frame{op: op, id: id, payload: payload}:
-		return id, nil
-	case <-cn.ctx.Done():
-		return id, context.Cause(cn.ctx)
-	case <-ctx.Done():
-		return id, ctx.Err()
+	case cn.queued <- struct{}{}:
+	default:
 	}
+	return cn.lastID
+}
+
+// send queues a subscription or a heartbeat, and passes each of its replies to handle. It ignores
+// maxQueueSize, because a connection has at most one outstanding request of each of these kinds.
+func (cn *conn) send(op uint8, payload []byte, handle func(frame)) {
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	cn.handlers[cn.enqueue(op, payload)] = handle
 }
 
 // into returns a handler that passes replies to a channel.
@@ -198,22 +252,4 @@ func (cn *conn) receive(ctx context.Context, replies <-chan frame) (frame, error
 	case <-ctx.Done():
 		return frame{}, ctx.Err()
 	}
-}
-
-// roundTrip sends a request, and returns the payload and the result of its reply.
-func (cn *conn) roundTrip(ctx context.Context, op uint8, payload []byte) ([]byte, ClusterState, error) {
-	replies := make(chan frame, 1)
-	var f frame
-	id, err := cn.send(ctx, op, payload, cn.into(replies))
-	if err == nil {
-		f, err = cn.receive(ctx, replies)
-	}
-	if err != nil || f.op != op {
-		cn.mu.Lock()
-		delete(cn.handlers, id)
-		cn.mu.Unlock()
-		return nil, Unavailable, cmp.Or(err, errMalformed)
-	}
-	state, err := f.result()
-	return f.payload, state, err
 }

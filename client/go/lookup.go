@@ -13,12 +13,13 @@ import (
 )
 
 // Match asks a registry for the owner of a key. It fails with [ErrNotFound] if there is none.
+// Concurrent calls share their system calls, and none waits for the reply to another.
 func (c *Client) Match(ctx context.Context, group, key string) (Owner, error) {
-	owners, err := c.MatchMany(ctx, group, []string{key})
-	if err != nil {
+	if err := checkKey(key); err != nil {
 		return Owner{}, err
 	}
-	return owners[0], nil
+	found, err := c.lookup(ctx, query{op: opMatchMany, group: group, count: 1, key: key})
+	return found.owner, err
 }
 
 // MatchMany returns the owner of each key. Up to 1024 keys and 64 KiB share one request, and the
@@ -36,10 +37,10 @@ func (c *Client) MatchMany(ctx context.Context, group string, keys []string) ([]
 				if len(encoded)+len(key) > MaxKeySize {
 					break
 				}
-				encoded = append(le.AppendUint16(encoded, uint16(len(key))), key...)
+				encoded = appendKey(encoded, key)
 				count++
 			}
-			found, err := c.lookup(ctx, query{opMatchMany, group, count, encoded})
+			found, err := c.lookup(ctx, query{op: opMatchMany, group: group, count: count, batch: encoded})
 			if err != nil {
 				return nil, err
 			}
@@ -64,7 +65,7 @@ func (c *Client) owners(ctx context.Context, op uint8, group, key string, n int)
 	if err := errors.Join(checkKey(key), checkRange("n", n, 1, MaxOwners)); err != nil {
 		return nil, err
 	}
-	found, err := c.lookup(ctx, query{op, group, n, []byte(key)})
+	found, err := c.lookup(ctx, query{op: op, group: group, count: n, key: key})
 	return found.owners, err
 }
 
@@ -133,33 +134,56 @@ type query struct {
 	op    uint8
 	group string
 	count int // of keys or owners; in MATCH_WITH the cost, or 0 for no spreading
-	rest  []byte
+	key   string
+	batch []byte // the encoded keys of MatchMany, instead of key
+	zone  string // of MATCH_WITH
 }
 
 type answer struct {
-	owners  []Owner
-	zone    string // of MATCH_WITH
-	isOwner bool   // of MATCH_WITH
+	owner   Owner   // of Match and MatchWith
+	owners  []Owner // of the other lookups
+	zone    string  // of MATCH_WITH
+	isOwner bool    // of MATCH_WITH
 }
 
-func (q query) send(ctx context.Context, cn *conn) (a answer, _ ClusterState, _ error) {
-	request := append(le.AppendUint16(appendNames(nil, q.group), uint16(q.count)), q.rest...)
-	payload, state, err := cn.roundTrip(ctx, q.op, request)
+func (q query) appendTo(b []byte) []byte {
+	b = le.AppendUint16(appendNames(b, q.group), uint16(q.count))
+	switch {
+	case q.batch != nil:
+		return append(b, q.batch...)
+	case q.op == opMatchMany:
+		return appendKey(b, q.key)
+	case q.op == opMatchWith:
+		b = appendNames(b, q.zone)
+	}
+	return append(b, q.key...)
+}
+
+func (q query) send(ctx context.Context, cn *conn) (answer, ClusterState, error) {
+	return q.decode(cn.roundTrip(ctx, q.op, q.appendTo(nil)))
+}
+
+// decode interprets the results of a call.
+func (q query) decode(payload []byte, state ClusterState, err error) (a answer, _ ClusterState, _ error) {
 	if err != nil {
 		return a, state, err
 	}
 	d := decoder{rest: payload}
 	token := fencingToken(d.u64())
-	if q.op == opMatchWith {
-		a.isOwner, a.owners = d.u8() == 1, []Owner{{d.name(), d.name(), token, state}}
+	switch {
+	case q.op == opMatchWith:
+		a.isOwner, a.owner = d.u8() == 1, d.owner(token, state)
 		a.zone, d.rest = string(d.rest), nil
 		d.require(isZone(a.zone))
-	} else {
+	case q.op == opMatchMany && q.batch == nil:
+		d.require(d.u16() == 1)
+		a.owner = d.owner(token, state)
+	default:
 		count := d.u16()
 		d.require(count == q.count || q.op != opMatchMany && 0 < count && count < q.count)
 		a.owners = make([]Owner, min(count, q.count))
 		for i := range a.owners {
-			a.owners[i] = Owner{d.name(), d.name(), token, state}
+			a.owners[i] = d.owner(token, state)
 		}
 	}
 	if err := d.end(); err != nil {
@@ -188,23 +212,24 @@ func (s settlement) isRecent() bool { return time.Since(s.until) < time.Minute }
 // lookup sends a query on the shared connection. If the answer is late or not current, it has the
 // client search for a better connection, and sends the query again.
 func (c *Client) lookup(ctx context.Context, q query) (answer, error) {
-	ctx, end, err := c.beginCall(ctx, q.group)
-	if err != nil {
+	if err := cmp.Or(checkName("group", q.group), ctx.Err()); err != nil {
 		return answer{}, err
 	}
-	defer end()
-	deadline, _ := ctx.Deadline()
-	for {
+	now := time.Now()
+	deadline := now.Add(c.options.Timeout) // a derived context would cost more than the lookup
+	for ; ; now = time.Now() {
 		c.mu.Lock()
 		cn, settled := c.conn, cmp.Or(c.settled[q.group], c.settled[otherGroups])
-		isSettled, isSearching := time.Now().Before(settled.until), c.searching != nil
+		isClosed, isSearching := c.isClosed, c.searching != nil
 		c.mu.Unlock()
+		if isClosed {
+			return answer{}, ErrClosed
+		}
+		isSettled := now.Before(settled.until)
 		o := outcome[answer]{target: c.registries.given[0]}
 		if cn.isOpen() {
-			hedge := time.AfterFunc(min(hedgeDelay, time.Until(deadline)/2), func() { c.replace(cn, q) })
 			o.target = cn.target
-			o.value, o.state, o.err = q.send(ctx, cn)
-			hedge.Stop()
+			o.value, o.state, o.err = c.sendHedged(ctx, cn, q, now, deadline)
 			isBestKnown := settled.rank > rankNoReply && o.rank() >= settled.rank
 			switch {
 			case o.state == Current:
@@ -219,19 +244,44 @@ func (c *Client) lookup(ctx context.Context, q query) (answer, error) {
 		} else if isSettled && settled.err != nil {
 			return answer{}, c.unlessClosed(settled.err)
 		}
-		if searching := c.replace(cn, q); searching != nil {
-			select {
-			case <-searching:
-			case <-ctx.Done():
-			}
-		}
-		if ctx.Err() != nil {
+		if err := c.awaitReplacement(ctx, cn, q, deadline); err != nil {
 			if o.state == Unavailable && !isRefusal(o.err) {
-				o.err = ctx.Err()
+				o.err = err
 			}
 			return o.value, c.unlessClosed(o.failure())
 		}
 	}
+}
+
+// sendHedged sends a query. If the reply is late, it starts a search and keeps waiting.
+func (c *Client) sendHedged(ctx context.Context, cn *conn, q query, now, deadline time.Time) (answer, ClusterState, error) {
+	delay := min(hedgeDelay, deadline.Sub(now)/2)
+	if callersDeadline, ok := ctx.Deadline(); ok {
+		delay = min(delay, callersDeadline.Sub(now)/2)
+	}
+	call := cn.newCall(q.op)
+	defer call.release()
+	call.request = q.appendTo(call.request)
+	payload, state, err := call.await(ctx, now.Add(delay))
+	if errors.Is(err, context.DeadlineExceeded) {
+		c.replace(cn, q)
+		payload, state, err = call.await(ctx, deadline)
+	}
+	return q.decode(payload, state, err)
+}
+
+// awaitReplacement waits for the search that replace starts. It fails if the lookup has no time left.
+func (c *Client) awaitReplacement(ctx context.Context, old *conn, q query, deadline time.Time) error {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	if searching := c.replace(old, q); searching != nil {
+		select {
+		case <-searching:
+		case <-ctx.Done():
+		case <-c.ctx.Done():
+		}
+	}
+	return cmp.Or(ctx.Err(), c.ctx.Err())
 }
 
 // replace searches for a better connection than old, and returns a channel that is closed afterwards,

@@ -39,7 +39,8 @@ func (c *Client) subscribe(ctx context.Context, known *Snapshot, previous *conn)
 	s.try = func(ctx context.Context, cn *conn) (*subscription, ClusterState, error) {
 		sub := &subscription{conn: cn, frames: make(chan frame, 16), confirmed: time.Now()}
 		sub.received, sub.maxSize = known, int64(c.options.MaxCopyMemory)
-		_, err := cn.send(ctx, opWatch, request, cn.into(sub.frames))
+		cn.send(opWatch, request, cn.into(sub.frames))
+		var err error
 		for isComplete := false; err == nil && !isComplete; {
 			var f frame
 			pageCtx, cancel := context.WithTimeout(ctx, c.options.Timeout)
@@ -249,7 +250,7 @@ func (r *replica) follow(ctx context.Context, s *subscription) error {
 				err = errors.New("no reply to a heartbeat")
 			} else if pinged.IsZero() {
 				pinged = time.Now()
-				_, err = s.conn.send(ctx, opPing, nil, s.conn.into(s.frames))
+				s.conn.send(opPing, nil, s.conn.into(s.frames))
 			}
 		case state := <-better:
 			if state > s.state {

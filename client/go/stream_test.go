@@ -3,6 +3,7 @@
 package regfast
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -128,14 +129,14 @@ func FuzzWatchStream(f *testing.F) {
 	for _, placement := range []string{"v2", withExceptions, "crc32", "nginx"} {
 		var data []byte
 		for _, page := range validPages(placement) {
-			data = append(data, frame{op: opWatch, payload: page}.encode()...)
+			data = frame{op: opWatch, payload: page}.appendTo(data)
 		}
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := stream{received: &Snapshot{Group: "web"}}
 		var previous *owners
-		for r := bytes.NewReader(data[:min(len(data), 1024)]); ; {
+		for r := bufio.NewReader(bytes.NewReader(data[:min(len(data), 1024)])); ; {
 			frame, err := readFrame(r)
 			if err != nil {
 				return

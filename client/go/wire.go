@@ -5,6 +5,7 @@ package regfast
 // This file has the encodings of docs/reference/binary-protocol.md.
 
 import (
+	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -73,23 +74,24 @@ type frame struct {
 	payload    []byte
 }
 
-func (f frame) encode() []byte {
-	b := le.AppendUint32(make([]byte, 0, headerSize+len(f.payload)), uint32(len(f.payload)))
+func (f frame) appendTo(b []byte) []byte {
+	b = le.AppendUint32(b, uint32(len(f.payload)))
 	b = le.AppendUint32(append(b, f.op, f.status, 0, 0), f.id)
 	return append(b, f.payload...)
 }
 
-func readFrame(r io.Reader) (frame, error) {
-	var header [headerSize]byte
-	if _, err := io.ReadFull(r, header[:]); err != nil {
+func readFrame(r *bufio.Reader) (frame, error) {
+	header, err := r.Peek(headerSize)
+	if err != nil {
 		return frame{}, err
 	}
-	size := le.Uint32(header[:])
+	size := le.Uint32(header)
 	if size > maxReplySize || le.Uint16(header[6:]) != 0 {
 		return frame{}, errMalformed
 	}
 	f := frame{header[4], header[5], le.Uint32(header[8:]), make([]byte, size)}
-	_, err := io.ReadFull(r, f.payload)
+	r.Discard(headerSize) // cannot fail after Peek
+	_, err = io.ReadFull(r, f.payload)
 	return f, err
 }
 
@@ -127,8 +129,12 @@ func cleanText(text string) string {
 
 func isControl(r rune) bool { return r < 0x20 || r == 0x7f }
 
+func isName(name string) bool {
+	return name != "" && len(name) <= maxNameSize && !strings.ContainsFunc(name, isControl)
+}
+
 func checkName(what, name string) error {
-	if name == "" || len(name) > maxNameSize || strings.ContainsFunc(name, isControl) {
+	if !isName(name) {
 		return fmt.Errorf("%w: %s %.64q: expected 1 to %d bytes without control characters",
 			ErrInvalid, what, name, maxNameSize)
 	}
@@ -140,6 +146,10 @@ func appendNames(b []byte, names ...string) []byte {
 		b = append(append(b, byte(len(name))), name...)
 	}
 	return b
+}
+
+func appendKey(b []byte, key string) []byte {
+	return append(le.AppendUint16(b, uint16(len(key))), key...)
 }
 
 // fencingToken extracts the token from a group version.
@@ -185,8 +195,18 @@ func (d *decoder) flag() bool {
 
 func (d *decoder) name() string {
 	name := d.text()
-	d.require(name != "" && !strings.ContainsFunc(name, isControl))
+	d.require(isName(name))
 	return name
+}
+
+// owner reads an id and an address, which share one allocation.
+func (d *decoder) owner(token uint64, state ClusterState) Owner {
+	id := d.take(int(d.u8()))
+	addr := d.take(int(d.u8()))
+	both := string(id) + string(addr)
+	owner := Owner{both[:len(id)], both[len(id):], token, state}
+	d.require(isName(owner.ID) && isName(owner.Addr))
+	return owner
 }
 
 func (d *decoder) end() error {
