@@ -38,7 +38,6 @@ func (cn *conn) newCall(op uint8) *call {
 	}
 	c.op, c.request = op, c.request[:0]
 	c.isQueued, c.isAnswered = false, false
-	cn.activeCalls.Add(1)
 	return c
 }
 
@@ -46,14 +45,26 @@ func (cn *conn) newCall(op uint8) *call {
 // to deliver a reply to any other.
 func (c *call) release() {
 	cn := c.conn
-	cn.activeCalls.Add(-1)
 	if c.isAnswered {
 		cn.idleCalls.Put(c)
-	} else if c.isQueued {
+	} else if !c.isQueued || c.withdraw() {
+		return
+	}
+	if cn.resuming.Add(-1) == 0 {
 		cn.mu.Lock()
 		defer cn.mu.Unlock()
-		delete(cn.calls, c.id)
+		cn.startWrite()
 	}
+}
+
+// withdraw makes the connection ignore the reply. It returns false if that is too late.
+func (c *call) withdraw() bool {
+	cn := c.conn
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	isWaiting := cn.calls[c.id] != nil
+	delete(cn.calls, c.id)
+	return isWaiting
 }
 
 func (c *call) notify(event callEvent) {

@@ -95,6 +95,19 @@ func TestLateReplyReachesNoOtherCall(t *testing.T) {
 	})
 }
 
+func TestCallerThatIgnoresItsReplyHoldsBackNoRequest(t *testing.T) {
+	withPipe(t, func(t *testing.T, c *Client, registry pipeRegistry) {
+		go registry.serve(1)
+		abandoned := c.conn.newCall(opMatchMany)
+		abandoned.request = query{op: opMatchMany, group: "g", count: 1, key: "abandoned"}.appendTo(nil)
+		abandoned.trySubmit(time.Time{})
+		synctest.Wait()
+		time.AfterFunc(time.Millisecond, abandoned.release)
+		wantEcho(t, c, "before the release")
+		wantEcho(t, c, "after the release")
+	})
+}
+
 func TestBlockedWriteKeepsNoCallerAndBoundsTheQueue(t *testing.T) {
 	withPipe(t, func(t *testing.T, c *Client, registry pipeRegistry) {
 		key := strings.Repeat("k", 10000)

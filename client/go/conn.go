@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +21,7 @@ const portHint = "this is a registry's client port (" + defaultPort + " by defau
 
 const (
 	maxQueueSize   = 128 << 10 // bytes of unsent requests, beyond which calls wait
+	batchSize      = 2 << 10   // bytes of requests that are written even if more are about to follow
 	readBufferSize = 16 << 10
 )
 
@@ -34,12 +34,14 @@ type conn struct {
 	fail    context.CancelCauseFunc
 	isPlain bool // its requests lack the flags that release 0.1.0 refuses
 
-	idleCalls   sync.Pool
-	activeCalls atomic.Int32
-	queued      chan struct{} // has an element if the writing goroutine should take the queue
+	idleCalls sync.Pool
+	resuming  atomic.Int32  // calls that have their replies, and are not released yet
+	queued    chan struct{} // has an element if the writing goroutine should take the queue
 
 	mu         monitor // broadcasts when the queue has been taken
 	queue      []byte  // the encoded requests for the next write
+	isWriteDue bool    // the writing goroutine has been told about this queue
+	hasWrapped bool    // lastID has overflowed, so the next id may still be in use
 	lastID     uint32
 	handlers   map[uint32]func(frame) // by request id; they run on the reading goroutine
 	calls      map[uint32]*call       // by request id, until their replies arrive
@@ -139,7 +141,14 @@ func (cn *conn) close() {
 
 func (cn *conn) read(stream io.Reader) error {
 	r := bufio.NewReaderSize(stream, readBufferSize)
+	var arrived []delivery
+	defer func() { cn.dispatch(arrived) }()
 	for isFirst := true; ; isFirst = false {
+		if !hasFrame(r) {
+			cn.dispatch(arrived)
+			clear(arrived)
+			arrived = arrived[:0]
+		}
 		f, err := readFrame(r)
 		if err != nil && isFirst {
 			return fmt.Errorf("the connection has ended: %w; check that %s", err, portHint)
@@ -154,25 +163,40 @@ func (cn *conn) read(stream io.Reader) error {
 		if f.op == opWatch && f.status == statusStale && len(f.payload) == 0 {
 			continue // it is meant for release 0.1.0, which knows no exceptions
 		}
-		cn.dispatch(f)
+		arrived = append(arrived, delivery{frame: f})
 	}
 }
 
-func (cn *conn) dispatch(f frame) {
+// A delivery is a reply with its call or its handler. A late reply has neither.
+type delivery struct {
+	frame
+	call   *call
+	handle func(frame)
+}
+
+// dispatch finds all recipients before it wakes the first, which would compete for the lock.
+func (cn *conn) dispatch(arrived []delivery) {
 	cn.mu.Lock()
-	if c := cn.calls[f.id]; c != nil {
-		delete(cn.calls, f.id)
-		cn.mu.Unlock()
-		c.notify(callEvent{reply: f})
-		return
-	}
-	handle := cn.handlers[f.id]
-	if f.op != opWatch && f.op != opRegistries {
-		delete(cn.handlers, f.id)
+	for i := range arrived {
+		d := &arrived[i]
+		d.call = cn.calls[d.id]
+		if d.call != nil {
+			delete(cn.calls, d.id)
+			cn.resuming.Add(1)
+			continue
+		}
+		d.handle = cn.handlers[d.id]
+		if d.op != opWatch && d.op != opRegistries {
+			delete(cn.handlers, d.id)
+		}
 	}
 	cn.mu.Unlock()
-	if handle != nil {
-		handle(f)
+	for _, d := range arrived {
+		if d.call != nil {
+			d.call.notify(callEvent{reply: d.frame})
+		} else if d.handle != nil {
+			d.handle(d.frame)
+		}
 	}
 }
 
@@ -186,39 +210,37 @@ func (cn *conn) write(stream io.Writer) error {
 		case <-cn.ctx.Done():
 			return net.ErrClosed
 		}
-		if cn.hasRunnableCallers() {
-			runtime.Gosched()
-		}
-		cn.mu.update(func() { batch, cn.queue = cn.queue, batch[:0] })
-		if len(batch) == 0 {
-			continue
-		}
+		cn.mu.update(func() {
+			batch, cn.queue = cn.queue, batch[:0]
+			cn.isWriteDue = false
+		})
 		if _, err := stream.Write(batch); err != nil {
 			return err
 		}
 	}
 }
 
-// hasRunnableCallers reports whether a call is about to be queued, or has a reply that its caller has
-// not seen yet. Such a caller is likely to add a request to the next write.
-func (cn *conn) hasRunnableCallers() bool {
-	cn.mu.Lock()
-	defer cn.mu.Unlock()
-	return int(cn.activeCalls.Load()) > len(cn.calls)
-}
-
 // enqueue queues a request, and returns its id. The caller holds the lock.
 func (cn *conn) enqueue(op uint8, payload []byte) uint32 {
 	cn.lastID++
-	for cn.handlers[cn.lastID] != nil || cn.calls[cn.lastID] != nil { // the ids have wrapped around
+	cn.hasWrapped = cn.hasWrapped || cn.lastID == 0
+	for cn.hasWrapped && (cn.handlers[cn.lastID] != nil || cn.calls[cn.lastID] != nil) {
 		cn.lastID++
 	}
 	cn.queue = frame{op: op, id: cn.lastID, payload: payload}.appendTo(cn.queue)
-	select {
-	case cn.queued <- struct{}{}:
-	default:
+	// Callers that are about to run will probably add requests. The last of them starts the write.
+	if cn.resuming.Load() == 0 || len(cn.queue) >= batchSize {
+		cn.startWrite()
 	}
 	return cn.lastID
+}
+
+// startWrite wakes the writing goroutine if it has work. The caller holds the lock.
+func (cn *conn) startWrite() {
+	if len(cn.queue) > 0 && !cn.isWriteDue {
+		cn.isWriteDue = true
+		cn.queued <- struct{}{}
+	}
 }
 
 // send queues a subscription or a heartbeat, and passes each of its replies to handle. It ignores

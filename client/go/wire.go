@@ -80,6 +80,12 @@ func (f frame) appendTo(b []byte) []byte {
 	return append(b, f.payload...)
 }
 
+// hasFrame reports whether a whole frame can be read without blocking.
+func hasFrame(r *bufio.Reader) bool {
+	buffered, _ := r.Peek(r.Buffered())
+	return len(buffered) >= headerSize && le.Uint32(buffered) <= uint32(len(buffered)-headerSize)
+}
+
 func readFrame(r *bufio.Reader) (frame, error) {
 	header, err := r.Peek(headerSize)
 	if err != nil {
