@@ -75,6 +75,10 @@ class CChoice(Structure):
     _fields_ = [("member", COwner), ("is_owner", c_int), ("zone", c_char * NAME_SIZE), ("reserved", c_uint64 * 4)]
 
 
+class CCompletion(Structure):
+    _fields_ = [("user", c_void_p), ("code", c_int), ("error", c_char_p), ("reserved", c_uint64 * 4)]
+
+
 class COwnership(Structure):
     _fields_ = [("is_mine", c_int), ("is_current", c_int), ("owner", COwner), ("reserved", c_uint64 * 4)]
 
@@ -305,6 +309,7 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_options": Options,
     "regfast_key": CKey,
     "regfast_owner": COwner,
+    "regfast_completion": CCompletion,
     "regfast_ownership": COwnership,
     "regfast_move": CMove,
     "regfast_moves": CMoves,
@@ -352,6 +357,19 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
         c_int,
         [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(CMatchOptions), POINTER(CChoice), *ERRBUF],
     ),
+    "regfast_fd": (c_int, [c_void_p]),
+    "regfast_timeout_ms": (c_int, [c_void_p]),
+    "regfast_process": (c_int, [c_void_p, *ERRBUF]),
+    "regfast_submit_match": (c_int, [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(COwner), c_void_p, *ERRBUF]),
+    "regfast_submit_match_many": (
+        c_int,
+        [c_void_p, c_char_p, POINTER(CKey), c_size_t, POINTER(COwner), c_void_p, *ERRBUF],
+    ),
+    "regfast_submit_match_with": (
+        c_int,
+        [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(CMatchOptions), POINTER(CChoice), c_void_p, *ERRBUF],
+    ),
+    "regfast_next_completion": (c_int, [c_void_p, POINTER(CCompletion)]),
     "regfast_members": (c_int, [c_void_p, c_char_p, POINTER(POINTER(CMemberList)), *ERRBUF]),
     "regfast_member_list_free": (None, [POINTER(CMemberList)]),
     "regfast_groups": (c_int, [c_void_p, POINTER(POINTER(CGroupList)), *ERRBUF]),
@@ -429,9 +447,9 @@ def load() -> ctypes.CDLL:
         ) from None
 
 
-def declare(library: ctypes.CDLL, prefix: str) -> None:
+def declare(library: ctypes.CDLL, *prefixes: str) -> None:
     for function, (result, parameters) in FUNCTIONS.items():
-        if function.startswith(prefix):
+        if function.startswith(prefixes):
             declared = getattr(library, function)
             declared.restype = result
             declared.argtypes = parameters
@@ -446,6 +464,8 @@ declare(local, "regfast_moves_")
 declare(local, "regfast_transfer_")
 declare(local, "regfast_served")
 declare(local, "regfast_keys_")
+declare(local, "regfast_submit_", "regfast_process", "regfast_next_completion")
+declare(local, "regfast_fd", "regfast_timeout_ms", "regfast_last_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
 unchecked_local_match = local["regfast_local_match"]
 unchecked_local_match_with = local["regfast_local_match_with"]

@@ -18,6 +18,7 @@ import sys
 import threading
 import time
 import traceback
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -532,6 +533,129 @@ async def test_asynchronous_calls_do_not_queue_up_behind_a_silent_registry(regfa
         with registry.paused():
             errors = await asyncio.gather(*(client.ping() for _ in range(200)), return_exceptions=True)
     assert {type(error) for error in errors} == {regfast.UnavailableError} and "earlier calls" in str(errors[-1])
+
+
+async def match_all(asynchronous, keys):
+    return await asyncio.gather(*(asynchronous.match("web", key) for key in keys))
+
+
+async def start_lookups(asynchronous, keys):
+    """Returns the tasks of lookups that the loop has just submitted."""
+    tasks = [asyncio.create_task(asynchronous.match("web", key)) for key in keys]
+    await asyncio.sleep(0)
+    await asyncio.sleep(0)
+    return tasks
+
+
+def count_epoll_descriptors():
+    return sum("eventpoll" in os.path.realpath(path) for path in Path("/proc/self/fd").iterdir())
+
+
+@in_event_loop
+async def test_asynchronous_lookups_need_no_thread_and_get_their_own_answers(regfast, registry, services, client):
+    async with regfast.AsyncClient(registry.addr, call_timeout=TIMEOUT_S, discover=False) as asynchronous:
+        threads = set(threading.enumerate())
+        keys = 2 * KEYS  # more than the library takes at one time
+        tasks = await start_lookups(asynchronous, keys)
+        for task in tasks[::2]:
+            task.cancel()
+        assert await asyncio.gather(*tasks[1::2]) == client.match_many("web", keys[1::2])
+        for name, argument in ("match_with", "k"), ("match_many", KEYS[:1024]), ("match_many", []), ("match", b""):
+            assert await getattr(asynchronous, name)("web", argument) == getattr(client, name)("web", argument)
+        assert (asynchronous.last_registry, asynchronous.last_cluster_state) == (registry.addr, client.last_cluster_state)
+        with pytest.raises(regfast.Error, match="group"):
+            await asynchronous.match("", "k")
+        assert set(threading.enumerate()) <= threads
+        large = [key * 5000 for key in KEYS[:5]]
+        assert await asynchronous.match_many("web", large) == client.match_many("web", large)
+
+
+@pytest.mark.parametrize("module", ["asyncio", "uvloop"])
+def test_loops_share_an_asynchronous_client_and_leave_nothing_behind(regfast, registry, services, client, module):
+    new_loop = pytest.importorskip(module).new_event_loop
+    asynchronous = regfast.AsyncClient(registry.addr, call_timeout=TIMEOUT_S)
+    descriptors, loops = count_epoll_descriptors(), weakref.WeakSet()
+
+    def in_new_loop(keys):
+        with asyncio.Runner(loop_factory=new_loop) as runner:
+            loops.add(runner.get_loop())
+            return runner.run(match_all(asynchronous, keys))
+
+    parts = [KEYS[first::30] for first in range(12)]
+    with ThreadPoolExecutor(4) as pool:
+        assert list(pool.map(in_new_loop, parts)) == [client.match_many("web", keys) for keys in parts]
+    gc.collect()
+    assert not loops and count_epoll_descriptors() <= descriptors
+    asyncio.run(asynchronous.close())
+
+
+@in_event_loop
+async def test_a_loop_does_not_keep_a_dropped_asynchronous_client(regfast, registry):
+    descriptors = count_epoll_descriptors()
+    await regfast.AsyncClient(registry.addr, call_timeout=TIMEOUT_S).match("registry-group", "k")
+    while count_epoll_descriptors() > descriptors:
+        await asyncio.sleep(0.01)
+
+
+def test_a_fork_and_a_close_during_the_lookups_of_a_stopped_loop(regfast, registry, services, client):
+    asynchronous = regfast.AsyncClient(registry.addr, call_timeout=TIMEOUT_S)
+    owners = client.match_many("web", KEYS[:100])
+
+    def child():
+        assert asyncio.run(match_all(asynchronous, KEYS[50:100])) == owners[50:]
+        asyncio.run(asynchronous.close())
+
+    with asyncio.Runner() as runner:
+        with registry.paused():
+            tasks = runner.run(start_lookups(asynchronous, KEYS[:50]))
+        assert in_child(child) == 0
+        asyncio.run(asynchronous.close())
+        runner.run(asyncio.wait(tasks, timeout=TIMEOUT_S))
+        assert [task.result() for task in tasks] == owners[:50]
+        with pytest.raises(ValueError, match="closed"):
+            runner.run(asynchronous.match("web", "k"))
+
+
+@in_event_loop
+async def test_asynchronous_lookups_time_out_at_a_silent_registry(regfast, registry):
+    async with regfast.AsyncClient(registry.addr, call_timeout=0.2) as asynchronous:
+        with registry.paused():
+            errors = await asyncio.gather(*await start_lookups(asynchronous, 2 * KEYS), return_exceptions=True)
+    assert {type(error) for error in errors} == {regfast.UnavailableError}
+
+
+@pytest.mark.extended
+@pytest.mark.realtime
+@in_event_loop
+async def test_a_loop_that_is_blocked_during_a_handshake_fails_no_lookup(regfast, cluster, monkeypatch):
+    secure = cluster.secure()
+    registry = cluster.registry(*secure.options)
+    registry.await_alive(registry.id)
+    for name, value in secure.variables().items():
+        monkeypatch.setenv(name, str(value))
+    async with regfast.AsyncClient(registry.addr, call_timeout=3) as asynchronous:
+        with registry.paused():
+            lookup = asyncio.create_task(asynchronous.match("registry-group", "k"))
+            assert not (await asyncio.wait([lookup], timeout=0.05))[0]
+            time.sleep(3.1)
+        assert (await lookup).id == (await asynchronous.match("registry-group", "k")).id == registry.id
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("first", ["match", "owners"])
+def test_all_asynchronous_calls_fail_over_to_a_discovered_registry(regfast, cluster, first):
+    given, *_ = cluster.registries(3)
+    asynchronous = regfast.AsyncClient(given.addr, call_timeout=TIMEOUT_S)
+    calls = {"match": lambda: asyncio.run(asynchronous.match("registry-group", "k")),
+             "owners": lambda: asyncio.run(asynchronous.owners("registry-group", "k", 1))}
+    calls[first]()
+    calls[first]()  # its reply follows the list of registries
+    until(lambda: asynchronous._client.last_registry)
+    asyncio.run(asynchronous.ping())
+    given.kill()
+    for call in calls.values():
+        assert call() and asynchronous.last_registry != given.addr
+    asyncio.run(asynchronous.close())
 
 
 # ---- Types ----
