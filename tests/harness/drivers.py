@@ -57,8 +57,13 @@ def driver_command(build, library, race=True):
         return [sys.executable, "-B", TOP / "tests/system/conformance/drivers/driver.py"]
     if library == "java":
         return java_program("regfast.programs.Driver")
-    program = build.dir / f"tests/conformance_driver_go{'_race' if race else ''}"
+    return go_program(build, "conformance", race)
+
+
+def go_program(build, name, race=True):
+    """Builds a program of client/go/internal/testprog, and returns its command."""
+    program = build.dir / f"tests/{name}_go{'_race' if race else ''}"
     with program.with_suffix(".lock").open("w") as lock:  # only the first worker has to link it
         fcntl.flock(lock, fcntl.LOCK_EX)
-        go("build", f"-race={race}", "-o", program, "./internal/testprog/conformance")
+        go("build", f"-race={race}", "-o", program, f"./internal/testprog/{name}")
     return ["env", "GORACE=atexit_sleep_ms=0 halt_on_error=1", program]

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
-add_executable(conformance_driver drivers/driver.c)
-target_include_directories(conformance_driver PRIVATE ${PROJECT_SOURCE_DIR}/client/c)
-target_link_libraries(conformance_driver PRIVATE rf_client rf_gossip rf_core Threads::Threads)
-set_target_properties(conformance_driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+foreach(name driver callers)
+    add_executable(conformance_${name} drivers/${name}.c)
+    target_include_directories(conformance_${name} PRIVATE ${PROJECT_SOURCE_DIR}/client/c)
+    target_link_libraries(conformance_${name} PRIVATE rf_client rf_gossip rf_core Threads::Threads)
+    set_target_properties(conformance_${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+endforeach()
