@@ -13,7 +13,8 @@ import regfast.Client;
 
 /**
  * Measures the lookups a second of Client.match, or the GETs of Lettuce, from one thread. The
- * arguments are regfast|redis HOST:PORT GROUP IN_FLIGHT SECONDS. bench/scripts/libraries.py runs it.
+ * arguments are regfast|redis HOST:PORT GROUP IN_FLIGHT SECONDS. bench/scripts/libraries.py runs
+ * it.
  */
 public final class RemoteLookups {
     private static final double WARM_UP_SECONDS = 5;
