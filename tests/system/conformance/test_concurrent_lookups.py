@@ -67,8 +67,9 @@ def registry_in_use(registries, callers):
 
 @pytest.mark.realtime
 @pytest.mark.parametrize("transport", ["plain", "tls"])
-def test_no_call_fails_or_gets_a_wrong_answer_when_its_registry_freezes_or_dies(cluster, callers_command, settings, transport):
-    timeout_s = settings(timeout_s=10).timeout_s  # the default of 3 is too short for a busy host with a sanitizer
+def test_no_call_fails_or_gets_a_wrong_answer_when_its_registry_freezes_or_dies(cluster, callers_command, settings, program, transport):
+    # The default of 3 s is too short for a busy host, where the first TLS handshake of a JVM alone can take longer.
+    timeout_s = settings(timeout_s=30 if program == "java" else 10).timeout_s
     secure = cluster.secure() if transport == "tls" else None
     registries = cluster.registries(3, "-workers", "1", *(secure.options if secure else ["-allow-leases"]))
     await_streams(registries)
