@@ -93,7 +93,7 @@ func (m *Machine) noteUses() {
 // admit tells the host which keys are served. It must precede Busy.
 func (m *Machine) admit() {
 	stopped := unite(m.peers, func(p *peer) Set { return p.out.stopped.union(p.in.stopped) })
-	served := m.held.minus(stopped).minus(m.sending()).minus(m.clearing())
+	served := m.held.minus(stopped.union(m.sending()).union(m.clearing()))
 	if m.placement != m.admitted.Placement || !slices.Equal(served, m.admitted.Ranges) {
 		m.admitted = m.keys(served)
 		m.host.Admit(m.admitted)

@@ -57,10 +57,14 @@ func (l Labels) add(s Span) Labels {
 func (l Labels) keys() Set { return l.where(func(Label) bool { return true }) }
 
 func (l Labels) where(matches func(Label) bool) (keys Set) {
-	for _, s := range l {
-		if matches(s.Label) {
-			keys = keys.Add(s.Range)
+	for i, s := range l {
+		if !matches(s.Label) {
+			continue
 		}
+		if keys == nil {
+			keys = make(Set, 0, len(l)-i)
+		}
+		keys = keys.Add(s.Range)
 	}
 	return keys
 }
@@ -80,12 +84,16 @@ func (l Labels) eachOverlap(other Labels, visit func(r Range, own, other Label))
 	}
 }
 
-func (l Labels) within(keys Set) (result Labels) {
+func (l Labels) within(keys Set) Labels { return l.appendWithin(nil, keys) }
+
+func (l Labels) without(keys Set) Labels {
+	return l.appendWithin(make(Labels, 0, len(l)+len(keys)), All.minus(keys))
+}
+
+func (l Labels) appendWithin(result Labels, keys Set) Labels {
 	l.eachOverlap(labelAll(keys, Label{}), func(r Range, own, _ Label) { result = append(result, Span{r, own}) })
 	return result
 }
-
-func (l Labels) without(keys Set) Labels { return l.within(All.minus(keys)) }
 
 // with adds other labels, which replace those of the same keys.
 func (l Labels) with(other Labels) Labels {

@@ -81,18 +81,20 @@ func (w *Writer) write(parts ...[]byte) (err error) {
 	return err
 }
 
-func sizes(key, value uint32) []byte { return le.AppendUint32(le.AppendUint32(nil, key), value) }
+func appendSizes(b []byte, key, value uint32) []byte {
+	return le.AppendUint32(le.AppendUint32(b, key), value)
+}
 
 // Add writes an entry that is within MaxKeySize and MaxValueSize.
 func (w *Writer) Add(key string, value []byte) error {
 	w.count++
-	return w.write(append(sizes(uint32(len(key)), uint32(len(value))), key...), value)
+	return w.write(append(appendSizes(w.out.AvailableBuffer(), uint32(len(key)), uint32(len(value))), key...), value)
 }
 
 // MarkOversized tells a receiver of version 2 to leave out the key at a position.
 func (w *Writer) MarkOversized(position uint64) error {
 	w.count++
-	return w.write(le.AppendUint64(sizes(oversizedMark, 8), position))
+	return w.write(le.AppendUint64(appendSizes(nil, oversizedMark, 8), position))
 }
 
 // Flush sends what has been written.
@@ -100,7 +102,7 @@ func (w *Writer) Flush() error { return w.out.Flush() }
 
 // Close writes the end mark, and returns the first error.
 func (w *Writer) Close() error {
-	_ = w.write(sizes(endMark, w.count)) // Flush reports it
+	_ = w.write(appendSizes(nil, endMark, w.count)) // Flush reports it
 	return w.Flush()
 }
 
@@ -112,6 +114,7 @@ type Reader struct {
 	in      io.Reader
 	version Version
 	count   uint32
+	head    [8]byte // of the last entry
 }
 
 // NewReader reads a ticket, whose proof must match one of the secrets.
@@ -205,9 +208,9 @@ type Entry struct {
 
 // Next returns an entry, or io.EOF at the end mark.
 func (r *Reader) Next() (Entry, error) {
-	head, err := read(r.in, 8)
-	if err != nil {
-		return Entry{}, err
+	head := r.head[:]
+	if _, err := io.ReadFull(r.in, head); err != nil {
+		return Entry{}, unexpected(err)
 	}
 	keySize, valueSize := le.Uint32(head), le.Uint32(head[4:])
 	if keySize == endMark && valueSize == r.count {

@@ -168,7 +168,7 @@ func TestMalformedTickets(t *testing.T) {
 func FuzzMessage(f *testing.F) {
 	for _, v := range readVectors("messages-2.json") {
 		header, body := v.ticket().encode()
-		f.Add([]byte(header), []byte(body), slices.Concat(sizes(1, 1), []byte("kv"), sizes(endMark, 1)))
+		f.Add([]byte(header), []byte(body), slices.Concat(appendSizes(nil, 1, 1), []byte("kv"), appendSizes(nil, endMark, 1)))
 	}
 	sized := func(b []byte) []byte { return append(le.AppendUint32(nil, uint32(len(b))), b...) }
 	f.Fuzz(func(t *testing.T, header, body, rest []byte) {

@@ -65,7 +65,7 @@ func (s Set) union(other Set) (result Set) {
 	if len(s) == 0 {
 		return other
 	}
-	if len(other) == 0 {
+	if len(other) == 0 || slices.Equal(s, other) {
 		return s
 	}
 	result = make(Set, 0, len(s)+len(other))
@@ -92,8 +92,11 @@ func (s Set) intersect(other Set) (result Set) {
 }
 
 func (s Set) minus(other Set) (result Set) {
-	if len(other) == 0 {
+	if !s.overlaps(other) {
 		return s
+	}
+	if len(other) < len(s)/2 { // most ranges are likely to remain
+		result = make(Set, 0, len(s)+len(other))
 	}
 	for _, r := range s {
 		for len(other) > 0 && other[0].Last < r.Last {
@@ -114,7 +117,19 @@ func (s Set) minus(other Set) (result Set) {
 	return result
 }
 
-func (s Set) overlaps(other Set) bool { return len(s.intersect(other)) > 0 }
+func (s Set) overlaps(other Set) bool {
+	for len(s) > 0 && len(other) > 0 {
+		switch {
+		case s[0].Last < other[0].First:
+			s = s[1:]
+		case other[0].Last < s[0].First:
+			other = other[1:]
+		default:
+			return true
+		}
+	}
+	return false
+}
 
 func (s Set) covers(other Set) bool { return len(other.minus(s)) == 0 }
 
