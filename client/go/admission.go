@@ -13,7 +13,6 @@ import (
 	"unsafe"
 
 	"regfast/internal/exclusive"
-	"regfast/internal/ring"
 )
 
 const (
@@ -37,7 +36,8 @@ type Admission struct {
 
 // Acquire admits a request for a key. With [Exclusive], the key stays at this member until the admission
 // is released, so do that as soon as the request has finished with the key's entries. Any number of
-// requests may be admitted for one key. For a held key it does not allocate, and usually takes no lock.
+// requests may be admitted for one key. For a held key it does not allocate, and usually takes no lock,
+// unless the member has a [Map].
 //
 // It waits for a key that is on its way here, until ctx ends or for at most twice the HandoverTimeout. It
 // fails with [ErrMisdirected] if the client should retry. A key that is only accepted comes without entries,
@@ -49,7 +49,7 @@ func (r *Registration) Acquire(ctx context.Context, key string, accept ...Accept
 	if e == nil {
 		return a, r.checkRing(ctx, key, accept)
 	}
-	if len(key) <= exclusive.MaxKeySize && e.gate.enter(key, &a) {
+	if e.holds == nil && len(key) <= exclusive.MaxKeySize && e.gate.enter(key, &a) {
 		return a, nil
 	}
 	return e.await(ctx, key, accept, &admitted{})
@@ -100,8 +100,8 @@ func (a *Admission) Release() {
 
 // await adds a request to the gate once its key is held.
 func (e *exclusiveMember) await(ctx context.Context, key string, accept []Accept, request *admitted) (Admission, error) {
-	if len(key) > exclusive.MaxKeySize {
-		return Admission{}, fmt.Errorf("%w: it has %d bytes, and an exclusive member allows %d", errKeyTooLong, len(key), exclusive.MaxKeySize)
+	if err := checkMovableKey(key); err != nil {
+		return Admission{}, err
 	}
 	a := e.gate.add(key, request)
 	if a.gate != nil {
@@ -137,8 +137,11 @@ func (e *exclusiveMember) Awaited() exclusive.Set {
 	return exclusive.SetOf(positions)
 }
 
-func positionOf(p exclusive.Placement, key string) uint64 {
-	return ring.Position(p == exclusive.CRC32, key)
+func checkMovableKey(key string) error {
+	if len(key) > exclusive.MaxKeySize {
+		return fmt.Errorf("%w: it has %d bytes, and an exclusive member allows %d", errKeyTooLong, len(key), exclusive.MaxKeySize)
+	}
+	return nil
 }
 
 // A gate admits the requests for held keys, and knows those in progress.
@@ -154,9 +157,18 @@ type gate struct {
 	steps chan struct{}             // wakes the machine
 	grace time.Duration
 
-	mu       sync.Mutex
-	requests map[*admitted]bool // those that can be canceled, or have found no slot
-	used     map[uint64]bool    // the tracked positions whose requests have finished
+	mu        sync.Mutex
+	requests  map[*admitted]bool       // those that can be canceled, or have found no slot
+	used      map[uint64]bool          // the tracked positions whose requests have finished
+	holds     map[string]hold          // by key; nil without a map, and otherwise only its accesses use the slots
+	idleTasks map[chan struct{}]string // the keys for which calls of Run wait
+}
+
+// A hold counts the admitted requests for one key. It admits the accesses of the map after the key has stopped.
+// Those do not count, so they cannot keep the key from moving by overlapping each other.
+type hold struct {
+	requests int
+	state    *gateState // that has admitted one of them
 }
 
 // A gateState never changes, apart from the bits in noted.
@@ -195,9 +207,11 @@ func (x *index) has(position uint64) bool {
 }
 
 type admitted struct {
+	key      string
 	position uint64
 	cancel   context.CancelCauseFunc // may be nil
 	isStream bool
+	isAccess bool        // of the map
 	timer    *time.Timer // that cancels it, once its key has stopped
 }
 
@@ -237,9 +251,15 @@ func (g *gate) add(key string, request *admitted) Admission {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	state := g.state.Load()
+	if h, ok := g.holds[key]; ok && request.isAccess {
+		state = h.state
+	}
 	position, isHeld := state.find(key)
-	if request.position = position; !isHeld {
+	if request.key, request.position = key, position; !isHeld {
 		return Admission{}
+	}
+	if g.holds != nil && !request.isAccess {
+		g.holds[key] = hold{g.holds[key].requests + 1, state}
 	}
 	g.requests[request] = true
 	return Admission{gate: g, state: state, position: position, request: request}
@@ -248,6 +268,13 @@ func (g *gate) add(key string, request *admitted) Admission {
 func (g *gate) remove(request *admitted) {
 	g.mu.Lock()
 	delete(g.requests, request)
+	switch h := g.holds[request.key]; {
+	case request.isAccess:
+	case h.requests > 1:
+		g.holds[request.key] = hold{h.requests - 1, h.state}
+	default:
+		delete(g.holds, request.key)
+	}
 	g.mu.Unlock()
 	if request.timer != nil {
 		request.timer.Stop()
@@ -304,8 +331,9 @@ func (g *gate) Admit(keys exclusive.Keys) {
 	g.publish(func(s *gateState) { s.placement, s.served = keys.Placement, served })
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.wakeTasks()
 	for r := range g.requests {
-		if r.cancel == nil || r.timer != nil || keys.Has(r.position) {
+		if r.cancel == nil || r.timer != nil || served.has(r.position) {
 			continue
 		}
 		delay := g.grace
@@ -331,11 +359,10 @@ func (g *gate) Busy(keys exclusive.Set) (busy exclusive.Set) {
 		positions = append(positions, r.position)
 	}
 	g.mu.Unlock()
+	positions = slices.DeleteFunc(positions, func(position uint64) bool { return !keys.Contains(position) })
 	slices.Sort(positions)
 	for _, position := range positions {
-		if keys.Contains(position) {
-			busy = busy.Add(exclusive.Range{First: position, Last: position})
-		}
+		busy = busy.Add(exclusive.Range{First: position, Last: position})
 	}
 	return busy
 }

@@ -164,3 +164,38 @@ func ExampleTransport() {
 	io.Copy(os.Stdout, response.Body)
 	// Output: shop-1 serves /cart
 }
+
+func ExampleRegistration_Run() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	client, err := regfast.NewClient(registries, nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	server := httptest.NewUnstartedServer(nil)
+	defer server.Close()
+	member, err := client.Register(regfast.Service{
+		Group: "importers", ID: "importer-1", Addr: server.Listener.Addr().String(),
+		Exclusive: &regfast.Exclusive{Secret: "the secret of all importers"},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	server.Config.Handler = regfast.Middleware(member, func(*http.Request) string { return "" }, http.NotFoundHandler())
+	server.Start()
+	tenant := "alice"
+	importOrders := func(_ context.Context, tenant string) {
+		fmt.Println("importing the orders of", tenant)
+		cancel()
+	}
+
+	err = member.Run(ctx, tenant, func(ctx context.Context) {
+		importOrders(ctx, tenant) // returns when ctx ends
+	})
+
+	fmt.Println(err)
+	// Output:
+	// importing the orders of alice
+	// context canceled
+}

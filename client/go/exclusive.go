@@ -16,6 +16,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"regfast/internal/exclusive"
@@ -31,6 +32,7 @@ const (
 
 	warningInterval = 10 * time.Second // between two warnings of one kind
 	maxStepInterval = time.Second      // a copy stops being current without an event
+	moveLogDelay    = time.Second      // in which the transfers with one member share a line of the log
 	minSecretSize   = 16
 )
 
@@ -38,10 +40,16 @@ const (
 // only the keys that it holds, and sends their entries to the next owner when the ring changes. It deletes
 // them only when that member has taken them. docs/guarantees.md lists the ways in which state can be lost.
 //
+// Keep the entries in a Map, or supply Pack, Install and Drop. A member that only uses [Registration.Run] needs neither.
+//
 // Serve requests through [Middleware], the interceptors of regfastgrpc, or [Registration.Acquire].
 // Install, Drop, Reset and Conflict are called one at a time, while requests for other keys go on. None of
 // the functions may close the registration. After a panic in one, its keys wait until a repetition succeeds.
 type Exclusive struct {
+	// Map, from [NewMap], has the member's entries. It replaces Pack, Install and Drop, and implies Batches.
+	// Reset and Conflict must not use it, because their keys are not served until they have returned.
+	Map AnyMap
+
 	// Pack calls add for each entry of the keys, and returns its first error. It must not delete them. A key
 	// may have many entries, each with a value of up to 16 MiB; a key with a larger one stays at this member.
 	// add does not keep the value. It blocks while the receiver is behind, so hold no lock during it that
@@ -57,7 +65,7 @@ type Exclusive struct {
 	// again. A new member installs and drops a few entries as a trial. It is required with Pack.
 	Install func(key string, value []byte) error
 
-	// Drop deletes the entries of the keys, for which no request is running. It is required.
+	// Drop deletes the entries of the keys, for which no request is running. It is required with Install.
 	Drop func(keys Keys)
 
 	// Reset learns that keys start without entries, before their first request. The reason is "new_group",
@@ -92,19 +100,12 @@ type Exclusive struct {
 	// its weight, the entries are copied while they are being served. The transfer then has only the keys
 	// that have had requests since. Entries must change only during admitted requests.
 	FirstCopy bool
+
+	// Batches moves the keys in many small transfers, first those for which requests wait, so that their pause
+	// does not grow with the number of entries. Pack and Drop are called for each batch, so set it only if they
+	// find their entries without a full scan: see [Keys.Ranges].
+	Batches bool
 }
-
-// Keys is a set of keys, whether or not they have entries.
-type Keys struct {
-	keys   exclusive.Keys
-	isCopy bool
-}
-
-// IsCopy reports whether Pack is called for a first copy or a trial. Requests for the keys then go on.
-func (k Keys) IsCopy() bool { return k.isCopy }
-
-// Includes reports whether a key is in the set.
-func (k Keys) Includes(key string) bool { return k.keys.Has(positionOf(k.keys.Placement, key)) }
 
 // IsExclusive reports whether the member has been registered with [Exclusive].
 func (r *Registration) IsExclusive() bool { return r.exclusive != nil }
@@ -164,8 +165,12 @@ func (s *Service) checkExclusive(c *credentials) error {
 		return nil
 	case s.Handover != nil:
 		problem = "choose either it or Handover"
-	case x.Pack != nil && x.Install == nil || x.Drop == nil:
-		problem = "Install and Drop are required, or only Drop without Pack"
+	case x.Map != nil && x.Map.encoded() == nil:
+		problem = "Map must come from NewMap, with an encoder and a decoder"
+	case x.Map != nil && (x.Pack != nil || x.Install != nil || x.Drop != nil):
+		problem = "Map replaces Pack, Install and Drop; remove them"
+	case x.Pack != nil && x.Install == nil || x.Install != nil && x.Drop == nil:
+		problem = "Install and Drop are required with Pack, and Drop is required with Install"
 	case isShort(x.Secret) || isShort(x.SecondSecret):
 		problem = fmt.Sprintf("a secret needs at least %d bytes", minSecretSize)
 	case x.Secret == "" && (c.caFile != "" || c.currentToken() != ""):
@@ -204,6 +209,7 @@ type exclusiveMember struct {
 	tasks        sync.WaitGroup
 	calling      sync.Mutex // is held during Install, Drop, Reset and Conflict, and precedes mu
 	unproven     budget
+	hasLeft      atomic.Bool
 
 	mu       monitor // follows the registration's mu
 	machine  *exclusive.Machine
@@ -212,6 +218,13 @@ type exclusiveMember struct {
 	messages map[*exclusive.Message]context.CancelFunc
 	waiting  map[*admitted]bool // the requests that wait for their keys
 	warnedAt map[string]time.Time
+	unlogged map[move]float64 // the share of all keys
+}
+
+// A move has the transfers to one member, or those from it.
+type move struct {
+	event exclusive.Event
+	peer  exclusive.Name
 }
 
 func (r *Registration) startExclusive() {
@@ -219,10 +232,19 @@ func (r *Registration) startExclusive() {
 	e := &exclusiveMember{options: *s.Exclusive, registration: r, log: r.log, limit: s.HandoverTimeout}
 	e.steps, e.grace, e.requests = make(chan struct{}, 1), e.limit/10, map[*admitted]bool{}
 	e.state.Store(&gateState{served: newIndex(nil), tracked: newIndex(nil)})
-	e.machine = exclusive.New(e, exclusive.Options{
+	e.idleTasks, e.unlogged = map[chan struct{}]string{}, map[move]float64{}
+	if m := e.options.Map; m != nil {
+		m.encoded().attach(e)
+		defer m.encoded().member.Store(e) // when the member is complete
+	}
+	options := exclusive.Options{
 		Group: s.Group, Self: exclusive.Name{ID: s.ID, Instance: r.instance}, Limit: e.limit, FirstNonce: rand.Uint64(),
 		IsStateless: e.options.Pack == nil, RefusesVersion1: e.options.RefuseVersion1,
-	})
+	}
+	if e.options.Batches {
+		options.BatchBudget = exclusive.BatchBudget
+	}
+	e.machine = exclusive.New(e, options)
 	e.used, e.waiting, e.warnedAt = map[uint64]bool{}, map[*admitted]bool{}, map[string]time.Time{}
 	e.messages = map[*exclusive.Message]context.CancelFunc{}
 	e.ctx, e.cancel = context.WithCancel(r.client.ctx)
@@ -308,6 +330,7 @@ func (e *exclusiveMember) stepLifecycle(now time.Duration) (due time.Duration) {
 		}
 		return due
 	}
+	e.hasLeft.Store(true)
 	e.hasLost = e.machine.Leave()
 	e.mu.broadcast()
 	return due
@@ -390,7 +413,7 @@ func (e *exclusiveMember) clean(c *exclusive.Cleanup) error {
 	e.calling.Lock()
 	defer e.calling.Unlock()
 	return guarded(func() error {
-		if mustDrop {
+		if mustDrop && x.Drop != nil {
 			x.Drop(keys)
 		}
 		if c.Reason != "" && notify != nil {
@@ -401,15 +424,33 @@ func (e *exclusiveMember) clean(c *exclusive.Cleanup) error {
 }
 
 func (e *exclusiveMember) Log(event exclusive.Event, peer exclusive.Member, keys exclusive.Set) {
-	level, args := slog.LevelWarn, []any{"share", keys.Share()}
-	if (event == exclusive.Sent || event == exclusive.Received) && peer.Version == exclusive.Version2 {
-		level = slog.LevelInfo
+	// The logger belongs to the application, so it is not called with mu held.
+	if isRoutine := (event == exclusive.Sent || event == exclusive.Received) && peer.Version == exclusive.Version2; !isRoutine {
+		e.tasks.Go(func() { e.logEvent(slog.LevelWarn, event, peer, keys.Share()) })
+		return
 	}
+	m := move{event, peer.Name}
+	_, isScheduled := e.unlogged[m]
+	e.unlogged[m] += keys.Share()
+	if isScheduled {
+		return
+	}
+	e.tasks.Go(func() {
+		sleep(e.ctx, moveLogDelay)
+		e.mu.Lock()
+		share := e.unlogged[m]
+		delete(e.unlogged, m)
+		e.mu.Unlock()
+		e.logEvent(slog.LevelInfo, event, peer, share)
+	})
+}
+
+func (e *exclusiveMember) logEvent(level slog.Level, event exclusive.Event, peer exclusive.Member, share float64) {
+	args := []any{"share", share}
 	if peer.ID != "" {
 		args = append(args, "peer", peer.ID, "addr", peer.Addr, "handover_version", peer.Version)
 	}
-	// The logger belongs to the application, so it is not called with mu held.
-	e.tasks.Go(func() { e.log.Log(e.ctx, level, "regfast: "+string(event), args...) })
+	e.log.Log(e.ctx, level, "regfast: "+string(event), args...)
 }
 
 func (e *exclusiveMember) Clock() uint64 { return uint64(max(time.Now().UnixMicro(), 0)) }
@@ -468,10 +509,7 @@ func convertRing(o *owners) *exclusive.Ring {
 	if o.ring == nil {
 		return nil
 	}
-	converted := &exclusive.Ring{Members: convertMembers(o.members)}
+	converted := &exclusive.Ring{Placement: placementOf(o.placement), Members: convertMembers(o.members)}
 	converted.Lasts, converted.Owners = o.ring.Table()
-	if o.placement == "crc32" {
-		converted.Placement = exclusive.CRC32
-	}
 	return converted
 }

@@ -77,16 +77,23 @@ func startKeeper(t *testing.T, c *regfast.Client, s regfast.Service, handler htt
 			}
 		}
 	}
+	s.Exclusive = &x
+	k.Registration = serveExclusive(t, c, s, handler)
+	return k
+}
+
+// serveExclusive registers a member with the address of a new server.
+func serveExclusive(t *testing.T, c *regfast.Client, s regfast.Service, handler http.HandlerFunc) *regfast.Registration {
 	listener := Must(net.Listen("tcp", NewIP()+":0"))
-	s.Addr, s.Exclusive = listener.Addr().String(), &x
+	s.Addr = listener.Addr().String()
 	if s.HandoverTimeout == 0 {
 		s.HandoverTimeout = Timeout
 	}
-	k.Registration = Must(c.Register(s))
-	server := &http.Server{Handler: regfast.Middleware(k.Registration, func(r *http.Request) string { return r.URL.Path[1:] }, handler)}
+	member := Must(c.Register(s))
+	server := &http.Server{Handler: regfast.Middleware(member, func(r *http.Request) string { return r.URL.Path[1:] }, handler)}
 	go server.Serve(listener)
 	t.Cleanup(func() { server.Close() })
-	return k
+	return member
 }
 
 func (k *keeper) all() map[string][]string {

@@ -2,7 +2,10 @@
 
 package regfast
 
-import "net/http"
+import (
+	"net/http"
+	"time"
+)
 
 // AsksForStream reports whether a request is ended at once when its key stops.
 var AsksForStream = asksForStream
@@ -16,3 +19,16 @@ func (w *Watch) CountWaiters() int {
 	defer w.replica.mu.Unlock()
 	return len(w.replica.waiters)
 }
+
+// CountKeysInUse returns how many keys have a lock, a request or a waiting task.
+func (m *Map[V]) CountKeysInUse() int {
+	g := &m.member.Load().gate
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(m.locks) + len(g.holds) + len(g.idleTasks)
+}
+
+// SetLockTimeout shortens the wait of an update, without making the member depend on a short HandoverTimeout.
+func (m *Map[V]) SetLockTimeout(timeout time.Duration) { m.lockTimeout = timeout }

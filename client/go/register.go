@@ -230,6 +230,9 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	if c.isClosed {
 		return nil, ErrClosed
 	}
+	if x := s.Exclusive; x != nil && x.Map != nil && x.Map.encoded().isClaimed.Swap(true) {
+		return nil, fmt.Errorf("%w: Exclusive: Map has been registered before; create one for each registration", ErrInvalid)
+	}
 	c.registrations[r] = true
 	r.ctx, r.cancel = context.WithCancel(c.ctx)
 	r.close = sync.OnceValue(r.leave)

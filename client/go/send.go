@@ -72,13 +72,14 @@ func (e *exclusiveMember) encode(ctx context.Context, m *exclusive.Message) io.R
 
 // A packer writes the entries of one message.
 type packer struct {
-	member      *exclusiveMember
-	message     *exclusive.Message
-	out         *exclusive.Writer
-	flushedAt   time.Duration
-	count, size int
-	oversized   map[uint64]bool
-	err         error // that add has returned, even if Pack ignores it
+	member     *exclusiveMember
+	message    *exclusive.Message
+	out        *exclusive.Writer
+	flushedAt  time.Duration
+	size       exclusive.Size
+	valueBytes int64
+	oversized  map[uint64]bool
+	err        error // that add has returned, even if Pack ignores it
 }
 
 func (p *packer) run() error {
@@ -96,7 +97,7 @@ func (p *packer) run() error {
 	case packErr != nil:
 		e.warnRarely("regfast: Pack has failed", "receiver", m.Receiver.ID, "error", packErr)
 	}
-	result := exclusive.Packing{HasFailed: packErr != nil, HasEntries: p.count+len(p.oversized) > 0, Oversized: exclusive.SetOf(p.oversized)}
+	result := exclusive.Packing{HasFailed: packErr != nil, Size: p.size, Oversized: exclusive.SetOf(p.oversized)}
 	var mayEnd bool
 	e.report(func() { mayEnd = e.machine.Packed(m, result) })
 	if !mayEnd {
@@ -124,8 +125,10 @@ func (p *packer) write(key string, value []byte) error {
 	if err := p.out.Add(key, value); err != nil {
 		return err
 	}
-	p.count, p.size = p.count+1, p.size+len(value)
-	if p.message.Kind == exclusive.Sample && (p.count == exclusive.SampleEntries || p.size >= exclusive.SampleSize) {
+	p.size.Entries++
+	p.size.Bytes += int64(len(key) + len(value))
+	p.valueBytes += int64(len(value))
+	if p.message.Kind == exclusive.Sample && (p.size.Entries == exclusive.SampleEntries || p.valueBytes >= exclusive.SampleSize) {
 		return errSampleIsFull
 	}
 	if p.member.now()-p.flushedAt > p.member.limit/10 { // the receiver must see the progress of a slow Pack

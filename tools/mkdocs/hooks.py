@@ -69,7 +69,8 @@ def on_files(files, config):
         return file.src_uri
 
     apis = [{"Go": [add("go/regfast", go_page("regfast", "client/go")),
-                    add("go/regfastgrpc", go_page("regfastgrpc", "client/go/regfastgrpc"))]},
+                    add("go/regfastgrpc", go_page("regfastgrpc", "client/go/regfastgrpc")),
+                    add("go/regfasttest", go_page("regfasttest", "client/go/regfasttest"))]},
             {"Python": add("python", "# The Python API\n\n::: regfast\n")},
             {"C": [add(f"c/{name}", text) for name, text in c_pages().items()]}]
     files.append(File.generated(config, "api/style.css", abs_src_path=str(Path(__file__).with_name("style.css"))))

@@ -53,41 +53,48 @@ func (y *tally) fail(_ any, ctx context.Context, _ func(any) error, intercept gr
 }
 
 func startTally(t *testing.T, client *regfast.Client) *tally {
-	y, listener := &tally{}, Must(net.Listen("tcp", NewIP()+":0"))
-	y.Registration = Must(client.Register(regfast.Service{
-		Group: "web", ID: "a", Addr: listener.Addr().String(), HandoverTimeout: 10 * time.Minute,
-		Exclusive: &regfast.Exclusive{
-			Send: regfastgrpc.Sender(plaintext),
-			Pack: func(keys regfast.Keys, add func(string, []byte) error) error {
-				if keys.IsCopy() || !keys.Includes("key") {
-					return nil
-				}
-				return add("key", make([]byte, y.count.Load()<<22)) // larger than a gRPC message
-			},
-			Install: func(_ string, value []byte) error {
-				y.count.Store(int64(len(value) >> 22))
+	y := &tally{}
+	x := regfast.Exclusive{
+		Pack: func(keys regfast.Keys, add func(string, []byte) error) error {
+			if keys.IsCopy() || !keys.Includes("key") {
 				return nil
-			},
-			Drop: func(keys regfast.Keys) {
-				if keys.Includes("key") {
-					y.count.Store(0)
-				}
-			},
+			}
+			return add("key", make([]byte, y.count.Load()<<22)) // larger than a gRPC message
 		},
+		Install: func(_ string, value []byte) error {
+			y.count.Store(int64(len(value) >> 22))
+			return nil
+		},
+		Drop: func(keys regfast.Keys) {
+			if keys.Includes("key") {
+				y.count.Store(0)
+			}
+		},
+	}
+	y.Registration = serveTally(t, client, x, grpc.ServiceDesc{
+		Methods: []grpc.MethodDesc{{MethodName: "Fail", Handler: y.fail}},
+		Streams: []grpc.StreamDesc{{StreamName: "Listen", ClientStreams: true, Handler: y.listen},
+			{StreamName: "Talk", ServerStreams: true, Handler: y.talk}}})
+	return y
+}
+
+func serveTally(t *testing.T, client *regfast.Client, x regfast.Exclusive, service grpc.ServiceDesc) *regfast.Registration {
+	listener := Must(net.Listen("tcp", NewIP()+":0"))
+	x.Send = regfastgrpc.Sender(plaintext)
+	member := Must(client.Register(regfast.Service{
+		Group: "web", ID: "a", Addr: listener.Addr().String(), HandoverTimeout: 10 * time.Minute, Exclusive: &x,
 	}))
 	keyOf := func(_ context.Context, request any) (string, bool) {
 		return request.(*wrapperspb.StringValue).Value, true
 	}
-	server := grpc.NewServer(grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(y.Registration, keyOf)),
-		grpc.StreamInterceptor(regfastgrpc.StreamServerInterceptor(y.Registration, keyOf)))
-	server.RegisterService(&grpc.ServiceDesc{ServiceName: "Tally", HandlerType: new(any),
-		Methods: []grpc.MethodDesc{{MethodName: "Fail", Handler: y.fail}},
-		Streams: []grpc.StreamDesc{{StreamName: "Listen", ClientStreams: true, Handler: y.listen},
-			{StreamName: "Talk", ServerStreams: true, Handler: y.talk}}}, y)
-	regfastgrpc.RegisterHandover(server, y.Registration)
+	server := grpc.NewServer(grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(member, keyOf)),
+		grpc.StreamInterceptor(regfastgrpc.StreamServerInterceptor(member, keyOf)))
+	service.ServiceName = "Tally"
+	server.RegisterService(&service, nil)
+	regfastgrpc.RegisterHandover(server, member)
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
-	return y
+	return member
 }
 
 func TestASilentStreamEndsAndNothingIsExecutedTwice(t *testing.T) {
@@ -117,4 +124,32 @@ func TestAClientThatDoesNotReadDoesNotKeepItsKey(t *testing.T) {
 	Until(t, "the first reply is on its way", func() bool { return old.count.Load() == 1 })
 	successor := startTally(t, client)
 	Until(t, "the successor has the entry", func() bool { return successor.count.Load() == 1 })
+}
+
+// A handler may take its context before the first message has named the key.
+func TestAStreamWritesToTheMapAfterItsKeyHasStopped(t *testing.T) {
+	ctx, client := regfast.WithKey(begin(t), "key"), Start(t, 1).Client()
+	start := func() (*regfast.Registration, *regfast.Map[[]byte]) {
+		unchanged := func(value []byte) ([]byte, error) { return value, nil }
+		values := regfast.NewMap(unchanged, unchanged)
+		listen := func(_ any, stream grpc.ServerStream) (err error) {
+			for ctx := stream.Context(); err == nil; {
+				err = stream.RecvMsg(new(wrapperspb.StringValue))
+				Must(values.Update(ctx, "key", func([]byte, bool) ([]byte, error) { return []byte(status.Code(err).String()), nil }))
+			}
+			return err
+		}
+		service := grpc.ServiceDesc{Streams: []grpc.StreamDesc{{StreamName: "Listen", ClientStreams: true, Handler: listen}}}
+		return serveTally(t, client, regfast.Exclusive{Map: values}, service), values
+	}
+	old, oldValues := start()
+	AwaitRing(t, Must(old.Watch()), "a")
+	stream := Must(dial(t, client).NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, "/Tally/Listen", grpc.WaitForReady(true)))
+	Check(stream.SendMsg(wrapperspb.String("key")))
+	Until(t, "the message has arrived", func() bool { return oldValues.Len() == 1 })
+	successor, values := start()
+	Until(t, "the successor has its keys", func() bool { return successor.Ready() == nil })
+	if value, _, err := values.Get(ctx, "key"); string(value) != "Unavailable" {
+		t.Errorf("got %q and %v", value, err)
+	}
 }

@@ -53,9 +53,9 @@ def test_histories_of_the_exclusive_handover(seeds):
     go("test", "-vet=off", "-count=1", "-run=Simulation", "./internal/exclusive", f"-seeds={seeds}")
 
 
-def test_the_core_module_needs_only_xxh3_and_no_cgo():
+def test_the_core_module_needs_only_xxh3_and_a_btree_and_no_cgo():
     listed = go("list", "-deps", "-f", "{{if .Module}}{{.Module.Path}} {{.CgoFiles}}{{end}}").stdout
-    assert set(listed.splitlines()) <= {f"{MODULE_PATH} []", "github.com/zeebo/xxh3 []", "golang.org/x/sys []"}
+    assert set(listed.splitlines()) <= {f"{MODULE_PATH} []", "github.com/zeebo/xxh3 []", "github.com/tidwall/btree []", "golang.org/x/sys []"}
 
 
 @pytest.mark.full
@@ -107,7 +107,8 @@ def test_the_page_of_recipes_shows_their_files():
 
 
 def test_the_pages_show_code_that_is_run():
-    tested = (MODULE / "example_test.go").read_text() + COUNTER + (MODULE / "examples/worker/worker.go").read_text()
+    files = "example_test.go", "examples/worker/worker.go", "examples/worker/worker_test.go"
+    tested = COUNTER + "".join((MODULE / name).read_text() for name in files)
     migrated = [block for block in blocks((TOP / "docs/guides/migration.md").read_text(), "go") if "// Before" not in block]
     for block in blocks(GUIDE, "go")[1:] + migrated:
         for paragraph in block.split("\n\n"):

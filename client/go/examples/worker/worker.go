@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 
 // A sharded HTTP worker: a request for /KEY, at any worker, is counted in the memory of the key's owner. The
-// counts move with their keys. The function serve has everything that concerns regfast.
+// counts move with their keys. The function serve joins the group.
 package main
 
 import (
@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"maps"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -19,7 +18,6 @@ import (
 	"os/signal"
 	"regexp"
 	"strconv"
-	"sync"
 	"syscall"
 	"time"
 
@@ -28,54 +26,38 @@ import (
 
 const maxKeys = 100_000
 
-var validPath = regexp.MustCompile(`^/[\w.-]{1,48}$`)
+var (
+	validPath = regexp.MustCompile(`^/[\w.-]{1,48}$`)
+	errFull   = errors.New("this worker has too many keys")
+)
 
 type counts struct {
 	id    string
-	mu    sync.Mutex
-	byKey map[string]int
+	byKey *regfast.Map[int]
 }
+
+func encode(count int) ([]byte, error)  { return []byte(strconv.Itoa(count)), nil }
+func decode(digits []byte) (int, error) { return strconv.Atoi(string(digits)) }
+
+func newCounts(id string) *counts { return &counts{id: id, byKey: regfast.NewMap(encode, decode)} }
 
 func keyOf(r *http.Request) string { return r.URL.Path[1:] }
 
 func (c *counts) ServeHTTP(out http.ResponseWriter, r *http.Request) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	key := keyOf(r)
-	if c.byKey[key] == 0 && len(c.byKey) >= maxKeys {
-		http.Error(out, "this worker has too many keys", http.StatusInsufficientStorage)
-		return
-	}
-	c.byKey[key]++ // your own work goes here
-	fmt.Fprintln(out, c.id, c.byKey[key])
-}
-
-func (c *counts) pack(keys regfast.Keys, add func(key string, value []byte) error) error {
-	c.mu.Lock()
-	all := maps.Clone(c.byKey) // add can block, so it runs without the lock
-	c.mu.Unlock()
-	for key, count := range all {
-		if !keys.Includes(key) {
-			continue
+	count, err := c.byKey.Update(r.Context(), keyOf(r), func(count int, exists bool) (int, error) {
+		if !exists && c.byKey.Len() >= maxKeys {
+			return 0, errFull
 		}
-		if err := add(key, []byte(strconv.Itoa(count))); err != nil {
-			return err
-		}
+		return count + 1, nil // your own work goes here
+	})
+	switch {
+	case errors.Is(err, errFull):
+		http.Error(out, err.Error(), http.StatusInsufficientStorage)
+	case err != nil:
+		http.Error(out, err.Error(), http.StatusServiceUnavailable)
+	default:
+		fmt.Fprintln(out, c.id, count)
 	}
-	return nil
-}
-
-func (c *counts) install(key string, value []byte) (err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.byKey[key], err = strconv.Atoi(string(value))
-	return err
-}
-
-func (c *counts) drop(keys regfast.Keys) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	maps.DeleteFunc(c.byKey, func(key string, _ int) bool { return keys.Includes(key) })
 }
 
 // route sends a visitor's request to the owner of its key. Forwarded requests and transfers are served here.
@@ -119,7 +101,7 @@ func serve(stopping context.Context, c *counts, listener net.Listener, registrie
 	defer client.Close()
 	member, err := client.Register(regfast.Service{
 		Group: "workers", ID: c.id, Addr: listener.Addr().String(), TTL: 10 * time.Second,
-		Exclusive: &regfast.Exclusive{Pack: c.pack, Install: c.install, Drop: c.drop, Secret: os.Getenv("HANDOVER_SECRET")},
+		Exclusive: &regfast.Exclusive{Map: c.byKey, Secret: os.Getenv("HANDOVER_SECRET")},
 	})
 	if err != nil {
 		return err
@@ -141,7 +123,7 @@ func main() {
 	stopping, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	listener, err := net.Listen("tcp", os.Args[2])
 	if err == nil {
-		err = serve(stopping, &counts{id: os.Args[1], byKey: map[string]int{}}, listener, os.Args[3])
+		err = serve(stopping, newCounts(os.Args[1]), listener, os.Args[3])
 	}
 	if err != nil {
 		log.Fatal(err)

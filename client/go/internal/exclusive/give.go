@@ -5,6 +5,7 @@ package exclusive
 // This file sends transfers, and concludes them.
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -54,7 +55,9 @@ func (m *Machine) give() {
 			active++
 		}
 	}
-	for _, p := range m.peers {
+	// The receivers take turns, so that none waits for all batches of the others.
+	byTurn := func(a, b *peer) int { return cmp.Compare(a.out.lastTransfer, b.out.lastTransfer) }
+	for _, p := range slices.SortedStableFunc(slices.Values(m.peers), byTurn) {
 		o := &p.out
 		wasActive := o.isActive()
 		if !o.isProven || o.message != nil || o.transfer != nil || !wasActive && active >= maxReceivers {
@@ -108,6 +111,9 @@ func (m *Machine) assignKeys() {
 	for _, p := range m.peers {
 		o := &p.out
 		o.stopped = o.stopped.intersect(o.keys)
+		if len(o.keys) == 0 {
+			o.batchShare = 0
+		}
 		o.isGathering = o.isGathering && o.isProven && o.isAccepted
 		for i := range o.retries {
 			o.retries[i] = o.retries[i].intersect(o.keys)
@@ -153,10 +159,10 @@ func (m *Machine) nextBatch(p *peer) Set {
 		o.retries = o.retries[1:]
 		return batch
 	}
-	if m.options.BatchShare == 0 || p.Version == Version1 {
+	if m.options.BatchBudget == 0 || p.Version == Version1 {
 		return fresh
 	}
-	return fresh.prefix(m.options.BatchShare).union(fresh.intersect(o.awaited))
+	return m.takeBatch(o, fresh)
 }
 
 // startTransfer stops a batch, and sends its idle keys. The busy ones stay stopped, and follow later.
@@ -191,6 +197,7 @@ func (m *Machine) sendTransfer(p *peer, keys Set) {
 		t.Copy, t.Changed = o.copy.number, m.host.Noted()
 	}
 	o.keys, o.copy.keys = o.keys.minus(keys), o.copy.keys.minus(keys)
+	o.lastTransfer = t.Number
 	m.sendEntries(p, t)
 	o.transfer = &transfer{number: t.Number, keys: keys, time: o.message.Time, deadline: m.now + m.limit, obstacle: Rejected}
 }
@@ -202,9 +209,9 @@ func (m *Machine) sendEntries(p *peer, t Ticket) {
 
 // A Packing is the result of the application's pack function.
 type Packing struct {
-	HasFailed  bool
-	HasEntries bool
-	Oversized  Set // the keys that have been marked, up to MaxFailures
+	Size      // of the entries that have been written
+	HasFailed bool
+	Oversized Set // the keys that have been marked, up to MaxFailures
 }
 
 // Packed reports whether a message with entries may get its end mark. Without one, the member knows that
@@ -230,7 +237,8 @@ func (m *Machine) Packed(message *Message, result Packing) bool {
 		}
 		return false
 	}
-	t.isSealed, t.isEmpty = true, !result.HasEntries && message.Copy == 0
+	t.isSealed, t.isEmpty = true, result.Entries == 0 && len(result.Oversized) == 0 && message.Copy == 0
+	p.out.batchShare = m.nextBatchShare(t.keys, result.Size)
 	return true
 }
 

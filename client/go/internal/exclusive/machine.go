@@ -22,6 +22,8 @@ type Host interface {
 	Busy(Set) Set
 	// Awaited returns the positions for which requests wait, up to MaxAwaited.
 	Awaited() Set
+	// Stored returns the size of all entries at this member, if the host knows it.
+	Stored() (size Size, isKnown bool)
 	// Track collects those of these positions whose requests finish from now on.
 	Track(Set)
 	// Used returns and forgets the collected positions. It returns All if there were more than MaxUsed.
@@ -48,9 +50,9 @@ type Options struct {
 	Group           string
 	Self            Name
 	Limit           time.Duration
-	FirstNonce      uint64  // is random
-	BatchShare      float64 // of all positions, that a transfer has besides the awaited keys; 0 sends everything
-	IsStateless     bool    // the member has no entries to move
+	FirstNonce      uint64 // is random
+	BatchBudget     int    // bytes in one batch for each member of the group together; 0 sends all keys at once
+	IsStateless     bool   // the member has no entries to move
 	RefusesVersion1 bool
 }
 

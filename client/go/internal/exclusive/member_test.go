@@ -56,7 +56,7 @@ func (w *world) start(id string) *member {
 func (w *world) startAs(id string, version Version, addr string) *member {
 	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, lasting: none, isAborted: map[*Message]bool{}}
 	m.version, m.skew = version, w.between(0, time.Hour)
-	m.machine = New(m, Options{Group: "group", Self: m.Name, Limit: limit, FirstNonce: w.Uint64(), BatchShare: w.batchShare})
+	m.machine = New(m, Options{Group: "group", Self: m.Name, Limit: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget})
 	m.life = lifecycle.New(lifecycle.Options{Weight: in.weight(), Handover: lifecycle.Exclusive, FirstCopy: w.hasCopies, Limit: limit})
 	m.addr, m.onChange, w.members = cmp.Or(addr, fmt.Sprint(id, ":", m.Instance)), m.observe, append(w.members, m)
 	m.observe()
@@ -314,6 +314,8 @@ func (m *member) serve(key int, duration time.Duration, then func()) {
 }
 
 func pointOf(key int) Set { return Set{{positionOf(key), positionOf(key)}} }
+
+func (m *member) Stored() (Size, bool) { return Size{}, false }
 
 func (m *member) Awaited() (keys Set) {
 	for key, server := range m.awaitedAt {

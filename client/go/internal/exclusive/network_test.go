@@ -66,7 +66,8 @@ func (s *stream) pack() {
 		if last == nil || !s.Has(positionOf(key)) {
 			continue
 		}
-		if s.entries[key], result.HasEntries = last, true; key == m.hugeKey {
+		result.Entries++
+		if s.entries[key] = last; key == m.hugeKey {
 			s.hugeKey, result.Oversized = key, pointOf(key)
 		}
 	}

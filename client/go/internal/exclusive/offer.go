@@ -42,16 +42,18 @@ type outbound struct {
 
 	question question
 
-	owed        Set // the keys that it owns; they are offered even while they go elsewhere, so that it waits for them
-	keys        Set // that it should get, apart from those in transfers
-	stopped     Set // those of them that the next transfer will have, once they are idle
-	isGathering bool
-	idleBy      time.Duration
-	retries     []Set // those of the keys that it has not taken, oldest first
-	failures    int   // of messages with entries, since the last success
-	resumeAt    time.Duration
-	obstacle    Cause // of the last failure
-	stuckSince  time.Duration
+	owed         Set     // the keys that it owns; they are offered even while they go elsewhere, so that it waits for them
+	keys         Set     // that it should get, apart from those in transfers
+	stopped      Set     // those of them that the next transfer will have, once they are idle
+	batchShare   float64 // of all positions, for the next batch; 0 before the first one
+	lastTransfer uint64  // the number of the last one
+	isGathering  bool
+	idleBy       time.Duration
+	retries      []Set // those of the keys that it has not taken, oldest first
+	failures     int   // of messages with entries, since the last success
+	resumeAt     time.Duration
+	obstacle     Cause // of the last failure
+	stuckSince   time.Duration
 
 	message     *Message  // with entries, that is being sent, or nil
 	transfer    *transfer // until its outcome is known, or nil

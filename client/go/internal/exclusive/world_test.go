@@ -119,7 +119,7 @@ type world struct {
 	order                     [keyCount][]int
 	watchers                  []*watcher
 	members                   []*member
-	batchShare                float64
+	batchBudget               int
 	awaitedAt                 [keyCount]*member
 
 	links                       map[[2]*member]time.Duration // are cut in one direction until then
@@ -416,7 +416,7 @@ func (w *world) found() {
 func simulate(s scenario, seed uint64) *world {
 	w := &world{scenario: s, Rand: rand.New(rand.NewPCG(seed, 0)), repairAt: forever, errors: map[string]bool{}}
 	w.tables, w.leases, w.links = [3]table{{}, {}, {}}, [3]map[*member]record{{}, {}, {}}, map[[2]*member]time.Duration{}
-	w.badKey, w.hugeKey, w.busyKey, w.batchShare = noKey, noKey, noKey, []float64{0, 0.2}[seed%2]
+	w.badKey, w.hugeKey, w.busyKey, w.batchBudget = noKey, noKey, noKey, []int{0, 2 * entryCost * minBatchDivisor}[seed%2]
 	w.found()
 	w.busyUntil = w.now + limit/2
 	if s.prepare != nil {

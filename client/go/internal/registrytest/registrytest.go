@@ -41,6 +41,9 @@ func Command(program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// UseBuild makes regfasttest start the registry of the build.
+func UseBuild() { Check(os.Setenv("REGFAST_TEST_REGISTRY", Command("registry").Path)) }
+
 // NewIP returns a loopback address that no other test uses, so that fixed ports are free there.
 func NewIP() string { return fmt.Sprintf("127.%d.%d.%d", 1+rand.N(254), 1+rand.N(254), 1+rand.N(254)) }
 

@@ -7,9 +7,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"maps"
 	"strconv"
-	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -22,45 +20,20 @@ var plaintext = grpc.WithTransportCredentials(insecure.NewCredentials())
 
 type counts struct {
 	id    string
-	mu    sync.Mutex
-	byKey map[string]int
+	byKey *regfast.Map[int]
 }
 
-func newCounts(id string) *counts { return &counts{id: id, byKey: map[string]int{}} }
+func encode(count int) ([]byte, error)  { return []byte(strconv.Itoa(count)), nil }
+func decode(digits []byte) (int, error) { return strconv.Atoi(string(digits)) }
 
-func (c *counts) add(key string) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.byKey[key]++
-	return fmt.Sprint(c.id, " ", c.byKey[key])
-}
+func newCounts(id string) *counts { return &counts{id: id, byKey: regfast.NewMap(encode, decode)} }
 
-func (c *counts) pack(keys regfast.Keys, add func(key string, value []byte) error) error {
-	c.mu.Lock()
-	all := maps.Clone(c.byKey) // add can block, so it runs without the lock
-	c.mu.Unlock()
-	for key, count := range all {
-		if !keys.Includes(key) {
-			continue
-		}
-		if err := add(key, []byte(strconv.Itoa(count))); err != nil {
-			return err
-		}
+func (c *counts) add(ctx context.Context, key string) (*wrapperspb.StringValue, error) {
+	count, err := c.byKey.Update(ctx, key, func(count int, _ bool) (int, error) { return count + 1, nil })
+	if err != nil {
+		return nil, err
 	}
-	return nil
-}
-
-func (c *counts) install(key string, value []byte) (err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.byKey[key], err = strconv.Atoi(string(value))
-	return err
-}
-
-func (c *counts) drop(keys regfast.Keys) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	maps.DeleteFunc(c.byKey, func(key string, _ int) bool { return keys.Includes(key) })
+	return wrapperspb.String(fmt.Sprint(c.id, " ", count)), nil
 }
 
 func callAdd(ctx context.Context, conn *grpc.ClientConn, key string) (string, error) {
@@ -81,7 +54,7 @@ func handleAdd(server any, ctx context.Context, decode func(any) error, intercep
 		return nil, err
 	}
 	info := &grpc.UnaryServerInfo{Server: server, FullMethod: "/Counter/Add"}
-	return intercept(ctx, &request, info, func(context.Context, any) (any, error) {
-		return wrapperspb.String(server.(*counts).add(request.Value)), nil
+	return intercept(ctx, &request, info, func(ctx context.Context, _ any) (any, error) {
+		return server.(*counts).add(ctx, request.Value)
 	})
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 
 // Counter is a sharded gRPC service that counts the calls for each key, and keeps its counts through
-// planned restarts. This file has everything that concerns regfast.
+// planned restarts. This file joins the group, and routes the calls.
 //
 //	counter REGISTRIES serve ID HOST:PORT
 //	counter REGISTRIES add KEY
@@ -38,8 +38,7 @@ func serve(ctx context.Context, registries, id string, listener net.Listener) er
 	member, err := client.Register(regfast.Service{
 		Group: "counter", ID: id, Addr: listener.Addr().String(),
 		Exclusive: &regfast.Exclusive{
-			Pack: counts.pack, Install: counts.install, Drop: counts.drop,
-			Secret: os.Getenv("HANDOVER_SECRET"), Send: regfastgrpc.Sender(plaintext),
+			Map: counts.byKey, Secret: os.Getenv("HANDOVER_SECRET"), Send: regfastgrpc.Sender(plaintext),
 		},
 	})
 	if err != nil {

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: MIT
+
+// Package store keeps the encoded values of a regfast.Map in the order of their keys' positions.
+package store
+
+import (
+	"errors"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/tidwall/btree"
+
+	"regfast/internal/exclusive"
+	"regfast/internal/ring"
+)
+
+const chunkSize = 256 // entries that a scan visits each time that it holds the lock
+
+var errSecondEntry = errors.New("the key has several entries, but a map has one value for each key; let the sender pack one")
+
+// An entry has only one pointer, because the garbage collector follows those of millions.
+type entry struct {
+	position uint64
+	keySize  int
+	data     string // the key, and then the value
+}
+
+func newEntry(key string, value []byte) entry {
+	var data strings.Builder
+	data.Grow(len(key) + len(value))
+	data.WriteString(key)
+	data.Write(value)
+	return entry{keySize: len(key), data: data.String()}
+}
+
+// probe returns an entry with which to search for a key.
+func probe(key string) entry { return entry{keySize: len(key), data: key} }
+
+func (e entry) key() string   { return e.data[:e.keySize] }
+func (e entry) value() string { return e.data[e.keySize:] }
+func (e entry) size() int64   { return int64(len(e.data)) }
+
+func newTree() *btree.BTreeG[entry] {
+	isLess := func(a, b entry) bool { return a.position < b.position || a.position == b.position && a.key() < b.key() }
+	return btree.NewBTreeGOptions(isLess, btree.Options{Degree: 16, NoLocks: true})
+}
+
+// A Store is safe for concurrent use, and shares no memory with its callers. It is ordered by the placement of
+// the latest call, because a member that holds all keys keeps them when the placement changes.
+type Store struct {
+	mu        sync.Mutex
+	placement exclusive.Placement
+	tree      *btree.BTreeG[entry]
+	bytes     int64          // in all keys and values
+	hint      btree.PathHint // speeds up transfers, whose entries are in order
+}
+
+// New returns an empty store.
+func New() *Store { return &Store{tree: newTree()} }
+
+// lock also orders the entries by a placement.
+func (s *Store) lock(placement exclusive.Placement) {
+	s.mu.Lock()
+	if placement == s.placement {
+		return
+	}
+	old := s.tree
+	s.placement, s.tree = placement, newTree()
+	for e := range old.Scan {
+		s.tree.Set(s.placed(e))
+	}
+}
+
+func (s *Store) placed(e entry) entry {
+	e.position = ring.Position(s.placement == exclusive.CRC32, e.key())
+	return e
+}
+
+// Size returns the size of all entries.
+func (s *Store) Size() exclusive.Size {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return exclusive.Size{Entries: int64(s.tree.Len()), Bytes: s.bytes}
+}
+
+// Get returns the value of a key, and whether it has one.
+func (s *Store) Get(placement exclusive.Placement, key string) ([]byte, bool) {
+	s.lock(placement)
+	e, exists := s.tree.Get(s.placed(probe(key)))
+	s.mu.Unlock()
+	return []byte(e.value()), exists
+}
+
+// Put adds or replaces a value.
+func (s *Store) Put(placement exclusive.Placement, key string, value []byte) {
+	e := newEntry(key, value)
+	s.lock(placement)
+	defer s.mu.Unlock()
+	old, _ := s.tree.Set(s.placed(e))
+	s.bytes += e.size() - old.size()
+}
+
+// Delete removes a value, if the key has one.
+func (s *Store) Delete(placement exclusive.Placement, key string) {
+	s.lock(placement)
+	defer s.mu.Unlock()
+	old, _ := s.tree.Delete(s.placed(probe(key)))
+	s.bytes -= old.size()
+}
+
+// Install adds a value that validate accepts, which may modify its argument. It fails if the key has a value.
+func (s *Store) Install(key string, value []byte, validate func([]byte) error) error {
+	e := newEntry(key, value)
+	if err := validate(value); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old, exists := s.tree.SetHint(s.placed(e), &s.hint); exists {
+		s.tree.Set(old)
+		return errSecondEntry
+	}
+	s.bytes += e.size()
+	return nil
+}
+
+// Pack calls add for the values of the keys, without the lock. A value is valid only during that call.
+func (s *Store) Pack(keys exclusive.Keys, add func(key string, value []byte) error) error {
+	var value []byte
+	for chunk := range s.chunks(keys) {
+		for _, e := range chunk {
+			value = append(value[:0], e.value()...)
+			if err := add(e.key(), value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Drop removes the values of the keys.
+func (s *Store) Drop(keys exclusive.Keys) {
+	for chunk := range s.chunks(keys) {
+		s.lock(keys.Placement)
+		for _, e := range slices.Backward(chunk) { // so that the nodes shift fewer entries
+			old, _ := s.tree.DeleteHint(e, &s.hint)
+			s.bytes -= old.size()
+		}
+		s.mu.Unlock()
+	}
+}
+
+// chunks yields the entries of the keys in order, without the lock. Each chunk overwrites the one before.
+func (s *Store) chunks(keys exclusive.Keys) iter.Seq[[]entry] {
+	return func(yield func([]entry) bool) {
+		var chunk []entry
+		for _, r := range keys.Ranges {
+			for next, hasMore := (entry{position: r.First}), true; hasMore; {
+				chunk, hasMore = s.scan(chunk[:0], keys, &next, r.Last)
+				if !yield(chunk) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// scan appends the entries of the keys from next up to a position. If it stops early, it advances next.
+func (s *Store) scan(chunk []entry, keys exclusive.Keys, next *entry, last uint64) (_ []entry, hasMore bool) {
+	s.lock(keys.Placement)
+	defer s.mu.Unlock()
+	visited := 0
+	s.tree.Ascend(*next, func(e entry) bool {
+		if e.position > last {
+			return false
+		}
+		if visited++; visited > chunkSize {
+			*next, hasMore = e, true
+			return false
+		}
+		if keys.Changed == nil || keys.Changed.Has(e.position) {
+			chunk = append(chunk, e)
+		}
+		return true
+	})
+	return chunk, hasMore
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"iter"
+
+	"regfast/internal/exclusive"
+	"regfast/internal/ring"
+)
+
+// Keys is a set of keys, whether or not they have entries.
+type Keys struct {
+	keys   exclusive.Keys
+	isCopy bool
+}
+
+// KeysOf returns a set of the given keys in the placement v2, with which a test can call its Pack and Drop.
+func KeysOf(keys ...string) Keys {
+	positions := map[uint64]bool{}
+	for _, key := range keys {
+		positions[positionOf(exclusive.V2, key)] = true
+	}
+	return Keys{keys: exclusive.Keys{Placement: exclusive.V2, Ranges: exclusive.SetOf(positions)}}
+}
+
+// IsCopy reports whether Pack is called for a first copy or a trial. Requests for the keys then go on.
+func (k Keys) IsCopy() bool { return k.isCopy }
+
+// Includes reports whether a key is in the set.
+func (k Keys) Includes(key string) bool { return k.keys.Has(positionOf(k.keys.Placement, key)) }
+
+// Ranges yields the first and the last position of ascending, disjoint ranges that contain all keys of the set.
+// Pass the placement that your index has passed to [Position].
+//
+// Check each key in the ranges with Includes, because they can contain others. After a first copy the set has
+// only the keys that may have changed, and if the group has another placement, one range has all positions.
+func (k Keys) Ranges(placement string) iter.Seq2[uint64, uint64] {
+	ranges := k.keys.Ranges
+	if len(ranges) > 0 && placementOf(placement) != k.keys.Placement {
+		ranges = exclusive.All
+	}
+	return func(yield func(first, last uint64) bool) {
+		for _, r := range ranges {
+			if !yield(r.First, r.Last) {
+				return
+			}
+		}
+	}
+}
+
+// Position returns the position of a key in the placement "crc32", and for any other name that in "v2". Different
+// keys can have the same one. An index by position lets Pack and Drop visit only the entries in [Keys.Ranges].
+func Position(placement, key string) uint64 { return positionOf(placementOf(placement), key) }
+
+func positionOf(p exclusive.Placement, key string) uint64 {
+	return ring.Position(p == exclusive.CRC32, key)
+}
+
+func placementOf(name string) exclusive.Placement {
+	if name == "crc32" {
+		return exclusive.CRC32
+	}
+	return exclusive.V2
+}

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"regfast/internal/exclusive"
+	"regfast/internal/store"
+)
+
+var (
+	errMapHasNoMember = fmt.Errorf("%w: the map has no member; register one with it as Exclusive.Map", ErrNotReady)
+	errMapIsClosed    = fmt.Errorf("%w: the map's member has left its group; retry at the key's owner", ErrClosed)
+)
+
+// A Map has one value for each key, and moves the values with their keys. Create it with [NewMap], and set it
+// as [Exclusive.Map] of one registration. It is safe for concurrent use. It is neither replicated nor
+// persistent, so a crash loses the member's values.
+//
+// The map stores the values encoded. Each value that it returns is a copy, and only Update changes the stored one.
+//
+// Each access is admitted as by [Registration.Acquire], and has its errors. Its context limits only the wait
+// for a key that is on its way here. While a request, a stream or a task is admitted for a key, accesses to that
+// key are admitted at once, even if it has to move or the context has ended. Another key may belong to another
+// member, so an access to it can fail with [ErrMisdirected].
+//
+// An access fails with [ErrNotReady] before the registration, and with [ErrClosed] once the member has left.
+// A request that is still admitted then can only read.
+type Map[V any] struct {
+	encodedMap
+	encode func(V) ([]byte, error)
+	decode func([]byte) (V, error)
+}
+
+// AnyMap is a [Map] with any type of values.
+type AnyMap interface{ encoded() *encodedMap }
+
+// NewMap returns an empty map. The two functions are called concurrently, and may keep their arguments.
+//
+// The bytes from encode are what other members receive, so decode must accept those of every version and
+// language in the group. If it fails or panics for an arriving value, that key stays with its sender.
+func NewMap[V any](encode func(V) ([]byte, error), decode func([]byte) (V, error)) *Map[V] {
+	m := &Map[V]{encode: encode, decode: decode}
+	m.entries, m.locks = store.New(), map[string]*keyLock{}
+	m.validate = func(value []byte) error {
+		_, err := decode(value)
+		return err
+	}
+	return m
+}
+
+// encoded returns nil for a map that cannot be used.
+func (m *Map[V]) encoded() *encodedMap {
+	if m == nil || m.encode == nil || m.decode == nil {
+		return nil
+	}
+	return &m.encodedMap
+}
+
+// Get returns the value of a key, and whether it has one. It does not wait for an update in progress.
+func (m *Map[V]) Get(ctx context.Context, key string) (value V, exists bool, err error) {
+	admission, err := m.admit(ctx, key)
+	if err != nil {
+		return value, false, err
+	}
+	defer admission.Release()
+	return m.load(admission.state.placement, key)
+}
+
+// Update calls change once with the value of a key, or with the zero value and false, and stores and returns
+// the result. If change or the encoder fails or panics, the stored value stays as it was. Update fails with
+// [ErrInvalid] if the encoded value exceeds 16 MiB.
+//
+// Updates and deletions of one key run one at a time, and delay no other key. One that has waited twice the
+// HandoverTimeout for its turn fails with [context.DeadlineExceeded], so do not call them from change.
+// The key cannot move until change returns.
+func (m *Map[V]) Update(ctx context.Context, key string, change func(value V, exists bool) (V, error)) (V, error) {
+	var stored V
+	err := m.write(ctx, key, func(placement exclusive.Placement) error {
+		value, exists, err := m.load(placement, key)
+		if err != nil {
+			return err
+		}
+		if value, err = change(value, exists); err != nil {
+			return err
+		}
+		if err := m.save(placement, key, value); err != nil {
+			return err
+		}
+		stored = value
+		return nil
+	})
+	return stored, err
+}
+
+// Delete removes the value of a key, if it has one. It waits for its turn as Update does.
+func (m *Map[V]) Delete(ctx context.Context, key string) error {
+	return m.write(ctx, key, func(placement exclusive.Placement) error {
+		m.entries.Delete(placement, key)
+		return nil
+	})
+}
+
+// Len returns the number of values in this member's memory, including those that are arriving or leaving.
+func (m *Map[V]) Len() int { return int(m.entries.Size().Entries) }
+
+func (m *Map[V]) load(placement exclusive.Placement, key string) (V, bool, error) {
+	var zero V
+	encoded, exists := m.entries.Get(placement, key)
+	if !exists {
+		return zero, false, nil
+	}
+	value, err := m.decode(encoded)
+	if err != nil {
+		return zero, false, fmt.Errorf("regfast: cannot decode the value of the key %q: %w", cleanText(key), err)
+	}
+	return value, true, nil
+}
+
+func (m *Map[V]) save(placement exclusive.Placement, key string, value V) error {
+	encoded, err := m.encode(value)
+	switch {
+	case err != nil:
+		return fmt.Errorf("regfast: cannot encode the value of the key %q: %w", cleanText(key), err)
+	case len(encoded) > exclusive.MaxValueSize:
+		return fmt.Errorf("%w: the value of the key %q has %d bytes, and only %d can move; divide it among several keys",
+			ErrInvalid, cleanText(key), len(encoded), exclusive.MaxValueSize)
+	case m.member.Load().hasLeft.Load(): // during the update
+		return errMapIsClosed
+	}
+	m.entries.Put(placement, key, encoded)
+	return nil
+}
+
+// An encodedMap is the part of a map that does not depend on the type of its values.
+type encodedMap struct {
+	entries     *store.Store
+	validate    func(value []byte) error
+	lockTimeout time.Duration
+	isClaimed   atomic.Bool // by a registration
+	member      atomic.Pointer[exclusiveMember]
+
+	mu    sync.Mutex
+	locks map[string]*keyLock // of the keys that are being written
+}
+
+type keyLock struct {
+	turn  chan struct{} // is full while the lock is held
+	users int           // that hold it or wait for it
+}
+
+// attach supplies the functions of a member that has not started yet.
+func (m *encodedMap) attach(e *exclusiveMember) {
+	m.lockTimeout, e.holds = 2*e.limit, map[string]hold{}
+	x := &e.options
+	x.Pack = func(keys Keys, add func(string, []byte) error) error { return m.entries.Pack(keys.keys, add) }
+	x.Drop = func(keys Keys) { m.entries.Drop(keys.keys) }
+	x.Install = func(key string, value []byte) error { return m.entries.Install(key, value, m.validate) }
+	x.Batches = true
+}
+
+// Stored is part of [exclusive.Host].
+func (e *exclusiveMember) Stored() (exclusive.Size, bool) {
+	if e.options.Map == nil {
+		return exclusive.Size{}, e.options.Pack == nil
+	}
+	return e.options.Map.encoded().entries.Size(), true
+}
+
+func (m *encodedMap) admit(ctx context.Context, key string) (a Admission, err error) {
+	e := m.member.Load()
+	if e == nil {
+		return a, errMapHasNoMember
+	}
+	if len(key) <= exclusive.MaxKeySize && e.gate.enter(key, &a) {
+		return a, nil
+	}
+	a, err = e.await(ctx, key, nil, &admitted{isAccess: true})
+	if err != nil && e.hasLeft.Load() {
+		return a, errMapIsClosed
+	}
+	return a, err
+}
+
+// write calls apply while the key is admitted and locked.
+func (m *encodedMap) write(ctx context.Context, key string, apply func(exclusive.Placement) error) error {
+	admission, err := m.admit(ctx, key)
+	if err != nil {
+		return err
+	}
+	defer admission.Release()
+	e, lock := m.member.Load(), m.retainLock(key)
+	defer m.releaseLock(key, lock)
+	// The context does not end this wait, because a canceled request must still be able to save its work.
+	if !lock.acquire(m.lockTimeout) {
+		return fmt.Errorf("regfast: other updates of the key %q have taken %v; keep them short, and do not nest them: %w",
+			cleanText(key), m.lockTimeout, context.DeadlineExceeded)
+	}
+	defer func() { <-lock.turn }()
+	if e.hasLeft.Load() {
+		return errMapIsClosed
+	}
+	return apply(admission.state.placement)
+}
+
+func (m *encodedMap) retainLock(key string) *keyLock {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	lock := m.locks[key]
+	if lock == nil {
+		lock = &keyLock{turn: make(chan struct{}, 1)}
+		m.locks[key] = lock
+	}
+	lock.users++
+	return lock
+}
+
+func (m *encodedMap) releaseLock(key string, lock *keyLock) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if lock.users--; lock.users == 0 {
+		delete(m.locks, key)
+	}
+}
+
+func (l *keyLock) acquire(timeout time.Duration) bool {
+	select {
+	case l.turn <- struct{}{}:
+		return true
+	default: // only a wait needs a timer
+	}
+	select {
+	case l.turn <- struct{}{}:
+		return true
+	case <-time.After(timeout):
+		return false
+	}
+}
