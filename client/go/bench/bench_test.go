@@ -174,15 +174,7 @@ func BenchmarkAcquire(b *testing.B) {
 	ctx, client, ids := b.Context(), Start(b, 1).Client(), names("web-%d", 10)
 	var members []*regfast.Registration
 	for _, id := range ids {
-		listener := Must(net.Listen("tcp", "127.0.0.1:0"))
-		b.Cleanup(func() { listener.Close() })
-		member := Must(client.Register(regfast.Service{Group: "web", ID: id, Addr: listener.Addr().String(), Exclusive: &regfast.Exclusive{
-			Pack:    func(regfast.Keys, func(string, []byte) error) error { return nil },
-			Install: func(string, []byte) error { return nil },
-			Drop:    func(regfast.Keys) {},
-		}}))
-		go http.Serve(listener, regfast.Middleware(member, nil, nil))
-		members = append(members, member)
+		members = append(members, startExclusive(b, client, id, &regfast.Exclusive{}))
 	}
 	watch := Must(client.Watch("web"))
 	AwaitRing(b, watch, ids...)
