@@ -100,11 +100,20 @@ func (m *Machine) sendOffers() {
 			o.silentSince, o.offerAt, o.refusals, o.isProven = m.now, 0, 0, false
 			continue
 		}
-		keys := o.keys.union(o.owed).union(o.transfer.ranges())
-		if o.offer == nil && (!slices.Equal(keys, o.offered) || m.isDue(o.offerAt)) {
+		keys := o.owed.union(o.keys).union(o.transfer.ranges())
+		if o.offer == nil && (o.mustAnnounce(keys) || m.isDue(o.offerAt)) {
 			m.sendOffer(p, keys)
 		}
 	}
+}
+
+// mustAnnounce reports whether keys need an offer at once. While a transfer is being sent, only new ones do,
+// because an offer follows it. Otherwise each batch would cost two offers.
+func (o *outbound) mustAnnounce(keys Set) bool {
+	if o.transfer != nil && o.message != nil {
+		return !o.offered.covers(keys)
+	}
+	return !slices.Equal(keys, o.offered)
 }
 
 func (m *Machine) needsAnswer(p *peer) bool {
