@@ -62,8 +62,8 @@ func startExclusive(b *testing.B, client *regfast.Client, id string, x *regfast.
 // fill gives one member values of 100 bytes, and returns their keys.
 func (g *mapGroup) fill(ctx context.Context, id string) (filled []string) {
 	value := make([]byte, 100)
-	for n := 0; len(filled) < *entryCount; n++ {
-		key := "user-" + strconv.Itoa(n)
+	for n := int64(0); len(filled) < *entryCount; n++ {
+		key := string(strconv.AppendInt([]byte("user-"), n, 10))
 		if Must(g.watch.Match(ctx, key)).ID != id {
 			continue
 		}

@@ -38,7 +38,13 @@ func (t *transfer) ranges() Set {
 }
 
 func (m *Machine) sending() Set {
-	return unite(m.peers, func(p *peer) Set { return p.out.transfer.ranges() })
+	transfers := make([]Set, 0, 2*maxReceivers)
+	for _, p := range m.peers {
+		if t := p.out.transfer; t != nil {
+			transfers = append(transfers, t.keys)
+		}
+	}
+	return m.sendingMemo.get(func() Set { return unite(transfers, func(keys Set) Set { return keys }) }, transfers...)
 }
 
 // give starts the messages with entries that are due.
@@ -124,7 +130,8 @@ func (m *Machine) assignKeys() {
 
 func (m *Machine) distribute() {
 	sending := m.sending()
-	for _, part := range m.view.Ring.split(m.kept.minus(m.owned)) {
+	split := func() []part { return m.view.Ring.split(m.kept.minus(m.owned)) }
+	for _, part := range m.owedMemo.get(split, m.kept) {
 		p := m.peer(part.Name)
 		if p.out.owed = part.keys; m.heir == nil {
 			m.assign(p, part.keys.minus(sending))

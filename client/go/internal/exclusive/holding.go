@@ -40,7 +40,7 @@ type Cleanup struct {
 
 func (m *Machine) setLabels(labels Labels) {
 	m.labels, m.kept = labels, labels.keys()
-	m.held = labels.where(func(l Label) bool { return l.IsHeld })
+	m.held = m.kept.minus(labels.where(func(l Label) bool { return !l.IsHeld }))
 	m.host.Track(labels.where(Label.isUnused))
 }
 
@@ -93,7 +93,9 @@ func (m *Machine) noteUses() {
 // admit tells the host which keys are served. It must precede Busy.
 func (m *Machine) admit() {
 	stopped := unite(m.peers, func(p *peer) Set { return p.out.stopped.union(p.in.stopped) })
-	served := m.held.minus(stopped.union(m.sending()).union(m.clearing()))
+	sending, clearing := m.sending(), m.clearing()
+	subtract := func() Set { return m.held.minus(stopped.union(clearing).union(sending)) }
+	served := m.servedMemo.get(subtract, m.held, stopped, sending, clearing)
 	if m.placement != m.admitted.Placement || !slices.Equal(served, m.admitted.Ranges) {
 		m.admitted = m.keys(served)
 		m.host.Admit(m.admitted)

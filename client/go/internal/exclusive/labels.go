@@ -97,7 +97,11 @@ func (l Labels) appendWithin(result Labels, keys Set) Labels {
 
 // with adds other labels, which replace those of the same keys.
 func (l Labels) with(other Labels) Labels {
-	l = l.without(other.keys())
+	isReplacing := false
+	l.eachOverlap(other, func(Range, Label, Label) { isReplacing = true })
+	if isReplacing {
+		l = l.without(other.keys())
+	}
 	result := make(Labels, 0, len(l)+len(other))
 	for len(l)+len(other) > 0 {
 		if len(l) == 0 || len(other) > 0 && other[0].First < l[0].First {

@@ -94,6 +94,9 @@ type Machine struct {
 
 	usesNotedAt time.Duration
 
+	sendingMemo, servedMemo memo[Set]
+	owedMemo                memo[[]part] // is valid for one ring
+
 	peers     []*peer
 	byName    map[Name]*peer
 	arrivals  []*Arrival    // including the complete copies
@@ -125,7 +128,7 @@ func (m *Machine) Observe(now time.Duration, view View) {
 	if view.Ring == old.Ring {
 		return
 	}
-	m.owned = view.Ring.keysOf(m.options.Self)
+	m.owned, m.owedMemo = view.Ring.keysOf(m.options.Self), memo[[]part]{}
 	if view.Ring == nil {
 		m.emptySince = now
 		return

@@ -21,6 +21,9 @@ const (
 	maxBodySize   = 32 << 20 // of a ticket of version 2
 )
 
+// bufferSize lets a frame fit the 32 KiB that net/http copies at a time. Each message allocates it three times.
+const bufferSize = 31 << 10
+
 const (
 	magic         = 0x32484652 // "RFH2", which version 1 refuses as the size of a ticket
 	endMark       = math.MaxUint32
@@ -65,7 +68,7 @@ func NewWriter(out io.Writer, t *Ticket, secret string) *Writer {
 		frames.add(header)
 		out = frames
 	}
-	size := maxFrameSize
+	size := bufferSize
 	if !t.Kind.HasEntries() {
 		size = min(size, len(body)+64)
 	}

@@ -65,7 +65,7 @@ func (s Set) union(other Set) (result Set) {
 	if len(s) == 0 {
 		return other
 	}
-	if len(other) == 0 || slices.Equal(s, other) {
+	if s.covers(other) {
 		return s
 	}
 	result = make(Set, 0, len(s)+len(other))
@@ -131,7 +131,32 @@ func (s Set) overlaps(other Set) bool {
 	return false
 }
 
-func (s Set) covers(other Set) bool { return len(other.minus(s)) == 0 }
+func (s Set) covers(other Set) bool {
+	for _, r := range other {
+		for len(s) > 0 && s[0].Last < r.Last {
+			s = s[1:]
+		}
+		if len(s) == 0 || s[0].First > r.First {
+			return false
+		}
+	}
+	return true
+}
+
+// A memo has a result that most steps need, and the sets from which it was last computed.
+type memo[T any] struct {
+	inputs []Set
+	result T
+}
+
+// get calls compute only if the inputs have changed.
+func (m *memo[T]) get(compute func() T, inputs ...Set) T {
+	isSame := func(a, b Set) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b)) }
+	if !slices.EqualFunc(inputs, m.inputs, isSame) {
+		m.inputs, m.result = slices.Clone(inputs), compute()
+	}
+	return m.result
+}
 
 // A Bitmap marks the keys that requests may have changed since a first copy. Many keys share a bit.
 type Bitmap [8192]byte

@@ -16,7 +16,7 @@ import (
 	"regfast/internal/ring"
 )
 
-const chunkSize = 256 // entries that a scan visits each time that it holds the lock
+const chunkSize = 64 // entries that a scan visits each time that it holds the lock
 
 var errSecondEntry = errors.New("the key has several entries, but a map has one value for each key; let the sender pack one")
 
