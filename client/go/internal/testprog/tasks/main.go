@@ -18,11 +18,11 @@ import (
 	"time"
 
 	"regfast"
-	. "regfast/internal/registrytest"
+	"regfast/internal/registrytest"
 )
 
 func milliseconds(variable string) time.Duration {
-	return time.Duration(Must(strconv.Atoi(os.Getenv(variable)))) * time.Millisecond
+	return time.Duration(registrytest.Must(strconv.Atoi(os.Getenv(variable)))) * time.Millisecond
 }
 
 // work is one task. The map is nil for a member without state.
@@ -31,7 +31,7 @@ func work(ctx context.Context, key string, stops *regfast.Map[int]) {
 	if stops != nil {
 		var err error
 		count, _, err = stops.Get(ctx, key)
-		Check(err)
+		registrytest.Check(err)
 	}
 	fmt.Println("start", key, time.Now().UnixMicro(), count)
 	<-ctx.Done()
@@ -60,14 +60,15 @@ func main() {
 			func(digits []byte) (int, error) { return strconv.Atoi(string(digits)) })
 		options.Map = stops
 	}
-	listener := Must(net.Listen("tcp", addr))
-	member := Must(Must(regfast.NewClient(registries, nil)).Register(regfast.Service{
+	listener := registrytest.Must(net.Listen("tcp", addr))
+	client := registrytest.Must(regfast.NewClient(registries, nil))
+	member := registrytest.Must(client.Register(regfast.Service{
 		Group: "tasks", ID: id, Addr: addr, TTL: milliseconds("TTL_MS"), DrainDelay: 100 * time.Millisecond, Exclusive: options,
 	}))
 	go http.Serve(listener, regfast.Middleware(member, func(*http.Request) string { return "" }, http.NotFoundHandler()))
 
 	var runs sync.WaitGroup
-	for number := range Must(strconv.Atoi(os.Getenv("TASKS"))) {
+	for number := range registrytest.Must(strconv.Atoi(os.Getenv("TASKS"))) {
 		key := fmt.Sprint("task-", number)
 		runs.Go(func() {
 			if err := member.Run(ctx, key, func(ctx context.Context) { work(ctx, key, stops) }); !errors.Is(err, regfast.ErrClosed) {
@@ -76,6 +77,6 @@ func main() {
 		})
 	}
 	<-stopping.Done()
-	Check(member.Shutdown(ctx))
+	registrytest.Check(member.Shutdown(ctx))
 	runs.Wait()
 }
