@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """What the Java library does with the requests of an HTTP or gRPC server when their keys move."""
 import concurrent.futures
+import contextlib
+import http.client
 import re
 import socket
 
@@ -48,6 +50,14 @@ def begin(cluster, member, key, query, header):
     member.wait_for(f"began {key}\n")
 
 
+def ask(cluster, member, method, key, query, prefix=""):
+    """Returns the connection of a request whose handler has begun. Its Accept header must decide nothing."""
+    connection = cluster.enter(contextlib.closing(http.client.HTTPConnection(*member.endpoint, timeout=TIMEOUT_S)))
+    connection.request(method, f"{prefix}/{key}?{query}", headers={"Accept": "text/event-stream" if method == "POST" else "*/*"})
+    member.wait_for(f"began {key}\n")
+    return connection
+
+
 def test_the_handler_guards_the_path_the_size_of_keys_and_the_header_of_refusals(start):
     a = start("a")
     assert add(a, "k" * 65264) == 1
@@ -60,12 +70,49 @@ def test_the_handler_guards_the_path_the_size_of_keys_and_the_header_of_refusals
 def test_an_event_stream_ends_at_once_and_keys_move_below_a_context_path(cluster, start):
     a = start("a", LIMIT="3600s", CONTEXT_PATH="/app")
     assert [add(a, key, "/app") for key in KEYS] == [1] * len(KEYS)
-    connection = cluster.enter(socket.create_connection(a.endpoint))
-    connection.sendall(b"POST /app/key-0?follow HTTP/1.1\r\nHost: web\r\nContent-Length: 0\r\nAccept: text/event-stream\r\n\r\n")
-    a.wait_for("began key-0\n")
+    assert [post(a.addr, f"/.regfast/handover{suffix}").text for suffix in ("", "/key")] == ["retry", "not found\n"]
+    streams = [ask(cluster, a, "GET", f"{query}-events", query, "/app").getresponse() for query in ("poll", "park")]
     b = start("b", LIMIT="3600s", CONTEXT_PATH="/app")
     a.stop()  # a tenth of the limit would be too long for this
     assert [add(b, key, "/app") for key in KEYS] == [2] * len(KEYS)
+    for stream in streams:
+        with pytest.raises(http.client.IncompleteRead):
+            stream.read()
+
+
+@pytest.mark.full
+def test_a_key_waits_for_other_threads_and_a_canceled_request_gets_an_error(cluster, registry, start):
+    a = start("a")
+    statuses = {"later": 200, "background": 202, "poll": 503, "park": 503}
+    assert [add(a, key) for key in statuses] == [1] * 4
+    connections = {key: ask(cluster, a, "POST", key, key) for key in statuses}
+    stream = ask(cluster, a, "POST", "events", "poll").getresponse()
+    b = start("b")
+    registry.regfast("drain", GROUP, "a")
+    assert {key: connection.getresponse().status for key, connection in connections.items()} == statuses
+    assert [add(b, key) for key in statuses] == [3, 3, 2, 2]
+    with pytest.raises(http.client.IncompleteRead):
+        stream.read()
+
+
+@pytest.mark.full
+def test_the_key_of_a_canceled_grpc_call_waits_for_its_thread(cluster, registry, start):
+    grpc = pytest.importorskip("grpc")
+
+    def call(member, method):
+        channel = cluster.enter(grpc.insecure_channel(member.addr, [("grpc.enable_http_proxy", 0)]))
+        return channel.unary_unary(f"/Counters/{method}").future(b"\n\x03key", timeout=TIMEOUT_S)
+
+    def count(member):
+        return until(lambda: (reply := call(member, "Add")).exception() is None and reply.result()[2:], "it serves")
+    a = start("a", GRPC=1, LIMIT="60s")
+    assert count(a) == b"a 1\n"
+    abandoned = call(a, "Later")
+    a.wait_for("began key")
+    abandoned.cancel()
+    b = start("b", GRPC=1, LIMIT="60s")
+    registry.regfast("drain", GROUP, "a")
+    assert count(b) == b"b 3\n"
 
 
 @pytest.mark.full

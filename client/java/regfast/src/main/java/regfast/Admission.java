@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 package regfast;
 
+import regfast.internal.handover.Admissions;
+
 /**
  * The permission to serve one request for a key. With the {@link Exclusive} handover, the key stays
  * at this member until the admission is closed. From when the key has to move until then, it is
@@ -29,6 +31,22 @@ public interface Admission extends AutoCloseable {
      * thread without hitting a later request.
      */
     void onOverdue(Runnable action);
+
+    /**
+     * Turns the request into a stream, once its response shows that it is one. It has an effect
+     * only with the exclusive handover.
+     */
+    default void markStream() {}
+
+    /**
+     * Returns a further admission for the same key, for work that outlives the request. Close it
+     * when that work has ended. Unlike a new request, this succeeds while the key waits to move.
+     *
+     * @throws IllegalStateException if the member is exclusive, and this admission is closed
+     */
+    default Admission retain() {
+        return Admissions.NONE;
+    }
 
     /** Ends the admission. Further calls do nothing. */
     @Override

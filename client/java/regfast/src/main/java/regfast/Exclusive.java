@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.io.OutputStream;
 import java.util.List;
 import java.util.Objects;
+import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import regfast.internal.exclusive.HttpSender;
 
@@ -221,6 +222,20 @@ public final class Exclusive {
                 .sender(sender);
     }
 
+    /**
+     * Returns a configuration with a framework's defaults for {@link Builder#tls} and {@link
+     * Builder#contextPath}. What the application has set stays, including a sender.
+     *
+     * @param tls is called for each connection; null for plaintext
+     * @param contextPath encoded, or empty
+     */
+    public Exclusive withHttpDefaults(Supplier<SSLContext> tls, String contextPath) {
+        if (!(sender instanceof HttpSender http)) {
+            return this;
+        }
+        return toBuilder().sender(http.withDefaults(tls, contextPath)).build();
+    }
+
     /** Returns the transport, which is HTTP unless another one was set. */
     public Sender sender() {
         return sender;
@@ -233,7 +248,7 @@ public final class Exclusive {
         private String secondSecret = "";
         private boolean firstCopy;
         private boolean refuseVersion1;
-        private SSLContext tls;
+        private Supplier<SSLContext> tls;
         private String contextPath = "";
         private Sender sender;
 
@@ -281,7 +296,8 @@ public final class Exclusive {
          * or the host of the receiver's address.
          */
         public Builder tls(SSLContext tls) {
-            this.tls = Objects.requireNonNull(tls, "tls");
+            Objects.requireNonNull(tls, "tls");
+            this.tls = () -> tls;
             return this;
         }
 

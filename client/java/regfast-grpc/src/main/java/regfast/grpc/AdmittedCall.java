@@ -7,10 +7,14 @@ import io.grpc.Metadata;
 import io.grpc.ServerCall;
 import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Function;
 import regfast.Admission;
 import regfast.RegfastException;
+import regfast.Registration;
 
 /**
  * A call that keeps its key until it has ended. Another thread may end it when the key moves, so
@@ -24,11 +28,14 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
     private final Context.CancellableContext context;
     private final boolean isStream;
     private final boolean isExclusive;
+    private final Duration limit;
     private final ReentrantLock events = new ReentrantLock();
 
     // These are guarded by the lock of the events.
     private ServerCall.Listener<Q> handler;
     private boolean hasHandlerEnded;
+
+    private volatile boolean hasHandlerReturned;
 
     // These are guarded by the monitor.
     private Admission admission;
@@ -42,11 +49,12 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
             ServerCall<Q, R> call,
             Context.CancellableContext context,
             boolean isStream,
-            boolean isExclusive) {
+            Registration member) {
         super(call);
         this.context = context;
         this.isStream = isStream;
-        this.isExclusive = isExclusive;
+        this.isExclusive = member.isExclusive();
+        this.limit = member.service().handoverTimeout();
     }
 
     /**
@@ -70,6 +78,7 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
             @Override
             public void onHalfClose() {
                 deliver(next::onHalfClose);
+                hasHandlerReturned = true;
             }
 
             @Override
@@ -154,10 +163,27 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
                 lastEvent.run();
             }
         } finally {
-            release();
+            releaseAfterWork();
             events.unlock();
             context.cancel(null);
         }
+    }
+
+    /**
+     * A unary handler that has returned without a reply works on another thread, even if its client
+     * has gone. The wait has a limit, because a handler need not close a canceled call.
+     */
+    private synchronized void releaseAfterWork() {
+        if (!isExclusive || isStream || isClosed || !hasHandlerReturned || admission == null) {
+            release();
+            return;
+        }
+        CompletableFuture.delayedExecutor(limit.toNanos(), TimeUnit.NANOSECONDS, Runnable::run)
+                .execute(admission::close);
+    }
+
+    synchronized Admission admission() {
+        return admission;
     }
 
     private synchronized void setInHandler(boolean isInHandler) {

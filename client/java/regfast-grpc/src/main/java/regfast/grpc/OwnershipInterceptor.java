@@ -8,6 +8,7 @@ import io.grpc.MethodDescriptor;
 import io.grpc.ServerCall;
 import io.grpc.ServerCallHandler;
 import io.grpc.ServerInterceptor;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Semaphore;
@@ -25,10 +26,12 @@ import regfast.Registration;
  * the stream ends with UNAVAILABLE, and its handler sees a cancellation.
  *
  * <p>With the {@link regfast.Exclusive} handover, the key stays at this member until the call is
- * closed or canceled, and its listener has returned. Work on other threads must end by then. If the
- * key has to move, the context of a unary call is canceled after a tenth of the handover timeout.
- * Clients do not repeat an admitted call that fails, whatever its status. A key above 65264 bytes
- * is refused with INVALID_ARGUMENT. Add the {@link HandoverService} to the server too.
+ * closed or canceled, and its listener has returned. A canceled unary call keeps it until its
+ * handler closes the call, for at most the handover timeout. For other work on other threads,
+ * retain the {@link #admission}. If the key has to move, the context of a unary call is canceled
+ * after a tenth of the handover timeout. Clients do not repeat an admitted call that fails,
+ * whatever its status. A key above 65264 bytes is refused with INVALID_ARGUMENT. Add the {@link
+ * HandoverService} to the server too.
  */
 public final class OwnershipInterceptor implements ServerInterceptor {
     /**
@@ -40,6 +43,8 @@ public final class OwnershipInterceptor implements ServerInterceptor {
         /** Returns the key, or null if any member may serve the request, such as a health check. */
         byte[] keyOf(Metadata headers, Object request);
     }
+
+    private static final Context.Key<AdmittedCall<?, ?>> CALL = Context.key("regfast-call");
 
     private final Registration member;
     private final KeyFunction keyFunction;
@@ -86,6 +91,14 @@ public final class OwnershipInterceptor implements ServerInterceptor {
         return new OwnershipInterceptor(member, keyFunction, accept, maxWaiting);
     }
 
+    /**
+     * Returns the admission of the call in the current context, if it has a key. Do not close it,
+     * but {@linkplain Admission#retain retain} it for work that may outlive the call.
+     */
+    public static Optional<Admission> admission() {
+        return Optional.ofNullable(CALL.get()).map(AdmittedCall::admission);
+    }
+
     @Override
     public <Q, R> ServerCall.Listener<Q> interceptCall(
             ServerCall<Q, R> call, Metadata headers, ServerCallHandler<Q, R> next) {
@@ -95,10 +108,9 @@ public final class OwnershipInterceptor implements ServerInterceptor {
         }
         boolean isStream = method.getType() != MethodDescriptor.MethodType.UNARY;
         Context.CancellableContext context = Context.current().withCancellation();
-        AdmittedCall<Q, R> admitted =
-                new AdmittedCall<>(call, context, isStream, member.isExclusive());
+        AdmittedCall<Q, R> admitted = new AdmittedCall<>(call, context, isStream, member);
         return admitted.listen(
-                Contexts.interceptCall(context, admitted, headers, next),
+                Contexts.interceptCall(context.withValue(CALL, admitted), admitted, headers, next),
                 request -> admit(keyFunction.keyOf(headers, request), isStream));
     }
 

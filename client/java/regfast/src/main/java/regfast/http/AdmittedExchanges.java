@@ -14,36 +14,31 @@ import java.net.URI;
 import javax.net.ssl.SSLSession;
 
 /**
- * Keeps the response to an admitted request from looking like a refusal. The JDK's server has no
- * hook for a response's headers. Handlers recognize TLS by the class of the exchange, so each of
- * its two classes needs a wrapper.
+ * Shows the response of a handler to its {@link AdmittedRequest}. The JDK's server has no hook for
+ * a response's headers. Handlers recognize TLS by the class of the exchange, so each of its two
+ * classes needs a wrapper.
  */
 final class AdmittedExchanges {
     private AdmittedExchanges() {}
 
-    static HttpExchange wrap(HttpExchange exchange) {
-        return exchange instanceof HttpsExchange secure ? new Secure(secure) : new Plain(exchange);
-    }
-
-    private static void sendHeaders(HttpExchange exchange, int status, long length)
-            throws IOException {
-        // In JDK 17, putAll does not normalize the names.
-        exchange.getResponseHeaders()
-                .keySet()
-                .removeIf(OwnershipGuard.MISDIRECTED_HEADER::equalsIgnoreCase);
-        exchange.sendResponseHeaders(status, length);
+    static HttpExchange wrap(HttpExchange exchange, AdmittedRequest request) {
+        return exchange instanceof HttpsExchange secure
+                ? new Secure(secure, request)
+                : new Plain(exchange, request);
     }
 
     private static final class Plain extends HttpExchange {
         private final HttpExchange exchange;
+        private final AdmittedRequest request;
 
-        Plain(HttpExchange exchange) {
+        Plain(HttpExchange exchange, AdmittedRequest request) {
             this.exchange = exchange;
+            this.request = request;
         }
 
         @Override
         public void sendResponseHeaders(int status, long length) throws IOException {
-            sendHeaders(exchange, status, length);
+            request.sendHeaders(status, length);
         }
 
         @Override
@@ -73,7 +68,7 @@ final class AdmittedExchanges {
 
         @Override
         public void close() {
-            exchange.close();
+            request.close();
         }
 
         @Override
@@ -83,7 +78,7 @@ final class AdmittedExchanges {
 
         @Override
         public OutputStream getResponseBody() {
-            return exchange.getResponseBody();
+            return request.responseBody();
         }
 
         @Override
@@ -108,7 +103,7 @@ final class AdmittedExchanges {
 
         @Override
         public Object getAttribute(String name) {
-            return exchange.getAttribute(name);
+            return request.attribute(name);
         }
 
         @Override
@@ -129,14 +124,16 @@ final class AdmittedExchanges {
 
     private static final class Secure extends HttpsExchange {
         private final HttpsExchange exchange;
+        private final AdmittedRequest request;
 
-        Secure(HttpsExchange exchange) {
+        Secure(HttpsExchange exchange, AdmittedRequest request) {
             this.exchange = exchange;
+            this.request = request;
         }
 
         @Override
         public void sendResponseHeaders(int status, long length) throws IOException {
-            sendHeaders(exchange, status, length);
+            request.sendHeaders(status, length);
         }
 
         @Override
@@ -171,7 +168,7 @@ final class AdmittedExchanges {
 
         @Override
         public void close() {
-            exchange.close();
+            request.close();
         }
 
         @Override
@@ -181,7 +178,7 @@ final class AdmittedExchanges {
 
         @Override
         public OutputStream getResponseBody() {
-            return exchange.getResponseBody();
+            return request.responseBody();
         }
 
         @Override
@@ -206,7 +203,7 @@ final class AdmittedExchanges {
 
         @Override
         public Object getAttribute(String name) {
-            return exchange.getAttribute(name);
+            return request.attribute(name);
         }
 
         @Override

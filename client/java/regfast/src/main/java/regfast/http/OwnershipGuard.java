@@ -33,6 +33,7 @@ public final class OwnershipGuard {
     /** Tells a refusal from a 421 of the application, whose handler may have had effects. */
     public static final String MISDIRECTED_HEADER = "Regfast-Misdirected";
 
+    private static final String EVENT_STREAM = "text/event-stream";
     private static final String TEXT = "text/plain; charset=utf-8";
 
     /**
@@ -107,8 +108,8 @@ public final class OwnershipGuard {
 
     /**
      * Admits a request as {@link Registration#acquire(byte[], Accept...)} does, and adds the cost 1
-     * to the member's load. With the exclusive handover, a request is a stream if it accepts {@code
-     * text/event-stream}, or asks for an upgrade to a protocol other than HTTP/2 and TLS.
+     * to the member's load. With the exclusive handover, a request is a stream if it asks for an
+     * upgrade to a protocol other than HTTP/2 and TLS. See also {@link #isEventStream}.
      *
      * @param header returns the value of a request's header, or null
      * @throws RegfastException for {@link #refusal}
@@ -133,18 +134,38 @@ public final class OwnershipGuard {
 
     /** Is like {@link #admit}, but never blocks. Canceling the future closes a late admission. */
     public CompletableFuture<Admission> admitAsync(byte[] key, UnaryOperator<String> header) {
-        boolean isStream = member.isExclusive() && isStream(header);
+        boolean isStream = member.isExclusive() && isUpgrade(header);
         CompletableFuture<Admission> admission = member.acquireAsync(key, isStream, accept);
         var unused = admission.thenRun(() -> member.served(key, 1));
         return admission;
     }
 
-    static boolean isStream(UnaryOperator<String> header) {
-        String accepted = header.apply("Accept");
+    static boolean isUpgrade(UnaryOperator<String> header) {
         // Common clients offer HTTP/2 or TLS with every ordinary request.
         String upgrade = header.apply("Upgrade");
-        return (upgrade != null && !upgrade.startsWith("h2c") && !upgrade.startsWith("TLS/"))
-                || (accepted != null && accepted.contains("text/event-stream"));
+        return upgrade != null && !upgrade.startsWith("h2c") && !upgrade.startsWith("TLS/");
+    }
+
+    /**
+     * Returns whether a response makes its request a {@linkplain Admission#markStream stream}.
+     *
+     * @param contentType of the response, or null
+     */
+    public static boolean isEventStream(String method, String contentType) {
+        return method.equals("GET")
+                && contentType != null
+                && contentType.regionMatches(true, 0, EVENT_STREAM, 0, EVENT_STREAM.length());
+    }
+
+    /**
+     * Returns the response to an admitted request that was ended because its key has to move. It
+     * has the status 503, and is no refusal, because the request may have had effects.
+     */
+    public static Reply cancellation() {
+        return new Reply(
+                503,
+                Map.of("Content-Type", TEXT),
+                "regfast: the request was canceled, because its key is moving to another member\n");
     }
 
     /**

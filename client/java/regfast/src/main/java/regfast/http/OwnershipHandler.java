@@ -5,14 +5,17 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpHandler;
+import java.io.Closeable;
 import java.io.IOException;
 import java.io.InputStream;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
 import regfast.Admission;
 import regfast.RegfastException;
 import regfast.internal.Interrupter;
+import regfast.internal.exclusive.HttpSender;
 
 /**
  * Passes a request of the JDK's HTTP server to a handler only if this member should serve its key,
@@ -25,10 +28,11 @@ import regfast.internal.Interrupter;
  * server.createContext("/", new OwnershipHandler(guard, e -> e.getRequestURI().getPath(), carts));
  * }</pre>
  *
- * <p>The key stays at this member until the handler returns, so the handler must not leave the
- * request to another thread. If the exclusive handover has to move the key meanwhile, the handler's
- * thread is interrupted, which also ends its reads and writes: at once for a stream, and otherwise
- * after four tenths of the handover timeout.
+ * <p>The key stays at this member until the handler has returned and the response has ended. For
+ * later work, {@linkplain Admission#retain retain} the exchange's attribute {@code
+ * regfast.Admission}. If the exclusive handover has to move the key meanwhile, the handler's thread
+ * is interrupted: at once for a GET that is answered with an event stream, and otherwise after four
+ * tenths of the handover timeout. The client then gets the status 503, or an aborted response.
  */
 @SuppressWarnings("exports") // the module jdk.httpserver is optional
 public final class OwnershipHandler implements HttpHandler {
@@ -56,6 +60,10 @@ public final class OwnershipHandler implements HttpHandler {
             receive(exchange);
             return;
         }
+        if (hasOwnContext(exchange)) {
+            replyAndClose(exchange, new OwnershipGuard.Reply(404, Map.of(), "not found\n"));
+            return;
+        }
         String key = keyOf.apply(exchange);
         if (key == null) {
             next.handle(exchange);
@@ -72,17 +80,7 @@ public final class OwnershipHandler implements HttpHandler {
             }
             return;
         }
-        Interrupter interrupter = new Interrupter();
-        try (admission) {
-            interrupter.enter();
-            if (OwnershipGuard.isStream(header)) {
-                admission.onKeyMoved(interrupter::cancel);
-            }
-            admission.onOverdue(interrupter::cancel);
-            next.handle(AdmittedExchanges.wrap(exchange));
-        } finally {
-            interrupter.exit();
-        }
+        new AdmittedRequest(exchange, admission).serve(next);
     }
 
     /** Transfers go on in threads of the client, so that they never keep an offer waiting. */
@@ -90,21 +88,21 @@ public final class OwnershipHandler implements HttpHandler {
         CompletableFuture<OwnershipGuard.Reply> result =
                 guard.receiveAsync(exchange.getRequestBody());
         if (result.isDone()) {
-            endMessage(exchange, result.join());
+            replyAndClose(exchange, result.join());
             return;
         }
         var unused =
                 result.thenAccept(
                         reply -> {
                             try {
-                                endMessage(exchange, reply);
+                                replyAndClose(exchange, reply);
                             } catch (IOException ignored) {
                                 // The sender repeats a message without a reply.
                             }
                         });
     }
 
-    private static void endMessage(HttpExchange exchange, OwnershipGuard.Reply reply)
+    static void replyAndClose(HttpExchange exchange, OwnershipGuard.Reply reply)
             throws IOException {
         if (reply.status() != 200) {
             exchange.getResponseHeaders().set("Connection", "close");
@@ -118,15 +116,18 @@ public final class OwnershipHandler implements HttpHandler {
         }
     }
 
-    /** Closing a body reads its rest. With an interrupt, that closes the connection instead. */
-    private static void closeWithoutWaiting(InputStream body) {
+    /**
+     * Closing a body reads or writes its rest. With an interrupt, that closes the connection
+     * instead.
+     */
+    static void closeWithoutWaiting(Closeable body) {
         Interrupter interrupter = new Interrupter();
         try {
             interrupter.enter();
             interrupter.cancel();
             body.close();
         } catch (IOException unfinished) {
-            // Nothing more is wanted from this sender.
+            // Nothing more is wanted from this connection.
         } finally {
             interrupter.exit();
         }
@@ -139,9 +140,14 @@ public final class OwnershipHandler implements HttpHandler {
                 && exchange.getRequestURI().getRawPath().endsWith(path);
     }
 
+    /** Such a context has no login, so it must never reach the application's handler. */
+    private static boolean hasOwnContext(HttpExchange exchange) {
+        return exchange.getHttpContext().getPath().equals(HttpSender.PATH);
+    }
+
     private static String pathWithinContext(HttpExchange exchange) {
         String path = exchange.getRequestURI().getPath();
-        String context = exchange.getHttpContext().getPath();
+        String context = hasOwnContext(exchange) ? "" : exchange.getHttpContext().getPath();
         return path.substring(context.length() - (context.endsWith("/") ? 1 : 0));
     }
 

@@ -17,10 +17,17 @@ import regfast.Service;
 class OwnershipGuardTest {
     @Test
     void anOfferOfHttp2OrTlsIsNoStream() {
-        assertFalse(OwnershipGuard.isStream(Map.of("Upgrade", "h2c")::get));
-        assertFalse(OwnershipGuard.isStream(Map.of("Upgrade", "TLS/1.2")::get));
-        assertTrue(OwnershipGuard.isStream(Map.of("Upgrade", "websocket")::get));
-        assertTrue(OwnershipGuard.isStream(Map.of("Accept", "text/event-stream")::get));
+        assertFalse(OwnershipGuard.isUpgrade(Map.of("Upgrade", "h2c")::get));
+        assertFalse(OwnershipGuard.isUpgrade(Map.of("Upgrade", "TLS/1.2")::get));
+        assertTrue(OwnershipGuard.isUpgrade(Map.of("Upgrade", "websocket")::get));
+    }
+
+    @Test
+    void onlyTheResponseToAGetMakesAnEventStream() {
+        assertFalse(OwnershipGuard.isUpgrade(Map.of("Accept", "text/event-stream")::get));
+        assertTrue(OwnershipGuard.isEventStream("GET", "Text/Event-Stream;charset=utf-8"));
+        assertFalse(OwnershipGuard.isEventStream("POST", "text/event-stream"));
+        assertFalse(OwnershipGuard.isEventStream("GET", null));
     }
 
     @Test

@@ -32,7 +32,8 @@ import regfast.internal.HostPort;
 
 /**
  * Answers Counters/Add. Counters/Fail adds too, but ends with UNAVAILABLE. Counters/Follow adds
- * once and keeps its stream open; it prints "canceled KEY" at the end.
+ * once and keeps its stream open; it prints "canceled KEY" at the end. Counters/Later prints "began
+ * KEY", and adds on another thread once the key has to move.
  */
 final class GrpcCounterServer implements Counters.Server {
     /** A StringValue of less than 128 bytes. */
@@ -104,6 +105,10 @@ final class GrpcCounterServer implements Counters.Server {
                                 method("Follow", MethodType.SERVER_STREAMING),
                                 ServerCalls.asyncServerStreamingCall(
                                         (key, replies) -> follow(store, key, replies)))
+                        .addMethod(
+                                method("Later", MethodType.UNARY),
+                                ServerCalls.asyncUnaryCall(
+                                        (key, reply) -> addLater(store, key, reply)))
                         .build();
         OwnershipInterceptor interceptor =
                 new OwnershipInterceptor(member, (headers, key) -> ((String) key).getBytes(UTF_8));
@@ -113,6 +118,17 @@ final class GrpcCounterServer implements Counters.Server {
                         .intercept(interceptor.withMaxWaiting(threads / 2))
                         .build()
                         .start();
+    }
+
+    private static void addLater(CounterStore store, String key, StreamObserver<String> reply) {
+        OwnershipInterceptor.admission()
+                .orElseThrow()
+                .onKeyMoved(
+                        () -> {
+                            reply.onNext(store.add(key));
+                            reply.onCompleted();
+                        });
+        System.out.println("began " + key);
     }
 
     private static void follow(CounterStore store, String key, StreamObserver<String> replies) {

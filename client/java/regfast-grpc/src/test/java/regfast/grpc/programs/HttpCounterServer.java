@@ -8,6 +8,7 @@ import com.sun.net.httpserver.HttpServer;
 import com.sun.net.httpserver.HttpsConfigurator;
 import com.sun.net.httpserver.HttpsServer;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.net.InetSocketAddress;
 import java.security.GeneralSecurityException;
 import java.util.List;
@@ -16,6 +17,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Semaphore;
 import javax.net.ssl.SSLContext;
 import regfast.Accept;
+import regfast.Admission;
 import regfast.Exclusive;
 import regfast.RegfastException;
 import regfast.Registration;
@@ -25,8 +27,10 @@ import regfast.internal.HostPort;
 
 /**
  * Answers POST /KEY. With the query "stuck" the request never ends, and with "follow" it sends
- * events for as long as it can. With "relay" it answers as if it relayed a refusal. It prints
- * "began KEY" for any query.
+ * events for as long as it can. With "relay" it answers as if it relayed a refusal. With "poll" it
+ * waits for an interrupt, with "park" it leaves the request unanswered, and with "later" and
+ * "background" another thread counts once the key has to move. A path that ends in "events" starts
+ * an event stream first. It prints "began KEY" for any query.
  */
 final class HttpCounterServer implements Counters.Server {
     private final String contextPath = Counters.text("CONTEXT_PATH");
@@ -61,9 +65,11 @@ final class HttpCounterServer implements Counters.Server {
                         ? new Accept[] {Accept.valueOf(Counters.text("ACCEPT"))}
                         : new Accept[0];
         OwnershipGuard guard = new OwnershipGuard(member, threads / 2, accept);
-        server.createContext(
-                contextPath + "/",
-                new OwnershipHandler(guard, this::keyOf, exchange -> serve(exchange, store)));
+        var handler = new OwnershipHandler(guard, this::keyOf, exchange -> serve(exchange, store));
+        server.createContext(contextPath + "/", handler);
+        if (!contextPath.isEmpty()) {
+            server.createContext("/.regfast/handover", handler);
+        }
         server.createContext("/acquire/", exchange -> acquire(exchange, member));
         server.createContext("/ready", exchange -> reportReadiness(exchange, member));
         server.start();
@@ -92,6 +98,11 @@ final class HttpCounterServer implements Counters.Server {
 
     private void serve(HttpExchange exchange, CounterStore store) throws IOException {
         String query = exchange.getRequestURI().getQuery();
+        if (keyOf(exchange).endsWith("events")) {
+            exchange.getResponseHeaders().set("Content-Type", "text/event-stream");
+            exchange.sendResponseHeaders(200, 0);
+            exchange.getResponseBody().flush();
+        }
         if (query != null) {
             System.out.println("began " + keyOf(exchange));
         }
@@ -109,11 +120,44 @@ final class HttpCounterServer implements Counters.Server {
                 exchange.getResponseBody().write("data: 1\n\n".getBytes(UTF_8));
             }
         }
+        Admission admission = (Admission) exchange.getAttribute("regfast.Admission");
+        switch (String.valueOf(query)) {
+            case "park" -> {}
+            case "poll" -> poll(exchange);
+            case "later" -> admission.onKeyMoved(() -> count(exchange, store));
+            case "background" -> {
+                Admission retained = admission.retain();
+                retained.onKeyMoved(
+                        () -> {
+                            store.add(keyOf(exchange));
+                            retained.close();
+                        });
+                exchange.sendResponseHeaders(202, -1);
+            }
+            default -> count(exchange, store);
+        }
+    }
+
+    /** Tries to end like a successful request after an interrupt. */
+    private static void poll(HttpExchange exchange) throws IOException {
+        try {
+            new Semaphore(0).acquire();
+        } catch (InterruptedException e) {
+            if (exchange.getResponseCode() < 0) {
+                exchange.sendResponseHeaders(200, -1);
+            }
+        }
+        exchange.close();
+    }
+
+    private void count(HttpExchange exchange, CounterStore store) {
         try (exchange) {
             exchange.getRequestBody().readAllBytes();
             byte[] reply = store.add(keyOf(exchange)).getBytes(UTF_8);
             exchange.sendResponseHeaders(200, reply.length);
             exchange.getResponseBody().write(reply);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
         }
     }
 

@@ -108,6 +108,29 @@ final class Gate {
         return (BitSet) noted.clone();
     }
 
+    private synchronized Request addCopy(Request request) {
+        if (!requests.contains(request)) {
+            throw new IllegalStateException(
+                    "the admission is closed; retain it before the request ends");
+        }
+        Request copy = new Request(request.position, request.isStream);
+        copy.stoppedAt = request.stoppedAt;
+        requests.add(copy);
+        if (stopped.contains(request)) {
+            stopped.add(copy);
+        }
+        return copy;
+    }
+
+    private void wakeIfStopped(Request request) {
+        synchronized (this) {
+            if (!stopped.contains(request)) {
+                return;
+            }
+        }
+        wake.run();
+    }
+
     /** Returns whether the key had stopped. */
     private synchronized boolean remove(Request request) {
         if (used.size() <= Holding.MAX_USED && tracked.contains(request.position)) {
@@ -122,13 +145,26 @@ final class Gate {
 
     private final class Request extends AbstractAdmission {
         final long position;
-        final boolean isStream;
+        volatile boolean isStream;
         long stoppedAt;
 
         Request(long position, boolean isStream) {
             super(callbacks);
             this.position = position;
             this.isStream = isStream;
+        }
+
+        @Override
+        public void markStream() {
+            isStream = true;
+            wakeIfStopped(this);
+        }
+
+        @Override
+        public Admission retain() {
+            Request copy = addCopy(this);
+            wakeIfStopped(copy);
+            return copy;
         }
 
         @Override

@@ -15,6 +15,7 @@ import java.net.UnknownHostException;
 import java.nio.channels.SocketChannel;
 import java.util.List;
 import java.util.Locale;
+import java.util.function.Supplier;
 import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLParameters;
@@ -35,13 +36,19 @@ public final class HttpSender implements Exclusive.Sender {
     /** Lets an offer go out in one write, which an early refusal cannot fail. */
     private static final int BUFFER_SIZE = 64 << 10;
 
-    private final SSLContext tls;
+    private final Supplier<SSLContext> tls;
     private final String contextPath;
 
     /** Takes null for plaintext. */
-    public HttpSender(SSLContext tls, String contextPath) {
+    public HttpSender(Supplier<SSLContext> tls, String contextPath) {
         this.tls = tls;
         this.contextPath = contextPath;
+    }
+
+    /** Returns a sender that takes these values for the settings that this one lacks. */
+    public HttpSender withDefaults(Supplier<SSLContext> defaultTls, String defaultPath) {
+        return new HttpSender(
+                tls == null ? defaultTls : tls, contextPath.isEmpty() ? defaultPath : contextPath);
     }
 
     @Override
@@ -72,7 +79,9 @@ public final class HttpSender implements Exclusive.Sender {
     private Socket secure(Socket plain, String group, HostPort peer) throws IOException {
         SSLSocket socket =
                 (SSLSocket)
-                        tls.getSocketFactory().createSocket(plain, peer.host(), peer.port(), true);
+                        tls.get()
+                                .getSocketFactory()
+                                .createSocket(plain, peer.host(), peer.port(), true);
         SSLParameters parameters = socket.getSSLParameters();
         parameters.setEndpointIdentificationAlgorithm("HTTPS");
         try {
