@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -123,9 +124,20 @@ func (c *credentials) tlsConfig(host string) *tls.Config {
 	if c.serverName == "" && c.caFile != systemCAs { // no public CA issues the default name
 		config.ServerName = defaultServerName
 		config.InsecureSkipVerify = true // crypto/tls can verify only one name, so verifyChain does it
-		config.VerifyConnection = func(state tls.ConnectionState) error {
-			return verifyChain(state.PeerCertificates, config.RootCAs, host)
+	}
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		chain := slices.Clone(state.PeerCertificates)
+		chain[0] = withoutTopLevelWildcards(chain[0])
+		var err error
+		if config.InsecureSkipVerify {
+			err = verifyChain(chain, config.RootCAs, host)
+		} else {
+			err = chain[0].VerifyHostname(config.ServerName)
 		}
+		if err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
+		}
+		return nil
 	}
 	return config
 }
@@ -139,8 +151,15 @@ func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, host string) e
 	for _, certificate := range chain[1:] {
 		options.Intermediates.AddCert(certificate)
 	}
-	if _, err := chain[0].Verify(options); err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
-	}
-	return nil
+	_, err := chain[0].Verify(options)
+	return err
+}
+
+// withoutTopLevelWildcards returns a copy without the wildcards for a whole top-level domain, which the C library refuses.
+func withoutTopLevelWildcards(certificate *x509.Certificate) *x509.Certificate {
+	narrowed := *certificate
+	narrowed.DNSNames = slices.DeleteFunc(slices.Clone(certificate.DNSNames), func(name string) bool {
+		return strings.HasPrefix(name, "*") && strings.Count(name, ".") < 2
+	})
+	return &narrowed
 }

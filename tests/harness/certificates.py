@@ -13,7 +13,8 @@ from .secure import SERVER_NAME
 class Certificate:
     """Has the paths `cert` and `key`, and their texts in `files`. Without an `issuer` it is self-signed.
 
-    It has been valid for `age_hours` of its `days`. Every certificate may issue others.
+    It has been valid for `age_hours` of its `days`. Every certificate may issue others. `name` is its common name,
+    and `host` is its subject alternative name, or None.
     """
 
     def __init__(self, cluster, name, issuer=None, host=SERVER_NAME, days=30, age_hours=0):
@@ -26,7 +27,7 @@ class Certificate:
             alternative_name = f"DNS:{host}"
         run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}",
             "-days", days, *(("-CA", issuer.cert, "-CAkey", issuer.key) if issuer else ()),
-            "-addext", f"subjectAltName={alternative_name}", "-addext", "keyUsage=keyCertSign,digitalSignature",
+            *(("-addext", f"subjectAltName={alternative_name}") if host else ()), "-addext", "keyUsage=keyCertSign,digitalSignature",
             "-keyout", self.key, "-out", self.cert, env=shifted_clock(f"{-age_hours:+}h") if age_hours else None)
         self.pem = self.cert.read_text()
         self.files = {"cert": self.pem, "key": self.key.read_text()}

@@ -115,3 +115,15 @@ def test_a_certificate_for_the_given_host_is_accepted_unless_a_name_is_set(start
     assert not is_accepted(Certificate(cluster, "expired", ca, "127.0.0.1", days=1, age_hours=48))
     assert not is_accepted(Certificate(cluster, "forged", Certificate(cluster, "ca"), "127.0.0.1"))
     assert not is_accepted(Certificate(cluster, "self-signed", None, "127.0.0.1"))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("host, expected, is_accepted", [
+    (None, None, False), ("*.regfast", None, False), ("*.regfast", SERVER_NAME, False),
+    ("r*.example.test", "r1.example.test", False), ("*.example.test", "r1.example.test", True)])
+def test_only_an_alternative_name_or_a_wildcard_within_a_domain_counts(start, cluster, host, expected, is_accepted):
+    ca = Certificate(cluster, "ca")
+    registry = cluster.registry(*OPTIONS, *Certificate(cluster, SERVER_NAME, ca, host).options)
+    driver = start(registry, group="registry-group", env={"REGFAST_CA": ca.cert, "REGFAST_SERVER_NAME": expected})
+    answer = driver.ask("remote", 1, KEY)
+    assert registry.id in answer if is_accepted else answer == "error tls"

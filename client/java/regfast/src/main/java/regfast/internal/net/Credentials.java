@@ -150,13 +150,17 @@ public final class Credentials {
         SSLParameters parameters = tls.getSSLParameters();
         parameters.setProtocols(PROTOCOLS);
         parameters.setEndpointIdentificationAlgorithm("HTTPS");
-        if (serverName.isEmpty() && !caFile.equals(SYSTEM_CAS)) {
+        boolean acceptsDefault = serverName.isEmpty() && !caFile.equals(SYSTEM_CAS);
+        if (acceptsDefault) {
             // JSSE then accepts a certificate for this name, or for the peer's host.
             parameters.setServerNames(List.of(new SNIHostName(DEFAULT_SERVER_NAME)));
         }
         tls.setSSLParameters(parameters);
         try {
             tls.startHandshake();
+            ServerNames.require(
+                    tls.getSession(),
+                    acceptsDefault ? List.of(DEFAULT_SERVER_NAME, peer) : List.of(peer));
             return tls;
         } catch (SSLException e) {
             String reason = "TLS handshake: " + e.getMessage();
