@@ -80,10 +80,24 @@ static void a_prefix_has_its_share_and_at_least_one_position(void **state)
     rf_heap_sweep(&heap);
 }
 
+static void a_merger_unites_any_number_of_sets(void **state)
+{
+    (void)state;
+    for (unsigned mask = 0; mask < 1 << PIECES; mask++) {
+        struct rf_set_merger merger = {0};
+        for (unsigned piece = 0; piece < PIECES; piece++) {
+            rf_set_merge(&merger, set_of(mask & 1u << piece));
+        }
+        assert_set(rf_set_merged(&merger), mask);
+    }
+    rf_heap_sweep(&heap);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(operations_agree_with_masks),
+        cmocka_unit_test(a_merger_unites_any_number_of_sets),
         cmocka_unit_test(a_prefix_has_its_share_and_at_least_one_position),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -93,40 +93,40 @@ bool rf_machine_has_peer(const struct rf_machine *machine,
 
 const struct rf_set *rf_machine_sending(const struct rf_machine *machine)
 {
-    const struct rf_set *keys = NULL;
+    struct rf_set_merger keys = {0};
     RF_PEERS_EACH(peer, machine) {
-        keys = rf_set_union(keys, peer->out.transfer.keys);
+        rf_set_merge(&keys, peer->out.transfer.keys);
     }
-    return keys;
+    return rf_set_merged(&keys);
 }
 
 const struct rf_set *rf_machine_expected(const struct rf_machine *machine)
 {
-    const struct rf_set *keys = NULL;
+    struct rf_set_merger keys = {0};
     RF_PEERS_EACH(peer, machine) {
-        keys = rf_set_union(keys, peer->in.expected);
+        rf_set_merge(&keys, peer->in.expected);
     }
-    return keys;
+    return rf_set_merged(&keys);
 }
 
 const struct rf_set *rf_machine_arriving(const struct rf_machine *machine)
 {
-    const struct rf_set *keys = NULL;
+    struct rf_set_merger keys = {0};
     RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
         if (arrival->kind == RF_MESSAGE_TRANSFER) {
-            keys = rf_set_union(keys, arrival->keys);
+            rf_set_merge(&keys, arrival->keys);
         }
     }
-    return keys;
+    return rf_set_merged(&keys);
 }
 
 const struct rf_set *rf_machine_clearing(const struct rf_machine *machine)
 {
-    const struct rf_set *keys = NULL;
+    struct rf_set_merger keys = {0};
     RF_LIST_EACH(cleanup, &machine->cleanups, struct rf_cleanup, link) {
-        keys = rf_set_union(keys, cleanup->keys.ranges);
+        rf_set_merge(&keys, cleanup->keys.ranges);
     }
-    return keys;
+    return rf_set_merged(&keys);
 }
 
 const struct rf_set *rf_machine_busy_keys(struct rf_machine *machine, const struct rf_set *keys)

@@ -100,12 +100,14 @@ void rf_machine_note_uses(struct rf_machine *machine)
 
 void rf_machine_admit(struct rf_machine *machine)
 {
-    const struct rf_set *stopped =
-        rf_set_union(rf_machine_sending(machine), rf_machine_clearing(machine));
+    struct rf_set_merger stopped = {0};
     RF_PEERS_EACH(peer, machine) {
-        stopped = rf_set_union(stopped, rf_set_union(peer->out.stopped, peer->in.stopped));
+        rf_set_merge(&stopped, peer->out.stopped);
+        rf_set_merge(&stopped, peer->in.stopped);
     }
-    const struct rf_set *served = rf_set_minus(machine->held, stopped);
+    rf_set_merge(&stopped, rf_machine_sending(machine));
+    rf_set_merge(&stopped, rf_machine_clearing(machine));
+    const struct rf_set *served = rf_set_minus(machine->held, rf_set_merged(&stopped));
     if (machine->placement != machine->admitted.placement ||
         !rf_set_equal(served, machine->admitted.ranges)) {
         machine->admitted = rf_machine_keys(machine, served);
@@ -191,26 +193,36 @@ void rf_machine_report_conflict(struct rf_machine *machine, const struct rf_set 
     }
 }
 
+static bool may_start(struct rf_machine *machine, const struct rf_cleanup *cleanup)
+{
+    RF_LIST_EACH(earlier, &machine->cleanups, struct rf_cleanup, link) {
+        if (earlier == cleanup) {
+            break;
+        }
+        if (rf_set_overlaps(earlier->keys.ranges, cleanup->keys.ranges)) {
+            return false;
+        }
+    }
+    return rf_machine_busy_keys(machine, cleanup->keys.ranges) == NULL;
+}
+
 void rf_machine_start_cleanups(struct rf_machine *machine)
 {
     rf_machine_admit(machine);
-    const struct rf_set *earlier = NULL;
     struct rf_cleanup *next = RF_LIST_FIRST(&machine->cleanups, struct rf_cleanup, link);
     while (next != NULL) {
         struct rf_cleanup *cleanup = next;
         next = RF_LIST_NEXT(cleanup, struct rf_cleanup, link);
-        const struct rf_set *keys = cleanup->keys.ranges;
-        if (!cleanup->is_started && !rf_set_overlaps(keys, earlier) &&
-            rf_machine_busy_keys(machine, keys) == NULL) {
-            if (cleanup->only_waits) {
-                rf_machine_cleared(machine, cleanup);
-                continue;
-            }
-            cleanup->is_started = true;
-            cleanup->started_ns = machine->now_ns;
-            machine->host->clear(machine->context, cleanup);
+        if (cleanup->is_started || !may_start(machine, cleanup)) {
+            continue;
         }
-        earlier = rf_set_union(earlier, keys);
+        if (cleanup->only_waits) {
+            rf_machine_cleared(machine, cleanup);
+            continue;
+        }
+        cleanup->is_started = true;
+        cleanup->started_ns = machine->now_ns;
+        machine->host->clear(machine->context, cleanup);
     }
 }
 
@@ -225,6 +237,8 @@ void rf_machine_cleared(struct rf_machine *machine, struct rf_cleanup *cleanup)
         machine->has_joined = machine->is_ready = true;
     }
     rf_list_remove(&machine->cleanups, &cleanup->link);
+    if (rf_set_overlaps(cleanup->keys.ranges, machine->held)) {
+        rf_machine_admit(machine);
+    }
     free(cleanup);
-    rf_machine_admit(machine);
 }

@@ -84,6 +84,28 @@ const struct rf_set *rf_set_union(const struct rf_set *a, const struct rf_set *b
     return rf_set_finish(&result, a->header.heap);
 }
 
+void rf_set_merge(struct rf_set_merger *merger, const struct rf_set *set)
+{
+    if (set == NULL) {
+        return;
+    }
+    size_t level = 0;
+    for (; merger->levels[level] != NULL; level++) {
+        set = rf_set_union(set, merger->levels[level]);
+        merger->levels[level] = NULL;
+    }
+    merger->levels[level] = set;
+}
+
+const struct rf_set *rf_set_merged(const struct rf_set_merger *merger)
+{
+    const struct rf_set *result = NULL;
+    for (size_t level = 0; level < RF_MERGER_LEVELS; level++) {
+        result = rf_set_union(result, merger->levels[level]);
+    }
+    return result;
+}
+
 /* Returns the first index from `at` whose range ends at or after a position, or the count. */
 static size_t skip_to(const struct rf_set *set, size_t at, uint64_t position)
 {

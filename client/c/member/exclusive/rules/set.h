@@ -10,7 +10,7 @@
 #include "client/c/member/exclusive/rules/heap.h"
 #include "core/placement/placement.h"
 
-enum { RF_BITMAP_SIZE = 8192 };
+enum { RF_BITMAP_SIZE = 8192, RF_MERGER_LEVELS = 32 };
 
 /* Both ends are included. */
 struct rf_range {
@@ -48,6 +48,14 @@ const struct rf_set *rf_set_of(struct rf_heap *heap, uint64_t *positions, size_t
 const struct rf_set *rf_set_union(const struct rf_set *a, const struct rf_set *b);
 const struct rf_set *rf_set_intersect(const struct rf_set *a, const struct rf_set *b);
 const struct rf_set *rf_set_minus(const struct rf_set *a, const struct rf_set *b);
+
+/* Unites many sets in pairs, so that each range is copied only a few times. It starts zeroed. */
+struct rf_set_merger {
+    const struct rf_set *levels[RF_MERGER_LEVELS]; /* each is NULL, or the union of 2^index sets */
+};
+
+void rf_set_merge(struct rf_set_merger *merger, const struct rf_set *set);
+const struct rf_set *rf_set_merged(const struct rf_set_merger *merger);
 
 /* The lowest positions, up to a share of all that is below 1. It has at least one, if `set` has. */
 const struct rf_set *rf_set_prefix(const struct rf_set *set, double share);
