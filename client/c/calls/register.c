@@ -157,16 +157,31 @@ static int check_exclusive(const struct regfast_registration *registration, cons
     return code == 0 && (registration->exclusive == NULL || ret == NULL) ? -EINVAL : code;
 }
 
+static bool is_key(const void *key, size_t key_size)
+{
+    return key_size <= REGFAST_KEY_SIZE_MAX && (key != NULL || key_size == 0);
+}
+
 int regfast_acquire(struct regfast_registration *registration, const void *key, size_t key_size,
                     uint32_t timeout_ms, struct regfast_permit **ret_permit)
 {
-    if (key_size > REGFAST_KEY_SIZE_MAX || (key == NULL && key_size > 0)) {
+    if (!is_key(key, key_size)) {
         return -EINVAL;
     }
     const int code = check_exclusive(registration, ret_permit);
     return code < 0 ? code
                     : rf_exclusive_acquire(registration->exclusive, key, key_size, timeout_ms,
                                            ret_permit);
+}
+
+int regfast_exclusive_serves(struct regfast_registration *registration, const void *key,
+                             size_t key_size)
+{
+    if (!is_key(key, key_size)) {
+        return -EINVAL;
+    }
+    const int code = check_exclusive(registration, registration);
+    return code < 0 ? code : rf_exclusive_serves(registration->exclusive, key, key_size);
 }
 
 int regfast_receiver_new(struct regfast_registration *registration,

@@ -57,7 +57,7 @@ struct regfast_exclusive_options {
      * `pack`. NULL: every entry fails */
     int (*install)(void *context, const void *key, size_t key_size, const void *value,
                    size_t value_size);
-    /* Deletes the entries of `keys`; required */
+    /* Deletes the entries of `keys`. It is required with `install`. NULL: none */
     void (*drop)(void *context, const struct regfast_keys *keys);
     /* Learns that `keys` start empty, before they are served. The reason is "new_group", "crash",
      * "timeout", "conflict", "not_exclusive" or "placement". NULL: none */
@@ -65,8 +65,8 @@ struct regfast_exclusive_options {
     /* Sends one message: see regfast_message_write. Several may run at once, also for one address,
      * and none may wait for another; required */
     void (*send)(void *context, struct regfast_message *message);
-    /* Called when keys have stopped or arrived. An event loop then checks its waiting requests and
-     * its permits. NULL: none */
+    /* Called when keys have stopped or arrived, or the member has left. An event loop then checks
+     * its waiting requests and its permits. NULL: none */
     void (*on_change)(void *context);
     /* Receives a warning, without a newline, about lost state or keys that are stuck. NULL: none */
     void (*log)(void *context, const char *line);
@@ -89,6 +89,14 @@ struct regfast_exclusive_options {
     /* 1: regfast_drain_and_leave goes on for as long as keys are being taken. It gives up when none
      * has been taken for three times the limit, and its transfers have ended */
     uint64_t no_leave_deadline;
+    /* 1: the keys move in many small transfers, first those for which requests wait, so that their
+     * pause does not grow with the number of entries. `pack` and `drop` are called for each batch,
+     * so set it only if they need no full scan: see regfast_keys_range */
+    uint64_t batches;
+    /* Stores the number of all entries and the bytes in their keys and values, or estimates, from
+     * which the first batch is sized. It must neither block nor call the library. NULL: the first
+     * batch is tiny, so that even a small state needs five transfers */
+    void (*measure)(void *context, uint64_t *ret_entries, uint64_t *ret_bytes);
 };
 
 /*
@@ -97,6 +105,38 @@ struct regfast_exclusive_options {
  */
 REGFAST_API int regfast_keys_include(const struct regfast_keys *keys, const void *key,
                                      size_t key_size);
+
+/*
+ * The position of a key in the placement "crc32", and for any other name that in "v2". Different
+ * keys can have the same one. An index by position lets `pack` and `drop` visit only their entries.
+ * Threads: any.
+ */
+REGFAST_API uint64_t regfast_position(const char *placement, const void *key, size_t key_size);
+
+/* The placement of the set, "v2" or "crc32", in static memory. */
+REGFAST_API const char *regfast_keys_placement(const struct regfast_keys *keys);
+
+/*
+ * Gets the first and the last position of one of the ascending, disjoint ranges that contain all
+ * keys of the set. `index` counts from 0. Pass the placement that your index has passed to
+ * regfast_position: if the set has another, one range has all positions. Check each key in a range
+ * with regfast_keys_include, because after a first copy the set has only some of them.
+ * Returns 1, or 0 if there is no such range.
+ */
+REGFAST_API int regfast_keys_range(const struct regfast_keys *keys, const char *placement,
+                                   size_t index, uint64_t *ret_first, uint64_t *ret_last);
+
+/*
+ * Creates a set of the given keys in the placement "v2", with which a test can call its callbacks.
+ * If memory runs out, it waits for memory.
+ * Ownership: Pass *ret_keys to regfast_keys_free.
+ * Errors: -EINVAL an argument is NULL.
+ */
+REGFAST_API int regfast_keys_new(const struct regfast_key *keys, size_t keys_count,
+                                 struct regfast_keys **ret_keys);
+
+/* Frees a set from regfast_keys_new. NULL is allowed. */
+REGFAST_API void regfast_keys_free(struct regfast_keys *keys);
 
 /* The share of the ring that the set is taken from: 0..1. */
 REGFAST_API double regfast_keys_share(const struct regfast_keys *keys);
@@ -125,6 +165,17 @@ REGFAST_API void regfast_keys_fail(const struct regfast_keys *keys);
 REGFAST_API int regfast_acquire(struct regfast_registration *registration, const void *key,
                                 size_t key_size, uint32_t timeout_ms,
                                 struct regfast_permit **ret_permit);
+
+/*
+ * Tests whether regfast_acquire would admit a key at once, without asking for the key to be sent
+ * first. A background task that waits for its key checks this after each `on_change`.
+ * Returns 1 if it would, otherwise 0.
+ * Threads: any, until regfast_registration_free.
+ * Errors: -ESHUTDOWN the member has left, so even an admitted write is lost; -EINVAL an argument is
+ * invalid, or the member is not exclusive.
+ */
+REGFAST_API int regfast_exclusive_serves(struct regfast_registration *registration, const void *key,
+                                         size_t key_size);
 
 /*
  * Tests whether the key is to move. It is then unavailable until the release, so a stream or a long

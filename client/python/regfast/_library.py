@@ -11,6 +11,8 @@ from ctypes import c_void_p
 from typing import Any
 
 SONAME = "libregfast.so.0"
+KEY_SIZE_MAX = 65264
+VALUE_SIZE_MAX = 16 * 1024 * 1024
 ERROR_SIZE = 256
 NAME_SIZE = 256
 OWNERS_MAX = 1024
@@ -223,6 +225,7 @@ Drop = ctypes.CFUNCTYPE(None, c_void_p, c_void_p)
 Reset = ctypes.CFUNCTYPE(None, c_void_p, c_void_p, c_char_p)
 Send = ctypes.CFUNCTYPE(None, c_void_p, POINTER(CMessage))
 OnChange = ctypes.CFUNCTYPE(None, c_void_p)
+Measure = ctypes.CFUNCTYPE(None, c_void_p, POINTER(c_uint64), POINTER(c_uint64))
 OnAbort = ctypes.CFUNCTYPE(None, c_void_p)
 Log = ctypes.CFUNCTYPE(None, c_void_p, c_char_p)
 Write = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, c_size_t)
@@ -246,6 +249,8 @@ class ExclusiveOptions(Structure):
         ("log_info", Log),
         ("refuse_version_1", c_uint64),
         ("no_leave_deadline", c_uint64),
+        ("batches", c_uint64),
+        ("measure", Measure),
     ]
 
 
@@ -411,10 +416,16 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_transfer_includes": (c_int, [POINTER(CTransfer), c_char_p, c_size_t]),
     "regfast_served": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32]),
     "regfast_keys_include": (c_int, [c_void_p, c_char_p, c_size_t]),
+    "regfast_position": (c_uint64, [c_char_p, c_char_p, c_size_t]),
+    "regfast_keys_placement": (c_char_p, [c_void_p]),
+    "regfast_keys_range": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(c_uint64), POINTER(c_uint64)]),
+    "regfast_keys_new": (c_int, [POINTER(CKey), c_size_t, POINTER(c_void_p)]),
+    "regfast_keys_free": (None, [c_void_p]),
     "regfast_keys_share": (ctypes.c_double, [c_void_p]),
     "regfast_keys_is_copy": (c_int, [c_void_p]),
     "regfast_keys_fail": (None, [c_void_p]),
     "regfast_acquire": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32, POINTER(c_void_p)]),
+    "regfast_exclusive_serves": (c_int, [c_void_p, c_char_p, c_size_t]),
     "regfast_permit_is_stopped": (c_int, [c_void_p]),
     "regfast_release": (None, [c_void_p]),
     "regfast_exclusive_ready": (c_int, [c_void_p, *ERRBUF]),
@@ -463,7 +474,8 @@ declare(local, "regfast_local_")
 declare(local, "regfast_moves_")
 declare(local, "regfast_transfer_")
 declare(local, "regfast_served")
-declare(local, "regfast_keys_")
+declare(local, "regfast_keys_", "regfast_position")
+declare(local, "regfast_acquire", "regfast_release", "regfast_permit_", "regfast_exclusive_serves")
 declare(local, "regfast_submit_", "regfast_process", "regfast_next_completion")
 declare(local, "regfast_fd", "regfast_timeout_ms", "regfast_last_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.

@@ -384,11 +384,19 @@ static uint64_t read_clock(void *context)
     return (member->world->now_ns + member->skew_ns) / 1000;
 }
 
+static bool stored(void *context, struct rf_entries_size *ret_size)
+{
+    (void)context;
+    (void)ret_size;
+    return false;
+}
+
 static const struct rf_machine_host host = {
     .admit = admit,
     .delay = delay,
     .busy = busy,
     .awaited = awaited,
+    .stored = stored,
     .track = track,
     .used = used,
     .note = note,
@@ -425,7 +433,7 @@ struct member *member_start_as(struct world *world, int id, enum rf_handover_ver
         .self = member->self.name,
         .limit_ns = LIMIT_NS,
         .first_nonce = rf_random_next(&world->random),
-        .batch_share = world->batch_share,
+        .batch_budget = world->batch_budget,
     };
     rf_machine_init(&member->machine, &options, &host, member);
     const struct rf_lifecycle_options life = {

@@ -70,7 +70,7 @@ static void pack(struct world *world, struct event event)
             continue;
         }
         stream->entries[key] = member->entries[key];
-        result.has_entries = true;
+        result.size.count++;
         if (key == world->huge_key) {
             stream->huge_key = key;
             result.oversized = rf_set_of(&member->machine.heap, &position, 1);

@@ -488,7 +488,7 @@ void world_simulate(struct world *world, uint64_t seed)
     world->now_ns = 100 * RF_S; /* a monotonic clock does not start with the process */
     world->repair_ns = FOREVER_NS;
     world->bad_key = world->huge_key = world->busy_key = NO_KEY;
-    world->batch_share = seed % 2 == 0 ? 0 : 0.2;
+    world->batch_budget = seed % 2 == 0 ? 0 : 2048; /* two entries in a batch */
     found(world);
     world->busy_until_ns = world->now_ns + LIMIT_NS / 2;
     if (world->scenario.prepare != NULL) {

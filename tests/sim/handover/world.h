@@ -203,7 +203,7 @@ struct world {
     struct watcher clients[KEYS_COUNT];
     struct member *members[MEMBERS_MAX];
     int members_count;
-    double batch_share;
+    size_t batch_budget;
 
     uint64_t transfer_ns, question_delay_ns;
     int bad_key, huge_key, busy_key;

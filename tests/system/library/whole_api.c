@@ -311,6 +311,18 @@ static void deliver(void *context, struct regfast_message *message)
     strcpy(message->reply, reply);
 }
 
+static void check_key_set(void)
+{
+    struct regfast_keys *set;
+    uint64_t first;
+    uint64_t last;
+    CHECK(regfast_keys_new(&(struct regfast_key){"k", 1}, 1, &set) == 0);
+    CHECK(regfast_keys_range(set, regfast_keys_placement(set), 0, &first, &last) == 1);
+    CHECK(first == regfast_position("v2", "k", 1) && last == first);
+    CHECK(regfast_keys_range(set, "v2", 1, &first, &last) == 0);
+    regfast_keys_free(set);
+}
+
 static void check_exclusive(const char *registry)
 {
     static _Atomic(struct regfast_registration *) members[2];
@@ -342,6 +354,7 @@ static void check_exclusive(const char *registry)
     CHECK(regfast_exclusive_ready(members[0], ERRBUF) == REGFAST_ENOTREADY);
     CHECK(regfast_acquire(members[0], "k", 1, 0, &permit) == REGFAST_EMISDIRECTED);
     CHECK(regfast_acquire(members[1], "k", 1, TIMEOUT_MS, &permit) == 0);
+    CHECK(regfast_exclusive_serves(members[1], "k", 1) == 1);
     regfast_release(permit);
     struct regfast_exclusive_status *status = NEW(regfast_exclusive_status, 1);
     status->size = sizeof(*status);
@@ -368,6 +381,7 @@ int main(int argc, char **argv)
     CHECK(regfast_handover(a, 0, ERRBUF) == 0 && transfers_count >= 2);
     CHECK(regfast_leave(a, TIMEOUT_MS, ERRBUF) == 0);
     regfast_registration_free(a);
+    check_key_set();
     check_exclusive(argv[1]);
     close_watch();
     check_fork_without_thread(argv[1], b);

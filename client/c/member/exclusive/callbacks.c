@@ -161,7 +161,7 @@ static bool clean(const struct regfast_exclusive_options *options, const struct 
         notify = options->conflict;
         must_drop = options->pack == NULL; /* a cache is never the only copy */
     }
-    if (must_drop) {
+    if (must_drop && options->drop != NULL) {
         options->drop(options->context, &keys);
     }
     if (!has_failed && cleanup->reason != RF_RESET_NONE && notify != NULL) {

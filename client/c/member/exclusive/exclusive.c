@@ -121,6 +121,7 @@ static uint64_t step(struct rf_exclusive *exclusive)
     const uint64_t wake_ns = rf_machine_step(machine, rf_clock_ns());
     const struct rf_lifecycle_transfers transfers = rf_machine_transfers(machine, needs_copies);
     report_problem(exclusive, transfers.problem);
+    rf_exclusive_log_moves(exclusive, rf_clock_ns());
     step_lifecycle(exclusive, &transfers);
     (void)follow_lifecycle(exclusive);
     /* Requests wait for a group to be founded, because no other member could serve them. */
@@ -196,11 +197,13 @@ static int check_options(const struct regfast_register_options *options,
                          const struct regfast_exclusive_options *exclusive, struct rf_error *err)
 {
     struct rf_placement_spec spec = {0};
-    if ((exclusive->pack != NULL && exclusive->install == NULL) || exclusive->drop == NULL ||
-        exclusive->send == NULL) {
-        return rf_error_set(
-            err, -EINVAL,
-            "exclusive: `drop` and `send` are required, and so is `install` with `pack`");
+    if (exclusive->send == NULL) {
+        return rf_error_set(err, -EINVAL, "exclusive: `send` is required");
+    }
+    if ((exclusive->pack != NULL && exclusive->install == NULL) ||
+        (exclusive->install != NULL && exclusive->drop == NULL)) {
+        return rf_error_set(err, -EINVAL,
+                            "exclusive: `pack` needs `install`, and `install` needs `drop`");
     }
     if (options->lease == NULL) {
         return rf_error_set(err, -EINVAL, "exclusive: it needs a lease; set the option `lease`");
@@ -218,6 +221,7 @@ static int check_options(const struct regfast_register_options *options,
     if (check_flag("first_copy", exclusive->first_copy, err) < 0 ||
         check_flag("refuse_version_1", exclusive->refuse_version_1, err) < 0 ||
         check_flag("no_leave_deadline", exclusive->no_leave_deadline, err) < 0 ||
+        check_flag("batches", exclusive->batches, err) < 0 ||
         check_secret("secret", exclusive->secret, err) < 0) {
         return -EINVAL;
     }
@@ -243,6 +247,7 @@ static void init_machine(struct rf_exclusive *exclusive, const char *id)
 {
     struct rf_machine_options options = {
         .limit_ns = rf_runner_lock(exclusive->runner)->options.limit_ns,
+        .batch_budget = exclusive->options.batches != 0 ? RF_BATCH_BUDGET : 0,
         .is_stateless = exclusive->options.pack == NULL,
         .refuses_version_1 = exclusive->options.refuse_version_1 != 0,
     };
@@ -330,6 +335,11 @@ int rf_exclusive_acquire(struct rf_exclusive *exclusive, const void *key, size_t
     return rf_gate_acquire(&exclusive->gate, key, key_size, timeout_ms, ret_permit);
 }
 
+int rf_exclusive_serves(struct rf_exclusive *exclusive, const void *key, size_t key_size)
+{
+    return rf_gate_serves(&exclusive->gate, key, key_size);
+}
+
 void rf_exclusive_get_status(struct rf_exclusive *exclusive,
                              struct regfast_exclusive_status *ret_status)
 {
@@ -390,6 +400,7 @@ bool rf_exclusive_stop(struct rf_exclusive *exclusive)
     join_threads(exclusive, CLEANUP_THREAD);
 
     (void)pthread_mutex_lock(&exclusive->mutex);
+    rf_exclusive_log_moves(exclusive, UINT64_MAX);
     exclusive->ends_news = true;
     (void)pthread_cond_signal(&exclusive->has_news);
     (void)pthread_mutex_unlock(&exclusive->mutex);

@@ -35,6 +35,7 @@ struct regfast_watch *rf_exclusive_watch(const struct rf_exclusive *exclusive);
 /* These implement the public functions of similar names, whose arguments are valid. */
 int rf_exclusive_acquire(struct rf_exclusive *exclusive, const void *key, size_t key_size,
                          uint32_t timeout_ms, struct regfast_permit **ret_permit);
+int rf_exclusive_serves(struct rf_exclusive *exclusive, const void *key, size_t key_size);
 int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
                               struct regfast_receiver **ret_receiver);
 int rf_exclusive_ready(struct rf_exclusive *exclusive, struct rf_error *err);

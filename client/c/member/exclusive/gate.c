@@ -2,7 +2,6 @@
 #include "client/c/member/exclusive/gate.h"
 
 #include <errno.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -77,6 +76,15 @@ int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint
     }
     *ret_permit = permit;
     return 0;
+}
+
+int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size)
+{
+    (void)pthread_mutex_lock(&gate->mutex);
+    const uint64_t position = rf_placement_hash(gate->admitted.placement, key, key_size);
+    const bool is_served = rf_keys_have(&gate->admitted, position);
+    (void)pthread_mutex_unlock(&gate->mutex);
+    return atomic_load(&gate->has_left) ? -ESHUTDOWN : is_served;
 }
 
 int regfast_permit_is_stopped(const struct regfast_permit *permit)

@@ -9,6 +9,7 @@
 
 #include <pthread.h>
 #include <semaphore.h>
+#include <stdatomic.h>
 
 #include "client/c/member/exclusive/rules/state.h"
 #include "client/c/regfast.h"
@@ -21,6 +22,7 @@ struct rf_gate {
     const struct rf_set *delayed;
     const struct rf_set *tracked;
     bool is_open;
+    atomic_bool has_left;
     struct rf_list permits;
     size_t permits_count;
     uint8_t noted[RF_BITMAP_SIZE];
@@ -46,6 +48,9 @@ bool rf_gate_open(struct rf_gate *gate);
 /* Implements regfast_acquire, whose arguments are valid. Threads: any. */
 int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint32_t timeout_ms,
                     struct regfast_permit **ret_permit);
+
+/* Implements regfast_exclusive_serves likewise. */
+int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size);
 
 /* These are parts of struct rf_machine_host. Threads: one at a time. */
 void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys);

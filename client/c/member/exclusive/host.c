@@ -2,6 +2,8 @@
  *
  * host.c - what the machine acts through: see struct rf_machine_host.
  */
+#include <stdlib.h>
+
 #include "client/c/member/exclusive/private.h"
 #include "core/base/text.h"
 
@@ -30,6 +32,17 @@ static const struct rf_set *busy(void *context, struct rf_heap *heap)
 static const struct rf_set *awaited(void *context, struct rf_heap *heap)
 {
     return rf_gate_awaited(gate_of(context), heap);
+}
+
+static bool stored(void *context, struct rf_entries_size *ret_size)
+{
+    const struct regfast_exclusive_options *options = &((struct rf_exclusive *)context)->options;
+    *ret_size = (struct rf_entries_size){0};
+    if (options->measure == NULL) {
+        return options->pack == NULL;
+    }
+    options->measure(options->context, &ret_size->count, &ret_size->bytes);
+    return true;
 }
 
 static void track(void *context, const struct rf_set *keys)
@@ -68,6 +81,50 @@ static const char *name_of(enum rf_keys_event event)
     }
 }
 
+/* The transfers to one member within a second, or those from it, share a line of the log. */
+struct move {
+    struct rf_list_link link;
+    enum rf_keys_event event;
+    struct rf_listed peer;
+    double share;
+    uint64_t due_ns;
+};
+
+static void log_move(struct rf_exclusive *exclusive, enum rf_log_level level,
+                     const struct move *move)
+{
+    rf_log(&exclusive->log, level,
+           "%s member=%s addr=%s handover_version=%d share=%.4f message=\"%s\"",
+           name_of(move->event), RF_QUOTED(move->peer.name.id), RF_QUOTED(move->peer.addr),
+           (int)move->peer.version, move->share, rf_keys_event_text(move->event));
+}
+
+static void add_move(struct rf_exclusive *exclusive, const struct move *move)
+{
+    RF_LIST_EACH(sum, &exclusive->moves, struct move, link) {
+        if (sum->event == move->event && rf_process_equal(&sum->peer.name, &move->peer.name)) {
+            sum->share += move->share;
+            return;
+        }
+    }
+    struct move *first = rf_calloc_waiting(sizeof(*first));
+    *first = *move;
+    first->due_ns = rf_clock_ns() + RF_S;
+    rf_list_append(&exclusive->moves, &first->link);
+}
+
+void rf_exclusive_log_moves(struct rf_exclusive *exclusive, uint64_t now_ns)
+{
+    struct move *next = RF_LIST_FIRST(&exclusive->moves, struct move, link);
+    while (next != NULL && next->due_ns <= now_ns) {
+        struct move *move = next;
+        next = RF_LIST_NEXT(move, struct move, link);
+        log_move(exclusive, RF_LOG_INFO, move);
+        rf_list_remove(&exclusive->moves, &move->link);
+        free(move);
+    }
+}
+
 static void log_event(void *context, enum rf_keys_event event, const struct rf_listed *peer,
                       const struct rf_set *keys)
 {
@@ -80,10 +137,12 @@ static void log_event(void *context, enum rf_keys_event event, const struct rf_l
     /* Version 1 does not authenticate receivers, so its transfers are warnings. */
     const bool is_ordinary =
         (event == RF_KEYS_SENT || event == RF_KEYS_RECEIVED) && peer->version == RF_HANDOVER_V2;
-    rf_log(&exclusive->log, is_ordinary ? RF_LOG_INFO : RF_LOG_WARN,
-           "%s member=%s addr=%s handover_version=%d share=%.4f message=\"%s\"", name_of(event),
-           RF_QUOTED(peer->name.id), RF_QUOTED(peer->addr), (int)peer->version, rf_set_share(keys),
-           rf_keys_event_text(event));
+    const struct move move = {.event = event, .peer = *peer, .share = rf_set_share(keys)};
+    if (!is_ordinary) {
+        log_move(exclusive, RF_LOG_WARN, &move);
+    } else if (!exclusive->ends_news) {
+        add_move(exclusive, &move);
+    }
 }
 
 static uint64_t read_clock(void *context)
@@ -97,6 +156,7 @@ const struct rf_machine_host rf_exclusive_host = {
     .delay = delay,
     .busy = busy,
     .awaited = awaited,
+    .stored = stored,
     .track = track,
     .used = used,
     .note = note,
@@ -111,6 +171,8 @@ const struct rf_machine_host rf_exclusive_host = {
 void rf_exclusive_leave(struct rf_exclusive *exclusive)
 {
     if (!exclusive->machine.has_left) {
+        atomic_store(&exclusive->gate.has_left, true);
+        rf_exclusive_notify_change(exclusive);
         exclusive->has_left_with_keys = rf_machine_transfers(&exclusive->machine, false).has_keys;
         exclusive->has_lost_state = rf_machine_leave(&exclusive->machine);
     }

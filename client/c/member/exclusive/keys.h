@@ -10,7 +10,8 @@
 struct regfast_keys {
     struct rf_keys keys;
     bool is_copy;
-    bool *has_failed; /* for regfast_keys_fail; NULL in `pack` */
+    bool *has_failed;    /* for regfast_keys_fail; NULL in `pack` */
+    struct rf_heap heap; /* owns the ranges of regfast_keys_new */
 };
 
 #endif

@@ -50,6 +50,7 @@ struct rf_exclusive {
     char logged_problem[RF_HANDOVER_PROBLEM_SIZE];
     bool has_reported_placement;
     bool has_left_with_keys, has_lost_state;
+    struct rf_list moves; /* that have not been logged, oldest first */
     struct rf_list senders;
     struct rf_list receivers; /* that are not aborted, oldest first */
     size_t unproven_cost;     /* of those receivers */
@@ -112,6 +113,9 @@ void rf_exclusive_expire_receivers(struct rf_exclusive *exclusive);
 /* ---- host.c ---- */
 
 extern const struct rf_machine_host rf_exclusive_host;
+
+/* Logs the sums of transfers that are due by a time. */
+void rf_exclusive_log_moves(struct rf_exclusive *exclusive, uint64_t now_ns);
 
 /* Ends the machine, unless it has ended. */
 void rf_exclusive_leave(struct rf_exclusive *exclusive);

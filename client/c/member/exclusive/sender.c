@@ -16,7 +16,8 @@ struct packer {
     int code; /* the first error of regfast_message_add, even if `pack` ignores it */
     bool is_sample_full;
     uint64_t flushed_ns;
-    size_t entries_count, values_size, oversized_count;
+    struct rf_entries_size size;
+    size_t values_size, oversized_count;
     uint64_t oversized[RF_FAILED_KEYS_MAX];
     struct rf_message_writer writer;
 };
@@ -92,10 +93,11 @@ static int add(struct sender *sender, struct rf_slice key, struct rf_slice value
     if (code < 0) {
         return code;
     }
-    packer->entries_count++;
+    packer->size.count++;
+    packer->size.bytes += key.size + value.size;
     packer->values_size += value.size;
     if (sender->outgoing->ticket.kind == RF_MESSAGE_SAMPLE &&
-        (packer->entries_count == RF_SAMPLE_ENTRIES || packer->values_size >= RF_SAMPLE_SIZE)) {
+        (packer->size.count == RF_SAMPLE_ENTRIES || packer->values_size >= RF_SAMPLE_SIZE)) {
         packer->is_sample_full = true;
         return -ECANCELED;
     }
@@ -152,7 +154,8 @@ static int write_entries(struct sender *sender, struct packer *packer)
                           RF_QUOTED(sender->message.id), regfast_strerror(code));
     }
     const struct rf_packing result = {
-        .has_failed = code<0, .has_entries = packer->entries_count + packer->oversized_count> 0,
+        .has_failed = code < 0,
+        .size = packer->size,
         .oversized =
             rf_set_of(&exclusive->machine.heap, packer->oversized, packer->oversized_count),
     };

@@ -103,6 +103,9 @@ static void assign_keys(struct rf_machine *machine)
     RF_PEERS_EACH(peer, machine) {
         struct rf_outbound *out = &peer->out;
         out->stopped = rf_set_intersect(out->stopped, out->keys);
+        if (out->keys == NULL) {
+            out->batch_share = 0;
+        }
         out->is_gathering &= out->is_proven && out->is_accepted;
         for (size_t i = 0; i < out->retries.count; i++) {
             out->retries.items[i].keys = rf_set_intersect(out->retries.items[i].keys, out->keys);
@@ -125,11 +128,11 @@ static const struct rf_set *next_batch(struct rf_machine *machine, struct rf_cou
         rf_batches_remove_empty(&out->retries);
         return batch;
     }
-    if (machine->options.batch_share == 0 || peer->member.version == RF_HANDOVER_V1) {
+    if (fresh == NULL || machine->options.batch_budget == 0 ||
+        peer->member.version == RF_HANDOVER_V1) {
         return fresh;
     }
-    return rf_set_union(rf_set_prefix(fresh, machine->options.batch_share),
-                        rf_set_intersect(fresh, out->awaited));
+    return rf_machine_take_batch(machine, out, fresh);
 }
 
 static void send_transfer(struct rf_machine *machine, struct rf_counterpart *peer,
@@ -147,6 +150,7 @@ static void send_transfer(struct rf_machine *machine, struct rf_counterpart *pee
         ticket.copy = out->copy.number;
         ticket.keys.changed = machine->host->noted(machine->context, &machine->heap);
     }
+    out->last_transfer = ticket.number;
     out->keys = rf_set_minus(out->keys, keys);
     out->copy.keys = rf_set_minus(out->copy.keys, keys);
     rf_machine_send_entries(machine, peer, &ticket);
@@ -191,23 +195,54 @@ static bool has_copy(const struct rf_counterpart *peer)
     return peer->out.copy.keys != NULL;
 }
 
-void rf_machine_give(struct rf_machine *machine)
+struct turn {
+    struct rf_counterpart *peer;
+    size_t index; /* keeps the order stable */
+};
+
+static int compare_turns(const void *a, const void *b)
 {
-    RF_PEERS_EACH(peer, machine) {
-        supervise(machine, peer);
+    const struct turn *first = a;
+    const struct turn *second = b;
+    if (first->peer->out.last_transfer != second->peer->out.last_transfer) {
+        return first->peer->out.last_transfer < second->peer->out.last_transfer ? -1 : 1;
     }
-    rf_machine_choose_heir(machine);
-    assign_keys(machine);
-    rf_machine_assign_copies(machine);
+    return (first->index > second->index) - (first->index < second->index);
+}
+
+/* Returns the peers that can get a message with entries, in an array that the caller frees. They
+ * take turns, so that none waits for all batches of the others. */
+static struct turn *list_turns(const struct rf_machine *machine, size_t *ret_count)
+{
+    struct turn *turns = NULL;
+    size_t count = 0;
+    RF_PEERS_EACH(peer, machine) {
+        if (peer->out.is_proven && peer->out.message == NULL && !peer->out.transfer.is_open) {
+            turns = rf_realloc_waiting(turns, (count + 1) * sizeof(turns[0]));
+            turns[count] = (struct turn){peer, count};
+            count++;
+        }
+    }
+    if (count > 1) {
+        qsort(turns, count, sizeof(turns[0]), compare_turns);
+    }
+    *ret_count = count;
+    return turns;
+}
+
+static void start_messages(struct rf_machine *machine)
+{
     unsigned active_count = 0;
     RF_PEERS_EACH(peer, machine) {
         active_count += is_active(&peer->out);
     }
-    RF_PEERS_EACH(peer, machine) {
+    size_t count;
+    struct turn *turns = list_turns(machine, &count);
+    for (size_t i = 0; i < count; i++) {
+        struct rf_counterpart *peer = turns[i].peer;
         const struct rf_outbound *out = &peer->out;
         const bool was_active = is_active(out);
-        if (!out->is_proven || out->message != NULL || out->transfer.is_open ||
-            (!was_active && active_count >= RECEIVERS_MAX)) {
+        if (!was_active && active_count >= RECEIVERS_MAX) {
             continue;
         }
         if (out->is_accepted) {
@@ -218,6 +253,18 @@ void rf_machine_give(struct rf_machine *machine)
         }
         active_count += !was_active && is_active(out);
     }
+    free(turns);
+}
+
+void rf_machine_give(struct rf_machine *machine)
+{
+    RF_PEERS_EACH(peer, machine) {
+        supervise(machine, peer);
+    }
+    rf_machine_choose_heir(machine);
+    assign_keys(machine);
+    rf_machine_assign_copies(machine);
+    start_messages(machine);
     machine->is_noting = rf_machine_has_peer(machine, has_copy);
 }
 
@@ -246,7 +293,9 @@ bool rf_machine_packed(struct rf_machine *machine, const struct rf_outgoing *mes
         return false;
     }
     transfer->is_sealed = true;
-    transfer->is_empty = !result.has_entries && message->ticket.copy == 0;
+    transfer->is_empty =
+        result.size.count == 0 && result.oversized == NULL && message->ticket.copy == 0;
+    peer->out.batch_share = rf_machine_next_batch_share(machine, transfer->keys, result.size);
     return true;
 }
 

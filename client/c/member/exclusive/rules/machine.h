@@ -51,7 +51,7 @@ bool rf_machine_leave(struct rf_machine *machine);
 /* The result of the application's pack function. */
 struct rf_packing {
     bool has_failed;
-    bool has_entries;
+    struct rf_entries_size size;    /* of the entries that have been written */
     const struct rf_set *oversized; /* the keys that have been marked, up to RF_FAILED_KEYS_MAX */
 };
 

@@ -177,6 +177,15 @@ bool rf_machine_is_copying(const struct rf_machine *machine);
 void rf_machine_note_installation(struct rf_machine *machine, const struct rf_arrival *arrival);
 void rf_machine_diagnose(struct rf_machine *machine);
 
+/* ---- batch.c ---- */
+
+/* Returns the awaited keys, and the lowest of the others. */
+const struct rf_set *rf_machine_take_batch(const struct rf_machine *machine,
+                                           struct rf_outbound *out, const struct rf_set *keys);
+/* The share of all positions for the batch that follows a packed one. */
+double rf_machine_next_batch_share(const struct rf_machine *machine, const struct rf_set *keys,
+                                   struct rf_entries_size packed);
+
 /* ---- give.c ---- */
 
 /* Starts the messages with entries that are due. */

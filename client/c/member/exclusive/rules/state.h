@@ -20,6 +20,12 @@ enum {
     /* A sample ends when it has this many entries, or bytes in their values. */
     RF_SAMPLE_ENTRIES = 16,
     RF_SAMPLE_SIZE = 1024 * 1024,
+    RF_BATCH_BUDGET = 8 * 1024 * 1024, /* the usual value of the option */
+};
+
+struct rf_entries_size {
+    uint64_t count;
+    uint64_t bytes; /* in their keys and values */
 };
 
 /* Why keys may lack writes. */
@@ -186,6 +192,8 @@ struct rf_outbound {
     const struct rf_set *owed;
     const struct rf_set *keys;    /* that it should get, apart from those in transfers */
     const struct rf_set *stopped; /* those of them for the next transfer, once they are idle */
+    double batch_share;           /* of all positions, for the next batch; 0 before the first one */
+    uint64_t last_transfer;       /* its number */
     bool is_gathering;
     uint64_t idle_by_ns;
     struct rf_batches retries; /* those of the keys that it has not taken, oldest first */
@@ -245,6 +253,8 @@ struct rf_machine_host {
     const struct rf_set *(*busy)(void *context, struct rf_heap *heap);
     /* Returns the positions for which requests wait, up to RF_AWAITED_MAX. */
     const struct rf_set *(*awaited)(void *context, struct rf_heap *heap);
+    /* Returns whether the host knows the size of all entries at this member. */
+    bool (*stored)(void *context, struct rf_entries_size *ret_size);
     /* Collects those of these positions whose requests finish from now on. */
     void (*track)(void *context, const struct rf_set *keys);
     /* Returns and forgets those positions. It returns all if there were more than RF_USED_MAX. */
@@ -272,7 +282,7 @@ struct rf_machine_options {
     struct rf_process self;
     uint64_t limit_ns;
     uint64_t first_nonce; /* is random */
-    double batch_share;   /* of all positions in a transfer, besides the awaited keys; 0: all */
+    size_t batch_budget;  /* bytes in one batch for each member together; 0: no batches */
     bool is_stateless;    /* the member has no entries to move */
     bool refuses_version_1;
 };
