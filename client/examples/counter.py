@@ -5,6 +5,7 @@
 
 POST /KEY answers with the member's id and the new count, and GET /ready is for a readiness probe. A variable such as
 LIMIT=60s sets the time limit of a handover, in seconds. REFUSE_VERSION_1=1 refuses members of regfast 0.2.
+It needs the packages uvicorn and sortedcontainers.
 """
 
 import logging
@@ -17,35 +18,21 @@ import regfast
 
 member_id, addr, registries = sys.argv[1:]
 limit = int(os.environ.get("LIMIT", "10s").removesuffix("s"))
-counts: dict[bytes, int] = {}
-
-
-def pack(keys):
-    return ((key, b"%d" % count) for key, count in counts.copy().items() if key in keys)
-
-
-def install(key, value):
-    counts[key] = int(value)
-
-
-def drop(keys):
-    for key in counts.copy():
-        if key in keys:
-            del counts[key]
+counts = regfast.Map(encode=lambda count: b"%d" % count, decode=int)
 
 
 def conflict(keys, reason):
-    logging.warning("%d counts may be too low", sum(key in keys for key in counts.copy()))
+    logging.warning("%.2g%% of the counts may be too low", 100 * keys.share)
 
 
 def key_of(scope):
     return scope["path"][1:].encode() if scope.get("method") == "POST" else None
 
 
-def answer(scope):
+async def answer(scope):
     if key := key_of(scope):
-        counts[key] = counts.get(key, 0) + 1
-        return 200, f"{member_id} {counts[key]}"
+        count = await counts.aupdate(key, lambda count: (count or 0) + 1)
+        return 200, f"{member_id} {count}"
     if scope["path"] != "/ready":
         return 404, "not found"
     try:
@@ -56,15 +43,13 @@ def answer(scope):
 
 
 async def serve(scope, receive, send):
-    status, text = answer(scope)
+    status, text = await answer(scope)
     await send({"type": "http.response.start", "status": status})
     await send({"type": "http.response.body", "body": f"{text}\n".encode()})
 
 
 state = regfast.Exclusive(
-    pack=pack,
-    install=install,
-    drop=drop,
+    map=counts,
     conflict=conflict,
     secret=os.environ.get("HANDOVER_SECRET"),
     refuse_version_1="REFUSE_VERSION_1" in os.environ,

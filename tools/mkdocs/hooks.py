@@ -71,7 +71,7 @@ def on_files(files, config):
     apis = [{"Go": [add("go/regfast", go_page("regfast", "client/go")),
                     add("go/regfastgrpc", go_page("regfastgrpc", "client/go/regfastgrpc")),
                     add("go/regfasttest", go_page("regfasttest", "client/go/regfasttest"))]},
-            {"Python": add("python", "# The Python API\n\n::: regfast\n")},
+            {"Python": add("python", "# The Python API\n\n::: regfast\n\n::: regfast.testing\n")},
             {"C": [add(f"c/{name}", text) for name, text in c_pages().items()]}]
     files.append(File.generated(config, "api/style.css", abs_src_path=str(Path(__file__).with_name("style.css"))))
     notes = (TOP / "CHANGELOG.md").read_text().replace("](docs/", "](")

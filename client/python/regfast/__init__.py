@@ -26,10 +26,13 @@ from ._asgi import ASGIMiddleware
 from ._async_client import AsyncClient
 from ._changes import Change
 from ._client import Client, watch
-from ._exclusive import Exclusive, ExclusiveStatus, Keys, Permit, Receiver
+from ._exclusive import Exclusive, ExclusiveStatus, Receiver
+from ._gate import Permit
 from ._handover import Transfer
+from ._keys import Keys, position
 from ._library import DeniedError, Error, ForkedError, MisdirectedError, NotFoundError, RefusedError
 from ._library import StateLostError, TLSError, UnauthenticatedError, UnavailableError, version
+from ._map import Map
 from ._register import Registration, RegistrationState, register
 from ._tracker import Move, Moves, Tracker
 from ._values import Choice, ClusterState, Failure, Group, GroupList, Health, Member, MemberList, MemberState
@@ -53,6 +56,7 @@ __all__ = [
     "GroupList",
     "Health",
     "Keys",
+    "Map",
     "Member",
     "MemberList",
     "MemberState",
@@ -78,6 +82,7 @@ __all__ = [
     "Watch",
     "WatchState",
     "WatchStatus",
+    "position",
     "register",
     "version",
     "watch",

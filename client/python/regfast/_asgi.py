@@ -8,7 +8,8 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from ._connection import PATH
-from ._exclusive import Exclusive, Permit
+from ._exclusive import Exclusive
+from ._gate import Permit
 from ._library import Error, MisdirectedError
 from ._load import Meter, meters
 from ._threads import running_loop
@@ -114,7 +115,7 @@ class ASGIMiddleware:
         else:
             try:
                 self._count(exclusive._meter, key, scope)
-                grace = 0 if is_stream(scope) else exclusive._limit / 10
+                grace = 0 if is_stream(scope) else exclusive._gate.limit / 10
                 await run_until_stopped(self._app, permit, grace, scope, receive, without_refusal(send))
             finally:
                 await permit.__aexit__()
@@ -190,7 +191,7 @@ async def run_until_stopped(
 
     try:
         async with limit:
-            with permit._exclusive._listening(check):
+            with permit._gate.listening(check):
                 check()
                 await app(scope, receive, note_and_send)
     except TimeoutError:

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The exclusive handover: regfast_acquire(3)."""
 
-import asyncio
 import ctypes
 import errno
 import inspect
@@ -10,45 +9,25 @@ import ssl
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import closing, suppress
 from dataclasses import dataclass, fields
 from functools import partial
-from typing import Any, Self
+from typing import Any
 
 from . import _library
 from ._client import Client
 from ._connection import Connection
-from ._guard import ClosedError, Guard
-from ._library import error_of, key_of, lib, local, secret_of, text_of
+from ._gate import Gate, Permit, check_key
+from ._guard import ClosedError
+from ._keys import Keys
+from ._library import error_of, key_of, lib, secret_of, text_of
 from ._load import Meter
+from ._map import Map
+from ._work import run_task
 
-SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
 TRACEBACK_INTERVAL_S = 10.0  # for each callback, since `install` may fail for every entry
 logger = logging.getLogger("regfast")
-
-
-class Keys:
-    """A set of keys: test `key in keys`. It is valid until the callback that has received it ends.
-    `share` is the part of the ring that it is taken from, 0..1. `is_copy` is true if `pack` is called
-    for a first copy or for the trial of a new member. Requests for the keys then go on."""
-
-    def __init__(self, handle: int) -> None:
-        self._handle: int | None = handle
-        self._lock = threading.Lock()  # the callback may pass it to other threads
-        self.share: float = local.regfast_keys_share(handle)
-        self.is_copy = bool(local.regfast_keys_is_copy(handle))
-
-    def __contains__(self, key: bytes | str) -> bool:
-        data = key_of(key)
-        with self._lock:
-            if self._handle is None:
-                raise ValueError("the callback that has received these keys has ended")
-            return bool(local.regfast_keys_include(self._handle, data, len(data)))
-
-    def close(self) -> None:
-        with self._lock:
-            self._handle = None
 
 
 @dataclass(frozen=True)
@@ -64,58 +43,6 @@ class ExclusiveStatus:
     resets: int
     messages_refused: int = 0
     conflicts: int = 0
-
-
-class Permit:
-    """Keeps a key at this member during a `with` or `async with` block. Exclusive.acquire creates it.
-
-    Entering raises MisdirectedError if another member should serve the key, and UnavailableError if
-    the key has not arrived in time. It raises ValueError for a key above 65264 bytes.
-    """
-
-    def __init__(self, exclusive: "Exclusive", key: bytes, timeout: float) -> None:
-        self._exclusive, self._key, self._timeout = exclusive, key, timeout
-        self._handle = ctypes.c_void_p()
-
-    @property
-    def is_stopped(self) -> bool:
-        """Whether the key is to move. It is then unavailable until the end of the block."""
-        with self._exclusive._lock:
-            return not self._handle or bool(lib.regfast_permit_is_stopped(self._handle))
-
-    def _try(self, deadline: float, wait: float) -> bool:
-        code = self._exclusive._acquire(self, int(min(wait, max(0, deadline - time.monotonic())) * 1000))
-        if code == -errno.EINVAL:
-            raise ValueError(f"a key of {len(self._key)} bytes is too long")
-        if code == -errno.ETIMEDOUT and time.monotonic() >= deadline:
-            raise error_of(code, f"the key has not arrived at this member within {self._timeout:g} s; see its log")
-        if code < 0 and code != -errno.ETIMEDOUT:
-            raise error_of(code, text_of(lib.regfast_strerror(code)))
-        return code == 0
-
-    def __enter__(self) -> Self:
-        deadline = time.monotonic() + self._timeout
-        while not self._try(deadline, SLICE_S):
-            pass
-        return self
-
-    async def __aenter__(self) -> Self:
-        deadline = time.monotonic() + self._timeout
-        if self._try(deadline, 0):
-            return self
-        has_changed = asyncio.Event()
-        with self._exclusive._listening(has_changed.set):
-            while not self._try(deadline, 0):
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(has_changed.wait(), deadline - time.monotonic())
-                has_changed.clear()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._exclusive._release(self)
-
-    async def __aexit__(self, *_: object) -> None:
-        self._exclusive._release(self)
 
 
 class Receiver:
@@ -154,15 +81,21 @@ class Exclusive:
     """State that moves with its keys, without losing a write. Pass it to regfast.register and to
     ASGIMiddleware, which then admits requests and receives transfers. It serves one registration.
 
+    Keep the entries in a Map, and pass it as `map`, or else pass `pack`, `install` and `drop`. A member
+    that only uses `run` needs neither.
+
     `pack(keys)` returns or yields the pairs of key and value of the entries in `keys`. A value is
     bytes, up to 16 MiB; a key with a larger one stays at this member. `install(key, value)` stores
     one entry, and gets both as bytes. A new member installs and drops a few entries as a trial. Omit
     both functions if there are no entries to move, as in a cache of a database. `drop(keys)` deletes
     entries.
 
+    With `batches`, which `map` implies, the keys move in many small transfers, first those for which
+    requests wait. Set it only if `pack` and `drop` need no full scan: see Keys.ranges.
+
     `reset(keys, reason)` learns that keys start empty: see regfast_acquire(3). `conflict(keys, reason)`
     learns that the entries of keys were kept, but may lack acknowledged writes. A member that has
-    `reset` but not `conflict` gets `drop` and `reset` for those keys instead.
+    `reset` but not `conflict` gets `drop` and `reset` for those keys instead. Neither can use the map.
 
     These are plain functions that run on other threads, beside requests for other keys. So iterate
     over a copy of a dict. They must not use the registration. After an exception in `pack` or
@@ -182,9 +115,10 @@ class Exclusive:
     def __init__(
         self,
         *,
+        map: Map[Any] | None = None,
         pack: Callable[[Keys], Iterable[tuple[bytes | str, bytes]]] | None = None,
         install: Callable[[bytes, bytes], object] | None = None,
-        drop: Callable[[Keys], object],
+        drop: Callable[[Keys], object] | None = None,
         reset: Callable[[Keys, str], object] | None = None,
         conflict: Callable[[Keys, str], object] | None = None,
         secret: str | None = None,
@@ -192,32 +126,29 @@ class Exclusive:
         tls: ssl.SSLContext | None = None,
         first_copy: bool = False,
         refuse_version_1: bool = False,
+        batches: bool = False,
     ) -> None:
-        check_plain("drop", drop)
-        for name, function in {"pack": pack, "install": install, "reset": reset, "conflict": conflict}.items():
+        if map is not None:
+            check_map(map, pack, install, drop)
+            pack, install, drop, batches = map._store.pack, map._install, map._store.drop, True
+        for name, function in {"pack": pack, "install": install, "drop": drop, "reset": reset, "conflict": conflict}.items():
             if function is not None:
                 check_plain(name, function)
         if pack is not None and install is None:
             raise TypeError("pack needs install: pass both, or neither if there are no entries to move")
+        if install is not None and drop is None:
+            raise TypeError("install needs drop, which deletes the entries of keys that have moved on")
         self._tls = tls
-        self._limit = 10.0
         self._client: Client | None = None
-        self._registration: int | None = None
         self._meter: Meter | None = None
-        self._guard = Guard("the registration", is_exclusive=False)
-        self._is_started = threading.Event()
-        self._lock = threading.RLock()  # guards the handles of the permits
-        self._permits: set[Permit] = set()
-        self._listeners: dict[Callable[[], object], asyncio.AbstractEventLoop] = {}
-        self._notified: set[asyncio.AbstractEventLoop] = set()  # these have yet to call their listeners
+        self._gate = Gate()
         self._receivers: set[Receiver] = set()
         self._quiet_until: dict[str, float] = {}  # when the exceptions of each callback are logged again
         self._thread = threading.local()
         self._options = _library.ExclusiveOptions(
             size=ctypes.sizeof(_library.ExclusiveOptions),
-            drop=_library.Drop(self._callback("drop", partial(call_with_keys, drop))),
             send=_library.Send(self._callback("send", self._send)),
-            on_change=_library.OnChange(self._callback("on_change", self._notify)),
+            on_change=_library.OnChange(self._callback("on_change", self._gate.notify)),
             log=_library.Log(self._callback("log", lambda line: logger.warning("%s", text_of(line)))),
             log_info=_library.Log(self._callback("log", lambda line: logger.info("%s", text_of(line)))),
             secret=secret_of(secret, "secret"),
@@ -225,12 +156,18 @@ class Exclusive:
             first_copy=bool(first_copy),
             refuse_version_1=bool(refuse_version_1),
             no_leave_deadline=True,
+            batches=bool(batches),
         )
+        if map is not None:
+            map._gate = self._gate
+            self._options.measure = _library.Measure(self._callback("measure", map._measure))
         # The library's rules depend on which of these are NULL.
         if pack is not None:
             self._options.pack = _library.Pack(self._callback("pack", partial(pack_all, pack)))
         if install is not None:
             self._options.install = _library.Install(self._callback("install", partial(install_one, install)))
+        if drop is not None:
+            self._options.drop = _library.Drop(self._callback("drop", partial(call_with_keys, drop)))
         if reset is not None:
             self._options.reset = _library.Reset(self._callback("reset", partial(call_with_keys, reset)))
         if conflict is not None:
@@ -240,7 +177,25 @@ class Exclusive:
         """Admits a request, for programs without ASGIMiddleware: `with state.acquire(key): ...`.
         Read and change the key's state only in that block. If the key is on its way here, entering
         waits for `timeout` seconds, by default twice `handover_timeout`."""
-        return Permit(self, key_of(key), 2 * self._limit if timeout is None else timeout)
+        return Permit(self._gate, key_of(key), 2 * self._gate.limit if timeout is None else timeout)
+
+    async def run(self, key: bytes | str, task: Callable[[], Awaitable[object]]) -> None:
+        """Awaits `task()` whenever this member holds the key. Call it on every member, once for each key,
+        before or after the registration. It ends when it is canceled or the member has left, but not
+        before the task has ended. Raises ValueError for a key above 65264 bytes.
+
+        The task is canceled when its key has to move. The key waits until the task has ended, and so have
+        its calls in thread pools, such as asyncio.to_thread. Until then they can use the key in a Map. A
+        task that returns by itself starts again after a second. Its exception is raised here.
+
+        The tasks for a key do not overlap in planned moves. They can overlap after a pause, in a
+        partition, and if the member leaves at once or gives up on a task that does not end.
+        """
+        if not callable(task):
+            raise TypeError(f"task {task!r}: expected an `async def` without arguments, and not the result of its call")
+        data = key_of(key)
+        check_key(data)
+        await run_task(self._gate, data, task)
 
     def receiver(self, on_abort: Callable[[], object] | None = None) -> Receiver:
         """Begins to receive the body of a request POST /.regfast/handover, for programs without
@@ -257,12 +212,12 @@ class Exclusive:
             receiver._on_abort = _library.OnAbort(self._callback("on_abort", on_abort))
 
         def begin() -> None:
-            if lib.regfast_receiver_new(self._registration, ctypes.byref(receiver._handle)) == 0:
+            if lib.regfast_receiver_new(self._gate.registration, ctypes.byref(receiver._handle)) == 0:
                 self._receivers.add(receiver)
                 lib.regfast_receiver_on_abort(receiver._handle, receiver._on_abort, None)
 
         with suppress(ClosedError):
-            self._guard.run(begin)
+            self._gate.guard.run(begin)
         return receiver
 
     def check_ready(self) -> None:
@@ -275,10 +230,10 @@ class Exclusive:
         """
         if self._is_in_callback():  # the library may hold the lock that this needs
             raise RuntimeError("a callback cannot check the readiness")
-        if not self._is_started.is_set():
+        if not self._gate.is_started.is_set():
             raise error_of(_library.ENOTREADY, "the member has not registered yet")
         try:
-            self._guard.run(_library.call, "regfast_exclusive_ready", self._registration)
+            self._gate.guard.run(_library.call, "regfast_exclusive_ready", self._gate.registration)
         except ClosedError:
             raise error_of(_library.ENOTREADY, "the member has left") from None
 
@@ -289,55 +244,8 @@ class Exclusive:
             raise RuntimeError("a callback cannot read the status")
         status = _library.CExclusiveStatus(size=ctypes.sizeof(_library.CExclusiveStatus))
         with suppress(ClosedError):
-            self._guard.run(lib.regfast_exclusive_status, self._registration, status)
+            self._gate.guard.run(lib.regfast_exclusive_status, self._gate.registration, status)
         return ExclusiveStatus(*(getattr(status, field.name) for field in fields(ExclusiveStatus)))
-
-    # ---- permits ----
-
-    def _acquire(self, permit: Permit, timeout_ms: int) -> int:
-        def call() -> int:
-            key = permit._key
-            code: int = lib.regfast_acquire(self._registration, key, len(key), timeout_ms, ctypes.byref(permit._handle))
-            if code == 0:
-                self._permits.add(permit)
-            return code
-
-        if permit._handle:
-            raise RuntimeError("the permit is in use: call acquire again")
-        if not self._is_started.is_set() and not self._is_started.wait(timeout_ms / 1000):
-            return -errno.ETIMEDOUT
-        try:
-            return self._guard.run(call)
-        except ClosedError:
-            return _library.EMISDIRECTED
-
-    def _release(self, permit: Permit) -> None:
-        with self._lock:
-            lib.regfast_release(permit._handle)
-            permit._handle.value = None
-        self._permits.discard(permit)
-
-    @contextmanager
-    def _listening(self, listener: Callable[[], object]) -> Iterator[None]:
-        """During the block, the running event loop calls `listener` when keys have stopped or arrived."""
-        self._listeners[listener] = asyncio.get_running_loop()
-        try:
-            yield
-        finally:
-            del self._listeners[listener]
-
-    def _notify(self) -> None:
-        """Wakes each loop once. Signals reach a loop through the same socket, and are lost while it is full."""
-        for loop in set(self._listeners.copy().values()) - self._notified:
-            self._notified.add(loop)
-            with suppress(RuntimeError):  # it is closed
-                loop.call_soon_threadsafe(self._call_listeners, loop)
-
-    def _call_listeners(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._notified.discard(loop)
-        for listener, its_loop in self._listeners.copy().items():
-            if its_loop is loop:
-                listener()
 
     # ---- callbacks of the library ----
 
@@ -379,27 +287,32 @@ class Exclusive:
             raise ValueError("exclusive: it has been used for a registration; create another one")
         self._client = client
         self._watch = client.watch(text_of(options.group))
-        self._limit = options.handover_timeout_ms / 1000 or self._limit
+        self._gate.limit = options.handover_timeout_ms / 1000 or self._gate.limit
         options.handover_watch = self._watch._handle
         options.exclusive.contents = self._options
 
     def _start(self, registration: int | None, meter: Meter | None) -> None:
-        self._registration, self._meter = registration, meter
-        self._is_started.set()
-        self._notify()
+        self._meter = meter
+        self._gate.start(registration)
 
     def _stop(self) -> None:
         """Call after the member has left, and before its registration is freed."""
-        self._guard.close(self._is_started.set)
-        for permit in self._permits.copy():
-            self._release(permit)
+        self._gate.stop()
         for receiver in self._receivers.copy():
             receiver.finish()
-        self._notify()
 
     def _close(self) -> None:
         if self._client is not None:
             self._client.close()
+
+
+def check_map(map: object, *functions: object) -> None:
+    if not isinstance(map, Map):
+        raise TypeError(f"map: expected a regfast.Map, not {type(map).__name__}")
+    if any(function is not None for function in functions):
+        raise TypeError("map replaces pack, install and drop: remove them")
+    if map._gate is not None:
+        raise ValueError("map: it belongs to another Exclusive; create one for each")
 
 
 def check_plain(name: str, function: object) -> None:

@@ -15,10 +15,11 @@ COUNT is 0.
 import collections
 import itertools
 import math
+import sys
 import time
 
 import pytest
-from harness import until
+from harness import TOP, until
 from harness.go import go
 from harness.handover import SECRET
 
@@ -34,8 +35,12 @@ def go_command(directory):
     return [directory / "tasks"]
 
 
-PROGRAMS = {"go": go_command}  # each gets a directory for its files, and returns its command
-GROUPS = [[language] for language in PROGRAMS]  # the members of a group take its languages in turn
+def python_command(_directory):
+    return [sys.executable, "-B", TOP / "tests/system/sharding/tasks.py"]
+
+
+PROGRAMS = {"go": go_command, "python": python_command}  # each gets a directory for its files, and returns its command
+GROUPS = [[language] for language in PROGRAMS] + [list(PROGRAMS)]  # the members of a group take its languages in turn
 
 
 @pytest.fixture(scope="module", params=GROUPS, ids="-".join)

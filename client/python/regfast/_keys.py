@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: MIT
+"""Sets of keys, and the positions of keys."""
+
+import ctypes
+import threading
+import weakref
+from typing import Self
+
+from ._library import CKey, bytes_of, key_of, local, text_of
+
+
+def position(placement: str, key: bytes | str) -> int:
+    """The position of a key, 0..2**64-1, in the placement "crc32", and for any other name in "v2". Different keys
+    can have the same one. An index by position lets `pack` and `drop` visit only the entries in Keys.ranges."""
+    data = key_of(key)
+    return int(local.regfast_position(placement.encode(), data, len(data)))
+
+
+class Keys:
+    """A set of keys: test `key in keys`. It is valid until the callback that has received it ends.
+    `share` is the part of the ring that it is taken from, 0..1. `is_copy` is true if `pack` is called
+    for a first copy or for the trial of a new member. Requests for the keys then go on."""
+
+    def __init__(self, handle: int) -> None:
+        self._handle: int | None = handle
+        self._lock = threading.Lock()  # the callback may pass it to other threads
+        self.share: float = local.regfast_keys_share(handle)
+        self.is_copy = bool(local.regfast_keys_is_copy(handle))
+        self._placement = text_of(local.regfast_keys_placement(handle))
+
+    @classmethod
+    def of(cls, *keys: bytes | str) -> Self:
+        """A set of the given keys in the placement "v2", with which a test can call its `pack` and `drop`."""
+        array = (CKey * len(keys))(*(CKey(data, len(data)) for data in map(key_of, keys)))
+        handle = ctypes.c_void_p()
+        local.regfast_keys_new(array, len(keys), ctypes.byref(handle))
+        assert handle.value is not None  # the arguments are valid
+        result = cls(handle.value)
+        weakref.finalize(result, local.regfast_keys_free, handle).atexit = False
+        return result
+
+    def __contains__(self, key: bytes | str) -> bool:
+        data = key_of(key)
+        with self._lock:
+            return bool(local.regfast_keys_include(self._open_handle(), data, len(data)))
+
+    def ranges(self, placement: str) -> list[tuple[int, int]]:
+        """The first and the last position of ascending, disjoint ranges that contain all keys of the set.
+
+        Pass the placement that your index has passed to regfast.position. If the group has another, one range has all
+        positions. Test each key in the ranges with `in`, because after a first copy the set has only some of them.
+        """
+        name, first, last = bytes_of(placement, "placement"), ctypes.c_uint64(), ctypes.c_uint64()
+        ranges: list[tuple[int, int]] = []
+        with self._lock:
+            while local.regfast_keys_range(self._open_handle(), name, len(ranges), first, last):
+                ranges.append((first.value, last.value))
+        return ranges
+
+    def close(self) -> None:
+        with self._lock:
+            self._handle = None
+
+    def _open_handle(self) -> int:
+        if self._handle is None:
+            raise ValueError("the callback that has received these keys has ended")
+        return self._handle

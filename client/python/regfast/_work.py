@@ -1,0 +1,154 @@
+# SPDX-License-Identifier: MIT
+"""Cancels the work on a key that has to move, and keeps the key until the work's threads have ended.
+
+Canceling a coroutine does not stop the thread for which it waits, and neither asyncio nor anyio tells of such a thread.
+So their two ways into a thread pool are wrapped, as tracing libraries do. Outside of a Work, the wrappers change nothing.
+"""
+
+import asyncio
+import functools
+import sys
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from contextvars import ContextVar
+from typing import Any
+
+from ._gate import Gate, Permit
+
+RESTART_DELAY_S = 1.0
+
+current_work: ContextVar["Work | None"] = ContextVar("regfast.work", default=None)
+
+
+class Work:
+    """A coroutine for an admitted key, with the calls that it and its tasks pass to thread pools."""
+
+    def __init__(self, permit: Permit) -> None:
+        self._permit, self._gate = permit, permit._gate
+        self._loop = asyncio.get_running_loop()
+        self._limit = asyncio.timeout(None)
+        self._is_running = False
+        self._stopped_at: float | None = None
+        self._threads: set[Future[Any]] = set()
+
+    @property
+    def is_canceled(self) -> bool:
+        return self._limit.expired()
+
+    def grace(self) -> float | None:
+        """How many seconds after its key has stopped the work is canceled. None lets it finish."""
+        return 0
+
+    async def run(self, function: Callable[[], Awaitable[object]]) -> None:
+        """Returns when the function has returned or has been canceled. Its threads may still be running."""
+        wrap_thread_pools()
+        token = current_work.set(self)
+        try:
+            async with self._limit:
+                self._is_running = True
+                with self._gate.listening(self._check):
+                    self._check()
+                    await function()
+        except TimeoutError:
+            if not self.is_canceled:
+                raise
+        finally:
+            self._is_running = False
+            current_work.reset(token)
+
+    def _check(self) -> None:
+        if self._stopped_at is None and self._permit.is_stopped:
+            self._stopped_at = self._loop.time()
+            self.apply_grace()
+
+    def apply_grace(self) -> None:
+        """Call it in the event loop whenever the result of `grace` may have changed."""
+        if self._stopped_at is None or not self._is_running or self.is_canceled:
+            return
+        grace = self.grace()
+        self._limit.reschedule(None if grace is None else self._stopped_at + grace)
+
+    def add_thread(self, call: Future[Any]) -> None:
+        """Keeps the key until the call is done. Any thread may use it."""
+        permit = self._gate.duplicate(self._permit)
+
+        def end(_: object) -> None:
+            self._threads.discard(call)
+            self._gate.release(permit)
+
+        self._threads.add(call)
+        call.add_done_callback(end)
+
+    async def join_threads(self) -> None:
+        calls = [asyncio.wrap_future(call) for call in self._threads.copy()]
+        await asyncio.gather(*calls, return_exceptions=True)
+
+
+async def run_task(gate: Gate, key: bytes, task: Callable[[], Awaitable[object]]) -> None:
+    """Implements Exclusive.run."""
+    while not gate.has_left():
+        await gate.until(lambda: gate.serves(key) or gate.has_left())
+        permit = Permit(gate, key, 0)
+        if gate.acquire(permit, 0) < 0:
+            continue
+        work = Work(permit)
+        try:
+            await work.run(task)
+        finally:
+            gate.release(permit)
+            await work.join_threads()
+        if work.is_canceled:
+            continue
+        with suppress(TimeoutError):
+            async with asyncio.timeout(RESTART_DELAY_S):
+                await gate.until(gate.has_left)
+
+
+def wrap_thread_pools() -> None:
+    wrap_executor(ThreadPoolExecutor)
+    if (to_thread := sys.modules.get("anyio.to_thread")) is not None:
+        wrap_anyio(to_thread)
+
+
+@functools.cache
+def wrap_executor(executor: Any) -> None:
+    """This covers asyncio.to_thread, run_in_executor, and Django's sync_to_async."""
+    original = executor.submit
+
+    @functools.wraps(original)
+    def submit(*arguments: Any, **options: Any) -> Any:
+        call = original(*arguments, **options)
+        if (work := current_work.get()) is not None:
+            work.add_thread(call)
+        return call
+
+    executor.submit = submit
+
+
+@functools.cache
+def wrap_anyio(to_thread: Any) -> None:
+    """This covers the plain functions and iterators of Starlette and FastAPI."""
+    original = to_thread.run_sync
+
+    @functools.wraps(original)
+    async def run_sync(func: Callable[..., object], *arguments: object, **options: object) -> Any:
+        if (work := current_work.get()) is None:
+            return await original(func, *arguments, **options)
+        call: Future[None] = Future()
+        work.add_thread(call)
+        try:
+            return await original(run_unless_canceled, call, func, *arguments, **options)
+        finally:
+            call.cancel()  # unless it has started
+
+    to_thread.run_sync = run_sync
+
+
+def run_unless_canceled(call: Future[None], function: Callable[..., object], *arguments: object) -> object:
+    if not call.set_running_or_notify_cancel():
+        return None
+    try:
+        return function(*arguments)
+    finally:
+        call.set_result(None)

@@ -1,0 +1,249 @@
+# SPDX-License-Identifier: MIT
+"""The map, the tasks and the test helper of the Python module."""
+import asyncio
+import functools
+import json
+import sys
+import threading
+import types
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import TIMEOUT_S, TOP, run, until
+from python_member import KEYS, Member
+
+pytestmark = pytest.mark.unsanitized
+
+VECTORS = json.loads((TOP / "tests/vectors/handover/map.json").read_text())
+
+
+def increment(count):
+    return (count or 0) + 1
+
+
+@pytest.fixture
+def start(regfast, cluster):
+    return functools.partial(Member, regfast, cluster, cluster.registry("-allow-leases"))
+
+
+@pytest.fixture
+def new_map(regfast):
+    pytest.importorskip("sortedcontainers")
+    return lambda encode=b"%d".__mod__, decode=int: regfast.Map(encode, decode)
+
+
+@pytest.fixture
+def helper(regfast, build, monkeypatch):
+    monkeypatch.setenv("REGFAST_TEST_REGISTRY", str(build.registry))
+    return pytest.importorskip("regfast.testing")
+
+
+def test_positions_and_ranges(regfast):
+    for entry in VECTORS["entries"]:
+        assert {name: f"{regfast.position(name, entry['key']):016x}" for name in ("v2", "crc32")} == entry["positions"]
+    keys = regfast.Keys.of("alice", b"a\0b", "alice")
+    assert "alice" in keys and "a\0b" in keys and "a" not in keys
+    assert keys.ranges("v2") == [(regfast.position("v2", key),) * 2 for key in ("alice", "a\0b")]
+    assert keys.ranges("crc32") == [(0, 2**64 - 1)]
+    assert regfast.Keys.of().ranges("crc32") == []
+
+
+class Selection(types.SimpleNamespace):
+    """Stands for Keys. Its test of a key checks only the bitmap, so that the store must keep to the ranges."""
+
+    def ranges(self, _placement):
+        return [(int(first, 16), int(last, 16)) for first, last in self.vector["ranges"]]
+
+    def __contains__(self, key):
+        return "bits" not in self.vector or self.position(self._placement, key) >> 32 & 0xFFFF in self.vector["bits"]
+
+
+def test_the_store_packs_and_drops_the_selections_of_the_vectors(regfast, new_map, monkeypatch):
+    monkeypatch.setattr(regfast._store, "CHUNK_SIZE", 1)
+    entries = {entry["key"].encode(): bytes.fromhex(entry["value"]) for entry in VECTORS["entries"]}
+    store = new_map()._store
+    for vector in VECTORS["selections"]:
+        for key, value in entries.items():
+            store.put(key, value)
+        keys = Selection(vector=vector, _placement=vector["placement"], position=regfast.position)
+        selected = {key.encode() for key in vector["keys"]}
+        assert sorted(store.pack(keys)) == sorted((key, entries[key]) for key in selected)
+        store.drop(keys)
+        assert {key for key in entries if store.get(key) is None} == selected
+        assert store.size == sum(len(key + entries[key]) for key in entries.keys() - selected)
+
+
+def test_a_map_names_its_misuse(regfast, new_map, monkeypatch):
+    counts = new_map()
+    with pytest.raises(TypeError, match="replaces pack"):
+        regfast.Exclusive(map=counts, drop=id)
+    regfast.Exclusive(map=counts)
+    with pytest.raises(ValueError, match="another Exclusive"):
+        regfast.Exclusive(map=counts)
+    with pytest.raises(regfast.Error, match="has no member"):
+        counts.get("key")
+    with pytest.raises(ValueError, match="invalid literal"):
+        counts._install(b"key", b"text")
+    counts._install(b"key", b"1")
+    with pytest.raises(ValueError, match="several entries"):
+        counts._install(b"key", b"2")
+    monkeypatch.setitem(sys.modules, "sortedcontainers", None)
+    with pytest.raises(ImportError, match="pip install sortedcontainers"):
+        new_map()
+
+
+def test_a_failed_update_stores_nothing(regfast, start, new_map):
+    a = start("a", map=new_map(bytes, bytearray))
+    a.map.update("key", lambda _: b"")
+    with pytest.raises(ZeroDivisionError):
+        a.map.update("key", lambda value: value.append(1) or 1 / 0)
+    with pytest.raises(ValueError, match="divide it"):
+        a.map.update("key", lambda _: bytes((16 << 20) + 1))
+    with pytest.raises(ValueError, match="too long"):
+        a.map.get("k" * 65265)
+    a.state._gate.limit = 0.01
+    with pytest.raises(regfast.UnavailableError, match="do not nest"):
+        a.map.update("key", lambda _: a.map.delete("key"))
+    with pytest.raises(regfast.UnavailableError, match="do not nest"):
+        asyncio.run(a.map.aupdate("key", lambda _: a.map.adelete("key")))
+    with pytest.raises(RuntimeError, match="aget"):
+        asyncio.run(a.map.aupdate("key", lambda _: a.map.get("key")))
+    assert a.map.get("key") == b""
+    a.map.delete("key")
+    with pytest.raises(regfast.MisdirectedError, match="has left"):  # the permits outlast this call
+        a.map.update("key", lambda _: bytes(a.registration._call("regfast_drain_and_leave", 0, TIMEOUT_S * 1000)))
+    assert len(a.map) == 0
+
+
+def test_threads_and_coroutines_take_turns(start, new_map):
+    a = start("a", map=new_map()).await_keys()
+
+    async def slow_increment(count):
+        await asyncio.sleep(0)
+        return increment(count)
+
+    async def main():
+        stuck = [asyncio.create_task(a.map.aupdate("key", lambda _: asyncio.Event().wait())) for _ in range(2)]
+        updates = asyncio.gather(*(a.map.aupdate("key", slow_increment) for _ in range(50)),
+                                 *(asyncio.to_thread(a.map.update, "key", increment) for _ in range(50)))
+        assert await a.map.aupdate("other", slow_increment) == 1 and await a.map.aget("key") is None
+        for task in reversed(stuck):
+            task.cancel()
+        assert sorted(await updates) == list(range(1, 101))
+        await a.map.adelete("key")
+    asyncio.run(main())
+    assert len(a.map) == 1 and not a.map._writers._queues and not a.state._gate._users
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("placement, first_copy", [("v2", True), ("crc32", False)])
+def test_a_map_moves_in_batches(regfast, start, new_map, placement, first_copy):
+    options = {"register": {"placement": placement}, "first_copy": first_copy}
+    a = start("a", map=new_map(bytes, bytes), **options)
+    values = {key: a.map.update(key, lambda _, key=key: key * 10_000) for key in KEYS}
+    b = start("b", map=new_map(bytes, bytes), **options).await_keys()
+    assert b.state.status.transfers_received > 1
+    a.registration.leave()
+    assert {key: b.map.get(key) for key in KEYS} == values and len(a.map) == 0
+    with pytest.raises(regfast.MisdirectedError):
+        a.map.get(KEYS[0])
+
+
+def drain(start, member, new_map):
+    """Returns a member that gets all keys."""
+    successor = start("b", map=new_map())
+    until(lambda: successor.state.status.held_share > 0)
+    member.registration.set_weight(0)
+    return successor
+
+
+@pytest.mark.extended
+def test_a_request_admits_accesses_to_its_stopped_key_and_those_keep_it(regfast, start, new_map):
+    a = start("a", map=new_map())
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    def change(count):
+        has_begun.set()
+        assert may_end.wait(TIMEOUT_S)
+        return count + 1
+    with ThreadPoolExecutor() as pool:
+        with a.state.acquire("key"):
+            b = drain(start, a, new_map)
+            until(lambda: a.state.status.held_share == 0)
+            a.map.update("key", increment)
+            update = pool.submit(a.map.update, "key", change)
+            assert has_begun.wait(TIMEOUT_S)
+        with pytest.raises(regfast.MisdirectedError):
+            a.map.get("key")
+        with pytest.raises(regfast.UnavailableError), b.state.acquire("key", 0.3):
+            pass
+        may_end.set()
+    assert update.result() == b.map.get("key") == 2
+
+
+@pytest.mark.extended
+def test_a_key_waits_for_the_thread_of_its_task(start, new_map):
+    a = start("a", map=new_map())
+    has_begun, is_canceled, may_end = threading.Event(), threading.Event(), threading.Event()
+
+    def work():
+        has_begun.set()
+        assert may_end.wait(TIMEOUT_S)
+        a.map.update("key", increment)
+
+    async def task():
+        try:
+            await asyncio.to_thread(work)
+        finally:
+            is_canceled.set()
+    running = threading.Thread(target=asyncio.run, args=[a.state.run("key", task)], daemon=True)
+    running.start()
+    assert has_begun.wait(TIMEOUT_S)
+    b = drain(start, a, new_map)
+    until(lambda: is_canceled.is_set() and b.state.status.held_share > 0.99)
+    may_end.set()
+    assert b.map.get("key") == 1
+    a.registration.leave()
+    until(lambda: not running.is_alive(), "run has returned")
+
+
+def test_a_task_starts_again_until_it_fails_or_is_canceled(regfast, start, monkeypatch):
+    monkeypatch.setattr(regfast._work, "RESTART_DELAY_S", 0)
+    a = start("a", map=None)
+    turns = [1, 2]
+
+    async def task():
+        turns.pop()
+
+    async def main():
+        with pytest.raises(IndexError):
+            await a.state.run("key", task)
+        with pytest.raises(ValueError, match="too long"):
+            await a.state.run("k" * 65265, task)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(a.state.run("key", asyncio.Event().wait), 0.01)
+    asyncio.run(main())
+    assert not a.state._gate._users
+
+
+def test_the_helper_ignores_the_environment_and_names_failures(regfast, helper, monkeypatch):
+    monkeypatch.setenv("REGFAST_IO", "nonsense")
+    with helper.Registry() as started, regfast.Client(started.addr, call_timeout=TIMEOUT_S) as client:
+        client.groups()
+    assert started._process.poll() is not None
+    with pytest.raises(RuntimeError, match="has exited.*nonsense"):
+        helper.Registry("-nonsense")
+    monkeypatch.setenv("REGFAST_TEST_REGISTRY", "/nowhere")
+    with pytest.raises(RuntimeError, match="set REGFAST_TEST_REGISTRY"):
+        helper.Registry()
+
+
+@pytest.mark.extended
+def test_the_test_of_the_example(helper, new_map):
+    run(sys.executable, "-B", TOP / "client/examples/test_counter.py")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("store", ["map", "scan"])
+def test_the_benchmark_loses_nothing(helper, new_map, store):
+    assert "longest wait" in run(sys.executable, "-B", TOP / "bench/scripts/python_leave.py", store, "--entries", 5000).stdout
