@@ -11,6 +11,7 @@
  *
  * Shown in regfast_acquire(3), regfast_message_write(3).
  */
+#include <ctype.h>
 #include <err.h>
 #include <errno.h>
 #include <netdb.h>
@@ -292,8 +293,33 @@ static int receive_message(FILE *stream, long size)
     return is_read;
 }
 
-static void count(FILE *stream, const char *key)
+/* Decodes a path, so that its key is the one that the client has looked up. Returns whether the
+ * key is valid. */
+static int decode_key(const char *path, char key[KEY_SIZE])
 {
+    size_t size = 0;
+    for (; *path != '\0' && *path != '?'; path++) {
+        char byte = *path;
+        if (byte == '%' && isxdigit((unsigned char)path[1]) && isxdigit((unsigned char)path[2])) {
+            byte = (char)strtoul((char[]){path[1], path[2], '\0'}, NULL, 16);
+            path += 2;
+        }
+        if (byte == '\0' || size == KEY_SIZE - 1) {
+            return 0;
+        }
+        key[size++] = byte;
+    }
+    key[size] = '\0';
+    return 1;
+}
+
+static void count(FILE *stream, const char *path)
+{
+    char key[KEY_SIZE];
+    if (!decode_key(path, key)) {
+        respond(stream, 400, "a key may have at most 63 bytes, and no NUL");
+        return;
+    }
     struct regfast_permit *permit;
     const int code = regfast_acquire(registration, key, strlen(key), WAIT_MS, &permit);
     if (code < 0) {
@@ -338,9 +364,9 @@ static void *serve(void *stream)
 {
     char line[256];
     char method[8];
-    char path[KEY_SIZE];
+    char path[sizeof(line)];
     while (fgets(line, sizeof(line), stream) != NULL) {
-        if (sscanf(line, "%7s /%63s", method, path) != 2 || !serve_request(stream, method, path)) {
+        if (sscanf(line, "%7s /%255s", method, path) != 2 || !serve_request(stream, method, path)) {
             break;
         }
     }

@@ -241,6 +241,15 @@ def test_a_transfer_builds_on_an_intact_copy(group, bitmap, count):
     assert group.add(key) == count
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("program", LIBRARIES[:2], indirect=True)
+def test_an_example_counts_the_whole_decoded_path(cluster, program):
+    group = Group(cluster, program).found()
+    assert [group.add(path) for path in ("%C3%A9a", "%c3%a9%61", "%C3%A9a?query")] == [1, 2, 3]
+    post(group.addr, "/" + "k" * 64)
+    assert group.add("k" * 63) == 1
+
+
 def test_the_least_id_founds_a_group(cluster, program):
     group = Group(cluster, program)
     group.peer.register(status="joining", weight=0)
