@@ -26,14 +26,14 @@ def conflict(keys, reason):
 
 
 def key_of(scope):
-    return scope["path"][1:].encode() if scope.get("method") == "POST" else None
+    return regfast.key_from_path(scope) if scope.get("method") == "POST" else None
 
 
 async def answer(scope):
     if key := key_of(scope):
         count = await counts.aupdate(key, lambda count: (count or 0) + 1)
         return 200, f"{member_id} {count}"
-    if scope["path"] != "/ready":
+    if regfast.key_from_path(scope) != "ready":
         return 404, "not found"
     try:
         state.check_ready()

@@ -34,6 +34,7 @@ from ._library import DeniedError, Error, ForkedError, MisdirectedError, NotFoun
 from ._library import StateLostError, TLSError, UnauthenticatedError, UnavailableError, version
 from ._map import Map
 from ._register import Registration, RegistrationState, register
+from ._scope import key_from_header, key_from_path
 from ._tracker import Move, Moves, Tracker
 from ._values import Choice, ClusterState, Failure, Group, GroupList, Health, Member, MemberList, MemberState
 from ._values import Owner, Ownership, Reason, Source, WatchState
@@ -82,6 +83,8 @@ __all__ = [
     "Watch",
     "WatchState",
     "WatchStatus",
+    "key_from_header",
+    "key_from_path",
     "position",
     "register",
     "version",

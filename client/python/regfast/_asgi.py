@@ -2,36 +2,36 @@
 """ASGI middleware that refuses the keys of other members."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, MutableMapping
+import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import Any, Literal
+from typing import Literal
 
 from ._connection import PATH
 from ._exclusive import Exclusive
-from ._gate import Permit
 from ._library import Error, MisdirectedError
 from ._load import Meter, meters
+from ._request import SERVICE_RESTART, CutShortError, Request
+from ._scope import KEY_HEADER, Application, Message, Receive, Send, header_values
 from ._threads import running_loop
 from ._values import Member, WatchState
 from ._watch import Watch
 
-Message = MutableMapping[str, Any]  # also a scope
-Receive = Callable[[], Awaitable[Message]]
-Send = Callable[[Message], Awaitable[None]]
-Application = Callable[[Message, Receive, Send], Awaitable[None]]
-
 BAD_REQUEST, MISDIRECTED, UNAVAILABLE = 400, 421, 503
+NOT_LOGGED_IN = 401, 403
 MISDIRECTED_HEADER = b"regfast-misdirected"
 # The texts name no address, since a proxy may pass them to a visitor.
 TEXTS = {
-    BAD_REQUEST: b"regfast: the key is invalid; it may have at most 65264 bytes\n",
+    BAD_REQUEST: b"regfast: the key is invalid; it may have at most 65264 bytes, and its header one value in ASCII\n",
     MISDIRECTED: b"regfast: this member does not own the key; retry at its owner\n",
     UNAVAILABLE: b"regfast: this member cannot find the owner of the key; it has no copy of its group\n",
 }
 NOT_ARRIVED = b"regfast: the state of the key has not arrived at this member; see its log\n"
 CANCELED = b"regfast: the request was canceled because its key has moved\n"
-SERVICE_RESTART = 1012  # the code with which a WebSocket is closed
+ON_ABORT = "regfast.on_abort"  # in a scope: the function that tells an outer middleware of an aborted response
+FIRST_COPY_TIMEOUT_S = 10.0
+FIRST_COPY_POLL_S = 0.02
 
 
 class ASGIMiddleware:
@@ -40,11 +40,15 @@ class ASGIMiddleware:
         app.add_middleware(regfast.ASGIMiddleware, watch=regfast.watch("web"), id="web-1", key=key_of)
 
     `key` gets the ASGI scope. It returns the key, or None or an empty key for a request that any
-    member may serve, such as a health check or a transfer. The caller closes `watch`.
+    member may serve, such as a health check or a transfer. key_from_path and key_from_header are such
+    functions. After its ValueError, or with a repeated header Regfast-Key, the status is 400. The caller
+    closes `watch`.
 
     Other requests get the status 421 with the header "Regfast-Misdirected: 1", on which the Go
-    module's Transport repeats them at the owner. Before the first copy of the group, the status is
-    503. While the registries are unreachable, the last copy decides. A request that has reached
+    module's Transport repeats them at the owner. A request waits up to 10 seconds for the first copy
+    of the group, and then gets 503.
+
+    While the registries are unreachable, the last copy decides. A request that has reached
     `app` may finish, even if its key moves. If it has a key, that header is removed from its response,
     so that no client repeats it.
 
@@ -53,13 +57,18 @@ class ASGIMiddleware:
 
     With `exclusive` in place of `watch`, `id` and `accept`, a request passes only if the member holds
     its key, and waits while the key is on its way. The middleware then also receives the transfers.
-    When a key is to move, the task of a WebSocket or of a request that accepts text/event-stream is
-    canceled at once, and that of another request after a tenth of `handover_timeout`. A handler in a
-    thread cannot be canceled, so keep it short. A key above 65264 bytes gets the status 400.
+    Without `key` it does only that, so that it can wrap a login, or an application with mounts. Within
+    Starlette or FastAPI, a member with a secret receives them ahead of all other middleware by itself.
+    A key above 65264 bytes gets the status 400.
+
+    A key moves only after its requests have ended, with their background tasks and their calls in thread
+    pools. A WebSocket, or a GET that is answered with an event stream, is canceled at once. Another request
+    is canceled after a tenth of `handover_timeout`, or half if it uses a thread, unless its response is
+    complete. It gets the status 503, or its response is aborted by raising ConnectionAbortedError.
 
     If this process has registered the member by lease, each request with a key that passes counts
     toward its load: see Registration.served. `cost` gets the scope, and returns the request's cost
-    instead of 1. With 0 the application can report it later.
+    instead of 1. With 0 the application can report it later. The statuses 401 and 403 count nothing.
     """
 
     def __init__(
@@ -68,7 +77,7 @@ class ASGIMiddleware:
         *,
         watch: Watch | None = None,
         id: str | None = None,
-        key: Callable[[Message], bytes | str | None],
+        key: Callable[[Message], bytes | str | None] | None = None,
         accept: Literal["zone", "spread"] | None = None,
         cost: Callable[[Message], int] | None = None,
         exclusive: Exclusive | None = None,
@@ -77,28 +86,51 @@ class ASGIMiddleware:
             raise TypeError("expected either `watch` and `id`, or `exclusive` without them and `accept`")
         if accept not in (None, "zone", "spread"):
             raise ValueError(f"accept {accept!r}: expected 'zone', 'spread' or None")
-        if not callable(key):
+        if not callable(key) and (key is not None or exclusive is None):
             raise TypeError(f"key {key!r}: expected a function that takes the ASGI scope")
         self._app, self._key, self._accept, self._exclusive = app, key, accept, exclusive
         if watch is not None and id is not None:
             self._watch, self._id = watch, id
         self._cost = cost
+        self._has_copy = self._has_been_called = False
         self._self: tuple[int, Member | None] = (0, None)  # with the watch's count of updates
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
-        if self._exclusive is not None and is_message(scope):
+        if not self._has_been_called:
+            self._has_been_called = True
+            self._receive_ahead(scope)
+        if scope["type"] not in ("http", "websocket"):
+            await self._app(scope, receive, send)
+        elif self._exclusive is not None and is_message(scope):
             await receive_message(self._exclusive, scope, receive, send)
+        elif self._key is None:
+            await pass_on_aborts(self._app, scope, receive, send)
+        else:
+            await self._serve(self._key, scope, receive, send)
+
+    def _receive_ahead(self, scope: Message) -> None:
+        """Lets transfers bypass the middleware of Starlette that was added later, usually from the event lifespan on.
+        Without a secret, that middleware may be their only protection."""
+        if self._key is None or self._exclusive is None or self._exclusive._options.secret is None:
             return
-        key = self._key(scope) if scope["type"] in ("http", "websocket") else None
-        if not key:
+        if (stack := getattr(scope.get("app"), "middleware_stack", None)) is not None:
+            scope["app"].middleware_stack = ASGIMiddleware(stack, exclusive=self._exclusive)
+
+    async def _serve(self, key_of: Callable[[Message], bytes | str | None], scope: Message, receive: Receive, send: Send) -> None:
+        try:
+            key, is_valid = key_of(scope), len(header_values(scope, KEY_HEADER)) <= 1
+        except ValueError:
+            key, is_valid = None, False
+        if not is_valid:
+            await respond(scope, send, BAD_REQUEST, TEXTS[BAD_REQUEST])
+        elif not key:
             await self._app(scope, receive, send)
         elif self._exclusive is not None:
             await self._serve_exclusively(self._exclusive, key, scope, receive, send)
-        elif (status := self._refusal(key)) is not None:
+        elif (status := await self._refusal(key)) is not None:
             await respond(scope, send, status, TEXTS[status])
         else:
-            self._count(meters.get((self._watch.group, self._id)), key, scope)
-            await self._app(scope, receive, without_refusal(send))
+            await self._call_app(meters.get((self._watch.group, self._id)), key, scope, receive, send)
 
     async def _serve_exclusively(
         self, exclusive: Exclusive, key: bytes | str, scope: Message, receive: Receive, send: Send
@@ -113,20 +145,47 @@ class ASGIMiddleware:
         except ValueError:
             await respond(scope, send, BAD_REQUEST, TEXTS[BAD_REQUEST])
         else:
+            request = Request(permit, scope, receive, send)
             try:
-                self._count(exclusive._meter, key, scope)
-                grace = 0 if is_stream(scope) else exclusive._gate.limit / 10
-                await run_until_stopped(self._app, permit, grace, scope, receive, without_refusal(send))
+                await request.run(lambda: self._call_app(exclusive._meter, key, scope, request.receive, request.send))
             finally:
-                await permit.__aexit__()
+                await permit.__aexit__()  # first, so that the key does not wait for a slow client
+                if request.is_canceled:
+                    await end_canceled(request, scope, send)
 
-    def _count(self, meter: Meter | None, key: bytes | str, scope: Message) -> None:
-        if meter is not None:
-            meter.served(key, self._cost(scope) if self._cost is not None else 1)
+    async def _call_app(self, meter: Meter | None, key: bytes | str, scope: Message, receive: Receive, send: Send) -> None:
+        """Counts the request when its status is known, or else at its end."""
+        cost = 1 if meter is None or self._cost is None else self._cost(scope)
 
-    def _refusal(self, key: bytes | str) -> int | None:
+        def count_once(status: int | None) -> None:
+            nonlocal meter
+            if meter is not None and status not in NOT_LOGGED_IN:
+                meter.served(key, cost)
+            meter = None
+
+        async def count_and_send(message: Message) -> None:
+            count_once(403 if message["type"] == "websocket.close" else message.get("status"))
+            await send(message)
+
+        try:
+            await self._app(scope, receive, without_refusal(count_and_send))
+        finally:
+            count_once(None)
+
+    async def _await_copy(self) -> None:
+        """It polls, so that the requests of a new worker take no threads."""
+        deadline = time.monotonic() + FIRST_COPY_TIMEOUT_S
+        while (status := self._watch.status).state is WatchState.EMPTY:
+            if status.is_refused or time.monotonic() >= deadline or running_loop() is None:
+                return
+            await asyncio.sleep(FIRST_COPY_POLL_S)
+        self._has_copy = True
+
+    async def _refusal(self, key: bytes | str) -> int | None:
         """Returns the status of the refusal, or None if this member should serve the key."""
         try:
+            if not self._has_copy:
+                await self._await_copy()
             ownership = self._watch.ownership(self._id, key)
             if ownership.is_mine or self._is_accepted(key):
                 return None
@@ -168,39 +227,31 @@ def without_refusal(send: Send) -> Send:
     return filter_and_send
 
 
-def is_stream(scope: Message) -> bool:
-    headers = scope.get("headers", ())
-    return scope["type"] == "websocket" or any(name == b"accept" and b"text/event-stream" in value for name, value in headers)
+async def end_canceled(request: Request, scope: Message, send: Send) -> None:
+    if request.is_closed_websocket:
+        return
+    if request.is_open_websocket:
+        await send({"type": "websocket.close", "code": SERVICE_RESTART})
+        return
+    if not request.has_responded:  # not 421, because the request may have had effects
+        await respond(scope, send, UNAVAILABLE, CANCELED)
+        return
+    if ON_ABORT in scope:
+        scope[ON_ABORT]()
+    raise CutShortError
 
 
-async def run_until_stopped(
-    app: Application, permit: Permit, grace: float, scope: Message, receive: Receive, send: Send
-) -> None:
-    """Runs `app`, and cancels it `grace` seconds after its key has stopped."""
-    loop, limit = asyncio.get_running_loop(), asyncio.timeout(None)
-    has_responded = False
+async def pass_on_aborts(app: Application, scope: Message, receive: Receive, send: Send) -> None:
+    """Keeps the middleware in between from completing a response that an inner ASGIMiddleware has aborted."""
+    is_aborted = asyncio.Event()
 
-    def check() -> None:
-        if limit.when() is None and permit.is_stopped:
-            limit.reschedule(loop.time() + grace)
-
-    async def note_and_send(message: Message) -> None:
-        nonlocal has_responded
-        has_responded = True
+    async def send_unless_aborted(message: Message) -> None:
+        if is_aborted.is_set() and message["type"] != "http.response.start":
+            raise CutShortError
         await send(message)
 
-    try:
-        async with limit:
-            with permit._gate.listening(check):
-                check()
-                await app(scope, receive, note_and_send)
-    except TimeoutError:
-        if not limit.expired():
-            raise
-        if not has_responded:  # not 421, because the request may have had effects
-            await respond(scope, send, UNAVAILABLE, CANCELED)
-        elif scope["type"] == "websocket":
-            await send({"type": "websocket.close", "code": SERVICE_RESTART})
+    scope.setdefault(ON_ABORT, is_aborted.set)
+    await app(scope, receive, send_unless_aborted)
 
 
 class IncomingMessage:

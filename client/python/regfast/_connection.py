@@ -81,7 +81,9 @@ class Connection:
             body = response.read(_library.ERROR_SIZE)
         if code < 0 and body not in (b"denied", b"invalid"):
             return bytes(lib.regfast_strerror(code))
-        return body if body.isalpha() else b"HTTP status %d from a server that takes no transfers" % response.status
+        if body.isalpha() and body.islower():
+            return body
+        return b"HTTP status %d from a server that takes no transfers; let %b bypass its login" % (response.status, PATH.encode())
 
     def _write_chunk(self, _context: int | None, data: int, size: int) -> int:
         try:

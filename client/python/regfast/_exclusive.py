@@ -27,6 +27,9 @@ from ._map import Map
 from ._work import run_task
 
 TRACEBACK_INTERVAL_S = 10.0  # for each callback, since `install` may fail for every entry
+SERVER_REMEDY = (
+    "in Python, pass `tls` to Exclusive for HTTPS, and wrap a login or mounts with ASGIMiddleware(app, exclusive=state)"
+)
 logger = logging.getLogger("regfast")
 
 
@@ -236,6 +239,10 @@ class Exclusive:
             self._gate.guard.run(_library.call, "regfast_exclusive_ready", self._gate.registration)
         except ClosedError:
             raise error_of(_library.ENOTREADY, "the member has left") from None
+        except _library.Error as error:
+            if "unreachable: " not in str(error) and "unanswered: " not in str(error):
+                raise
+            raise error_of(error.code, f"{error}; {SERVER_REMEDY}") from None
 
     @property
     def status(self) -> ExclusiveStatus:

@@ -15,6 +15,7 @@ from contextvars import ContextVar
 from typing import Any
 
 from ._gate import Gate, Permit
+from ._threads import running_loop
 
 RESTART_DELAY_S = 1.0
 
@@ -30,6 +31,7 @@ class Work:
         self._limit = asyncio.timeout(None)
         self._is_running = False
         self._stopped_at: float | None = None
+        self._has_needed_thread = False  # since its key has stopped
         self._threads: set[Future[Any]] = set()
 
     @property
@@ -66,8 +68,11 @@ class Work:
         """Call it in the event loop whenever the result of `grace` may have changed."""
         if self._stopped_at is None or not self._is_running or self.is_canceled:
             return
+        self._has_needed_thread |= bool(self._threads)
         grace = self.grace()
-        self._limit.reschedule(None if grace is None else self._stopped_at + grace)
+        deadline = None if grace is None else self._stopped_at + grace
+        if deadline != self._limit.when():
+            self._limit.reschedule(deadline)
 
     def add_thread(self, call: Future[Any]) -> None:
         """Keeps the key until the call is done. Any thread may use it."""
@@ -78,6 +83,8 @@ class Work:
             self._gate.release(permit)
 
         self._threads.add(call)
+        if running_loop() is self._loop:
+            self.apply_grace()
         call.add_done_callback(end)
 
     async def join_threads(self) -> None:

@@ -14,7 +14,8 @@ KEYS = [b"key-%d" % number for number in range(200)]
 class Member:
     """Keeps a list of values for each key, behind the middleware. A request for /KEY?hang does not end by itself."""
 
-    def __init__(self, regfast, cluster, registry, name, certificate=None, limit=TIMEOUT_S, register=None, **options):
+    def __init__(self, regfast, cluster, registry, name, certificate=None, limit=TIMEOUT_S, register=None, app=None,
+                 **options):
         self.regfast, self.entries, self.resets, self.hanging = regfast, collections.defaultdict(list), [], threading.Event()
         self.port = cluster.reserve_port(cluster.ip)
         self.addr = f"{cluster.ip}:{self.port}"
@@ -23,9 +24,12 @@ class Member:
             self.map, defaults = options["map"], {"secret": SECRET}
         self.state = regfast.Exclusive(**defaults | options)
         self.app = regfast.ASGIMiddleware(self.serve, exclusive=self.state, key=lambda scope: scope["path"][1:])
+        if app is not None:
+            self.app = app(self)
         files = {"ssl_certfile": certificate.cert, "ssl_keyfile": certificate.key} if certificate else {}
         uvicorn = pytest.importorskip("uvicorn")
-        server = uvicorn.Server(uvicorn.Config(self.app, host=cluster.ip, port=self.port, lifespan="off", log_config=None, **files))
+        server = uvicorn.Server(uvicorn.Config(self.app, host=cluster.ip, port=self.port, lifespan="on" if app else "off",
+                                               log_config=None, **files))
         thread = threading.Thread(target=server.run, daemon=True)
         thread.start()
         cluster.defer(thread.join)

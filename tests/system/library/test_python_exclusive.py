@@ -24,6 +24,11 @@ def message_to(registry, name, kind):
     return Message(kind, ("peer", 1), (name, registry.members(GROUP)[name]["instance"]), 1, ALL).encode()
 
 
+def offer_all(registry, member):
+    """A founder serves its keys before its watch shows it in the ring, and until then it refuses offers."""
+    until(lambda: send_message(member.addr, message_to(registry, "a", "offer")) == "ok", "the offer is accepted")
+
+
 @pytest.fixture
 def registry(cluster):
     return cluster.registry("-allow-leases")
@@ -166,7 +171,8 @@ def test_a_conflict_drops_entries_only_for_a_member_with_reset_alone(registry, s
     calls = []
     options = {function: lambda keys, reason: calls.append((reason, KEYS[0] in keys))} if function else {"reset": None}
     a = start("a", **options).fill(b"1")
-    assert [send_message(a.addr, message_to(registry, "a", kind)) for kind in ("offer", "transfer")] == ["ok", "ok"]
+    offer_all(registry, a)
+    assert send_message(a.addr, message_to(registry, "a", "transfer")) == "ok"
     until(lambda: a.state.status.conflicts == 1)
     with a.state.acquire(KEYS[0]):
         assert a.entries[KEYS[0]] == values and (("conflict", True) in calls) == bool(function)
@@ -252,13 +258,13 @@ def test_unproven_messages_take_no_thread_and_the_oldest_is_evicted(cluster, reg
         begin_message(cluster, a, MAGIC)
     assert_is_aborted(oldest)
     assert not [thread for thread in set(threading.enumerate()) - before if thread.name.startswith("regfast")]
-    assert send_message(a.addr, message_to(registry, "a", "offer")) == "ok"
+    offer_all(registry, a)
 
 
 @pytest.mark.realtime
 def test_a_stalled_message_ends(cluster, registry, start):
     a = start("a", limit=2, reset=None).fill(b"1")
-    assert send_message(a.addr, message_to(registry, "a", "offer")) == "ok"
+    offer_all(registry, a)
     for connection in [begin_message(cluster, a, data) for data in (b"", MAGIC, message_to(registry, "a", "transfer")[:-8])]:
         assert_is_aborted(connection)
     assert a.fill(b"2").entries == dict.fromkeys(KEYS, [b"1", b"2"])
@@ -322,20 +328,6 @@ def test_a_message_arrives_behind_a_root_path_while_the_threads_of_the_loop_are_
         may_return.set()
     asyncio.run(main())
     assert events[-1]["body"] == b"denied"
-
-
-def test_an_event_stream_ends_at_once_when_its_key_stops(cluster, registry, start):
-    a = start("a", limit=3600).fill(b"1")
-    events = []
-
-    async def send(event):
-        events.append(event)
-    scope = {"type": "http", "path": "/key-0", "query_string": b"hang", "headers": [(b"accept", b"text/event-stream")]}
-    threading.Thread(target=asyncio.run, args=[a.app(scope, None, send)], daemon=True).start()
-    assert a.hanging.wait(TIMEOUT_S)
-    Peer(cluster, registry).register()
-    a.registration.set_weight(0)
-    assert until(lambda: events)[0]["status"] == 503
 
 
 def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):

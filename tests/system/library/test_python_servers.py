@@ -59,7 +59,8 @@ def test_the_middleware_refuses_the_keys_of_others_with_and_without_a_registry(r
     assert {key: reply(key) for key in expected} == expected
 
 
-def test_the_middleware_with_zones_spreading_websockets_and_no_copy(regfast, cluster):
+def test_the_middleware_with_zones_spreading_websockets_and_no_copy(regfast, cluster, monkeypatch):
+    monkeypatch.setattr(regfast._asgi, "FIRST_COPY_TIMEOUT_S", 0.1)
     registry = cluster.registry("-allow-leases")
     for name, weight in {"a1": 1000, "a2": 1000, "b1": 1000, "a3": 0}.items():
         registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:1", "ttl": 3600, "weight": weight, "meta": {"zone": name[0]}})

@@ -44,5 +44,5 @@ class Server(uvicorn.Server):
 
 signal.signal(signal.SIGTERM, signal.SIG_IGN)  # newer versions of uvicorn raise the signal again
 host, port = addr.rsplit(":", 1)
-app = regfast.ASGIMiddleware(None, exclusive=state, key=lambda scope: None)
+app = regfast.ASGIMiddleware(None, exclusive=state)
 Server(uvicorn.Config(app, host=host, port=int(port), lifespan="off", log_level="warning")).run()
