@@ -96,7 +96,7 @@ is_installed()
     fi
     case $2 in
     command | any) command -v "$3" ;;
-    daemon) PATH=$PATH:/usr/sbin command -v "$3" ;;
+    daemon) PATH=$PATH:/usr/sbin command -v "$3" || [[ -e /usr/lib/systemd/system/$3.service ]] ;;
     file) [[ -e $3 ]] ;;
     header) echo "#include <$3>" | gcc -E - ;;
     library) pkg-config --exists "$3" || [[ $(gcc -print-file-name="lib$3.so") == /* ]] ;;

@@ -94,6 +94,7 @@ def test_go_fetches_both_modules(build, cluster, copy, tmp_path):
     assert run("gofmt", "-l", copy / "client/go").stdout == ""
     go("vet", f"{MODULE}/...", cwd=copy / "client/go/bench")
     go("vet", cwd=copy / "client/go/recipes")
+    go("vet", cwd=copy / "client/go/examples/postgres")
     for path in "", "/regfastgrpc":
         publish(tmp_path / "proxy", MODULE + path, f"v{build.cache['CMAKE_PROJECT_VERSION']}", copy / f"client/go{path}")
 

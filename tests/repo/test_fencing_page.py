@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Runs the SQL of docs/guides/fencing.md in SQLite."""
+"""The SQL of docs/guides/fencing.md. That for fencing tokens runs in SQLite."""
 import contextlib
 import random
 import re
@@ -8,7 +8,8 @@ import sqlite3
 import pytest
 from harness import TOP
 
-CLAIM, WRITE = re.search(r"(?s)```sql\n(.*?)```", (TOP / "docs/guides/fencing.md").read_text(encoding="utf-8"))[1].splitlines()
+*EXAMPLE_BLOCKS, TOKEN_BLOCK = re.findall(r"(?s)```sql\n(.*?)\n```", (TOP / "docs/guides/fencing.md").read_text(encoding="utf-8"))
+CLAIM, WRITE = TOKEN_BLOCK.splitlines()
 INSERT = "INSERT INTO carts VALUES ('alice', '', 0, 0)"
 
 
@@ -46,3 +47,8 @@ def test_a_former_owner_cannot_write_to_a_row_that_was_inserted_again(database):
     database.execute("DELETE FROM carts")
     database.execute(INSERT)
     assert write(database, claim(database, 2)) and not write(database, former)
+
+
+def test_the_page_shows_the_statements_of_the_example():
+    source = (TOP / "client/go/examples/postgres/store.go").read_text(encoding="utf-8")
+    assert sorted(EXAMPLE_BLOCKS) == sorted(re.findall(r"SQL = `\n([^`]*)`", source))
