@@ -19,6 +19,45 @@ int rf_decision_side(const struct rf_decision *decision)
     return decision->load < fair * (1 - RF_LOAD_BAND_BELOW) - decision->noise ? -1 : 0;
 }
 
+/* ---- peers that fail fast ---- */
+
+static bool has_low_report(const struct rf_decision *decision, const struct rf_decision_peer *peer)
+{
+    return peer->report.load < decision->mean * peer->report.weight / 2;
+}
+
+/* A peer with a low report gets load once, and more only if its report then rises. */
+static bool is_suspect(const struct rf_decision *decision, const struct rf_decision_peer *peer)
+{
+    return has_low_report(decision, peer) &&
+           (decision->has_recalled || peer->report.load < 4 * peer->received);
+}
+
+static void add_up_received(struct rf_decision *decision)
+{
+    for (size_t i = 0; i < decision->points_count; i++) {
+        const struct rf_decision_point *point = &decision->points[i];
+        if (point->is_disabled && !point->is_inherited) {
+            decision->peers[point->peer].received += point->load;
+        }
+    }
+}
+
+/* Errors cost little, so a failing peer reports less than the load that it has received. */
+static size_t choose_recalled(const struct rf_decision *decision, uint32_t *ret_numbers)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < decision->points_count; i++) {
+        const struct rf_decision_point *point = &decision->points[i];
+        const struct rf_decision_peer *peer = &decision->peers[point->peer];
+        if (point->is_disabled && has_low_report(decision, peer) &&
+            peer->report.load < 0.75 * peer->received) {
+            ret_numbers[count++] = point->number;
+        }
+    }
+    return count;
+}
+
 /* ---- above the band ---- */
 
 static int compare_heaviest(const void *left, const void *right)
@@ -36,6 +75,9 @@ static bool is_worth_giving(const struct rf_decision *decision, double load,
                             const struct rf_decision_point *point)
 {
     const struct rf_decision_peer *peer = &decision->peers[point->peer];
+    if (is_suspect(decision, peer)) {
+        return false;
+    }
     const double weight = peer->report.weight;
     const double after = (peer->report.load + peer->given + point->load) / weight;
     if (after > (load - decision->noise) / decision->weight - RF_LOAD_STEP * decision->mean) {
@@ -99,6 +141,12 @@ static size_t choose_enabled(struct rf_decision *decision, uint32_t *ret_numbers
 
 size_t rf_decide(struct rf_decision *decision, uint32_t *ret_numbers)
 {
+    add_up_received(decision);
+    const size_t count = choose_recalled(decision, ret_numbers);
+    decision->is_recall = count > 0;
+    if (decision->is_recall) {
+        return count;
+    }
     const int side = rf_decision_side(decision);
     if (side > 0) {
         return choose_disabled(decision, ret_numbers);

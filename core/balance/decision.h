@@ -19,22 +19,26 @@
 struct rf_decision_point {
     uint32_t number;
     bool is_disabled;
-    double load; /* of its keys; if it is disabled, as remembered */
-    size_t peer; /* who would get its keys, or has them: an index into `peers` */
+    double load;       /* of its keys; if it is disabled, as remembered */
+    size_t peer;       /* who would get its keys, or has them: an index into `peers` */
+    bool is_inherited; /* so its load is a guess */
 };
 
 /* Another member that takes part. */
 struct rf_decision_peer {
     struct rf_load_report report;
-    double given; /* by this decision; start with 0 */
+    double given;    /* by this decision; start with 0 */
+    double received; /* the remembered load of the disabled points that it has; start with 0 */
 };
 
 struct rf_decision {
-    double mean;                      /* see rf_load_mean */
-    double load;                      /* of the member */
-    double noise;                     /* by how much that may be wrong */
-    uint32_t weight;                  /* of the member */
-    uint32_t start;                   /* random: the number from which disabled points are tried */
+    double mean;       /* see rf_load_mean */
+    double load;       /* of the member */
+    double noise;      /* by how much that may be wrong */
+    uint32_t weight;   /* of the member */
+    uint32_t start;    /* random: the number from which disabled points are tried */
+    bool has_recalled; /* the member has recently recalled points */
+    bool is_recall;    /* set by rf_decide: it takes all points back from failing peers */
     struct rf_decision_point *points; /* in any order; rf_decide reorders them */
     size_t points_count;
     struct rf_decision_peer *peers;

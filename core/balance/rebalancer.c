@@ -11,14 +11,20 @@
 #include "core/value/pins.h"
 
 enum {
-    SMOOTHING_ROUNDS = 4, /* a sample counts a quarter */
-    SETTLED_AGE = 2,      /* a point needs so many samples before it is given away */
-    STREAK_ROUNDS = 3,
+    SMOOTHING_ROUNDS = 4,   /* a sample counts a quarter */
+    SETTLED_AGE = 2,        /* a point needs so many samples before it is given away */
+    STREAK_ROUNDS = 20,     /* so that a short burst moves nothing */
+    HOLDS_MAX = 3,          /* a member waits for at most so many lengths of a hold */
+    RECALLED_ROUNDS = 2160, /* six hours, after which a failing peer is tried again */
     UNLISTED_ROUNDS_MAX = 6,
 };
 
-#define FORGETTING 0.998     /* each round, so a remembered load halves in about an hour */
-#define INHERITED_SHARE 0.25 /* of the member's fair load: the guess for an inherited point */
+#define FORGETTING 0.9999 /* each round, so a remembered load halves in about a day */
+
+/* An earlier instance may have disabled a point for a heavy key. A member that took it back at once
+ * would undo the balance with each deployment. The guess halves in about an hour. */
+#define INHERITED_SHARE 0.25
+#define INHERITED_FORGETTING 0.998
 
 void rf_rebalancer_init(struct rf_rebalancer *rebalancer, const char *id, const char *inherited,
                         uint32_t hold_rounds, uint64_t seed)
@@ -28,6 +34,7 @@ void rf_rebalancer_init(struct rf_rebalancer *rebalancer, const char *id, const 
     (void)snprintf(rebalancer->disabled, sizeof(rebalancer->disabled), "%s",
                    inherited != NULL ? inherited : "");
     rebalancer->hold_rounds = hold_rounds;
+    rebalancer->inherited_share = INHERITED_SHARE;
     rebalancer->random.state = seed;
     for (size_t number = 0; number < RF_DISABLED_POINTS_MAX; number++) {
         rebalancer->remembered[number] = -1;
@@ -50,6 +57,7 @@ static void add_sample(struct rf_rebalancer *rebalancer, const struct rf_round *
             rebalancer->remembered[number] *= FORGETTING;
         }
     }
+    rebalancer->inherited_share *= INHERITED_FORGETTING;
     smooth(&rebalancer->other, round->sample->other_cost / round->minutes);
     smooth(&rebalancer->variance, round->sample->squares / (round->minutes * round->minutes));
 }
@@ -167,6 +175,13 @@ static bool has_own_pin(const struct rf_member *self, size_t pins_count, uint64_
     return false;
 }
 
+static double remembered_load(const struct rf_rebalancer *rebalancer, uint32_t number,
+                              const struct rf_decision *decision)
+{
+    const double load = rebalancer->remembered[number];
+    return load >= 0 ? load : rebalancer->inherited_share * decision->mean * decision->weight;
+}
+
 /* Fills in the points, and their peers by slot. */
 static void list_points(const struct rf_rebalancer *rebalancer, const struct rf_group *group,
                         const struct rf_member *self, struct rf_decision *decision)
@@ -187,7 +202,9 @@ static void list_points(const struct rf_rebalancer *rebalancer, const struct rf_
         }
         decision->peers[slot].report = (struct rf_load_report){(double)peer->load, peer->weight};
         decision->points[decision->points_count++] = (struct rf_decision_point){
-            number, is_disabled, is_disabled ? rebalancer->remembered[number] : load->value, slot};
+            number, is_disabled,
+            is_disabled ? remembered_load(rebalancer, number, decision) : load->value, slot,
+            rebalancer->remembered[number] < 0};
     }
 }
 
@@ -209,22 +226,14 @@ static void decide(struct rf_rebalancer *rebalancer, const struct rf_group *grou
     }
     if (count > 0) {
         rebalancer->held_count = rebalancer->hold_rounds;
-        rebalancer->streak_count = 0;
+        rebalancer->streak = 0;
+    }
+    if (decision->is_recall) {
+        rebalancer->recalled_count = RECALLED_ROUNDS;
     }
     free(numbers);
     free(decision->points);
     free(decision->peers);
-}
-
-/* An earlier instance may have disabled a point for a heavy key. A member that took it back at once
- * would undo the balance with each deployment. */
-static void guess_inherited(struct rf_rebalancer *rebalancer, double fair_load)
-{
-    for (size_t number = 0; number < rebalancer->points_count; number++) {
-        if (rebalancer->remembered[number] < 0) {
-            rebalancer->remembered[number] = INHERITED_SHARE * fair_load;
-        }
-    }
 }
 
 bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *round)
@@ -232,16 +241,17 @@ bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *
     const struct rf_group *group = round->group;
     const struct rf_member *self =
         group != NULL ? rf_group_member(group, rf_slice_text(rebalancer->id)) : NULL;
-    const bool is_held = rebalancer->held_count > 0;
-    rebalancer->held_count -= is_held;
+    const bool was_held = rebalancer->held_count > 0;
+    rebalancer->held_count -= was_held;
+    rebalancer->recalled_count -= rebalancer->recalled_count > 0;
     add_sample(rebalancer, round);
     const bool has_new_arcs = follow_ring(rebalancer, group, self);
+    const bool is_held = was_held || rebalancer->held_count > 0;
+    rebalancer->waited_count = is_held ? rebalancer->waited_count + 1 : 0;
     const double load = total_load(rebalancer);
     const double error = sampling_error(rebalancer);
     update_report(rebalancer, load, error);
 
-    const uint32_t streak_count = rebalancer->streak_count;
-    rebalancer->streak_count = 0;
     if (self == NULL || !round->is_current || !follow_listing(rebalancer, self) ||
         round->is_moving || group->next_weights_count > 0 || count_points(group, self) == 0 ||
         !rf_load_takes_part(self) || !is_near(load, self->load, 3 * error)) {
@@ -250,14 +260,16 @@ bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *
     struct rf_decision decision = {.mean = rf_group_load_mean(group),
                                    .load = load,
                                    .noise = 3 * error,
-                                   .weight = self->weight};
-    if (decision.mean <= 0 || rf_decision_side(&decision) == 0) {
-        return has_new_arcs;
-    }
-    rebalancer->streak_count = MIN(streak_count + 1, (uint32_t)STREAK_ROUNDS);
-    if (rebalancer->streak_count == STREAK_ROUNDS && !is_held && rebalancer->held_count == 0 &&
+                                   .weight = self->weight,
+                                   .has_recalled = rebalancer->recalled_count > 0};
+    const int side = decision.mean > 0 ? rf_decision_side(&decision) : 0;
+    rebalancer->streak = side * MIN(MAX(side * rebalancer->streak, 0) + 1, STREAK_ROUNDS);
+    /* Without a limit, a flapping member would keep all the others in their holds. */
+    const bool may_decide =
+        !is_held || rebalancer->waited_count > HOLDS_MAX * rebalancer->hold_rounds;
+    if (abs(rebalancer->streak) == STREAK_ROUNDS && may_decide &&
         rf_random_below(&rebalancer->random, 2) == 0) {
-        guess_inherited(rebalancer, decision.mean * self->weight);
+        rebalancer->waited_count = 0;
         decide(rebalancer, group, self, &decision);
     }
     return has_new_arcs;

@@ -32,12 +32,15 @@ struct rf_rebalancer {
     struct rf_random random;
     struct rf_smoothed points[RF_DISABLED_POINTS_MAX];
     double remembered[RF_DISABLED_POINTS_MAX]; /* of a disabled point; negative: inherited */
+    double inherited_share; /* of the fair load: the guess for an inherited point */
     struct rf_smoothed other, variance;
     uint32_t points_count;   /* the most that it has had, so no later point has a load */
     uint64_t digest;         /* of the group, as of `arcs` */
     size_t pins_count;       /* of the member, as of `arcs` */
     uint32_t held_count;     /* rounds for which it still does nothing */
-    uint32_t streak_count;   /* rounds in which it has been steady and outside the band */
+    uint32_t waited_count;   /* consecutive held rounds since its last decision */
+    uint32_t recalled_count; /* rounds for which its last recall still counts */
+    int streak;              /* steady rounds above the band, or if negative below it */
     uint32_t unlisted_count; /* rounds in which the group has shown another set */
 };
 

@@ -31,6 +31,7 @@ func TestVectors(t *testing.T) {
 			Name                      string
 			Mean, Load, Noise, Weight float64
 			Start                     int
+			Recalled                  bool
 			Peers                     [][2]float64
 			Points                    [][4]float64
 			Numbers                   []int
@@ -48,10 +49,10 @@ func TestVectors(t *testing.T) {
 	for _, v := range vectors.Decisions {
 		var candidates []candidate
 		for _, p := range v.Points {
-			candidates = append(candidates, candidate{int(p[0]), p[1] == 1, p[2], int(p[3])})
+			candidates = append(candidates, candidate{int(p[0]), p[1] > 0, p[2], int(p[3]), p[1] == 2})
 		}
-		d := decision{Report{v.Load, v.Weight}, v.Mean, v.Noise, reportsOf(v.Peers)}
-		if got := d.choose(candidates, v.Start); !slices.Equal(got, v.Numbers) {
+		d := decision{Report{v.Load, v.Weight}, v.Mean, v.Noise, reportsOf(v.Peers), v.Recalled}
+		if got, _ := d.choose(candidates, v.Start); !slices.Equal(got, v.Numbers) {
 			t.Errorf("%s: got %v, want %v", v.Name, got, v.Numbers)
 		}
 	}
@@ -163,11 +164,30 @@ func TestNothingMovesWhileThereIsAnObstacle(t *testing.T) {
 	} {
 		s := newSimulation(1)
 		s.adjust = adjust
-		during := s.run(20)
+		during := s.run(2 * streakRounds)
 		s.adjust = func(*Group) {}
-		if after := s.run(20); during > 0 || after == 0 {
+		if after := s.run(2 * streakRounds); during > 0 || after == 0 {
 			t.Errorf("%s: %d tenants have moved during it, and %d afterwards", name, during, after)
 		}
+	}
+}
+
+func TestAFlappingMemberDoesNotStopTheOthers(t *testing.T) {
+	t.Parallel()
+	s, moved := newSimulation(30), 0
+	for range 20 {
+		without, _ := ring.New("v2", s.listed[:4], nil)
+		s.adjust = func(g *Group) {
+			if g.Ring, g.IsMoving = without, true; g.Self == 4 {
+				g.Ring = nil
+			}
+		}
+		s.run(1)
+		s.adjust = func(*Group) {}
+		moved += s.run(7)
+	}
+	if moved == 0 {
+		t.Error("no tenant has moved")
 	}
 }
 

@@ -41,10 +41,11 @@ func meanOf(reports []Report) float64 {
 
 // A candidate is a point that a decision may change.
 type candidate struct {
-	number     int
-	isDisabled bool
-	load       float64 // as remembered, if it is disabled
-	peer       int     // that would get its keys, or has them
+	number      int
+	isDisabled  bool
+	load        float64 // as remembered, if it is disabled
+	peer        int     // that would get its keys, or has them
+	isInherited bool    // so its load is a guess
 }
 
 // A decision has the loads from which a member chooses points. Its products are converted explicitly, which
@@ -53,6 +54,7 @@ type decision struct {
 	Report
 	mean, noise float64
 	peers       []Report
+	hasRecalled bool // recently
 }
 
 func (d decision) fair(factor float64) float64 { return float64(float64(d.mean*d.Weight) * factor) }
@@ -60,14 +62,42 @@ func (d decision) isAbove() bool               { return d.Load > d.fair(1+bandAb
 func (d decision) isBelow() bool               { return d.Load < d.fair(1-bandBelow)-d.noise }
 
 // choose returns the numbers of the points to disable, or else of those to enable. It reorders the candidates.
-func (d decision) choose(candidates []candidate, start int) []int {
-	switch {
-	case d.isAbove():
-		return d.shed(slices.DeleteFunc(candidates, func(c candidate) bool { return c.isDisabled || c.load == 0 }))
-	case d.isBelow():
-		return d.reclaim(slices.DeleteFunc(candidates, func(c candidate) bool { return !c.isDisabled }), start)
+func (d decision) choose(candidates []candidate, start int) (numbers []int, isRecall bool) {
+	received := make([]float64, len(d.peers))
+	for _, c := range candidates {
+		if c.isDisabled && !c.isInherited {
+			received[c.peer] += c.load
+		}
 	}
-	return nil
+	switch recalled := d.recall(candidates, received); {
+	case len(recalled) > 0:
+		return recalled, true
+	case d.isAbove():
+		isExcluded := func(c candidate) bool {
+			return c.isDisabled || c.load == 0 || d.isSuspect(d.peers[c.peer], received[c.peer])
+		}
+		return d.shed(slices.DeleteFunc(candidates, isExcluded)), false
+	case d.isBelow():
+		return d.reclaim(slices.DeleteFunc(candidates, func(c candidate) bool { return !c.isDisabled }), start), false
+	}
+	return nil, false
+}
+
+func (d decision) isLow(peer Report) bool { return peer.Load < d.mean*peer.Weight/2 }
+
+// isSuspect lets a peer with a low report get load once, and more only if its report then rises.
+func (d decision) isSuspect(peer Report, received float64) bool {
+	return d.isLow(peer) && (d.hasRecalled || peer.Load < 4*received)
+}
+
+// recall returns the points at failing peers. Errors cost little, so those report less than they have received.
+func (d decision) recall(candidates []candidate, received []float64) (numbers []int) {
+	for _, c := range candidates {
+		if peer := d.peers[c.peer]; c.isDisabled && d.isLow(peer) && peer.Load < 0.75*received[c.peer] {
+			numbers = append(numbers, c.number)
+		}
+	}
+	return numbers
 }
 
 func (d decision) shed(candidates []candidate) (numbers []int) {

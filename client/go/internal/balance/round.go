@@ -14,14 +14,17 @@ import (
 const (
 	smoothingRounds   = 4
 	settledAge        = 2
-	streakRounds      = 3
+	streakRounds      = 20
+	recalledRounds    = 2160
 	maxUnlistedRounds = 6
 )
 
 const (
-	forgetting     = 0.998
-	inheritedShare = 0.25 // of the fair load
-	maxReport      = 1<<53 - 1
+	forgetting          = 0.9999
+	inheritedForgetting = 0.998
+	inheritedShare      = 0.25 // of the fair load
+	maxHolds            = 3
+	maxReport           = 1<<53 - 1
 )
 
 // An average is exponential, but starts as a plain mean.
@@ -60,15 +63,20 @@ type Member struct {
 	points     []ring.Point // in that ring, by number
 	pins       int
 
-	loads                  []average       // by number
-	remembered             map[int]float64 // by number; an inherited point has none at first
-	other, squares         average
-	hold, streak, unlisted int
+	loads          []average       // by number
+	remembered     map[int]float64 // by number; an inherited point has none
+	inherited      float64         // the share of the fair load that is assumed for such a point
+	other, squares average
+	hold           int // further rounds without a decision; negative if this round may have one
+	waited         int // consecutive held rounds since the last decision
+	streak         int // steady rounds above the band, or if negative below it
+	recalled       int // rounds for which the last recall still counts
+	unlisted       int
 }
 
 // NewMember returns a member without load. Set Disabled to inherit the points of an earlier instance.
 func NewMember(holdRounds int, random *rand.Rand) *Member {
-	return &Member{holdRounds: holdRounds, random: random, remembered: map[int]float64{}}
+	return &Member{holdRounds: holdRounds, random: random, remembered: map[int]float64{}, inherited: inheritedShare}
 }
 
 func isNear(load, report, margin float64) bool {
@@ -78,8 +86,12 @@ func isNear(load, report, margin float64) bool {
 // Round takes the costs of the last minutes from the meter, and updates Report and Disabled.
 func (m *Member) Round(minutes float64, g Group) {
 	m.hold--
+	m.recalled--
 	m.smooth(minutes)
 	m.follow(g)
+	if m.waited++; m.hold < 0 {
+		m.waited = 0
+	}
 	load, deviation := m.other.value, math.Sqrt(m.squares.value/(2*smoothingRounds))
 	for _, a := range m.loads {
 		load += a.value
@@ -88,17 +100,25 @@ func (m *Member) Round(minutes float64, g Group) {
 		m.Report = uint64(min(max(math.Round(load), 1), maxReport))
 	}
 
-	streak := m.streak
-	m.streak = 0
 	if !g.IsCurrent || !m.isListed(g) || g.IsMoving || g.Ring == nil || g.Reports[g.Self] == (Report{}) {
 		return
 	}
 	listed := g.Reports[g.Self]
-	d := decision{Report{load, listed.Weight}, meanOf(g.Reports), 3 * deviation, g.Reports}
-	if !isNear(load, listed.Load, d.noise) || !d.isAbove() && !d.isBelow() {
+	d := decision{Report{load, listed.Weight}, meanOf(g.Reports), 3 * deviation, g.Reports, m.recalled > 0}
+	switch {
+	case !isNear(load, listed.Load, d.noise):
 		return
+	case d.isAbove():
+		m.streak = max(m.streak, 0) + 1
+	case d.isBelow():
+		m.streak = min(m.streak, 0) - 1
+	default:
+		m.streak = 0
 	}
-	if m.streak = min(streak+1, streakRounds); m.streak == streakRounds && m.hold < 0 && m.random.IntN(2) == 0 {
+	// Without a limit, a flapping member would keep all the others in their holds.
+	mayDecide := m.hold < 0 || m.waited > maxHolds*m.holdRounds
+	if max(m.streak, -m.streak) >= streakRounds && mayDecide && m.random.IntN(2) == 0 {
+		m.waited = 0
 		m.decide(d, g)
 	}
 }
@@ -115,6 +135,7 @@ func (m *Member) smooth(minutes float64) {
 	}
 	m.other.add(other / minutes)
 	m.squares.add((total + other + take(&m.excess)) / (minutes * minutes))
+	m.inherited *= inheritedForgetting
 	for number := range m.remembered {
 		m.remembered[number] *= forgetting
 	}
@@ -167,12 +188,13 @@ func (m *Member) isListed(g Group) bool {
 func (m *Member) decide(d decision, g Group) {
 	var candidates []candidate
 	for number, p := range m.points {
-		c := candidate{number, ring.IsDisabled(m.Disabled, number), m.loads[number].value, p.Next}
+		remembered, isKnown := m.remembered[number]
+		if !isKnown {
+			remembered = d.fair(m.inherited)
+		}
+		c := candidate{number, ring.IsDisabled(m.Disabled, number), m.loads[number].value, p.Next, !isKnown}
 		if c.isDisabled {
-			if _, isKnown := m.remembered[number]; !isKnown {
-				m.remembered[number] = d.fair(inheritedShare)
-			}
-			c.load = m.remembered[number]
+			c.load = remembered
 		} else if m.loads[number].age < settledAge || slices.ContainsFunc(g.Pins, p.Owns) {
 			continue
 		}
@@ -180,7 +202,11 @@ func (m *Member) decide(d decision, g Group) {
 			candidates = append(candidates, c)
 		}
 	}
-	for _, number := range d.choose(candidates, m.random.IntN(len(m.points))) {
+	numbers, isRecall := d.choose(candidates, m.random.IntN(len(m.points)))
+	if isRecall {
+		m.recalled = recalledRounds
+	}
+	for _, number := range numbers {
 		m.Disabled, m.remembered[number] = ring.Toggle(m.Disabled, number), m.loads[number].value
 		m.hold, m.streak = m.holdRounds, 0
 	}

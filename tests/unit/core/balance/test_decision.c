@@ -73,15 +73,17 @@ static void decisions_are_those_of_the_vectors(void **state)
             peers[at] = (struct rf_decision_peer){.report = report_at(pairs, at)};
         }
         for (size_t at = 0; at < json_array_size(lists); at++) {
-            points[at] =
-                (struct rf_decision_point){(uint32_t)item(lists, at, 0), item(lists, at, 1) > 0,
-                                           item(lists, at, 2), (size_t)item(lists, at, 3)};
+            points[at] = (struct rf_decision_point){
+                (uint32_t)item(lists, at, 0), item(lists, at, 1) > 0, item(lists, at, 2),
+                (size_t)item(lists, at, 3), item(lists, at, 1) > 1};
         }
         struct rf_decision decision = {.mean = field(vector, "mean"),
                                        .load = field(vector, "load"),
                                        .noise = field(vector, "noise"),
                                        .weight = (uint32_t)field(vector, "weight"),
                                        .start = (uint32_t)field(vector, "start"),
+                                       .has_recalled =
+                                           json_is_true(json_object_get(vector, "recalled")),
                                        .points = points,
                                        .points_count = json_array_size(lists),
                                        .peers = peers};

@@ -20,12 +20,15 @@ final class Balancer {
     // Numbers of rounds.
     private static final int SMOOTHING = 4;
     private static final int SETTLED_AGE = 2;
-    private static final int STREAK = 3;
+    private static final int STREAK = 20;
+    private static final int RECALLED = 2160;
     private static final int MAX_UNLISTED = 6;
 
     private static final double SIGNIFICANT = 0.05;
-    private static final double FORGETTING = 0.998;
+    private static final double FORGETTING = 0.9999;
+    private static final double INHERITED_FORGETTING = 0.998;
     private static final double INHERITED_SHARE = 0.25;
+    private static final int MAX_HOLDS = 3;
     private static final long MAX_REPORT = (1L << 53) - 1;
 
     private final Meter meter;
@@ -42,7 +45,10 @@ final class Balancer {
     private List<Point> points = List.of();
     private int pins;
     private long hold;
-    private int streak;
+    private long waited; // consecutive held rounds since the last decision
+    private double inheritedShare = INHERITED_SHARE; // of the fair load, for an inherited point
+    private int streak; // steady rounds above the band, or if negative below it
+    private long recalled; // rounds for which the last recall still counts
     private int unlisted;
 
     /**
@@ -85,8 +91,10 @@ final class Balancer {
     /** Takes the costs of the last minutes from the meter. Without a view, it only reports. */
     void round(double minutes, Optional<View> view) {
         hold--;
+        recalled--;
         smooth(minutes);
         follow(view.filter(v -> v.self.inRing() && v.snapshot.ring().placement() == Placement.V2));
+        waited = hold < 0 ? 0 : waited + 1;
         double load = other.value + loads.stream().mapToDouble(average -> average.value).sum();
         double error = Math.sqrt(squares.value / (2 * SMOOTHING));
         if (report == 0 || !isNear(load, report, 2 * error)) {
@@ -95,10 +103,26 @@ final class Balancer {
 
         Optional<View> listed = view.filter(View::isCurrent);
         listed.ifPresent(v -> compareListing(v.self));
-        Optional<Decision> decision = listed.flatMap(v -> findImbalance(v, load, 3 * error));
-        streak = decision.isPresent() ? Math.min(streak + 1, STREAK) : 0;
-        if (streak == STREAK && hold < 0 && random.nextBoolean()) {
-            decide(decision.orElseThrow(), view.orElseThrow());
+        Optional<Decision> decision = listed.flatMap(v -> prepareDecision(v, load, 3 * error));
+        if (decision.isEmpty()) {
+            return;
+        }
+        countStreak(decision.get());
+        // Without a limit, a flapping member would keep all the others in their holds.
+        boolean mayDecide = hold < 0 || waited > MAX_HOLDS * holdRounds;
+        if (Math.abs(streak) >= STREAK && mayDecide && random.nextBoolean()) {
+            waited = 0;
+            decide(decision.get(), view.orElseThrow());
+        }
+    }
+
+    private void countStreak(Decision decision) {
+        if (decision.isAbove()) {
+            streak = Math.max(streak, 0) + 1;
+        } else if (decision.isBelow()) {
+            streak = Math.min(streak, 0) - 1;
+        } else {
+            streak = 0;
         }
     }
 
@@ -116,6 +140,7 @@ final class Balancer {
         }
         squares.add((total + meter.takeExcess()) / (minutes * minutes));
         remembered.replaceAll((number, load) -> load * FORGETTING);
+        inheritedShare *= INHERITED_FORGETTING;
     }
 
     /** Computes the arcs, and starts a hold if the member has received load. */
@@ -164,7 +189,7 @@ final class Balancer {
     }
 
     /** Returns the inputs of a decision if this round counts for the streak. */
-    private Optional<Decision> findImbalance(View view, double load, double noise) {
+    private Optional<Decision> prepareDecision(View view, double load, double noise) {
         List<Member> members = view.snapshot.members();
         boolean isMoving =
                 view.isTransferring || members.stream().anyMatch(m -> m.nextWeight().isPresent());
@@ -173,9 +198,8 @@ final class Balancer {
             return Optional.empty();
         }
         double mean = Report.mean(members.stream().flatMap(m -> Report.of(m).stream()).toList());
-        var decision = new Decision(load, view.self.weight(), mean, noise);
-        boolean isSteady = isNear(load, view.self.load(), noise);
-        return Optional.of(decision).filter(d -> isSteady && (d.isAbove() || d.isBelow()));
+        var decision = new Decision(load, view.self.weight(), mean, noise, recalled > 0);
+        return isNear(load, view.self.load(), noise) ? Optional.of(decision) : Optional.empty();
     }
 
     private void decide(Decision decision, View view) {
@@ -188,16 +212,21 @@ final class Balancer {
             boolean isDisabled = PointSets.contains(disabled, number);
             double load = loads.get(number).value;
             if (isDisabled) {
-                remembered.putIfAbsent(number, decision.fairLoad() * INHERITED_SHARE);
-                load = remembered.get(number);
+                load = remembered.getOrDefault(number, decision.fairLoad() * inheritedShare);
             } else if (loads.get(number).age < SETTLED_AGE
                     || view.self.pins().stream().anyMatch(point::owns)) {
                 continue;
             }
             Optional<Report> peer = Report.of(peers.get(point.next()));
             if (point.next() != self && peer.isPresent()) {
-                candidates.add(new Candidate(number, isDisabled, load, point.next(), peer.get()));
+                boolean isInherited = !remembered.containsKey(number);
+                candidates.add(
+                        new Candidate(
+                                number, isDisabled, load, point.next(), peer.get(), isInherited));
             }
+        }
+        if (!decision.recall(candidates).isEmpty()) {
+            recalled = RECALLED;
         }
         for (int number : decision.choose(candidates, random.nextInt(points.size()))) {
             disabled = PointSets.toggle(disabled, number);

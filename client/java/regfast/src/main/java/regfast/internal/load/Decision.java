@@ -5,14 +5,16 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 
 /**
  * Chooses the points that a member disables or enables, by "The decision" in
  * docs/reference/rebalancing.md.
  *
  * @param mean the group's load for each unit of weight
+ * @param hasRecalled whether the member has recently recalled points
  */
-record Decision(double load, double weight, double mean, double noise) {
+record Decision(double load, double weight, double mean, double noise, boolean hasRecalled) {
     // Factors of the fair load.
     private static final double BAND_TOP = 1.10;
     private static final double GOAL = 1.05;
@@ -29,8 +31,15 @@ record Decision(double load, double weight, double mean, double noise) {
      *
      * @param load as remembered, if the point is disabled
      * @param peer identifies the member that would get its keys, or has them
+     * @param isInherited whether its load is a guess
      */
-    record Candidate(int number, boolean isDisabled, double load, int peer, Report peerReport) {}
+    record Candidate(
+            int number,
+            boolean isDisabled,
+            double load,
+            int peer,
+            Report peerReport,
+            boolean isInherited) {}
 
     double fairLoad() {
         return mean * weight;
@@ -44,12 +53,46 @@ record Decision(double load, double weight, double mean, double noise) {
         return load < fairLoad() * BAND_BOTTOM - noise;
     }
 
+    private static Map<Integer, Double> receivedByPeer(List<Candidate> candidates) {
+        var received = new HashMap<Integer, Double>();
+        for (Candidate point : candidates) {
+            boolean counts = point.isDisabled && !point.isInherited;
+            received.merge(point.peer, counts ? point.load : 0, Double::sum);
+        }
+        return received;
+    }
+
+    private boolean isLow(Report peer) {
+        return peer.load() < mean * peer.weight() / 2;
+    }
+
+    /** A peer with a low report gets load once, and more only if its report then rises. */
+    private boolean isSuspect(Report peer, double received) {
+        return isLow(peer) && (hasRecalled || peer.load() < 4 * received);
+    }
+
+    /** Returns the points at failing peers, which report less than they have received. */
+    List<Integer> recall(List<Candidate> candidates) {
+        Map<Integer, Double> received = receivedByPeer(candidates);
+        return candidates.stream()
+                .filter(point -> point.isDisabled && isLow(point.peerReport))
+                .filter(point -> point.peerReport.load() < 0.75 * received.get(point.peer))
+                .map(Candidate::number)
+                .toList();
+    }
+
     /** Returns the numbers of the points to disable, or else of those to enable. */
     List<Integer> choose(List<Candidate> candidates, int start) {
+        List<Integer> recalled = recall(candidates);
+        if (!recalled.isEmpty()) {
+            return recalled;
+        }
         if (isAbove()) {
+            Map<Integer, Double> received = receivedByPeer(candidates);
             return shed(
                     candidates.stream()
                             .filter(point -> !point.isDisabled && point.load > 0)
+                            .filter(point -> !isSuspect(point.peerReport, received.get(point.peer)))
                             .sorted(
                                     Comparator.comparingDouble(Candidate::load)
                                             .reversed()

@@ -34,6 +34,7 @@ class BalancerTest {
             double noise,
             double weight,
             int start,
+            boolean recalled,
             List<double[]> peers,
             List<double[]> points,
             List<Integer> numbers) {}
@@ -78,12 +79,13 @@ class BalancerTest {
                 candidates.add(
                         new Candidate(
                                 (int) point[0],
-                                point[1] == 1,
+                                point[1] > 0,
                                 point[2],
                                 peer,
-                                report(c.peers.get(peer))));
+                                report(c.peers.get(peer)),
+                                point[1] == 2));
             }
-            var decision = new Decision(c.load, c.weight, c.mean, c.noise);
+            var decision = new Decision(c.load, c.weight, c.mean, c.noise, c.recalled);
             assertEquals(c.numbers, decision.choose(candidates, c.start), c.name);
         }
     }
@@ -116,13 +118,13 @@ class BalancerTest {
     void aGroupEvensOutItsLoadRestsAndRecovers() {
         run(3);
         assertEquals(1.6, imbalance(), 0.1);
-        run(50);
+        run(150);
         assertTrue(imbalance() < 1.15, "imbalance " + imbalance());
         GroupSnapshot balanced = snapshot;
-        run(15);
+        run(35);
         assertEquals(balanced.ring(), snapshot.ring());
         hotCost = 1;
-        run(60);
+        run(250);
         assertNotEquals(balanced.members().get(0).disabledPoints(), members[0].disabledPoints);
         assertTrue(members[0].load > 4500, "load " + members[0].load);
     }
@@ -130,10 +132,10 @@ class BalancerTest {
     @Test
     void nothingMovesDuringAHandoverAndAnOperatorCanUndoAll() {
         members[3].nextWeight = OptionalInt.of(0);
-        run(15);
+        run(35);
         assertEquals("", members[0].disabledPoints);
         members[3].nextWeight = OptionalInt.empty();
-        run(15);
+        run(35);
         assertNotEquals("", members[0].disabledPoints);
         members[0].rebalancingOff = true;
         run(2);
