@@ -41,6 +41,11 @@ int main(int argc, char **argv)
         }
         reported = code;
     }
+    size_t size;
+    const int percent = regfast_largest_key(registration, key, &size);
+    if (percent > 0) {
+        warnx("the largest key, %s, had %d %% of the load", key, percent);
+    }
     const int code = regfast_leave(registration, 5000, error, sizeof(error));
     regfast_registration_free(registration);
     regfast_close(client);

@@ -155,17 +155,28 @@ func (f fields) encodeMeta(given map[string]string) (b []byte) {
 	if f.Problem != "" {
 		meta[problemKey] = f.Problem
 	}
-	if f.SlowStartPercent != 0 {
-		meta[slowStartKey] = strconv.Itoa(f.SlowStartPercent)
-	}
+	addOptional(meta, slowStartKey, strconv.Itoa(f.SlowStartPercent))
+	addOptional(meta, "largest-key-percent", strconv.Itoa(f.LargestKeyPercent))
+	addOptional(meta, "rebalancing-state", f.Report.State)
+	addOptional(meta, "rebalancing-move", f.Report.Move)
 	for _, key := range slices.Sorted(maps.Keys(meta)) {
 		b = fmt.Appendf(b, "%s=%s\n", key, meta[key])
 	}
-	if f.SlowStartPercent != 0 && (len(meta) > maxMetaPairs || len(b)-2*len(meta) > maxMetaText) {
-		f.SlowStartPercent = 0 // an application may use all the room, and only an operator's weight needs this pair
-		return f.encodeMeta(given)
-	}
 	return b
+}
+
+// addOptional adds a pair unless it is empty or 0, or the application has used its key or the room for it.
+func addOptional(meta map[string]string, key, value string) {
+	if _, isUsed := meta[key]; isUsed || value == "" || value == "0" {
+		return
+	}
+	size := len(key) + len(value)
+	for k, v := range meta {
+		size += len(k) + len(v)
+	}
+	if len(meta) < maxMetaPairs && size <= maxMetaText {
+		meta[key] = value
+	}
 }
 
 func (r *Registration) encodeIdentity(addr string) []byte {

@@ -40,14 +40,17 @@ func (s *Service) checkRebalancing() error {
 // [Middleware] and the interceptors of regfastgrpc add the cost 1 for each request and stream that they admit.
 //
 // The cost is 0 to 1 000 000, in the same unit at all members. Count work, such as bytes or CPU time, but not
-// elapsed time. Count a request that you refuse for overload too. Only the first call allocates, or takes a lock.
+// elapsed time. Count a request that you refuse for overload too. Only the first call allocates or waits.
+// A key with at least a tenth of the load is named in the log.
 func (r *Registration) Served(key string, cost int) {
 	m := r.balance.Load()
 	if m == nil {
 		m = r.meter()
 	}
 	if cost > 0 {
-		m.Add(ring.Position(false, key), uint64(min(cost, maxServedCost)))
+		position, cost := ring.Position(false, key), uint64(min(cost, maxServedCost))
+		m.Add(position, cost)
+		m.Largest.Add(key, position, cost)
 	}
 }
 
@@ -92,7 +95,11 @@ func (r *Registration) runRounds(m *balance.Member) {
 			g = r.groupOfRound()
 		}
 		now := time.Now()
-		m.Round(now.Sub(start).Minutes(), g)
+		minutes := now.Sub(start).Minutes()
+		m.Round(minutes, g)
+		if m.Largest.Round(float64(m.Report) * minutes) {
+			r.log.Info("regfast: the largest key has much of this member's load", "key", m.Largest.Key, "percent", m.Largest.Percent)
+		}
 		start = now
 		r.reportLoad(m)
 	}
@@ -101,7 +108,11 @@ func (r *Registration) runRounds(m *balance.Member) {
 func (r *Registration) reportLoad(m *balance.Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.life.SetReport(lifecycle.Report{Load: m.Report, Disabled: m.Disabled})
+	report := lifecycle.Report{Load: m.Report, Disabled: m.Disabled, LargestKeyPercent: m.Largest.Percent, Move: m.Move}
+	if r.service.Rebalance {
+		report.State = m.State()
+	}
+	r.life.SetReport(report)
 	r.stepLocked()
 }
 
@@ -126,6 +137,7 @@ func (r *Registration) groupOfRound() (g balance.Group) {
 		}
 		if m.InRing {
 			g.Reports = append(g.Reports, m.report())
+			g.IDs = append(g.IDs, m.ID)
 		}
 	}
 	return g

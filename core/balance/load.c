@@ -68,6 +68,28 @@ bool rf_load_is_move(const struct rf_member *before, const struct rf_member *aft
            !rf_text_is_equal(before->disabled_points, after->disabled_points);
 }
 
+/* Appends what the member has published about its move, if that is well-formed. */
+static void append_details(const struct rf_member *member, bool has_given,
+                           char text[RF_LOAD_MOVE_TEXT_SIZE])
+{
+    const struct rf_slice value = rf_meta_value(member->meta, RF_REBALANCING_MOVE_KEY);
+    char move[RF_REBALANCING_MOVE_SIZE] = "";
+    if (value.size == 0 || value.size >= sizeof(move) || member->is_rebalancing_off) {
+        return;
+    }
+    memcpy(move, value.data, value.size);
+    char *end;
+    const unsigned long long load = strtoull(move, &end, 10);
+    if (*end != ' ' || strpbrk(end, "\"\\") != NULL) { /* a log puts the text in double quotes */
+        return;
+    }
+    const size_t size = strlen(text);
+    (void)snprintf(text + size, RF_LOAD_MOVE_TEXT_SIZE - size,
+                   has_given ? "; it gave away a load of %llu, the largest part to %s"
+                             : "; it took back a load of %llu, the largest part from %s",
+                   load, RF_QUOTED(end + 1));
+}
+
 const char *rf_load_describe_move(const struct rf_group *group, const struct rf_member *before,
                                   const struct rf_member *after, double *mean,
                                   char ret_text[RF_LOAD_MOVE_TEXT_SIZE])
@@ -75,11 +97,12 @@ const char *rf_load_describe_move(const struct rf_group *group, const struct rf_
     if (*mean < 0) {
         *mean = rf_group_load_mean(group);
     }
+    const uint32_t old_count = rf_disabled_count(before->disabled_points, RF_DISABLED_POINTS_MAX);
+    const uint32_t new_count = rf_disabled_count(after->disabled_points, RF_DISABLED_POINTS_MAX);
     (void)snprintf(ret_text, RF_LOAD_MOVE_TEXT_SIZE,
                    "%u points were disabled and now %u are, at a load of %" PRIu64
                    " and a mean of %.0f",
-                   rf_disabled_count(before->disabled_points, RF_DISABLED_POINTS_MAX),
-                   rf_disabled_count(after->disabled_points, RF_DISABLED_POINTS_MAX), after->load,
-                   *mean * after->weight);
+                   old_count, new_count, after->load, *mean * after->weight);
+    append_details(after, new_count > old_count, ret_text);
     return ret_text;
 }

@@ -28,7 +28,7 @@ void rf_meter_init(struct rf_meter *meter, const char *id)
     }
 }
 
-void rf_meter_add(struct rf_meter *meter, uint64_t hash, uint32_t cost)
+uint64_t rf_meter_add(struct rf_meter *meter, uint64_t hash, uint32_t cost)
 {
     const size_t first = (hash >> RF_V2_SECTOR_SHIFT) * LAYERS;
     size_t at = first;
@@ -38,12 +38,12 @@ void rf_meter_add(struct rf_meter *meter, uint64_t hash, uint32_t cost)
     struct rf_meter_cell *cell = &meter->cells[at % CELLS];
     const bool is_owned =
         cell->position - hash < atomic_load_explicit(&cell->span, memory_order_relaxed);
-    atomic_fetch_add_explicit(is_owned ? &cell->owned_cost : &cell->other_cost, cost,
-                              memory_order_relaxed);
     if (cost > 1) {
         atomic_fetch_add_explicit(&cell->extra_squares, (uint64_t)cost * (cost - 1),
                                   memory_order_relaxed);
     }
+    return atomic_fetch_add_explicit(is_owned ? &cell->owned_cost : &cell->other_cost, cost,
+                                     memory_order_relaxed);
 }
 
 static double take(_Atomic(uint64_t) *counter)

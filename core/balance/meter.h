@@ -41,8 +41,9 @@ struct rf_meter {
 /* Starts without arcs. */
 void rf_meter_init(struct rf_meter *meter, const char *id);
 
-/* `cost` is 1..RF_METER_COST_MAX. Cost: one atomic addition, or two if `cost` is not 1. */
-void rf_meter_add(struct rf_meter *meter, uint64_t hash, uint32_t cost);
+/* `cost` is 1..RF_METER_COST_MAX. Cost: one atomic addition, or two if `cost` is not 1.
+ * Returns a counter that differs among the requests for one key within a round. */
+uint64_t rf_meter_add(struct rf_meter *meter, uint64_t hash, uint32_t cost);
 
 /* Takes the costs since the previous call. */
 void rf_meter_take(struct rf_meter *meter, struct rf_meter_sample *ret_sample);

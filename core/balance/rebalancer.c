@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/balance/rebalancer.h"
 
+#include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -157,6 +158,7 @@ static bool follow_listing(struct rf_rebalancer *rebalancer, const struct rf_mem
     rebalancer->unlisted_count = is_listed ? 0 : rebalancer->unlisted_count + 1;
     if (self->is_rebalancing_off || rebalancer->unlisted_count >= UNLISTED_ROUNDS_MAX) {
         rebalancer->disabled[0] = '\0';
+        rebalancer->move[0] = '\0';
     }
     return is_listed && !self->is_rebalancing_off;
 }
@@ -208,6 +210,25 @@ static void list_points(const struct rf_rebalancer *rebalancer, const struct rf_
     }
 }
 
+/* Call after the set has changed. It names the peer of the heaviest point that has moved. */
+static void describe_move(struct rf_rebalancer *rebalancer, const struct rf_group *group,
+                          const struct rf_decision *decision)
+{
+    const struct rf_slice disabled = rf_slice_text(rebalancer->disabled);
+    struct rf_decision_point heaviest = {.load = -1};
+    double total = 0;
+    for (size_t i = 0; i < decision->points_count; i++) {
+        const struct rf_decision_point *point = &decision->points[i];
+        if (point->is_disabled != rf_disabled_has(disabled, point->number)) {
+            total += point->load;
+            heaviest = point->load > heaviest.load ? *point : heaviest;
+        }
+    }
+    (void)snprintf(rebalancer->move, sizeof(rebalancer->move), "%" PRIu64 " %s",
+                   (uint64_t)MIN(total + 0.5, (double)RF_LOAD_MAX),
+                   rf_group_slot(group, (uint16_t)heaviest.peer)->id);
+}
+
 static void decide(struct rf_rebalancer *rebalancer, const struct rf_group *group,
                    const struct rf_member *self, struct rf_decision *decision)
 {
@@ -227,6 +248,8 @@ static void decide(struct rf_rebalancer *rebalancer, const struct rf_group *grou
     if (count > 0) {
         rebalancer->held_count = rebalancer->hold_rounds;
         rebalancer->streak = 0;
+        rebalancer->is_held = true;
+        describe_move(rebalancer, group, decision);
     }
     if (decision->is_recall) {
         rebalancer->recalled_count = RECALLED_ROUNDS;
@@ -246,8 +269,8 @@ bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *
     rebalancer->recalled_count -= rebalancer->recalled_count > 0;
     add_sample(rebalancer, round);
     const bool has_new_arcs = follow_ring(rebalancer, group, self);
-    const bool is_held = was_held || rebalancer->held_count > 0;
-    rebalancer->waited_count = is_held ? rebalancer->waited_count + 1 : 0;
+    rebalancer->is_held = was_held || rebalancer->held_count > 0;
+    rebalancer->waited_count = rebalancer->is_held ? rebalancer->waited_count + 1 : 0;
     const double load = total_load(rebalancer);
     const double error = sampling_error(rebalancer);
     update_report(rebalancer, load, error);
@@ -266,7 +289,7 @@ bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *
     rebalancer->streak = side * MIN(MAX(side * rebalancer->streak, 0) + 1, STREAK_ROUNDS);
     /* Without a limit, a flapping member would keep all the others in their holds. */
     const bool may_decide =
-        !is_held || rebalancer->waited_count > HOLDS_MAX * rebalancer->hold_rounds;
+        !rebalancer->is_held || rebalancer->waited_count > HOLDS_MAX * rebalancer->hold_rounds;
     if (abs(rebalancer->streak) == STREAK_ROUNDS && may_decide &&
         rf_random_below(&rebalancer->random, 2) == 0) {
         rebalancer->waited_count = 0;

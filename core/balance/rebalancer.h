@@ -25,6 +25,8 @@ struct rf_rebalancer {
     uint64_t report; /* 0: none yet */
     char disabled[RF_DISABLED_SIZE_MAX + 1];
     uint64_t arcs[RF_DISABLED_POINTS_MAX]; /* see rf_meter_set_arcs */
+    bool is_held;
+    char move[RF_REBALANCING_MOVE_SIZE]; /* the value of RF_REBALANCING_MOVE_KEY, or empty */
 
     /* private */
     char id[RF_NAME_SIZE_MAX + 1];

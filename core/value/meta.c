@@ -157,7 +157,7 @@ bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
     return true;
 }
 
-static struct rf_slice find_value(const char *meta, const char *key)
+struct rf_slice rf_meta_value(const char *meta, const char *key)
 {
     for (struct rf_meta_pair pair; rf_meta_next(&meta, &pair);) {
         if (rf_slice_equal_text(pair.key, key)) {
@@ -169,7 +169,7 @@ static struct rf_slice find_value(const char *meta, const char *key)
 
 struct rf_slice rf_meta_handover_status(const char *meta)
 {
-    return find_value(meta, RF_HANDOVER_KEY);
+    return rf_meta_value(meta, RF_HANDOVER_KEY);
 }
 
 const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE])
@@ -225,7 +225,7 @@ void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings)
 
 bool rf_meta_has_handover_version(const char *meta)
 {
-    return find_value(meta, RF_HANDOVER_VERSION_KEY).size > 0;
+    return rf_meta_value(meta, RF_HANDOVER_VERSION_KEY).size > 0;
 }
 
 int32_t rf_meta_next_weight(const char *meta)
@@ -259,14 +259,28 @@ static int add_pairs(const char *meta, const struct rf_meta_pair *added, size_t 
     return rf_meta_build(pairs, count + added_count, buffer, ret_meta, err);
 }
 
-const char *rf_meta_add_slow_start(const char *meta, uint32_t percent,
-                                   char buffer[RF_META_TEXT_SIZE])
+const char *rf_meta_add_optional(const char *meta, const char *key, const char *value,
+                                 char buffer[RF_META_TEXT_SIZE])
+{
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 2] = {{rf_slice_text(key), rf_slice_text(value)}};
+    size_t count = 1;
+    for (const char *at = meta; rf_meta_next(&at, &pairs[count]);) {
+        count++;
+    }
+    char text[RF_META_TEXT_SIZE];
+    const char *built;
+    if (value[0] == '\0' || rf_meta_build(pairs, count, text, &built, NULL) < 0) {
+        return meta;
+    }
+    return strcpy(buffer, text);
+}
+
+const char *rf_meta_add_percent(const char *meta, const char *key, uint32_t percent,
+                                char buffer[RF_META_TEXT_SIZE])
 {
     char number[sizeof("4294967295")];
     (void)snprintf(number, sizeof(number), "%u", percent);
-    const struct rf_meta_pair pair = {rf_slice_text(RF_SLOW_START_KEY), rf_slice_text(number)};
-    const char *added;
-    return percent < 100 && add_pairs(meta, &pair, 1, buffer, &added, NULL) == 0 ? added : meta;
+    return percent > 0 ? rf_meta_add_optional(meta, key, number, buffer) : meta;
 }
 
 int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,

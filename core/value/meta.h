@@ -27,11 +27,16 @@
 #define RF_HANDOVER_VERSION_KEY "exclusive-version"
 #define RF_HANDOVER_SECRET_KEY "exclusive-secret"
 #define RF_HANDOVER_PROBLEM_KEY "exclusive-problem"
+/* What a member tells operators about its load: docs/reference/rebalancing.md. */
+#define RF_LARGEST_KEY_KEY "largest-key-percent"
+#define RF_REBALANCING_STATE_KEY "rebalancing-state"
+#define RF_REBALANCING_MOVE_KEY "rebalancing-move"
 
 enum {
     RF_NO_NEXT_WEIGHT = -1,
     RF_HANDOVER_STATUS_SIZE = sizeof(RF_HANDOVER_JOINING), /* the longest value, with its NUL */
     RF_HANDOVER_PROBLEM_SIZE = 256,                        /* likewise */
+    RF_REBALANCING_MOVE_SIZE = 280,                        /* a number and an id */
     RF_META_BYTES_MAX = 4096,                              /* bytes of all keys and values */
     RF_META_PAIRS_MAX = 256,
     RF_ZONE_SIZE = 256, /* of a zone's name and NUL: one length byte on the wire */
@@ -84,6 +89,9 @@ void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings);
 /* Copies the zone of valid metadata, or "" if it has none. Returns `zone`. */
 const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE]);
 
+/* The value of a key in valid metadata, or an empty slice. */
+struct rf_slice rf_meta_value(const char *meta, const char *key);
+
 /* The value of RF_HANDOVER_KEY in valid metadata. It is absent unless the member is exclusive. */
 struct rf_slice rf_meta_handover_status(const char *meta);
 
@@ -99,10 +107,12 @@ int32_t rf_meta_next_weight(const char *meta);
 /* The percentage of its weight that a member has during a slow start, 1..99, or else 100. */
 uint32_t rf_meta_slow_start_percent(const char *meta);
 
-/* Returns a user's metadata with that percentage, in `buffer`. It returns `meta` itself for 100,
- * and if that has no room or has the key already. */
-const char *rf_meta_add_slow_start(const char *meta, uint32_t percent,
-                                   char buffer[RF_META_TEXT_SIZE]);
+/* Returns valid metadata with one more pair, in `buffer`, which `meta` may be in. It returns `meta`
+ * itself if the value is empty or 0, and if `meta` has no room or has the key already. */
+const char *rf_meta_add_optional(const char *meta, const char *key, const char *value,
+                                 char buffer[RF_META_TEXT_SIZE]);
+const char *rf_meta_add_percent(const char *meta, const char *key, uint32_t percent,
+                                char buffer[RF_META_TEXT_SIZE]);
 
 /*
  * Adds a next weight, which may be RF_NO_NEXT_WEIGHT, to a user's valid metadata. `meta` may be in

@@ -65,8 +65,7 @@ static const struct cli_command commands[] = {
                 "unhealthy member is not in the ring, unless too few are healthy (panic mode).\n"
                 "REASON tells why a member got its state and health, and AGE when. A terminal\n"
                 "omits SOURCE (gossip or lease) and META if no member has a lease or metadata.\n"
-                "If members report their load, LOAD is their cost per minute, and X MEAN is\n"
-                "their load for each unit of weight, as a multiple of the group's mean.\n"
+                "If members report their load, it adds the columns of regfast rebalancing GROUP.\n"
                 "\n"
                 "Unhealthy members come first, then those that failed, drain, are alive and\n"
                 "left. Without -all it prints the 20 most recent that failed and that left, and\n"
@@ -350,6 +349,7 @@ static const struct cli_command commands[] = {
         .arguments = "[GROUP [ID N]]",
         .summary = "set a member's weight, or list such weights",
         .help = "Replaces the weight of a member by N, from 1 to 65535, until regfast unweight.\n"
+                "X MEAN in regfast members is load per weight, so a lower weight can raise it.\n"
                 "A member that sets its own weight to 0 still leaves the ring, slow start still\n"
                 "applies, and so does a drain. The mark lasts as a drain does, and needs the same\n"
                 "permission. regfast what-if -weight previews it. Without ID, lists the marks.",
@@ -415,12 +415,22 @@ static const struct cli_command commands[] = {
     {
         .name = "rebalancing",
         .arguments = "[GROUP [on|off]]",
-        .summary = "stop and undo rebalancing in a group",
+        .summary = "show rebalancing in a group, or stop and undo it",
         .help = "With off, all keys that rebalancing has moved go back to their plain owners at\n"
                 "once, and the members move no others. They still report their load. With on,\n"
                 "members that have rebalancing among their options start again. The mark lasts\n"
-                "as a drain does, and needs the same permission. Without on or off, lists the\n"
-                "groups in which it is off.",
+                "as a drain does, and needs the same permission. Without arguments, lists the\n"
+                "groups in which it is off.\n"
+                "\n"
+                "With only GROUP, lists its members. COST/MIN is the load that a member reports.\n"
+                "X MEAN is that load for each unit of weight, as a multiple of the group's mean.\n"
+                "LARGEST KEY is the share of one key, which the member names in its own log.\n"
+                "REBALANCING is one of:\n"
+                "  active    it moves keys if its load stays uneven\n"
+                "  hold      it waits, because it has recently given or received keys\n"
+                "  passive   it may receive keys, but has not turned rebalancing on\n"
+                "  excluded  it has no report, or is unhealthy, starting, draining or dedicated\n"
+                "  off       an operator has turned rebalancing off",
         .example = "$ regfast rebalancing web off\n"
                    "turned rebalancing off in group 'web'",
         .run = rf_cli_rebalancing,

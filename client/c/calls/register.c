@@ -134,6 +134,15 @@ int regfast_served(struct regfast_registration *registration, const void *key, s
     return rf_reporter_served(registration->reporter, key, key_size, cost);
 }
 
+int regfast_largest_key(struct regfast_registration *registration, char *ret_key, size_t *ret_size)
+{
+    if (registration == NULL || registration->reporter == NULL || ret_key == NULL ||
+        ret_size == NULL) {
+        return -EINVAL;
+    }
+    return rf_reporter_largest_key(registration->reporter, ret_key, ret_size);
+}
+
 /* ---- the exclusive handover ---- */
 
 static int exclusive_new(struct regfast_registration *registration,

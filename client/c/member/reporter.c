@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "client/c/connection/watches.h"
+#include "client/c/member/largest_key.h"
 #include "client/c/replica/view.h"
 #include "core/balance/rebalancer.h"
 #include "core/base/clock.h"
@@ -32,6 +33,7 @@ struct rounds {
 struct rf_reporter {
     _Atomic(struct rounds *) rounds;
     atomic_int status; /* what regfast_served returns */
+    struct rf_largest_key largest_key;
 
     char id[RF_NAME_SIZE_MAX + 1];
     char inherited[RF_DISABLED_SIZE_MAX + 1];
@@ -63,10 +65,9 @@ static bool has_current_copy(const struct rf_reporter *reporter)
            status.state == REGFAST_WATCH_LIVE;
 }
 
-static void run_round(struct rf_reporter *reporter, struct rounds *rounds, uint64_t elapsed_ns)
+static void run_round(struct rf_reporter *reporter, struct rounds *rounds, double minutes)
 {
-    struct rf_round round = {.sample = &rounds->sample,
-                             .minutes = (double)elapsed_ns / (double)(60 * RF_S)};
+    struct rf_round round = {.sample = &rounds->sample, .minutes = minutes};
     rf_meter_take(&rounds->meter, &rounds->sample);
     if (reporter->watch != NULL) {
         const bool is_joined = rf_runner_lock(reporter->runner)->lease == RF_OWN_LEASE_JOINED;
@@ -81,6 +82,23 @@ static void run_round(struct rf_reporter *reporter, struct rounds *rounds, uint6
     if (reporter->watch != NULL) {
         rf_hazard_leave(reporter->record);
     }
+}
+
+static void publish(struct rf_reporter *reporter, const struct rf_rebalancer *rebalancer,
+                    double minutes)
+{
+    const uint32_t percent =
+        rf_largest_key_round(&reporter->largest_key, (double)rebalancer->report * minutes);
+    struct rf_load_report *report = &rf_runner_lock(reporter->runner)->report;
+    report->load = rebalancer->report;
+    report->largest_key_percent = percent;
+    strcpy(report->disabled, rebalancer->disabled);
+    strcpy(report->move, rebalancer->move);
+    if (reporter->watch != NULL) {
+        strcpy(report->state, rebalancer->is_held ? "hold" : "active");
+    }
+    rf_runner_step(reporter->runner);
+    rf_runner_unlock(reporter->runner);
 }
 
 /* Returns the renewer at `end_ns`, or NULL as soon as the reporter is stopped. */
@@ -105,14 +123,11 @@ static void *run(void *context)
     while ((renewer = sleep_until(reporter, start_ns + reporter->interval_ns)) != NULL) {
         struct rounds *rounds = atomic_load(&reporter->rounds);
         const uint64_t now_ns = rf_clock_ns();
-        run_round(reporter, rounds, now_ns - start_ns);
+        const double minutes = (double)(now_ns - start_ns) / (double)(60 * RF_S);
+        run_round(reporter, rounds, minutes);
         start_ns = now_ns;
         const bool is_sent = rf_lease_renewer_sends_load(renewer);
-        struct rf_load_report *report = &rf_runner_lock(reporter->runner)->report;
-        report->load = rounds->rebalancer.report;
-        strcpy(report->disabled, rounds->rebalancer.disabled);
-        rf_runner_step(reporter->runner);
-        rf_runner_unlock(reporter->runner);
+        publish(reporter, &rounds->rebalancer, minutes);
         atomic_store(&reporter->status, is_sent ? 0 : REGFAST_EUNSUPPORTED);
     }
     return NULL;
@@ -166,11 +181,22 @@ int rf_reporter_served(struct rf_reporter *reporter, const void *key, size_t key
         }
     }
     if (cost > 0) {
-        rf_meter_add(&atomic_load(&reporter->rounds)->meter,
-                     rf_placement_spec_hash(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), key, key_size),
-                     MIN(cost, (uint32_t)RF_METER_COST_MAX));
+        const uint64_t position =
+            rf_placement_spec_hash(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), key, key_size);
+        cost = MIN(cost, (uint32_t)RF_METER_COST_MAX);
+        const uint64_t serial =
+            rf_meter_add(&atomic_load(&reporter->rounds)->meter, position, cost);
+        rf_largest_key_add(&reporter->largest_key, rf_slice(key, key_size), position, cost, serial);
     }
     return atomic_load_explicit(&reporter->status, memory_order_relaxed);
+}
+
+int rf_reporter_largest_key(struct rf_reporter *reporter, char *ret_key, size_t *ret_size)
+{
+    if (reporter->process != getpid()) {
+        return REGFAST_EFORKED;
+    }
+    return rf_largest_key_get(&reporter->largest_key, ret_key, ret_size);
 }
 
 /* ---- for the registration ---- */
@@ -254,6 +280,7 @@ int rf_reporter_new(const struct regfast_register_options *options, struct rf_ru
     (void)snprintf(reporter->id, sizeof(reporter->id), "%s",
                    options->id != NULL ? options->id : "");
     (void)pthread_mutex_init(&reporter->mutex, NULL); /* cannot fail without attributes */
+    rf_largest_key_init(&reporter->largest_key);
     rf_cond_init(&reporter->has_stopped);
     if (reporter->watch != NULL) {
         reporter->record = rf_hazard_record_acquire(rf_replica_views(reporter->watch->replica));
@@ -304,6 +331,7 @@ void rf_reporter_free(struct rf_reporter *reporter)
     if (reporter->record != NULL) {
         rf_hazard_record_release(reporter->record);
     }
+    rf_largest_key_fini(&reporter->largest_key);
     (void)pthread_cond_destroy(&reporter->has_stopped);
     (void)pthread_mutex_destroy(&reporter->mutex);
     free(atomic_load(&reporter->rounds));

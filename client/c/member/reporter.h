@@ -33,6 +33,9 @@ RF_NODISCARD int rf_reporter_start(struct rf_reporter *reporter, struct rf_lease
 int rf_reporter_served(struct rf_reporter *reporter, const void *key, size_t key_size,
                        uint32_t cost);
 
+/* Implements regfast_largest_key. Threads: as above. */
+int rf_reporter_largest_key(struct rf_reporter *reporter, char *ret_key, size_t *ret_size);
+
 /* Both wait for the thread, and accept NULL. */
 void rf_reporter_stop(struct rf_reporter *reporter);
 void rf_reporter_free(struct rf_reporter *reporter);

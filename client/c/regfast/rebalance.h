@@ -27,7 +27,7 @@
  * has caused, in a unit that all members share, usually 1. A cost above 1000000 counts as 1000000.
  * Do not use elapsed time, which grows with a queue and makes a failing member look idle.
  *
- * The first call starts a thread, unless rebalancing has done so. Later ones take no lock. Calls in
+ * The first call starts a thread, unless rebalancing has done so. Later ones never wait. Calls in
  * a forked child have no effect.
  * Threads: any, until regfast_registration_free.
  * Errors: -EINVAL an argument is invalid, or the member gossips; REGFAST_EUNSUPPORTED the lease is
@@ -36,3 +36,16 @@
  */
 REGFAST_API int regfast_served(struct regfast_registration *registration, const void *key,
                                size_t key_size, uint32_t cost);
+
+/*
+ * Names the key that has recently caused the most load. The member publishes only its share, so log
+ * the key for an operator who may want to pin it. The result changes at most every 30 intervals.
+ * `ret_key` has room for REGFAST_NAME_SIZE bytes. It gets at most the first 255 bytes of the key
+ * and a NUL, and *ret_size gets the number of those bytes. Returns the key's percentage of the
+ * member's load, 10 to 100, or 0 if no key is that large. The output parameters are then unchanged.
+ * Threads: any, until regfast_registration_free.
+ * Errors: -EINVAL an argument is NULL, or the member gossips; REGFAST_EFORKED this is a child
+ * process.
+ */
+REGFAST_API int regfast_largest_key(struct regfast_registration *registration, char *ret_key,
+                                    size_t *ret_size);

@@ -414,6 +414,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_handover": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_handover_received": (None, [c_void_p, c_char_p]),
     "regfast_transfer_includes": (c_int, [POINTER(CTransfer), c_char_p, c_size_t]),
+    "regfast_largest_key": (c_int, [c_void_p, c_char_p, POINTER(c_size_t)]),
     "regfast_served": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32]),
     "regfast_keys_include": (c_int, [c_void_p, c_char_p, c_size_t]),
     "regfast_position": (c_uint64, [c_char_p, c_char_p, c_size_t]),
@@ -476,6 +477,8 @@ declare(local, "regfast_transfer_")
 declare(local, "regfast_served")
 declare(local, "regfast_keys_", "regfast_position")
 declare(local, "regfast_acquire", "regfast_release", "regfast_permit_", "regfast_exclusive_serves")
+declare(local, "regfast_largest_key")
+declare(local, "regfast_keys_")
 declare(local, "regfast_submit_", "regfast_process", "regfast_next_completion")
 declare(local, "regfast_fd", "regfast_timeout_ms", "regfast_last_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Load reports and rebalancing: regfast_served(3)."""
 
+import ctypes
 import logging
+import time
 import weakref
 from collections.abc import Callable
 
@@ -12,6 +14,7 @@ from ._library import key_of, local
 from ._watch import Watch
 
 COST_MAX = 1000000
+LARGEST_KEY_INTERVAL_S = 1.0
 
 
 class Meter:
@@ -25,6 +28,8 @@ class Meter:
         self._client: Client | None = None
         self._watch: Watch | None = None
         self._has_warned = False
+        self._largest_key = b"", 0
+        self._largest_key_due = 0.0
 
     def attach(self, options: _library.RegisterOptions) -> None:
         """Turns on rebalancing if there is `connect`. A handover's watch serves both."""
@@ -47,6 +52,8 @@ class Meter:
         data = key_of(key)
         try:
             code = self._guard.run(local.regfast_served, self._handle, data, len(data), min(cost, COST_MAX))
+            if time.monotonic() >= self._largest_key_due:
+                self._log_largest_key()
         except ClosedError:  # it has left
             return
         if code == _library.EUNSUPPORTED and not self._has_warned:
@@ -54,6 +61,14 @@ class Meter:
             logging.getLogger("regfast").warning(
                 "the load of '%s' is not reported: its registry has release 0.1; upgrade the registries", self._id
             )
+
+    def _log_largest_key(self) -> None:
+        self._largest_key_due = time.monotonic() + LARGEST_KEY_INTERVAL_S
+        key, size = ctypes.create_string_buffer(_library.NAME_SIZE), ctypes.c_size_t()
+        percent = self._guard.run(local.regfast_largest_key, self._handle, key, ctypes.byref(size))
+        previous, self._largest_key = self._largest_key, (key.raw[: size.value], percent)
+        if percent > 0 and self._largest_key != previous:
+            logging.getLogger("regfast").info("the largest key of '%s' is %r, with %d %% of its load", self._id, *self._largest_key)
 
     def stop(self) -> None:
         """Call before the registration is freed."""

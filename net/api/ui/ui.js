@@ -50,7 +50,7 @@ const CHANGES = {
   panic: ["keeps its keys in panic mode", "bad"], panic_ended: ["is out of panic mode"],
   draining: ["is draining"], drained: ["was drained", "warn"], undrained: ["was undrained"],
   weight_set: ["got a weight from an operator"], weight_lifted: ["has its own weight again"],
-  pinned: ["got a pinned key"], unpinned: ["lost a pinned key"], rebalanced: ["gave keys away or took them back"],
+  pinned: ["got a pinned key"], unpinned: ["lost a pinned key"], gave: ["gave keys away"], took_back: ["took keys back"],
   rebalancing_off: ["Rebalancing was turned off"], rebalancing_on: ["Rebalancing was turned on"],
   stopped: ["stopped"], crashed: ["crashed", "bad"], expired: ["expired", "bad"], removed: ["was removed"],
   placement_changed: ["The placement changed"], registry_restarted: ["The ring changed while this registry was down"],
@@ -402,9 +402,25 @@ function drawAnswer(out) {
 const metaTexts = (meta) => Object.entries(meta).map(([key, value]) => `${key}=${value}`);
 const cause = ({ reason, output }) => [reason.replace("_", " "), output && ": ", output && name(output)];
 
-function loadNote({ load, weight, in_ring, disabled_points, pins }) {
-  const mean = data.group.mean_load * weight;
-  const facts = [load && `load ${compact(load)} a minute${in_ring && mean ? `, ${(load / mean).toFixed(2)} times the mean` : ""}`,
+// The limits are those of regfast doctor. The mean is a third of the bar.
+const LOAD_LOW = 0.25, LOAD_HIGH = 1.4, LOAD_MAX = 3;
+const loadRatio = ({ load, weight, in_ring }) => load && in_ring && data.group.mean_load ? load / weight / data.group.mean_load : 0;
+const isBusy = (member) => loadRatio(member) > LOAD_HIGH;
+
+function loadBar(member) {
+  const ratio = loadRatio(member);
+  if (!ratio) return false;
+  const [tone, verdict] = isBusy(member) ? ["bad", "busy"] : ratio < LOAD_LOW ? ["warn", "nearly idle"] : [""];
+  return html("p", { class: "line load" },
+    svg("svg", { class: tone, viewBox: `0 0 ${LOAD_MAX} 1`, preserveAspectRatio: "none", "aria-hidden": true },
+      svg("rect", { width: Math.min(ratio, LOAD_MAX), height: 1 }), svg("path", { d: "M1 0V1" })),
+    bold(`${ratio.toFixed(2)}\u00a0×`), verdict && badge(tone, verdict));
+}
+
+function loadNote(member) {
+  const { load, disabled_points, pins } = member;
+  const ratio = loadRatio(member);
+  const facts = [load && `load ${compact(load)} a minute${ratio ? `, ${ratio.toFixed(2)} times the mean for its weight` : ""}`,
     disabled_points && "has given keys away", pins && counted(pins.length, "pinned key")].filter(Boolean);
   return facts.length && note(facts.join(" · "));
 }
@@ -433,6 +449,7 @@ function memberRow(member) {
     bold(dot(id), memberLink(target)), " ", html("span", { class: "note" }, name(addr)),
     note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} · weight\u00a0${weight}${marked_weight ? " by an operator" : ""}${next} · ${source}`),
     handoverNote(member),
+    loadBar(member),
     loadNote(member),
     Object.keys(meta).length && html("p", { class: "meta" }, metaTexts(meta).map(name))],
   html("p", { class: "actions" }, in_ring && [html("span", {}, percent(share)),
@@ -458,7 +475,7 @@ function drawMembers() {
   const members = matchingMembers();
   const sections = Object.entries(STATES).map(([state, { tone, label, hint }]) => {
     const inState = members.filter((member) => sectionOf(member) === state)
-      .sort((a, b) => hasHandoverProblem(b) - hasHandoverProblem(a) || inOrder(a, b));
+      .sort((a, b) => hasHandoverProblem(b) - hasHandoverProblem(a) || isBusy(b) - isBusy(a) || inOrder(a, b));
     return inState.length && html("div", { id: state },
       html("h3", { class: "line" }, badge(tone, `${inState.length} ${label ?? state}`), html("span", { class: "note" }, hint)),
       html("ul", { class: "rows" }, firstRows(state, inState, memberRow)));
@@ -649,8 +666,15 @@ function drawProblems() {
   fill("problems", firstRows("problems", items, (item) => item.id ? problemRow(item) : outageRow(item)));
 }
 
+const disabledCount = ({ disabled_points = "" }) => BigInt(`0x0${disabled_points}`).toString(2).replaceAll("0", "").length;
+
+function kindOfChange({ reason, before, after }) {
+  if (reason !== "rebalanced") return reason;
+  return disabledCount(after) > disabledCount(before) ? "gave" : "took_back";
+}
+
 function changeRow(change, detail) {
-  const [text, tone] = CHANGES[change.reason] ?? [change.reason];
+  const [text, tone] = CHANGES[kindOfChange(change)] ?? [change.reason];
   return row([change.id && bold(memberLink(change)), " ", tone ? badge(tone, text) : text,
     detail && note(...detail), change.output && note(name(change.output))], ago(change.time));
 }
@@ -660,7 +684,7 @@ function drawChanges() {
   const runs = [];
   for (const change of data.changes) {
     const first = runs.at(-1)?.[0];
-    if (first?.group === change.group && first.reason === change.reason) runs.at(-1).push(change);
+    if (first?.group === change.group && kindOfChange(first) === kindOfChange(change)) runs.at(-1).push(change);
     else runs.push([change]);
   }
   const isCut = (run) => data.changes.length === HISTORY_MAX && run.at(-1) === data.changes.at(-1);

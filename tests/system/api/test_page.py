@@ -364,6 +364,22 @@ class TestPage:
         self.browser.press("Enter")
         self.see_part("#write-error", "the outcome is unknown")
 
+    def test_a_busy_member_stands_out(self):
+        registry = self.cluster.registry("-allow-leases")
+
+        def report(name, load, **fields):
+            assert registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "load": load, **fields}).status == 200
+
+        for name, load in {"a": 1000, "b": 190, "c": 1100, "d": 2110, "e": 900}.items():
+            report(name, load)
+        report("d", 2110, disabled_points="e")
+        report("d", 2110, disabled_points="8", meta={"rebalancing-move": "120 b", "rebalancing-state": "hold"})
+        self.open(registry)
+        self.see("#alive .load .badge", "busy", "nearly idle")
+        self.see_part("#changes li:nth-child(1)", "took keys back")
+        self.see_part("#changes li:nth-child(2)", "gave keys away")
+        self.check("uneven")
+
     def test_weights_pins_load_and_rebalancing(self):
         registry = self.cluster.registry("-allow-leases")
         for name, load in ("a", 3000), ("b", 1000):

@@ -196,6 +196,8 @@ def test_doctor_reports_a_pin_whose_member_is_gone(registry):
     assert registry.write("DELETE", "/v1/groups/web/members/a?instance=1").status == 200
     [finding] = findings(registry, "pins")
     assert "has a pin to 'a', which is gone" in finding["problem"]
+    assert "pinned the key to a, which is gone" in registry.regfast("explain", "web", KEY).stdout
+    assert "pinned" not in registry.regfast("explain", "web", "another key").stdout
 
 
 def test_the_tools_show_the_load(registry):
@@ -219,3 +221,42 @@ def test_the_tools_show_the_load(registry):
     registry.regfast("pin", "web", KEY, "c")
     registry.regfast("weight", "web", "c", "1")
     assert findings(registry, "load") == []  # it is a dedicated host now
+
+
+@pytest.mark.parametrize("others, key_load", [(12000, 0), (9000, 3000), (6000, 18000)])
+def test_following_the_advice_on_load_ends_the_warning(registry, others, key_load):
+    """The member "c" has one large key, and others whose load follows its weight."""
+    def report(weight):
+        left = others * weight // 1000
+        for name in "a", "b":
+            put(registry, name, load=6000 + (others - left) // 2)
+        put(registry, "c", load=left + key_load, meta={"largest-key-percent": str(100 * key_load // (left + key_load))})
+
+    report(1000)
+    [finding] = findings(registry, "load")
+    weight = re.search(r"weight to (\d+) with regfast weight", finding["advice"])[1]
+    assert finding["severity"] == "warning" and ("Keep the key" in finding["advice"]) == (key_load > 0)
+    assert "ignore load" in registry.regfast(*finding["command"].split()[1:]).stdout
+    if key_load:
+        registry.regfast("pin", "web", KEY, "c")
+    registry.regfast("weight", "web", "c", weight)
+    report(int(weight))
+    assert findings(registry, "load") == []
+
+
+def test_a_small_excess_and_an_idle_member_are_notices(registry):
+    for name, load in {"a": 22, "b": 200, "c": 422}.items():
+        put(registry, name, load=load)
+    found = {(finding["severity"], re.search(r"\d\.\d\d", finding["problem"])[0]) for finding in findings(registry, "load")}
+    assert found == {("notice", "2.11"), ("notice", "0.11")}
+
+
+def test_the_state_of_each_member_is_listed(registry):
+    put(registry, "a", load=900, meta={"rebalancing-state": "hold", "largest-key-percent": "40"})
+    put(registry, "b", load=300)
+    expected = ["900\t1.50\t40 %\thold", "300\t0.50\t-\tpassive", "-\t-\t-\texcluded"]
+    for command in "members", "rebalancing":
+        assert [row.split("\t")[-4:] for row in registry.regfast(command, "web").stdout.splitlines()] == [row.split("\t") for row in expected]
+    registry.regfast("rebalancing", "web", "off")
+    listed = json.loads(registry.regfast("rebalancing", "web", "-json").stdout)
+    assert len(listed["marks"]) == 1 and [member["rebalancing"] for member in listed["members"]] == ["off"] * 3

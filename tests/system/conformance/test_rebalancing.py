@@ -115,12 +115,22 @@ def test_load_is_reported_without_rebalancing(start, registry):
     assert registry.get("/v1/groups/web")["placement"] == "v2"
 
 
+def test_the_share_of_the_largest_key_is_published(start, registry):
+    driver = serving(start(registry), LONG_HOLD_MS)
+    driver.do("serve", 10 * RATE, *SAMPLE[:2])
+    until(lambda: 40 <= int((field(registry, "meta") or {}).get("largest-key-percent", 0)) <= 65, "one key has half of the load")
+    assert field(registry, "meta")["rebalancing-state"] == "hold"
+    driver.do("serve", RATE)
+    until(lambda: "largest-key-percent" not in field(registry, "meta"), "an idle member has no large key")
+
+
 @pytest.mark.threads
 def test_an_overloaded_member_gives_keys_away_until_the_mark_undoes_that(start, registry):
     put_idle_peers(registry)
     driver = serving(start(registry), SHORT_HOLD_MS)
     until(lambda: field(registry, "disabled_points"), "a disables points")
-    registry.wait_for("member_rebalanced id='a'")
+    registry.wait_for(r"member_rebalanced id='a'.* it gave away a load of [1-9]\d*, the largest part to '[bc]'")
+    until(lambda: field(registry, "meta")["rebalancing-state"] == "active", "its hold ends")
     moved = {name: keys_of(registry, name) for name in ("a", "silent")}
 
     registry.regfast("rebalancing", "web", "off")

@@ -8,7 +8,9 @@
 
 #include "core/base/text.h"
 #include "core/value/mark.h"
+#include "tools/regfast/print/failure.h"
 #include "tools/regfast/query/api.h"
+#include "tools/regfast/query/load.h"
 
 /* ---- lists ---- */
 
@@ -53,6 +55,31 @@ static void print_marks(enum rf_mark_kind kind, const json_t *marks)
     rf_table_print(&tables[kind], stdout);
 }
 
+/* Prints the members of the group that is the only argument. Takes `result`, which has its mark. */
+static int print_rebalancing(const struct cli_options *options, json_t *result)
+{
+    char error[REGFAST_ERROR_SIZE];
+    const struct regfast_member_list none = {0};
+    struct regfast_member_list *members = NULL;
+    const char *group = options->arguments[0];
+    const int code = regfast_members(options->client, group, &members, error, sizeof(error));
+    if (code < 0 && code != REGFAST_ENOTFOUND) {
+        json_decref(result);
+        return rf_cli_fail_call(options, group, code, error);
+    }
+    int status = CLI_OK;
+    if (options->json) {
+        (void)json_object_set_new(result, "members",
+                                  rf_cli_json_rebalancing(code == 0 ? members : &none));
+        status = rf_cli_print_json(result);
+    } else {
+        rf_cli_print_rebalancing(code == 0 ? members : &none);
+        json_decref(result);
+    }
+    regfast_member_list_free(members);
+    return status;
+}
+
 /* Lists the marks of all groups, or of the one that is the only argument. */
 static int list(const struct cli_options *options, enum rf_mark_kind kind, const char *usage)
 {
@@ -73,6 +100,10 @@ static int list(const struct cli_options *options, enum rf_mark_kind kind, const
     if (code < 0) {
         json_decref(result);
         return rf_cli_fail(code, "%s", err.text);
+    }
+    if (kind == RF_MARK_REBALANCING_OFF && options->arguments_count == 1 &&
+        options->admin == NULL) {
+        return print_rebalancing(options, result);
     }
     if (options->json) {
         return rf_cli_print_json(result);

@@ -4,50 +4,125 @@
  */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/value/pins.h"
 #include "tools/regfast/cluster/checks.h"
 #include "tools/regfast/query/api.h"
 #include "tools/regfast/query/listing.h"
+#include "tools/regfast/query/load.h"
 
 enum {
     LOAD_PERCENT_MAX = 140, /* of a member's fair load; rebalancing ends far below it */
-    EXCESS_MIN = 600,       /* cost per minute; a smaller excess may be chance, and does no harm */
+    LOAD_PERCENT_MIN = 25,
+    DIFFERENCE_MIN = 30,      /* cost per minute; a smaller one may be chance */
+    WARNING_EXCESS_MIN = 600, /* a smaller excess is only a notice */
     PINS_REPORTED_MAX = 100,
 };
+
+/* The mean weight of the members whose weights no operator has set, or else the largest weight. */
+static uint32_t usual_weight(const struct regfast_member_list *list)
+{
+    uint64_t sum = 0;
+    uint64_t count = 0;
+    uint32_t largest = 1;
+    for (size_t i = 0; i < list->count; i++) {
+        const struct regfast_member *member = list->members[i];
+        if (rf_cli_takes_part(member)) {
+            sum += member->marked_weight == 0 ? member->weight : 0;
+            count += member->marked_weight == 0;
+            largest = MAX(largest, member->weight);
+        }
+    }
+    return count > 0 ? (uint32_t)(sum / count) : largest;
+}
+
+struct outlier {
+    const struct regfast_member *member; /* NULL: none */
+    double ratio;                        /* of its load to its fair load */
+};
+
+/* The weight leaves the member its fair load, including its largest key. At 1 it is dedicated. */
+static void report_busy(const char *group, struct outlier busy, struct cli_findings *findings)
+{
+    const struct regfast_member *member = busy.member;
+    const unsigned percent = rf_cli_largest_key_percent(member);
+    const double room = 100 / busy.ratio - percent;
+    const uint32_t weight = room > 0 ? (uint32_t)(member->weight * room / (100 - percent)) + 1 : 1;
+    const double excess = (double)member->load * (1 - 1 / busy.ratio);
+    char advice[CLI_TEXT_SIZE];
+    if (percent > 0) {
+        (void)rf_cli_text(advice,
+                          "One key causes %u %% of its load, and its log names that key. Keep the "
+                          "key at this member with regfast pin, "
+                          "and set the weight to %" PRIu32
+                          " with regfast weight, so that other keys leave.",
+                          percent, weight);
+    } else {
+        (void)rf_cli_text(advice,
+                          "Set its weight to %" PRIu32
+                          " with regfast weight, turn on rebalancing in the members' library, or "
+                          "move a large key with regfast pin. "
+                          "If any member can serve a key, look it up with spread.",
+                          weight);
+    }
+    rf_cli_findings_add(
+        findings,
+        (struct cli_finding){
+            .severity = excess >= WARNING_EXCESS_MIN ? CLI_WARNING : CLI_NOTICE,
+            .check = CLI_CHECK_LOAD,
+            .subject = group,
+            .member = member->id,
+            .problem = CLI_TEXT("Group '%s' has uneven load: '%s' has %.2f times the mean.", group,
+                                member->id, busy.ratio),
+            .advice = advice,
+            .command = CLI_TEXT("regfast what-if -weight %s=%" PRIu32 " %s%s", CLI_WORD(member->id),
+                                weight, group[0] == '-' ? "-- " : "", CLI_WORD(group))});
+}
+
+static void report_idle(const char *group, struct outlier idle, struct cli_findings *findings)
+{
+    rf_cli_findings_add(
+        findings, (struct cli_finding){
+                      .severity = CLI_NOTICE,
+                      .check = CLI_CHECK_LOAD,
+                      .subject = CLI_TEXT("%s/%s", group, idle.member->id),
+                      .member = idle.member->id,
+                      .problem = CLI_TEXT("In group '%s', '%s' has only %.2f times the mean load.",
+                                          group, idle.member->id, idle.ratio),
+                      .advice = "A member that answers with errors looks idle. Check its replies, "
+                                "and drain it if they fail.",
+                      .command = CLI_TEXT("regfast rebalancing %s%s", group[0] == '-' ? "-- " : "",
+                                          CLI_WORD(group))});
+}
 
 void rf_cli_check_load(const char *group, const struct regfast_member_list *list,
                        struct cli_findings *findings)
 {
-    const double mean = rf_cli_load_mean(list);
-    const struct regfast_member *busiest = NULL;
-    double largest = LOAD_PERCENT_MAX / 100.0;
+    const uint32_t usual = usual_weight(list);
+    const double mean = rf_cli_load_mean(list, usual);
+    struct outlier busy = {.ratio = LOAD_PERCENT_MAX / 100.0};
+    struct outlier idle = {.ratio = LOAD_PERCENT_MIN / 100.0};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = list->members[i];
-        const double ratio = rf_cli_load_ratio(member, mean);
-        if (ratio > largest && (double)member->load - mean * member->weight >= EXCESS_MIN) {
-            busiest = member;
-            largest = ratio;
+        if (!rf_cli_takes_part(member)) {
+            continue;
+        }
+        const double load = (double)member->load;
+        const double bearable = mean * rf_cli_capacity(member, usual);
+        const double expected = mean * member->weight;
+        if (load > busy.ratio * bearable && load - bearable >= DIFFERENCE_MIN) {
+            busy = (struct outlier){member, load / bearable};
+        } else if (load < idle.ratio * expected && expected - load >= DIFFERENCE_MIN) {
+            idle = (struct outlier){member, load / expected};
         }
     }
-    if (busiest == NULL) {
-        return;
+    if (busy.member != NULL) {
+        report_busy(group, busy, findings);
     }
-    const uint32_t weight = (uint32_t)(busiest->weight / largest) + 1;
-    rf_cli_findings_add(
-        findings,
-        (struct cli_finding){
-            .severity = CLI_WARNING,
-            .check = CLI_CHECK_LOAD,
-            .subject = group,
-            .problem = CLI_TEXT("Group '%s' has uneven load: '%s' has %.2f times the mean.", group,
-                                busiest->id, largest),
-            .advice = "Turn on rebalancing in the members' library, lower its weight with regfast "
-                      "weight, or move a large key with regfast pin. If any member can serve a "
-                      "key, look it up with spread.",
-            .command =
-                CLI_TEXT("regfast what-if -weight %s=%" PRIu32 " %s%s", CLI_WORD(busiest->id),
-                         weight, group[0] == '-' ? "-- " : "", CLI_WORD(group))});
+    if (idle.member != NULL) {
+        report_idle(group, idle, findings);
+    }
 }
 
 static void check_pin(const json_t *pin, struct cli_findings *findings)

@@ -103,10 +103,11 @@ static int print_keys(const struct cli_options *options, const struct merged *me
     if (table.count > 0) {
         rf_table_print(&table, stdout);
     }
-    (void)rf_cli_fail(
-        0, "%s%.1f lookups per second at %zu %s; lookups in a client's local copy are not seen",
-        json_array_size(keys) == 0 ? "no key is frequent among " : "", merged->rate, count,
-        count == 1 ? "registry" : "registries");
+    (void)rf_cli_fail(0,
+                      "%s%.1f lookups per second at %zu %s; lookups in a client's local copy are "
+                      "not seen, but regfast rebalancing GROUP shows the members' largest keys",
+                      json_array_size(keys) == 0 ? "no key is frequent among " : "", merged->rate,
+                      count, count == 1 ? "registry" : "registries");
     json_decref(keys);
     return CLI_OK;
 }

@@ -8,24 +8,11 @@
 
 #include "core/base/text.h"
 #include "core/value/meta.h"
-
-/* Returns NULL for a member that has left or failed, whose metadata is outdated. */
-static const char *current_value(const struct regfast_member *member, const char *key)
-{
-    if (member->state == REGFAST_MEMBER_LEFT || member->state == REGFAST_MEMBER_FAILED) {
-        return NULL;
-    }
-    for (size_t i = 0; i < member->meta_count; i++) {
-        if (strcmp(member->meta[i].key, key) == 0) {
-            return member->meta[i].value;
-        }
-    }
-    return NULL;
-}
+#include "tools/regfast/query/listing.h"
 
 const char *rf_cli_handover_problem(const struct regfast_member *member)
 {
-    return current_value(member, CLI_PROBLEM_KEY);
+    return rf_cli_current_meta(member, CLI_PROBLEM_KEY);
 }
 
 bool rf_cli_handover_is_loss(const char *problem)
@@ -35,10 +22,10 @@ bool rf_cli_handover_is_loss(const char *problem)
 
 bool rf_cli_handover_is_joining(const struct regfast_member *member)
 {
-    return rf_text_is_equal(current_value(member, RF_HANDOVER_KEY), RF_HANDOVER_JOINING);
+    return rf_text_is_equal(rf_cli_current_meta(member, RF_HANDOVER_KEY), RF_HANDOVER_JOINING);
 }
 
 bool rf_cli_handover_lacks_secret(const struct regfast_member *member)
 {
-    return rf_text_is_equal(current_value(member, "exclusive-secret"), "none");
+    return rf_text_is_equal(rf_cli_current_meta(member, "exclusive-secret"), "none");
 }

@@ -45,31 +45,24 @@ bool rf_cli_matches(const struct rf_member_filter *filter, const struct regfast_
     return rf_member_filter_matches(filter, &whole);
 }
 
-static bool takes_part(const struct regfast_member *member)
+const char *rf_cli_current_meta(const struct regfast_member *member, const char *key)
+{
+    if (member->state == REGFAST_MEMBER_LEFT || member->state == REGFAST_MEMBER_FAILED) {
+        return NULL;
+    }
+    for (size_t i = 0; i < member->meta_count; i++) {
+        if (strcmp(member->meta[i].key, key) == 0) {
+            return member->meta[i].value;
+        }
+    }
+    return NULL;
+}
+
+bool rf_cli_takes_part(const struct regfast_member *member)
 {
     char meta[RF_META_TEXT_SIZE];
     const struct rf_member whole = with_meta(member, meta);
     return rf_load_takes_part(&whole);
-}
-
-double rf_cli_load_mean(const struct regfast_member_list *list)
-{
-    struct rf_load_report *reports = rf_alloc(list->count * sizeof(*reports));
-    size_t count = 0;
-    for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = list->members[i];
-        if (takes_part(member)) {
-            reports[count++] = (struct rf_load_report){(double)member->load, member->weight};
-        }
-    }
-    const double mean = rf_load_mean(reports, count);
-    free(reports);
-    return mean;
-}
-
-double rf_cli_load_ratio(const struct regfast_member *member, double mean)
-{
-    return takes_part(member) ? (double)member->load / member->weight / mean : 0;
 }
 
 static bool is_departed(enum cli_rank rank)

@@ -33,10 +33,11 @@ struct cli_listing {
 enum cli_rank rf_cli_rank(const struct regfast_member *member);
 bool rf_cli_matches(const struct rf_member_filter *filter, const struct regfast_member *member);
 
-/* The mean load of a group (core/balance/load.h), or 0 without reports. And a member's load over
- * its fair load, or 0 if it is not part of that mean. */
-double rf_cli_load_mean(const struct regfast_member_list *list);
-double rf_cli_load_ratio(const struct regfast_member *member, double mean);
+/* See rf_load_takes_part. */
+bool rf_cli_takes_part(const struct regfast_member *member);
+
+/* The value of a metadata key, or NULL. A member that has left or failed has none. */
+const char *rf_cli_current_meta(const struct regfast_member *member, const char *key);
 
 /*
  * Selects the members that match the filter of `options`. Without -all, departed members are

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "tools/common/options.h"
 #include "tools/common/table.h"
@@ -13,6 +14,7 @@
 #include "tools/regfast/program.h"
 #include "tools/regfast/query/handover.h"
 #include "tools/regfast/query/listing.h"
+#include "tools/regfast/query/load.h"
 
 /* ---- owners ---- */
 
@@ -71,21 +73,6 @@ int rf_cli_owners(const struct cli_options *options)
 
 /* ---- members ---- */
 
-static void add_load(struct rf_table *table, const struct regfast_member *member, double mean)
-{
-    const double ratio = rf_cli_load_ratio(member, mean);
-    if (member->load != 0) {
-        rf_table_add(table, "%" PRIu64, member->load);
-    } else {
-        rf_table_add(table, "-");
-    }
-    if (ratio > 0) {
-        rf_table_add(table, "%.2f", ratio);
-    } else {
-        rf_table_add(table, "-");
-    }
-}
-
 /* A terminal shortens the column META, in which a script finds the same text. */
 static void print_problems(const struct cli_listing *listing)
 {
@@ -111,15 +98,15 @@ static int print_members(const struct regfast_member_list *list, const struct cl
     const bool is_tty = rf_terminal(stdout).is_tty; /* later it would replace a write's errno */
     bool has_meta = !is_tty; /* a script gets these two columns in any case */
     bool has_leases = false;
-    bool has_load = false;
+    size_t load_columns = 0;
     for (size_t i = 0; i < listing->count; i++) {
         has_meta |= listing->members[i]->meta_count > 0;
         has_leases |= listing->members[i]->source != REGFAST_SOURCE_GOSSIP;
-        has_load |= listing->members[i]->load != 0;
+        load_columns = MAX(load_columns, rf_cli_load_columns_count(listing->members[i]));
     }
     const bool has_source = has_meta || has_leases;
-    const double mean = rf_cli_load_mean(list);
-    struct rf_column columns[12] = {
+    const double mean = rf_cli_load_mean(list, 0);
+    struct rf_column columns[10 + CLI_LOAD_COLUMNS] = {
         {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},    {"WEIGHT", RF_NUMBER},  {"STATE", RF_STATE},
         {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT}, {"REASON", RF_MESSAGE}, {"AGE", RF_NUMBER}};
     struct rf_table table = {.columns = columns, .columns_count = 8, .is_list = true};
@@ -129,9 +116,8 @@ static int print_members(const struct regfast_member_list *list, const struct cl
     if (has_meta) {
         columns[table.columns_count++] = (struct rf_column){"META", RF_TEXT};
     }
-    if (has_load) {
-        columns[table.columns_count++] = (struct rf_column){"LOAD", RF_NUMBER};
-        columns[table.columns_count++] = (struct rf_column){"X MEAN", RF_NUMBER};
+    for (size_t i = 0; i < load_columns; i++) {
+        columns[table.columns_count++] = rf_cli_load_columns[i];
     }
     for (size_t i = 0; i < listing->count; i++) {
         const struct regfast_member *member = listing->members[i];
@@ -149,8 +135,8 @@ static int print_members(const struct regfast_member_list *list, const struct cl
         if (has_meta) {
             rf_cli_add_meta(&table, member);
         }
-        if (has_load) {
-            add_load(&table, member, mean);
+        if (load_columns > 0) {
+            rf_cli_add_load(&table, member, mean, load_columns);
         }
     }
     if (listing->count > 0) {

@@ -14,6 +14,7 @@
 #include "core/value/pins.h"
 #include "tools/common/table.h"
 #include "tools/regfast/print/failure.h"
+#include "tools/regfast/query/api.h"
 #include "tools/regfast/ring/group.h"
 
 enum {
@@ -33,6 +34,7 @@ struct explanation {
     const struct regfast_member *plain_owner; /* without pins and disabled points */
     uint32_t plain_number;                    /* of its point */
     const struct regfast_member *pinned;      /* NULL: no running member has a pin for the key */
+    char absent_pin[REGFAST_NAME_SIZE];       /* the id in a pin whose member is gone, or "" */
     /* The registry's answers. */
     struct regfast_owner match;
     struct regfast_owner reported[OWNERS_MAX];
@@ -262,6 +264,10 @@ static void print_exception(const struct explanation *explanation)
         rf_cli_print("An operator has pinned the key to %s, which is not in the ring.\n",
                      pinned->id);
     }
+    if (explanation->absent_pin[0] != '\0') {
+        rf_cli_print("An operator has pinned the key to %s, which is gone.\n",
+                     explanation->absent_pin);
+    }
     if (explanation->plain_owner != owner_at(explanation, 0)) {
         rf_cli_print("Its plain owner %s has disabled the point %" PRIu32 ", to rebalance.\n",
                      explanation->plain_owner->id, explanation->plain_number);
@@ -339,7 +345,7 @@ static int print_json(const struct explanation *explanation)
     return rf_cli_print_json(rf_cli_json_with_token(
         json_pack("{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:s, s:I}, s:o, "
                   "s:o, s:o, "
-                  "s:{s:b, s:o}, s:o*}",
+                  "s:{s:b, s:o}, s:o*, s:s*}",
                   "group", rf_cli_json_name(ring->group), "key", rf_cli_json_name(explanation->key),
                   "server", ring->server, "version", (json_int_t)ring->list->version, "placement",
                   ring->list->placement, "members", (json_int_t)ring->members_count, "points",
@@ -348,7 +354,8 @@ static int print_json(const struct explanation *explanation)
                   "takes_over", successor, "shares", json_shares(explanation), "registry", "agrees",
                   registry_agrees(explanation), "owner",
                   rf_cli_json_owner(explanation->match.id, explanation->match.addr), "exception",
-                  exception),
+                  exception, "absent_pin",
+                  explanation->absent_pin[0] != '\0' ? explanation->absent_pin : NULL),
         ring->list->fencing_token));
 }
 
@@ -366,6 +373,32 @@ static int fail_differs(const struct explanation *explanation)
                        explanation->ring.server, RF_QUOTED(explanation->key));
 }
 
+/* Only the list of marks has such a pin. It changes no owner, so a failure to read it is ignored.
+ */
+static void find_absent_pin(const struct cli_options *options, struct explanation *explanation)
+{
+    char group[CLI_ESCAPED_SIZE];
+    if (explanation->pinned != NULL || explanation->ring.spec.placement != RF_PLACEMENT_V2 ||
+        rf_cli_escape("GROUP", explanation->ring.group, group) != CLI_OK) {
+        return;
+    }
+    char path[CLI_PATH_SIZE];
+    struct rf_error err = {0};
+    json_t *list = NULL;
+    (void)snprintf(path, sizeof(path), "/v1/marks?kind=pin&group=%s", group);
+    const bool is_read = rf_cli_api_send(options, "GET", path, NULL, &list, &err) >= 0;
+    const json_t *pins = json_object_get(list, "marks");
+    for (size_t i = 0; is_read && i < json_array_size(pins); i++) {
+        const json_t *pin = json_array_get(pins, i);
+        if (strtoull(rf_cli_field(pin, "position", ""), NULL, 16) == explanation->hash &&
+            strcmp(rf_cli_field(pin, "state", ""), "absent") == 0) {
+            (void)snprintf(explanation->absent_pin, sizeof(explanation->absent_pin), "%s",
+                           rf_cli_field(pin, "id", ""));
+        }
+    }
+    json_decref(list);
+}
+
 int rf_cli_explain(const struct cli_options *options)
 {
     if (options->at != NULL) {
@@ -377,6 +410,7 @@ int rf_cli_explain(const struct cli_options *options)
         status = compute(&explanation);
     }
     if (status == CLI_OK) {
+        find_absent_pin(options, &explanation);
         status = options->json ? print_json(&explanation) : print_text(options, &explanation);
     }
     if (status == CLI_OK && !registry_agrees(&explanation)) {

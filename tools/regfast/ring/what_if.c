@@ -11,6 +11,7 @@
 #include "core/ring/arcs.h"
 #include "core/value/member.h"
 #include "tools/common/table.h"
+#include "tools/regfast/query/load.h"
 #include "tools/regfast/ring/group.h"
 
 enum { ROWS_SHOWN_MAX = 10 /* in each table, without -all */ };
@@ -505,6 +506,9 @@ static int print_text(struct plan *plan, size_t rows_max)
 {
     rf_cli_print("%.1f %% of the keys of '%s' move.\n", 100 * rf_cli_share(sum_of(plan)),
                  plan->ring.group);
+    if (rf_cli_load_mean(plan->ring.list, 0) > 0) {
+        rf_cli_print("These shares ignore load. A single key can carry much of it.\n");
+    }
     if (plan->moves_count > 0) {
         print_moves(plan, rows_max);
     }

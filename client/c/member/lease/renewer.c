@@ -784,6 +784,13 @@ static void report_lease(void *context, struct rf_lifecycle *life)
     (void)pthread_mutex_unlock(&lock);
 }
 
+static bool are_reports_equal(const struct rf_load_report *a, const struct rf_load_report *b)
+{
+    return a->load == b->load && strcmp(a->disabled, b->disabled) == 0 &&
+           a->largest_key_percent == b->largest_key_percent && strcmp(a->state, b->state) == 0 &&
+           strcmp(a->move, b->move) == 0;
+}
+
 /* It ignores the output of the check. */
 static bool are_fields_equal(const struct rf_lifecycle_fields *a,
                              const struct rf_lifecycle_fields *b)
@@ -791,13 +798,23 @@ static bool are_fields_equal(const struct rf_lifecycle_fields *a,
     return rf_weights_equal(a->weights, b->weights) && strcmp(a->status, b->status) == 0 &&
            strcmp(a->problem, b->problem) == 0 &&
            a->health.is_unhealthy == b->health.is_unhealthy &&
-           a->health.failure == b->health.failure && a->report.load == b->report.load &&
-           strcmp(a->report.disabled, b->report.disabled) == 0;
+           a->health.failure == b->health.failure && are_reports_equal(&a->report, &b->report);
 }
 
 static const char *null_if_empty(const char *text)
 {
     return text[0] != '\0' ? text : NULL;
+}
+
+/* An application may use all the room, so these pairs may be left out. */
+static const char *add_optional_pairs(const char *meta, const struct rf_lifecycle_fields *fields,
+                                      char buffer[RF_META_TEXT_SIZE])
+{
+    meta = rf_meta_add_percent(meta, RF_SLOW_START_KEY, fields->weights.slow_start_percent, buffer);
+    meta =
+        rf_meta_add_percent(meta, RF_LARGEST_KEY_KEY, fields->report.largest_key_percent, buffer);
+    meta = rf_meta_add_optional(meta, RF_REBALANCING_STATE_KEY, fields->report.state, buffer);
+    return rf_meta_add_optional(meta, RF_REBALANCING_MOVE_KEY, fields->report.move, buffer);
 }
 
 static int set_fields(struct rf_lease_renewer *renewer, const struct rf_lifecycle_fields *fields,
@@ -815,10 +832,7 @@ static int set_fields(struct rf_lease_renewer *renewer, const struct rf_lifecycl
     if (code < 0) {
         return code;
     }
-    if (weights.slow_start_percent != 0) {
-        member->meta =
-            rf_meta_add_slow_start(member->meta, weights.slow_start_percent, renewer->next_meta);
-    }
+    member->meta = add_optional_pairs(member->meta, fields, renewer->next_meta);
     if (member->is_unhealthy && !fields->health.is_unhealthy) {
         renewer->guess.server.is_open =
             false; /* a server that has restarted may listen elsewhere */

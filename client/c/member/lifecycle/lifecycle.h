@@ -49,6 +49,9 @@ struct rf_own_health {
 struct rf_load_report {
     uint64_t load;
     char disabled[RF_DISABLED_SIZE_MAX + 1];
+    uint32_t largest_key_percent;
+    char state[sizeof("active")];        /* of rebalancing, or empty */
+    char move[RF_REBALANCING_MOVE_SIZE]; /* its last one, or empty */
 };
 
 /* All that a member publishes and can change, apart from its address. */

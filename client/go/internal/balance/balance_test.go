@@ -100,7 +100,7 @@ func (s *simulation) run(rounds int) (moved int) {
 		}
 		listed, reports, isChanged := slices.Clone(s.listed), make([]Report, len(s.members)), false
 		for i, m := range s.members {
-			g := Group{Ring: s.ring, Self: i, Reports: s.reports[0], IsCurrent: true, Disabled: listed[i].Disabled}
+			g := Group{Ring: s.ring, Self: i, Reports: s.reports[0], IDs: make([]string, len(listed)), IsCurrent: true, Disabled: listed[i].Disabled}
 			s.adjust(&g)
 			m.Round(1.0/6, g)
 			isChanged = isChanged || m.Disabled != listed[i].Disabled
@@ -209,5 +209,28 @@ func TestTheMeterChargesThePointThatOwnsTheKey(t *testing.T) {
 		if take(counter) != 3 || take(&meter.excess) != 6 || number >= 0 != (r.Owner(position) == 0) {
 			t.Fatalf("the position %x was not charged to the point %d", position, number)
 		}
+	}
+}
+
+func TestTheLargestKeyIsFoundByItsCost(t *testing.T) {
+	var largest LargestKey
+	window := func(cost uint64) (isNew bool) {
+		for range windowRounds {
+			for position := range uint64(3000) {
+				largest.Add("small", position, 1)
+			}
+			largest.Add("large", 3000, cost)
+			isNew = largest.Round(float64(3000 + cost))
+		}
+		return isNew
+	}
+	if !window(2000) || largest.Key != "large" || largest.Percent < 36 || largest.Percent > 46 {
+		t.Errorf("got %q with %d %%, want about 40 %%", largest.Key, largest.Percent)
+	}
+	if window(2100) {
+		t.Error("a small change was published")
+	}
+	if window(1) || largest.Percent != 0 {
+		t.Errorf("one of 3000 equal keys has %d %%", largest.Percent)
 	}
 }

@@ -3,6 +3,7 @@
 package balance
 
 import (
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -43,6 +44,7 @@ type Group struct {
 	Ring    *ring.Ring // nil unless the member is in a v2 ring
 	Self    int        // the member's index in it
 	Reports []Report   // by index in the ring
+	IDs     []string   // likewise
 	Pins    []uint64   // of the member
 
 	IsCurrent bool   // so is the copy, and it lists this instance
@@ -56,6 +58,8 @@ type Member struct {
 	Meter
 	Report   uint64 // 0 before the first round
 	Disabled string
+	Move     string // the load and the main peer of the last change of Disabled, or ""
+	Largest  LargestKey
 
 	holdRounds int
 	random     *rand.Rand
@@ -180,7 +184,7 @@ func (m *Member) isListed(g Group) bool {
 		m.unlisted = 0
 	}
 	if g.IsOff || m.unlisted >= maxUnlistedRounds {
-		m.Disabled = ""
+		m.Disabled, m.Move = "", ""
 	}
 	return m.unlisted == 0 && !g.IsOff
 }
@@ -202,12 +206,38 @@ func (m *Member) decide(d decision, g Group) {
 			candidates = append(candidates, c)
 		}
 	}
-	numbers, isRecall := d.choose(candidates, m.random.IntN(len(m.points)))
+	numbers, isRecall := d.choose(slices.Clone(candidates), m.random.IntN(len(m.points)))
 	if isRecall {
 		m.recalled = recalledRounds
 	}
 	for _, number := range numbers {
 		m.Disabled, m.remembered[number] = ring.Toggle(m.Disabled, number), m.loads[number].value
-		m.hold, m.streak = m.holdRounds, 0
 	}
+	if len(numbers) > 0 {
+		m.hold, m.streak = m.holdRounds, 0
+		m.describeMove(candidates, g)
+	}
+}
+
+// describeMove names the peer of the heaviest point that has moved.
+func (m *Member) describeMove(candidates []candidate, g Group) {
+	heaviest, total := candidate{load: -1}, 0.0
+	for _, c := range candidates {
+		if c.isDisabled == ring.IsDisabled(m.Disabled, c.number) {
+			continue
+		}
+		total += c.load
+		if c.load > heaviest.load {
+			heaviest = c
+		}
+	}
+	m.Move = fmt.Sprintf("%.0f %s", total, g.IDs[heaviest.peer])
+}
+
+// State is what a member that rebalances tells operators.
+func (m *Member) State() string {
+	if m.hold >= 0 {
+		return "hold"
+	}
+	return "active"
 }

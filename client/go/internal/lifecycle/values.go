@@ -88,8 +88,10 @@ type Weights struct {
 
 // A Report is the result of a round of load measurement and rebalancing.
 type Report struct {
-	Load     uint64
-	Disabled string
+	Load              uint64
+	Disabled          string
+	LargestKeyPercent int
+	State, Move       string // of rebalancing, for operators
 }
 
 // Fields are all that a member publishes and can change, apart from its address.

@@ -254,12 +254,12 @@ public final class LeasedRegistration implements Registration {
 
     @Override
     public void served(byte[] key, int cost) {
-        load.served(Placement.V2.position(key), cost);
+        load.served(key, cost);
     }
 
     @Override
     public void served(String key, int cost) {
-        load.served(Placement.V2.position(key), cost);
+        load.served(key, cost);
     }
 
     @Override

@@ -68,20 +68,27 @@ record Writes(Service service, long instance) {
         if (fields.weights().next() != Fields.NONE) {
             pairs.put(ListedMember.NEXT_WEIGHT_KEY, String.valueOf(fields.weights().next()));
         }
-        if (fields.weights().slowStartPercent() != 0) {
-            pairs.put(SlowStart.PERCENT_KEY, String.valueOf(fields.weights().slowStartPercent()));
-        }
         if (!fields.status().isEmpty()) {
             pairs.putAll(
                     Metadata.of(
                             service.exclusive().orElseThrow(), fields.status(), fields.problem()));
         }
+addOptional(pairs, SlowStart.PERCENT_KEY, String.valueOf(fields.weights().slowStartPercent()));
+addOptional(pairs, "largest-key-percent", String.valueOf(fields.load().largestKeyPercent()));
+addOptional(pairs, "rebalancing-state", fields.load().state());
+addOptional(pairs, "rebalancing-move", fields.load().move());
+return pairs;
+}
+
+/** Adds a pair unless it is empty or 0, or the application has used its key or its room. */
+private static void addOptional(Map<String, String> pairs, String key, String value) {
+if (value.isEmpty() || value.equals("0") || pairs.putIfAbsent(key, value) != null) {
+return;
+}
         if (pairs.size() > Checks.MAX_METADATA_PAIRS
                 || Checks.sizeOf(pairs) > Checks.MAX_METADATA_SIZE) {
-            // An application may use all the room, and only an operator's weight needs this pair.
-            pairs.remove(SlowStart.PERCENT_KEY);
-        }
-        return pairs;
+pairs.remove(key);
+}
     }
 
     byte[] deregister() {
