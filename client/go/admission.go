@@ -265,6 +265,15 @@ func (g *gate) add(key string, request *admitted) Admission {
 	return Admission{gate: g, state: state, position: position, request: request}
 }
 
+// markStream makes an admitted request end at once when its key stops.
+func (g *gate) markStream(request *admitted) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if request.isStream = true; request.timer != nil {
+		request.timer.Reset(0)
+	}
+}
+
 func (g *gate) remove(request *admitted) {
 	g.mu.Lock()
 	delete(g.requests, request)

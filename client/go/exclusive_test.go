@@ -228,22 +228,23 @@ func TestStreamsEndAtOnceAndLongRequestsLater(t *testing.T) {
 	ended := make(chan string, 2)
 	var old *keeper
 	old = startKeeper(t, client, s, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", r.URL.RawQuery)
 		http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 		wantError(t, context.Cause(r.Context()), regfast.ErrKeyMoved)
 		old.append(r.URL.Path[1:], "last")
-		ended <- r.Header.Get("Accept")
+		ended <- r.URL.RawQuery
 	})
 	old.awaitAll(ctx, t)
 	AwaitRing(t, Must(old.Watch()), "a")
-	for _, accept := range []string{"text/plain", "text/event-stream"} {
-		request := Must(http.NewRequestWithContext(ctx, "GET", "http://"+old.Addr()+"/key", nil))
-		request.Header.Set("Accept", accept)
+	for _, contentType := range []string{"text/plain", "text/event-stream"} {
+		request := Must(http.NewRequestWithContext(ctx, "GET", "http://"+old.Addr()+"/key?"+contentType, nil))
+		request.Header.Set("Accept", "text/event-stream")
 		defer Must(new(http.Transport).RoundTrip(request)).Body.Close()
 	}
 	successor := startKeeper(t, client, s, nil)
 	if first := <-ended; first != "text/event-stream" {
-		t.Error("the first request to end accepts", first)
+		t.Error("the first request to end has the type", first)
 	}
 	successor.awaitAll(ctx, t)
 	Check(successor.CheckOwner(ctx, "key")) // it follows the others
@@ -467,7 +468,7 @@ func TestASilentClientDoesNotCostItsKey(t *testing.T) {
 	for i, size := range []int{1, 0} { // one handler waits for the body, and the other for a reader
 		conn := Must(net.Dial("tcp", old.Addr()))
 		defer conn.Close()
-		Must(fmt.Fprintf(conn, "POST /%s HTTP/1.1\r\nHost: web\r\nAccept: text/event-stream\r\nContent-Length: %d\r\n\r\n", someKeys[i], size))
+		Must(fmt.Fprintf(conn, "POST /%s HTTP/1.1\r\nHost: web\r\nUpgrade: websocket\r\nContent-Length: %d\r\n\r\n", someKeys[i], size))
 		<-started
 	}
 	successor := startKeeper(t, client, s, nil)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// AsksForStream reports whether a request is ended at once when its key stops.
-var AsksForStream = asksForStream
+// IsUpgrade reports whether a request is ended at once when its key stops.
+var IsUpgrade = isUpgrade
 
 // DefaultBase lets a test trust its own certificate.
 func (t *Transport) DefaultBase() *http.Transport { return t.base().(*http.Transport) }

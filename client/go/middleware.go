@@ -11,8 +11,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
-	"time"
 )
 
 // misdirectedHeader tells a refusal from a 421 of the application, whose handler may have had effects.
@@ -72,9 +70,12 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // A request that has reached next may finish, even if its key moves. It counts for [Registration.Served].
 // If it has a key, its response never has that header, so that nobody repeats it.
 //
-// With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it accepts
-// text/event-stream, or asks for an upgrade to a protocol other than HTTP/2 and TLS. If a handler goes on after its key
+// With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it is a GET that is answered
+// with text/event-stream, or asks for an upgrade to a protocol other than HTTP/2 and TLS. If a handler goes on after its key
 // has stopped, its reads and writes fail: after a tenth of the HandoverTimeout for a stream, and otherwise after four tenths.
+// If it returns after [ErrKeyMoved] without a reply, the client gets the status 503. A successful reply that it had already
+// begun is aborted, as is an empty one with the status 200. A hijacked connection keeps its key until it is closed.
+//
 // The middleware also receives the transfers, which are POST requests for the path /.regfast/handover, so
 // let those reach it without other authentication or a limit on their size. A key that is too long gets the status 400.
 // It panics if it is given an Accept for an exclusive member, because the writes to such keys would be lost.
@@ -88,23 +89,14 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			member.exclusive.serveHTTP(w, r)
 			return
 		}
-		var err error
-		if key := keyOf(r); key != "" {
-			var admission Admission
-			r, admission, err = member.acquireHTTP(r, key, accept)
-			defer admission.Release()
-			if err == nil {
-				member.Served(key, 1)
-				w = admittedWriter{w}
-			}
-			if admission.request != nil {
-				defer interruptAfterMove(r.Context(), w, admission.request.isStream, member.exclusive.grace)()
-			}
+		key := keyOf(r)
+		if key == "" {
+			next.ServeHTTP(w, r)
+			return
 		}
 		// The replies name no address, since a proxy may pass them to a visitor.
-		switch {
+		switch err := member.serveKey(admittedWriter{w}, r, key, next, accept); {
 		case err == nil:
-			next.ServeHTTP(w, r)
 		case errors.Is(err, errKeyTooLong):
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		case isNotOwner(err):
@@ -115,6 +107,19 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			http.Error(w, "regfast: this member cannot find the owner of the key; see its log", http.StatusServiceUnavailable)
 		}
 	})
+}
+
+// serveKey calls next if the request is admitted.
+func (r *Registration) serveKey(w admittedWriter, request *http.Request, key string, next http.Handler, accept []Accept) error {
+	if r.exclusive != nil {
+		return r.serveExclusive(w, request, key, next)
+	}
+	if err := r.checkRing(request.Context(), key, accept); err != nil {
+		return err
+	}
+	r.Served(key, 1)
+	next.ServeHTTP(w, request)
+	return nil
 }
 
 // An admittedWriter removes the mark of a refusal, which a handler may have relayed from another member. It has
@@ -142,50 +147,6 @@ func (w admittedWriter) CloseNotify() <-chan bool {
 		return notifier.CloseNotify()
 	}
 	return nil
-}
-
-// asksForStream ignores the upgrades to HTTP/2 and TLS, which common clients offer with every ordinary request.
-func asksForStream(header http.Header) bool {
-	upgrade := header.Get("Upgrade")
-	return upgrade != "" && !strings.HasPrefix(upgrade, "h2c") && !strings.HasPrefix(upgrade, "TLS/") ||
-		strings.Contains(header.Get("Accept"), "text/event-stream")
-}
-
-func (r *Registration) acquireHTTP(request *http.Request, key string, accept []Accept) (*http.Request, Admission, error) {
-	ctx, admission, err := r.AcquireContext(request.Context(), key, asksForStream(request.Header), accept...)
-	if admission.request != nil {
-		request = request.WithContext(ctx)
-	}
-	return request, admission, err
-}
-
-// interruptAfterMove fails the reads and writes of a handler that has not returned some time after ErrKeyMoved.
-// A context does not end those, so a silent client would keep its key from moving. Call stop before the
-// handler returns.
-func interruptAfterMove(ctx context.Context, w http.ResponseWriter, isStream bool, grace time.Duration) (stop func()) {
-	if !isStream {
-		grace *= 3 // its reply may acknowledge a write, so it gets more time
-	}
-	hasReturned, isDone := make(chan struct{}), make(chan struct{})
-	prevent := context.AfterFunc(ctx, func() {
-		defer close(isDone)
-		if context.Cause(ctx) != ErrKeyMoved {
-			return
-		}
-		select {
-		case <-hasReturned:
-		case now := <-time.After(grace):
-			control := http.NewResponseController(w)
-			_ = control.SetWriteDeadline(now) // without support for deadlines, the key waits
-			_ = control.SetReadDeadline(now)
-		}
-	})
-	return func() {
-		if !prevent() {
-			close(hasReturned)
-			<-isDone
-		}
-	}
 }
 
 // isNotOwner includes a member whose copy has an empty ring, and one whose registration has ended.

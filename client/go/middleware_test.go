@@ -180,7 +180,7 @@ func TestRollingRestartAndDeadHost(t *testing.T) {
 
 func TestAnOfferOfHTTP2OrTLSIsNoStream(t *testing.T) {
 	for upgrade, want := range map[string]bool{"": false, "h2c": false, "TLS/1.2": false, "websocket": true} {
-		if got := regfast.AsksForStream(http.Header{"Upgrade": {upgrade}}); got != want {
+		if got := regfast.IsUpgrade(http.Header{"Upgrade": {upgrade}}); got != want {
 			t.Errorf("Upgrade %q: got %v", upgrade, got)
 		}
 	}
