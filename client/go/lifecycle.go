@@ -48,7 +48,7 @@ func (r *Registration) step() {
 
 // stepLocked takes a step of the lifecycle, and passes its fields to the renewer. The caller holds mu.
 func (r *Registration) stepLocked() {
-	now, phase, incomplete := r.now(), r.life.Phase(), r.life.Incomplete()
+	now, phase, incomplete, neededReads := r.now(), r.life.Phase(), r.life.Incomplete(), r.life.NeedsReads()
 	if phase == lifecycle.Left {
 		return
 	}
@@ -73,7 +73,7 @@ func (r *Registration) stepLocked() {
 	if next.NextWeight != r.fields.NextWeight {
 		r.handover.received = map[string]bool{}
 	}
-	if next != r.fields.Fields || r.life.Phase() != phase {
+	if next != r.fields.Fields || r.life.Phase() != phase || r.life.NeedsReads() != neededReads {
 		r.fields.Fields = next
 		r.mu.broadcast()
 	}

@@ -553,6 +553,19 @@ def test_slow_start_pauses_without_keys_and_ends_with_a_new_weight(start, regist
 
 
 @pytest.mark.realtime  # a slow start follows the clock
+def test_slow_start_repeats_after_a_long_drain(start, registry):
+    put(registry, "old")
+    joined(start(registry), slow_start=2)
+    await_member(registry, "a", weight=1000)
+    assert registry.write("PUT", "/v1/groups/web/members/a/drain", {}).status == 200
+    until(lambda: registry.members("web")["a"]["meta"].get("slow-start-percent") == "10", "it has noticed the drain")
+    assert registry.write("DELETE", "/v1/groups/web/members/a/drain").status == 200
+    await_member(registry, "a", state="alive")
+    seen = weights_until_full(registry)
+    assert seen == sorted(seen) and seen[0] < 1000
+
+
+@pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_repeats_after_each_failed_check(start, registry):
     put(registry, "old")
     driver = joined(start(registry), slow_start=2)

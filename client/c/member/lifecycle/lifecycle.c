@@ -10,6 +10,7 @@ enum {
     REFUSAL_MS = 2000, /* until refused weights are tried again */
     STATUS_MS = 1000,  /* limits the updates that every watch of the group gets */
     RAMP_STEPS = 10,
+    DRAIN_INTERVAL_MS_MIN = 5000,
     FIRST_READ_MS = 5000, /* after reads have failed for so long, it takes its full weight */
 };
 
@@ -76,7 +77,8 @@ static void serve(struct rf_lifecycle *life)
 /* An unhealthy member reads too, so that it knows its weight when its check passes. */
 bool rf_lifecycle_needs_reads(const struct rf_lifecycle *life)
 {
-    return life->ramp.is_on && (life->ramp.step < RAMP_STEPS || life->health.is_unhealthy);
+    return life->ramp.is_on &&
+           (life->ramp.step < RAMP_STEPS || life->health.is_unhealthy || life->ramp.is_read_due);
 }
 
 uint32_t rf_lifecycle_step_weight(const struct rf_lifecycle *life)
@@ -86,14 +88,25 @@ uint32_t rf_lifecycle_step_weight(const struct rf_lifecycle *life)
     return (full * life->ramp.step + RAMP_STEPS - 1) / RAMP_STEPS;
 }
 
+static void begin_ramp_step(struct rf_ramp *ramp, uint32_t step)
+{
+    ramp->step = step;
+    ramp->served_ns = ramp->step_since_ns = 0;
+}
+
 void rf_lifecycle_set_read(struct rf_lifecycle *life, struct rf_lifecycle_read read)
 {
     struct rf_ramp *ramp = &life->ramp;
     ramp->is_drained = read.is_drained;
+    ramp->is_cold &= read.is_drained;
+    ramp->is_read_due = false;
+    ramp->idle_since_ns = 0;
     ramp->has_failed = false;
     ramp->has_read |= read.peers == RF_READ_ESTABLISHED;
     if (life->health.is_unhealthy && ramp->step > 0) {
         ramp->is_spared = read.peers != RF_READ_ESTABLISHED || read.is_kept;
+    } else if (read.peers == RF_READ_ESTABLISHED && ramp->is_cold) {
+        begin_ramp_step(ramp, 1);
     } else if (read.peers == RF_READ_ESTABLISHED) {
         ramp->step = MAX(ramp->step, 1);
     } else if (read.peers == RF_READ_MIGRATED && ramp->step == 0) {
@@ -107,12 +120,6 @@ void rf_lifecycle_set_read(struct rf_lifecycle *life, struct rf_lifecycle_read r
             ramp->step = RAMP_STEPS;
         }
     }
-}
-
-static void begin_ramp_step(struct rf_ramp *ramp, uint32_t step)
-{
-    ramp->step = step;
-    ramp->served_ns = ramp->step_since_ns = 0;
 }
 
 static void change_ramp_health(struct rf_ramp *ramp, bool is_unhealthy)
@@ -132,6 +139,20 @@ static struct rf_weights ramp_weights(const struct rf_lifecycle *life)
     }
     return (struct rf_weights){(int32_t)rf_lifecycle_step_weight(life), RF_NO_NEXT_WEIGHT,
                                100 * life->ramp.step / RAMP_STEPS};
+}
+
+/* At its full weight, a member reads now and then, because nothing else tells it of a drain. */
+static void watch_for_drain(struct rf_lifecycle *life)
+{
+    struct rf_ramp *ramp = &life->ramp;
+    const uint64_t interval_ns =
+        MAX(life->options.slow_start_ns / 2, DRAIN_INTERVAL_MS_MIN * RF_MS);
+    if (!ramp->is_drained) {
+        ramp->drained_since_ns = 0;
+    }
+    ramp->is_cold = ramp->is_drained && has_elapsed(life, &ramp->drained_since_ns, interval_ns);
+    ramp->is_read_due =
+        ramp->step == RAMP_STEPS && has_elapsed(life, &ramp->idle_since_ns, interval_ns);
 }
 
 static void advance_ramp(struct rf_lifecycle *life)
@@ -157,6 +178,7 @@ static void advance_ramp(struct rf_lifecycle *life)
     }
     life->phase = RF_PHASE_SERVING;
     life->wanted = ramp_weights(life);
+    watch_for_drain(life);
 }
 
 /* ---- joining, and changing the weight ---- */

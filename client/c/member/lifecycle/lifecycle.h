@@ -151,6 +151,10 @@ struct rf_lifecycle {
         bool has_failed; /* the first read, because of an outage */
         bool is_drained;
         bool is_spared; /* as last read while it was unhealthy, its recovery needs no slow start */
+        uint64_t drained_since_ns;
+        bool is_cold;           /* the next read of this long drain repeats the slow start */
+        uint64_t idle_since_ns; /* of the last read, at the full weight */
+        bool is_read_due;
     } ramp;
 };
 

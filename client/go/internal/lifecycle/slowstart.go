@@ -7,6 +7,7 @@ import "time"
 const (
 	rampSteps        = 10
 	firstReadTimeout = 5 * time.Second // after reads have failed for this long, the member takes its full weight
+	minDrainInterval = 5 * time.Second
 )
 
 // Peers says what a read of the group has shown about the other members.
@@ -31,21 +32,26 @@ type Read struct {
 
 // A ramp raises the weight of a new or recovered member in steps.
 type ramp struct {
-	isOn      bool
-	step      int           // 1 to rampSteps; 0 before the first read
-	served    time.Duration // in this step, before stepTimer has started
-	stepTimer timer
-	hasRead   bool // since the start, or since the check began to fail
-	hasFailed bool // the first read, because of an outage
-	readTimer timer
-	isDrained bool
-	isSpared  bool // as last read while its check was failing, its recovery needs no slow start
+	isOn       bool
+	step       int           // 1 to rampSteps; 0 before the first read
+	served     time.Duration // in this step, before stepTimer has started
+	stepTimer  timer
+	hasRead    bool // since the start, or since the check began to fail
+	hasFailed  bool // the first read, because of an outage
+	readTimer  timer
+	isDrained  bool
+	drainTimer timer
+	isCold     bool  // the drain has lasted so long that the next read of it repeats the slow start
+	idleTimer  timer // since the last read, at the full weight
+	isReadDue  bool
+	isSpared   bool // as last read while its check was failing, its recovery needs no slow start
 }
 
 // NeedsReads reports whether the caller should read the group periodically, and pass the results to SetRead.
-// An unhealthy member reads too, so that it knows its weight when its check passes.
+// An unhealthy member reads too, so that it knows its weight when its check passes. One at its full
+// weight reads now and then, because nothing else tells it of a drain.
 func (m *Machine) NeedsReads() bool {
-	return m.ramp.isOn && (m.ramp.step < rampSteps || m.health.IsUnhealthy)
+	return m.ramp.isOn && (m.ramp.step < rampSteps || m.health.IsUnhealthy || m.ramp.isReadDue)
 }
 
 // StepWeight returns the weight of the present step of the slow start.
@@ -61,10 +67,14 @@ func (m *Machine) StepWeight() int {
 func (m *Machine) SetRead(read Read) {
 	r := &m.ramp
 	r.isDrained, r.hasFailed = read.IsDrained, false
+	r.isReadDue, r.idleTimer = false, timer{}
+	r.isCold = r.isCold && r.isDrained
 	r.hasRead = r.hasRead || read.Peers == PeersEstablished
 	switch {
 	case m.health.IsUnhealthy && r.step > 0:
 		r.isSpared = read.Peers != PeersEstablished || read.IsKept
+	case read.Peers == PeersEstablished && r.isCold:
+		r.takeStep(1)
 	case read.Peers == PeersEstablished:
 		r.step = max(r.step, 1)
 	case read.Peers == PeersMigrated && r.step == 0:
@@ -109,7 +119,17 @@ func (m *Machine) stepRamp() {
 		r.served += m.now - r.stepTimer.start
 		r.stepTimer = timer{}
 	}
+	m.watchForDrain()
 	m.phase, m.wanted = Serving, m.rampWeights()
+}
+
+func (m *Machine) watchForDrain() {
+	r, interval := &m.ramp, max(m.options.SlowStart/2, minDrainInterval)
+	if !r.isDrained {
+		r.drainTimer = timer{}
+	}
+	r.isCold = r.isDrained && m.hasElapsed(&r.drainTimer, interval)
+	r.isReadDue = r.step == rampSteps && m.hasElapsed(&r.idleTimer, interval)
 }
 
 func (m *Machine) rampWeights() Weights {

@@ -40,7 +40,6 @@ import regfast.internal.lifecycle.Lifecycle.Phase;
 import regfast.internal.load.LoadReporter;
 import regfast.internal.net.Cluster;
 import regfast.internal.net.Credentials;
-import regfast.internal.ring.Placement;
 import regfast.internal.watch.GroupWatch;
 import regfast.internal.watch.Watches;
 

@@ -73,22 +73,24 @@ record Writes(Service service, long instance) {
                     Metadata.of(
                             service.exclusive().orElseThrow(), fields.status(), fields.problem()));
         }
-addOptional(pairs, SlowStart.PERCENT_KEY, String.valueOf(fields.weights().slowStartPercent()));
-addOptional(pairs, "largest-key-percent", String.valueOf(fields.load().largestKeyPercent()));
-addOptional(pairs, "rebalancing-state", fields.load().state());
-addOptional(pairs, "rebalancing-move", fields.load().move());
-return pairs;
-}
+        addOptional(
+                pairs, SlowStart.PERCENT_KEY, String.valueOf(fields.weights().slowStartPercent()));
+        addOptional(
+                pairs, "largest-key-percent", String.valueOf(fields.load().largestKeyPercent()));
+        addOptional(pairs, "rebalancing-state", fields.load().state());
+        addOptional(pairs, "rebalancing-move", fields.load().move());
+        return pairs;
+    }
 
-/** Adds a pair unless it is empty or 0, or the application has used its key or its room. */
-private static void addOptional(Map<String, String> pairs, String key, String value) {
-if (value.isEmpty() || value.equals("0") || pairs.putIfAbsent(key, value) != null) {
-return;
-}
+    /** Adds a pair unless it is empty or 0, or the application has used its key or its room. */
+    private static void addOptional(Map<String, String> pairs, String key, String value) {
+        if (value.isEmpty() || value.equals("0") || pairs.putIfAbsent(key, value) != null) {
+            return;
+        }
         if (pairs.size() > Checks.MAX_METADATA_PAIRS
                 || Checks.sizeOf(pairs) > Checks.MAX_METADATA_SIZE) {
-pairs.remove(key);
-}
+            pairs.remove(key);
+        }
     }
 
     byte[] deregister() {

@@ -39,11 +39,16 @@ public record Fields(Weights weights, Health health, Load load, String status, S
     }
 
     /** The result of a round of load measurement and rebalancing. */
-    public record Load(long perMinute, String disabledPoints, int largestKeyPercent, String state, String move) {
+    public record Load(
+            long perMinute,
+            String disabledPoints,
+            int largestKeyPercent,
+            String state,
+            String move) {
         public static final Load UNREPORTED = new Load(0, "");
 
-public Load(long perMinute, String disabledPoints) {
-this(perMinute, disabledPoints, 0, "", "");
-}
+        public Load(long perMinute, String disabledPoints) {
+            this(perMinute, disabledPoints, 0, "", "");
+        }
     }
 }

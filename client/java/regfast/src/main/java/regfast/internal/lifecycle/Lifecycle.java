@@ -138,7 +138,7 @@ public final class Lifecycle {
 
     /** An unhealthy member reads its group too, so that it knows its weight when it recovers. */
     public boolean needsReads() {
-        return ramp.isOn && (!ramp.isComplete() || !isHealthy());
+        return ramp.isOn && (!ramp.isComplete() || !isHealthy() || ramp.isReadDue);
     }
 
     /** Returns the weight of the present step of the slow start. */

@@ -13,17 +13,24 @@ final class Ramp {
     /** After reads have failed for this long, the member takes its full weight. */
     private static final long FIRST_READ_TIMEOUT = TimeUnit.SECONDS.toNanos(5);
 
+    private static final long MIN_DRAIN_INTERVAL = TimeUnit.SECONDS.toNanos(5);
+
     private final int fullWeight;
     private final long stepTime;
     private final Timer stepTimer;
     private final Timer readTimer;
+    private final long drainInterval;
+    private final Timer drainTimer;
+    private final Timer idleTimer; // since the last read, at the full weight
 
     boolean isOn;
+    boolean isReadDue;
     private int step; // from 1 to STEPS; 0 before the first read
     private long served; // in this step, before its timer has started
     private boolean hasRead; // since the start, or since the check began to fail
     private boolean hasFirstReadFailed; // because of an outage
     private boolean isDrained;
+    private boolean isCold; // the next read of this long drain repeats the slow start
     private boolean isSpared; // as last read while its check failed, a recovery needs no slow start
 
     Ramp(int fullWeight, long duration, Schedule schedule) {
@@ -31,6 +38,9 @@ final class Ramp {
         stepTime = duration / (STEPS - 1);
         stepTimer = schedule.new Timer();
         readTimer = schedule.new Timer();
+        drainInterval = Math.max(duration / 2, MIN_DRAIN_INTERVAL);
+        drainTimer = schedule.new Timer();
+        idleTimer = schedule.new Timer();
         isOn = duration > 0;
     }
 
@@ -41,10 +51,15 @@ final class Ramp {
     void setRead(Read read, boolean isHealthy) {
         Result result = read.result();
         isDrained = read.isDrained();
+        isCold &= isDrained;
+        isReadDue = false;
+        idleTimer.stop();
         hasFirstReadFailed = false;
         hasRead |= result == Result.ESTABLISHED;
         if (!isHealthy && step > 0) {
             isSpared = result != Result.ESTABLISHED || read.isKept();
+        } else if (result == Result.ESTABLISHED && isCold) {
+            takeStep(1);
         } else if (result == Result.ESTABLISHED) {
             step = Math.max(step, 1);
         } else if (result == Result.MIGRATED && step == 0) {
@@ -86,7 +101,17 @@ final class Ramp {
         } else if (stepTimer.hasElapsed(stepTime - served)) {
             takeStep(step + 1);
         }
+        watchForDrain();
         return true;
+    }
+
+    /** At its full weight, a member reads now and then, since nothing else tells it of a drain. */
+    private void watchForDrain() {
+        if (!isDrained) {
+            drainTimer.stop();
+        }
+        isCold = isDrained && drainTimer.hasElapsed(drainInterval);
+        isReadDue = isComplete() && idleTimer.hasElapsed(drainInterval);
     }
 
     private void takeStep(int next) {

@@ -43,7 +43,7 @@ final class Balancer {
 
     private long report;
     private String disabled;
-private String move = "";
+    private String move = "";
     private Ring ring; // null unless the member is in a v2 ring
     private List<Point> points = List.of();
     private int pins;
@@ -91,14 +91,14 @@ private String move = "";
         return disabled;
     }
 
-/** Returns the load and the main peer of the last change of the points, or "". */
-String move() {
-return move;
-}
+    /** Returns the load and the main peer of the last change of the points, or "". */
+    String move() {
+        return move;
+    }
 
-String state() {
-return hold >= 0 ? "hold" : "active";
-}
+    String state() {
+        return hold >= 0 ? "hold" : "active";
+    }
 
     /** Takes the costs of the last minutes from the meter. Without a view, it only reports. */
     void round(double minutes, Optional<View> view) {
@@ -197,7 +197,7 @@ return hold >= 0 ? "hold" : "active";
         unlisted = self.disabledPoints().equals(disabled) ? 0 : unlisted + 1;
         if (self.rebalancingOff() || unlisted >= MAX_UNLISTED) {
             disabled = "";
-move = "";
+            move = "";
         }
     }
 
@@ -244,18 +244,19 @@ move = "";
         for (int number : decision.choose(candidates, random.nextInt(points.size()))) {
             disabled = PointSets.toggle(disabled, number);
             remembered.put(number, loads.get(number).value);
-}
-candidates.removeIf(point -> point.isDisabled() == PointSets.contains(disabled, point.number()));
-if (!candidates.isEmpty()) {
-hold = holdRounds;
-streak = 0;
-move = describe(candidates, peers);
-}
-}
+        }
+        candidates.removeIf(
+                point -> point.isDisabled() == PointSets.contains(disabled, point.number()));
+        if (!candidates.isEmpty()) {
+            hold = holdRounds;
+            streak = 0;
+            move = describe(candidates, peers);
+        }
+    }
 
-private static String describe(List<Candidate> moved, List<Member> peers) {
-Candidate heaviest = Collections.max(moved, Comparator.comparingDouble(Candidate::load));
-long total = Math.round(moved.stream().mapToDouble(Candidate::load).sum());
-return total + " " + peers.get(heaviest.peer()).id();
+    private static String describe(List<Candidate> moved, List<Member> peers) {
+        Candidate heaviest = Collections.max(moved, Comparator.comparingDouble(Candidate::load));
+        long total = Math.round(moved.stream().mapToDouble(Candidate::load).sum());
+        return total + " " + peers.get(heaviest.peer()).id();
     }
 }

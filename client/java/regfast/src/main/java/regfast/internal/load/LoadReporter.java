@@ -38,12 +38,12 @@ public final class LoadReporter {
     private final Supplier<GroupWatch> watch;
     private final BooleanSupplier isTransferring;
     private final Meter meter = new Meter();
-private final LargestKey largestKey = new LargestKey();
+    private final LargestKey largestKey = new LargestKey();
 
     private volatile boolean hasStarted;
     private Task task;
     private long roundStart; // belongs to the task
-private LargestKey.Result largest = LargestKey.Result.NONE; // likewise
+    private LargestKey.Result largest = LargestKey.Result.NONE; // likewise
 
     /**
      * Creates a reporter, which does nothing yet.
@@ -81,31 +81,31 @@ private LargestKey.Result largest = LargestKey.Result.NONE; // likewise
         return false;
     }
 
-/** Counts a request. */
-public void served(String key, int cost) {
-long position = Placement.V2.position(key);
-if (count(position, cost)) {
-largestKey.add(key, position, Math.min(cost, MAX_COST));
-}
-}
+    /** Counts a request. */
+    public void served(String key, int cost) {
+        long position = Placement.V2.position(key);
+        if (count(position, cost)) {
+            largestKey.add(key, position, Math.min(cost, MAX_COST));
+        }
+    }
 
-/** Counts a request. */
-public void served(byte[] key, int cost) {
-long position = Placement.V2.position(key);
-if (count(position, cost)) {
-largestKey.add(Names.string(key), position, Math.min(cost, MAX_COST));
-}
-}
+    /** Counts a request. */
+    public void served(byte[] key, int cost) {
+        long position = Placement.V2.position(key);
+        if (count(position, cost)) {
+            largestKey.add(Names.string(key), position, Math.min(cost, MAX_COST));
+        }
+    }
 
-/** Returns whether the request is a sample for the largest key. */
-private boolean count(long position, int cost) {
+    /** Returns whether the request is a sample for the largest key. */
+    private boolean count(long position, int cost) {
         if (!hasStarted && !service.rebalance()) {
             startOnce("");
         }
         if (cost > 0) {
             meter.add(position, Math.min(cost, MAX_COST));
         }
-return largestKey.isSampled(Math.min(cost, MAX_COST));
+        return largestKey.isSampled(Math.min(cost, MAX_COST));
     }
 
     private synchronized void startOnce(String inherited) {
@@ -164,20 +164,32 @@ return largestKey.isSampled(Math.min(cost, MAX_COST));
         double minutes = (double) (now - roundStart) / NANOS_PER_MINUTE;
         roundStart = now;
         balancer.round(minutes, view());
-updateLargestKey((double) balancer.report() * minutes);
-String state = service.rebalance() ? balancer.state() : "";
-var load = new Load(balancer.report(), balancer.disabledPoints(), largest.percent(), state, balancer.move());
-lease.report(life -> life.setLoad(load));
+        updateLargestKey((double) balancer.report() * minutes);
+        String state = service.rebalance() ? balancer.state() : "";
+        var load =
+                new Load(
+                        balancer.report(),
+                        balancer.disabledPoints(),
+                        largest.percent(),
+                        state,
+                        balancer.move());
+        lease.report(life -> life.setLoad(load));
         return !lease.hasEnded();
     }
 
-private void updateLargestKey(double cost) {
-LargestKey.Result previous = largest;
-largest = largestKey.round(cost);
-if (largest.percent() > 0 && !largest.equals(previous)) {
-Threads.LOG.log(System.Logger.Level.INFO, "the largest key of %s is \"%s\", with %d %% of its load".formatted(service.id(), Errors.cleanText(largest.key()), largest.percent()));
-}
-}
+    private void updateLargestKey(double cost) {
+        LargestKey.Result previous = largest;
+        largest = largestKey.round(cost);
+        if (largest.percent() > 0 && !largest.equals(previous)) {
+            Threads.LOG.log(
+                    System.Logger.Level.INFO,
+                    "the largest key of %s is \"%s\", with %d %% of its load"
+                            .formatted(
+                                    service.id(),
+                                    Errors.cleanText(largest.key()),
+                                    largest.percent()));
+        }
+    }
 
     private Optional<Balancer.View> view() {
         if (!service.rebalance()) {
