@@ -155,6 +155,7 @@ static bool follow_listing(struct rf_rebalancer *rebalancer, const struct rf_mem
 {
     const bool is_listed =
         rf_slice_equal_text(rf_slice_text(self->disabled_points), rebalancer->disabled);
+    rebalancer->is_off = self->is_rebalancing_off;
     rebalancer->unlisted_count = is_listed ? 0 : rebalancer->unlisted_count + 1;
     if (self->is_rebalancing_off || rebalancer->unlisted_count >= UNLISTED_ROUNDS_MAX) {
         rebalancer->disabled[0] = '\0';

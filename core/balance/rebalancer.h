@@ -25,7 +25,7 @@ struct rf_rebalancer {
     uint64_t report; /* 0: none yet */
     char disabled[RF_DISABLED_SIZE_MAX + 1];
     uint64_t arcs[RF_DISABLED_POINTS_MAX]; /* see rf_meter_set_arcs */
-    bool is_held;
+    bool is_held, is_off;
     char move[RF_REBALANCING_MOVE_SIZE]; /* the value of RF_REBALANCING_MOVE_KEY, or empty */
 
     /* private */

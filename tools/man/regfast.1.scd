@@ -68,8 +68,8 @@ In a pipe, lists are tab-separated and have no header.
 
 	HEALTH is the result of the health check. Only members IN RING own keys. An unhealthy member is not in the ring, unless
 	too few are healthy (panic mode). REASON tells why a member got its state and health, and AGE when. A terminal omits
-	SOURCE (gossip or lease) and META if no member has a lease or metadata. If members report their load, LOAD is their cost
-	per minute, and X MEAN is their load for each unit of weight, as a multiple of the group's mean.
+	SOURCE (gossip or lease) and META if no member has a lease or metadata. If members report their load, it adds the
+	columns of regfast rebalancing GROUP.
 
 	Unhealthy members come first, then those that failed, drain, are alive and left. Without -all it prints the 20 most
 	recent that failed and that left, and a terminal gets 20 that are alive and 20 that drain. Standard error tells how many
@@ -158,9 +158,10 @@ In a pipe, lists are tab-separated and have no header.
 	Lifts the mark of regfast drain. A member that has set its own weight to 0 stays out of the ring.
 
 *weight* [GROUP [ID N]]
-	Replaces the weight of a member by N, from 1 to 65535, until regfast unweight. A member that sets its own weight to 0
-	still leaves the ring, slow start still applies, and so does a drain. The mark lasts as a drain does, and needs the same
-	permission. regfast what-if -weight previews it. Without ID, lists the marks.
+	Replaces the weight of a member by N, from 1 to 65535, until regfast unweight. X MEAN in regfast members is load per
+	weight, so a lower weight can raise it. A member that sets its own weight to 0 still leaves the ring, slow start still
+	applies, and so does a drain. The mark lasts as a drain does, and needs the same permission. regfast what-if -weight
+	previews it. Without ID, lists the marks.
 
 *unweight* GROUP ID
 	Lifts the mark of regfast weight.
@@ -181,7 +182,19 @@ In a pipe, lists are tab-separated and have no header.
 *rebalancing* [GROUP [on|off]]
 	With off, all keys that rebalancing has moved go back to their plain owners at once, and the members move no others.
 	They still report their load. With on, members that have rebalancing among their options start again. The mark lasts as
-	a drain does, and needs the same permission. Without on or off, lists the groups in which it is off.
+	a drain does, and needs the same permission. Without arguments, lists the groups in which it is off.
+
+	With only GROUP, lists its members. COST/MIN is the load that a member reports. X MEAN is that load for each unit of
+	weight, as a multiple of the group's mean. LARGEST KEY is the share of one key, which the member names in its own log.
+	REBALANCING is one of:
+
+	```
+	  active    it moves keys if its load stays uneven
+	  hold      it waits, because it has recently given or received keys
+	  passive   it may receive keys, but has not turned rebalancing on
+	  excluded  it has no report, or is unhealthy, starting, draining or dedicated
+	  off       an operator has turned rebalancing off
+	```
 
 *secure* init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR
 	Maintains the files for TLS, tokens and encrypted gossip. No registry is contacted: copy DIR/registry to each one, and

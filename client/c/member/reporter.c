@@ -94,7 +94,9 @@ static void publish(struct rf_reporter *reporter, const struct rf_rebalancer *re
     report->largest_key_percent = percent;
     strcpy(report->disabled, rebalancer->disabled);
     strcpy(report->move, rebalancer->move);
-    if (reporter->watch != NULL) {
+    if (rebalancer->is_off) {
+        strcpy(report->state, "off");
+    } else if (reporter->watch != NULL) {
         strcpy(report->state, rebalancer->is_held ? "hold" : "active");
     }
     rf_runner_step(reporter->runner);

@@ -67,13 +67,14 @@ static int print_rebalancing(const struct cli_options *options, json_t *result)
         json_decref(result);
         return rf_cli_fail_call(options, group, code, error);
     }
+    const bool is_off = json_array_size(json_object_get(result, "marks")) > 0;
     int status = CLI_OK;
     if (options->json) {
         (void)json_object_set_new(result, "members",
-                                  rf_cli_json_rebalancing(code == 0 ? members : &none));
+                                  rf_cli_json_rebalancing(code == 0 ? members : &none, is_off));
         status = rf_cli_print_json(result);
     } else {
-        rf_cli_print_rebalancing(code == 0 ? members : &none);
+        rf_cli_print_rebalancing(code == 0 ? members : &none, is_off);
         json_decref(result);
     }
     regfast_member_list_free(members);

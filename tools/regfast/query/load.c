@@ -42,10 +42,10 @@ unsigned rf_cli_largest_key_percent(const struct regfast_member *member)
 }
 
 /* A library of release 0.2 publishes no state. */
-static const char *state_of(const struct regfast_member *member)
+static const char *state_of(const struct regfast_member *member, bool is_off)
 {
     const char *state = rf_cli_current_meta(member, RF_REBALANCING_STATE_KEY);
-    if (member->rebalancing_off) {
+    if (is_off) {
         return "off";
     }
     if (!rf_cli_takes_part(member)) {
@@ -67,7 +67,7 @@ size_t rf_cli_load_columns_count(const struct regfast_member *member)
 }
 
 void rf_cli_add_load(struct rf_table *table, const struct regfast_member *member, double mean,
-                     size_t columns_count)
+                     size_t columns_count, bool is_off)
 {
     const unsigned percent = rf_cli_largest_key_percent(member);
     rf_table_add(table, member->load != 0 ? "%" PRIu64 : "-", member->load);
@@ -78,7 +78,7 @@ void rf_cli_add_load(struct rf_table *table, const struct regfast_member *member
     }
     if (columns_count == CLI_LOAD_COLUMNS) {
         rf_table_add(table, percent > 0 ? "%u %%" : "-", percent);
-        rf_table_add(table, "%s", state_of(member));
+        rf_table_add(table, "%s", state_of(member, is_off));
     }
 }
 
@@ -87,7 +87,7 @@ static bool is_running(const struct regfast_member *member)
     return rf_member_state_is_running((enum rf_member_state)member->state);
 }
 
-void rf_cli_print_rebalancing(const struct regfast_member_list *list)
+void rf_cli_print_rebalancing(const struct regfast_member_list *list, bool is_off)
 {
     struct rf_column columns[2 + CLI_LOAD_COLUMNS] = {{"MEMBER", RF_TEXT}, {"WEIGHT", RF_NUMBER}};
     memcpy(&columns[2], rf_cli_load_columns, sizeof(rf_cli_load_columns));
@@ -98,13 +98,13 @@ void rf_cli_print_rebalancing(const struct regfast_member_list *list)
         if (is_running(member)) {
             rf_table_add(&table, "%s", member->id);
             rf_table_add(&table, "%" PRIu32, member->weight);
-            rf_cli_add_load(&table, member, mean, CLI_LOAD_COLUMNS);
+            rf_cli_add_load(&table, member, mean, CLI_LOAD_COLUMNS, is_off);
         }
     }
     rf_table_print(&table, stdout);
 }
 
-json_t *rf_cli_json_rebalancing(const struct regfast_member_list *list)
+json_t *rf_cli_json_rebalancing(const struct regfast_member_list *list, bool is_off)
 {
     json_t *members = json_array();
     for (size_t i = 0; i < list->count; i++) {
@@ -114,7 +114,7 @@ json_t *rf_cli_json_rebalancing(const struct regfast_member_list *list)
                 members, json_pack("{s:o, s:I, s:i, s:s}", "id", rf_cli_json_name(member->id),
                                    "load", (json_int_t)member->load, "largest_key_percent",
                                    (int)rf_cli_largest_key_percent(member), "rebalancing",
-                                   state_of(member)));
+                                   state_of(member, is_off)));
         }
     }
     return members;

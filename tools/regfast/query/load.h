@@ -25,12 +25,13 @@ unsigned rf_cli_largest_key_percent(const struct regfast_member *member);
 /* How many of the columns say something about a member. */
 size_t rf_cli_load_columns_count(const struct regfast_member *member);
 
-/* Adds the cells of so many columns, a result of rf_cli_load_columns_count other than 0. */
+/* Adds the cells of so many columns, a result of rf_cli_load_columns_count other than 0. `is_off`
+ * says that the group is known to have the mark that turns rebalancing off. */
 void rf_cli_add_load(struct rf_table *table, const struct regfast_member *member, double mean,
-                     size_t columns_count);
+                     size_t columns_count, bool is_off);
 
 /* The load and the state of rebalancing of each running member. */
-void rf_cli_print_rebalancing(const struct regfast_member_list *list);
-json_t *rf_cli_json_rebalancing(const struct regfast_member_list *list);
+void rf_cli_print_rebalancing(const struct regfast_member_list *list, bool is_off);
+json_t *rf_cli_json_rebalancing(const struct regfast_member_list *list, bool is_off);
 
 #endif

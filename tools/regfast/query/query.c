@@ -136,7 +136,7 @@ static int print_members(const struct regfast_member_list *list, const struct cl
             rf_cli_add_meta(&table, member);
         }
         if (load_columns > 0) {
-            rf_cli_add_load(&table, member, mean, load_columns);
+            rf_cli_add_load(&table, member, mean, load_columns, false);
         }
     }
     if (listing->count > 0) {

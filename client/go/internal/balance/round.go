@@ -66,6 +66,7 @@ type Member struct {
 	ring       *ring.Ring
 	points     []ring.Point // in that ring, by number
 	pins       int
+	isOff      bool
 
 	loads          []average       // by number
 	remembered     map[int]float64 // by number; an inherited point has none
@@ -180,6 +181,7 @@ func (m *Member) follow(g Group) {
 
 // isListed reports whether the member may decide. It gives up a set that the registries do not take.
 func (m *Member) isListed(g Group) bool {
+	m.isOff = g.IsOff
 	if m.unlisted++; g.Disabled == m.Disabled {
 		m.unlisted = 0
 	}
@@ -236,6 +238,9 @@ func (m *Member) describeMove(candidates []candidate, g Group) {
 
 // State is what a member that rebalances tells operators.
 func (m *Member) State() string {
+	if m.isOff {
+		return "off"
+	}
 	if m.hold >= 0 {
 		return "hold"
 	}

@@ -53,6 +53,7 @@ final class Balancer {
     private int streak; // steady rounds above the band, or if negative below it
     private long recalled; // rounds for which the last recall still counts
     private int unlisted;
+    private boolean isOff;
 
     /**
      * What the member knows of its group.
@@ -97,6 +98,9 @@ final class Balancer {
     }
 
     String state() {
+        if (isOff) {
+            return "off";
+        }
         return hold >= 0 ? "hold" : "active";
     }
 
@@ -194,6 +198,7 @@ final class Balancer {
 
     /** Gives up a set that the registries do not take. */
     private void compareListing(Member self) {
+        isOff = self.rebalancingOff();
         unlisted = self.disabledPoints().equals(disabled) ? 0 : unlisted + 1;
         if (self.rebalancingOff() || unlisted >= MAX_UNLISTED) {
             disabled = "";
