@@ -66,7 +66,8 @@ static int submit(const struct rf_request *request, const union answer *answer, 
         submission->as.call.is_done = true;
         rf_calls_append(&client->done, &submission->as.call);
     } else {
-        rf_client_start(client, &submission->as.call);
+        const uint64_t started_ns = request->deadline_ns - client->call_timeout_ns;
+        rf_client_start(client, &submission->as.call, started_ns);
     }
     return 0;
 }
@@ -152,8 +153,12 @@ int regfast_submit_match_many(struct regfast_client *client, const char *group,
 int regfast_next_completion(struct regfast_client *client,
                             struct regfast_completion *ret_completion)
 {
-    struct rf_request request = {.op = RF_WIRE_NONE, .client = client, .ret = ret_completion};
-    int code = rf_request_enter(&request, NULL);
+    if (client == NULL || ret_completion == NULL) {
+        return -EINVAL;
+    }
+    /* Only a lock needs a deadline, and reading the clock would cost more than the rest. */
+    const int code =
+        rf_client_enter(client, client->lock != NULL ? rf_client_deadline_ns(client) : 0, NULL);
     if (code < 0) {
         return code;
     }

@@ -185,9 +185,10 @@ int rf_client_call(struct regfast_client *client, struct rf_call *call, struct r
 static void start_queued_calls(struct regfast_client *client)
 {
     struct rf_calls calls = rf_call_queue_take(&client->queue);
+    const uint64_t now_ns = rf_clock_ns();
     struct rf_call *call;
     while ((call = rf_calls_pop(&calls)) != NULL) {
-        rf_client_start(client, call);
+        rf_client_start(client, call, now_ns);
     }
 }
 

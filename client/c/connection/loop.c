@@ -488,9 +488,8 @@ void rf_client_wait(struct regfast_client *client, uint64_t until_ns)
     rf_link_wait(&client->link, rf_timeout_ms(rf_earlier(next_ns, until_ns), rf_clock_ns()));
 }
 
-void rf_client_start(struct regfast_client *client, struct rf_call *call)
+void rf_client_start(struct regfast_client *client, struct rf_call *call, uint64_t now_ns)
 {
-    uint64_t now_ns = rf_clock_ns();
     rf_calls_append(&client->calls, call);
     if (client->up_ns != 0) {
         rf_call_send(client, call, now_ns);
@@ -501,11 +500,12 @@ void rf_client_start(struct regfast_client *client, struct rf_call *call)
 
 void rf_client_send(struct regfast_client *client, struct rf_call *call)
 {
+    const uint64_t now_ns = rf_clock_ns();
     /* An EOF that has already arrived must not cost an attempt. */
-    if (client->up_ns != 0 && rf_clock_ns() - client->session.received_ns > idle_ns) {
+    if (client->up_ns != 0 && now_ns - client->session.received_ns > idle_ns) {
         rf_link_wait(&client->link, 0);
         rf_client_receive(client);
     }
-    rf_client_start(client, call);
+    rf_client_start(client, call, now_ns);
     rf_client_step(client);
 }

@@ -34,7 +34,7 @@ void rf_client_process(struct regfast_client *client);
  * Adds a call for the next step to send. The caller sets frame, frame_size, take, deadline_ns and
  * is_submitted, and zeroes the rest.
  */
-void rf_client_start(struct regfast_client *client, struct rf_call *call);
+void rf_client_start(struct regfast_client *client, struct rf_call *call, uint64_t now_ns);
 
 /* Like rf_client_start, but first checks an idle connection, and then runs a step. */
 void rf_client_send(struct regfast_client *client, struct rf_call *call);

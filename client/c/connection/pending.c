@@ -208,7 +208,7 @@ void rf_call_send(struct regfast_client *client, struct rf_call *call, uint64_t 
     call->is_sent = true;
     call->sent_ns = now_ns;
     const bool has_another =
-        client->registries.count > 1 || now_ns - client->session.received_ns >= idle_timeout_ns;
+        client->registries.count > 1 || now_ns >= client->session.received_ns + idle_timeout_ns;
     set_attempt_deadline(client, call, call->attempts + 1 < ATTEMPTS_MAX && has_another, now_ns);
 }
 
