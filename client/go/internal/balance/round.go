@@ -44,7 +44,7 @@ type Group struct {
 	Ring    *ring.Ring // nil unless the member is in a v2 ring
 	Self    int        // the member's index in it
 	Reports []Report   // by index in the ring
-	IDs     []string   // likewise
+	IDs     []string   // by index in the ring
 	Pins    []uint64   // of the member
 
 	IsCurrent bool   // so is the copy, and it lists this instance

@@ -43,7 +43,7 @@ public final class LoadReporter {
     private volatile boolean hasStarted;
     private Task task;
     private long roundStart; // belongs to the task
-    private LargestKey.Result largest = LargestKey.Result.NONE; // likewise
+    private LargestKey.Result largest = LargestKey.Result.NONE; // belongs to the task
 
     /**
      * Creates a reporter, which does nothing yet.
