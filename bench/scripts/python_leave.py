@@ -19,6 +19,7 @@ import regfast.testing
 import uvicorn
 
 GROUP, LEAVER, VALUE = "web", "web-0", bytes(100)
+FILL_SIZE = 5000  # entries in one command, which blocks the event loop
 SECRET = "the secret of a benchmark"
 
 
@@ -114,15 +115,18 @@ async def read_while_leaving(watch, pipe, keys, rate):
 def measure(options, stack):
     registry = stack.enter_context(regfast.testing.Registry()).addr
     pipes = []
+    context = multiprocessing.get_context("spawn")  # so that a member inherits no pipe, and ends with this process
     for number in range(options.members):
-        ours, theirs = multiprocessing.Pipe()
-        process = multiprocessing.Process(target=run_member, args=(options.store, f"web-{number}", registry, theirs))
+        ours, theirs = context.Pipe()
+        process = context.Process(target=run_member, args=(options.store, f"web-{number}", registry, theirs))
         process.start()
+        stack.enter_context(ours)
         stack.callback(process.kill)
         theirs.close()
         pipes.append(ours)
     keys = keys_of_leaver(registry, options)
-    ask(pipes[0], "fill", *keys)
+    for first in range(0, len(keys), FILL_SIZE):
+        ask(pipes[0], "fill", *keys[first:first + FILL_SIZE])
     watch = stack.enter_context(regfast.watch(GROUP, registries=registry))
     start = time.monotonic()
     waits = asyncio.run(read_while_leaving(watch, pipes[0], keys, options.rate))

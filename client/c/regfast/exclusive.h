@@ -97,6 +97,9 @@ struct regfast_exclusive_options {
      * which the first batch is sized. It must neither block nor call the library. NULL: the first
      * batch is tiny, so that even a small state needs five transfers */
     void (*measure)(void *context, uint64_t *ret_entries, uint64_t *ret_bytes);
+    /* The bytes that an entry counts for in a batch, besides its key and its value. Raise it if the
+     * callbacks need more than a few microseconds for each entry. 0: 128 */
+    uint64_t entry_cost;
 };
 
 /*

@@ -26,6 +26,7 @@ from ._load import Meter
 from ._map import Map
 from ._work import run_task
 
+ENTRY_COST = 1024  # bytes; an entry takes several times as long as in C, so a batch has fewer
 TRACEBACK_INTERVAL_S = 10.0  # for each callback, since `install` may fail for every entry
 SERVER_REMEDY = (
     "in Python, pass `tls` to Exclusive for HTTPS, and wrap a login or mounts with ASGIMiddleware(app, exclusive=state)"
@@ -160,6 +161,7 @@ class Exclusive:
             refuse_version_1=bool(refuse_version_1),
             no_leave_deadline=True,
             batches=bool(batches),
+            entry_cost=ENTRY_COST,
         )
         if map is not None:
             map._gate = self._gate

@@ -251,6 +251,7 @@ class ExclusiveOptions(Structure):
         ("no_leave_deadline", c_uint64),
         ("batches", c_uint64),
         ("measure", Measure),
+        ("entry_cost", c_uint64),
     ]
 
 

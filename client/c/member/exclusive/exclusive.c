@@ -248,6 +248,7 @@ static void init_machine(struct rf_exclusive *exclusive, const char *id)
     struct rf_machine_options options = {
         .limit_ns = rf_runner_lock(exclusive->runner)->options.limit_ns,
         .batch_budget = exclusive->options.batches != 0 ? RF_BATCH_BUDGET : 0,
+        .entry_cost = exclusive->options.entry_cost,
         .is_stateless = exclusive->options.pack == NULL,
         .refuses_version_1 = exclusive->options.refuse_version_1 != 0,
     };

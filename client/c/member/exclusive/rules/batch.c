@@ -6,8 +6,8 @@
 #include "client/c/member/exclusive/rules/private.h"
 
 enum {
-    ENTRY_COST = 128, /* bytes that an entry counts for, besides its key and its value */
-    LABEL_COST = 32,  /* bytes that a batch may have for each label, since those slow each step */
+    DEFAULT_ENTRY_COST = 128,
+    LABEL_COST = 32, /* bytes that a batch may have for each label, since those slow each step */
 
     /* The budget is divided by the number of members, within these bounds. */
     DIVISOR_MIN = 8,
@@ -25,7 +25,10 @@ static double fits_in_batch(const struct rf_machine *machine, struct rf_entries_
     const size_t divisor = MIN(MAX(machine->view.members_count, DIVISOR_MIN), DIVISOR_MAX);
     const size_t target =
         MAX(machine->options.batch_budget / divisor, LABEL_COST * rf_labels_count(machine->labels));
-    return (double)target / (double)MAX(size.bytes + ENTRY_COST * size.count, 1);
+    const uint64_t entry_cost =
+        machine->options.entry_cost > 0 ? machine->options.entry_cost : DEFAULT_ENTRY_COST;
+    const double cost = (double)size.bytes + (double)entry_cost * (double)size.count;
+    return (double)target / MAX(cost, 1);
 }
 
 static double first_batch_share(const struct rf_machine *machine, const struct rf_set *keys)

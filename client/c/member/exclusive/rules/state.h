@@ -283,6 +283,7 @@ struct rf_machine_options {
     uint64_t limit_ns;
     uint64_t first_nonce; /* is random */
     size_t batch_budget;  /* bytes in one batch for each member together; 0: no batches */
+    uint64_t entry_cost;  /* as in struct regfast_exclusive_options */
     bool is_stateless;    /* the member has no entries to move */
     bool refuses_version_1;
 };
