@@ -49,7 +49,7 @@ bool rf_gate_open(struct rf_gate *gate);
 int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint32_t timeout_ms,
                     struct regfast_permit **ret_permit);
 
-/* Implements regfast_exclusive_serves likewise. */
+/* Implements regfast_exclusive_serves, whose arguments are valid. Threads: any. */
 int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size);
 
 /* These are parts of struct rf_machine_host. Threads: one at a time. */
