@@ -148,22 +148,25 @@ final class Holding {
 
     void startCleanups() {
         admit();
-        Ranges earlier = Ranges.NONE;
         for (Cleanup cleanup : List.copyOf(cleanups)) {
-            Ranges keys = cleanup.ranges();
-            if (!cleanup.isStarted
-                    && !keys.overlaps(earlier)
-                    && machine.host.busy(keys).isEmpty()) {
-                cleanup.isStarted = true;
-                cleanup.startedAt = timers.now;
-                if (cleanup.onlyWaits) {
-                    cleared(cleanup);
-                    continue;
-                }
+            if (cleanup.isStarted
+                    || overlapsEarlier(cleanup)
+                    || !machine.host.busy(cleanup.ranges()).isEmpty()) {
+                continue;
+            }
+            cleanup.isStarted = true;
+            cleanup.startedAt = timers.now;
+            if (cleanup.onlyWaits) {
+                cleared(cleanup);
+            } else {
                 machine.host.clear(cleanup);
             }
-            earlier = earlier.plus(keys);
         }
+    }
+
+    private boolean overlapsEarlier(Cleanup cleanup) {
+        return cleanups.subList(0, cleanups.indexOf(cleanup)).stream()
+                .anyMatch(earlier -> earlier.ranges().overlaps(cleanup.ranges()));
     }
 
     /** Reports the end of a cleanup. */
@@ -174,7 +177,9 @@ final class Holding {
             machine.joining.hasJoined = true;
             machine.status.isReady = true;
         }
-        admit();
+        if (cleanup.ranges().overlaps(held)) {
+            admit();
+        }
     }
 
     Ranges clearing() {

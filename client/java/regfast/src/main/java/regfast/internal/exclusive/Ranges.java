@@ -34,11 +34,23 @@ final class Ranges {
     }
 
     static <T> Ranges unionOf(Collection<T> items, Function<T, Ranges> keysOf) {
-        Ranges union = NONE;
+        List<Ranges> sets = new ArrayList<>();
         for (T item : items) {
-            union = union.plus(keysOf.apply(item));
+            Ranges keys = keysOf.apply(item);
+            if (!keys.isEmpty()) {
+                sets.add(keys);
+            }
         }
-        return union;
+        return sets.isEmpty() ? NONE : unite(sets);
+    }
+
+    /** Merges halves, so that each range is copied only a few times. */
+    private static Ranges unite(List<Ranges> sets) {
+        if (sets.size() == 1) {
+            return sets.get(0);
+        }
+        int half = sets.size() / 2;
+        return unite(sets.subList(0, half)).plus(unite(sets.subList(half, sets.size())));
     }
 
     static boolean isBelow(long position, long other) {

@@ -3,6 +3,7 @@ package regfast.internal.exclusive;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
+import java.util.List;
 import org.junit.jupiter.api.Test;
 
 class RangesTest {
@@ -24,6 +25,7 @@ class RangesTest {
         for (int a = 0; a < 64; a++) {
             for (int b = 0; b < 64; b++) {
                 assertEquals(of(a | b), of(a).plus(of(b)));
+                assertEquals(of(a | b | 4), Ranges.unionOf(List.of(a, 4, b), RangesTest::of));
                 assertEquals(of(a & b), of(a).intersect(of(b)));
                 assertEquals(of(a & ~b), of(a).minus(of(b)));
             }
