@@ -193,18 +193,22 @@ def test_a_token_without_the_grant_to_read_is_reported(cluster):
 
 def test_the_examples_of_the_reference_compile(tmp_path):
     page = (TOP / "docs/reference/java.md").read_text()
-    sections = re.findall(r"(?ms)^## (?:Route HTTP requests|Check the owner in a gRPC server|Move state with its keys)\n(.*?)(?=^## |\Z)", page)
-    client, server, grpc_server, store, registration = re.findall(r"(?ms)^```java\n(.*?)^```", "".join(sections))
+    titles = "Route HTTP requests|Check the owner in a gRPC server|Move state with its keys|Run one task for each key|Test your service"
+    sections = re.findall(rf"(?ms)^## (?:{titles})\n(.*?)(?=^## |\Z)", page)
+    client, server, grpc_server, state, registration, task, test = re.findall(r"(?ms)^```java\n(.*?)^```", "".join(sections))
     packages = "regfast regfast.http regfast.grpc java.io java.net java.net.http java.util java.util.concurrent com.sun.net.httpserver io.grpc"
     (tmp_path / "Examples.java").write_text("".join(f"import {package}.*;" for package in packages.split()) + f"""
         import java.net.http.HttpResponse.BodyHandlers;
         import static java.nio.charset.StandardCharsets.UTF_8;
-        {store}
+        import regfast.testing.TestRegistry;
         abstract class Examples {{
+            {state}
             void a(Client client) throws Exception {{ {client} }}
             void b(HttpServer server, Registration member, HttpHandler carts) {{ {server} }}
             void c(int port, ServerCredentials serverCredentials, Registration member, BindableService carts) {{ {grpc_server} }}
-            void d(Client client, Carts carts, String id, String address) {{ {registration} }}
+            void d(Client client, String id, String address) {{ {registration} }}
+            void e(Registration member) throws Exception {{ {task} {test} }}
+            abstract void fetch(String feed);
             abstract void startServer(Registration member);
             abstract byte[] keyOf(Object request);
         }}""")

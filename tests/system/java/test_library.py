@@ -42,6 +42,13 @@ def test_scenario(registry, name):
     run(*scenario(registry, name), timeout=120)
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("placement", ["v2", "crc32"])
+def test_the_map_and_tasks(build, placement):
+    env = {"REGFAST_TEST_REGISTRY": build.registry, "REGFAST_LOG_LEVEL": "error"}  # the registry must not inherit the level
+    run(*java_program("regfast.programs.MapScenarios"), placement, env=env, timeout=240)
+
+
 def test_a_callback_may_close_the_client(registry):
     assert "still runs" not in run(*scenario(registry, "close_in_callback"), timeout=120).stderr
     registry.await_state("web", "a", "left")

@@ -22,6 +22,7 @@ import pytest
 from harness import TOP, until
 from harness.go import go
 from harness.handover import SECRET
+from harness.java import java_program
 
 pytestmark = [pytest.mark.extended, pytest.mark.realtime, pytest.mark.unsanitized]  # a member without CPU loses its lease
 
@@ -39,7 +40,12 @@ def python_command(_directory):
     return [sys.executable, "-B", TOP / "tests/system/sharding/tasks.py"]
 
 
-PROGRAMS = {"go": go_command, "python": python_command}  # each gets a directory for its files, and returns its command
+def java_command(_directory):
+    return java_program("regfast.programs.Tasks")
+
+
+# Each gets a directory for its files, and returns its command.
+PROGRAMS = {"go": go_command, "python": python_command, "java": java_command}
 GROUPS = [[language] for language in PROGRAMS] + [list(PROGRAMS)]  # the members of a group take its languages in turn
 
 

@@ -8,4 +8,5 @@ module regfast {
 
     exports regfast;
     exports regfast.http;
+    exports regfast.testing;
 }

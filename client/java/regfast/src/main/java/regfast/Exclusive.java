@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
+import regfast.internal.exclusive.EncodedMap;
 import regfast.internal.exclusive.HttpSender;
 
 /**
@@ -161,6 +162,7 @@ public final class Exclusive {
     private final Store store;
     private final List<String> secrets;
     private final boolean firstCopy;
+    private final boolean batches;
     private final boolean refuseVersion1;
     private final Sender sender;
 
@@ -171,6 +173,7 @@ public final class Exclusive {
                         ? List.of(builder.secret)
                         : List.of(builder.secret, builder.secondSecret);
         firstCopy = builder.firstCopy;
+        batches = builder.batches || store instanceof EncodedMap;
         refuseVersion1 = builder.refuseVersion1;
         sender =
                 builder.sender != null
@@ -192,7 +195,21 @@ public final class Exclusive {
         return new Builder(store);
     }
 
-    /** Returns the state of the application. */
+    /** Starts a configuration whose state is a map. */
+    public static Builder builder(ExclusiveMap<?> map) {
+        return new Builder(map.store());
+    }
+
+    /**
+     * Starts a configuration without state, as for a member that only {@linkplain Registration#run
+     * runs tasks}.
+     */
+    public static Builder builder() {
+        StatelessStore nothing = keys -> {};
+        return new Builder(nothing);
+    }
+
+    /** Returns the state of the application. Only the library may call the store of a map. */
     public Store store() {
         return store;
     }
@@ -207,6 +224,11 @@ public final class Exclusive {
         return firstCopy;
     }
 
+    /** Returns whether keys move in batches. */
+    public boolean batches() {
+        return batches;
+    }
+
     /** Returns whether the member refuses to exchange keys with members of regfast 0.2. */
     public boolean refuseVersion1() {
         return refuseVersion1;
@@ -218,6 +240,7 @@ public final class Exclusive {
                 .secret(secrets.get(0))
                 .secondSecret(secrets.size() > 1 ? secrets.get(1) : "")
                 .firstCopy(firstCopy)
+                .batches(batches)
                 .refuseVersion1(refuseVersion1)
                 .sender(sender);
     }
@@ -247,6 +270,7 @@ public final class Exclusive {
         private String secret = "";
         private String secondSecret = "";
         private boolean firstCopy;
+        private boolean batches;
         private boolean refuseVersion1;
         private Supplier<SSLContext> tls;
         private String contextPath = "";
@@ -279,6 +303,16 @@ public final class Exclusive {
          */
         public Builder firstCopy(boolean firstCopy) {
             this.firstCopy = firstCopy;
+            return this;
+        }
+
+        /**
+         * Moves keys in small batches, with the awaited keys first. The store then packs and drops
+         * many times, so it should visit only the entries in {@link Keys#ranges}. An {@link
+         * ExclusiveMap} always moves in batches.
+         */
+        public Builder batches(boolean batches) {
+            this.batches = batches;
             return this;
         }
 

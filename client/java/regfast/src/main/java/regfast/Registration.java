@@ -124,6 +124,26 @@ public interface Registration extends AutoCloseable {
      */
     CompletableFuture<Admission> acquireAsync(byte[] key, boolean isStream, Accept... accept);
 
+    /**
+     * Runs a task whenever this member holds a key. Call it on every member, in one thread for each
+     * key. It blocks until that thread is interrupted or the registration ends, and always until
+     * the task has ended.
+     *
+     * <p>The task gets a new thread, which is interrupted when the key has to move. The key waits
+     * until the task has ended, and until then the task can use it in an {@link ExclusiveMap}. A
+     * task that returns by itself starts again after a second. An unchecked exception of the task
+     * is thrown here, but is only logged if it follows the interrupt.
+     *
+     * <p>The tasks for a key do not overlap in planned moves. They can overlap after a pause, in a
+     * partition, after {@link #close}, and when {@link #shutdown} gives up on a task that does not
+     * end.
+     *
+     * @throws RegfastException with {@code CLOSED} or {@code DELETED} when the registration has
+     *     ended, or with {@code INVALID} if the key has more than 65264 bytes
+     * @throws IllegalStateException without the {@link Exclusive} handover
+     */
+    void run(String key, KeyTask task) throws InterruptedException;
+
     /** Returns whether the member has the {@link Exclusive} handover. */
     default boolean isExclusive() {
         return service().exclusive().isPresent();

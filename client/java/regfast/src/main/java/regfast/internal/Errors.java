@@ -43,6 +43,11 @@ public final class Errors {
         return new RegfastException(Code.CLOSED, "the " + what + " is closed");
     }
 
+    public static RegfastException keyTooLong(byte[] key) {
+        String text = "a key of %d bytes cannot be handed over; use at most %d";
+        return new RegfastException(Code.INVALID, text.formatted(key.length, Checks.MAX_KEY_SIZE));
+    }
+
     /** Returns the error with which a future has failed, given what a dependent stage sees. */
     public static Throwable unwrap(Throwable error) {
         return error instanceof CompletionException ? error.getCause() : error;

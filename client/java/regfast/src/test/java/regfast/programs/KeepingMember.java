@@ -24,10 +24,16 @@ final class KeepingMember implements Exclusive.Store {
     final Registration registration;
 
     KeepingMember(Client client, Service.Builder service) {
-        service.exclusive(Exclusive.builder(this).sender(KeepingMember::send).build());
+        registration = register(client, service, Exclusive.builder(this));
+    }
+
+    static Registration register(
+            Client client, Service.Builder service, Exclusive.Builder exclusive) {
+        service.exclusive(exclusive.sender(KeepingMember::send).build());
         service.handoverTimeout(Duration.ofMinutes(10)).ttl(Duration.ofMinutes(10));
-        registration = client.register(service.build());
-        BY_ADDRESS.put(registration.address(), registration);
+        Registration member = client.register(service.build());
+        BY_ADDRESS.put(member.address(), member);
+        return member;
     }
 
     private static String send(String group, String address, Exclusive.Message message)

@@ -11,6 +11,7 @@ import java.util.concurrent.CompletableFuture;
 import regfast.Admission;
 import regfast.ClusterState;
 import regfast.HandoverStats;
+import regfast.KeyTask;
 import regfast.RegfastException;
 import regfast.Service;
 import regfast.internal.Errors;
@@ -129,7 +130,12 @@ public final class ExclusiveHandover {
 
     /** The future may complete under a lock, so no user code may depend on it directly. */
     public CompletableFuture<Admission> acquire(byte[] key, boolean isStream) {
-        return keeper.acquire(key, isStream);
+        return keeper.acquire(key, isStream ? Gate.Use.STREAM : Gate.Use.REQUEST);
+    }
+
+    /** Runs a task whenever its key is held, and returns when the registration has ended. */
+    public void run(String key, KeyTask task) throws InterruptedException {
+        TaskRun.repeat(keeper.gate(), key, task);
     }
 
     public Reply receive(InputStream message) {

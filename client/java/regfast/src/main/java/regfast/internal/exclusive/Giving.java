@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
 import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.exclusive.Problem.Cause;
 import regfast.internal.exclusive.Ticket.Kind;
@@ -35,16 +38,19 @@ final class Giving {
     /**
      * The result of the store's pack method.
      *
+     * @param size of the entries that have been written
      * @param oversized the keys that have been marked, up to {@link Arrival#MAX_FAILURES}
      */
-    record Packing(boolean hasFailed, boolean hasEntries, Ranges oversized) {}
+    record Packing(boolean hasFailed, Size size, Ranges oversized) {}
 
     private final Machine machine;
     private final Timers timers;
+    private final Batches batches;
 
     Giving(Machine machine) {
         this.machine = machine;
         timers = machine.timers;
+        batches = new Batches(machine);
     }
 
     Ranges sending() {
@@ -58,7 +64,10 @@ final class Giving {
         assignKeys();
         machine.copying.assignCopies();
         long active = machine.peers.stream().filter(peer -> peer.out.isActive()).count();
-        for (Peer peer : machine.peers) {
+        // The receivers take turns, so that none waits for all batches of the others.
+        List<Peer> byTurn = new ArrayList<>(machine.peers);
+        byTurn.sort(Comparator.comparingLong(peer -> peer.out.lastTransfer));
+        for (Peer peer : byTurn) {
             Outbound out = peer.out;
             boolean wasActive = out.isActive();
             boolean isFree = out.isProven && out.message == null && out.transfer == null;
@@ -116,6 +125,9 @@ final class Giving {
         for (Peer peer : machine.peers) {
             Outbound out = peer.out;
             out.stopped = out.stopped.intersect(out.keys);
+            if (out.keys.isEmpty()) {
+                out.batchShare = 0;
+            }
             out.isGathering &= out.isProven && out.isAccepted;
             out.retries.replaceAll(out.keys::intersect);
             out.retries.removeIf(Ranges::isEmpty);
@@ -160,10 +172,10 @@ final class Giving {
         if (fresh.isEmpty() && !out.retries.isEmpty() && timers.isDue(out.resumeAt)) {
             return out.retries.remove(0);
         }
-        if (machine.options.batchShare() == 0 || peer.version == Version.V1) {
+        if (machine.options.batchBudget() == 0 || peer.version == Version.V1) {
             return fresh;
         }
-        return fresh.prefix(machine.options.batchShare()).plus(fresh.intersect(out.awaited));
+        return batches.take(out, fresh);
     }
 
     /** Stops a batch, and sends its idle keys. The busy ones stay stopped, and follow later. */
@@ -207,6 +219,7 @@ final class Giving {
         }
         out.keys = out.keys.minus(keys);
         out.copy.keys = out.copy.keys.minus(keys);
+        out.lastTransfer = ticket.number;
         sendEntries(peer, ticket);
         out.transfer = new Transfer(ticket, timers.now + timers.limit);
     }
@@ -245,7 +258,11 @@ final class Giving {
             return false;
         }
         transfer.isSealed = true;
-        transfer.isEmpty = !result.hasEntries() && message.ticket.copy == 0;
+        transfer.isEmpty =
+                result.size().entries() == 0
+                        && result.oversized().isEmpty()
+                        && message.ticket.copy == 0;
+        peer.out.batchShare = batches.nextShare(transfer.keys, result.size());
         return true;
     }
 

@@ -2,6 +2,7 @@
 package regfast.internal.exclusive;
 
 import java.util.BitSet;
+import java.util.Optional;
 
 /** Acts for a {@link Machine}. Its methods neither block nor call the machine. */
 interface Host {
@@ -13,6 +14,9 @@ interface Host {
 
     /** Returns the positions for which requests wait, up to {@link Answering#MAX_AWAITED}. */
     Ranges awaited();
+
+    /** Returns the size of all entries at this member, if the host knows it. */
+    Optional<Size> stored();
 
     /** Collects those of these positions whose requests finish from now on. */
     void track(Ranges keys);

@@ -33,7 +33,6 @@ import regfast.Service;
 import regfast.internal.Deadline;
 import regfast.internal.Errors;
 import regfast.internal.Threads;
-import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.exclusive.Ticket.Kind;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.lease.Lease;
@@ -58,7 +57,7 @@ final class Keeper implements Host {
     private static final class Waiter {
         final CompletableFuture<Admission> result = new CompletableFuture<>();
         byte[] key;
-        boolean isStream;
+        Gate.Use use;
         long deadline;
     }
 
@@ -69,7 +68,9 @@ final class Keeper implements Host {
     private final Semaphore steps = new Semaphore(0);
     private final Map<Outgoing, Delivery> deliveries = new HashMap<>();
     private final List<Waiter> waiters = new ArrayList<>();
+    private final EventLog events = new EventLog(this::logLater);
     private final Exclusive options;
+    private final Exclusive.Store store;
     private final Lease lease;
     private final Threads threads;
     private final MemberLog log;
@@ -92,7 +93,12 @@ final class Keeper implements Host {
         log = new MemberLog(service);
         warnings = new Warnings(log);
         limit = service.handoverTimeout();
-        gate = new Gate(limit.toNanos(), threads.callbacks(), this::wake);
+        gate =
+                new Gate(
+                        limit.toNanos(),
+                        options.store() instanceof EncodedMap,
+                        threads.callbacks(),
+                        this::wake);
         Name name = new Name(service.id(), lease.instance());
         Machine.Options rules =
                 new Machine.Options(
@@ -100,10 +106,18 @@ final class Keeper implements Host {
                         name,
                         limit.toNanos(),
                         new SecureRandom().nextLong(),
-                        0,
+                        options.batches() ? Batches.BUDGET : 0,
                         options.store() instanceof Exclusive.StatelessStore,
                         options.refuseVersion1());
         machine = new Machine(this, rules);
+        store =
+                options.store() instanceof EncodedMap map
+                        ? map.attach(this, limit)
+                        : options.store();
+    }
+
+    Gate gate() {
+        return gate;
     }
 
     long now() {
@@ -136,6 +150,7 @@ final class Keeper implements Host {
         long due = changeOr(Long.MAX_VALUE, () -> machine.step(now));
         report();
         logProblem();
+        events.flushIfDue(now);
         waiters.removeIf(this::decide);
         notifyAll();
         return Math.min(due, gate.cancelStopped(now())) - now();
@@ -164,7 +179,11 @@ final class Keeper implements Host {
             hasLost = true; // unless the machine says otherwise
             change(() -> hasLost = machine.leaving.leave());
             isClosed = true;
+            gate.end(now());
             return;
+        }
+        if (lease.hasEnded()) { // a deleted member still hands over its keys
+            gate.endTasks();
         }
         boolean isHealthy = lease.ask(Lifecycle::isHealthy);
         if (machine.leaving.follow(now(), isHealthy, lease.ask(Lifecycle::isHandingOver))) {
@@ -238,14 +257,14 @@ final class Keeper implements Host {
     }
 
     /** Admits a request once its key is held, or fails with MISDIRECTED. */
-    CompletableFuture<Admission> acquire(byte[] key, boolean isStream) {
-        Admission admission = gate.enter(key, isStream);
+    CompletableFuture<Admission> acquire(byte[] key, Gate.Use use) {
+        Admission admission = gate.enter(key, use);
         if (admission != null) {
             return CompletableFuture.completedFuture(admission);
         }
         Waiter waiter = new Waiter();
         waiter.key = key;
-        waiter.isStream = isStream;
+        waiter.use = use;
         waiter.deadline = now() + 2 * limit.toNanos();
         synchronized (this) {
             if (!decide(waiter)) {
@@ -262,7 +281,7 @@ final class Keeper implements Host {
         if (waiter.result.isDone()) {
             return true;
         }
-        Admission admission = gate.enter(waiter.key, waiter.isStream);
+        Admission admission = gate.enter(waiter.key, waiter.use);
         if (admission != null) {
             if (!waiter.result.complete(admission)) {
                 admission.close();
@@ -303,7 +322,7 @@ final class Keeper implements Host {
 
     private boolean tryToInstall(MessageReader entry) {
         try {
-            options.store().install(entry.key(), entry.value());
+            store.install(entry.key(), entry.value());
             return true;
         } catch (Exception | Error e) {
             String key = Errors.cleanText(new String(entry.key(), UTF_8));
@@ -320,8 +339,7 @@ final class Keeper implements Host {
 
     /** Writes the entries of a message, and returns whether it may get its end mark. */
     boolean pack(Outgoing message, MessageWriter writer) throws IOException {
-        Giving.Packing result =
-                new Packer(message.ticket, writer, limit, warnings).pack(options.store());
+        Giving.Packing result = new Packer(message.ticket, writer, limit, warnings).pack(store);
         synchronized (this) {
             return changeOr(false, () -> machine.giving.packed(message, result));
         }
@@ -339,6 +357,7 @@ final class Keeper implements Host {
 
     private synchronized void awaitTasks() {
         step(null, group);
+        events.flush();
         Deadline deadline = Deadline.after(limit);
         try {
             while (tasks > 0 && !deadline.hasPassed()) {
@@ -380,6 +399,14 @@ final class Keeper implements Host {
                         .limit(Answering.MAX_AWAITED)
                         .map(waiter -> machine.placement.position(waiter.key))
                         .toList());
+    }
+
+    @Override
+    public Optional<Size> stored() {
+        if (store instanceof MapEntries entries) {
+            return Optional.of(entries.size());
+        }
+        return machine.options.isStateless() ? Optional.of(Size.NONE) : Optional.empty();
     }
 
     @Override
@@ -464,7 +491,7 @@ final class Keeper implements Host {
     private boolean tryToClear(Cleanup cleanup) throws InterruptedException {
         try {
             synchronized (storeLock) {
-                clean(options.store(), cleanup);
+                clean(store, cleanup);
             }
         } catch (Exception | Error e) {
             warnings.rarely(
@@ -493,13 +520,7 @@ final class Keeper implements Host {
 
     @Override
     public void log(Event event, Peer peer, Ranges keys) {
-        String text = event.text + ": " + share(keys);
-        if (peer != null) {
-            text += ", peer " + peer.name.id() + " at " + peer.address;
-            text += ", handover_version=" + Ticket.VERSIONS.indexOf(peer.version);
-        }
-        boolean isMove = event == Event.SENT || event == Event.RECEIVED;
-        logLater(isMove && peer.version == Version.V2 ? INFO : WARNING, text);
+        events.add(now(), event, peer, keys);
     }
 
     /** The logger belongs to the application, so it is not called with the monitor held. */
@@ -508,6 +529,6 @@ final class Keeper implements Host {
     }
 
     private static String share(Ranges keys) {
-        return String.format(Locale.ROOT, "%.2f%% of the keys", 100 * keys.share());
+        return EventLog.describe(keys.share());
     }
 }

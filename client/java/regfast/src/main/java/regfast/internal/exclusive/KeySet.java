@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
+import java.util.Arrays;
 import java.util.BitSet;
+import java.util.List;
+import java.util.stream.IntStream;
 import regfast.Keys;
 import regfast.internal.ring.Placement;
 
@@ -10,9 +13,29 @@ import regfast.internal.ring.Placement;
  *
  * @param changed null, or the bitmap of a first copy, in which a key's bit must be set too
  */
-record KeySet(Placement placement, Ranges ranges, BitSet changed, boolean isCopy) implements Keys {
+public record KeySet(Placement placement, Ranges ranges, BitSet changed, boolean isCopy)
+        implements Keys {
     KeySet(Placement placement, Ranges ranges) {
         this(placement, ranges, null, false);
+    }
+
+    public static Keys of(String... keys) {
+        List<Long> positions = Arrays.stream(keys).map(Placement.V2::position).toList();
+        return new KeySet(Placement.V2, Ranges.of(positions));
+    }
+
+    public static Placement placementOf(String name) {
+        return name.equals("crc32") ? Placement.CRC32 : Placement.V2;
+    }
+
+    @Override
+    public List<Range> ranges(String name) {
+        if (!ranges.isEmpty() && placementOf(name) != placement) {
+            return Keys.super.ranges(name);
+        }
+        return IntStream.range(0, ranges.size())
+                .mapToObj(i -> new Range(ranges.first(i), ranges.last(i)))
+                .toList();
     }
 
     static int bitOf(long position) {

@@ -26,8 +26,8 @@ final class Machine {
      * What does not change during a member's life.
      *
      * @param firstNonce is random
-     * @param batchShare of all positions, that a transfer has besides the awaited keys; 0 sends
-     *     everything
+     * @param batchBudget the bytes in one batch for each member of the group together; 0 sends all
+     *     keys at once
      * @param isStateless whether the member has no entries to move
      */
     record Options(
@@ -35,7 +35,7 @@ final class Machine {
             Name self,
             long limit,
             long firstNonce,
-            double batchShare,
+            int batchBudget,
             boolean isStateless,
             boolean refusesVersion1) {}
 

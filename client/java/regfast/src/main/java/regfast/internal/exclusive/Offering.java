@@ -57,7 +57,7 @@ final class Offering {
                 continue;
             }
             Ranges keys = out.keys.plus(out.owed).plus(out.sending());
-            if (out.offer == null && (!keys.equals(out.offered) || timers.isDue(out.offerAt))) {
+            if (out.offer == null && (out.mustAnnounce(keys) || timers.isDue(out.offerAt))) {
                 sendOffer(peer, keys);
             }
         }

@@ -29,6 +29,8 @@ final class Outbound {
 
     Ranges keys = Ranges.NONE; // that it should get, apart from those in transfers
     Ranges stopped = Ranges.NONE; // those of them that the next transfer has, once they are idle
+    double batchShare; // of all positions, for the next batch; 0 before the first one
+    long lastTransfer; // the number of the last one
     boolean isGathering;
     long idleBy;
     final List<Ranges> retries = new ArrayList<>(); // the keys that it has not taken, oldest first
@@ -45,6 +47,17 @@ final class Outbound {
 
     Ranges sending() {
         return transfer == null ? Ranges.NONE : transfer.keys;
+    }
+
+    /**
+     * Returns whether keys need an offer at once. While a transfer is being sent, only new ones do,
+     * because an offer follows it. Otherwise each batch would cost two offers.
+     */
+    boolean mustAnnounce(Ranges current) {
+        if (transfer != null && message != null) {
+            return !offered.covers(current);
+        }
+        return !current.equals(offered);
     }
 
     boolean hasKeys() {

@@ -22,7 +22,8 @@ final class Packer implements Exclusive.Sink {
     private final Set<Long> oversized = new HashSet<>();
     private Deadline nextFlush;
     private long count;
-    private long size;
+    private long keyBytes;
+    private long valueBytes;
     private boolean isBroken;
 
     Packer(Ticket ticket, MessageWriter out, Duration limit, Warnings warnings) {
@@ -51,12 +52,13 @@ final class Packer implements Exclusive.Sink {
             warnings.rarely(
                     "the store cannot pack its entries", "for " + ticket.receiver.id(), error);
         }
-        return new Giving.Packing(hasFailed, count + oversized.size() > 0, Ranges.of(oversized));
+        return new Giving.Packing(
+                hasFailed, new Size(count, keyBytes + valueBytes), Ranges.of(oversized));
     }
 
     private boolean isFullSample() {
         return ticket.kind == Kind.SAMPLE
-                && (count >= Copying.SAMPLE_ENTRIES || size >= Copying.SAMPLE_SIZE);
+                && (count >= Copying.SAMPLE_ENTRIES || valueBytes >= Copying.SAMPLE_SIZE);
     }
 
     @Override
@@ -74,7 +76,8 @@ final class Packer implements Exclusive.Sink {
         } else {
             out.add(key, value);
             count++;
-            size += value.length;
+            keyBytes += key.length;
+            valueBytes += value.length;
         }
         if (nextFlush.hasPassed()) { // the receiver must see the progress of a slow store
             flush();

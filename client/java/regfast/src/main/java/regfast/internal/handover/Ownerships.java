@@ -31,12 +31,7 @@ public final class Ownerships {
             boolean isStream,
             List<Accept> accept) {
         if (key.length > Checks.MAX_KEY_SIZE) {
-            String text =
-                    "a key of "
-                            + key.length
-                            + " bytes cannot be handed over; use at most "
-                            + Checks.MAX_KEY_SIZE;
-            return failedFuture(new RegfastException(Code.INVALID, text));
+            return failedFuture(Errors.keyTooLong(key));
         }
         CompletableFuture<Admission> held = exclusive.acquire(key, isStream);
         if (held.isDone() && !held.isCompletedExceptionally()) {

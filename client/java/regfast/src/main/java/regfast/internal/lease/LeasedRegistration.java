@@ -15,6 +15,7 @@ import regfast.Accept;
 import regfast.Admission;
 import regfast.Client;
 import regfast.HandoverStats;
+import regfast.KeyTask;
 import regfast.Member;
 import regfast.Ownership;
 import regfast.RegfastException;
@@ -105,18 +106,27 @@ public final class LeasedRegistration implements Registration {
 
     /** Starts the threads. It is called once, before any other method. */
     public void start() {
-        if (slowStart != null) {
-            tasks.add(threads.submit(slowStart));
-        }
         if (service.handover().isPresent()) {
             warm = new WarmHandover(service, lease, watch());
             warm.start();
         } else if (service.exclusive().isPresent()) {
-            exclusive = new ExclusiveHandover(service, lease, watch(), this::close);
-            exclusive.start();
+            startExclusive();
+        }
+        if (slowStart != null) {
+            tasks.add(threads.submit(slowStart));
         }
         tasks.add(threads.submit(address::awaitServer));
         renewer.start(load::inherit);
+    }
+
+    private void startExclusive() {
+        try {
+            exclusive = new ExclusiveHandover(service, lease, watch(), this::close);
+        } catch (IllegalArgumentException mapInUse) {
+            closeWatch();
+            throw mapInUse;
+        }
+        exclusive.start();
     }
 
     @Override
@@ -205,6 +215,18 @@ public final class LeasedRegistration implements Registration {
             return CompletableFuture.failedFuture(Errors.closed("registration"));
         }
         return Ownerships.byRing(this, key, isStream, List.of(accept));
+    }
+
+    @Override
+    public void run(String key, KeyTask task) throws InterruptedException {
+        if (exclusive == null) {
+            throw new IllegalStateException(
+                    "run needs the exclusive handover; set Service.Builder.exclusive to"
+                            + " Exclusive.builder().build(), which needs no store");
+        }
+        exclusive.run(key, task);
+        throw error().filter(e -> e.code() == Code.DELETED)
+                .orElseGet(() -> Errors.closed("registration"));
     }
 
     @Override

@@ -19,6 +19,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.IntPredicate;
@@ -76,7 +77,7 @@ final class SimulatedMember extends Watcher implements Host {
                 new Machine(
                         this,
                         new Machine.Options(
-                                "group", name, LIMIT, nonce, world.batchShare, false, false));
+                                "group", name, LIMIT, nonce, world.batchBudget, false, false));
         life = new Lifecycle(new Options(1, true, world.scenario.hasCopies, LIMIT, 0, false));
     }
 
@@ -408,6 +409,11 @@ final class SimulatedMember extends Watcher implements Host {
     @Override
     public Ranges awaited() {
         return keysWhere(key -> world.awaitedAt[key] == this);
+    }
+
+    @Override
+    public Optional<Size> stored() {
+        return Optional.empty();
     }
 
     @Override

@@ -82,21 +82,22 @@ final class SimulatedMessage {
     }
 
     private void pack() {
-        boolean hasEntries = false;
+        int count = 0;
         Ranges oversized = Ranges.NONE;
         for (int key = 0; key < KEYS; key++) {
             if (sender.entries[key] == null || !ticket.keys().contains(positionOf(key))) {
                 continue;
             }
             entries[key] = sender.entries[key];
-            hasEntries = true;
+            count++;
             if (key == world.hugeKey) {
                 hugeKey = key;
                 oversized = pointOf(key);
             }
         }
         isPacked = true;
-        Giving.Packing result = new Giving.Packing(world.hasTrouble(), hasEntries, oversized);
+        Giving.Packing result =
+                new Giving.Packing(world.hasTrouble(), new Size(count, 0), oversized);
         if (!sender.machine.giving.packed(message, result)) {
             breaksAt = world.random.nextInt(KEYS + 1);
         }

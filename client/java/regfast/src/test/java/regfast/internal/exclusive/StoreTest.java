@@ -95,7 +95,7 @@ class StoreTest {
         byte[] key = new byte[MessageReader.MAX_KEY_SIZE + 1];
         long position = Placement.V2.position(key);
         assertEquals(
-                new Giving.Packing(false, true, Ranges.of(position, position)),
+                new Giving.Packing(false, Size.NONE, Ranges.of(position, position)),
                 pack(Kind.TRANSFER, sink -> sink.add(key, key)));
         MessageReader reader = MessageTest.open(sent.toByteArray(), "");
         assertTrue(reader.next() && reader.isOversized());
@@ -112,7 +112,8 @@ class StoreTest {
                         calls.add("added");
                     }
                 };
-        assertEquals(new Giving.Packing(false, true, Ranges.NONE), pack(Kind.SAMPLE, many));
+        Size full = new Size(Copying.SAMPLE_ENTRIES, 4L * Copying.SAMPLE_ENTRIES);
+        assertEquals(new Giving.Packing(false, full, Ranges.NONE), pack(Kind.SAMPLE, many));
         assertEquals("copy", calls.get(0));
         assertEquals(Copying.SAMPLE_ENTRIES, Collections.frequency(calls, "added"));
     }

@@ -40,7 +40,7 @@ final class World {
 
     final Scenario scenario;
     final Random random;
-    final double batchShare;
+    final int batchBudget;
     final Registries registries = new Registries(this);
     final Oracle oracle = new Oracle(this);
     final Watcher operator; // never fails
@@ -63,7 +63,7 @@ final class World {
     private World(Scenario scenario, long seed) {
         this.scenario = scenario;
         random = new Random(new SplittableRandom(seed).nextLong());
-        batchShare = seed % 2 == 0 ? 0 : 0.2;
+        batchBudget = seed % 2 == 0 ? 0 : 2 * Batches.ENTRY_COST * Batches.MIN_DIVISOR;
         operator = new Watcher(this);
     }
 

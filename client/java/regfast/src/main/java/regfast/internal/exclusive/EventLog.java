@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import static java.lang.System.Logger.Level.WARNING;
+
+import java.util.LinkedHashMap;
+import java.util.Locale;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BiConsumer;
+
+/** Logs what happens to keys. The batches for one peer share a line each second. */
+final class EventLog {
+    private static final long INTERVAL = TimeUnit.SECONDS.toNanos(1);
+
+    private record Line(Event event, String suffix) {
+        String text(double share) {
+            return event.text + ": " + describe(share) + suffix;
+        }
+    }
+
+    private final BiConsumer<System.Logger.Level, String> log;
+    private final Map<Line, Double> shares = new LinkedHashMap<>();
+    private long flushAt = Long.MAX_VALUE;
+
+    EventLog(BiConsumer<System.Logger.Level, String> log) {
+        this.log = log;
+    }
+
+    static String describe(double share) {
+        return String.format(Locale.ROOT, "%.2f%% of the keys", 100 * share);
+    }
+
+    /** The peer may be null. */
+    void add(long now, Event event, Peer peer, Ranges keys) {
+        String suffix = "";
+        if (peer != null) {
+            suffix += ", peer " + peer.name.id() + " at " + peer.address;
+            suffix += ", handover_version=" + Ticket.VERSIONS.indexOf(peer.version);
+        }
+        Line line = new Line(event, suffix);
+        boolean isMove = event == Event.SENT || event == Event.RECEIVED;
+        if (!isMove || peer.version != Listing.Version.V2) {
+            flush(); // keeps the lines in order
+            log.accept(WARNING, line.text(keys.share()));
+            return;
+        }
+        shares.merge(line, keys.share(), Double::sum);
+        flushAt = Math.min(flushAt, now + INTERVAL);
+    }
+
+    void flushIfDue(long now) {
+        if (now >= flushAt) {
+            flush();
+        }
+    }
+
+    void flush() {
+        shares.forEach((line, share) -> log.accept(System.Logger.Level.INFO, line.text(share)));
+        shares.clear();
+        flushAt = Long.MAX_VALUE;
+    }
+}

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import org.junit.jupiter.api.Test;
+import regfast.Admission;
+import regfast.internal.exclusive.Gate.Use;
+import regfast.internal.ring.Placement;
+
+class GateTest {
+    private static final byte[] KEY = {'a'};
+
+    @Test
+    void noTaskStartsAtADeletedMember() throws InterruptedException {
+        Gate gate = new Gate(1000, false, Runnable::run, () -> {});
+        gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);
+        assertTrue(gate.awaitServed(KEY));
+        gate.endTasks();
+        assertFalse(gate.awaitServed(KEY));
+        assertTrue(gate.holds(KEY));
+    }
+
+    @Test
+    void onlyRequestsAdmitAccessesToAStoppedKey() {
+        for (Placement next : Placement.values()) {
+            Gate gate = new Gate(1000, true, Runnable::run, () -> {});
+            gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);
+            Admission request = gate.enter(KEY, Use.REQUEST);
+            gate.admit(new KeySet(next, Ranges.NONE), 0);
+            Admission retained = request.retain();
+            request.close();
+            assertNull(gate.enter(KEY, Use.REQUEST));
+            assertNull(gate.enter(new byte[] {'b'}, Use.ACCESS));
+
+            Admission access = gate.enter(KEY, Use.ACCESS);
+            retained.close();
+            assertNull(gate.enter(KEY, Use.ACCESS));
+            assertFalse(gate.busy(Ranges.ALL).isEmpty());
+            access.close();
+            assertTrue(gate.busy(Ranges.ALL).isEmpty());
+        }
+    }
+}

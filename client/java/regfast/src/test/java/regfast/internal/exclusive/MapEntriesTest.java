@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.google.gson.Gson;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.HashMap;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import org.junit.jupiter.api.Test;
+import regfast.Exclusive.Reason;
+import regfast.Keys;
+import regfast.internal.ring.Placement;
+
+class MapEntriesTest {
+    private static final KeySet ALL = new KeySet(Placement.V2, Ranges.ALL);
+
+    private record Entry(String key, String value, Map<String, String> positions) {}
+
+    private record Selection(
+            String name,
+            String placement,
+            List<List<String>> ranges,
+            List<Integer> bits,
+            Set<String> keys) {
+        KeySet toKeys() {
+            Ranges.Builder all = new Ranges.Builder();
+            ranges.forEach(range -> all.add(position(range.get(0)), position(range.get(1))));
+            BitSet changed = null;
+            if (bits != null) {
+                changed = new BitSet();
+                bits.forEach(changed::set);
+            }
+            return new KeySet(Placement.of(placement), all.build(), changed, false);
+        }
+    }
+
+    private record Vectors(List<Entry> entries, List<Selection> selections) {}
+
+    private final EncodedMap map = new EncodedMap(bytes -> bytes);
+    private final MapEntries entries = new MapEntries(map);
+
+    private static long position(String digits) {
+        return Long.parseUnsignedLong(digits, 16);
+    }
+
+    private Map<String, String> pack(Keys keys) throws IOException {
+        Map<String, String> packed = new HashMap<>();
+        entries.pack(
+                keys,
+                (key, value) -> {
+                    assertFalse(Thread.holdsLock(entries));
+                    assertNull(packed.put(new String(key, UTF_8), HexFormat.of().formatHex(value)));
+                });
+        return packed;
+    }
+
+    @Test
+    void agreesWithTheVectors() throws IOException {
+        Path file = Path.of(System.getProperty("regfast.root"), "tests/vectors/handover/map.json");
+        Vectors vectors = new Gson().fromJson(Files.readString(file), Vectors.class);
+        for (Selection selection : vectors.selections()) {
+            Map<String, String> selected = new HashMap<>();
+            Map<String, String> others = new HashMap<>();
+            for (Entry entry : vectors.entries()) {
+                assertEquals(
+                        position(entry.positions().get(selection.placement())),
+                        Keys.position(selection.placement(), entry.key()));
+                entries.install(
+                        entry.key().getBytes(UTF_8), HexFormat.of().parseHex(entry.value()));
+                (selection.keys().contains(entry.key()) ? selected : others)
+                        .put(entry.key(), entry.value());
+            }
+            assertEquals(selected, pack(selection.toKeys()), selection.name());
+            entries.drop(selection.toKeys());
+            assertEquals(others, pack(ALL), selection.name());
+            entries.drop(ALL);
+            assertEquals(Size.NONE, entries.size());
+        }
+    }
+
+    @Test
+    void aScanContinuesAfterEachChunk() throws IOException {
+        for (int i = 0; i < 1000; i++) {
+            entries.set(Placement.CRC32, ("key-" + i).getBytes(UTF_8), new byte[1]);
+        }
+        assertEquals(1000, pack(ALL).size());
+        entries.drop(ALL);
+        assertEquals(Size.NONE, entries.size());
+    }
+
+    @Test
+    void refusesASecondEntryAndOneThatCannotBeDecoded() throws IOException {
+        byte[] key = {'a'};
+        entries.install(key, new byte[] {1});
+        assertThrows(IOException.class, () -> entries.install(key, new byte[] {2}));
+        assertEquals(Map.of("a", "01"), pack(ALL));
+        var numbers =
+                new MapEntries(new EncodedMap(bytes -> Long.valueOf(new String(bytes, UTF_8))));
+        assertThrows(NumberFormatException.class, () -> numbers.install(key, key));
+        assertEquals(Size.NONE, numbers.size());
+    }
+
+    @Test
+    void aConflictDropsValuesOnlyIfJustResetsAreHeard() throws IOException {
+        List<String> calls = new ArrayList<>();
+        entries.install(new byte[1], new byte[1]);
+        entries.conflict(ALL, Reason.CONFLICT);
+        map.onReset = (keys, reason) -> calls.add("reset " + entries.size().entries());
+        map.onConflict = (keys, reason) -> calls.add("conflict " + entries.size().entries());
+        entries.conflict(ALL, Reason.CONFLICT);
+        map.onConflict = null;
+        entries.conflict(ALL, Reason.CONFLICT);
+        assertEquals(List.of("conflict 1", "reset 0"), calls);
+    }
+
+    @Test
+    void anIndexInAnotherPlacementMustVisitAllPositions() {
+        Keys keys = Keys.of("alice");
+        long position = Keys.position("v2", "alice");
+        assertTrue(keys.includes("alice") && !keys.includes("bob"));
+        assertEquals(List.of(new Keys.Range(position, position)), keys.ranges("v2"));
+        assertEquals(List.of(new Keys.Range(0, -1)), keys.ranges("crc32"));
+        assertEquals(List.of(), Keys.of().ranges("crc32"));
+    }
+}
