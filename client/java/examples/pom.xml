@@ -19,6 +19,8 @@
     <module>grpc-service</module>
     <module>grpc-caller</module>
     <module>counter</module>
+    <module>workloads</module>
+    <module>jetty</module>
     <module>clients</module>
     <module>gateway-webflux</module>
     <module>gateway-webmvc</module>
@@ -70,6 +72,18 @@
   </build>
 
   <profiles>
+    <profile>
+      <id>boot4</id>
+      <activation>
+        <property>
+          <name>boot</name>
+          <value>!3</value>
+        </property>
+      </activation>
+      <modules>
+        <module>http-interfaces</module>
+      </modules>
+    </profile>
     <profile>
       <id>boot3</id>
       <activation>

@@ -23,7 +23,7 @@ START_S = 300  # several JVMs start at once on a busy machine
 
 # A process that gets no CPU for longer than a drain delay, or than a refusal is repeated, does fail requests.
 MARKS = [pytest.mark.full, pytest.mark.unsanitized, pytest.mark.timeout(3600)]
-both_boots = pytest.mark.parametrize("boot", [3, 4], ids=["boot3", "boot4"])
+both_boots = pytest.mark.parametrize("boot", [3, 4], ids=["boot3", "boot4"])  # examples/pom.xml has the versions
 
 
 @functools.cache
@@ -97,13 +97,13 @@ class Application(Process):
         assert self.wait() == 128 + number
 
 
-def start(cluster, boot, example, settings, jars=lambda jars: jars, **options):
+def start(cluster, boot, example, settings, jars=lambda jars: jars, jvm=JVM, **options):
     """Starts an example on free ports, without waiting. `settings` are properties, and `jars` changes its class path."""
     defaults = {"server.port": 0, "spring.grpc.server.port": 0, "spring.main.banner-mode": "off",
                 "logging.level.org.springframework.boot.availability": "debug"}
     path = os.pathsep.join(jars(class_path(cluster.build, boot, example)))
     arguments = [f"--{name}={value}" for name, value in (defaults | settings).items()]
-    return cluster.start(*JVM, "-cp", path, "example.Application", *arguments, name=example, kind=Application, **options)
+    return cluster.start(*jvm, "-cp", path, "example.Application", *arguments, name=example, kind=Application, **options)
 
 
 def await_member(registry, group, name, application):
@@ -181,8 +181,8 @@ class Load:
         assert not self.failures, collections.Counter(self.failures)
 
 
-def guide_blocks(language):
-    page = (TOP / "docs/guides/spring.md").read_text(encoding="utf-8")
+def guide_blocks(language, section="Move from Eureka"):
+    page = (TOP / "docs/guides/spring.md").read_text(encoding="utf-8").split(f"\n## {section}\n")[1].split("\n## ")[0]
     return re.findall(rf"(?ms)^```{language}\n(.*?)^```", page)
 
 

@@ -3,16 +3,17 @@
 import contextlib
 import http.server
 import itertools
+import os
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import spring
-from harness import until
+from harness import run, until
 
 pytestmark = spring.MARKS
 
-KINDS = "rest-client", "rest-template", "web-client", "feign"
+KINDS = "rest-client", "rest-template", "web-client", "web-client-filter", "feign"
 GROUP = "my_counter"  # not a valid host name, so the callers need an alias
 
 
@@ -88,6 +89,10 @@ class Scene:
         self.callers = {name: (gateway.ready(), "") for name, gateway in self.gateways.items()}
         self.callers |= {kind: (self.plain.ready(), f"/{kind}") for kind in KINDS}
         self.callers |= {f"{kind} with retries": (self.retrying.ready(), f"/{kind}") for kind in KINDS}
+        if boot == 4:
+            groups = "blocking", "reactive"
+            interfaces = spring.start(cluster, boot, "http-interfaces", caller | {f"regfast.aliases.{name}": GROUP for name in groups})
+            self.callers |= {f"{name} interface": (interfaces.ready(), f"/{name}") for name in groups}
         for name, application in self.members.items():
             spring.await_member(self.registry, GROUP, name, application)
         self.keys = {name: spring.keys_of(self.registry, GROUP, name, 5) for name in self.members}
@@ -273,11 +278,56 @@ def test_a_named_grpc_channel(cluster, boot):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     settings = {"regfast.registries": registry.addr}
-    target = "spring.grpc.client." + ("channels.named.address" if boot == 3 else "channel.named.target")
+    target = "spring.grpc.client." + ("channels.orderService.address" if boot == 3 else "channel.orderService.target")
     members = {name: spring.start(cluster, boot, "grpc-service", settings | {"regfast.member.id": name}) for name in "ab"}
-    caller = spring.start(cluster, boot, "grpc-caller", settings | {"orders": "named", target: "regfast:///orders"}).ready()
+    caller = spring.start(cluster, boot, "grpc-caller", settings | {"orders": "orderService", target: "regfast:///orders"}).ready()
     for name, member in members.items():
         spring.await_member(registry, "orders", name, member)
     for name, member in members.items():
         keys = spring.keys_of(registry, "orders", name, 10)
         until(lambda: {caller.request("POST", f"/carts/{key}").text for key in keys} == {str(member.pid)}, f"{name} answers")
+
+
+@spring.both_boots
+def test_fixed_instances_and_a_service_that_is_newer_than_the_gateway(cluster, boot):
+    spring.built(cluster.build)
+    registry = cluster.registry("-allow-leases")
+    port = cluster.reserve_port()
+    settings = {"regfast.registries": registry.addr}
+    fixed = spring.start(cluster, boot, "counter", settings | {"server.port": port, "spring.cloud.discovery.enabled": "false"})
+    gateway = spring.start(cluster, boot, "gateway-webflux", settings | {
+        "spring.cloud.discovery.client.simple.instances.counter[0].uri": f"http://127.0.0.1:{port}",
+        "spring.cloud.gateway.server.webflux.discovery.locator.enabled": "true",
+        **{f"spring.cloud.gateway.server.webflux.routes[0].{name}": value
+           for name, value in {"id": "fixed", "uri": "lb://counter", "predicates[0]": "Path=/echo"}.items()}}).ready()
+    answer = f"{fixed.ready().pid} "
+    with registry.paused():
+        assert [gateway.request("GET", "/echo", key).text for key in (None, "key")] == [answer] * 2
+    assert gateway.request("GET", "/newer/echo").status == 404
+    registry.write("PUT", "/v1/groups/newer/members/a", {"addr": f"127.0.0.1:{port}", "ttl": 3600})
+    until(lambda: gateway.request("GET", "/newer/echo").text == answer, "the gateway has a route", seconds=40)
+    assert not registry.members("counter")
+    registry.write("PUT", "/v1/groups/counter/members/closed", {"addr": "127.0.0.1:1", "ttl": 3600})
+    until(lambda: gateway.request("GET", "/echo").status == 500, "a member replaces the fixed instance")
+
+
+@spring.both_boots
+def test_an_application_that_is_built_with_aot_registers_and_routes(cluster, boot):
+    path = os.pathsep.join(spring.class_path(cluster.build, boot, "clients"))
+    sources, classes = cluster.dir / "sources", cluster.dir / "classes"
+    settings = {"spring.cloud.refresh.enabled": "false", "spring.cloud.loadbalancer.eager-load.clients": "counter",
+                "regfast.member.enabled": "true", "regfast.member.check-ownership": "false", "spring.application.name": "clients"}
+    run(*spring.JVM, "-cp", path, "org.springframework.boot.SpringApplicationAotProcessor", "example.Application", sources, classes, classes,
+        "example", "clients", *(f"--{name}={value}" for name, value in settings.items()), timeout=spring.START_S)
+    run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{classes}:{path}", "-d", classes, *sources.rglob("*.java"),
+        timeout=spring.START_S)
+    registry = cluster.registry("-allow-leases")
+    own = {"regfast.registries": registry.addr, "regfast.member.id": "a"}
+    member = spring.start(cluster, boot, "counter", own)
+    caller = spring.start(cluster, boot, "clients", settings | own, lambda jars: [str(classes), *jars], (*spring.JVM, "-Dspring.aot.enabled=true"))
+    registry.write("PUT", "/v1/groups/counter/members/closed", {"addr": "127.0.0.1:1", "ttl": 3600})
+    spring.await_member(registry, "counter", "a", member)
+    spring.await_member(registry, "clients", "a", caller)
+    keys = spring.keys_of(registry, "counter", "a", 5)
+    for kind, key in itertools.product(KINDS, keys):
+        assert caller.request("POST", f"/{kind}/echo", key, "hello").text == f"{member.pid} hello", kind

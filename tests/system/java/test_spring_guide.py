@@ -2,11 +2,13 @@
 """The pages about Spring agree with the starter, and the guide's migration from Eureka fails no request."""
 import json
 import re
+import shutil
 import zipfile
 from pathlib import Path
 
 import spring
 from harness import TOP, need, run, until
+from harness.java import GROUP, JVM, maven
 
 pytestmark = spring.MARKS
 
@@ -27,7 +29,7 @@ def test_a_service_and_its_caller_need_no_code():
 
 def test_the_guide_shows_the_examples():
     dependency, = spring.guide_blocks("xml")
-    call, = spring.guide_blocks("java")
+    call, = spring.guide_blocks("java", "Route by key")
     assert all(words(dependency) in words((EXAMPLES / name / "pom.xml").read_text()) for name in ("service", "caller"))
     assert words(call) in words((EXAMPLES / "caller/src/main/java/example/Application.java").read_text())
 
@@ -70,6 +72,41 @@ def test_the_reference_has_all_properties_and_metrics(build):
     shown = dict(re.findall(r"(?m)^\| `([\w.-]+)` \| (?:`(.*?)` )?\|", properties))
     assert shown == {entry["name"]: default(entry) for entry in metadata}
     assert set(re.findall(r"(?m)^\| `([\w.]+)`", metrics)) == meter_names()
+
+
+def test_the_new_application_builds_outside_this_project(cluster):
+    project, version = cluster.dir / "orders", cluster.build.cache["CMAKE_PROJECT_VERSION"]
+    for language, name in ("xml", "pom.xml"), ("java", "src/main/java/example/Orders.java"), ("properties", "src/main/resources/application.properties"):
+        (project / name).parent.mkdir(parents=True, exist_ok=True)
+        (project / name).write_text(spring.guide_blocks(language, "Start a new application")[0])
+    for module, artifact in (".", "regfast-parent"), ("regfast", "regfast"), (STARTER, STARTER):
+        source, target = spring.built(cluster.build) / module, project / "third_party/maven" / GROUP.replace(".", "/") / artifact / version
+        target.mkdir(parents=True)
+        shutil.copy(source / "pom.xml", target / f"{artifact}-{version}.pom")
+        for jar in source.glob(f"target/{artifact}-{version}.jar"):
+            shutil.copy(jar, target)
+    # This local repository shares the downloads of the usual one, but never keeps an earlier build of our jars.
+    local = cluster.dir / "repository"
+    local.mkdir()
+    for entry in (Path.home() / ".m2/repository").glob("*"):
+        if entry.name != GROUP.split(".")[0]:
+            (local / entry.name).symlink_to(entry)
+    registry = cluster.registry("-allow-leases")
+
+    def build_and_start():
+        shutil.rmtree(project / "target", ignore_errors=True)
+        maven(f"-Dmaven.repo.local={local}", "package", cwd=project)
+        return cluster.start(*JVM, "-jar", project / "target/orders-1.0.jar", f"--regfast.registries={registry.addr}", "--server.port=0",
+                             "--regfast.member.id=a", "--logging.level.org.springframework.boot.availability=debug",
+                             name="orders", kind=spring.Application)
+    member = spring.await_member(registry, "orders", "a", build_and_start())
+    until(lambda: member.request("POST", "/cart", "alice").text == "the cart of alice\n", "it serves")
+    member.stop()
+
+    pom = project / "pom.xml"
+    pom.write_text(re.sub(r"(?s)<dependencyManagement>.*</dependencyManagement>", "", pom.read_text()))
+    without_bom = build_and_start()
+    assert without_bom.wait(spring.START_S) == 1 and "Import the BOM" in without_bom.output()
 
 
 class Migration:

@@ -2,10 +2,12 @@
 """A Spring application as a member: health, the servlet filter, the exclusive handover, and bad properties."""
 import collections
 import contextlib
+import http.client
 import select
 import socket
 import time
 
+import pytest
 import spring
 from harness import TIMEOUT_S, until
 from harness.handover import Message, send
@@ -124,7 +126,8 @@ def test_the_exclusive_handover_loses_no_write(cluster, boot):
             events = connection.getresponse()
             assert str(first.pid) in events.readline().decode()
             first.stop()
-            assert events.read() == b"\n"  # the stream has ended in order, when its key moved
+            with pytest.raises(http.client.IncompleteRead):  # it was aborted when its key moved
+                events.read()
         load.await_more(200)
     assert not load.failures
     counts = collections.defaultdict(list)
@@ -223,3 +226,27 @@ def test_bad_properties_fail_the_startup(cluster, boot):
         application = start_counter(cluster, boot, registry, "a", settings)
         assert application.wait(spring.START_S) == 1
         assert message in application.output(), settings
+
+
+@spring.both_boots
+def test_the_exclusive_handover_fails_the_startup_of_webflux(cluster, boot):
+    reactive = spring.class_path(cluster.build, boot, "clients")[1:]
+    settings = {"spring.profiles.active": "exclusive", "spring.main.web-application-type": "reactive"}
+    application = spring.start(cluster, boot, "counter", settings, lambda own: list(dict.fromkeys(own + reactive)))
+    assert application.wait(spring.START_S) == 1
+    assert "The exclusive handover needs a servlet application" in application.output()
+
+
+@spring.both_boots
+def test_a_host_with_a_preferred_network_and_a_name_that_does_not_resolve(cluster, boot):
+    spring.built(cluster.build)
+    host = cluster.host()
+    registry = cluster.registry("-allow-leases", host=host)
+    host.run("ip", "address", "add", "198.51.100.1/24", "dev", "eth0")
+    hosts = cluster.dir / "hosts"
+    hosts.write_text("192.0.2.1 other\n")
+    settings = {"regfast.registries": registry.addr, "server.port": 8080, "spring.cloud.inetutils.preferred-networks": "198.51."}
+    member = spring.start(cluster, boot, "service", settings, jvm=(*spring.JVM, f"-Djdk.net.hosts.file={hosts}"), host=host)
+    name = f"{socket.gethostname()}-8080"
+    spring.await_member(registry, "orders", name, member)
+    assert registry.members("orders")[name]["addr"] == "198.51.100.1:8080"

@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.util.function.Consumer;
 import org.springframework.cloud.client.loadbalancer.LoadBalanced;
+import org.springframework.cloud.client.loadbalancer.reactive.LoadBalancedExchangeFilterFunction;
 import org.springframework.http.HttpHeaders;
 import org.springframework.http.HttpMethod;
 import org.springframework.http.MediaType;
@@ -27,16 +28,19 @@ class Calls {
     private final RestClient restClient;
     private final RestTemplate restTemplate;
     private final WebClient webClient;
+    private final WebClient filtered;
     private final Application.Counter feign;
 
     Calls(
             @LoadBalanced RestClient.Builder restClient,
             RestTemplate restTemplate,
             @LoadBalanced WebClient.Builder webClient,
+            LoadBalancedExchangeFilterFunction balancer,
             Application.Counter feign) {
         this.restClient = restClient.build();
         this.restTemplate = restTemplate;
         this.webClient = webClient.build();
+        this.filtered = WebClient.builder().filter(balancer).build();
         this.feign = feign;
     }
 
@@ -74,8 +78,9 @@ class Calls {
                 var request = restClient.method(method).uri(url).headers(setHeaders);
                 return (body == null ? request : request.body(body)).retrieve().body(String.class);
             }
-            case "web-client" -> {
-                var request = webClient.method(method).uri(url).headers(setHeaders);
+            case "web-client", "web-client-filter" -> {
+                WebClient client = kind.equals("web-client") ? webClient : filtered;
+                var request = client.method(method).uri(url).headers(setHeaders);
                 return (body == null ? request : request.bodyValue(body))
                         .retrieve()
                         .bodyToMono(String.class)

@@ -16,9 +16,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.LongAdder;
 import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
+import java.util.stream.Stream;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
+import org.springframework.boot.context.properties.bind.Bindable;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.cloud.client.ServiceInstance;
+import org.springframework.core.env.Environment;
 import regfast.Client;
 import regfast.Member;
 import regfast.RegfastException;
@@ -29,7 +33,16 @@ import regfast.Watch;
 /** The groups that the application calls. Each is watched from its first use until the end. */
 final class Groups implements AutoCloseable {
     /** A watched group, and the number of requests to it that were repeated. */
-    record Group(Watch watch, LongAdder repeats) {}
+    record Group(Watch watch, LongAdder repeats) {
+        /** Returns the members in the ring of the local copy. */
+        Stream<Member> ring() {
+            return watch.snapshot().stream()
+                    .flatMap(copy -> copy.members().stream())
+                    .filter(Member::inRing);
+        }
+    }
+
+    static final String DISCOVERY_ENABLED = "spring.cloud.discovery.enabled";
 
     private static final Log LOG = LogFactory.getLog(Groups.class);
 
@@ -37,13 +50,17 @@ final class Groups implements AutoCloseable {
     private static final long LIST_MILLIS = 200;
 
     private final Client client;
+    private final Environment environment;
+    private final boolean isEnabled;
     private final RegfastProperties properties;
     private final Map<String, Group> groups = new ConcurrentHashMap<>();
     private final List<Consumer<Group>> listeners = new ArrayList<>();
     private CompletableFuture<List<String>> listing;
     private volatile List<String> lastNames;
 
-    Groups(Client client, RegfastProperties properties) {
+    Groups(Client client, RegfastProperties properties, Environment environment) {
+        this.environment = environment;
+        this.isEnabled = environment.getProperty(DISCOVERY_ENABLED, Boolean.class, true);
         this.client = client;
         this.properties = properties;
         properties
@@ -57,7 +74,7 @@ final class Groups implements AutoCloseable {
     }
 
     boolean resolves(String serviceId) {
-        return serviceId != null && properties.resolves(serviceId);
+        return isEnabled && serviceId != null && properties.resolves(serviceId);
     }
 
     Group get(String serviceId) {
@@ -117,6 +134,10 @@ final class Groups implements AutoCloseable {
         if (copy.isPresent()) {
             return CompletableFuture.completedFuture(inRing(serviceId, copy.get().members()));
         }
+        if (hasFixedInstances(serviceId)) {
+            get(serviceId); // they serve until a copy has members, and must not wait for a registry
+            return CompletableFuture.completedFuture(List.of());
+        }
         return client.members(name(serviceId))
                 .thenApply(
                         members -> {
@@ -128,6 +149,15 @@ final class Groups implements AutoCloseable {
                                 isNotFound(error)
                                         ? CompletableFuture.completedFuture(List.of())
                                         : CompletableFuture.failedFuture(error));
+    }
+
+    private boolean hasFixedInstances(String serviceId) {
+        return Binder.get(environment)
+                .bind(
+                        "spring.cloud.discovery.client.simple.instances",
+                        Bindable.mapOf(String.class, Object.class))
+                .map(instances -> instances.containsKey(serviceId))
+                .orElse(false);
     }
 
     private static List<ServiceInstance> inRing(String serviceId, List<Member> members) {

@@ -2,6 +2,7 @@
 package regfast.spring;
 
 import io.grpc.ManagedChannelBuilder;
+import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.core.env.Environment;
 import org.springframework.grpc.client.GrpcChannelBuilderCustomizer;
@@ -23,19 +24,23 @@ record GrpcChannelCustomizer<T extends ManagedChannelBuilder<T>>(
         if (name.contains(":")) {
             return name;
         }
-        String target = property("channel[" + name + "].target"); // Boot 4
+        String target = channel("channel", name).target(); // Boot 4
         if (target == null) {
-            target = property("channels[" + name + "].address"); // Spring gRPC 0.12
+            target = channel("channels", name).address(); // Spring gRPC 0.12
         }
         if (target == null && name.equals("default")) {
-            target = property("default-channel.address");
+            target = environment.getProperty("spring.grpc.client.default-channel.address");
         }
         return target == null ? name : target;
     }
 
-    private String property(String name) {
+    /** Binds the whole map as Spring does, which keeps the spelling of its keys. */
+    private Channel channel(String map, String name) {
         return Binder.get(environment)
-                .bind("spring.grpc.client." + name, String.class)
-                .orElse(null);
+                .bind("spring.grpc.client." + map, Bindable.mapOf(String.class, Channel.class))
+                .map(channels -> channels.get(name))
+                .orElse(new Channel(null, null));
     }
+
+    record Channel(String target, String address) {}
 }

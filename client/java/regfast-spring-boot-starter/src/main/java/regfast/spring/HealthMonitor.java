@@ -38,6 +38,7 @@ final class HealthMonitor implements AutoCloseable {
 
     private final Semaphore wakeUps = new Semaphore(0);
     private Future<Optional<String>> running;
+    private volatile boolean isHealthy;
 
     HealthMonitor(Check check, Duration interval, Duration timeout) {
         this.check = check;
@@ -61,7 +62,13 @@ final class HealthMonitor implements AutoCloseable {
 
     /** Starts the periodic checks, after a first one with the given result. */
     void start(Registration registration, boolean isHealthy) {
+        this.isHealthy = isHealthy;
         threads.execute(() -> run(registration, isHealthy ? 0 : FALL));
+    }
+
+    /** Returns what was last reported. */
+    boolean isHealthy() {
+        return isHealthy;
     }
 
     /** Runs the next check at once. */
@@ -78,6 +85,7 @@ final class HealthMonitor implements AutoCloseable {
                 Optional<String> failure = check();
                 if (failure.isEmpty()) {
                     if (failures >= FALL) {
+                        isHealthy = true;
                         registration.setHealthy();
                         LOG.info("The health check passes");
                     }
@@ -86,6 +94,7 @@ final class HealthMonitor implements AutoCloseable {
                 } else {
                     failures = Math.min(failures + 1, FALL);
                     if (failures == FALL && !failure.get().equals(reported)) {
+                        isHealthy = false;
                         registration.setUnhealthy(failure.get());
                         reported = failure.get();
                         LOG.warn("The member is unhealthy: " + reported);

@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: MIT
 package regfast.spring;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
-import jakarta.servlet.AsyncContext;
-import jakarta.servlet.AsyncEvent;
-import jakarta.servlet.AsyncListener;
+import jakarta.servlet.DispatcherType;
 import jakarta.servlet.Filter;
 import jakarta.servlet.FilterChain;
 import jakarta.servlet.ServletException;
@@ -13,67 +9,70 @@ import jakarta.servlet.ServletRequest;
 import jakarta.servlet.ServletResponse;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
-import jakarta.servlet.http.HttpServletResponseWrapper;
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.util.Collections;
+import java.util.Map;
 import java.util.Objects;
-import java.util.concurrent.atomic.LongAdder;
-import org.springframework.core.Ordered;
 import org.springframework.util.ClassUtils;
 import regfast.Admission;
 import regfast.RegfastException;
-import regfast.Registration;
 import regfast.http.OwnershipGuard;
 
-/** Refuses requests for the keys of other members, and receives the transfers of a handover. */
-final class OwnershipFilter implements Filter, Ordered {
+/** Refuses requests for the keys of other members. It runs just after Spring Security. */
+final class OwnershipFilter implements Filter {
     private static final String MVC_GATEWAY =
             "org.springframework.cloud.gateway.server.mvc.handler.ProxyExchange";
 
-    private final RegfastProperties properties;
+    private final RegfastMember member;
+    private final String keyHeader;
     private final boolean checksOwnership;
-    private final LongAdder refusals;
     private volatile OwnershipGuard guard;
 
     /** At most half of the server's threads may wait for a transfer, which needs a thread too. */
     OwnershipFilter(RegfastMember member, RegfastProperties properties, int serverThreads) {
-        this.properties = properties;
-        this.refusals = member.refusals();
+        this.member = member;
+        this.keyHeader = properties.keyHeader();
         // The keys that a gateway sees are those of the services behind it.
         boolean isGateway = ClassUtils.isPresent(MVC_GATEWAY, getClass().getClassLoader());
         this.checksOwnership =
                 Objects.requireNonNullElse(properties.member().checkOwnership(), !isGateway);
-        var unused = member.started().thenAccept(started -> startGuard(started, serverThreads / 2));
-    }
-
-    private void startGuard(Registration registration, int maxWaiting) {
-        if (checksOwnership || registration.isExclusive()) {
-            guard = new OwnershipGuard(registration, maxWaiting);
+        if (checksOwnership) {
+            member.onEachStart(started -> guard = new OwnershipGuard(started, serverThreads / 2));
         }
-    }
-
-    /** Transfers carry their own proof, and must not pass Spring Security or a parser of forms. */
-    @Override
-    public int getOrder() {
-        return Ordered.HIGHEST_PRECEDENCE + 10;
     }
 
     @Override
     public void doFilter(ServletRequest request, ServletResponse response, FilterChain chain)
             throws IOException, ServletException {
-        filter((HttpServletRequest) request, (HttpServletResponse) response, chain);
+        if (request.getDispatcherType() == DispatcherType.REQUEST) {
+            filter((HttpServletRequest) request, (HttpServletResponse) response, chain);
+        } else if (request.getAttribute(AdmittedRequest.ATTRIBUTE)
+                instanceof AdmittedRequest admitted) {
+            admitted.resume(request, response, chain);
+        } else {
+            chain.doFilter(request, response);
+        }
     }
 
     private void filter(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws IOException, ServletException {
-        OwnershipGuard current = guard;
-        String path = request.getRequestURI().substring(request.getContextPath().length());
-        if (current != null && current.isTransfer(request.getMethod(), path)) {
-            receive(current, request, response);
+        if (!checksOwnership || member.isStandalone()) {
+            chain.doFilter(request, response);
             return;
         }
-        byte[] key = KeyedRequest.key(request.getHeader(properties.keyHeader()));
-        if (key == null || !checksOwnership) {
+        if (Collections.list(request.getHeaders(keyHeader)).size() > 1) {
+            reject(400, "the header " + keyHeader + " is repeated; send it once", response);
+            return;
+        }
+        byte[] key = KeyedRequest.key(request.getHeader(keyHeader));
+        if (key == null) {
             chain.doFilter(request, response);
+            return;
+        }
+        OwnershipGuard current = guard;
+        boolean isExclusive = current != null && current.member().isExclusive();
+        if (isExclusive && rejectsAsExclusive(request, response)) {
             return;
         }
         Admission admission;
@@ -83,105 +82,59 @@ final class OwnershipFilter implements Filter, Ordered {
             }
             admission = current.admit(key, request::getHeader);
         } catch (RegfastException e) {
-            refusals.increment();
+            member.refusals().increment();
             response.setHeader(KeyedRequest.REFUSED_METHOD_HEADER, request.getMethod());
             write(OwnershipGuard.refusal(e), response);
             return;
         }
-        try {
-            request.setAttribute(Admission.class.getName(), admission);
-            chain.doFilter(request, new AdmittedResponse(response));
-        } finally {
-            release(admission, request);
-        }
-    }
-
-    private static void receive(
-            OwnershipGuard guard, HttpServletRequest request, HttpServletResponse response)
-            throws IOException {
-        if (request.isAsyncSupported()) {
-            ServletMessage.receive(guard, request);
-        } else {
-            write(guard.receive(request.getInputStream()), response);
-        }
-    }
-
-    private static void release(Admission admission, HttpServletRequest request) {
-        if (!request.isAsyncStarted()) {
-            admission.close();
+        request.setAttribute(Admission.class.getName(), admission);
+        if (isExclusive) {
+            new AdmittedRequest(
+                            request,
+                            response,
+                            admission,
+                            current.member().service().handoverTimeout())
+                    .serve(chain);
             return;
         }
-        AsyncContext async = request.getAsyncContext();
-        async.addListener(new Release(admission));
-        // Any other request would end with an empty 200, as if it had succeeded.
-        if (Objects.toString(request.getHeader("Accept"), "").contains("text/event-stream")) {
-            admission.onKeyMoved(async::complete);
+        try (admission) {
+            chain.doFilter(request, new AdmittedResponse(response));
         }
+    }
+
+    /** Answers a request whose writes could be lost when its key moves, and returns true. */
+    private boolean rejectsAsExclusive(HttpServletRequest request, HttpServletResponse response)
+            throws IOException {
+        // The handler would see ISO 8859-1, and the store would take that string for another key.
+        if (request.getHeader(keyHeader).chars().anyMatch(character -> character > 127)) {
+            reject(
+                    400,
+                    "the header " + keyHeader + " is not ASCII; percent-encode the key",
+                    response);
+            return true;
+        }
+        if ("websocket".equalsIgnoreCase(request.getHeader("Upgrade"))
+                && !ServletConfiguration.isTomcat(request.getServletContext())) {
+            reject(
+                    501,
+                    "a WebSocket with a key needs Tomcat; omit the header, and call Registration.acquire for each message",
+                    response);
+            return true;
+        }
+        return false;
+    }
+
+    private static void reject(int status, String reason, HttpServletResponse response)
+            throws IOException {
+        Map<String, String> headers = Map.of("Content-Type", "text/plain");
+        write(new OwnershipGuard.Reply(status, headers, "regfast: " + reason + "\n"), response);
     }
 
     static void write(OwnershipGuard.Reply reply, HttpServletResponse response) throws IOException {
-        byte[] body = reply.body().getBytes(UTF_8);
+        byte[] body = reply.body().getBytes(StandardCharsets.UTF_8);
         response.setStatus(reply.status());
         reply.headers().forEach(response::setHeader);
         response.setContentLength(body.length);
         response.getOutputStream().write(body);
-    }
-
-    /** Never looks like a refusal, even if the handler relays one from another service. */
-    private static final class AdmittedResponse extends HttpServletResponseWrapper {
-        AdmittedResponse(HttpServletResponse response) {
-            super(response);
-        }
-
-        private static boolean isAllowed(String name) {
-            return !OwnershipGuard.MISDIRECTED_HEADER.equalsIgnoreCase(name);
-        }
-
-        @Override
-        public void setHeader(String name, String value) {
-            if (isAllowed(name)) {
-                super.setHeader(name, value);
-            }
-        }
-
-        @Override
-        public void addHeader(String name, String value) {
-            if (isAllowed(name)) {
-                super.addHeader(name, value);
-            }
-        }
-
-        @Override
-        public void setIntHeader(String name, int value) {
-            if (isAllowed(name)) {
-                super.setIntHeader(name, value);
-            }
-        }
-
-        @Override
-        public void addIntHeader(String name, int value) {
-            if (isAllowed(name)) {
-                super.addIntHeader(name, value);
-            }
-        }
-    }
-
-    /** Ends the admission of an asynchronous request. */
-    private record Release(Admission admission) implements AsyncListener {
-        @Override
-        public void onComplete(AsyncEvent event) {
-            admission.close();
-        }
-
-        @Override
-        public void onStartAsync(AsyncEvent event) {
-            event.getAsyncContext().addListener(this); // each cycle forgets its listeners
-        }
-
-        @Override
-        public void onTimeout(AsyncEvent event) {}
-
-        @Override
-        public void onError(AsyncEvent event) {}
     }
 }

@@ -40,7 +40,8 @@ record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
             return exchange.getResponse().setComplete();
         }
         HttpHeaders headers = exchange.getRequest().getHeaders();
-        if (url == null || !"lb".equals(url.getScheme())) {
+        String prefix = exchange.getAttribute(ServerWebExchangeUtils.GATEWAY_SCHEME_PREFIX_ATTR);
+        if (url == null || !("lb".equals(url.getScheme()) || "lb".equals(prefix))) {
             return chain.filter(exchange);
         }
         Optional<KeyedRequest> keyed = groups.keyed(url.getHost(), headers::getFirst);

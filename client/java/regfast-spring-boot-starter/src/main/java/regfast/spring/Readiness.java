@@ -26,7 +26,7 @@ final class Readiness {
 
     /** The bean may be null. */
     static RegfastHealth of(RegfastMember bean) {
-        if (bean == null || IS_OWN_CHECK.get()) {
+        if (bean == null || bean.isStandalone() || IS_OWN_CHECK.get()) {
             return new RegfastHealth("UNKNOWN", Map.of());
         }
         Optional<Registration> member = bean.registration();

@@ -11,6 +11,7 @@ import org.springframework.boot.context.properties.EnableConfigurationProperties
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
+import org.springframework.core.env.Environment;
 import regfast.Client;
 
 /**
@@ -29,6 +30,7 @@ import regfast.Client;
         beforeName = {
             "org.springframework.cloud.loadbalancer.config.BlockingLoadBalancerClientAutoConfiguration",
             "org.springframework.cloud.client.loadbalancer.LoadBalancerAutoConfiguration",
+            "org.springframework.cloud.client.serviceregistry.ServiceRegistryAutoConfiguration",
             "org.springframework.cloud.client.CommonsClientAutoConfiguration",
             "org.springframework.cloud.client.ReactiveCommonsClientAutoConfiguration"
         })
@@ -36,6 +38,7 @@ import regfast.Client;
 @EnableConfigurationProperties(RegfastProperties.class)
 @Import({
     MemberConfiguration.class,
+    ServletConfiguration.class,
     RoutingConfiguration.class,
     Boot3HealthConfiguration.class,
     Boot4HealthConfiguration.class
@@ -50,8 +53,8 @@ public final class RegfastAutoConfiguration {
     }
 
     @Bean
-    Groups regfastGroups(Client client, RegfastProperties properties) {
-        return new Groups(client, properties);
+    Groups regfastGroups(Client client, RegfastProperties properties, Environment environment) {
+        return new Groups(client, properties, environment);
     }
 
     @Configuration(proxyBeanMethods = false)

@@ -2,23 +2,32 @@
 package regfast.spring;
 
 import java.util.EnumSet;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.LongAdder;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.boot.availability.AvailabilityChangeEvent;
 import org.springframework.boot.availability.LivenessState;
 import org.springframework.boot.availability.ReadinessState;
+import org.springframework.cloud.client.discovery.event.InstancePreRegisteredEvent;
+import org.springframework.cloud.client.discovery.event.InstanceRegisteredEvent;
+import org.springframework.cloud.client.serviceregistry.RegistrationLifecycle;
 import org.springframework.context.ApplicationContext;
+import org.springframework.context.SmartLifecycle;
 import org.springframework.context.event.ContextClosedEvent;
 import org.springframework.context.event.EventListener;
 import org.springframework.core.Ordered;
+import org.springframework.core.ResolvableType;
 import org.springframework.core.annotation.Order;
 import regfast.Client;
 import regfast.RegfastException;
@@ -29,9 +38,10 @@ import regfast.spring.RegfastProperties.MemberProperties;
 
 /**
  * The bean that makes the application a member of its group. It registers when the application
- * first accepts traffic, follows its health, and drains before its servers stop.
+ * first accepts traffic, follows its health, and drains before its servers stop. It registers anew
+ * when a stopped context starts again.
  */
-public final class RegfastMember {
+public final class RegfastMember implements SmartLifecycle {
     private static final Log LOG = LogFactory.getLog(RegfastMember.class);
 
     /** The errors that come from the configuration, and not from an outage. */
@@ -44,11 +54,18 @@ public final class RegfastMember {
     private final Client client;
     private final ServiceFactory services;
     private final ApplicationContext context;
-    private final HealthMonitor health;
-    private final CompletableFuture<Registration> registration = new CompletableFuture<>();
+    private final MemberProperties properties;
+    private final CloudRegistration instance;
+    private final CompletableFuture<Registration> first = new CompletableFuture<>();
+    private final List<Consumer<Registration>> listeners = new CopyOnWriteArrayList<>();
     private final LongAdder refusals = new LongAdder();
     private volatile boolean isReady;
     private volatile boolean isBroken;
+    private volatile boolean isOutOfService;
+    private volatile boolean isRunning;
+    private volatile boolean shouldRegister;
+    private volatile Registration latest;
+    private volatile HealthMonitor health; // null unless the application is a member
     private boolean isClosing;
 
     RegfastMember(
@@ -59,25 +76,40 @@ public final class RegfastMember {
         this.client = client;
         this.services = services;
         this.context = context;
-        health =
-                new HealthMonitor(
-                        this::failure, properties.healthInterval(), properties.healthTimeout());
+        this.properties = properties;
+        this.instance = new CloudRegistration(this, services);
+        this.shouldRegister = MemberConfiguration.registersAutomatically(context);
     }
 
     /**
-     * Returns the registration, which the starter shuts down. There is none before the application
-     * is ready, and none in an application without a server.
+     * Returns the latest registration, which the starter shuts down. There is none before the
+     * application is ready, and none in an application without a server.
      */
     public Optional<Registration> registration() {
-        return Optional.ofNullable(registration.getNow(null));
+        return Optional.ofNullable(latest);
     }
 
     /**
-     * Returns a future that completes when {@link #registration} exists, which may be before a
-     * registry has accepted it. Dependent actions run on the thread that starts the application.
+     * Returns a future that completes when {@link #registration} first exists, which may be before
+     * a registry has accepted it. Dependent actions run on the thread that starts the application.
      */
     public CompletableFuture<Registration> started() {
-        return registration.copy();
+        return first.copy();
+    }
+
+    /** Calls a listener for the present registration, and for each later one. */
+    void onEachStart(Consumer<Registration> listener) {
+        listeners.add(listener);
+        registration().ifPresent(listener);
+    }
+
+    /** Returns whether the application runs without its group, as on a developer's machine. */
+    boolean isStandalone() {
+        return !shouldRegister && latest == null;
+    }
+
+    CloudRegistration instance() {
+        return instance;
     }
 
     /** Returns the counter of refused requests. */
@@ -86,7 +118,7 @@ public final class RegfastMember {
     }
 
     @EventListener
-    void onAvailability(AvailabilityChangeEvent<?> event) throws InterruptedException {
+    void onAvailability(AvailabilityChangeEvent<?> event) {
         if (event.getSource() instanceof ApplicationContext source && !source.equals(context)) {
             return; // the events of child contexts arrive here too
         }
@@ -95,27 +127,113 @@ public final class RegfastMember {
         } else if (event.getState() instanceof ReadinessState state) {
             isReady = state == ReadinessState.ACCEPTING_TRAFFIC;
         }
-        if (registration.isDone()) {
-            health.wakeUp();
-        } else if (isReady) {
+        if (health == null && isReady) {
             join();
+        } else {
+            checkHealth();
         }
     }
 
-    private synchronized void join() throws InterruptedException {
-        if (isClosing || registration.isDone()) {
+    private void checkHealth() {
+        HealthMonitor monitor = health;
+        if (monitor != null) {
+            monitor.wakeUp();
+        }
+    }
+
+    void setOutOfService(boolean isOutOfService) {
+        this.isOutOfService = isOutOfService;
+        checkHealth();
+    }
+
+    /** Returns the status by the names of Actuator. */
+    String status() {
+        if (isOutOfService) {
+            return "OUT_OF_SERVICE";
+        }
+        HealthMonitor monitor = health;
+        return monitor != null && monitor.isHealthy() && latest.error().isEmpty() ? "UP" : "DOWN";
+    }
+
+    synchronized void register() {
+        shouldRegister = true;
+        join();
+    }
+
+    synchronized void deregister() {
+        shouldRegister = false;
+        leave();
+    }
+
+    /** Registers if the application is ready. Spring calls it after the servers have started. */
+    @Override
+    public synchronized void start() {
+        isRunning = true;
+        join();
+    }
+
+    /** Hands over, drains and deregisters. It blocks, and Spring stops the servers afterwards. */
+    @Override
+    public synchronized void stop() {
+        isRunning = false;
+        leave();
+    }
+
+    @Override
+    public boolean isRunning() {
+        return isRunning;
+    }
+
+    private synchronized void join() {
+        if (!shouldRegister || !isRunning || !isReady || isClosing || health != null) {
             return;
         }
-        Optional<Service.Builder> service = services.describe();
-        if (service.isEmpty()) {
-            LOG.info("Not registering, because there is no server and no regfast.member.address");
+        Optional<String> address = services.address();
+        if (address.isEmpty()) {
+            LOG.info(
+                    "Not registering, because there is no embedded server and no regfast.member.address");
             return;
         }
-        boolean isHealthy = health.check().isEmpty();
-        Registration started = client.register(service.get().startUnhealthy(!isHealthy).build());
-        registration.complete(started);
+        context.publishEvent(new InstancePreRegisteredEvent(this, instance));
+        hooks().forEach(hook -> hook.postProcessBeforeStartRegister(instance));
+        HealthMonitor monitor =
+                new HealthMonitor(
+                        this::failure, properties.healthInterval(), properties.healthTimeout());
+        try {
+            joinAs(services.describe(address.get()), monitor);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw new IllegalStateException("The registration was interrupted", e);
+        } finally {
+            if (health == null) {
+                monitor.close();
+                registration().ifPresent(Registration::close);
+            }
+        }
+        hooks().forEach(hook -> hook.postProcessAfterStartRegister(instance));
+        context.publishEvent(new InstanceRegisteredEvent<>(this, latest.service()));
+    }
+
+    private void joinAs(Service.Builder service, HealthMonitor monitor)
+            throws InterruptedException {
+        boolean isHealthy = monitor.check().isEmpty();
+        Registration started = client.register(service.startUnhealthy(!isHealthy).build());
+        latest = started;
+        listeners.forEach(listener -> listener.accept(started));
+        first.complete(started);
         awaitAnswer(started);
-        health.start(started, isHealthy);
+        monitor.start(started, isHealthy);
+        health = monitor;
+    }
+
+    /** Leaves out the hooks for the registration of another registry. */
+    private Stream<RegistrationLifecycle<? super CloudRegistration>> hooks() {
+        ResolvableType type =
+                ResolvableType.forClassWithGenerics(
+                        RegistrationLifecycle.class,
+                        org.springframework.cloud.client.serviceregistry.Registration.class);
+        return context.<RegistrationLifecycle<? super CloudRegistration>>getBeanProvider(type)
+                .orderedStream();
     }
 
     /**
@@ -133,8 +251,6 @@ public final class RegfastMember {
                             ? cause
                             : started.error().orElse(null);
             if (error != null && REFUSALS.contains(error.code())) {
-                isClosing = true;
-                started.close();
                 throw new IllegalStateException(
                         "Cannot register " + name(started) + ": " + error.getMessage(), error);
             }
@@ -146,6 +262,9 @@ public final class RegfastMember {
     }
 
     private Optional<String> failure() {
+        if (isOutOfService) {
+            return Optional.of("the status is OUT_OF_SERVICE");
+        }
         if (isBroken) {
             return Optional.of("liveness is BROKEN");
         }
@@ -167,14 +286,25 @@ public final class RegfastMember {
         if (!event.getApplicationContext().equals(context)) {
             return;
         }
-        health.close();
-        if (!isClosing) {
-            isClosing = true;
-            registration().ifPresent(RegfastMember::leave);
-        }
+        isClosing = true;
+        stop();
     }
 
-    private static void leave(Registration registration) {
+    private void leave() {
+        if (health == null) {
+            return;
+        }
+        health.close();
+        health = null;
+        try {
+            hooks().forEach(hook -> hook.postProcessBeforeStopRegister(instance));
+        } finally {
+            drain(latest);
+        }
+        hooks().forEach(hook -> hook.postProcessAfterStopRegister(instance));
+    }
+
+    private static void drain(Registration registration) {
         LOG.info("Draining " + name(registration));
         try {
             registration.shutdown().join();

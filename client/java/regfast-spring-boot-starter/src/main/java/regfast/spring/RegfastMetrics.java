@@ -5,15 +5,12 @@ import io.micrometer.core.instrument.FunctionCounter;
 import io.micrometer.core.instrument.Gauge;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.binder.MeterBinder;
-import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.LongAdder;
 import java.util.function.ToLongFunction;
 import regfast.ClusterState;
 import regfast.HandoverStats;
-import regfast.Member;
 import regfast.Registration;
-import regfast.Snapshot;
 import regfast.Watch;
 
 /** Publishes the state of the member and of the watched groups to Micrometer. */
@@ -29,7 +26,7 @@ record RegfastMetrics(Groups groups, RegfastMember member) implements MeterBinde
 
     private static void bindGroup(MeterRegistry registry, Groups.Group group) {
         Watch watch = group.watch();
-        Gauge.builder("regfast.group.members", () -> membersInRing(watch))
+        Gauge.builder("regfast.group.members", () -> group.ring().count())
                 .description("Members in the ring of the local copy")
                 .tag("group", watch.group())
                 .register(registry);
@@ -43,15 +40,13 @@ record RegfastMetrics(Groups groups, RegfastMember member) implements MeterBinde
                 .register(registry);
     }
 
-    private static long membersInRing(Watch watch) {
-        return watch.snapshot().map(Snapshot::members).orElse(List.of()).stream()
-                .filter(Member::inRing)
-                .count();
+    private static Registration latest(RegfastMember bean) {
+        return bean.registration().orElseThrow();
     }
 
     private void bindMember(MeterRegistry registry, Registration registration) {
         String group = registration.service().group();
-        Gauge.builder("regfast.member.registered", () -> registration.error().isEmpty() ? 1 : 0)
+        Gauge.builder("regfast.member.registered", () -> latest(member).error().isEmpty() ? 1 : 0)
                 .description("1 if the registries have accepted the member's lease")
                 .tag("group", group)
                 .register(registry);
@@ -82,8 +77,8 @@ record RegfastMetrics(Groups groups, RegfastMember member) implements MeterBinde
                 (event, count) ->
                         FunctionCounter.builder(
                                         "regfast.handover.events",
-                                        registration,
-                                        r -> count.applyAsLong(r.handoverStats()))
+                                        member,
+                                        bean -> count.applyAsLong(latest(bean).handoverStats()))
                                 .description("Transfers and resets of the exclusive handover")
                                 .tags("group", group, "event", event)
                                 .register(registry));

@@ -6,7 +6,6 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
-import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.loadbalancer.DefaultResponse;
 import org.springframework.cloud.client.loadbalancer.EmptyResponse;
@@ -14,21 +13,12 @@ import org.springframework.cloud.client.loadbalancer.Request;
 import org.springframework.cloud.client.loadbalancer.RequestDataContext;
 import org.springframework.cloud.client.loadbalancer.Response;
 import org.springframework.cloud.client.loadbalancer.RetryableRequestContext;
-import org.springframework.cloud.loadbalancer.core.ReactorLoadBalancer;
 import org.springframework.cloud.loadbalancer.core.ReactorServiceInstanceLoadBalancer;
-import org.springframework.cloud.loadbalancer.support.LoadBalancerClientFactory;
-import org.springframework.context.annotation.Bean;
-import org.springframework.context.annotation.Condition;
-import org.springframework.context.annotation.ConditionContext;
-import org.springframework.context.annotation.Conditional;
-import org.springframework.core.env.Environment;
-import org.springframework.core.type.AnnotatedTypeMetadata;
 import org.springframework.http.HttpHeaders;
 import reactor.core.publisher.Mono;
 import regfast.MatchOptions;
 import regfast.Member;
 import regfast.RegfastException;
-import regfast.Snapshot;
 import regfast.Watch;
 import regfast.http.Route;
 
@@ -36,7 +26,7 @@ import regfast.http.Route;
  * Chooses the owner of a request's key, or else a random member. It reads the ring, and not
  * Spring's list of instances: that list is cached, and on a retry it lacks the previous instance,
  * which may still be the owner. It never blocks, because the reactive gateway calls it on an event
- * loop.
+ * loop. A service without members is left to the instances that Spring knows from elsewhere.
  */
 final class RingLoadBalancer implements ReactorServiceInstanceLoadBalancer {
     private static final Log LOG = LogFactory.getLog(RingLoadBalancer.class);
@@ -44,9 +34,12 @@ final class RingLoadBalancer implements ReactorServiceInstanceLoadBalancer {
     private final String serviceId;
     private final Groups groups;
     private final Watch watch;
+    private final ReactorServiceInstanceLoadBalancer standard;
+    private volatile boolean isElsewhere;
     private final AtomicReference<RegfastException.Code> lastError = new AtomicReference<>();
 
-    RingLoadBalancer(String serviceId, Groups groups) {
+    RingLoadBalancer(String serviceId, Groups groups, ReactorServiceInstanceLoadBalancer standard) {
+        this.standard = standard;
         this.serviceId = serviceId;
         this.groups = groups;
         this.watch = groups.get(serviceId).watch();
@@ -56,9 +49,30 @@ final class RingLoadBalancer implements ReactorServiceInstanceLoadBalancer {
     @SuppressWarnings("rawtypes") // as in the interface
     public Mono<Response<ServiceInstance>> choose(Request request) {
         Object context = request == null ? null : request.getContext();
-        return Mono.defer(() -> instance(context))
-                .map(this::found)
-                .onErrorResume(RegfastException.class, this::notFound);
+        Mono<Response<ServiceInstance>> inRing =
+                Mono.defer(() -> instance(context))
+                        .map(this::found)
+                        .onErrorResume(
+                                RegfastException.class,
+                                error ->
+                                        elsewhere(request)
+                                                .switchIfEmpty(Mono.defer(() -> notFound(error))));
+        // Only the first request to such a service waits for the registries.
+        if (isElsewhere && groups.get(serviceId).ring().findAny().isEmpty()) {
+            return elsewhere(request).switchIfEmpty(inRing);
+        }
+        return inRing;
+    }
+
+    /** Completes without a value unless there is an instance that is no member. */
+    private Mono<Response<ServiceInstance>> elsewhere(Request<?> request) {
+        return standard.choose(request)
+                .filter(
+                        response ->
+                                response.hasServer()
+                                        && !(response.getServer() instanceof MemberInstance))
+                .onErrorComplete(RegfastException.class)
+                .doOnSuccess(response -> isElsewhere = response != null);
     }
 
     private Mono<ServiceInstance> instance(Object context) {
@@ -84,11 +98,9 @@ final class RingLoadBalancer implements ReactorServiceInstanceLoadBalancer {
             return chosen;
         }
         List<Member> others =
-                watch.snapshot().map(Snapshot::members).orElse(List.of()).stream()
-                        .filter(
-                                member ->
-                                        member.inRing()
-                                                && !member.id().equals(chosen.getInstanceId()))
+                groups.get(serviceId)
+                        .ring()
+                        .filter(member -> !member.id().equals(chosen.getInstanceId()))
                         .toList();
         if (others.isEmpty()) {
             return chosen;
@@ -110,27 +122,5 @@ final class RingLoadBalancer implements ReactorServiceInstanceLoadBalancer {
             LOG.warn("No member for the service '" + serviceId + "': " + error.getMessage());
         }
         return Mono.just(new EmptyResponse());
-    }
-
-    /** Spring Cloud applies this to the child context that it creates for each service id. */
-    static final class PerService {
-        @Bean
-        @ConditionalOnMissingBean
-        @Conditional(IsResolved.class)
-        ReactorLoadBalancer<ServiceInstance> regfastLoadBalancer(
-                Environment environment, Groups groups) {
-            return new RingLoadBalancer(LoadBalancerClientFactory.getName(environment), groups);
-        }
-    }
-
-    static final class IsResolved implements Condition {
-        @Override
-        public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
-            String serviceId = LoadBalancerClientFactory.getName(context.getEnvironment());
-            return context.getBeanFactory()
-                    .getParentBeanFactory()
-                    .getBean(Groups.class)
-                    .resolves(serviceId);
-        }
     }
 }

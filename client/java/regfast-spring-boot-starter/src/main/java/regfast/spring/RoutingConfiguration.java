@@ -17,6 +17,7 @@ import org.springframework.cloud.gateway.filter.GlobalFilter;
 import org.springframework.cloud.gateway.server.mvc.handler.ProxyExchange;
 import org.springframework.cloud.loadbalancer.annotation.LoadBalancerClients;
 import org.springframework.cloud.loadbalancer.support.LoadBalancerClientFactory;
+import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.core.env.Environment;
@@ -28,8 +29,17 @@ import regfast.grpc.RegfastChannels;
 
 /** The beans of a caller: discovery, the load balancer, and repetition for each kind of client. */
 @Configuration(proxyBeanMethods = false)
-@LoadBalancerClients(defaultConfiguration = RingLoadBalancer.PerService.class)
+@LoadBalancerClients(defaultConfiguration = RegfastLoadBalancerConfiguration.class)
 class RoutingConfiguration {
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnDiscoveryEnabled
+    static class Events {
+        @Bean
+        Heartbeat regfastHeartbeat(Groups groups, ApplicationEventPublisher publisher) {
+            return new Heartbeat(groups, publisher);
+        }
+    }
+
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnDiscoveryEnabled
     @ConditionalOnBlockingDiscoveryEnabled
@@ -68,7 +78,7 @@ class RoutingConfiguration {
         private Reactive() {}
 
         @Bean
-        static BeanPostProcessor regfastWebClientRepeater(ObjectProvider<Groups> groups) {
+        static WebClientRepeater regfastWebClientRepeater(ObjectProvider<Groups> groups) {
             return new WebClientRepeater(groups);
         }
     }

@@ -5,12 +5,10 @@ import static regfast.spring.RegfastProperties.apply;
 import static regfast.spring.RegfastProperties.checked;
 import static regfast.spring.RegfastProperties.invalid;
 
-import java.net.InetAddress;
-import java.net.UnknownHostException;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.context.ApplicationContext;
 import org.springframework.core.env.Environment;
@@ -22,6 +20,15 @@ import regfast.spring.RegfastProperties.MemberProperties;
 
 /** Describes the application as a member, from its properties, its servers and its beans. */
 final class ServiceFactory {
+    /**
+     * Adapts the exclusive handover to the server. It exists only if the starter guards that
+     * server.
+     */
+    interface Transport {
+        Exclusive adapt(Exclusive exclusive, boolean isSecure);
+    }
+
+    private final Map<String, String> metadata = new ConcurrentHashMap<>();
     private final MemberProperties properties;
     private final ApplicationContext context;
     private final Environment environment;
@@ -31,6 +38,10 @@ final class ServiceFactory {
         this.properties = properties;
         this.context = context;
         this.environment = context.getEnvironment();
+        metadata.putAll(properties.metadata());
+        if (servesHttps()) {
+            metadata.putIfAbsent(MemberInstance.SECURE, "true");
+        }
         // The port is not known yet, but a bad value should not have to wait for the whole startup.
         apply("regfast.member.group", properties.group(), v -> Service.builder(v, "-", ":1"));
         apply("regfast.member.id", properties.id(), v -> Service.builder("-", v, ":1"));
@@ -44,36 +55,48 @@ final class ServiceFactory {
         }
     }
 
-    /** Returns the description, or nothing if the application has no server. */
-    Optional<Service.Builder> describe() {
-        return address().map(this::describe);
+    /** Returns the metadata of the next registration, which the application may change. */
+    Map<String, String> metadata() {
+        return metadata;
     }
 
-    private Service.Builder describe(String address) {
-        String id = properties.id();
-        if (!StringUtils.hasText(id)) {
-            id = hostName() + "-" + address.substring(address.lastIndexOf(':') + 1);
+    String id(String address) {
+        if (StringUtils.hasText(properties.id())) {
+            return properties.id();
         }
-        Service.Builder service = withProperties(Service.builder(group(), id, address));
+        return LocalHost.name() + "-" + address.substring(address.lastIndexOf(':') + 1);
+    }
+
+    Service.Builder describe(String address) {
+        Service.Builder service = withProperties(Service.builder(group(), id(address), address));
         context.getBeanProvider(Exclusive.class).ifAvailable(service::exclusive);
         context.getBeanProvider(Handover.class).ifAvailable(service::handover);
         context.getBeanProvider(ServiceCustomizer.class)
                 .orderedStream()
                 .forEach(customizer -> customizer.customize(service));
-        if (properties.refuseVersion1()) {
-            service.build()
-                    .exclusive()
-                    .map(given -> given.toBuilder().refuseVersion1(true).build())
-                    .ifPresent(service::exclusive);
-        }
+        service.build().exclusive().map(this::adapt).ifPresent(service::exclusive);
         return service;
     }
 
-    private Service.Builder withProperties(Service.Builder service) {
-        Map<String, String> metadata = new HashMap<>(properties.metadata());
-        if (servesHttps()) {
-            metadata.putIfAbsent(MemberInstance.SECURE, "true");
+    private Exclusive adapt(Exclusive given) {
+        Exclusive exclusive =
+                properties.refuseVersion1()
+                        ? given.toBuilder().refuseVersion1(true).build()
+                        : given;
+        Transport transport = context.getBeanProvider(Transport.class).getIfAvailable();
+        if (transport != null) {
+            return transport.adapt(
+                    exclusive, servesHttps() && "true".equals(metadata.get(MemberInstance.SECURE)));
         }
+        boolean hasSpringServer = webPort() > 0 || grpcPort > 0;
+        if (hasSpringServer && !Boolean.FALSE.equals(properties.checkOwnership())) {
+            throw new IllegalStateException(
+                    "The exclusive handover needs a servlet application, because the starter admits no requests and receives no transfers in WebFlux or gRPC. Use Spring MVC, or do both yourself and set regfast.member.check-ownership=false.");
+        }
+        return exclusive;
+    }
+
+    private Service.Builder withProperties(Service.Builder service) {
         checked("regfast.member.metadata", metadata, service::metadata);
         apply("regfast.member.weight", properties.weight(), service::weight);
         apply("regfast.member.ttl", properties.ttl(), service::ttl);
@@ -82,7 +105,7 @@ final class ServiceFactory {
         return service;
     }
 
-    private String group() {
+    String group() {
         if (StringUtils.hasText(properties.group())) {
             return properties.group();
         }
@@ -97,18 +120,36 @@ final class ServiceFactory {
         return name;
     }
 
-    /** Leaves the host to the library, which knows the route to the registries. */
-    private Optional<String> address() {
-        if (StringUtils.hasText(properties.address())) {
-            return Optional.of(properties.address());
+    /**
+     * Returns nothing if the application has no server. An empty host is left to the library, which
+     * knows the route to the registries.
+     */
+    Optional<String> address() {
+        String given = properties.address();
+        if (StringUtils.hasText(given)) {
+            return Optional.of(given.startsWith(":") ? host("") + given : given);
         }
-        int port = environment.getProperty("local.server.port", Integer.class, 0);
-        if (port <= 0) {
-            return grpcPort > 0 ? Optional.of(":" + grpcPort) : Optional.empty();
+        if (webPort() > 0) {
+            return Optional.of(
+                    host(environment.getProperty("server.address", "")) + ":" + webPort());
         }
-        String host = environment.getProperty("server.address", "");
-        boolean needsBrackets = host.contains(":") && !host.startsWith("[");
-        return Optional.of((needsBrackets ? "[" + host + "]" : host) + ":" + port);
+        return grpcPort > 0 ? Optional.of(host("") + ":" + grpcPort) : Optional.empty();
+    }
+
+    /** Is like {@link #address}, but has the configured port before the server has started. */
+    String expectedAddress() {
+        return address()
+                .orElseGet(() -> host("") + ":" + environment.getProperty("server.port", "8080"));
+    }
+
+    private int webPort() {
+        return environment.getProperty("local.server.port", Integer.class, 0);
+    }
+
+    private String host(String bound) {
+        boolean isAny = List.of("", "0.0.0.0", "::", "[::]").contains(bound);
+        String host = isAny ? LocalHost.preferredAddress(environment).orElse("") : bound;
+        return host.contains(":") && !host.startsWith("[") ? "[" + host + "]" : host;
     }
 
     private boolean servesHttps() {
@@ -116,16 +157,5 @@ final class ServiceFactory {
         return binder.bind("server.ssl.enabled", Boolean.class).orElse(true)
                 && List.of("bundle", "certificate", "key-store").stream()
                         .anyMatch(name -> environment.containsProperty("server.ssl." + name));
-    }
-
-    private static String hostName() {
-        try {
-            return InetAddress.getLocalHost().getHostName();
-        } catch (UnknownHostException e) {
-            throw invalid(
-                    "regfast.member.id",
-                    "",
-                    "set it, because the name of this host does not resolve: " + e.getMessage());
-        }
     }
 }

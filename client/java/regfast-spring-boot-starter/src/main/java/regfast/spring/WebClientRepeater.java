@@ -1,39 +1,69 @@
 // SPDX-License-Identifier: MIT
 package regfast.spring;
 
-import java.util.List;
+import java.lang.reflect.Modifier;
 import java.util.Optional;
 import java.util.function.Supplier;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.factory.ObjectProvider;
-import org.springframework.beans.factory.config.BeanPostProcessor;
-import org.springframework.cloud.client.loadbalancer.reactive.DeferringLoadBalancerExchangeFilterFunction;
+import org.springframework.beans.factory.config.SmartInstantiationAwareBeanPostProcessor;
+import org.springframework.cloud.client.loadbalancer.reactive.LoadBalancedExchangeFilterFunction;
 import org.springframework.util.function.SingletonSupplier;
 import org.springframework.web.reactive.function.client.ClientRequest;
 import org.springframework.web.reactive.function.client.ClientResponse;
 import org.springframework.web.reactive.function.client.ExchangeFilterFunction;
 import org.springframework.web.reactive.function.client.ExchangeFunction;
-import org.springframework.web.reactive.function.client.WebClient;
 import reactor.core.publisher.Mono;
 
-/** Repeats the keyed requests of each {@code @LoadBalanced WebClient.Builder}. */
-record WebClientRepeater(ObjectProvider<Groups> groups) implements BeanPostProcessor {
+/**
+ * Repeats the keyed requests of WebClient, around the balancer's filter. That bean serves builders,
+ * HTTP interfaces, and applications that inject it by its class, which the proxy therefore keeps.
+ */
+record WebClientRepeater(ObjectProvider<Groups> groups)
+        implements SmartInstantiationAwareBeanPostProcessor {
+    /** Lets Spring AOT generate the class of the proxy. */
     @Override
-    public Object postProcessAfterInitialization(Object bean, String name) {
-        if (bean instanceof WebClient.Builder builder) {
-            builder.filters(this::insertBeforeBalancer);
-        }
-        return bean;
+    public Class<?> determineBeanType(Class<?> type, String name) {
+        return LoadBalancedExchangeFilterFunction.class.isAssignableFrom(type)
+                ? proxyFactory(type).getProxyClass(type.getClassLoader())
+                : type;
     }
 
-    private void insertBeforeBalancer(List<ExchangeFilterFunction> filters) {
-        for (int i = 0; i < filters.size(); i++) {
-            if (filters.get(i) instanceof DeferringLoadBalancerExchangeFilterFunction) {
-                Supplier<Groups> lazy = SingletonSupplier.of(() -> groups.getObject());
-                filters.add(
-                        i, (request, next) -> Mono.defer(() -> send(lazy.get(), request, next)));
-                return;
-            }
+    @Override
+    public Object postProcessAfterInitialization(Object bean, String name) {
+        if (!(bean instanceof LoadBalancedExchangeFilterFunction)) {
+            return bean;
         }
+        ProxyFactory factory = proxyFactory(bean.getClass());
+        factory.setTarget(bean);
+        return factory.getProxy(bean.getClass().getClassLoader());
+    }
+
+    private ProxyFactory proxyFactory(Class<?> type) {
+        Supplier<Groups> lazy = SingletonSupplier.of(() -> groups.getObject());
+        ProxyFactory factory = new ProxyFactory(LoadBalancedExchangeFilterFunction.class);
+        factory.setTargetClass(type);
+        factory.setProxyTargetClass(!Modifier.isFinal(type.getModifiers()));
+        factory.addAdvice((MethodInterceptor) call -> intercept(lazy, call));
+        return factory;
+    }
+
+    private static Object intercept(Supplier<Groups> groups, MethodInvocation call)
+            throws Throwable {
+        ExchangeFilterFunction balancer = (ExchangeFilterFunction) call.getThis();
+        ExchangeFilterFunction repeater =
+                (request, next) ->
+                        Mono.defer(() -> send(groups.get(), request, balancer.apply(next)));
+        Object[] arguments = call.getArguments();
+        return switch (call.getMethod().getName()) {
+            case "filter" ->
+                    repeater.filter((ClientRequest) arguments[0], (ExchangeFunction) arguments[1]);
+            case "apply" -> repeater.apply((ExchangeFunction) arguments[0]);
+            case "andThen" -> repeater.andThen((ExchangeFilterFunction) arguments[0]);
+            default -> call.proceed();
+        };
     }
 
     private static Mono<ClientResponse> send(

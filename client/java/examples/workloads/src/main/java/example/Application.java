@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: MIT
+package example;
+
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.SpringBootApplication;
+import org.springframework.context.annotation.Bean;
+import org.springframework.security.config.Customizer;
+import org.springframework.security.config.annotation.web.builders.HttpSecurity;
+import org.springframework.security.web.SecurityFilterChain;
+import regfast.Exclusive;
+
+/** Shows what happens to each kind of work when its key moves. Every request needs a login. */
+@SpringBootApplication
+public class Application {
+    public static void main(String[] args) {
+        SpringApplication.run(Application.class, args);
+    }
+
+    @Bean
+    Exclusive exclusive(Journal journal) {
+        return Exclusive.builder(journal).build();
+    }
+
+    @Bean
+    SecurityFilterChain login(HttpSecurity http) throws Exception {
+        return http.csrf(csrf -> csrf.disable())
+                .authorizeHttpRequests(
+                        rules ->
+                                rules.requestMatchers("/actuator/health")
+                                        .permitAll()
+                                        .anyRequest()
+                                        .authenticated())
+                .httpBasic(Customizer.withDefaults())
+                .build();
+    }
+}

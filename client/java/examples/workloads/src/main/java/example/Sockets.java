@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: MIT
+package example;
+
+import java.io.IOException;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.web.socket.TextMessage;
+import org.springframework.web.socket.WebSocketSession;
+import org.springframework.web.socket.config.annotation.EnableWebSocket;
+import org.springframework.web.socket.config.annotation.WebSocketConfigurer;
+import org.springframework.web.socket.config.annotation.WebSocketHandlerRegistry;
+import org.springframework.web.socket.handler.TextWebSocketHandler;
+
+/** Writes once for each message of a WebSocket. */
+@Configuration(proxyBeanMethods = false)
+@EnableWebSocket
+class Sockets extends TextWebSocketHandler implements WebSocketConfigurer {
+    private final Journal journal;
+
+    Sockets(Journal journal) {
+        this.journal = journal;
+    }
+
+    @Override
+    public void registerWebSocketHandlers(WebSocketHandlerRegistry registry) {
+        registry.addHandler(this, "/socket");
+    }
+
+    @Override
+    protected void handleTextMessage(WebSocketSession session, TextMessage message)
+            throws IOException {
+        String key = session.getHandshakeHeaders().getFirst("Regfast-Key");
+        boolean isSlow = message.getPayload().equals("slow");
+        session.sendMessage(
+                new TextMessage(isSlow ? journal.writeSlowly(key) : journal.write(key)));
+    }
+}
