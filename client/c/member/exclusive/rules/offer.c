@@ -51,6 +51,16 @@ static void send_offer(struct rf_machine *machine, struct rf_counterpart *peer,
                                  RF_REPLY_INTERVALS * machine->interval_ns);
 }
 
+/* Whether keys need an offer at once. While a transfer is being sent, only new ones do, because an
+ * offer follows it. Otherwise each batch would cost two offers. */
+static bool must_announce(const struct rf_outbound *out, const struct rf_set *keys)
+{
+    if (out->transfer.is_open && out->message != NULL) {
+        return !rf_set_covers(out->offered, keys);
+    }
+    return !rf_set_equal(keys, out->offered);
+}
+
 void rf_machine_send_offers(struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
@@ -69,7 +79,7 @@ void rf_machine_send_offers(struct rf_machine *machine)
         const struct rf_set *keys =
             rf_set_union(rf_set_union(out->keys, out->owed), out->transfer.keys);
         if (out->offer == NULL &&
-            (!rf_set_equal(keys, out->offered) || rf_machine_is_due(machine, out->offer_ns))) {
+            (must_announce(out, keys) || rf_machine_is_due(machine, out->offer_ns))) {
             send_offer(machine, peer, keys);
         }
     }
