@@ -41,3 +41,11 @@ def test_grpc_calls(cluster, java):
     for side, rate, ratio in map(str.split, output.splitlines()):
         print(f"\n{side}: {float(rate):.0f} calls/s, {float(ratio):.3f} of round_robin", end="")
     assert [float(line.split()[2]) >= 0.95 for line in output.splitlines()] == [True] * 3
+
+
+def test_a_leave(build, java):
+    for store in ["scan", "map"] * 3:
+        result = run(*java, "-Xms2g", "-Xmx2g", "regfast.bench.Leave", store, 1_000_000,
+                     env={"REGFAST_TEST_REGISTRY": build.registry}, timeout=600)
+        print(f"{store}: {result.stdout}", end="")
+        assert result.stdout.endswith("lost 0\n")
