@@ -9,8 +9,9 @@ import time
 
 import pytest
 import spring
-from harness import TIMEOUT_S, until
+from harness import TIMEOUT_S, run, until
 from harness.handover import Message, send
+from harness.java import JVM, ROOT
 
 pytestmark = spring.MARKS
 
@@ -174,6 +175,12 @@ def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_ser
     until(lambda: len(select.select(connections, [], [], 0)[0]) == 4, "all but 16 messages are evicted")
     assert member.request("POST", "/count", "key").status == 200
     assert all(connection.makefile("rb").read().endswith(b"retry") for connection in connections)
+
+
+@spring.both_boots
+def test_the_example_moves_its_state_in_its_own_test(build, boot):
+    run(*JVM, "-cp", ":".join(spring.class_path(build, boot, "counter")), ROOT / "examples/counter/src/test/java/example/MoveTest.java",
+        env={"REGFAST_TEST_REGISTRY": build.registry}, timeout=2 * spring.START_S)
 
 
 @spring.both_boots

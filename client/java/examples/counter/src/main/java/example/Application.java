@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
 import java.io.InputStream;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
@@ -33,11 +34,14 @@ public class Application {
     private static final long PID = ProcessHandle.current().pid();
 
     private final Counts counts = new Counts();
+    private final Map<String, Long> localCounts = new ConcurrentHashMap<>(); // without the handover
+    private final boolean isExclusive;
     private final Set<String> attempts = ConcurrentHashMap.newKeySet();
     private final ApplicationContext context;
 
     Application(ApplicationContext context) {
         this.context = context;
+        isExclusive = context.getEnvironment().matchesProfiles("exclusive");
     }
 
     public static void main(String[] args) {
@@ -47,12 +51,13 @@ public class Application {
     @Bean
     @Profile("exclusive")
     Exclusive exclusive(@Value("${handover.secret:}") String secret) {
-        return Exclusive.builder(counts).secret(secret).build();
+        return counts.exclusive(secret);
     }
 
     @PostMapping("/count")
     String count(@RequestHeader("Regfast-Key") String key) {
-        return PID + " " + counts.add(key);
+        long count = isExclusive ? counts.add(key) : localCounts.merge(key, 1L, Long::sum);
+        return PID + " " + count;
     }
 
     /** Counts on a thread of Spring's task executor, after the servlet filters have returned. */
