@@ -29,7 +29,7 @@ type exchange struct {
 	status      int // 0 until the reply has begun
 	hasBody     bool
 	hasMoved    bool // the handler has been told ErrKeyMoved
-	isCut       bool // its reply had begun by then
+	isCut       bool // its reply may be incomplete: it had begun by then, or is for a GET
 	hasReturned bool
 	conn        net.Conn // hijacked, and not closed yet
 	isHijacked  bool
@@ -107,10 +107,16 @@ func (x *exchange) failIfCut() {
 		http.Error(x, "regfast: the key has moved during the request, which may have had effects", http.StatusServiceUnavailable)
 	case isCut && hasBody:
 		x.Flush()
-		panic(http.ErrAbortHandler)
+		x.abort()
 	case isCut || status == http.StatusOK && !hasBody: // frameworks set that status if a handler has set none
-		panic(http.ErrAbortHandler)
+		x.abort()
 	}
+}
+
+// abort also fails all further writes, because an outer middleware may recover from the panic.
+func (x *exchange) abort() {
+	_ = http.NewResponseController(x.ResponseWriter).SetWriteDeadline(time.Unix(1, 0))
+	panic(http.ErrAbortHandler)
 }
 
 // observe notes a part of the reply. The first one decides whether the request is a stream.
@@ -121,9 +127,9 @@ func (x *exchange) observe(status int, hasBody bool) {
 	if x.status != 0 || status < http.StatusOK || x.hasReturned {
 		return
 	}
-	x.status = status
+	x.status, x.isCut = status, x.hasMoved && x.isGet
 	if x.isGet && strings.HasPrefix(strings.ToLower(x.Header().Get("Content-Type")), "text/event-stream") {
-		x.isStream, x.isCut = true, x.hasMoved
+		x.isStream = true
 		x.admission.gate.markStream(x.admission.request)
 	}
 }

@@ -48,6 +48,7 @@ func TestARequestThatAMoveEndsIsNoEmptySuccess(t *testing.T) {
 		"/no-content":     {"POST", nothing, status(204), "204 "},
 		"/own-error":      {"POST", status(500), nothing, "500 "},
 		"/partial":        {"GET", write, nothing, "aborted"},
+		"/late":           {"GET", nothing, write, "aborted"},
 		"/events":         {"GET", events, write, "aborted"},
 		"/posted-events":  {"POST", events, nothing, "aborted"},
 	}

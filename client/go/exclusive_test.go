@@ -90,7 +90,15 @@ func serveExclusive(t *testing.T, c *regfast.Client, s regfast.Service, handler 
 		s.HandoverTimeout = Timeout
 	}
 	member := Must(c.Register(s))
-	server := &http.Server{Handler: regfast.Middleware(member, func(r *http.Request) string { return r.URL.Path[1:] }, handler)}
+	guarded := regfast.Middleware(member, func(r *http.Request) string { return r.URL.Path[1:] }, handler)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer func() { // many applications recover from an abort too
+			if cause := recover(); cause != nil && cause != http.ErrAbortHandler {
+				panic(cause)
+			}
+		}()
+		guarded.ServeHTTP(w, r)
+	})}
 	go server.Serve(listener)
 	t.Cleanup(func() { server.Close() })
 	return member

@@ -74,7 +74,8 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // with text/event-stream, or asks for an upgrade to a protocol other than HTTP/2 and TLS. If a handler goes on after its key
 // has stopped, its reads and writes fail: after a tenth of the HandoverTimeout for a stream, and otherwise after four tenths.
 // If it returns after [ErrKeyMoved] without a reply, the client gets the status 503. A successful reply that it had already
-// begun is aborted, as is an empty one with the status 200. A hijacked connection keeps its key until it is closed.
+// begun is aborted, as is an empty one with the status 200, and any for a GET. Another method may still confirm its work, so
+// reply with an error if you give up. A hijacked connection keeps its key until it is closed.
 //
 // The middleware also receives the transfers, which are POST requests for the path /.regfast/handover, so
 // let those reach it without other authentication or a limit on their size. A key that is too long gets the status 400.
