@@ -15,7 +15,7 @@ enum {
     SMOOTHING_ROUNDS = 4,   /* a sample counts a quarter */
     SETTLED_AGE = 2,        /* a point needs so many samples before it is given away */
     STREAK_ROUNDS = 20,     /* so that a short burst moves nothing */
-    HOLDS_MAX = 3,          /* a member waits for at most so many lengths of a hold */
+    HOLDS_MAX = 2,          /* a member waits for at most so many lengths of a hold */
     RECALLED_ROUNDS = 2160, /* six hours, after which a failing peer is tried again */
     UNLISTED_ROUNDS_MAX = 6,
 };
@@ -249,6 +249,7 @@ static void decide(struct rf_rebalancer *rebalancer, const struct rf_group *grou
     if (count > 0) {
         rebalancer->held_count = rebalancer->hold_rounds;
         rebalancer->streak = 0;
+        rebalancer->waited_count = 0;
         rebalancer->is_held = true;
         describe_move(rebalancer, group, decision);
     }
@@ -258,6 +259,16 @@ static void decide(struct rf_rebalancer *rebalancer, const struct rf_group *grou
     free(numbers);
     free(decision->points);
     free(decision->peers);
+}
+
+/* Within the band, a decision can only recall points. */
+static bool draw_decision(struct rf_rebalancer *rebalancer)
+{
+    if (rebalancer->streak == 0) {
+        return rebalancer->disabled[0] != '\0' &&
+               rf_random_below(&rebalancer->random, STREAK_ROUNDS) == 0;
+    }
+    return abs(rebalancer->streak) == STREAK_ROUNDS && rf_random_below(&rebalancer->random, 2) == 0;
 }
 
 bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *round)
@@ -291,9 +302,7 @@ bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *
     /* Without a limit, a flapping member would keep all the others in their holds. */
     const bool may_decide =
         !rebalancer->is_held || rebalancer->waited_count > HOLDS_MAX * rebalancer->hold_rounds;
-    if (abs(rebalancer->streak) == STREAK_ROUNDS && may_decide &&
-        rf_random_below(&rebalancer->random, 2) == 0) {
-        rebalancer->waited_count = 0;
+    if (may_decide && draw_decision(rebalancer)) {
         decide(rebalancer, group, self, &decision);
     }
     return has_new_arcs;

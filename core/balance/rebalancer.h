@@ -40,7 +40,7 @@ struct rf_rebalancer {
     uint64_t digest;         /* of the group, as of `arcs` */
     size_t pins_count;       /* of the member, as of `arcs` */
     uint32_t held_count;     /* rounds for which it still does nothing */
-    uint32_t waited_count;   /* consecutive held rounds since its last decision */
+    uint32_t waited_count;   /* consecutive held rounds since its last move */
     uint32_t recalled_count; /* rounds for which its last recall still counts */
     int streak;              /* steady rounds above the band, or if negative below it */
     uint32_t unlisted_count; /* rounds in which the group has shown another set */

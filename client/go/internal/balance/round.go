@@ -24,7 +24,7 @@ const (
 	forgetting          = 0.9999
 	inheritedForgetting = 0.998
 	inheritedShare      = 0.25 // of the fair load
-	maxHolds            = 3
+	maxHolds            = 2
 	maxReport           = 1<<53 - 1
 )
 
@@ -73,7 +73,7 @@ type Member struct {
 	inherited      float64         // the share of the fair load that is assumed for such a point
 	other, squares average
 	hold           int // further rounds without a decision; negative if this round may have one
-	waited         int // consecutive held rounds since the last decision
+	waited         int // consecutive held rounds since the last move
 	streak         int // steady rounds above the band, or if negative below it
 	recalled       int // rounds for which the last recall still counts
 	unlisted       int
@@ -122,10 +122,16 @@ func (m *Member) Round(minutes float64, g Group) {
 	}
 	// Without a limit, a flapping member would keep all the others in their holds.
 	mayDecide := m.hold < 0 || m.waited > maxHolds*m.holdRounds
-	if max(m.streak, -m.streak) >= streakRounds && mayDecide && m.random.IntN(2) == 0 {
-		m.waited = 0
+	if mayDecide && m.drawDecision() {
 		m.decide(d, g)
 	}
+}
+
+func (m *Member) drawDecision() bool {
+	if m.streak == 0 { // within the band, a decision can only recall points
+		return m.Disabled != "" && m.random.IntN(streakRounds) == 0
+	}
+	return max(m.streak, -m.streak) >= streakRounds && m.random.IntN(2) == 0
 }
 
 func (m *Member) smooth(minutes float64) {
@@ -216,7 +222,7 @@ func (m *Member) decide(d decision, g Group) {
 		m.Disabled, m.remembered[number] = ring.Toggle(m.Disabled, number), m.loads[number].value
 	}
 	if len(numbers) > 0 {
-		m.hold, m.streak = m.holdRounds, 0
+		m.hold, m.streak, m.waited = m.holdRounds, 0, 0
 		m.describeMove(candidates, g)
 	}
 }

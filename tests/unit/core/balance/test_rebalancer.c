@@ -173,6 +173,22 @@ static void an_untrue_report_neither_stops_the_others_nor_draws_their_load(void 
     finish();
 }
 
+static void a_balanced_group_recalls_its_points_from_a_member_that_fails_fast(void **state)
+{
+    (void)state;
+    start((struct scenario){.members_count = 4, .keys_count = 2000}, 1);
+    for (size_t i = 0; i < sim.scenario.keys_count; i++) {
+        sim.keys[i].share *= sim.keys[i].owner == 1 ? 2.5 : 1;
+    }
+    const double own = load_of(0);
+    (void)run(HOUR);
+    assert_true(load_of(0) > 1.15 * own);
+    sim.members[0].fails_fast = true;
+    (void)run(HOUR / 2);
+    assert_true(load_of(0) < 1.05 * own);
+    finish();
+}
+
 enum obstacle { NOT_CURRENT, MOVING, NEXT_WEIGHT, TURNED_OFF, UNHEALTHY, SLOW_START, OBSTACLES };
 
 static void nothing_moves_until_the_obstacle_has_gone(void **state)
@@ -260,6 +276,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(tenants_come_to_rest_with_late_reports_and_cold_keys),
         cmocka_unit_test(an_untrue_report_neither_stops_the_others_nor_draws_their_load),
+        cmocka_unit_test(a_balanced_group_recalls_its_points_from_a_member_that_fails_fast),
         cmocka_unit_test(nothing_moves_until_the_obstacle_has_gone),
         cmocka_unit_test(the_meter_charges_the_point_that_owns_the_key),
     };

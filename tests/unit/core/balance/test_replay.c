@@ -259,9 +259,9 @@ static void a_member_that_fails_fast_does_not_collect_requests(void **state)
 static void a_flapping_member_does_not_stop_rebalancing(void **state)
 {
     (void)state;
-    const double limit = 0.9 * measure(PLAIN, 5, 1, false).median;
-    assert_true(measure(FLAPPING, 5, 1, true).median < limit);
-    assert_true(measure(FLAPPING_OFTEN, 5, 1, true).median < limit);
+    const double limit = 0.9 * measure(PLAIN, 5, 2, false).median;
+    assert_true(measure(FLAPPING, 5, 2, true).median < limit);
+    assert_true(measure(FLAPPING_OFTEN, 5, 2, true).median < limit);
 }
 
 int main(int argc, char **argv)
@@ -275,7 +275,7 @@ int main(int argc, char **argv)
         return cmocka_run_group_tests(tests, generate_bursts, NULL);
     }
     const size_t members_count = argc > 2 ? read_number("members", argv[2], 2, MEMBERS_MAX) : 5;
-    const unsigned seeds = argc > 3 ? (unsigned)read_number("seeds", argv[3], 1, SEEDS_MAX) : 5;
+    const unsigned seeds = argc > 3 ? (unsigned)read_number("seeds", argv[3], 1, SEEDS_MAX) : 6;
     read_table(argv[1]);
     (void)measure(PLAIN, members_count, seeds, false);
     for (enum situation situation = 0; situation < SITUATIONS; situation++) {

@@ -30,7 +30,7 @@ final class Balancer {
     private static final double FORGETTING = 0.9999;
     private static final double INHERITED_FORGETTING = 0.998;
     private static final double INHERITED_SHARE = 0.25;
-    private static final int MAX_HOLDS = 3;
+    private static final int MAX_HOLDS = 2;
     private static final long MAX_REPORT = (1L << 53) - 1;
 
     private final Meter meter;
@@ -48,7 +48,7 @@ final class Balancer {
     private List<Point> points = List.of();
     private int pins;
     private long hold;
-    private long waited; // consecutive held rounds since the last decision
+    private long waited; // consecutive held rounds since the last move
     private double inheritedShare = INHERITED_SHARE; // of the fair load, for an inherited point
     private int streak; // steady rounds above the band, or if negative below it
     private long recalled; // rounds for which the last recall still counts
@@ -126,10 +126,16 @@ final class Balancer {
         countStreak(decision.get());
         // Without a limit, a flapping member would keep all the others in their holds.
         boolean mayDecide = hold < 0 || waited > MAX_HOLDS * holdRounds;
-        if (Math.abs(streak) >= STREAK && mayDecide && random.nextBoolean()) {
-            waited = 0;
+        if (mayDecide && drawDecision()) {
             decide(decision.get(), view.orElseThrow());
         }
+    }
+
+    private boolean drawDecision() {
+        if (streak == 0) { // within the band, a decision can only recall points
+            return !disabled.isEmpty() && random.nextInt(STREAK) == 0;
+        }
+        return Math.abs(streak) >= STREAK && random.nextBoolean();
     }
 
     private void countStreak(Decision decision) {
@@ -255,6 +261,7 @@ final class Balancer {
         if (!candidates.isEmpty()) {
             hold = holdRounds;
             streak = 0;
+            waited = 0;
             move = describe(candidates, peers);
         }
     }
