@@ -149,6 +149,7 @@ func (p *slowStart) read() time.Duration {
 	group, err := p.client.snapshot(p.ctx, p.service.Group)
 	if err == nil {
 		pause += time.Duration(len(group.Members)) * time.Millisecond // bounds the traffic
+		read.Members = len(group.Members)
 		if self := group.Member(p.service.ID); self != nil {
 			isListedUnhealthy = !self.Healthy
 			read.IsDrained, read.IsKept = self.Reason == "drained", isListedUnhealthy && self.InRing

@@ -252,6 +252,7 @@ static uint64_t read_group(struct rf_slow_start *ramp)
     struct rf_lifecycle_read read = {.peers = code == 0 ? classify(ramp, list)
                                                         : classify_error(ramp, code, err.text)};
     const size_t count = code == 0 ? list->count : 0;
+    read.members_count = count;
     bool is_failing = false;
     for (size_t i = 0; i < count; i++) {
         const struct regfast_member *member = list->members[i];

@@ -11,6 +11,7 @@ enum {
     STATUS_MS = 1000,  /* limits the updates that every watch of the group gets */
     RAMP_STEPS = 10,
     DRAIN_INTERVAL_MS_MIN = 5000,
+    INTERVAL_MS_PER_MEMBER = 100, /* so that a whole group reads at most ten times a second */
     FIRST_READ_MS = 5000, /* after reads have failed for so long, it takes its full weight */
 };
 
@@ -101,6 +102,7 @@ void rf_lifecycle_set_read(struct rf_lifecycle *life, struct rf_lifecycle_read r
     ramp->is_cold &= read.is_drained;
     ramp->is_read_due = false;
     ramp->idle_since_ns = 0;
+    ramp->members_count = read.members_count;
     ramp->has_failed = false;
     ramp->has_read |= read.peers == RF_READ_ESTABLISHED;
     if (life->health.is_unhealthy && ramp->step > 0) {
@@ -145,8 +147,9 @@ static struct rf_weights ramp_weights(const struct rf_lifecycle *life)
 static void watch_for_drain(struct rf_lifecycle *life)
 {
     struct rf_ramp *ramp = &life->ramp;
-    const uint64_t interval_ns =
-        MAX(life->options.slow_start_ns / 2, DRAIN_INTERVAL_MS_MIN * RF_MS);
+    const uint64_t min_ms =
+        MAX(ramp->members_count * INTERVAL_MS_PER_MEMBER, (size_t)DRAIN_INTERVAL_MS_MIN);
+    const uint64_t interval_ns = MAX(life->options.slow_start_ns / 2, min_ms * RF_MS);
     if (!ramp->is_drained) {
         ramp->drained_since_ns = 0;
     }

@@ -104,8 +104,9 @@ enum rf_read_peers {
 
 struct rf_lifecycle_read {
     enum rf_read_peers peers;
-    bool is_drained; /* an operator has drained this member */
-    bool is_kept;    /* it is listed as unhealthy, and panic mode keeps it in the ring */
+    bool is_drained;      /* an operator has drained this member */
+    bool is_kept;         /* it is listed as unhealthy, and panic mode keeps it in the ring */
+    size_t members_count; /* in the list */
 };
 
 /* A field that ends in `since_ns` is the start of a timer, or 0 if that is not running. */
@@ -155,6 +156,7 @@ struct rf_lifecycle {
         bool is_cold;           /* the next read of this long drain repeats the slow start */
         uint64_t idle_since_ns; /* of the last read, at the full weight */
         bool is_read_due;
+        size_t members_count;
     } ramp;
 };
 

@@ -159,7 +159,11 @@ func (s *scenario) apply(command string, args words) (err error) {
 			HasKeys: args.has("keys"), IsTrying: args.has("trying"), Status: args.value("status", s.transfers.Status), Problem: args.value("problem", ""),
 		}
 	case "read":
-		m.SetRead(Read{Peers(slices.Index(peers, args[0])), args.has("drained"), args.has("kept")})
+		read := Read{Peers(slices.Index(peers, args[0])), args.has("drained"), args.has("kept"), 0}
+		if args.has("large") {
+			read.Members = 1000
+		}
+		m.SetRead(read)
 	case "pause":
 		s.now += milliseconds(args[0])
 	case "wait":

@@ -5,9 +5,10 @@ package lifecycle
 import "time"
 
 const (
-	rampSteps        = 10
-	firstReadTimeout = 5 * time.Second // after reads have failed for this long, the member takes its full weight
-	minDrainInterval = 5 * time.Second
+	rampSteps         = 10
+	firstReadTimeout  = 5 * time.Second // after reads have failed for this long, the member takes its full weight
+	minDrainInterval  = 5 * time.Second
+	intervalPerMember = 100 * time.Millisecond // so that a whole group makes at most ten such reads a second
 )
 
 // Peers says what a read of the group has shown about the other members.
@@ -28,6 +29,7 @@ type Read struct {
 	Peers     Peers
 	IsDrained bool // an operator has drained this member
 	IsKept    bool // it is listed as unhealthy, and panic mode keeps it in the ring
+	Members   int  // in the list
 }
 
 // A ramp raises the weight of a new or recovered member in steps.
@@ -43,6 +45,7 @@ type ramp struct {
 	drainTimer timer
 	isCold     bool  // the drain has lasted so long that the next read of it repeats the slow start
 	idleTimer  timer // since the last read, at the full weight
+	members    int
 	isReadDue  bool
 	isSpared   bool // as last read while its check was failing, its recovery needs no slow start
 }
@@ -67,7 +70,7 @@ func (m *Machine) StepWeight() int {
 func (m *Machine) SetRead(read Read) {
 	r := &m.ramp
 	r.isDrained, r.hasFailed = read.IsDrained, false
-	r.isReadDue, r.idleTimer = false, timer{}
+	r.isReadDue, r.idleTimer, r.members = false, timer{}, read.Members
 	r.isCold = r.isCold && r.isDrained
 	r.hasRead = r.hasRead || read.Peers == PeersEstablished
 	switch {
@@ -124,7 +127,7 @@ func (m *Machine) stepRamp() {
 }
 
 func (m *Machine) watchForDrain() {
-	r, interval := &m.ramp, max(m.options.SlowStart/2, minDrainInterval)
+	r, interval := &m.ramp, max(m.options.SlowStart/2, minDrainInterval, time.Duration(m.ramp.members)*intervalPerMember)
 	if !r.isDrained {
 		r.drainTimer = timer{}
 	}

@@ -173,7 +173,8 @@ static void report_event(char **words)
         set_transfers(words);
     } else if (is(words, "read")) {
         const struct rf_lifecycle_read read = {(enum rf_read_peers)index_of(peers, words[1]),
-                                               has(words, "drained"), has(words, "kept")};
+                                               has(words, "drained"), has(words, "kept"),
+                                               has(words, "large") ? 1000 : 0};
         rf_lifecycle_set_read(&life, read);
     } else if (is(words, "pause")) {
         now_ns += duration_ns(words + 1, "", 0);

@@ -77,7 +77,12 @@ final class SlowStart implements Runnable {
         Member self = group.member(service.id()).orElse(null);
         boolean isDrained = self != null && self.reason().equals("drained");
         boolean isUnhealthy = !life.isHealthy() && self != null && !self.healthy();
-        life.setRead(new Read(classify(life, group), isDrained, isUnhealthy && self.inRing()));
+        life.setRead(
+                new Read(
+                        classify(life, group),
+                        isDrained,
+                        isUnhealthy && self.inRing(),
+                        group.entries().size()));
         // A larger group is read less often, which bounds the traffic.
         Duration interval = READ_INTERVAL.plusMillis(group.entries().size());
         pause = interval.multipliedBy(isUnhealthy ? UNHEALTHY_READ_FACTOR : 1);
@@ -106,7 +111,7 @@ final class SlowStart implements Runnable {
 
     private void onFailure(Lifecycle life, RegfastException error) {
         Result result = error.code() == Code.NOT_FOUND ? Result.NOT_FOUND : Result.UNAVAILABLE;
-        life.setRead(new Read(Errors.isRefusal(error) ? Result.DENIED : result, false, false));
+        life.setRead(new Read(Errors.isRefusal(error) ? Result.DENIED : result, false, false, 0));
         pause = READ_INTERVAL;
     }
 }

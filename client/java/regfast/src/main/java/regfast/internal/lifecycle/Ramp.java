@@ -15,6 +15,9 @@ final class Ramp {
 
     private static final long MIN_DRAIN_INTERVAL = TimeUnit.SECONDS.toNanos(5);
 
+    /** With this, a whole group at its full weights reads at most ten times a second. */
+    private static final long INTERVAL_PER_MEMBER = TimeUnit.MILLISECONDS.toNanos(100);
+
     private final int fullWeight;
     private final long stepTime;
     private final Timer stepTimer;
@@ -29,6 +32,7 @@ final class Ramp {
     private long served; // in this step, before its timer has started
     private boolean hasRead; // since the start, or since the check began to fail
     private boolean hasFirstReadFailed; // because of an outage
+    private int members;
     private boolean isDrained;
     private boolean isCold; // the next read of this long drain repeats the slow start
     private boolean isSpared; // as last read while its check failed, a recovery needs no slow start
@@ -53,6 +57,7 @@ final class Ramp {
         isDrained = read.isDrained();
         isCold &= isDrained;
         isReadDue = false;
+        members = read.members();
         idleTimer.stop();
         hasFirstReadFailed = false;
         hasRead |= result == Result.ESTABLISHED;
@@ -110,8 +115,9 @@ final class Ramp {
         if (!isDrained) {
             drainTimer.stop();
         }
-        isCold = isDrained && drainTimer.hasElapsed(drainInterval);
-        isReadDue = isComplete() && idleTimer.hasElapsed(drainInterval);
+        long interval = Math.max(drainInterval, members * INTERVAL_PER_MEMBER);
+        isCold = isDrained && drainTimer.hasElapsed(interval);
+        isReadDue = isComplete() && idleTimer.hasElapsed(interval);
     }
 
     private void takeStep(int next) {

@@ -7,7 +7,7 @@ package regfast.internal.lifecycle;
  * @param isDrained whether an operator has drained this member
  * @param isKept whether it is listed as unhealthy, and panic mode keeps it in the ring
  */
-public record Read(Result result, boolean isDrained, boolean isKept) {
+public record Read(Result result, boolean isDrained, boolean isKept, int members) {
     /** What the read has shown about the other members. */
     public enum Result {
         ESTABLISHED, // most of them can take the load that this member holds back

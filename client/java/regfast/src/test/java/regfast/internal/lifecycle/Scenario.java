@@ -146,7 +146,11 @@ final class Scenario {
 
     private static Read read(List<String> words) {
         var result = Read.Result.valueOf(words.get(0).toUpperCase(Locale.ROOT).replace('-', '_'));
-        return new Read(result, words.contains("drained"), words.contains("kept"));
+        return new Read(
+                result,
+                words.contains("drained"),
+                words.contains("kept"),
+                words.contains("large") ? 1000 : 0);
     }
 
     private static List<String> describe(Lifecycle life) {
