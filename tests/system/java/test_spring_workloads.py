@@ -162,8 +162,8 @@ def test_state_follows_the_registration_over_https_and_below_paths(cluster, boot
     write_in_ring("a")
 
     # The member accepts this certificate, but its holder does not trust the member's.
-    stranger = Member(cluster, boot, registry, "c", certificate=other)
-    stranger.process.ready().wait_for("has a problem: unreachable")
+    untrusting = Member(cluster, boot, registry, "c", certificate=other)
+    untrusting.process.ready().wait_for("has a problem: unreachable")
     write_in_ring("a")
 
 

@@ -38,8 +38,8 @@ import regfast.spring.RegfastProperties.MemberProperties;
 
 /**
  * The bean that makes the application a member of its group. It registers when the application
- * first accepts traffic, follows its health, and drains before its servers stop. It registers anew
- * when a stopped context starts again.
+ * first accepts traffic, follows its health, and drains before its servers stop. It registers again
+ * when a stopped context is restarted.
  */
 public final class RegfastMember implements SmartLifecycle {
     private static final Log LOG = LogFactory.getLog(RegfastMember.class);
