@@ -143,22 +143,6 @@ void rf_leases_set_panic_threshold(struct rf_leases *leases, uint32_t percent)
 
 /* ---- who is heard ---- */
 
-/* Whether a registry with the same name has a newer table. Just after a registry restarts, its old
- * and its new table both have recent heartbeats, but the registry must be counted only once. */
-static bool is_superseded(const struct rf_leases *leases, const struct rf_lease_table *table)
-{
-    for (size_t i = 0; i < leases->tables_count; i++) {
-        const struct rf_lease_table *other = leases->tables[i];
-        const bool is_later = other->heartbeat_ns != table->heartbeat_ns
-                                  ? other->heartbeat_ns > table->heartbeat_ns
-                                  : other->run > table->run;
-        if ((is_later || other == leases->own) && strcmp(other->name, table->name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void count_registries(struct rf_leases *leases)
 {
     bool is_changed = false;
@@ -170,7 +154,7 @@ static void count_registries(struct rf_leases *leases)
         }
         const bool is_heard = has_heartbeat(leases, table) && !table->has_left &&
                               !is_accounted_for(&leases->settings.size, table->run) &&
-                              !is_superseded(leases, table);
+                              !rf_lease_table_is_superseded(leases, table);
         const bool is_responsive = is_heard && (int64_t)leases->time.now_ns - table->heartbeat_ns <
                                                    (int64_t)RF_LEASES_SILENCE_NS / 2;
         is_changed |= is_heard != table->is_heard || is_responsive != table->is_responsive;
@@ -533,6 +517,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     leases->size_estimate = RF_LEASES_SIZE_MAX;
     leases->saved_ms = config->saved_ms;
     leases->secret = config->secret;
+    leases->hosts.port = config->host_probe_port;
     leases->allows_leases = config->allows_leases;
     leases->incomplete_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;
     reset_waits(leases);
@@ -571,6 +556,7 @@ void rf_leases_free(struct rf_leases *leases)
     }
     RF_LEASE_MEMBER_EACH(member, leases)
     {
+        rf_hosts_remove_member(&leases->hosts, member);
         rf_lease_record_unref(member->listed);
         rf_lease_record_unref(member->failed);
         rf_lease_charge_clear(&leases->accounts, &member->charges);
@@ -578,7 +564,11 @@ void rf_leases_free(struct rf_leases *leases)
         free(member);
     }
     rf_hash_table_fini(&leases->members);
+    RF_MAP_EACH(group, &leases->groups, struct rf_lease_group) {
+        free((void *)group->probed.members);
+    }
     rf_map_fini(&leases->groups);
+    rf_map_fini(&leases->hosts.by_name);
     rf_map_fini(&leases->accounts.by_token);
     rf_map_fini(&leases->marks.by_name);
     free(leases);

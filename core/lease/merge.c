@@ -63,22 +63,6 @@ static const struct rf_lease_value *find_tombstone(const struct rf_lease_record 
     return first;
 }
 
-/* Ends the other leases of a crashed instance, such as those in the tables of stopped registries.
- * If memory is short, they last until they expire. */
-static void report_crash(struct rf_leases *leases, struct rf_lease_record *own)
-{
-    const struct rf_lease_value crash = {
-        .kind = RF_RECORD_CRASH,
-        .tombstone = &(struct rf_lease_tombstone){.instance = instance_of(own),
-                                                  .sequence = own->received_sequence,
-                                                  .token = own->value.lease->token},
-        .reason = RF_REASON_CRASHED,
-        .stamp = rf_lease_stamp(leases),
-    };
-    (void)rf_lease_put_tombstone(leases, own->member, crash);
-    own->is_refused = false;
-}
-
 /* Removes the tombstones of revoked tokens, and ends the local leases that a tombstone covers.
  * Otherwise these records would apply again when the covering tombstone is purged. */
 static void apply_tombstones(struct rf_leases *leases, struct rf_lease_member *member)
@@ -91,7 +75,9 @@ static void apply_tombstones(struct rf_leases *leases, struct rf_lease_member *m
     }
     RF_LEASE_RECORD_EACH(at, member) {
         if (at->is_refused && at->value.is_ended) {
-            report_crash(leases, at);
+            /* The instance may have other leases, as in the tables of stopped registries. */
+            rf_lease_put_crash(leases, at, false);
+            at->is_refused = false;
         }
         if (at->table == leases->own && at->value.kind == RF_RECORD_LEASE && !at->value.is_ended) {
             const struct rf_lease_value *tombstone = find_tombstone(at);
@@ -537,6 +523,7 @@ void rf_lease_merge(struct rf_leases *leases)
         struct rf_lease_record *failed = judge_health(leases, member, &verdict);
         list(leases, member, &verdict, failed);
         charge(leases, member);
+        rf_hosts_update_member(leases, member);
         rf_list_set(&leases->dirty, &member->dirty, false);
         rf_lease_member_free_if_unused(leases, member);
     }
@@ -548,6 +535,18 @@ void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record)
                                     record->value.lease->member.since_ms, true};
     list(leases, record->member, &verdict, NULL);
     rf_lease_record_unref(record);
+}
+
+static const char *departure_text(const struct rf_lease_member *member)
+{
+    const struct rf_lease_value *end = find_tombstone(member->listed);
+    if (end == NULL) {
+        return NULL;
+    }
+    if (member->reason == RF_REASON_EXPIRED) {
+        return RF_LEASE_REVOKED_TEXT;
+    }
+    return end->tombstone->is_host_silent ? RF_HOST_SILENT_TEXT : NULL;
 }
 
 static struct rf_lease_view view_of(const struct rf_lease_member *member)
@@ -565,9 +564,7 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
         rf_lease_add_check(&shown, failed != NULL ? &failed->value.check->result : NULL,
                            member->is_waiting);
     } else {
-        const bool is_revoked =
-            shown.reason == RF_REASON_EXPIRED && find_tombstone(member->listed) != NULL;
-        shown.output = is_revoked ? RF_LEASE_REVOKED_TEXT : NULL;
+        shown.output = departure_text(member);
         shown.is_unhealthy = false;
     }
     shown.failure = shown.is_unhealthy ? shown.failure : RF_FAILURE_ERROR;

@@ -112,21 +112,46 @@ static bool is_silent(const struct rf_leases *leases, const struct rf_lease_grou
     return leases->holds.is_cluster_silent && rf_lease_is_silent_group(group->lateness);
 }
 
+/* For how long the expiry of `member` holds its group. Members return from an outage one by one, so
+ * an expiry shortly after the silence counts too. */
+static uint64_t hold_time_ns(const struct rf_leases *leases, const struct rf_lease_member *member)
+{
+    const struct rf_lease_group *group = member->group;
+    if (is_silent(leases, group)) {
+        return rf_freshness_wait_s(group->ttl_s) * RF_S;
+    }
+    if (member->is_kept || leases->time.now_ns >= group->grace_end_ns) {
+        return 0;
+    }
+    return group->grace_end_ns - leases->time.now_ns;
+}
+
+static void remember_silence(const struct rf_leases *leases)
+{
+    RF_MAP_EACH(group, &leases->groups, struct rf_lease_group) {
+        if (is_silent(leases, group)) {
+            group->grace_end_ns = leases->time.now_ns + rf_freshness_wait_s(group->ttl_s) * RF_S;
+        }
+    }
+}
+
 bool rf_lease_hold(struct rf_leases *leases, const struct rf_lease_member *member)
 {
     struct rf_lease_holds *holds = &leases->holds;
     struct rf_lease_group *group = member->group;
     const bool has_hold = rf_list_has(&holds->groups, &group->held);
-    if (holds->is_ending || !is_silent(leases, group) || (has_hold && member->is_kept)) {
+    const uint64_t left_ns = hold_time_ns(leases, member);
+    if (holds->is_ending || left_ns == 0 || (has_hold && member->is_kept)) {
         return has_hold;
     }
     if (!has_hold) {
         group->hold_limit_ns = leases->time.now_ns + RF_LEASE_HOLD_S_MAX * RF_S;
         rf_list_append(&holds->groups, &group->held);
         holds->count++;
+        group->hold_left_ns = 0;
     }
     /* Each new expiry restarts the wait, or a network that comes and goes would use it up. */
-    group->hold_left_ns = rf_freshness_wait_s(group->ttl_s) * RF_S;
+    group->hold_left_ns = MAX(group->hold_left_ns, left_ns);
     holds->left_ns = MAX(holds->left_ns, group->hold_left_ns);
     return true;
 }
@@ -210,5 +235,8 @@ void rf_lease_update_holds(struct rf_leases *leases)
     }
     holds->updated_ns = leases->time.now_ns;
     holds->is_cluster_silent = is_cluster_silent(leases);
+    if (holds->is_cluster_silent) {
+        remember_silence(leases);
+    }
     holds->is_ending |= count_down(leases, elapsed_ns);
 }

@@ -22,6 +22,7 @@
 #include "core/base/clock.h"
 #include "core/base/list.h"
 #include "core/base/map.h"
+#include "core/lease/hosts_private.h"
 #include "core/lease/leases.h"
 #include "core/lease/quota.h"
 #include "core/lease/rules.h"
@@ -51,7 +52,8 @@ struct rf_lease_tombstone {
     uint64_t instance;
     uint64_t sequence;
     const char *addr;
-    const char *token; /* that caused it */
+    const char *token;   /* that caused it */
+    bool is_host_silent; /* in a crash: host probes have caused it */
 };
 
 /* One registry's result of checking an instance at an address. */
@@ -213,6 +215,7 @@ struct rf_lease_table {
     uint64_t drains_version; /* the latest version of the peer's marks received here */
     uint64_t hold_ns;        /* the peer's `left_ns` of struct rf_lease_holds */
     bool keeps_restored;     /* as in the peer's status message */
+    struct rf_host_votes votes;
 
     struct rf_lease_cursor cursors[RF_LEASES_STREAMS_MAX];
 };
@@ -227,6 +230,8 @@ struct rf_lease_group {
     struct rf_list_link held;
     uint64_t hold_left_ns;
     uint64_t hold_limit_ns;
+    uint64_t grace_end_ns; /* one wait after the group was last silent */
+    struct rf_probed_group probed;
     char name[];
 };
 
@@ -249,6 +254,7 @@ struct rf_lease_member {
 
     uint64_t visited_ns; /* see struct rf_lease_visitors */
     struct rf_lease_charge *charges;
+    struct rf_probed_member *probed; /* NULL: its host is not probed */
 
     struct rf_list_link dirty, changed, kept, checked; /* in the lists of struct rf_leases */
     char id[];
@@ -338,6 +344,7 @@ struct rf_leases {
     struct rf_lease_lateness lateness; /* of all running leased members */
     struct rf_lease_visitors visitors;
     struct rf_lease_holds holds;
+    struct rf_hosts hosts;
     /* waits[n] is the number of running members whose wait (clamped TTL) is n seconds. */
     size_t waits[RF_WAIT_S_MAX + 1];
 
@@ -444,6 +451,11 @@ void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *recor
 bool rf_lease_put_tombstone(struct rf_leases *leases, struct rf_lease_member *member,
                             struct rf_lease_value tombstone);
 
+/* Ends all leases of the instance of `lease`, up to its last write that is known here. If memory is
+ * short, they last until they expire. */
+void rf_lease_put_crash(struct rf_leases *leases, const struct rf_lease_record *lease,
+                        bool is_host_silent);
+
 void rf_lease_record_revoke(struct rf_leases *leases, struct rf_lease_record *record);
 
 /* Whether the records' `is_revoked` still counts. */
@@ -465,6 +477,11 @@ struct rf_lease_table *rf_lease_table_find(const struct rf_leases *leases, uint6
  * call. Returns NULL if out of memory. */
 struct rf_lease_table *rf_lease_table_get(struct rf_leases *leases, uint64_t run);
 void rf_lease_table_drop(struct rf_leases *leases, size_t index);
+
+/* Whether a registry with the same name has a newer table. Just after a registry restarts, its old
+ * and its new table both have recent heartbeats, but the registry must be counted only once. */
+bool rf_lease_table_is_superseded(const struct rf_leases *leases,
+                                  const struct rf_lease_table *table);
 
 /* Lets the leases of silent registries lapse, and drops the tables that are no longer needed. */
 void rf_lease_tables_age(struct rf_leases *leases);
@@ -517,8 +534,8 @@ void rf_lease_update_visitors(struct rf_leases *leases);
  */
 uint64_t rf_lease_leases_alone_ns(const struct rf_leases *leases);
 
-/* Call it for a member that has expired. Starts a hold if its group is silent. Returns
- * whether the group has a hold. */
+/* Call it for a member that has expired. Starts a hold if its group is silent, or was silent
+ * within the last wait. Returns whether the group has a hold. */
 bool rf_lease_hold(struct rf_leases *leases, const struct rf_lease_member *member);
 void rf_lease_end_hold(struct rf_leases *leases, struct rf_lease_group *group); /* if it has one */
 

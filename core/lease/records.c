@@ -86,6 +86,7 @@ void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_me
     }
     if (--member->group->members_count == 0) {
         rf_lease_end_hold(leases, member->group);
+        free((void *)member->group->probed.members);
         rf_map_delete(&leases->groups, member->group);
     }
     rf_hash_table_remove(&leases->members, &member->link);
@@ -453,6 +454,22 @@ bool rf_lease_put_tombstone(struct rf_leases *leases, struct rf_lease_member *me
                                deadline_ns) != NULL;
 }
 
+void rf_lease_put_crash(struct rf_leases *leases, const struct rf_lease_record *lease,
+                        bool is_host_silent)
+{
+    const struct rf_lease_tombstone tombstone = {
+        .instance = lease->value.lease->member.instance,
+        .sequence = MAX(lease->received_sequence, lease->value.lease->sequence),
+        .token = lease->value.lease->token,
+        .is_host_silent = is_host_silent,
+    };
+    const struct rf_lease_value crash = {.kind = RF_RECORD_CRASH,
+                                         .tombstone = &tombstone,
+                                         .reason = RF_REASON_CRASHED,
+                                         .stamp = rf_lease_stamp(leases)};
+    (void)rf_lease_put_tombstone(leases, lease->member, crash);
+}
+
 /* A peer that is still heard this long after a revocation has either applied it, or has reasons
  * not to: it may have had a token's new secret first, and its leases may use that. */
 enum { REVOCATION_S = 60 };
@@ -576,6 +593,21 @@ void rf_lease_table_drop(struct rf_leases *leases, size_t index)
     leases->tables[index] = leases->tables[--leases->tables_count];
     free(table->log);
     free(table);
+}
+
+bool rf_lease_table_is_superseded(const struct rf_leases *leases,
+                                  const struct rf_lease_table *table)
+{
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *other = leases->tables[i];
+        const bool is_later = other->heartbeat_ns != table->heartbeat_ns
+                                  ? other->heartbeat_ns > table->heartbeat_ns
+                                  : other->run > table->run;
+        if ((is_later || other == leases->own) && strcmp(other->name, table->name) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void rf_lease_table_mark(struct rf_leases *leases, const struct rf_lease_table *table)

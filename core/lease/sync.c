@@ -145,6 +145,7 @@ static RfPeer__Record encode_fields(const struct rf_lease_record *record)
     message.sequence = value->tombstone->sequence;
     message.addr = rf_to_field(value->tombstone->addr);
     message.token_name = rf_to_field(value->tombstone->token);
+    message.is_host_silent = value->tombstone->is_host_silent;
     return message;
 }
 
@@ -248,6 +249,26 @@ static bool arrives_directly(const struct rf_leases *leases, const struct rf_lea
     return table->loading_ns != 0 && leases->time.now_ns - table->loading_ns < overdue_ns;
 }
 
+struct vote_batch {
+    RfPeer__HostVote votes[RF_SUSPECTS_MAX];
+    RfPeer__HostVote *pointers[RF_SUSPECTS_MAX];
+};
+
+static void add_votes(const struct rf_leases *leases, struct vote_batch *batch,
+                      RfPeer__Status *status)
+{
+    struct rf_host *hosts[RF_SUSPECTS_MAX];
+    status->probes_hosts = leases->hosts.port != 0;
+    status->n_host_votes = rf_hosts_own_votes(leases, hosts);
+    status->host_votes = batch->pointers;
+    for (size_t i = 0; i < status->n_host_votes; i++) {
+        RfPeer__HostVote *vote = batch->pointers[i] = &batch->votes[i];
+        rf_peer__host_vote__init(vote);
+        vote->host = hosts[i]->name;
+        vote->missed = hosts[i]->missed_count;
+    }
+}
+
 static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stream,
                           bool is_caught_up, uint8_t *out)
 {
@@ -285,6 +306,8 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     status.digest = leases->digest;
     status.drains_version = stream->table->drains_version;
     status.panic_threshold = &threshold;
+    struct vote_batch votes;
+    add_votes(leases, &votes, &status);
     stream->status_ns = leases->time.now_ns;
     stream->wants_status = false;
     stream->was_caught_up = is_caught_up;
@@ -375,6 +398,17 @@ static int receive_marks(struct rf_leases *leases, struct rf_lease_table *peer,
     return 0;
 }
 
+static void receive_votes(struct rf_leases *leases, struct rf_lease_table *peer,
+                          const RfPeer__Status *status)
+{
+    peer->votes.is_probing = status->probes_hosts;
+    peer->votes.count = 0;
+    for (size_t i = 0; i < status->n_host_votes; i++) {
+        const RfPeer__HostVote *vote = status->host_votes[i];
+        rf_hosts_add_vote(&leases->hosts, &peer->votes, vote->host, vote->missed);
+    }
+}
+
 static int receive_status(struct rf_leases *leases, int stream, const RfPeer__Status *status,
                           struct rf_error *err)
 {
@@ -395,6 +429,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     peer->size_estimate = (uint32_t)rf_earlier(status->size_estimate, RF_LEASES_SIZE_MAX);
     peer->hold_ns = rf_earlier(status->hold_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
     peer->keeps_restored = status->keeps_restored;
+    receive_votes(leases, peer, status);
     peer->digest = status->digest;
     peer->agreed_ns = peer->digest == leases->digest ? leases->time.now_ns : peer->agreed_ns;
     leases->stamp = peer->size.stamp > leases->stamp ? peer->size.stamp : leases->stamp;
@@ -466,8 +501,9 @@ static bool decode_record(const RfPeer__Record *record, struct decoded *decoded)
         decoded->check = decode_check(record);
         decoded->value.check = &decoded->check;
     } else {
-        decoded->tombstone = (struct rf_lease_tombstone){record->instance, record->sequence,
-                                                         rf_from_field(record->addr), token};
+        decoded->tombstone =
+            (struct rf_lease_tombstone){record->instance, record->sequence,
+                                        rf_from_field(record->addr), token, record->is_host_silent};
         decoded->value.tombstone = &decoded->tombstone;
     }
     return rf_lease_request_check(&decoded->request, NULL) == 0;

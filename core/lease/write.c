@@ -151,6 +151,7 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
     const uint64_t known_instance = rf_lease_latest_instance(member, &decision.lease);
     if (own == NULL || decision.is_changed || decision.skips_sequence ||
         known_instance > own->value.known_instance ||
+        (leases->hosts.port != 0 && request->close_grace_s != own->value.lease->close_grace_s) ||
         !rf_lease_has_same_fields(own->value.lease, &decision.lease)) {
         const struct rf_lease_value value = {.lease = &decision.lease,
                                              .stamp = rf_lease_stamp(leases),

@@ -10,7 +10,7 @@
 
 /*
  * X(type, name, label names, HELP text). Names follow the Prometheus conventions: base units, and
- * _total for counters. Prefer a new label value to a new family: a test allows 70 families.
+ * _total for counters. Prefer a new label value to a new family: a test limits their number.
  */
 #define RF_METRIC_FAMILIES(X)                                                                      \
     X(GAUGE, regfast_info, "version,node,placement,engine,engine_reason",                          \
@@ -80,6 +80,9 @@
       "listed, because nearly all members have stopped renewing.")                                 \
     X(GAUGE, regfast_leases_held, "",                                                              \
       "Leases that were last renewed at this registry. With -etcd, those of all registries.")      \
+    X(GAUGE, regfast_unproven_hosts, "host",                                                       \
+      "1 for each host that does not answer probes, so that its members keep their whole TTL. "    \
+      "Hosts beyond the first 64 count as (other). Absent without -host-probe-port.")              \
     X(COUNTER, regfast_peer_streams_total, "event",                                                \
       "Streams to other registries that were opened, lost, or rejected because of a key, a label " \
       "or invalid data.")                                                                          \

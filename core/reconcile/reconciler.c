@@ -167,12 +167,15 @@ static void cap_weight(struct candidate *candidate, uint32_t *weight)
     }
 }
 
-/* Returns the reported output of a failed check or an expiry, sanitized in `buffer`, or NULL. */
+/* Returns the reported output of a failed check or an ended lease, sanitized in `buffer`, or NULL.
+ */
 static const char *clean_output(const struct rf_member *reported,
                                 char buffer[RF_OUTPUT_SIZE_MAX + 1])
 {
-    if ((!reported->is_unhealthy && reported->reason != RF_REASON_EXPIRED) ||
-        reported->output == NULL || reported->output[0] == '\0') {
+    const bool has_failed =
+        reported->reason == RF_REASON_EXPIRED || reported->reason == RF_REASON_CRASHED;
+    if ((!reported->is_unhealthy && !has_failed) || reported->output == NULL ||
+        reported->output[0] == '\0') {
         return NULL;
     }
     const size_t size = strnlen(reported->output, RF_OUTPUT_SIZE_MAX);

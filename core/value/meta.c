@@ -200,7 +200,7 @@ static int32_t number_of(struct rf_meta_pair pair, const char *key)
     return number;
 }
 
-static int32_t find_number(const char *meta, const char *key)
+int32_t rf_meta_number(const char *meta, const char *key)
 {
     int32_t number = -1;
     for (struct rf_meta_pair pair; number < 0 && rf_meta_next(&meta, &pair);) {
@@ -230,13 +230,13 @@ bool rf_meta_has_handover_version(const char *meta)
 
 int32_t rf_meta_next_weight(const char *meta)
 {
-    const int32_t weight = find_number(meta, RF_NEXT_WEIGHT_KEY);
+    const int32_t weight = rf_meta_number(meta, RF_NEXT_WEIGHT_KEY);
     return weight >= 0 ? weight : RF_NO_NEXT_WEIGHT;
 }
 
 uint32_t rf_meta_slow_start_percent(const char *meta)
 {
-    const int32_t percent = find_number(meta, RF_SLOW_START_KEY);
+    const int32_t percent = rf_meta_number(meta, RF_SLOW_START_KEY);
     return percent > 0 && percent < 100 ? (uint32_t)percent : 100;
 }
 

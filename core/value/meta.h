@@ -92,6 +92,9 @@ const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE]);
 /* The value of a key in valid metadata, or an empty slice. */
 struct rf_slice rf_meta_value(const char *meta, const char *key);
 
+/* The same as an integer in 0..65535, or -1 if it is absent or has another value. */
+int32_t rf_meta_number(const char *meta, const char *key);
+
 /* The value of RF_HANDOVER_KEY in valid metadata. It is absent unless the member is exclusive. */
 struct rf_slice rf_meta_handover_status(const char *meta);
 

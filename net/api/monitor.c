@@ -84,6 +84,21 @@ static void write_states(struct rf_writer *out, const char *scope, enum rf_clust
     }
 }
 
+static void write_hosts(struct rf_writer *out, const struct rf_info_source *info)
+{
+    struct rf_hosts_status hosts;
+    rf_status_snapshot_read_hosts(info->status, &hosts);
+    write_family(out, RF_METRIC_regfast_unproven_hosts);
+    for (size_t i = 0; i < hosts.named_count; i++) {
+        write_label(out, "regfast_unproven_hosts{host=", hosts.named[i].text);
+        rf_write(out, "} 1\n");
+    }
+    if (hosts.port != 0) {
+        rf_write_format(out, "regfast_unproven_hosts{host=\"(other)\"} %zu\n",
+                        hosts.unproven_count - hosts.named_count);
+    }
+}
+
 /* Continues the family regfast_cluster_state. */
 static void write_sources(struct rf_writer *out, const struct rf_service_context *context)
 {
@@ -464,6 +479,7 @@ void rf_monitor_metrics(const struct rf_request *request)
     if (rf_rpc_attach_body(call, context, &format, &view) != NULL) {
         struct rf_writer *out = rf_rpc_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8");
         write_node(out, context);
+        write_hosts(out, context->info);
         write_counters(out, context->info);
         write_requests(out, context->info);
         write_latency(out, context->info);

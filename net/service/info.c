@@ -8,9 +8,9 @@
 #include "core/base/assert.h"
 #include "net/service/status.h"
 
-/* 20 texts and 30 numbers, with names of at most 32 bytes, besides the counters. */
-static_assert(RF_WIRE_HEADER_SIZE + 2 + 20 * (36 + RF_INFO_TEXT_SIZE_MAX) +
-                      (30 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
+/* 21 texts and 33 numbers, with names of at most 32 bytes, besides the counters. */
+static_assert(RF_WIRE_HEADER_SIZE + 2 + 21 * (36 + RF_INFO_TEXT_SIZE_MAX) +
+                      (33 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
                        RF_INFO_OTHERS_MAX) *
                           (36 + 8) <=
                   RF_INFO_REPLY_SIZE_MAX,
@@ -199,6 +199,31 @@ static void add_externals(struct rows *rows, const struct rf_info_source *info,
     add_text(rows, "sources", names);
 }
 
+static void add_hosts(struct rows *rows, const struct rf_info_source *source)
+{
+    struct rf_hosts_status hosts;
+    rf_status_snapshot_read_hosts(source->status, &hosts);
+    add_u64(rows, "host_probe_port", hosts.port);
+    if (hosts.port == 0) {
+        return;
+    }
+    add_u64(rows, "hosts", hosts.count);
+    add_u64(rows, "unproven_hosts", hosts.unproven_count);
+    char names[RF_INFO_TEXT_SIZE_MAX] = "";
+    size_t size = 0;
+    for (size_t i = 0; i < hosts.named_count; i++) {
+        const char *name = hosts.named[i].text;
+        if (size + strlen(", ") + strlen(name) >= sizeof(names)) {
+            break;
+        }
+        size +=
+            (size_t)snprintf(names + size, sizeof(names) - size, "%s%s", i > 0 ? ", " : "", name);
+    }
+    if (size > 0) {
+        add_text(rows, "first_unproven_hosts", names);
+    }
+}
+
 size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                             const struct rf_info_source *source, const struct rf_catalog *catalog,
                             uint64_t now_ns)
@@ -242,6 +267,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
         add_u64(&rows, "certificate_overdue_s", (uint64_t)source->certificate_overdue_s);
     }
     add_externals(&rows, source, catalog);
+    add_hosts(&rows, source);
     add_requests(&rows, source);
     add_counters(&rows, source);
     add_shortage(&rows, source, now_ns);

@@ -16,7 +16,7 @@
 enum {
     RF_WORKERS_MAX = 256, /* more threads gain nothing on one port */
 
-    RF_INFO_REPLY_SIZE_MAX = 33 * 1024, /* a frame with every row at its maximum size */
+    RF_INFO_REPLY_SIZE_MAX = 34 * 1024, /* a frame with every row at its maximum size */
     RF_INFO_TEXT_SIZE_MAX = 512,        /* longer values are truncated */
     RF_INFO_OTHERS_MAX = 384,           /* counters besides the server's own, in all tables */
     RF_INFO_VIEWS_MAX = 8,              /* tables of such counters */

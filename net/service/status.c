@@ -10,9 +10,10 @@
 struct rf_status_snapshot {
     struct rf_history *history;
     struct rf_hot_keys *hot_keys;
-    pthread_mutex_t lock; /* held only to copy one of the next two */
+    pthread_mutex_t lock; /* held only to copy one of the next three */
     struct rf_registry_digests digests;
     struct rf_externals externals;
+    struct rf_hosts_status hosts;
 };
 
 struct rf_status_snapshot *rf_status_snapshot_new(void)
@@ -63,6 +64,12 @@ void rf_status_snapshot_set_externals(struct rf_status_snapshot *status,
     copy(status, &status->externals, externals, sizeof(*externals));
 }
 
+void rf_status_snapshot_set_hosts(struct rf_status_snapshot *status,
+                                  const struct rf_hosts_status *hosts)
+{
+    copy(status, &status->hosts, hosts, sizeof(*hosts));
+}
+
 void rf_status_snapshot_read_digests(struct rf_status_snapshot *status,
                                      struct rf_registry_digests *ret_digests)
 {
@@ -78,5 +85,14 @@ void rf_status_snapshot_read_externals(struct rf_status_snapshot *status,
     *ret_externals = (struct rf_externals){0};
     if (status != NULL) {
         copy(status, ret_externals, &status->externals, sizeof(*ret_externals));
+    }
+}
+
+void rf_status_snapshot_read_hosts(struct rf_status_snapshot *status,
+                                   struct rf_hosts_status *ret_hosts)
+{
+    *ret_hosts = (struct rf_hosts_status){0};
+    if (status != NULL) {
+        copy(status, ret_hosts, &status->hosts, sizeof(*ret_hosts));
     }
 }

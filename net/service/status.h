@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * status.h - data that other threads provide for operators: the history of changes, the hot keys,
- * the external sources, and the catalog digests of all registries.
+ * the external sources, the probed hosts, and the catalog digests of all registries.
  *
  * They have locks, which are held for microseconds.
  */
@@ -9,6 +9,7 @@
 #define RF_NET_SERVICE_STATUS_H
 
 #include "core/base/error.h"
+#include "core/value/hosts.h"
 #include "core/value/source.h"
 #include "net/service/history.h"
 #include "net/service/load/hot_keys.h"
@@ -51,11 +52,15 @@ void rf_status_snapshot_set_digests(struct rf_status_snapshot *status,
                                     const struct rf_registry_digests *digests);
 void rf_status_snapshot_set_externals(struct rf_status_snapshot *status,
                                       const struct rf_externals *externals);
+void rf_status_snapshot_set_hosts(struct rf_status_snapshot *status,
+                                  const struct rf_hosts_status *hosts);
 
 /* Read the latest value. A NULL `status` reads as empty. Threads: any. */
 void rf_status_snapshot_read_digests(struct rf_status_snapshot *status,
                                      struct rf_registry_digests *ret_digests);
 void rf_status_snapshot_read_externals(struct rf_status_snapshot *status,
                                        struct rf_externals *ret_externals);
+void rf_status_snapshot_read_hosts(struct rf_status_snapshot *status,
+                                   struct rf_hosts_status *ret_hosts);
 
 #endif

@@ -11,6 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/lease/hosts.h"
 #include "core/lease/marks.h"
 #include "core/lease/request.h"
 #include "net/peer/frame.h"
@@ -124,6 +125,9 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
         cluster->time.wall_us += (uint64_t)number * number * 10 * 1000;
         rf_leases_tick(cluster->registry, cluster->time);
         rf_leases_tick(cluster->third, cluster->time);
+        static struct rf_host_round round;
+        rf_leases_report_probe(cluster->registry, "10.0.0.1", number % 2 == 0);
+        rf_leases_probe_hosts(cluster->registry, number, &round);
     } else if (command == CHECK) {
         const struct rf_lease lease = {.member.group = "web",
                                        .member.id = "a",
@@ -164,8 +168,8 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct cluster cluster = {.time = {RF_S, 1000000}};
-    cluster.registry =
-        rf_leases_new(&(struct rf_leases_config){.name = "me", .run = 100}, cluster.time);
+    cluster.registry = rf_leases_new(
+        &(struct rf_leases_config){.name = "me", .run = 100, .host_probe_port = 9}, cluster.time);
     cluster.third =
         rf_leases_new(&(struct rf_leases_config){.name = "third", .run = 101}, cluster.time);
     RF_ASSERT(cluster.registry != NULL && cluster.third != NULL);

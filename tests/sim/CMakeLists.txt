@@ -36,6 +36,12 @@ set_tests_properties(sim.leases PROPERTIES TIMEOUT 900 LABELS sim)
 add_test(NAME sim.leases_1000_seeds COMMAND test_sim_leases)
 set_tests_properties(sim.leases_1000_seeds PROPERTIES TIMEOUT 1800 LABELS "sim;full" ENVIRONMENT RF_SIM_SEEDS=1000)
 
+add_executable(test_sim_hosts leases/test_hosts.c)
+set_target_properties(test_sim_hosts PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+target_link_libraries(test_sim_hosts PRIVATE rf_rules rf_cmocka)
+add_test(NAME sim.hosts COMMAND test_sim_hosts)
+set_tests_properties(sim.hosts PROPERTIES TIMEOUT 900 LABELS sim)
+
 add_executable(test_sim_handover handover/faults.c handover/member.c handover/network.c handover/oracle.c
                handover/world.c handover/test_handover.c)
 set_target_properties(test_sim_handover PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)

@@ -114,6 +114,17 @@ static int check_ports(const struct rf_registry_config *config, struct rf_error 
     return ret;
 }
 
+static int check_host_probes(const struct rf_registry_config *config, struct rf_error *err)
+{
+    if (config->host_probe_port == 0 || config->etcd.urls == NULL) {
+        return 0;
+    }
+    return rf_error_set(err, -EINVAL,
+                        "option -host-probe-port %u: with -etcd the leases are in etcd, where "
+                        "probes cannot end them; remove one of the two options",
+                        config->host_probe_port);
+}
+
 static void set_admin(struct rf_registry_config *config)
 {
     if (config->admin == NULL && config->data_dir != NULL) {
@@ -185,6 +196,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         (ret = rf_placement_spec_parse(config->placement, &config->spec, err)) < 0 ||
         (ret = set_busy_poll(config, err)) < 0 ||
         (ret = rf_etcd_options_parse(&config->etcd, err)) < 0 ||
+        (ret = check_host_probes(config, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_id(config, err)) < 0 ||
         (ret = rf_security_options_apply(&config->security_options, &config->security,

@@ -328,6 +328,15 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_TEXT,
      .scope = HELP_ETCD,
      .text = &values.etcd.password_file},
+    {.name = "host-probe-port",
+     .value_name = "PORT",
+     .help = "Probe the hosts of leased members at this closed TCP port, such as 9, so that the "
+             "members of a dead host are out in about 5 s. All registries need it. 0: off.",
+     .type = RF_OPTION_NUMBER,
+     .scope = HELP_OPERATION,
+     .max = UINT16_MAX,
+     .default_value = "0",
+     .number32 = &values.host_probe_port},
     {.name = "cluster-size",
      .value_name = "N",
      .help = "Number of registries from which a majority is counted. It applies to the entire "

@@ -56,7 +56,8 @@ struct rf_registry_config {
     bool allow_leases;
     bool keeps_hot_keys;
     bool allow_local_checks;
-    uint32_t cluster_size; /* 0: not given */
+    uint32_t host_probe_port; /* 0: off */
+    uint32_t cluster_size;    /* 0: not given */
     struct rf_etcd_options etcd;
 
     /* Raw values; the parsed forms are in `server` and `gossip`. */

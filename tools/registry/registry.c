@@ -9,6 +9,7 @@
 #include "client/c/calls/find_gossip.h"
 #include "core/base/clock.h"
 #include "core/value/member.h"
+#include "net/lease/host_prober.h"
 #include "net/peer/frame.h"
 #include "net/transport/tcp.h"
 
@@ -66,6 +67,7 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config)
                                                          : (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
     const uint64_t of_dns = config->dns != NULL ? RF_DNS_FDS + limit_dns_connections() : 0;
     uint64_t always_open = FDS_ALWAYS_OPEN + workers * FDS_OF_WORKER + of_dns;
+    always_open += config->host_probe_port != 0 ? rf_host_prober_fds_max() : 0;
     for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         always_open += count_source_fds(config, i);
     }
@@ -248,6 +250,7 @@ static int open_leases(struct rf_registry *registry, struct rf_error *err)
         .name = config->gossip.name,
         .secret = rf_secret_new(),
         .allows_leases = config->allow_leases,
+        .host_probe_port = (uint16_t)config->host_probe_port,
         .cluster_size = config->cluster_size,
         .data_dir_fd = registry->data_dir.fd,
         .catalogs = rf_reconciler_thread_publisher(registry->reconciler),

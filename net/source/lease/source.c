@@ -19,9 +19,11 @@
 #include "core/base/grow.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
+#include "core/lease/hosts.h"
 #include "core/lease/marks.h"
 #include "core/value/record.h"
 #include "net/lease/embedded.h"
+#include "net/lease/host_prober.h"
 #include "net/lease/marks.h"
 #include "net/source/lease/snapshot.h"
 
@@ -38,6 +40,7 @@ struct rf_lease_source {
     struct rf_lease_source_config config;
     struct rf_peer_streams *streams;
     struct rf_checks checks;
+    struct rf_host_prober *prober; /* may be NULL */
     struct rf_ring_snapshot snapshot;
     atomic_bool is_settled;
     atomic_bool is_restored; /* the published catalog has the members from the snapshot file */
@@ -330,9 +333,12 @@ void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snaps
     const struct rf_leases *leases = rf_lease_lock(&source->shared);
     list_registries(source, leases, catalog, &digests);
     const struct rf_secret secret = rf_leases_secret(leases);
+    struct rf_hosts_status hosts;
+    rf_leases_hosts_status(leases, &hosts);
     rf_lease_unlock(&source->shared);
     rf_reader_leave(&reader);
     rf_status_snapshot_set_digests(status, &digests);
+    rf_status_snapshot_set_hosts(status, &hosts);
     rf_hot_keys_set_secret(rf_status_snapshot_hot_keys(status), secret);
     rf_ring_snapshot_save(&source->snapshot);
     rf_reader_fini(&reader);
@@ -405,6 +411,7 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
     const struct rf_leases_config leases = {.name = config->name,
                                             .run = rf_random_seed() | 1,
                                             .secret = config->secret,
+                                            .host_probe_port = config->host_probe_port,
                                             .allows_leases = config->allows_leases};
     int code =
         rf_ring_snapshot_open(&self->snapshot, &self->shared, config->data_dir_fd, &leases, err);
@@ -486,7 +493,11 @@ int rf_lease_source_start(struct rf_lease_source *source, struct rf_gossip_sourc
                           struct rf_error *err)
 {
     source->gossip = gossip;
-    const int code = rf_checks_start(&source->checks, &source->shared, err);
+    const uint16_t port = source->config.host_probe_port;
+    int code = rf_checks_start(&source->checks, &source->shared, err);
+    if (code == 0 && port != 0) {
+        code = rf_host_prober_start(&source->shared, port, &source->prober, err);
+    }
     if (code < 0) {
         return code;
     }
@@ -496,6 +507,8 @@ int rf_lease_source_start(struct rf_lease_source *source, struct rf_gossip_sourc
 void rf_lease_source_stop(struct rf_lease_source *source)
 {
     if (source != NULL) {
+        rf_host_prober_free(source->prober);
+        source->prober = NULL;
         rf_loop_stop(&source->shared.loops[RF_THREAD_STREAMS]);
         rf_loop_stop(&source->shared.loops[RF_THREAD_CHECKS]);
     }

@@ -25,6 +25,7 @@ struct rf_lease_source_config {
     const char *name;        /* this registry's name */
     struct rf_secret secret; /* random; see rf_leases_secret */
     bool allows_leases;
+    uint16_t host_probe_port; /* 0: the hosts of members are not probed */
     /* The number of registries. If it is 0, the number saved in the data directory or set at
      * another registry is used. If there is none, the number is estimated from the -registries
      * option and from gossip. */
@@ -57,7 +58,7 @@ struct rf_counters_view rf_lease_source_counters(const struct rf_lease_source *s
 void rf_lease_source_accept(void *source, int fd);
 
 /*
- * Starts the peer thread and the check thread. `gossip` is borrowed until rf_lease_source_stop.
+ * Starts the threads for peers, checks and hosts. `gossip` is borrowed until rf_lease_source_stop.
  * Errors: -EAGAIN.
  */
 RF_NODISCARD int rf_lease_source_start(struct rf_lease_source *source,
@@ -83,8 +84,9 @@ struct rf_leases_status rf_lease_source_set_panic_threshold(struct rf_lease_sour
                                                             int percent);
 
 /* Starts saving the published catalog if it has changed. Also stores in `status` the digest (hash)
- * of each registry's catalog, so that operators can see whether the registries agree. Call it about
- * once a second, on the thread that created the source. */
+ * of each registry's catalog, so that operators can see whether the registries agree, and the
+ * hosts that do not answer probes. Call it about once a second, on the thread that created the
+ * source. */
 void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snapshot *status);
 
 /* Tells the other registries that this registry is shutting down, and waits at most 0.5 s for their
@@ -95,7 +97,7 @@ void rf_lease_source_leave(struct rf_lease_source *source);
  * Threads: the one that created the source. */
 void rf_lease_source_save(struct rf_lease_source *source);
 
-/* Stops the peer thread and the check thread. Call it after the reconciler has stopped, and before
+/* Stops the threads of the source. Call it after the reconciler has stopped, and before
  * gossip is freed. Accepts NULL. */
 void rf_lease_source_stop(struct rf_lease_source *source);
 

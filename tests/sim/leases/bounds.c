@@ -7,6 +7,7 @@
 enum { SILENCE_MS = RF_LEASES_SILENCE_MS };
 
 int worst_ms[BOUNDS_COUNT];
+int verdicts_count;
 
 const char *const bound_names[BOUNDS_COUNT] = {
     "missing",   "partial",  "revived", "locked out",  "dead listed",      "kept",
@@ -238,8 +239,43 @@ static struct overview overview_of(struct oracle *oracle, const struct world *wo
     return overview;
 }
 
+void oracle_check_verdict(struct world *world, int slot, int member)
+{
+    /* A link that has returned within the last 500 ms may not have been noticed yet. */
+    const int from_ms = world->now_ms - 1000 * RF_HOST_TIMEOUT_S_MIN;
+    const int to_ms = world->now_ms - 500;
+    verdicts_count++;
+    for (int peer = 0; peer < world->setup->slots_count; peer++) {
+        const struct registry *registry = &world->registries[peer];
+        const bool is_heard = world_is_awake(world, peer) && registry->started_ms < from_ms &&
+                              registry->wakes_ms < from_ms && world->cut_ms[slot][peer] < from_ms;
+        const int linked_ms = world->linked_ms[peer][SLOTS_MAX + member];
+        const bool was_reached = world->cut_ms[peer][SLOTS_MAX + member] < to_ms ||
+                                 (from_ms < linked_ms && linked_ms < to_ms);
+        if ((peer == slot || is_heard) && was_reached) {
+            (void)snprintf(world->failure, sizeof(world->failure),
+                           "%d ms: registry %d calls %c silent, which registry %d has reached",
+                           world->now_ms, slot, 'a' + member, peer);
+        }
+    }
+}
+
+static void note_links(struct world *world)
+{
+    for (int slot = 0; slot < SLOTS_MAX; slot++) {
+        for (int host = 0; host < HOSTS_COUNT; host++) {
+            if (world_is_linked(world, slot, host)) {
+                world->linked_ms[slot][host] = world->now_ms;
+            } else {
+                world->cut_ms[slot][host] = world->now_ms;
+            }
+        }
+    }
+}
+
 void oracle_check(struct oracle *oracle, struct world *world)
 {
+    note_links(world);
     const struct overview overview = overview_of(oracle, world);
     for (int slot = 0; slot < world->setup->slots_count; slot++) {
         const struct registry *registry = &world->registries[slot];

@@ -43,4 +43,9 @@ extern const char *const bound_names[BOUNDS_COUNT];
 /* Call it after each step. Sets world->failure if a bound is exceeded. */
 void oracle_check(struct oracle *oracle, struct world *world);
 
+/* Call it when a registry has ended a member because its host was silent. */
+void oracle_check_verdict(struct world *world, int slot, int member);
+
+extern int verdicts_count; /* in all runs */
+
 #endif

@@ -180,6 +180,7 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
         .name = registry->name,
         .run = registry->run,
         .allows_leases = true,
+        .host_probe_port = world->setup->probes_hosts ? 9 : 0,
         .is_first_start = world->now_ms == 0,
         .settings = registry->has_file ? registry->saved_settings
                                        : (struct rf_lease_settings){.size_estimate = 0},
@@ -205,6 +206,7 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
     registry->started_ms = world->now_ms;
     registry->wakes_ms = 0;
     registry->checks_count = 0;
+    registry->probes.count = 0;
     registry->has_exchanged = false;
 }
 
@@ -419,6 +421,18 @@ static void deliver_late(struct run *run, struct late_request *late)
     }
 }
 
+/* The bounds have an exception for a write whose confirming registries have just lost their state.
+ * Only the histories with host probes reach it. */
+static bool has_lost_its_majority(const struct world *world, int slot)
+{
+    int count = 0;
+    for (int peer = 0; world->setup->probes_hosts && peer < world->setup->slots_count; peer++) {
+        count += !world_is_linked(world, slot, peer) &&
+                 world->registries[peer].started_ms > world->now_ms - RF_LEASES_SILENCE_MS;
+    }
+    return 2 * count > world->setup->slots_count;
+}
+
 static void renew(struct run *run, struct process *process)
 {
     const struct world *world = &run->world;
@@ -433,7 +447,7 @@ static void renew(struct run *run, struct process *process)
     const int status = process->status = send_to(run, slot, process, op);
     if (status == 200 && process->is_deleting) {
         process->deleted_ms = world->now_ms;
-    } else if (status == 200) {
+    } else if (status == 200 && !has_lost_its_majority(world, slot)) {
         memmove(&process->confirmed_ms[1], process->confirmed_ms,
                 sizeof(process->confirmed_ms) - sizeof(int));
         process->confirmed_ms[0] = world->now_ms;
@@ -482,6 +496,47 @@ static void spawn(struct world *world, int member, bool has_new_address)
     forget_confirmations(process);
     (void)snprintf(process->addr, sizeof(process->addr), "10.0.0.%d:%d", member,
                    has_new_address ? 100 + world->processes_count : 80);
+}
+
+/* ---- host probes ---- */
+
+/* Returns 0 if the member is not running. */
+static uint64_t listed_instance(const struct registry *registry, int member)
+{
+    struct rf_lease_view view;
+    const bool is_listed = rf_leases_find(registry->leases, "web", ids[member], &view);
+    return is_listed && view.member.state == RF_MEMBER_ALIVE ? view.member.instance : 0;
+}
+
+static void note_verdict(struct world *world, int slot, int member, uint64_t instance)
+{
+    oracle_check_verdict(world, slot, member);
+    for (int i = 0; i < world->processes_count; i++) {
+        if (world->processes[i].member == member && world->processes[i].instance == instance) {
+            forget_confirmations(&world->processes[i]);
+        }
+    }
+}
+
+static void probe_hosts(struct world *world, int slot)
+{
+    struct registry *registry = &world->registries[slot];
+    for (size_t i = 0; i < registry->probes.count; i++) {
+        const char *host = registry->probes.hosts[i].text;
+        const int member = host[strlen(host) - 1] - '0';
+        rf_leases_report_probe(registry->leases, host,
+                               world_is_linked(world, slot, SLOTS_MAX + member));
+    }
+    uint64_t instances[MEMBERS_MAX];
+    for (int member = 0; member < MEMBERS_MAX; member++) {
+        instances[member] = listed_instance(registry, member);
+    }
+    rf_leases_probe_hosts(registry->leases, RF_HOSTS_PROBES_MAX, &registry->probes);
+    for (int member = 0; member < MEMBERS_MAX; member++) {
+        if (listed_instance(registry, member) != instances[member]) {
+            note_verdict(world, slot, member, instances[member]);
+        }
+    }
 }
 
 /* ---- the script ---- */
@@ -718,6 +773,9 @@ static void step(struct run *run)
     EACH_AWAKE(slot, world)
     {
         const uint64_t instance = world->registries[slot].ring[0].instance;
+        if (world->setup->probes_hosts && world->now_ms % RF_HOSTS_ROUND_MS == 0) {
+            probe_hosts(world, slot);
+        }
         follow_view(run, slot);
         if (world->registries[slot].ring[0].instance != instance) {
             world->registries[slot].replaced_ms = world->now_ms;

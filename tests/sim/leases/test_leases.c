@@ -137,6 +137,16 @@ static struct history histories[] = {
     HISTORY("a network that comes back twice for a moment does not use up a hold", 3, 6,
             "20 cut 012 abcdef; 20 freeze f 70; 40 heal; 43 cut 012 abcdef; 65 heal; "
             "68 cut 012 abcdef; 89 lists 012 abcdef; 90 heal; 100 lists 012 abcdef"),
+    HISTORY("after a silence without an expiry, each member has one wait to return", 3, 6,
+            "18.5 cut 012 abcdef; 18.5 freeze e 12; 18.5 die f; 24 heal; 30 lists 012 abcdef; "
+            "30 state 012 stale; 35 lists 012 abcde; 35 state 012 current"),
+    HISTORY("a single registry ends a silent host, whose member has a check and returns", 1, 2,
+            "20 cut 0 a; 24.5 lists 0 b; 25 heal; 29 lists 0 ab", .kinds = {HELD}, .probes_hosts = true),
+    HISTORY("a registry that has restarted during the silence prevents a verdict", 3, 3,
+            "21.5 cut 012 b; 22 start 2; 29 lists 012 abc", .kinds = {0, HELD}, .probes_hosts = true),
+    HISTORY("a registry that is only relayed prevents a verdict", 3, 3,
+            "15 cut 1 2; 21.5 cut 01 b; 21.5 freeze b 8; 29 lists 012 abc", .kinds = {0, HELD},
+            .probes_hosts = true),
     HISTORY("a deletion counts during a hold", 3, 4,
             "20 freeze bcd 100; 20 cut a 012; 40 delete a; 40 heal; 44 lists 012 bcd; 44 state 012 stale"),
     HISTORY("members on two hosts expire on time", 3, 2,
@@ -290,12 +300,14 @@ static void add_member_fault(struct author *author)
 }
 
 /* The history ends healed, with everything started again or with one survivor. */
-static void write_history(struct author *author, uint64_t seed, struct setup *setup)
+static void write_history(struct author *author, uint64_t seed, bool probes_hosts,
+                          struct setup *setup)
 {
     *author = (struct author){.random = {seed}, .time = 5};
-    *setup = (struct setup){.script = author->script, .has_gossiper = seed % 4 == 0};
+    *setup = (struct setup){
+        .script = author->script, .has_gossiper = seed % 4 == 0, .probes_hosts = probes_hosts};
     setup->slots_count = PICK(author, int, 1, 2, 3, 3, 5);
-    setup->members_count = PICK(author, int, 0, 1, 3, 6, 6);
+    setup->members_count = probes_hosts ? MEMBERS_MAX : PICK(author, int, 0, 1, 3, 6, 6);
     memcpy(author->slots, "01234", (size_t)setup->slots_count);
     memcpy(author->members, "abcdef", (size_t)setup->members_count);
     for (int i = 0; i < setup->members_count; i++) {
@@ -310,7 +322,10 @@ static void write_history(struct author *author, uint64_t seed, struct setup *se
     const bool is_large = setup->members_count == 0; /* long, with tables of several batches */
     while (author->time < (is_large ? 400 : 90)) {
         author->time += PICK(author, double, 0.25, 0.5, 1, 2, 3, 5, 12) * (is_large ? 2 : 1);
-        if (below(author, 24) < 14) {
+        if (probes_hosts && below(author, 4) == 0) {
+            const char one[] = {author->members[below(author, MEMBERS_MAX)], '\0'};
+            add(author, "cut", one, author->slots);
+        } else if (below(author, 24) < 14) {
             add_registry_fault(author);
         } else if (!is_large) {
             add_member_fault(author);
@@ -334,16 +349,15 @@ static uint64_t setting(const char *name, uint64_t fallback)
     return value != NULL ? strtoull(value, NULL, 10) : fallback;
 }
 
-static void random_histories_keep_the_bounds(void **state)
+static void run_random_histories(bool probes_hosts)
 {
-    (void)state;
     const uint64_t first = setting("RF_SIM_SEED", 0);
     const uint64_t count = setting("RF_SIM_SEEDS", getenv("RF_SIM_SEED") != NULL ? 1 : 40);
     unsigned failures_count = 0;
     for (uint64_t seed = first; seed < first + count; seed++) {
         struct author author;
         struct setup setup;
-        write_history(&author, seed, &setup);
+        write_history(&author, seed, probes_hosts, &setup);
         const char *failure = world_run(&setup);
         if (failure != NULL) {
             failures_count++;
@@ -356,6 +370,16 @@ static void random_histories_keep_the_bounds(void **state)
         print_message("%-18s at most %5d ms\n", bound_names[bound], worst_ms[bound]);
     }
     assert_int_equal(failures_count, 0);
+}
+
+static void random_histories_keep_the_bounds(void **state)
+{
+    (void)state;
+    run_random_histories(false);
+    verdicts_count = 0;
+    run_random_histories(true);
+    print_message("with host probes, %d verdicts were checked\n", verdicts_count);
+    assert_true(verdicts_count > 0 || getenv("RF_SIM_SEED") != NULL);
 }
 
 int main(void)

@@ -25,7 +25,7 @@
 #ifndef RF_TESTS_SIM_LEASES_WORLD_H
 #define RF_TESTS_SIM_LEASES_WORLD_H
 
-#include "core/lease/leases.h"
+#include "core/lease/hosts.h"
 
 enum {
     SLOTS_MAX = 5,
@@ -51,6 +51,7 @@ struct setup {
     int members_count;
     unsigned kinds[MEMBERS_MAX];
     bool has_gossiper;
+    bool probes_hosts;
     int skew_ms[HOSTS_COUNT];
     const char *script; /* the run ends at its last time */
 };
@@ -79,6 +80,7 @@ struct registry {
         unsigned failures;
     } checks[PROCESSES_MAX]; /* of the instances of a */
     int checks_count;
+    struct rf_host_round probes;
     struct entry ring[MEMBERS_MAX + 1]; /* the last is g, from the snapshot */
     int replaced_ms;     /* when another instance of a was listed, whose check begins only then */
     size_t others_count; /* running members of the other group */
@@ -111,6 +113,8 @@ struct world {
     const struct setup *setup;
     int now_ms;
     bool is_dropped[HOSTS_COUNT][HOSTS_COUNT]; /* from, to */
+    int cut_ms[SLOTS_MAX][HOSTS_COUNT];        /* when the two last could not talk */
+    int linked_ms[SLOTS_MAX][HOSTS_COUNT];     /* when they last could */
     bool is_hung[MEMBERS_MAX];
     struct registry registries[SLOTS_MAX];
     struct process processes[PROCESSES_MAX];

@@ -15,6 +15,7 @@
 
 #include "core/base/clock.h"
 #include "core/lease/codec.h"
+#include "core/lease/hosts.h"
 #include "tests/support/failing_alloc.h"
 
 static struct rf_lease_time now = {RF_S, 1000 * 1000000};
@@ -354,6 +355,27 @@ static void a_table_is_relayed_only_if_its_registry_stops_sending_it(void **stat
     assert_true(relayed_size(false) < relayed_size(true) / 4);
 }
 
+static void a_member_is_listed_even_if_its_host_cannot_be_tracked(void **state)
+{
+    (void)state;
+    const struct rf_leases_config config = {.name = "r", .run = 1, .host_probe_port = 9};
+    bool has_failed = true;
+    for (size_t number = 1; has_failed; number++) {
+        struct rf_leases *leases = rf_leases_new(&config, now);
+        failing_alloc_in = number;
+        const int code = PUT(leases, .lease.member.instance = 1);
+        has_failed = failing_alloc_in == 0;
+        failing_alloc_in = 0;
+        assert_int_equal(view_of(leases).lease != NULL, code == 0);
+
+        assert_int_equal(PUT(leases, .lease.member.instance = 2), 0);
+        struct rf_hosts_status status;
+        rf_leases_hosts_status(leases, &status);
+        assert_int_equal(status.count, 1);
+        rf_leases_free(leases);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -362,6 +384,7 @@ int main(void)
         cmocka_unit_test(a_refused_write_changes_nothing_and_names_its_limit),
         cmocka_unit_test(a_peer_that_is_still_starting_costs_no_majority),
         cmocka_unit_test(a_failed_allocation_loses_nothing),
+        cmocka_unit_test(a_member_is_listed_even_if_its_host_cannot_be_tracked),
         cmocka_unit_test(what_a_newer_release_adds_is_skipped),
         cmocka_unit_test(the_newest_runs_are_kept_in_any_order_of_arrival),
         cmocka_unit_test(a_table_is_relayed_only_if_its_registry_stops_sending_it),

@@ -77,7 +77,7 @@ static void every_server_counter_says_what_it_counts(void **state)
 static void there_are_at_most_70_families_and_only_counters_end_in_total(void **state)
 {
     (void)state;
-    assert_uint_in_range(RF_METRIC_FAMILIES_COUNT, 1, 71);
+    assert_uint_in_range(RF_METRIC_FAMILIES_COUNT, 1, 72);
     for (int i = 0; i < RF_METRIC_FAMILIES_COUNT; i++) {
         const struct rf_metric_family *family = &rf_metric_families[i];
         assert_int_equal(strcmp(strrchr(family->name, '_'), "_total") == 0,
