@@ -222,6 +222,10 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 
 ## Operation
 
+*-host-probe-port* PORT
+	Probe the hosts of leased members at this closed TCP port, such as 9, so that the members of a dead host are out in
+	about 5 s. All registries need it. 0: off. Default: 0.
+
 *-cluster-size* N
 	Number of registries from which a majority is counted. It applies to the entire cluster at each start. 0: the saved
 	size, or else the registries in -registries. Default: 0.

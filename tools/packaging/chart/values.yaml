@@ -26,6 +26,10 @@ kubernetes:
   # Read all namespaces instead, with a ClusterRole.
   allNamespaces: false
 
+# A closed TCP port, such as 9, at which the registries probe the pods of leased members. The members of a dead node are
+# then out in about 5 s. The NetworkPolicies of those pods must admit the registries to this port. 0: off.
+hostProbePort: 0
+
 # More options of the registry, such as -log-level=debug.
 extraArgs: []
 

@@ -10,8 +10,10 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/ring/arcs.h"
+#include "core/value/hosts.h"
 #include "tools/regfast/cluster/checks.h"
 #include "tools/regfast/query/handover.h"
+#include "tools/regfast/query/listing.h"
 #include "tools/regfast/ring/group.h"
 
 enum {
@@ -375,6 +377,28 @@ static void check_loopback(const struct scan *scan, const char *group,
     }
 }
 
+static bool has_invalid_host_timeout(const struct regfast_member *member)
+{
+    const char *value = rf_cli_current_meta(member, RF_HOST_TIMEOUT_KEY);
+    return member->in_ring && value != NULL &&
+           rf_host_timeout_s(CLI_TEXT(RF_HOST_TIMEOUT_KEY "=%.32s\n", value)) == 0;
+}
+
+static void check_host_timeouts(const struct scan *scan, const char *group,
+                                const struct regfast_member_list *list)
+{
+    if (rf_cli_host_probe_port(scan->cluster) == 0) {
+        return;
+    }
+    report_members(scan, group, list, has_invalid_host_timeout,
+                   (struct cli_finding){
+                       .severity = CLI_WARNING,
+                       .check = CLI_CHECK_HOST_TIMEOUT,
+                       .problem = "has members whose metadata " RF_HOST_TIMEOUT_KEY " is invalid",
+                       .advice = "They stay for their whole TTL if their host dies. Give a number "
+                                 "of seconds without a unit, such as " RF_HOST_TIMEOUT_KEY "=15."});
+}
+
 /* ---- shares ---- */
 
 static int compare_weights(const void *a, const void *b)
@@ -494,11 +518,11 @@ static void check_token(const struct scan *scan, const char *group,
 static bool was_reported(const struct cli_findings *earlier, const char *group)
 {
     static const enum cli_check checks[] = {
-        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,          CLI_CHECK_FAILED,
-        CLI_CHECK_UNHEALTHY,  CLI_CHECK_DRAINED,        CLI_CHECK_SHARES,
-        CLI_CHECK_EMPTY,      CLI_CHECK_FENCING_TOKEN,  CLI_CHECK_LOOPBACK,
-        CLI_CHECK_LOAD,       CLI_CHECK_KEYS_LOST,      CLI_CHECK_CANNOT_RECEIVE,
-        CLI_CHECK_STUCK_MOVE, CLI_CHECK_HANDOVER_SECRET};
+        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,           CLI_CHECK_FAILED,
+        CLI_CHECK_UNHEALTHY,  CLI_CHECK_DRAINED,         CLI_CHECK_SHARES,
+        CLI_CHECK_EMPTY,      CLI_CHECK_FENCING_TOKEN,   CLI_CHECK_LOOPBACK,
+        CLI_CHECK_LOAD,       CLI_CHECK_KEYS_LOST,       CLI_CHECK_CANNOT_RECEIVE,
+        CLI_CHECK_STUCK_MOVE, CLI_CHECK_HANDOVER_SECRET, CLI_CHECK_HOST_TIMEOUT};
     bool is_found = false;
     for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
@@ -581,6 +605,7 @@ static void check_each_group(struct scan *scan)
             check_members(scan, group->name, list);
             check_handover(scan, group->name, list);
             check_loopback(scan, group->name, list);
+            check_host_timeouts(scan, group->name, list);
             check_shares(scan, group->name, list);
             rf_cli_check_load(group->name, list, scan->findings);
             check_zones(scan, group->name, list);

@@ -390,6 +390,33 @@ static void check_holds(const struct round *round, const struct cli_registry *re
            FIREWALL);
 }
 
+static void check_host_probes(const struct round *round, const struct cli_registry *registry)
+{
+    const uint64_t port = rf_cli_info_number(registry, "host_probe_port");
+    const uint64_t others_port = rf_cli_host_probe_port(round->cluster);
+    if (port == 0 && others_port != 0) {
+        report(round, registry, CLI_WARNING, CLI_CHECK_HOST_PROBES,
+               "does not probe hosts, so the members of a dead host stay for their whole TTL",
+               CLI_TEXT("All registries must agree that a host is silent. Upgrade this one if it "
+                        "is older than 0.3, and give it -host-probe-port %" PRIu64 ".",
+                        others_port),
+               RESTART);
+    }
+    const char *names = rf_cli_info_text(registry, "first_unproven_hosts");
+    if (names != NULL) {
+        report(round, registry, CLI_WARNING, CLI_CHECK_UNPROVEN_HOSTS,
+               CLI_TEXT("gets no answer from %" PRIu64 " of the %" PRIu64
+                        " hosts that it probes: %s",
+                        rf_cli_info_number(registry, "unproven_hosts"),
+                        rf_cli_info_number(registry, "hosts"), names),
+               CLI_TEXT("If such a host dies, its members stay for their whole TTL. Allow TCP from "
+                        "the registries to port %" PRIu64
+                        " of those hosts, where nothing must listen.",
+                        port),
+               FIREWALL);
+    }
+}
+
 /* ---- the host of a registry ---- */
 
 static void check_descriptors(const struct round *round, const struct cli_registry *registry)
@@ -617,6 +644,7 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
         check_network(&round, registry);
         check_sources(&round, registry);
         check_holds(&round, registry);
+        check_host_probes(&round, registry);
         check_descriptors(&round, registry);
         check_memory(&round, registry);
         check_certificate(&round, registry);

@@ -36,6 +36,9 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(DESCRIPTORS, "descriptors", "RegfastConnectionsNearLimit", false) \
     X(MEMORY, "memory", "RegfastMemoryShortage", false)                 \
     X(CLOCK, "clock", "RegfastClockSkew", false)                        \
+    X(HOST_PROBES, "host_probes", NULL, false)                          \
+    X(UNPROVEN_HOSTS, "unproven_hosts", NULL, true)                     \
+    X(HOST_TIMEOUT, "host_timeout", NULL, true)                         \
     X(DISPLACED, "displaced_members", "RegfastMembersRefused", false)   \
     X(MALFORMED, "malformed_objects", "RegfastMembersRefused", false)   \
     X(FENCING_TOKEN, "fencing_token", "RegfastSourceAway", true)        \

@@ -201,6 +201,15 @@ uint64_t rf_cli_info_number(const struct cli_registry *registry, const char *nam
     return entry != NULL ? entry->number : 0;
 }
 
+uint64_t rf_cli_host_probe_port(const struct cli_cluster *cluster)
+{
+    uint64_t port = 0;
+    for (size_t i = 0; port == 0 && i < cluster->count; i++) {
+        port = rf_cli_info_number(&cluster->registries[i], "host_probe_port");
+    }
+    return port;
+}
+
 bool rf_cli_cluster_find_pair(const struct cli_cluster *cluster, const char *name,
                               const struct cli_registry *ret_pair[2])
 {

@@ -86,6 +86,9 @@ void rf_cli_cluster_clear(struct cli_cluster *cluster);
 const char *rf_cli_info_text(const struct cli_registry *registry, const char *name);
 uint64_t rf_cli_info_number(const struct cli_registry *registry, const char *name);
 
+/* The -host-probe-port of a registry that has one, or 0. */
+uint64_t rf_cli_host_probe_port(const struct cli_cluster *cluster);
+
 /* Two registries whose text entries `name` exist and differ. Returns false if there are none. */
 bool rf_cli_cluster_find_pair(const struct cli_cluster *cluster, const char *name,
                               const struct cli_registry *ret_pair[2]);

@@ -73,6 +73,9 @@ spec:
             - -bind-advertise=[$(POD_IP)]:7370
             - -secure-dir=/run/secrets/regfast
             - -workers={{ .Values.workers }}
+            {{- with .Values.hostProbePort }}
+            - -host-probe-port={{ . }}
+            {{- end }}
             {{- if .Values.kubernetes.enabled }}
             - -kubernetes=in-cluster
             {{- if not .Values.kubernetes.allNamespaces }}
