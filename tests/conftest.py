@@ -71,6 +71,8 @@ def pytest_generate_tests(metafunc):
         metafunc.parametrize("engine", ENGINES, indirect=True, scope="module")
     if metafunc.definition.get_closest_marker("both_backends") and "backend" in metafunc.fixturenames:
         metafunc.parametrize("backend", BACKENDS, indirect=True, scope="module")
+    if metafunc.definition.get_closest_marker("also_probing"):
+        metafunc.parametrize("host_probes", ["unprobed", pytest.param("probed", marks=(pytest.mark.full, pytest.mark.embedded_only))])
     if metafunc.definition.get_closest_marker("both_etcds"):
         metafunc.parametrize("etcd_release", ["system", pytest.param("newest", marks=pytest.mark.full)])
 
@@ -134,10 +136,16 @@ def etcd_release():
 
 
 @pytest.fixture
-def cluster(build, engine, lease_store, etcd_release, tmp_path):
+def host_probes():
+    return "unprobed"
+
+
+@pytest.fixture
+def cluster(build, engine, lease_store, etcd_release, host_probes, tmp_path):
     """Starts programs, and stops them after the test."""
     with Cluster(build, engine, tmp_path, lease_store) as cluster:
         cluster.etcd = functools.partial(cluster.etcd, is_newest=etcd_release == "newest")
+        cluster.probes_hosts = host_probes == "probed"
         yield cluster
 
 

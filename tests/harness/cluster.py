@@ -224,6 +224,7 @@ class Cluster:
         self._numbers = itertools.count(1)
         self._registries = []
         self.secures = []
+        self.probes_hosts = False  # whether new registries get -host-probe-port
 
     def __enter__(self):
         return self
@@ -277,6 +278,8 @@ class Cluster:
         """
         name = name or f"registry-{len(self._registries) + 1}"
         options = override((*QUICK_STOP, *(("-registries", join.gossip) if join else ())), options)
+        if self.probes_hosts:
+            options = override(("-host-probe-port", 9), options)
         if self.lease_store:
             prefix = join.etcd_prefix if join else f"{self.ip}-{name}"
             store = self.lease_store_of_hosts if host else self.lease_store
@@ -373,6 +376,15 @@ class Cluster:
         host = self.host()
         self._network.throttle(host, rate)
         return host
+
+    @contextlib.contextmanager
+    def unplugged(self, host):
+        """Takes a host off the bridge in one step. Its own link stays up."""
+        self._network.set_plugged(host, False)
+        try:
+            yield
+        finally:
+            self._network.set_plugged(host, True)
 
     def partition(self, *side, verdict="drop"):
         """As `cut`, between these hosts and all others, in both directions."""

@@ -80,6 +80,9 @@ class Network:
             host.run("ip", "-batch", "-", input=f"addr add {host.ip}/16 dev eth0\nlink set eth0 up\n")
         return host
 
+    def set_plugged(self, host, is_plugged):
+        self._switch.run("ip", "link", "set", f"port{self.hosts.index(host) + 1}", *(("master", "switch") if is_plugged else ("nomaster",)))
+
     def throttle(self, host, rate):
         need("tc")
         for side, device in (host, "eth0"), (self._switch, f"port{self.hosts.index(host) + 1}"):

@@ -8,6 +8,8 @@ import pytest
 from harness import until
 from leasing import TTL, await_current, during, put, register, ring, start, state
 
+pytestmark = pytest.mark.also_probing
+
 
 def start_members(cluster, registries, hosts_count=3):
     """Returns the hosts, and {id: process} of two members on each."""

@@ -16,7 +16,8 @@ from faults import TTL, Faults, view_of
 from harness import until
 from services import GROUP
 
-pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.both_backends, pytest.mark.usefixtures("regfast")]
+pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.both_backends, pytest.mark.also_probing,
+              pytest.mark.usefixtures("regfast")]
 
 LONGEST_CUT_S = 300
 

@@ -4,7 +4,7 @@ import pytest
 from harness import assert_in_time, until
 from leasing import await_current, during, measure, put, register, ring, start, state
 
-pytestmark = pytest.mark.realtime  # a write has 500 ms to reach a majority
+pytestmark = [pytest.mark.also_probing, pytest.mark.realtime]  # a write has 500 ms to reach a majority
 
 TTL = 9
 WAN = "-profile", "wan"

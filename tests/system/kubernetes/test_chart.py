@@ -59,6 +59,11 @@ def test_lint_and_validation(plane):
         assert text in helm(plane, "template", CHART, "--set", values, code=1).stderr
 
 
+def test_hosts_are_probed_only_with_a_port(plane):
+    assert "host-probe-port" not in helm(plane, "template", CHART).stdout
+    assert "- -host-probe-port=9\n" in helm(plane, "template", CHART, "--set", "hostProbePort=9").stdout
+
+
 def test_the_values_of_common_charts_reach_the_objects(cluster, plane):
     """https://github.com/goharbor/harbor-helm/issues/874"""
     values = {
