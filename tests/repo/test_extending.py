@@ -53,7 +53,7 @@ def test_the_schemas_have_the_fields_of_the_table():
     assert message(grpc, "Member") == listed | written_by_hand
     assert set(openapi["components"]["schemas"]["Member"]["properties"]) == {name.removesuffix("_ms") for name in listed} | written_by_hand
     # The registry that holds the connection applies the close grace, so its peers do not need it.
-    assert rows("STORED").keys() - message("core/lease/peer.proto", "Record") == {"close_grace"}
+    assert rows("STORED").keys() <= message("core/lease/peer.proto", "Record")
 
 
 def test_the_libraries_have_the_fields_of_the_table():
