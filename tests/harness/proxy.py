@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: MIT
+"""Routers and sidecars of regfast-proxy, for the group `rooms`."""
+import contextlib
+import functools
+import http.client
+import re
+import socket
+
+from .go import MODULE, go
+from .process import TIMEOUT_S, Process, until
+
+SOURCE = MODULE / "cmd/regfast-proxy"
+
+
+@functools.cache
+def build_proxy(directory, *flags):
+    program = directory / "".join(("proxy", *flags)) / "regfast-proxy"
+    go("build", *flags, "-o", program, cwd=SOURCE)
+    return program
+
+
+def connect(port, host=None):
+    connection = host.socket() if host else socket.socket()
+    connection.settimeout(TIMEOUT_S)
+    try:
+        connection.connect(("127.0.0.1", port))
+    except OSError:
+        connection.close()
+        raise
+    return connection
+
+
+def request(port, method, path, body=None, headers=None, host=None):
+    """One request to a local port. Returns the status and the text of the reply."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as connection:
+        connection.sock = connect(port, host)
+        connection.request(method, path, body, headers or {})
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+
+
+class Proxy(Process):
+    """It takes requests at `port`. A sidecar also has `server_port`."""
+
+    def await_start(self, host):
+        self.host = host
+        self.port = int(self.wait_for(r"listening addr=\S*:(\d+) ")[1])
+        self._status_port = int(self.wait_for(r"status_addr=\S*:(\d+)\n")[1])
+        return self
+
+    def request(self, *arguments):
+        return request(self.port, *arguments, host=self.host)
+
+    def status(self, path="/readyz"):
+        return request(self._status_port, "GET", path, host=self.host)[1]
+
+    def await_ready(self):
+        until(lambda: self.status() == "ready\n", f"{self.name} is ready")
+        return self
+
+    def metric(self, name):
+        return float(re.search(rf"(?m)^(?:regfast_proxy_)?{re.escape(name)} (.*)", self.status("/metrics"))[1])
+
+
+class Proxies:
+    """Starts processes that share `options`. A sidecar keeps its ports when it is started again."""
+
+    def __init__(self, cluster, program, registries, *options):
+        self.cluster, self.program, self.registries, self.registry = cluster, program, registries, registries[0]
+        self.options = ("-group", "rooms", "-key", "query=room", "-s", ",".join(each.addr for each in registries),
+                        "-status-addr", "127.0.0.1:0", *options)
+        self.ports = functools.cache(lambda name: (cluster.reserve_port(), cluster.reserve_port()))
+
+    def _start(self, command, *options, name, host=None):
+        return self.cluster.start(self.program, command, *self.options, *options, name=name, host=host, kind=Proxy,
+                                  cwd=self.cluster.dir).await_start(host)
+
+    def router(self, *options):
+        return self._start("router", "-listen", "127.0.0.1:0", *options, name="router")
+
+    def sidecar(self, name, *options, server=(), host=None):
+        """The command `server` gets its port as the last argument."""
+        port, server_port = self.ports(name)
+        sidecar = self._start("sidecar", "-id", name, "-addr", f"{'' if host else '127.0.0.1'}:{port}", "-port", server_port, *options,
+                              *(("--", *server, server_port) if server else ()), name=name, host=host)
+        sidecar.server_port = server_port
+        return sidecar
+
+    def join(self, name, *options, **settings):
+        """As `sidecar`, and waits until the member is in the ring and has its keys."""
+        sidecar = self.sidecar(name, *options, **settings).await_ready()
+        self.registry.await_state("rooms", name, "alive")
+        return sidecar

@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: MIT
+"""notes.py PORT - a server for regfast-proxy that keeps a text for each key, and fails on request.
+
+POST /notes appends to the key's text, and returns it. PUT /fault?WHAT=HOW makes `list`, `GET`, `PUT`, `DELETE` or `health`
+fail by `error`, `garbage` or `hang`. Other paths are in `Handler.serve`.
+"""
+import contextlib
+import hashlib
+import json
+import os
+import signal
+import sys
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+notes, faults = {}, {}
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def log_message(self, *_):
+        pass
+
+    def handle(self):
+        with contextlib.suppress(ConnectionError):
+            super().handle()
+
+    def reply(self, status, text=""):
+        self.send_response(status)
+        self.send_header("Content-Length", len(text.encode()))
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def fails(self, what):
+        fault = faults.get(what)
+        while faults.get(what) == "hang":
+            time.sleep(0.1)
+        if fault:
+            self.reply(*((200, "Welcome") if fault == "garbage" else (500, "[]")))
+        return fault
+
+    def stream(self, piece, pause):
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n")
+        while True:
+            self.wfile.write(piece)
+            time.sleep(pause)
+
+    def echo(self):
+        self.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+        for line in self.rfile:
+            self.wfile.write(line)
+
+    def serve(self):
+        url = urlsplit(self.path)
+        query, key = dict(parse_qsl(url.query)), unquote(self.headers.get("Regfast-Proxy-Key", ""))
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.fails({"/.regfast/keys": "list", "/.regfast/state": self.command, "/health": "health"}.get(url.path)):
+            return
+        match self.command, url.path:
+            case "POST", "/notes":
+                notes[key] = notes.get(key, "") + body.decode()
+                self.reply(200, notes[key])
+            case "GET", "/.regfast/keys":
+                self.reply(200, json.dumps(list(notes)))
+            case "GET", "/.regfast/state":
+                self.reply(200, notes[query["key"]])
+            case "PUT", "/.regfast/state":
+                notes[query["key"]] = body.decode()
+                self.reply(204)
+            case "DELETE", "/.regfast/state":
+                notes.pop(query["key"], None)
+                self.reply(204)
+            case "PUT", "/fault":
+                faults.clear()
+                faults.update(query)
+                self.reply(204)
+            case "GET", "/events":
+                self.stream(b"data: tick\n\n", 0.1)
+            case "GET", "/flood":
+                self.stream(bytes(65536), 0)
+            case "GET", "/socket":
+                self.echo()
+            case _:
+                time.sleep(float(query.get("sleep", 0)))
+                self.reply(200, json.dumps({"pid": os.getpid(), "notes": dict(notes), "headers": dict(self.headers),
+                                            "digest": hashlib.sha256(body).hexdigest()}))
+
+    do_GET = do_POST = do_PUT = do_DELETE = serve
+
+
+def stop(number, _):
+    print(f"server: {signal.Signals(number).name} with {len(notes)} keys", flush=True)
+    os._exit(0)
+
+
+for stop_signal in signal.SIGTERM, signal.SIGUSR1:
+    signal.signal(stop_signal, stop)
+ThreadingHTTPServer.request_queue_size = 512
+ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()

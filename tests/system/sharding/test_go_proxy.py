@@ -1,0 +1,456 @@
+# SPDX-License-Identifier: MIT
+"""regfast-proxy before a small server that fails on request. test_go_proxy_servers.py has real servers."""
+import contextlib
+import hashlib
+import json
+import os
+import re
+import signal
+import ssl
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from urllib.parse import quote
+
+import pytest
+from harness import TOP, need, refuses, run, until
+from harness.certificates import Certificate, Volume
+from harness.go import MODULE, go, go_test
+from harness.proxy import SOURCE, Proxies, build_proxy, connect, request
+
+pytestmark = pytest.mark.unsanitized
+
+NOTES = sys.executable, "-IS", Path(__file__).with_name("servers") / "notes.py"
+WRAPPED = "sh", "-c", '"$@"; exit', "sh", *NOTES  # like npm, this shell passes no signal on
+KEYS = ["a/b", "..", "100%", "%2F", "a b+c&d=e#f", "größe 房间", *(f"room-{number}" for number in range(20))]
+MOVE, CARRY = ("-mode", "move"), ("-mode", "carry")
+SHORT_LIMIT = "-handover-timeout", "3s"
+UPGRADE = "Connection: Upgrade\r\nUpgrade: websocket\r\n"
+
+
+@pytest.fixture
+def program(request, tmp_path_factory):
+    """The first stage of CI saves the time for a build with the race detector."""
+    return build_proxy(tmp_path_factory.getbasetemp(), *(["-race"] if request.node.get_closest_marker("extended") else []))
+
+
+@pytest.fixture
+def group(cluster, program):
+    registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.dir / "data")
+    return Proxies(cluster, program, [registry], "-drain", "200ms")
+
+
+def ask_server(sidecar, method="GET", path="/"):
+    return json.loads(request(sidecar.server_port, method, path, host=sidecar.host)[1] or "null")
+
+
+def set_fault(sidecar, fault=""):
+    ask_server(sidecar, "PUT", f"/fault?{fault}")
+
+
+def unload(sidecar, key):
+    ask_server(sidecar, "DELETE", f"/.regfast/state?key={quote(key)}")
+
+
+def append(proxy, text, keys=KEYS):
+    """Returns the set of the keys' texts afterwards. It first waits until a request without effects succeeds."""
+    def append_to(key):
+        until(lambda: proxy.request("GET", f"/?room={quote(key)}")[0] == 200, f"{key} is served")
+        return proxy.request("POST", f"/notes?room={quote(key)}", text)[1]
+    return set(map(append_to, keys))
+
+
+def begin(group, proxy, line, headers=""):
+    """Sends the head of a request, and returns the connection."""
+    connection = group.cluster.enter(connect(proxy.port))
+    connection.sendall(f"{line} HTTP/1.1\r\nHost: example.org\r\n{headers}\r\n".encode())
+    return connection
+
+
+def read_until(connection, text):
+    received = b""
+    while text not in received:
+        piece = connection.recv(4096)
+        assert piece, received
+        received += piece
+
+
+def await_close(connection):
+    with contextlib.suppress(ConnectionResetError):
+        until(lambda: not connection.recv(65536), "the connection ends")
+
+
+def await_death(pid):
+    until(lambda: run("ps", "-o", "state=", "-p", pid, code=None).stdout.strip() in ("", "Z"), "the server ends")
+
+
+def await_problem(group, name, word):
+    until(lambda: f'"exclusive-problem": "{word}:' in json.dumps(group.registry.members("rooms").get(name)), f"{name} reports {word}")
+
+
+def start_pair(group, *options):
+    """Returns two sidecars whose servers have all KEYS with the text "1", and a router."""
+    first, second = (group.join(name, *options, server=NOTES) for name in "ab")
+    router = group.router()
+    assert append(router, "1") == {"1"}
+    return first, second, router
+
+
+# ---- the module and its pages ----
+
+@pytest.mark.parametrize("flags", [pytest.param([], id="plain"), pytest.param(["-race"], id="race", marks=pytest.mark.realtime)])
+def test_the_module(build, flags):
+    go_test("-vet=off", *flags, ".", cwd=SOURCE, env={"RF_BUILD_DIR": build.dir})
+
+
+@pytest.mark.extended
+def test_vet_and_staticcheck(build):
+    go("vet", cwd=SOURCE)
+    staticcheck = build.dir / "staticcheck"
+    go("build", "-o", staticcheck, "honnef.co/go/tools/cmd/staticcheck", cwd=MODULE / "bench")
+    run(staticcheck, cwd=SOURCE, env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache", "GOFLAGS": "-buildvcs=false"}, timeout=1800)
+
+
+def test_it_uses_only_the_public_api():
+    assert "/internal/" not in go("list", "-f", "{{.Imports}}", cwd=SOURCE).stdout
+
+
+def test_the_pages_have_all_options_and_metrics(group):
+    options = set(re.findall(r"(?m)^  (-[\w-]+)", run(group.program, "sidecar", "-help").stdout))
+    manual, reference = (SOURCE / "regfast-proxy.1.scd").read_text(), (TOP / "docs/reference/regfast-proxy.md").read_text()
+    assert set(re.findall(r"\*(-[\w-]+)\*", manual)) == options | {"-help", "-version"}
+    assert set(re.findall(r"`(-[a-z][\w-]*)", reference)) == options
+    sidecar = group.sidecar("a")
+    assert sidecar.request("GET", "/?room=a")[0] == 421
+    assert set(re.findall(r"TYPE (regfast_\w+)", sidecar.status("/metrics"))) == set(re.findall(r"`(regfast_proxy_\w+)", reference))
+
+
+def test_a_request_reaches_the_server(group):
+    sidecar, router = group.join("a", *MOVE, "-ttl", "10m", server=NOTES), group.router()
+    assert append(router, "1", ["a/b"]) == {"1"}
+    forged = dict.fromkeys(("X-Forwarded-For", "X-Forwarded-Proto", "Regfast-Proxy-Key"), "forged") | {"Host": "example.org"}
+    assert json.loads(router.request("GET", "/?room=a/b", None, forged)[1])["headers"] == {
+        "Host": "example.org", "Accept-Encoding": "identity", "Regfast-Proxy-Key": "a%2Fb",
+        "X-Forwarded-For": "127.0.0.1", "X-Forwarded-Host": "example.org", "X-Forwarded-Proto": "http"}
+    for proxy in router, sidecar:
+        assert proxy.request("GET", "/metrics") == (400, "regfast-proxy: the key (query=room) is missing\n")
+        assert proxy.request("GET", "/.regfast/keys?room=a")[0] == 404
+    assert router.request("POST", "/.regfast/handover?room=a")[0] == 404
+    assert router.metric('response_seconds_count{code="404"}') == 2
+
+
+def test_wrong_starts(group):
+    refuses(2, "-group is missing", group.program, "router")
+    assert group.sidecar("a", server=["no-such-program"]).wait() == 127
+    assert group.sidecar("a", server=["sh", "-c", "exit 7"]).wait() == 7
+    assert group.sidecar("a", "-port", group.registry.port, server=NOTES).wait() == 125
+    assert not group.registry.members("rooms")
+
+
+# ---- moves ----
+
+@pytest.mark.realtime
+def test_state_is_carried_and_its_end_is_no_success(group):
+    first, router = group.join("a", *CARRY, "-stop-signal", "USR1", server=NOTES), group.router()
+    assert append(router, "1") == {"1"}
+    second = group.join("b", *CARRY, server=NOTES)
+    assert append(router, "2") == {"12"}
+    first.stop()
+    assert "SIGUSR1 with 0 keys" in first.output()
+    assert ask_server(second)["notes"] == dict.fromkeys(KEYS, "12")
+    second.terminate()
+    assert second.wait() == 1 and f"no member has taken the state of {len(KEYS)} keys" in second.log()
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("side, fault", [(0, "list=garbage"), (0, "GET=error"), (1, "PUT=garbage"), (1, "PUT=hang"), (1, "list=error")])
+def test_a_failed_hook_deletes_no_state(group, side, fault):
+    *sidecars, router = start_pair(group, *CARRY, *SHORT_LIMIT)
+    before = ask_server(sidecars[0])["notes"]
+    set_fault(sidecars[side], fault)
+    group.registry.regfast("drain", "rooms", "a")
+    until(lambda: sidecars[side].metric("hook_failures_total") >= 3)
+    assert before and ask_server(sidecars[0])["notes"] == before
+    set_fault(sidecars[side])
+    until(lambda: not ask_server(sidecars[0])["notes"], "the state moves")
+    assert append(router, "2") == {"12"}
+
+
+@pytest.mark.realtime
+def test_a_move_ends_streams_and_waits_for_the_delay(group):
+    first, second, router = start_pair(group, "-delay", "2s")
+    query = f"?room={quote(min(ask_server(first)['notes']))}"
+    socket, events = begin(group, router, f"GET /socket{query}", UPGRADE), begin(group, router, f"GET /events{query}")
+    read_until(socket, b"\r\n\r\n")
+    socket.sendall(b"hello\n")
+    read_until(socket, b"hello")
+    read_until(events, b"tick")
+    began = time.monotonic()
+    group.registry.regfast("drain", "rooms", "a")
+    await_close(socket)
+    await_close(events)
+    assert json.loads(router.request("GET", f"/{query}")[1])["pid"] == ask_server(second)["pid"]
+    assert time.monotonic() - began >= 2
+
+
+@pytest.mark.realtime
+def test_a_key_that_is_not_unloaded_stays_and_is_reported(group):
+    first, second, router = start_pair(group, *MOVE, *SHORT_LIMIT)
+    stuck, *others = ask_server(first)["notes"]
+    for key in others:
+        unload(first, key)
+    group.registry.regfast("drain", "rooms", "a")
+    until(lambda: first.metric("stuck_keys") == 1)
+    await_problem(group, "a", "busy")
+    first.wait_for("keys are stuck")
+    assert append(router, "2", others) == {"2"}
+    assert second.request("GET", f"/?room={quote(stuck)}")[0] == 421
+    group.registry.regfast("undrain", "rooms", "a")
+    assert append(router, "2", [stuck]) == {"12"}
+    assert first.metric("stuck_keys") == 0
+    first.terminate()
+    assert first.wait() == 1 and "has not unloaded" in first.log() and "SIGTERM with 1 keys" in first.output()
+    assert append(router, "3", [stuck]) == {"3"}
+
+
+@pytest.mark.realtime
+def test_a_hanging_server_keeps_its_loaded_keys(group):
+    first, _, router = start_pair(group, *MOVE, *SHORT_LIMIT, "-check", "http:///health", "-check-fall", 2)
+    server = ask_server(first)
+    os.kill(server["pid"], signal.SIGSTOP)
+    group.registry.await_state("rooms", "a", "unhealthy")
+    until(lambda: first.metric("stuck_keys") == len(server["notes"]) and first.metric("hook_failures_total"))
+    assert first.status() != "ready\n"
+    os.kill(server["pid"], signal.SIGCONT)
+    group.registry.await_state("rooms", "a", "alive")
+    assert append(router, "2") == {"12"}
+
+
+@pytest.mark.realtime
+def test_the_last_member_lets_its_server_unload_first(group):
+    sidecar = group.join("a", *MOVE, server=WRAPPED)
+    append(sidecar, "1", ["k"])
+    socket = begin(group, sidecar, "GET /socket?room=k", UPGRADE)
+    read_until(socket, b" 101 ")
+    sidecar.terminate()
+    await_close(socket)
+    group.registry.await_state("rooms", "a", "left")
+    unload(sidecar, "k")
+    assert sidecar.wait() == 128 + signal.SIGTERM  # of the wrapper
+    assert "SIGTERM with 0 keys" in sidecar.output()
+
+
+@pytest.mark.realtime
+def test_if_nobody_takes_the_keys_the_server_stops_before_the_member_leaves(group):
+    first, second, _ = start_pair(group, *MOVE, *SHORT_LIMIT, "-ttl", "10m")
+    with second.paused():
+        first.terminate()
+        group.registry.await_state("rooms", "a", "failed")
+        assert "SIGTERM" in first.output() and first.wait() == 1
+
+
+@pytest.mark.realtime
+def test_a_stop_without_registries_lets_the_server_unload(group):
+    sidecar = group.join("a", *MOVE, "-handover-timeout", "6s", server=NOTES)
+    append(sidecar, "1", ["k"])
+    socket = begin(group, sidecar, "GET /socket?room=k", UPGRADE)
+    read_until(socket, b" 101 ")
+    group.registry.kill()
+    sidecar.terminate()
+    await_close(socket)
+    unload(sidecar, "k")
+    sidecar.wait_for("SIGTERM with 0 keys")
+
+
+@pytest.mark.realtime
+def test_websocket_messages_count_as_load(group):
+    sidecar = group.join("a", "-rebalance", server=NOTES)
+    socket = begin(group, sidecar, "GET /socket?room=k", UPGRADE)
+    read_until(socket, b"\r\n\r\n")
+
+    def load():
+        socket.sendall(b"hello\n")
+        read_until(socket, b"hello")
+        return group.registry.members("rooms")["a"].get("load", 0)
+    until(lambda: load() > 30, "the load exceeds that of one request")
+
+
+# ---- starts, deaths and outages ----
+
+@pytest.mark.realtime
+def test_it_registers_only_when_the_server_is_healthy(group):
+    sidecar = group.sidecar("a", "-check", "test -e healthy", server=NOTES)
+    until(lambda: "exited with the status 1" in sidecar.status())
+    assert not group.registry.members("rooms")
+    (group.cluster.dir / "healthy").touch()
+    sidecar.await_ready().stop()
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("victim", ["sidecar", "server"])
+def test_both_processes_and_the_member_die_together(group, victim):
+    sidecar = group.join("a", server=WRAPPED)
+    server = ask_server(sidecar)["pid"]
+    os.kill(server if victim == "server" else sidecar.pid, signal.SIGKILL)
+    assert sidecar.wait() in (-signal.SIGKILL, 128 + signal.SIGKILL)
+    await_death(server)
+    group.registry.await_state("rooms", "a", "failed")
+
+
+@pytest.mark.realtime
+def test_a_new_sidecar_neither_serves_nor_deletes_the_keys_of_a_running_server(group):
+    server = group.cluster.start(*NOTES, group.ports("a")[1])
+    sidecar = group.join("a", *CARRY)
+    append(sidecar, "1", ["k"])
+    sidecar.kill()
+    sidecar = group.sidecar("a", *CARRY)
+    sidecar.wait_for("already has 1 keys")
+    assert ask_server(sidecar)["notes"] == {"k": "1"} and sidecar.request("GET", "/?room=k")[0] == 421
+    unload(sidecar, "k")
+    group.registry.await_state("rooms", "a", "alive")
+    server.kill()
+    assert sidecar.wait() == 1
+    group.registry.await_state("rooms", "a", "failed")
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("mode", ["move", "carry"])
+def test_a_frozen_sidecar_restarts_its_server_unless_it_carries_state(group, mode):
+    sidecar = group.join("a", "-mode", mode, "-ttl", "6s", server=WRAPPED)
+    append(sidecar, "1")
+    server = ask_server(sidecar)["pid"]
+    with sidecar.paused():
+        group.registry.await_state("rooms", "a", "failed")
+        if mode == "move":
+            await_death(server)
+    group.registry.await_state("rooms", "a", "alive")
+    assert append(sidecar, "2") == {"2" if mode == "move" else "12"}
+    assert "SIGTERM" not in sidecar.output()  # it would have saved old documents
+
+
+@pytest.mark.realtime
+def test_a_sidecar_that_was_cut_off_restarts_its_server(cluster, program):
+    group = Proxies(cluster, program, [cluster.registry("-allow-leases", host=cluster.host())])
+    first, second = (group.join(name, *MOVE, "-ttl", "6s", server=NOTES, host=cluster.host()) for name in "ab")
+    server = ask_server(first)["pid"]
+    with cluster.partition(first.host):
+        group.registry.await_state("rooms", "a", "failed")
+    await_death(server)
+    first.wait_for("starting again")
+    first.await_ready()
+    assert (first.metric("restarts_total"), second.metric("restarts_total")) == (1, 0)
+
+
+@pytest.mark.realtime
+def test_an_outage_of_the_registries_interrupts_nothing(group):
+    *sidecars, router = start_pair(group, *MOVE, "-ttl", "10s")
+    group.registry.kill()
+    late = group.router()
+    assert late.request("GET", "/?room=a")[0] == 503 and "no copy" in late.status()
+    for sidecar in sidecars:
+        sidecar.wait_for("lease is lost")
+    assert append(router.await_ready(), "2") == {"12"}
+    group.registry.again()
+    for sidecar in sidecars:
+        sidecar.wait_for("the member is registered")
+        until(lambda: sidecar.metric("copy_current"))
+    assert append(late.await_ready(), "3") == {"123"}
+
+
+@pytest.mark.realtime
+def test_a_stop_without_registries_keeps_the_state_or_fails(group):
+    first, second, _ = start_pair(group, *CARRY, *SHORT_LIMIT)
+    group.registry.kill()
+    first.terminate()
+    first.wait()
+    assert ask_server(second)["notes"] == dict.fromkeys(KEYS, "1")
+    second.terminate()
+    assert second.wait() == 1 and "state was lost" in second.log()
+
+
+@pytest.mark.realtime
+def test_a_refused_registration_ends_the_sidecar(cluster, program):
+    assert Proxies(cluster, program, [cluster.registry()]).sidecar("a", server=NOTES).wait() == 125
+
+
+# ---- the public port ----
+
+@pytest.mark.realtime
+def test_large_uploads_take_little_memory(group, tmp_path_factory):
+    group.program = build_proxy(tmp_path_factory.getbasetemp())  # the race detector takes much memory
+    sidecar, router = group.join("a", server=NOTES), group.router().await_ready()
+    body = os.urandom(1 << 20) * 64
+    with ThreadPoolExecutor() as pool:
+        replies = list(pool.map(lambda key: router.request("POST", f"/?room={key}", body), "ab"))
+    assert {json.loads(text)["digest"] for _, text in replies} == {hashlib.sha256(body).hexdigest()}
+    for proxy in sidecar, router:
+        assert proxy.metric("process_resident_memory_bytes") < len(body)
+
+
+@pytest.mark.realtime
+def test_unfinished_bodies_fill_only_the_buffers(group):
+    options = "-key", "json=room", "-body-buffer", 4096
+    group.join("a", *options, server=NOTES)
+    router, body = group.router(*options).await_ready(), '{"room": "a"}' + " " * 4000
+    visitors = [begin(group, router, "POST /", "Content-Length: 4096\r\n") for _ in range(100)]
+    for visitor in visitors:
+        visitor.sendall(body.encode())
+    until(lambda: 'code="503"' in router.status("/metrics"), "a body is refused")
+    for visitor in visitors:
+        visitor.close()
+    until(lambda: router.metric("open_requests") == 0)
+    assert router.request("POST", "/notes", body) == (200, body)
+
+
+@pytest.mark.realtime
+def test_stalled_visitors_and_servers_are_dropped(group):
+    sidecar, router = group.join("a", server=NOTES), group.router("-timeout", "3s", "-body-buffer", 100).await_ready()
+    socket = begin(group, router, "GET /socket?room=a", UPGRADE)
+    read_until(socket, b"\r\n\r\n")
+    read_until(begin(group, router, "GET /flood?room=a"), b" 200 ")
+    silent, late = group.cluster.enter(connect(router.port)), begin(group, router, "POST /?room=a&sleep=100", "Content-Length: 1\r\n")
+    late.sendall(b"x")
+    for upload in [begin(group, router, "POST /?room=a", f"Content-Length: {size}\r\n") for size in (10, 1000)]:
+        read_until(upload, b" 408 ")
+    read_until(late, b" 504 ")
+    await_close(silent)
+    until(lambda: router.metric("open_requests") == sidecar.metric("open_requests") == 1, "only the idle WebSocket remains")
+    socket.sendall(b"hello\n")
+    read_until(socket, b"hello")
+
+
+@pytest.mark.realtime
+def test_a_stopping_router_finishes_its_requests(group):
+    group.join("a", server=NOTES)
+    router = group.router("-grace", "1m").await_ready()
+    upload = begin(group, router, "POST /?room=a&sleep=1", "Content-Length: 1\r\n")
+    until(lambda: router.metric("open_requests"))
+    router.terminate()
+    until(lambda: "stopping" in router.status())
+    upload.sendall(b"x")
+    read_until(upload, b" 200 ")
+    assert router.wait() == 0
+
+
+@pytest.mark.realtime
+def test_tls_on_both_hops_and_a_renewed_certificate(group, cluster):
+    need("curl")
+    inner = Certificate(cluster, "sidecars", host="rooms")
+    old, new = (Certificate(cluster, name, host="127.0.0.1") for name in ("old", "new"))
+    volume = Volume(cluster, **old.files)
+    for name in "ab":
+        group.join(name, *inner.options, "-member-ca", inner.cert, server=NOTES)
+    router = group.router(*volume.options, "-member-ca", inner.cert, "-body-buffer", 1000).await_ready()
+    for body in "x", "x" * 100_000:
+        output = run("curl", "-s", "--noproxy", "*", "--cacert", old.cert, "--data-binary", "@-", "-w", "\n%{http_version}",
+                     f"https://127.0.0.1:{router.port}/?room=a", input=body).stdout
+        assert hashlib.sha256(body.encode()).hexdigest() in output and '"X-Forwarded-Proto": "https"' in output and output.endswith("\n2")
+    assert group.router("-member-ca", old.cert).await_ready().request("GET", "/?room=a")[0] == 502
+
+    def served():
+        return ssl.get_server_certificate(("127.0.0.1", router.port))
+    volume.swap(cert=new.pem)
+    until(lambda: served() == old.pem and "previous certificate stays" in router.log())
+    volume.swap(**new.files)
+    until(lambda: served() == new.pem)
