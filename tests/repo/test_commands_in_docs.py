@@ -1,85 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Runs the `console` blocks of the introductory pages. docs/internals/testing.md describes their format."""
-import os
-import re
-import subprocess
-import termios
-import time
-import tty
-
 import pytest
-from harness import TIMEOUT_S, TOP, need, until
-from harness.process import SANITIZER_REPORT
-
-
-def commands_of(page):
-    """Yields each command with the output that the page shows for it."""
-    for block in re.findall(r"(?ms)^```console\n(.*?)^```", page):
-        assert block.startswith("$ "), block
-        yield from re.findall(r"(?m)^\$ ((?:.*\\\n)*.*)\n((?:(?!\$ ).*\n)*)", block)
-
-
-def matches(shown, output):
-    pattern = "".join(r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
-                      for line in shown.splitlines())
-    return re.fullmatch(pattern, output.removesuffix("\n") + "\n") is not None
-
-
-class Shell:
-    """One bash on a host of its own, because the pages use fixed ports."""
-
-    def __init__(self, cluster, build):
-        self._status = cluster.dir / "status"
-        directory = cluster.dir / "home"
-        directory.mkdir()
-        environment = {"PATH": f"{build.registry.parent}:{os.environ['PATH']}", "NO_COLOR": 1, "TERM": "xterm",
-                       "no_proxy": "*"}
-        self.bash = cluster.start("bash", name="shell", host=cluster.host(), stdin=subprocess.PIPE, env=environment)
-        cluster.defer(self.bash.popen.stdin.close)
-        assert self.run(f"cd '{directory}'") == 0
-
-    def run(self, command, meanwhile=lambda: None):
-        """Returns the exit status. The output goes to the shell's log."""
-        self._status.write_text("")
-        self.bash.popen.stdin.write(f"{{ {command}\n}} </dev/null; echo $? >'{self._status}'\n".encode())
-        self.bash.popen.stdin.flush()
-
-        def status():
-            assert self.bash.running(), f"the shell ended at: {command}"
-            text = self._status.read_text()
-            meanwhile()
-            return text
-        return int(until(status, f"the end of: {command}"))
-
-    def capture(self, command):
-        """Returns the exit status and the output on a terminal, where tables have headers."""
-        ours, theirs = os.openpty()
-        with open(ours, "rb", buffering=0) as terminal, open(theirs, "wb"):
-            tty.setraw(theirs)
-            termios.tcsetwinsize(theirs, (50, 120))
-            os.set_blocking(ours, False)
-            output = bytearray()
-
-            def read():
-                while data := terminal.read(65536):
-                    output.extend(data)
-            status = self.run(f"{{ {command}\n}} &>{os.ttyname(theirs)}", read)
-        text = output.decode()
-        assert not SANITIZER_REPORT.search(text), text
-        return status, text
-
-    def follow(self, page, seconds=TIMEOUT_S):
-        for command, shown in commands_of(page):
-            if not shown:
-                assert self.run(command) == 0, f"$ {command}\nfailed"
-                continue
-            deadline = time.monotonic() + seconds
-            while True:
-                status, output = self.capture(command)
-                if matches(shown, output) and (status != 0) == shown.startswith("regfast:"):
-                    break
-                assert time.monotonic() < deadline, f"$ {command}\nexited with {status}:\n{output}\nThe page shows:\n{shown}"
-                time.sleep(0.2)
+from harness import TOP, need
+from harness.shell import Shell, commands_of
 
 
 @pytest.fixture
