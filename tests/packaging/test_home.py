@@ -43,7 +43,7 @@ def changes(tree):
 def test_no_placeholder_remains_and_a_second_run_corrects_the_first(copy):
     set_home(copy, *HOME)
     direct = changes(copy)
-    placeholders = r"maintainer\.invalid|The regfast authors|localhost/regfast|no public import path|<groupId>regfast<|-replace regfast"
+    placeholders = r"maintainer\.invalid|The regfast authors|localhost/regfast|no public import path|<groupId>regfast<|-replace regfast|^module regfast/cmd"
     found = run("git", "grep", "-lE", placeholders, cwd=copy).stdout.split()
     assert set(found) == {"tools/set-home", "tests/packaging/test_home.py"}
     project = tomllib.loads((copy / "client/python/pyproject.toml").read_text())["project"]
@@ -95,6 +95,7 @@ def test_go_fetches_both_modules(build, cluster, copy, tmp_path):
     go("vet", f"{MODULE}/...", cwd=copy / "client/go/bench")
     go("vet", cwd=copy / "client/go/recipes")
     go("vet", cwd=copy / "client/go/examples/postgres")
+    go("vet", cwd=copy / "client/go/cmd/regfast-proxy")
     for path in "", "/regfastgrpc":
         publish(tmp_path / "proxy", MODULE + path, f"v{build.cache['CMAKE_PROJECT_VERSION']}", copy / f"client/go{path}")
 
