@@ -10,7 +10,8 @@ foreach(source ${sources})
 endforeach()
 install(FILES ${sources} counter.py test_counter.py hub.js DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples
         COMPONENT development)
+install(DIRECTORY hocuspocus DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples COMPONENT development)
 # The Go modules, with their examples. A program names this directory in a replace line of its go.mod.
 install(DIRECTORY ../go DESTINATION ${CMAKE_INSTALL_DOCDIR}/client COMPONENT development
-        REGEX "(_test\\.go|/bench|/testprog|/registrytest)$" EXCLUDE)
+        REGEX "(_test\\.go|/bench|/cmd|/testprog|/registrytest)$" EXCLUDE)
 add_subdirectory(shard)
