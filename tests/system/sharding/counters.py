@@ -27,6 +27,7 @@ The program in Go follows ACCEPT too, and these:
     NO_ENDPOINT                        the path of the handover gets the status 404
     OVERSIZED_KEY                      its value is too large for a message
     PACK_TIME, RESET_TIME              the time for one call
+    PERIOD                             the client's pause between two requests for a key
 """
 import collections
 import contextlib

@@ -13,6 +13,7 @@ from harness.releases import release_tree
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full]
 
 RENEWAL_S = 5
+ACTIVE_COUNT = 4
 
 
 @pytest.fixture
@@ -21,7 +22,8 @@ def host_probes():
 
 
 def start_group(new_group, count, is_exclusive):
-    group = new_group(3, has_hosts=True, TTL="30s", ACTIVE_KEYS=40, **({} if is_exclusive else {"NOT_EXCLUSIVE": 1}))
+    group = new_group(3, has_hosts=True, TTL="30s", ACTIVE_KEYS=ACTIVE_COUNT, PERIOD="100ms",
+                      **({} if is_exclusive else {"NOT_EXCLUSIVE": 1}))
     members = group.start(*(f"member-{number}" for number in range(count)))
     if is_exclusive:
         group.await_rest(*members)
@@ -67,7 +69,7 @@ def test_an_exclusive_member_that_was_called_silent_gives_back_its_idle_keys(new
     group = start_group(new_group, 4, is_exclusive=True)
     seconds = silence(group)
     group.await_rest(*group.members)
-    assert_no_loss(group.finish(), excused=[f"key-{number}" for number in range(40)])
+    assert_no_loss(group.finish(), excused=[f"key-{number}" for number in range(ACTIVE_COUNT)])
     assert seconds > 9.5
     assert_in_time(seconds, 15)
 

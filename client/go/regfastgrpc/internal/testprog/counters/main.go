@@ -140,7 +140,7 @@ func send(stopping context.Context, add adder) {
 	activeKeys := number("ACTIVE_KEYS", keyCount)
 	var senders sync.WaitGroup
 	for i := range keyCount {
-		pause := period
+		pause := duration("PERIOD", period)
 		if i < hotKeys && activeKeys == keyCount {
 			pause = hotPeriod
 		}
