@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 
 // Package recipes lets go-redis, gomemcache and groupcache find owners with regfast. Copy the file that
-// you need: this package is not a stable interface. docs/reference/go-caches.md shows the same code.
+// you need: this package is not a stable interface. docs/guides/go-caches.md shows the same code.
 package recipes
 
 import (

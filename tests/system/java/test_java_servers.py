@@ -191,11 +191,11 @@ def test_a_token_without_the_grant_to_read_is_reported(cluster):
     member.stop()
 
 
-def test_the_examples_of_the_reference_compile(tmp_path):
-    page = (TOP / "docs/reference/java.md").read_text()
+def test_the_examples_of_the_guide_compile(tmp_path):
+    page = (TOP / "docs/guides/java.md").read_text()
     titles = "Route HTTP requests|Check the owner in a gRPC server|Move state with its keys|Run one task for each key|Test your service"
     sections = re.findall(rf"(?ms)^## (?:{titles})\n(.*?)(?=^## |\Z)", page)
-    client, server, grpc_server, state, registration, task, test = re.findall(r"(?ms)^```java\n(.*?)^```", "".join(sections))
+    client, server, state, registration, test, task, grpc_server = re.findall(r"(?ms)^```java\n(.*?)^```", "".join(sections))
     packages = "regfast regfast.http regfast.grpc java.io java.net java.net.http java.util java.util.concurrent com.sun.net.httpserver io.grpc"
     (tmp_path / "Examples.java").write_text("".join(f"import {package}.*;" for package in packages.split()) + f"""
         import java.net.http.HttpResponse.BodyHandlers;

@@ -157,7 +157,7 @@ def test_the_programs_of_the_guide(cluster, registry):
         (cluster.dir / name).write_text(text.replace("127.0.0.1:9800", registry.addr))
         return cluster.dir / name
 
-    lookup, registration = re.findall(r"(?ms)^```java\n(.*?)^```", (TOP / "docs/guides/java.md").read_text())
+    lookup, registration, *_ = re.findall(r"(?ms)^```java\n(.*?)^```", (TOP / "docs/guides/java.md").read_text())
     modules = [entry for entry in class_path("regfast").split(":") if re.search("/hash4j/|target/classes", entry)]
     command = *JVM, "--module-path", ":".join(modules), "--add-modules", "regfast"
     registry.service("web", "web-1", "127.0.0.1:8081")

@@ -32,6 +32,8 @@ def test_the_guide_shows_the_examples():
     call, = spring.guide_blocks("java", "Route by key")
     assert all(words(dependency) in words((EXAMPLES / name / "pom.xml").read_text()) for name in ("service", "caller"))
     assert words(call) in words((EXAMPLES / "caller/src/main/java/example/Application.java").read_text())
+    counts, = spring.guide_blocks("java", "Move state with its keys")
+    assert counts in (EXAMPLES / "counter/src/main/java/example/Counts.java").read_text()
 
 
 def starter_jar(build):

@@ -99,7 +99,7 @@ def test_the_recipes_with_the_real_caches(build):
 
 
 def test_the_page_of_recipes_shows_their_files():
-    page = (TOP / "docs/reference/go-caches.md").read_text()
+    page = (TOP / "docs/guides/go-caches.md").read_text()
     files = [(RECIPES / name).read_text() for name in ("redis.go", "memcache.go", "groupcache.go")]
     assert blocks(page, "go") == [text.split("\n)\n\n", 1)[1] for text in files]  # all that follows the imports
     for module, version in re.findall(r"(?m)^\t(github\S+) (\S+)$", (RECIPES / "go.mod").read_text()):

@@ -455,11 +455,12 @@ def test_options_reach_the_library(regfast, register, name, value):
     until(lambda: not has_threads())
 
 
-def test_the_programs_of_the_readme(regfast, cluster, registry):
+def test_the_programs_of_the_readme(regfast, cluster):
     def start(program):
         return cluster.start(sys.executable, "-Buc", program.replace("127.0.0.1:9800", registry.addr), env={"PYTHONPATH": MODULE})
 
-    serve, ask, ask_copy, follow, ask_async, own, *_ = re.findall(r"(?s)```python\n(.*?)```", (TOP / "docs/guides/python.md").read_text())
+    registry = cluster.registry("-allow-leases")
+    serve, ask_copy, ask, follow, ask_async, own = re.findall(r"(?s)```python\n(?!#)(.*?)```", (TOP / "docs/guides/python.md").read_text())
     member, follower = start(serve), start(follow)
     member.wait_for("serving at")
     follower.wait_for(r"joined web-1 \S+ 2000")

@@ -298,8 +298,8 @@ def test_wrong_arguments(regfast, join):
 
 
 def test_the_program_of_the_guide(regfast, cluster, registry):
-    program, = re.findall(r"(?s)```python\n(.*?)```", (TOP / "docs/guides/warm-restarts.md").read_text())
-    program = program.replace("127.0.0.1:9800", registry.addr).replace("handover=", f"bind='{cluster.ip}:0', handover=")
+    program, = re.findall(r"(?s)```python\n(.*?)```", (TOP / "docs/guides/cache-handover.md").read_text())
+    program = program.replace("127.0.0.1:9800", registry.addr)
 
     def start(name, entries):
         return cluster.start(sys.executable, "-Buc", program.replace("entries = {}", f"entries = {entries}"), name)

@@ -13,7 +13,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import TIMEOUT_S, TOP, until
+from harness import TIMEOUT_S, TOP, run, until
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended]  # a caller must notice a drain before it ends
 
@@ -34,6 +34,26 @@ def write_recipes(cluster):
         pytest.importorskip(module)
     for name, text in re.findall(r"(?s)```python\n# (\S+)\n(.*?)```", PAGE):
         (cluster.dir / name).write_text(text)
+
+
+def test_the_counter_of_the_python_guide_keeps_its_counts(regfast, cluster):
+    def start(name):
+        member = cluster.start(sys.executable, "-B", cluster.dir / "counter.py", name, cluster.ip, cluster.reserve_port(cluster.ip),
+                               env={"HANDOVER_SECRET": "a secret of the tests"})
+        registry.await_state("counters", name, "alive")
+        return member
+
+    registry = cluster.registry("-allow-leases")
+    for name, text in re.findall(r"(?s)```python\n# (\S+)\n(.*?)```", (TOP / "docs/guides/python.md").read_text()):
+        (cluster.dir / name).write_text(text.replace("127.0.0.1:9800", registry.addr))
+    add = sys.executable, "-B", cluster.dir / "add.py", "alice"
+    first = start("c1")
+    assert run(*add).stdout == "1\n"
+    start("c2")
+    first.terminate()
+    assert run(*add).stdout == "2\n"
+    first.wait()
+    assert run(*add).stdout == "3\n"
 
 
 def test_the_middleware_refuses_the_keys_of_others_with_and_without_a_registry(regfast, cluster):

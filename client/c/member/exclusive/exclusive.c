@@ -210,7 +210,7 @@ static int check_options(const struct regfast_register_options *options,
     }
     if (options->handover_send != NULL || options->slow_start_ms > 0) {
         return rf_error_set(err, -EINVAL, "exclusive with %s: choose one of them",
-                            options->slow_start_ms > 0 ? "slow start" : "the best-effort handover");
+                            options->slow_start_ms > 0 ? "slow start" : "the cache handover");
     }
     if (options->placement != NULL &&
         rf_placement_spec_parse(options->placement, &spec, NULL) == 0 &&

@@ -28,7 +28,7 @@ enum rf_phase {
 struct rf_lifecycle_options {
     int32_t weight; /* or RF_WEIGHT_BY_DEFAULT */
     bool is_exclusive;
-    bool makes_copies;      /* it has the best-effort handover, or the option for first copies */
+    bool makes_copies;      /* it has the cache handover, or the option for first copies */
     uint64_t limit_ns;      /* of one handover */
     uint64_t slow_start_ns; /* 0: off; it excludes both handovers */
     bool starts_unhealthy;

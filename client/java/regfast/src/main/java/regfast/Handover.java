@@ -4,7 +4,7 @@ package regfast;
 /**
  * Warms the next owner of keys before the ring changes, when members of the group start, stop or
  * change their weights. Writes during the transfer may be lost, so use it for caches, and {@link
- * Exclusive} for other state. See docs/guides/warm-restarts.md.
+ * Exclusive} for other state. See docs/guides/cache-handover.md.
  */
 @FunctionalInterface
 public interface Handover {

@@ -26,7 +26,7 @@ import regfast.internal.ring.GroupSnapshot;
 import regfast.internal.watch.GroupWatch;
 
 /**
- * The handover of docs/guides/warm-restarts.md. It answers the announcements of all members with
+ * The handover of docs/guides/cache-handover.md. It answers the announcements of all members with
  * transfers, and tells the lifecycle when those of this member are complete.
  */
 public final class WarmHandover {

@@ -8,7 +8,7 @@ import regfast.Service;
  * What does not change during a member's life. Times are in nanoseconds.
  *
  * @param weight or {@link Fields#DEFAULT}
- * @param makesCopies whether it has the best-effort handover, or the exclusive one's first copies
+ * @param makesCopies whether it has the cache handover, or the exclusive one's first copies
  * @param limit of one handover
  * @param slowStart 0 turns it off
  */

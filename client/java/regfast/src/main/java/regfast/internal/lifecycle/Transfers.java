@@ -2,7 +2,7 @@
 package regfast.internal.lifecycle;
 
 /**
- * The answers of a member's handover, based on the same copy as its {@link Group}. The best-effort
+ * The answers of a member's handover, based on the same copy as its {@link Group}. The cache
  * handover gives only the first.
  *
  * @param hasCopies whether the copies for the next ring are complete in both directions
