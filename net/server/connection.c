@@ -14,7 +14,6 @@
 #include "net/transport/tcp.h"
 
 enum {
-    EVICTION_SAMPLE_COUNT = 32,
     IN_USE_MS = 1000, /* a connection counts as in use for this long after its last input */
 };
 
@@ -304,45 +303,6 @@ void rf_connections_close_silent(struct rf_worker *worker)
             rf_connection_begin_draining(worker, connection);
         }
     }
-}
-
-/* ---- eviction ---- */
-
-/* The lowest is evicted: one without a lease, then without a watch or request in progress, and
- * silent longest. */
-static uint64_t value_of(const struct rf_connection *connection)
-{
-    const struct rf_watcher *watcher = &connection->peer.watcher;
-    const bool is_in_use = watcher->count > 0 || rf_alarm_is_set(&connection->alarm);
-    return (uint64_t)(watcher->held != NULL) << 63 | (uint64_t)is_in_use << 62 |
-           connection->active_ns;
-}
-
-void rf_connections_evict(struct rf_worker *worker)
-{
-    struct rf_site *site = rf_sites_largest(&worker->sites);
-    if (site == NULL) {
-        return;
-    }
-    /* The sample moves to the end of the list, so that the next eviction compares others. */
-    struct rf_connection *lowest =
-        RF_CONTAINER(site->connections.first, struct rf_connection, in_site);
-    for (uint32_t i = 0; i < site->count && i < EVICTION_SAMPLE_COUNT; i++) {
-        struct rf_connection *connection =
-            RF_CONTAINER(site->connections.first, struct rf_connection, in_site);
-        rf_list_remove(&site->connections, &connection->in_site);
-        rf_list_append(&site->connections, &connection->in_site);
-        lowest = value_of(connection) < value_of(lowest) ? connection : lowest;
-    }
-    if (rf_log_admit(&worker->eviction_log, worker->now_ns, 1, RF_LOG_PAUSE_S)) {
-        char text[RF_ADDRESS_TEXT_SIZE];
-        rf_log(worker->config.log, RF_LOG_WARN,
-               "connection_evicted from=%s text=\"%u clients are connected, the limit, and this "
-               "address has the most: stop that client, or raise -max-connections\"",
-               rf_address_format(&lowest->address, text),
-               (unsigned)worker->config.info->connections_max);
-    }
-    rf_connection_abort(worker, lowest, &worker->counters.connections_closed_evicted);
 }
 
 /* ---- stopping ---- */

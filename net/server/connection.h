@@ -25,9 +25,6 @@ void rf_connections_close_silent(struct rf_worker *worker);
 /* Closes connections that have timed out and, if buffers are critical, those of slow clients. */
 void rf_connections_expire(struct rf_worker *worker);
 
-/* Closes one connection of the site that has most, an idle one if possible. */
-void rf_connections_evict(struct rf_worker *worker);
-
 /* The earliest deadline, UINT64_MAX: none. */
 uint64_t rf_connections_deadline_ns(const struct rf_worker *worker);
 

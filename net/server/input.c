@@ -7,6 +7,7 @@
 #include "core/encoding/address.h"
 #include "net/protocol/detect.h"
 #include "net/protocol/gossip/gossip.h"
+#include "net/server/admission.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
 #include "net/service/work.h"
@@ -229,6 +230,7 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
                      rf_writes_leases_end_ns(watcher));
     }
     rf_connection_track_partial(worker, connection);
+    rf_connection_classify(worker, connection);
     count_batch(worker);
     rf_connection_drop_unfilled(worker, connection);
 }

@@ -95,13 +95,17 @@ void rf_connection_open(struct rf_worker *worker, int fd, const struct rf_addres
                            rf_alarms_reserve(&worker->ring_waiters, count) &&
                            rf_alarms_reserve(&worker->leases_ends, count);
     struct rf_connection *connection = has_alarm ? calloc(1, sizeof(*connection)) : NULL;
-    if (connection == NULL || !rf_sites_add(&worker->sites, address, &connection->in_site)) {
+    const enum rf_client_class client_class =
+        worker->authorizer.tokens != NULL ? RF_CLIENT_NEW : RF_CLIENT_TRUSTED;
+    if (connection == NULL ||
+        !rf_sites_add(&worker->sites, address, client_class, &connection->in_site)) {
         free(connection);
         rf_counter_add(&worker->counters.connections_refused, 1);
         (void)close(fd);
         return;
     }
     connection->phase = RF_CONNECTION_DETECTING;
+    connection->client_class = client_class;
     connection->active_ns = worker->now_ns;
     connection->address = *address;
     rf_list_append(&worker->all, &connection->in_all);
@@ -181,7 +185,8 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
         end_requests(worker, connection);
     }
     connection->phase = RF_CONNECTION_CLOSED;
-    rf_sites_remove(&worker->sites, &connection->address, &connection->in_site);
+    rf_sites_remove(&worker->sites, &connection->address, connection->client_class,
+                    &connection->in_site);
     timer_stop(worker, connection);
     rf_list_set(&worker->dirty, &connection->in_dirty, false);
     rf_buffer_put(&worker->pool, connection->filling);

@@ -98,6 +98,8 @@ struct rf_connection {
     bool is_peer_done;              /* EOF or close_notify was received */
     uint8_t stall_polls;            /* without progress, up to RF_STALL_POLLS */
     bool is_watch_late;             /* a watch has been due since the previous send */
+    uint8_t client_class;           /* enum rf_client_class: the list of `in_site` */
+    bool has_aged;                  /* rf_connections_age has seen it */
     uint32_t need;                  /* size that `input` must reach; 0: any new data will do */
     uint32_t received;              /* bytes from the socket so far, modulo 2^32 */
     uint32_t taken;                 /* bytes acknowledged at the last stall poll, modulo 2^32 */
@@ -206,13 +208,15 @@ struct rf_worker {
     uint64_t shed_size;               /* of the pool; above it, rf_worker_shed must run */
     uint64_t refusals_count;          /* for lack of memory, when a shortage was last counted */
     uint64_t partial_scan_ns;         /* earliest next scan for partial requests */
+    uint64_t aging_ns;                /* earliest next scan of the new connections */
     uint64_t drain_end_ns;            /* while stopping: new requests are served until then */
     bool is_stopping;
     bool has_accepted; /* since the start of this round */
 
     /* Other workers use these at the connection limit. */
     struct rf_sites sites;
-    _Atomic(unsigned) evictions_due; /* connections that it is asked to close */
+    _Atomic(unsigned) evictions_due[RF_CLIENT_CLASSES_COUNT]; /* that it is asked for */
+    atomic_bool has_failed;                                   /* so it cannot evict */
 
     /* Shared with the controlling thread. */
     struct rf_security_slot security;

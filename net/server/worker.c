@@ -14,6 +14,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
+#include "net/server/admission.h"
 #include "net/server/connection.h"
 #include "net/server/input.h"
 #include "net/server/lifecycle.h"
@@ -38,46 +39,12 @@ static bool may_log(struct rf_worker *worker)
 
 /* ---- accepting ---- */
 
-/* At the limit, the site with most connections loses one to a client whose site has fewer. Each
- * worker counts only its own, but the kernel spreads the connections of a site evenly. */
-static bool evict_for(struct rf_worker *worker, const struct rf_address *address)
-{
-    struct rf_worker *holder = worker;
-    struct rf_site_load largest = rf_sites_largest_load(&worker->sites);
-    for (unsigned i = 0; i < worker->config.info->workers_count; i++) {
-        const struct rf_site_load load = rf_sites_largest_load(&worker->config.workers[i].sites);
-        if (load.count > largest.count) {
-            largest = load;
-            holder = &worker->config.workers[i];
-        }
-    }
-    const struct rf_site_load own = rf_sites_load(&worker->sites, address);
-    if (largest.id == own.id || largest.count <= own.count + 1) {
-        return false;
-    }
-    if (holder == worker) {
-        rf_connections_evict(worker);
-    } else {
-        atomic_fetch_add(&holder->evictions_due, 1);
-        rf_engine_wake(holder->engine);
-    }
-    return true;
-}
-
-/* The check takes no lock, so concurrent accepts can exceed the limit by the number of workers. */
 static bool admit(struct rf_worker *worker, const struct rf_address *address)
 {
-    const struct rf_info_source *info = worker->config.info;
     if (worker->config.is_admin) {
         return rf_counter_get(&worker->counters.connections_open) < RF_ADMIN_CONNECTIONS_MAX;
     }
-    uint64_t open_count = 0;
-    for (unsigned i = 0; i < info->workers_count; i++) {
-        open_count += rf_counter_get(&info->counters[i]->connections_open);
-    }
-    const uint64_t count_max = info->connections_max;
-    return open_count < count_max ||
-           (open_count < count_max + RF_EVICTIONS_PENDING_MAX && evict_for(worker, address));
+    return rf_worker_admit(worker, address);
 }
 
 /* Empty on the admin socket, and if the client has reset the connection. */
@@ -125,6 +92,9 @@ static void on_accept_failed(struct rf_worker *worker, int error)
         return;
     }
     rf_counter_add(&worker->counters.accept_errors, 1);
+    if ((error == -EMFILE || error == -ENFILE) && !worker->config.is_admin) {
+        rf_worker_free_descriptors(worker);
+    }
     worker->accept_at_ns = worker->now_ns + (uint64_t)RF_ACCEPT_PAUSE_MS * RF_MS;
     if (may_log(worker)) {
         rf_log(
@@ -167,9 +137,7 @@ static void adopt_security(struct rf_worker *worker)
 static void on_woken(struct rf_worker *worker)
 {
     adopt_security(worker);
-    for (unsigned count = atomic_exchange(&worker->evictions_due, 0); count > 0; count--) {
-        rf_connections_evict(worker);
-    }
+    rf_worker_evict_due(worker);
     const uint32_t busy_poll_us = atomic_load(&worker->busy_poll_us);
     if (busy_poll_us != worker->config.busy_poll_us) {
         worker->config.busy_poll_us = busy_poll_us;
@@ -294,6 +262,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
     rf_connections_close_silent(worker);
     rf_connections_flush(worker);
     rf_connections_expire(worker);
+    rf_connections_age(worker);
     rf_worker_make_room(worker);
     rf_worker_review_memory(worker);
     count_round(worker);
@@ -303,7 +272,9 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
 /* The earliest deadline of any connection or watch. */
 static uint64_t next_deadline_ns(const struct rf_worker *worker)
 {
-    return rf_earlier(rf_connections_deadline_ns(worker), rf_watches_deadline_ns(&worker->watches));
+    const uint64_t deadline_ns =
+        rf_earlier(rf_connections_deadline_ns(worker), rf_connections_aging_ns(worker));
+    return rf_earlier(deadline_ns, rf_watches_deadline_ns(&worker->watches));
 }
 
 static int serve(struct rf_worker *worker)
@@ -465,7 +436,7 @@ static void *run(void *context)
                worker->config.index, strerror(-code));
         (void)shutdown(worker->config.listener_fd, SHUT_RDWR);
         rf_connections_shutdown(worker);
-        atomic_store(&worker->sites.largest, 0); /* it cannot evict */
+        atomic_store(&worker->has_failed, true);
         return NULL;
     }
     rf_write_inbox_close(worker->writes.inbox);

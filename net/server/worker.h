@@ -12,8 +12,6 @@ enum {
     RF_ACCEPT_PAUSE_MS = 100,
     /* Replaces RF_DRAIN_MS while new clients are waiting for the next process. */
     RF_HAND_OVER_DRAIN_MS = 500,
-    /* How far the connection limit is exceeded while evicted connections are being closed. */
-    RF_EVICTIONS_PENDING_MAX = 16,
     RF_ADMIN_CONNECTIONS_MAX = 16,
     RF_ADMIN_IDLE_TIMEOUT_MS = 60 * 1000,
     RF_ADMIN_BUFFERS_SIZE_MAX = 64 << 20, /* a keyring report has an entry for each node */

@@ -65,9 +65,10 @@ struct rf_watcher {
     bool awaits_ring;
     uint16_t ring_since_s; /* modulo 2^16 */
 
-    /* These decide which connections are closed when buffers are short. */
+    /* These decide which connections are closed when buffers or places are short. */
     uint32_t buffered_size; /* of the buffers that its protocol holds */
-    bool is_granted;        /* a request had a token, or an anonymous grant other than monitor */
+    bool has_token : 1;     /* a request had a valid token */
+    bool is_granted : 1;    /* a request had a token, or an anonymous grant other than monitor */
     bool is_writer;         /* it has written a lease */
     bool is_monitor;        /* it has read metrics or status */
 

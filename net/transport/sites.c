@@ -11,7 +11,9 @@ static uint64_t hash_of(const struct rf_sites *sites, const struct rf_address *s
 
 void rf_sites_fini(struct rf_sites *sites)
 {
-    rf_alarms_fini(&sites->ranks);
+    for (int i = 0; i < RF_CLIENT_CLASSES_COUNT; i++) {
+        rf_alarms_fini(&sites->classes[i].ranks);
+    }
     rf_hash_table_fini(&sites->table);
 }
 
@@ -28,48 +30,72 @@ struct rf_site *rf_sites_find(const struct rf_sites *sites, const struct rf_addr
     return NULL;
 }
 
-struct rf_site *rf_sites_largest(const struct rf_sites *sites)
+struct rf_site_share *rf_sites_largest(const struct rf_sites *sites,
+                                       enum rf_client_class client_class)
 {
-    struct rf_alarm *first = rf_alarms_first(&sites->ranks);
-    return first != NULL ? RF_CONTAINER(first, struct rf_site, rank) : NULL;
+    struct rf_alarm *first = rf_alarms_first(&sites->classes[client_class].ranks);
+    return first != NULL ? RF_CONTAINER(first, struct rf_site_share, rank) : NULL;
 }
 
-static void set_count(struct rf_sites *sites, struct rf_site *site, uint32_t count)
+static void change_count(struct rf_sites *sites, struct rf_site *site,
+                         enum rf_client_class client_class, int change)
 {
-    site->count = count;
-    rf_alarm_set(&sites->ranks, &site->rank, count > 0 ? UINT64_MAX - count : 0);
-    const struct rf_site *largest = rf_sites_largest(sites);
-    atomic_store_explicit(&sites->largest,
-                          largest != NULL ? largest->in_table.hash << 32 | largest->count : 0,
+    struct rf_site_share *share = &site->shares[client_class];
+    site->count += (uint32_t)change;
+    share->count += (uint32_t)change;
+    const uint64_t rank = (uint64_t)(UINT32_MAX - share->count) << 32 | sites->changes_count++;
+    rf_alarm_set(&sites->classes[client_class].ranks, &share->rank, share->count > 0 ? rank : 0);
+    const struct rf_site_share *largest = rf_sites_largest(sites, client_class);
+    atomic_store_explicit(&sites->classes[client_class].largest,
+                          largest != NULL ? (uint64_t)largest->id << 32 | largest->count : 0,
                           memory_order_relaxed);
+    atomic_fetch_add_explicit(&sites->classes[client_class].count, (uint32_t)change,
+                              memory_order_relaxed);
+}
+
+/* Returns NULL if out of memory. */
+static struct rf_site *add_site(struct rf_sites *sites, const struct rf_address *address)
+{
+    for (int i = 0; i < RF_CLIENT_CLASSES_COUNT; i++) {
+        if (!rf_alarms_reserve(&sites->classes[i].ranks, sites->table.count)) {
+            return NULL;
+        }
+    }
+    struct rf_site *site = rf_hash_table_reserve(&sites->table) ? calloc(1, sizeof(*site)) : NULL;
+    if (site == NULL) {
+        return NULL;
+    }
+    site->address = rf_address_site(address);
+    const uint64_t hash = hash_of(sites, &site->address);
+    rf_hash_table_insert(&sites->table, &site->in_table, hash);
+    for (int i = 0; i < RF_CLIENT_CLASSES_COUNT; i++) {
+        site->shares[i].id = (uint32_t)hash;
+    }
+    return site;
 }
 
 bool rf_sites_add(struct rf_sites *sites, const struct rf_address *address,
-                  struct rf_list_link *connection)
+                  enum rf_client_class client_class, struct rf_list_link *connection)
 {
     struct rf_site *site = rf_sites_find(sites, address);
     if (site == NULL) {
-        const bool has_room = rf_alarms_reserve(&sites->ranks, sites->table.count) &&
-                              rf_hash_table_reserve(&sites->table);
-        site = has_room ? calloc(1, sizeof(*site)) : NULL;
-        if (site == NULL) {
-            return false;
-        }
-        site->address = rf_address_site(address);
-        rf_hash_table_insert(&sites->table, &site->in_table, hash_of(sites, &site->address));
+        site = add_site(sites, address);
     }
-    rf_list_append(&site->connections, connection);
-    set_count(sites, site, site->count + 1);
+    if (site == NULL) {
+        return false;
+    }
+    rf_list_append(&site->shares[client_class].connections, connection);
+    change_count(sites, site, client_class, 1);
     return true;
 }
 
 void rf_sites_remove(struct rf_sites *sites, const struct rf_address *address,
-                     struct rf_list_link *connection)
+                     enum rf_client_class client_class, struct rf_list_link *connection)
 {
     struct rf_site *site = rf_sites_find(sites, address);
     RF_ASSERT(site != NULL);
-    rf_list_remove(&site->connections, connection);
-    set_count(sites, site, site->count - 1);
+    rf_list_remove(&site->shares[client_class].connections, connection);
+    change_count(sites, site, client_class, -1);
     if (site->count == 0) {
         RF_ASSERT(site->begun_count == 0 && site->queued.first == NULL);
         rf_hash_table_remove(&sites->table, &site->in_table);
@@ -77,15 +103,36 @@ void rf_sites_remove(struct rf_sites *sites, const struct rf_address *address,
     }
 }
 
-struct rf_site_load rf_sites_load(const struct rf_sites *sites, const struct rf_address *address)
+void rf_sites_move(struct rf_sites *sites, const struct rf_address *address,
+                   enum rf_client_class from, enum rf_client_class to,
+                   struct rf_list_link *connection)
+{
+    struct rf_site *site = rf_sites_find(sites, address);
+    RF_ASSERT(site != NULL);
+    rf_list_remove(&site->shares[from].connections, connection);
+    rf_list_append(&site->shares[to].connections, connection);
+    change_count(sites, site, to, 1);
+    change_count(sites, site, from, -1);
+}
+
+struct rf_site_load rf_sites_load(const struct rf_sites *sites, const struct rf_address *address,
+                                  enum rf_client_class client_class)
 {
     const struct rf_address key = rf_address_site(address);
     const struct rf_site *site = rf_sites_find(sites, address);
-    return (struct rf_site_load){(uint32_t)hash_of(sites, &key), site != NULL ? site->count : 0};
+    return (struct rf_site_load){(uint32_t)hash_of(sites, &key),
+                                 site != NULL ? site->shares[client_class].count : 0};
 }
 
-struct rf_site_load rf_sites_largest_load(const struct rf_sites *sites)
+struct rf_site_load rf_sites_largest_load(const struct rf_sites *sites,
+                                          enum rf_client_class client_class)
 {
-    const uint64_t largest = atomic_load_explicit(&sites->largest, memory_order_relaxed);
+    const uint64_t largest =
+        atomic_load_explicit(&sites->classes[client_class].largest, memory_order_relaxed);
     return (struct rf_site_load){(uint32_t)(largest >> 32), (uint32_t)largest};
+}
+
+uint32_t rf_sites_count(const struct rf_sites *sites, enum rf_client_class client_class)
+{
+    return atomic_load_explicit(&sites->classes[client_class].count, memory_order_relaxed);
 }

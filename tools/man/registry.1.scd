@@ -135,8 +135,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	registries. Default: 256MiB.
 
 *-max-connections* N
-	Maximum number of client connections. A further one replaces an idle connection of the address that has the most, or is
-	refused. SIGHUP reloads it. Default: 65536.
+	Maximum number of client connections. A further one replaces one without a token, or an idle one of the address that has
+	the most, or is refused. SIGHUP reloads it. Default: 65536.
 
 *-stall-timeout* DURATION
 	Close a connection that leaves its replies unread for this long. Also the time to complete an HTTP or gRPC request, and

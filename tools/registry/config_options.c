@@ -228,8 +228,8 @@ static const struct rf_option table[] = {
      .number = &values.rings_size_max},
     {.name = "max-connections",
      .value_name = "N",
-     .help = "Maximum number of client connections. A further one replaces an idle connection of "
-             "the address that has the most, or is refused. SIGHUP reloads it.",
+     .help = "Maximum number of client connections. A further one replaces one without a token, or "
+             "an idle one of the address that has the most, or is refused. SIGHUP reloads it.",
      .type = RF_OPTION_NUMBER,
      .scope = HELP_CLIENTS | RF_CONFIG_RELOADABLE,
      .min = 1,

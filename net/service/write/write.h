@@ -128,8 +128,8 @@ void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending);
  * is submitted for each, unless the registry `is_stopping` and has asked the client to go. */
 void rf_writes_end_held(struct rf_watcher *watcher, bool is_stopping);
 
-/* Call it before a connection is closed for lack of memory. Its held leases then last for another
- * TTL, because a renewal may be lost with it. */
+/* Call it before a connection is evicted, or closed for lack of memory. Its held leases then last
+ * for another TTL, because a renewal may be lost with it. */
 void rf_writes_refuse_held(const struct rf_watcher *watcher);
 
 /* When all leases that were written on a connection will have gone their TTL without a PUT there.

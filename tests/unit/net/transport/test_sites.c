@@ -32,11 +32,13 @@ static void the_largest_site_is_known_whatever_opens_and_closes(void **state)
         const unsigned at = (unsigned)rand_r(&seed) % CONNECTIONS_COUNT;
         const struct rf_address address = address_of(at);
         if (is_open[at]) {
-            rf_sites_remove(&sites, &address, &links[at]);
+            rf_sites_remove(&sites, &address, RF_CLIENT_TRUSTED, &links[at]);
             counts[at % SITES_COUNT]--;
             is_open[at] = false;
         } else if (step < 5000) {
-            assert_true(rf_sites_add(&sites, &address, &links[at]));
+            assert_true(rf_sites_add(&sites, &address, RF_CLIENT_NEW, &links[at]));
+            assert_int_equal(rf_sites_count(&sites, RF_CLIENT_NEW), 1);
+            rf_sites_move(&sites, &address, RF_CLIENT_NEW, RF_CLIENT_TRUSTED, &links[at]);
             counts[at % SITES_COUNT]++;
             is_open[at] = true;
         }
@@ -44,11 +46,31 @@ static void the_largest_site_is_known_whatever_opens_and_closes(void **state)
         for (size_t i = 0; i < SITES_COUNT; i++) {
             most = counts[i] > most ? counts[i] : most;
         }
-        assert_int_equal(rf_sites_load(&sites, &address).count, counts[at % SITES_COUNT]);
-        assert_int_equal(rf_sites_largest_load(&sites).count, most);
-        const struct rf_site *largest = rf_sites_largest(&sites);
-        assert_int_equal(largest != NULL ? rf_sites_load(&sites, &largest->address).id : 0,
-                         rf_sites_largest_load(&sites).id);
+        assert_int_equal(rf_sites_load(&sites, &address, RF_CLIENT_TRUSTED).count,
+                         counts[at % SITES_COUNT]);
+        assert_int_equal(rf_sites_largest_load(&sites, RF_CLIENT_TRUSTED).count, most);
+        const struct rf_site_share *largest = rf_sites_largest(&sites, RF_CLIENT_TRUSTED);
+        const struct rf_address first =
+            address_of(largest != NULL ? (unsigned)(largest->connections.first - links) : 0);
+        assert_int_equal(largest != NULL ? rf_sites_load(&sites, &first, RF_CLIENT_TRUSTED).id : 0,
+                         rf_sites_largest_load(&sites, RF_CLIENT_TRUSTED).id);
+    }
+    rf_sites_fini(&sites);
+}
+
+static void the_oldest_of_equal_sites_counts_as_the_largest(void **state)
+{
+    (void)state;
+    struct rf_sites sites = {.seed = 1};
+    struct rf_list_link links[SITES_COUNT];
+    for (unsigned i = 0; i < SITES_COUNT; i++) {
+        const struct rf_address address = address_of(i);
+        assert_true(rf_sites_add(&sites, &address, RF_CLIENT_NEW, &links[i]));
+    }
+    for (unsigned i = 0; i < SITES_COUNT; i++) {
+        const struct rf_address address = address_of(i);
+        assert_ptr_equal(rf_sites_largest(&sites, RF_CLIENT_NEW)->connections.first, &links[i]);
+        rf_sites_remove(&sites, &address, RF_CLIENT_NEW, &links[i]);
     }
     rf_sites_fini(&sites);
 }
@@ -57,6 +79,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_largest_site_is_known_whatever_opens_and_closes),
+        cmocka_unit_test(the_oldest_of_equal_sites_counts_as_the_largest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
