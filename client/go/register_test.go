@@ -259,6 +259,7 @@ func TestHandoverEndsAtItsTimeout(t *testing.T) {
 func TestJoinerKeepsWaitingAtARestartedRegistry(t *testing.T) {
 	ctx, cluster := begin(t), Start(t, 1)
 	owner, joiner := service("a"), service("b")
+	owner.TTL = 6 * time.Second // the restarted registry is stale for this long
 	joiner.TTL, joiner.HandoverTimeout = 3*time.Second, time.Hour
 	joiner.Handover = func(context.Context, *regfast.Transfer) error { return nil }
 	client := cluster.Client()

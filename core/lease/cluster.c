@@ -17,6 +17,7 @@
 #include <sys/param.h>
 
 #include "core/lease/private.h"
+#include "core/lease/rules.h"
 
 #define WAIT_MIN_NS (RF_WAIT_S_MIN * RF_S)
 #define WAIT_MAX_NS (RF_WAIT_S_MAX * RF_S)
@@ -224,7 +225,8 @@ static void update_majority(struct rf_leases *leases)
         reset_waits(leases);
     }
     if (has_majority && !leases->had_majority && size == 1) {
-        leases->majority_ns = leases->has_snapshot ? 0 : WAIT_MAX_NS;
+        leases->has_skipped_wait = !leases->has_snapshot;
+        leases->majority_ns = leases->has_skipped_wait ? WAIT_MAX_NS : 0;
         leases->resumable_waits = UINT64_MAX;
     }
     for (size_t i = 0; has_majority && !leases->has_majority && i < RF_LEASES_STREAMS_MAX; i++) {
@@ -304,6 +306,20 @@ static void update_trust(struct rf_leases *leases)
     leases->trusted_s = trusted_s;
     leases->is_cut_off = is_cut_off;
     leases->was_alone |= is_alone;
+}
+
+void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease *request)
+{
+    const uint64_t uptime_ns = leases->time.now_ns - leases->started_ns;
+    const uint64_t started_ms = leases->time.wall_us / 1000 - uptime_ns / RF_MS;
+    if (!leases->has_skipped_wait || uptime_ns >= WAIT_MAX_NS ||
+        rf_lease_cluster_size(leases) > 1 || !rf_lease_was_registered_before(request, started_ms)) {
+        return;
+    }
+    leases->has_skipped_wait = false;
+    leases->majority_ns = MIN(leases->majority_ns, uptime_ns);
+    leases->resumable_waits = 0;
+    update_trust(leases);
 }
 
 /* What rf_leases_confirmation will return at `time_ns`, if no more messages arrive. */
@@ -500,6 +516,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
         return NULL;
     }
     leases->time = time;
+    leases->started_ns = time.now_ns;
     leases->members_seed = rf_random_seed();
     struct rf_lease_table *own = leases->own = rf_lease_table_get(leases, config->run);
     if (own == NULL) {

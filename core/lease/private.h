@@ -365,6 +365,9 @@ struct rf_leases {
     bool has_gossip;
     bool has_snapshot; /* members were restored from the file registry.snapshot at the start */
     uint64_t saved_ms; /* as in struct rf_leases_config */
+    uint64_t started_ns;
+    /* This registry was current at once, because it started alone and without saved members. */
+    bool has_skipped_wait;
     bool has_majority;
     bool had_majority; /* `has_majority` was true at some time in this run */
     bool was_alone;    /* `alone_ns` has reached 3 s at some time in this run */
@@ -554,5 +557,10 @@ uint32_t rf_lease_cluster_size(const struct rf_leases *leases);
 
 /* Recomputes all derived state, including the view. Call it after every input. */
 void rf_lease_update(struct rf_leases *leases);
+
+/* Call it before the PUT of an unlisted member. A single registry without saved members cannot
+ * tell a restart from its first start, until a member of the previous run returns. The others may
+ * then be on their way too, so each group is stale until its wait has passed since the start. */
+void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease *request);
 
 #endif

@@ -121,6 +121,12 @@ bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b
     return rf_fields_are_equal(rf_lease_fields, RF_FIELD_STORED, a, &other);
 }
 
+bool rf_lease_was_registered_before(const struct rf_lease *request, uint64_t time_ms)
+{
+    const uint64_t start_ms = request->member.instance;
+    return request->sequence != 1 && start_ms >= START_MS_MIN && start_ms < time_ms;
+}
+
 /* A member concludes from a later `since_ms` that it has lost its keys. So a registry that may have
  * missed an instance's earlier writes shows the instance's start, if its number is such a time. */
 static uint64_t first_since_ms(const struct rf_lease *lease, const struct rf_lease_facts *facts)

@@ -51,6 +51,10 @@ RF_NODISCARD int rf_lease_decide_put(const struct rf_lease *request,
                                      const struct rf_lease_facts *facts,
                                      struct rf_lease_decision *ret_decision, struct rf_error *err);
 
+/* Whether a PUT may renew a lease from before the Unix time `time_ms`: its instance had started by
+ * then, and its `sequence` does not show that it is the first PUT. */
+bool rf_lease_was_registered_before(const struct rf_lease *request, uint64_t time_ms);
+
 /* Whether a refused probe ends the instance whose held connection last carried `request`. */
 bool rf_lease_has_crashed(const struct rf_lease *request, const struct rf_lease_facts *facts);
 

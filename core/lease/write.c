@@ -125,6 +125,9 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
                const struct rf_lease *request, rf_leases_admit *admit, void *context,
                struct rf_lease_record **ret_own, struct rf_error *err)
 {
+    if (member->listed == NULL) {
+        rf_lease_detect_restart(leases, request);
+    }
     struct rf_lease_facts facts = facts_of(leases, member, request);
     struct rf_lease kept;
     if (facts.listed != NULL && member->is_kept && facts.listed->member.instance != 0 &&

@@ -337,3 +337,43 @@ def test_a_lease_settles_at_one_of_several_distant_registries(start, cluster, re
     assert [len(relay.clients) for relay in relays] == before and driver.ask("state") == "joined"
     driver.kill()
     await_member(registry, "a", addr=CLOSED, state="failed", reason="crashed")
+
+
+# ---- a restart of the only registry ----
+
+def assert_keeps_its_ring(driver, names):
+    """Follows the copy until it is current again."""
+    def is_current():
+        status = driver.ask("status")
+        assert ring(driver) == names
+        return status == "current"
+    until(is_current)
+    assert driver.ask("moves") == ""
+
+
+@pytest.mark.realtime  # the last member must return within its TTL
+def test_no_key_moves_while_leased_members_return_to_a_registry_without_data(start, registry):
+    members = [joined(start(registry), name, ttl=6) for name in "ab"]
+    driver = tracking(start(registry))
+    with members[1].paused():
+        registry.kill()
+        driver.reaches("stale", "status")
+        registry = registry.again()
+        await_member(registry, "a", state="alive")
+        time.sleep(2)  # the longest pause between a copy's attempts
+        assert ring(driver) == ["a", "b"]
+    assert_keeps_its_ring(driver, ["a", "b"])
+
+
+@pytest.mark.realtime  # the members must not suspect each other
+def test_no_key_moves_while_gossiping_members_return_to_a_registry_without_data(start, cluster):
+    registry = cluster.registry()
+    names = list("abcdef")
+    for name in names:
+        registry.service("web", name, "h:80")
+    driver = tracking(start(registry))
+    time.sleep(1)  # for the members to learn of each other
+    registry.stop()
+    driver.reaches("stale", "status")
+    registry.again()
+    assert_keeps_its_ring(driver, names)

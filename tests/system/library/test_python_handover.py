@@ -356,9 +356,9 @@ def test_the_time_limit_of_a_joiner_starts_when_it_is_healthy(registry, join, le
 
 @pytest.mark.both_backends
 def test_a_join_outlasts_a_restart_of_the_registry(registry, join):
-    join("a")
+    join("a", ttl=6)  # the restarted registry is stale for one TTL
     await_owners(registry, "a")
-    b = join("b", acknowledge(join, "b"))
+    b = join("b", acknowledge(join, "b"), ttl=6)
     until(lambda: weights(registry, "b") == (0, 1000))
     registry.kill()
     registry = registry.again()
@@ -368,16 +368,15 @@ def test_a_join_outlasts_a_restart_of_the_registry(registry, join):
 
 
 def test_a_joiner_that_returns_first_to_a_restarted_registry_still_waits_for_its_sender(registry, join):
-    renewal = "PUT", "/v1/groups/web/members/a", {"addr": "a:80", "ttl": 3600}
-    registry.write(*renewal)
-    b = join("b", acknowledge(join, "b"))
+    registry.write("PUT", "/v1/groups/web/members/a", {"addr": "a:80", "ttl": 3600})
+    b = join("b", acknowledge(join, "b"), ttl=6)
     until(lambda: weights(registry, "b") == (0, 1000))
     registry.kill()
     registry = registry.again()
     until(lambda: [member.id for member in b._sender.watch.members()] == ["b"])
     time.sleep(0.3)
     assert weights(registry, "b") == (0, 1000)
-    registry.write(*renewal)
+    join("a", ttl=6).wait(TIMEOUT_S)
     b.handover_received("a")
     await_owners(registry, "a", "b")
 

@@ -3,8 +3,8 @@
 import time
 
 import pytest
-from counters import (ACTIVE_KEYS, GROUP, IDLE_KEYS, LANGUAGES, LIMIT, assert_no_loss, connect, language_id, status,
-                      unreported_losses)
+from counters import (ACTIVE_KEYS, GROUP, IDLE_KEYS, LANGUAGES, LIMIT, Counters, assert_each_write_counts, assert_no_loss, connect,
+                      language_id, status, unreported_losses)
 from harness import assert_in_time, until
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.timeout(3600)]
@@ -133,6 +133,22 @@ def test_a_stop_after_a_restart_of_all_registries(new_group, language):
     leaver.wait()  # its stale watch cannot confirm the drain, so its exit code says nothing about the keys
     counters.await_rest(*others)
     assert_no_loss(counters.finish())
+
+
+@full
+@each_language
+def test_a_restart_of_the_only_registry_without_data_moves_no_key(cluster, commands, language):
+    registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0)
+    counters = Counters(cluster, commands, [registry], [language], ACTIVE_KEYS=len(ACTIVE_KEYS))
+    members = counters.start_under_load(3)
+    registry.kill()
+    time.sleep(3)  # the members' attempts drift apart
+    counters.registries = [registry.again()]
+    counters.await_rest(*members)
+    requests = counters.finish()
+    assert_each_write_counts(requests)
+    assert len({(request.key, request.member) for request in requests}) == len({request.key for request in requests})
+    assert not counters.resets()
 
 
 @full

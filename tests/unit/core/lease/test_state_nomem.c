@@ -376,6 +376,46 @@ static void a_member_is_listed_even_if_its_host_cannot_be_tracked(void **state)
     }
 }
 
+static bool is_current(const struct rf_leases *leases)
+{
+    const struct rf_freshness freshness = rf_leases_status(leases).freshness;
+    return rf_freshness_state(freshness, 9) != RF_CLUSTER_STALE ||
+           (freshness.resumed_waits >> 9 & 1) != 0;
+}
+
+static void a_single_registry_waits_only_if_a_member_of_a_previous_run_returns(void **state)
+{
+    (void)state;
+    const uint64_t started_ms = UINT64_C(1700000000000);
+    const struct {
+        uint64_t instance, sequence;
+        bool has_returned;
+    } cases[] = {
+        {started_ms - 5000, 7, true},
+        {started_ms - 5000, 0, true},
+        {started_ms - 5000, 1, false}, /* it has waited for the registry's first start */
+        {started_ms + 1000, 2, false}, /* its first PUT was lost */
+        {1, 2, false},                 /* its number is not a time */
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        now.wall_us = started_ms * 1000;
+        struct rf_leases *leases = registry("r", 1);
+        wait_s(leases, 2);
+        const uint64_t instance = cases[i].instance;
+        assert_int_equal(
+            PUT(leases, .lease.member.instance = instance, .lease.sequence = cases[i].sequence), 0);
+        assert_int_equal(is_current(leases), !cases[i].has_returned);
+        assert_int_equal(view_of(leases).member.since_ms == instance,
+                         cases[i].has_returned && cases[i].sequence > 1);
+        wait_s(leases, 6);
+        assert_int_equal(PUT(leases, .lease.member.instance = instance, .lease.sequence = 8), 0);
+        assert_int_equal(is_current(leases), !cases[i].has_returned);
+        wait_s(leases, 1);
+        assert_true(is_current(leases));
+        rf_leases_free(leases);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -388,6 +428,7 @@ int main(void)
         cmocka_unit_test(what_a_newer_release_adds_is_skipped),
         cmocka_unit_test(the_newest_runs_are_kept_in_any_order_of_arrival),
         cmocka_unit_test(a_table_is_relayed_only_if_its_registry_stops_sending_it),
+        cmocka_unit_test(a_single_registry_waits_only_if_a_member_of_a_previous_run_returns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
