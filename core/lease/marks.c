@@ -120,27 +120,35 @@ static bool put(struct rf_leases *leases, const struct rf_mark *mark, uint64_t s
     return true;
 }
 
-static size_t count_pins(const struct rf_mark_map *map, const char *group)
+static size_t count_in_group(const struct rf_mark_map *map, const struct rf_mark *mark)
 {
-    size_t pins_count = 0;
+    size_t group_count = 0;
     RF_LIST_EACH(entry, &map->by_version, struct entry, by_version) {
-        pins_count += entry->mark.kind == RF_MARK_PIN && !entry->mark.is_lifted &&
-                      strcmp(entry->mark.group, group) == 0;
+        group_count += entry->mark.kind == mark->kind && !entry->mark.is_lifted &&
+                       strcmp(entry->mark.group, mark->group) == 0;
     }
-    return pins_count;
+    return group_count;
 }
 
-int rf_leases_set_mark(struct rf_leases *leases, const struct rf_mark *mark, uint64_t *ret_version,
-                       struct rf_error *err)
+static int check_new(const struct rf_mark_map *map, const struct rf_mark *mark, bool is_listed,
+                     struct rf_error *err)
+{
+    const size_t kind_count = map->counts[mark->kind];
+    /* Counting visits all entries, so it is left out where the result cannot matter. */
+    const bool needs_count = mark->kind == RF_MARK_PIN || kind_count >= RF_MARKS_UNSHARED_MAX;
+    return rf_lease_check_new_mark(mark, is_listed, kind_count,
+                                   needs_count ? count_in_group(map, mark) : 0, err);
+}
+
+int rf_leases_set_mark(struct rf_leases *leases, const struct rf_mark *mark, bool is_listed,
+                       uint64_t *ret_version, struct rf_error *err)
 {
     if (leases->own->has_left) {
         return rf_error_set(err, -ESHUTDOWN, "this registry is leaving; retry on another registry");
     }
     const struct rf_mark *old = rf_leases_find_mark(leases, mark);
     if (!mark->is_lifted && (old == NULL || old->is_lifted) &&
-        rf_lease_check_new_mark(
-            mark, leases->marks.counts[mark->kind],
-            mark->kind == RF_MARK_PIN ? count_pins(&leases->marks, mark->group) : 0, err) < 0) {
+        check_new(&leases->marks, mark, is_listed, err) < 0) {
         return RF_ELIMIT;
     }
     const struct rf_mark next = rf_mark_update(old, mark, leases->time.wall_us / 1000);

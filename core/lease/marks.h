@@ -16,9 +16,10 @@
 enum { RF_MARK_TOMBSTONES_MAX = 50000 }; /* beyond this, the oldest tombstones are purged early */
 
 /* Sets or lifts a mark; `mark->since_ms` is ignored. To learn whether the peers have the change,
- * pass *ret_version to rf_leases_confirmation. Errors: RF_ELIMIT, -ENOMEM, -ESHUTDOWN. */
+ * pass *ret_version to rf_leases_confirmation. `is_listed` is for rf_lease_check_new_mark.
+ * Errors: RF_ELIMIT, -ENOMEM, -ESHUTDOWN. */
 RF_NODISCARD int rf_leases_set_mark(struct rf_leases *leases, const struct rf_mark *mark,
-                                    uint64_t *ret_version, struct rf_error *err);
+                                    bool is_listed, uint64_t *ret_version, struct rf_error *err);
 
 /* Merges a record from a peer or from disk. An invalid record is skipped.
  * Returns false if out of memory. */

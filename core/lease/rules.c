@@ -252,8 +252,8 @@ int rf_lease_fail_tombstones(const struct rf_lease_request *request, struct rf_e
                         RF_QUOTED(request->lease.member.id), RF_LEASES_TOMBSTONES_MAX);
 }
 
-int rf_lease_check_new_mark(const struct rf_mark *mark, size_t kind_count, size_t group_count,
-                            struct rf_error *err)
+int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed, size_t kind_count,
+                            size_t group_count, struct rf_error *err)
 {
     static const struct {
         const char *what, *list, *lift;
@@ -275,6 +275,21 @@ int rf_lease_check_new_mark(const struct rf_mark *mark, size_t kind_count, size_
                             "group %s has reached the limit of %d pins; list them with regfast "
                             "pin, and unpin some",
                             RF_QUOTED(mark->group), RF_PINS_MAX);
+    }
+    const size_t free_count = RF_MARKS_MAX - kind_count;
+    if (group_count >= RF_MARKS_PER_FREE_PLACE * free_count) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "group %s has %zu %s, and the last %zu places are reserved for other "
+                            "groups; list them with regfast %s, and %s",
+                            RF_QUOTED(mark->group), group_count, texts[mark->kind].what, free_count,
+                            texts[mark->kind].list, texts[mark->kind].lift);
+    }
+    if (!is_listed && free_count <= RF_MARKS_RESERVED) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "the cluster has %zu %s, and the last %zu places are reserved for "
+                            "members that have joined; list the marks with regfast %s, and %s",
+                            kind_count, texts[mark->kind].what, free_count, texts[mark->kind].list,
+                            texts[mark->kind].lift);
     }
     return 0;
 }

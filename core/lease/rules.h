@@ -127,9 +127,22 @@ uint64_t rf_lease_checker_score(const char *group, const char *id, const char *r
 int rf_lease_fail_standby(const struct rf_lease *standby, struct rf_error *err);
 int rf_lease_fail_tombstones(const struct rf_lease_request *request, struct rf_error *err);
 
+/* The last places for the marks of a kind are shared out, so that one group cannot take them all.
+ */
+enum {
+    RF_MARKS_PER_FREE_PLACE = 4, /* that a group may have */
+    /* Below this number of marks in the cluster, no group can have reached that share. */
+    RF_MARKS_UNSHARED_MAX = RF_MARKS_MAX / (RF_MARKS_PER_FREE_PLACE + 1) * RF_MARKS_PER_FREE_PLACE,
+    /* The last places are only for listed members, because a grant for a prefix covers any number
+     * of groups that do not exist. */
+    RF_MARKS_RESERVED = 1000,
+};
+
 /* Checks the limits for a mark whose subject has none. The counts are of the marks of its kind, in
- * the cluster and, for a pin, in its group. Errors: RF_ELIMIT. */
-RF_NODISCARD int rf_lease_check_new_mark(const struct rf_mark *mark, size_t kind_count,
-                                         size_t group_count, struct rf_error *err);
+ * the cluster and in its group. `is_listed`: the catalog has its member, or its group if it is
+ * about the group. Errors: RF_ELIMIT. */
+RF_NODISCARD int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed,
+                                         size_t kind_count, size_t group_count,
+                                         struct rf_error *err);
 
 #endif

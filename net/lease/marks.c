@@ -55,9 +55,9 @@ static bool is_last(const struct rf_mark_store *store, const struct rf_group *gr
     return true;
 }
 
-/* Whether the catalog has the mark's member, or the group for a mark of the group. */
-static bool is_known(const struct rf_group *group, const struct rf_mark *mark)
+bool rf_lease_mark_is_listed(const struct rf_catalog *catalog, const struct rf_mark *mark)
 {
+    const struct rf_group *group = find_group(catalog, mark->group);
     return mark->kind == RF_MARK_REBALANCING_OFF ? group != NULL
                                                  : find_member(group, mark->id) != NULL;
 }
@@ -88,7 +88,7 @@ int rf_lease_marks_check(const struct rf_catalog *catalog, const struct rf_mark_
                          const struct rf_mark *mark, struct rf_error *err)
 {
     const struct rf_group *group = find_group(catalog, mark->group);
-    if (!is_known(group, mark)) {
+    if (!rf_lease_mark_is_listed(catalog, mark)) {
         /* That a key is pinned already says nothing about the member that it is to move to. */
         const bool may_exist = mark->kind != RF_MARK_PIN || mark->is_lifted;
         return may_exist && store->has(store->context, mark) ? 0 : fail_unknown(mark, err);
@@ -132,8 +132,8 @@ static int check_set(const struct rf_lease_marks *marks, const struct rf_catalog
 static int check_lift(const struct rf_leases *leases, const struct rf_catalog *catalog,
                       const struct rf_mark *mark, struct rf_error *err)
 {
-    if (is_known(find_group(catalog, mark->group), mark) ||
-        !rf_leases_status(leases).has_majority || rf_leases_find_mark(leases, mark) != NULL) {
+    if (rf_lease_mark_is_listed(catalog, mark) || !rf_leases_status(leases).has_majority ||
+        rf_leases_find_mark(leases, mark) != NULL) {
         return 0;
     }
     return fail_unknown(mark, err);
@@ -150,7 +150,8 @@ int rf_lease_marks_execute(struct rf_lease_marks *marks, const struct rf_catalog
     if (code < 0) {
         return code;
     }
-    return rf_leases_set_mark(leases, &mark, ret_version, err);
+    return rf_leases_set_mark(leases, &mark, rf_lease_mark_is_listed(catalog, &mark), ret_version,
+                              err);
 }
 
 /* ---- time ---- */

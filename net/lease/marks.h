@@ -38,6 +38,9 @@ RF_NODISCARD int rf_lease_marks_execute(struct rf_lease_marks *marks,
                                         const struct rf_lease_request *request,
                                         uint64_t *ret_version, struct rf_error *err);
 
+/* Whether the catalog has the mark's member, or the group for a mark of the group. Threads: any. */
+bool rf_lease_mark_is_listed(const struct rf_catalog *catalog, const struct rf_mark *mark);
+
 struct rf_mark_store {
     /* Whether a mark with the group, kind and subject of `named` is set. */
     bool (*has)(const void *context, const struct rf_mark *named);

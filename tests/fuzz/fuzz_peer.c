@@ -145,7 +145,7 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
                                      .kind =
                                          (enum rf_mark_kind)(number / 2 % RF_MARK_REBALANCING_OFF),
                                      .weight = 1};
-        RF_ASSERT(rf_leases_set_mark(cluster->registry, &mark, &(uint64_t){0}, NULL) == 0);
+        RF_ASSERT(rf_leases_set_mark(cluster->registry, &mark, true, &(uint64_t){0}, NULL) == 0);
     } else if (command == FRAMES) {
         read_frames(bytes);
     } else {

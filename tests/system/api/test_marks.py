@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Weight marks, pins and the mark that turns rebalancing off. tests/system/failures/test_marks_in_faults.py has the faults."""
+import concurrent.futures
 import json
 import re
 import subprocess
@@ -203,3 +204,21 @@ def test_they_are_refused_beside_a_registry_of_the_first_release(cluster, regist
     assert weights(registry)["b"] == 1000
     run("serf", "tags", rpc, "-set", "peer-version=3")  # the upgrade
     until(lambda: mark(registry, "members/a/weight", {"weight": 5, "force": True})[0] in (200, 202), "the other has been upgraded")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("path, body, groups", [
+    ("members/{}/drain", {}, 1), ("members/{}/weight", {"weight": 5}, 100), ("pins/{}", {"id": "a"}, 100)], ids=["drain", "weight", "pin"])
+def test_marks_for_absent_members_leave_room_for_other_groups(cluster, path, body, groups):
+    def force(number):
+        return mark(registry, path.format(f"m{number}"), body | {"force": True}, group=f"hog-{number % groups}")
+
+    registry = cluster.registry("-allow-leases")
+    assert [put(registry, name) for name in "ab"] == [200] * 2
+    count = 8000 if groups == 1 else 9000
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        assert {status for status, _ in pool.map(force, range(count))} == {200}
+    status, message = force(count)
+    assert status == 429 and "places are reserved for" in message
+    assert force(0)[0] == 200
+    assert mark(registry, path.format("a"), body)[0] == 200

@@ -221,18 +221,17 @@ static int plan_mark(struct rf_etcd_leases *self, struct rf_etcd_job *job,
     const enum rf_etcd_kind kind = rf_etcd_kind_of_mark(mark.kind);
     const struct rf_etcd_group *group = rf_etcd_store_group(plan->store, mark.group);
     rf_etcd_plan_mark(plan, request);
-    if (plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == NULL &&
-        rf_lease_check_new_mark(&mark, self->table.keys_counts[kind],
-                                group != NULL ? rf_tree_count(group->keys.trees[kind]) : 0,
-                                &job->outcome) < 0) {
-        return RF_ELIMIT;
+    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&self->reader));
+    int code = 0;
+    if (plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == NULL) {
+        code = rf_lease_check_new_mark(
+            &mark, rf_lease_mark_is_listed(catalog, &mark), self->table.keys_counts[kind],
+            group != NULL ? rf_tree_count(group->keys.trees[kind]) : 0, &job->outcome);
     }
-    if (request->is_forced || job->result.is_changed) {
-        return 0;
+    if (code == 0 && !request->is_forced && !job->result.is_changed) {
+        code = rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked, plan->store}, &mark,
+                                    &job->outcome);
     }
-    const int code =
-        rf_lease_marks_check(rf_catalog_of(rf_reader_enter(&self->reader)),
-                             &(struct rf_mark_store){is_marked, plan->store}, &mark, &job->outcome);
     rf_reader_leave(&self->reader);
     return code;
 }

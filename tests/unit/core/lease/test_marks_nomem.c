@@ -13,6 +13,7 @@
 
 #include "core/base/clock.h"
 #include "core/lease/marks.h"
+#include "core/lease/rules.h"
 #include "tests/support/failing_alloc.h"
 
 enum { COUNT = 3, HOUR_S = 3600, DAY_S = 24 * HOUR_S };
@@ -126,7 +127,7 @@ static int tear_down(void **state)
 static int set(int at, const char *id, bool is_drained, const char *reason)
 {
     const struct rf_mark mark = {"web", id, reason, .is_lifted = !is_drained};
-    return rf_leases_set_mark(registries[at], &mark, &(uint64_t){0}, NULL);
+    return rf_leases_set_mark(registries[at], &mark, true, &(uint64_t){0}, NULL);
 }
 
 static const struct rf_mark *find(int at, const char *id)
@@ -187,7 +188,7 @@ static void a_write_is_confirmed_only_when_a_peer_has_the_mark(void **state)
     (void)exchange();
     uint64_t version;
     assert_int_equal(rf_leases_set_mark(registries[0], &(struct rf_mark){.group = "web", .id = "x"},
-                                        &version, NULL),
+                                        true, &version, NULL),
                      0);
     assert_false(rf_leases_confirmation(registries[0], version).is_confirmed);
     (void)exchange();
@@ -239,9 +240,9 @@ static void marks_and_tombstones_are_limited_and_not_sent_twice(void **state)
         (void)snprintf(id, sizeof(id), "old-%d", i);
         assert_int_equal(set(0, id, false, NULL), 0);
     }
-    for (int i = 0; i <= RF_MARKS_MAX; i++) {
+    for (int i = 0; i <= RF_MARKS_UNSHARED_MAX; i++) {
         (void)snprintf(id, sizeof(id), "%d", i);
-        assert_int_equal(set(0, id, true, NULL), i < RF_MARKS_MAX ? 0 : RF_ELIMIT);
+        assert_int_equal(set(0, id, true, NULL), i < RF_MARKS_UNSHARED_MAX ? 0 : RF_ELIMIT);
     }
     (void)exchange();
     assert_string_equal(views("old-0"), "---");
@@ -257,7 +258,7 @@ static int pin(int at, const char *group, uint64_t position, const char *id)
 {
     const struct rf_mark mark = {
         .kind = RF_MARK_PIN, .group = group, .id = id, .position = position, .key = "key"};
-    return rf_leases_set_mark(registries[at], &mark, &(uint64_t){0}, NULL);
+    return rf_leases_set_mark(registries[at], &mark, true, &(uint64_t){0}, NULL);
 }
 
 static void the_kinds_of_one_member_are_separate_and_conflicts_converge(void **state)
@@ -268,7 +269,8 @@ static void the_kinds_of_one_member_are_separate_and_conflicts_converge(void **s
     (void)exchange();
     for (int at = 0; at < COUNT; at++) { /* with equal stamps */
         weight.weight = 100 * (uint32_t)(at + 1);
-        assert_int_equal(rf_leases_set_mark(registries[at], &weight, &(uint64_t){0}, NULL), 0);
+        assert_int_equal(rf_leases_set_mark(registries[at], &weight, true, &(uint64_t){0}, NULL),
+                         0);
         assert_int_equal(pin(at, "web", 7, (const char *[]){"y", "z", "x"}[at]), 0);
     }
     (void)exchange();
@@ -287,7 +289,7 @@ static void pins_are_limited_in_each_group_and_leave_room_for_drains(void **stat
     (void)state;
     char group[16];
     for (int i = 0; i < RF_MARKS_MAX; i++) {
-        (void)snprintf(group, sizeof(group), "%d", i / RF_PINS_MAX);
+        (void)snprintf(group, sizeof(group), "%d", i < RF_MARKS_UNSHARED_MAX ? i / RF_PINS_MAX : i);
         assert_int_equal(pin(0, group, (uint64_t)i, "x"), 0);
         if (i == RF_PINS_MAX - 1) {
             assert_int_equal(pin(0, group, RF_PINS_MAX, "x"), RF_ELIMIT);
@@ -296,6 +298,20 @@ static void pins_are_limited_in_each_group_and_leave_room_for_drains(void **stat
     }
     assert_int_equal(pin(0, "web", 0, "x"), RF_ELIMIT);
     assert_int_equal(set(0, "x", true, NULL), 0);
+}
+
+static void the_last_places_are_for_other_groups_and_listed_members(void **state)
+{
+    (void)state;
+    for (int kind = 0; kind < RF_MARK_KINDS_COUNT; kind++) {
+        const struct rf_mark mark = {.kind = kind, .group = "web", .id = "x"};
+        assert_int_equal(rf_lease_check_new_mark(&mark, false, 8999, 0, NULL), 0);
+        assert_int_equal(rf_lease_check_new_mark(&mark, false, 9000, 0, NULL), RF_ELIMIT);
+        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9799, 799, NULL), 0);
+        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9800, 800, NULL), RF_ELIMIT);
+        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9999, 0, NULL), 0);
+        assert_int_equal(rf_lease_check_new_mark(&mark, true, 10000, 0, NULL), RF_ELIMIT);
+    }
 }
 
 static void a_failed_allocation_changes_nothing(void **state)
@@ -320,6 +336,7 @@ int main(void)
         TEST(marks_and_tombstones_are_limited_and_not_sent_twice),
         TEST(the_kinds_of_one_member_are_separate_and_conflicts_converge),
         TEST(pins_are_limited_in_each_group_and_leave_room_for_drains),
+        TEST(the_last_places_are_for_other_groups_and_listed_members),
         TEST(a_failed_allocation_changes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
