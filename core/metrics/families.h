@@ -27,7 +27,7 @@
     X(GAUGE, regfast_time_seconds, "",                                                             \
       "Unix time on the host of this registry, sampled every second.")                             \
     X(GAUGE, regfast_last_reload_failed, "",                                                       \
-      "1 if the last SIGHUP reloaded nothing because of an error, or while a changed certificate " \
+      "1 if the last SIGHUP could not reload one of the files, or while a changed certificate "    \
       "is refused, otherwise 0.")                                                                  \
     X(GAUGE, regfast_tokens_digest, "",                                                            \
       "48-bit digest of the loaded tokens file, or 0 without one. Equal on registries that have "  \

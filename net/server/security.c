@@ -23,6 +23,17 @@ int rf_security_load(const struct rf_security_config *config, struct rf_security
     return 0;
 }
 
+struct rf_security *rf_security_combine(const struct rf_security *for_tls,
+                                        const struct rf_security *for_tokens, bool allows_plaintext)
+{
+    struct rf_security *security = rf_alloc(sizeof(*security));
+    atomic_init(&security->references, 1);
+    security->tls = for_tls->tls != NULL ? rf_tls_context_share(for_tls->tls) : NULL;
+    security->tokens = for_tokens->tokens != NULL ? rf_tokens_share(for_tokens->tokens) : NULL;
+    security->requires_tls = security->tls != NULL && !allows_plaintext;
+    return security;
+}
+
 void rf_security_release(struct rf_security *security)
 {
     if (security != NULL && atomic_fetch_sub(&security->references, 1) == 1) {

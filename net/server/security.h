@@ -2,7 +2,7 @@
  *
  * security.h - the certificate and tokens in force, and how a reload reaches the serving threads.
  *
- * One immutable, reference-counted object holds everything, so a reload applies all or nothing.
+ * One immutable, reference-counted object holds everything, and a reload replaces it.
  */
 #ifndef RF_NET_SERVER_SECURITY_H
 #define RF_NET_SERVER_SECURITY_H
@@ -32,6 +32,12 @@ struct rf_security {
  */
 RF_NODISCARD int rf_security_load(const struct rf_security_config *config,
                                   struct rf_security **ret_security, struct rf_error *err);
+
+/* Returns a new object with the certificate of `for_tls` and the tokens of `for_tokens`.
+ * Ownership: the caller has one reference to it. */
+struct rf_security *rf_security_combine(const struct rf_security *for_tls,
+                                        const struct rf_security *for_tokens,
+                                        bool allows_plaintext);
 
 /* Drops a reference. NULL is allowed. Threads: any. */
 void rf_security_release(struct rf_security *security);

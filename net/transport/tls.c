@@ -224,6 +224,14 @@ fail:
     return code;
 }
 
+struct rf_tls_context *rf_tls_context_share(const struct rf_tls_context *context)
+{
+    struct rf_tls_context *copy = rf_alloc(sizeof(*copy));
+    *copy = *context;
+    (void)SSL_CTX_up_ref(copy->ssl); /* an atomic increment, which cannot fail */
+    return copy;
+}
+
 void rf_tls_context_free(struct rf_tls_context *context)
 {
     if (context != NULL) {

@@ -43,6 +43,9 @@ struct rf_tls_context; /* private to tls.c */
 RF_NODISCARD int rf_tls_context_new(const struct rf_tls_config *config,
                                     struct rf_tls_context **ret_context, struct rf_error *err);
 
+/* Returns a context with the same certificate, which the caller frees. */
+struct rf_tls_context *rf_tls_context_share(const struct rf_tls_context *context);
+
 /* NULL is allowed. */
 void rf_tls_context_free(struct rf_tls_context *context);
 

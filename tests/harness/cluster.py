@@ -97,7 +97,7 @@ class Registry(Process):
 
     def reload(self):
         """Sends SIGHUP to a registry with TLS or tokens, and waits for the outcome. Returns that line of the log."""
-        outcome = r"signal=SIGHUP: (reloaded tls=.*|.*nothing was reloaded)"
+        outcome = r"signal=SIGHUP: (reloaded tls=.*|the \w+ (?:is|are) unchanged.*)"
         count = len(re.findall(outcome, self.log()))
         self.send_signal(signal.SIGHUP)
         return until(lambda: re.findall(outcome, self.log())[count:], f"{self.id} reloads")[0]

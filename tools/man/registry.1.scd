@@ -317,7 +317,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Report "not ready", leave the cluster, answer pending requests, and exit. A second signal exits immediately.
 
 *SIGHUP*
-	Reload *-config*, the certificate, the tokens and the gossip keys. If one file is invalid, nothing changes.
+	Reload *-config*, the certificate, the tokens and the gossip keys. If one of them is invalid, only the others change.
 
 # EXIT STATUS
 

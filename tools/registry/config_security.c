@@ -104,16 +104,33 @@ static int check_file(const char *path, struct rf_error *err)
     return code < 0 ? rf_error_prefix(err, code, "%s", name) : 0;
 }
 
+int rf_security_options_check(const struct rf_security_options *options, const char *path,
+                              struct rf_error *err)
+{
+    bool is_in_directory = false;
+    for (size_t i = 0; i < sizeof(options->secure_paths) / sizeof(char *); i++) {
+        is_in_directory |= path == options->secure_paths[i];
+    }
+    if (path == NULL || !is_in_directory) {
+        return 0;
+    }
+    int code = check_directory(options->secure_dir, err);
+    if (code == 0) {
+        code = check_file(path, err);
+    }
+    return code < 0 ? rf_error_prefix(err, code, "-secure-dir %s", RF_QUOTED(options->secure_dir))
+                    : 0;
+}
+
 int rf_security_options_load(const struct rf_security_options *options,
                              const struct rf_security_config *config,
                              struct rf_security **ret_security, struct rf_error *err)
 {
-    int code = options->secure_dir != NULL ? check_directory(options->secure_dir, err) : 0;
-    for (size_t i = 0; code == 0 && i < sizeof(options->secure_paths) / sizeof(char *); i++) {
-        code = options->secure_paths[i] != NULL ? check_file(options->secure_paths[i], err) : 0;
-    }
-    if (code < 0) {
-        return rf_error_prefix(err, code, "-secure-dir %s", RF_QUOTED(options->secure_dir));
+    for (size_t i = 0; i < sizeof(options->secure_paths) / sizeof(char *); i++) {
+        const int code = rf_security_options_check(options, options->secure_paths[i], err);
+        if (code < 0) {
+            return code;
+        }
     }
     return rf_security_load(config, ret_security, err);
 }

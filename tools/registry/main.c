@@ -75,12 +75,16 @@ static void notify_ready(const struct rf_registry *registry)
                    registry->advertised);
 }
 
-static int reload_keys(const struct rf_registry *registry, struct rf_error *err)
+static int reload_keys(struct rf_registry *registry, struct rf_error *err)
 {
     if (registry->config.gossip.keyring_file == NULL) {
         return 0;
     }
-    int code = rf_gossip_keys_reload(registry->gossip, err);
+    int code = rf_security_options_check(&registry->config.security_options,
+                                         registry->config.gossip.keyring_file, err);
+    if (code == 0) {
+        code = rf_gossip_keys_reload(registry->gossip, err);
+    }
     if (code < 0) {
         return rf_error_prefix(err, code, "the keyring is unchanged%s",
                                code == -ETIMEDOUT ? " until its file can be read" : "");
@@ -89,29 +93,47 @@ static int reload_keys(const struct rf_registry *registry, struct rf_error *err)
     return 0;
 }
 
+/* Takes over the reference to `security`. */
 static void replace_security(struct rf_registry *registry, struct rf_security *security)
 {
+    rf_server_set_security(registry->server, security);
+    if (registry->dns != NULL) {
+        rf_dns_server_reload(registry->dns, security);
+    }
     rf_security_release(registry->security);
     registry->security = security;
-    registry->certificate_warnings = (struct rf_certificate_warnings){0};
+}
+
+/* Checks and reads only the files that `part` names. */
+static int load_part(const struct rf_registry *registry, struct rf_security_config part,
+                     struct rf_security **ret_loaded, struct rf_error *err)
+{
+    const char *const paths[] = {part.tls.cert, part.tls.key, part.tokens};
+    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+        const int code =
+            rf_security_options_check(&registry->config.security_options, paths[i], err);
+        if (code < 0) {
+            return code;
+        }
+    }
+    return rf_security_load(&part, ret_loaded, err);
 }
 
 /* The tokens wait for SIGHUP, because a truncated file is valid and would revoke members. */
 static int load_certificate(void *context, struct rf_error *err)
 {
     struct rf_registry *registry = context;
-    const struct rf_security *old = registry->security;
-    struct rf_security_config config = {.tls = registry->config.security.tls,
-                                        .allows_plaintext = !old->requires_tls};
-    struct rf_security *security = NULL;
-    const int code =
-        rf_security_options_load(&registry->config.security_options, &config, &security, err);
-    if (code == 0) {
-        security->tokens = old->tokens != NULL ? rf_tokens_share(old->tokens) : NULL;
-        rf_server_set_security(registry->server, security);
-        replace_security(registry, security);
+    const struct rf_security_config part = {.tls = registry->config.security.tls};
+    struct rf_security *loaded = NULL;
+    const int code = load_part(registry, part, &loaded, err);
+    if (code < 0) {
+        return code;
     }
-    return code;
+    const struct rf_security *old = registry->security;
+    replace_security(registry, rf_security_combine(loaded, old, !old->requires_tls));
+    rf_security_release(loaded);
+    registry->certificate_warnings = (struct rf_certificate_warnings){0};
+    return 0;
 }
 
 /* Call it before the certificate is loaded, so that no change in between is missed. */
@@ -127,90 +149,111 @@ static struct rf_tls_files watch_certificate(struct rf_registry *registry)
     return files;
 }
 
-static void apply_reload(struct rf_registry *registry, struct rf_registry_config *next)
+static int reload_certificate(struct rf_registry *registry, struct rf_error *err)
 {
+    struct rf_tls_files files = watch_certificate(registry);
+    int code = rf_tls_files_check(&registry->tls_files, err);
+    if (code == 0) {
+        code = load_certificate(registry, err);
+    }
+    if (code < 0) {
+        rf_tls_files_fini(&files);
+        return rf_error_prefix(err, code, "the certificate is unchanged");
+    }
+    rf_tls_files_fini(&registry->tls_files);
+    registry->tls_files = files;
+    return 0;
+}
+
+static int reload_tokens(struct rf_registry *registry, struct rf_error *err)
+{
+    const struct rf_security_config part = {.tokens = registry->config.security.tokens};
+    struct rf_security *loaded = NULL;
+    const int code = load_part(registry, part, &loaded, err);
+    if (code < 0) {
+        return rf_error_prefix(err, code, "the tokens are unchanged");
+    }
+    rf_lease_writes_set_tokens(registry->writes, loaded->tokens);
+    const struct rf_security *old = registry->security;
+    replace_security(registry, rf_security_combine(old, loaded, !old->requires_tls));
+    rf_security_release(loaded);
+    return 0;
+}
+
+static void apply_options(struct rf_registry *registry, struct rf_registry_config *next)
+{
+    const struct rf_security *old = registry->security;
+    replace_security(registry, rf_security_combine(old, old, next->security.allows_plaintext));
     next->server.connections_max = rf_registry_limit_connections(next);
     next->server.security = registry->security;
     rf_server_reconfigure(registry->server, &next->server);
-    if (registry->dns != NULL) {
-        rf_dns_server_reload(registry->dns, registry->security);
-    }
     atomic_store(&registry->log_level, next->log_level);
     rf_gossip_set_encryption(registry->gossip, next->gossip.encryption);
     warn_plaintext_gossip(registry, next->gossip.encryption);
-    const bool has_files = registry->security->tls != NULL || registry->security->tokens != NULL;
     if (next->sources.path != NULL) {
         rf_log(&registry->log, RF_LOG_INFO,
                "signal=SIGHUP: reloaded file=%s log_level=%s max_connections=%u busy_poll=%s",
                next->sources.path, rf_log_level_name(next->log_level), next->server.connections_max,
                next->busy_poll);
-    } else if (next->gossip.keyring_file == NULL && !has_files) {
-        rf_log(&registry->log, RF_LOG_INFO,
-               "signal=SIGHUP: nothing to reload: there is no -config and no -keyring-file");
-    }
-    if (has_files) {
-        const struct rf_tokens *tokens = registry->security->tokens;
-        rf_log(&registry->log, RF_LOG_INFO,
-               "signal=SIGHUP: reloaded tls=%s plaintext=%s tokens=%zu",
-               registry->security->tls != NULL ? "on" : "off",
-               registry->security->requires_tls ? "refuse" : "allow",
-               tokens != NULL ? rf_tokens_count(tokens) : 0);
     }
 }
 
-/* Atomic: reloading the keys is the last step that can fail, and the first with an effect. */
-static int reload_all(struct rf_registry *registry, struct rf_error *err)
+static int reload_options(struct rf_registry *registry, struct rf_error *err)
 {
     struct rf_registry_config next;
     int code = rf_registry_config_init(&next, registry->argc, registry->argv, err);
-    if (code < 0) {
-        return code;
+    if (code == 0) {
+        code = rf_registry_config_check_change(&registry->config, &next, err);
+        if (code == 0) {
+            apply_options(registry, &next);
+        }
+        rf_registry_config_fini(&next);
     }
-    code = rf_registry_config_check_change(&registry->config, &next, err);
-    struct rf_tls_files files = watch_certificate(registry);
-    struct rf_security *security = NULL;
-    if (code < 0) {
-        goto fail;
-    }
-    code = rf_security_options_load(&next.security_options, &next.security, &security, err);
-    if (code < 0) {
-        goto fail;
-    }
-    code = rf_tls_files_check(&registry->tls_files, err);
-    if (code < 0) {
-        goto fail;
-    }
-    code = reload_keys(registry, err);
-    if (code < 0) {
-        goto fail;
-    }
-    rf_lease_writes_set_tokens(registry->writes, security->tokens);
-    replace_security(registry, security);
-    rf_tls_files_fini(&registry->tls_files);
-    registry->tls_files = files;
-    apply_reload(registry, &next);
-    rf_registry_config_fini(&next);
-    return 0;
-
-fail:
-    rf_tls_files_fini(&files);
-    rf_security_release(security);
-    rf_registry_config_fini(&next);
-    return code;
+    return code < 0 ? rf_error_prefix(err, code, "the options are unchanged") : 0;
 }
 
+static void log_reloaded(const struct rf_registry *registry)
+{
+    const struct rf_security *security = registry->security;
+    if (security->tls != NULL || security->tokens != NULL) {
+        rf_log(&registry->log, RF_LOG_INFO,
+               "signal=SIGHUP: reloaded tls=%s plaintext=%s tokens=%zu",
+               security->tls != NULL ? "on" : "off", security->requires_tls ? "refuse" : "allow",
+               security->tokens != NULL ? rf_tokens_count(security->tokens) : 0);
+    } else if (registry->config.sources.path == NULL &&
+               registry->config.gossip.keyring_file == NULL) {
+        rf_log(&registry->log, RF_LOG_INFO,
+               "signal=SIGHUP: nothing to reload: there is no -config and no -keyring-file");
+    }
+}
+
+/* Each part is applied wholly or not at all, whatever becomes of the others. The tokens are first,
+ * so that a revocation waits for no other file. */
 static void reload(struct rf_registry *registry)
 {
-    struct rf_error err = {0};
+    static int (*const parts[])(struct rf_registry *, struct rf_error *) = {
+        reload_tokens, reload_certificate, reload_keys, reload_options};
+    enum { PARTS_COUNT = sizeof(parts) / sizeof(parts[0]) };
     rf_notify_send(&registry->notify, -1, "RELOADING=1\nMONOTONIC_USEC=%llu",
                    (unsigned long long)(rf_clock_ns() / 1000));
-    registry->has_sighup_failed = reload_all(registry, &err) < 0;
-    if (!registry->has_sighup_failed) {
+    struct rf_error errors[PARTS_COUNT] = {0};
+    size_t errors_count = 0;
+    for (size_t i = 0; i < PARTS_COUNT; i++) {
+        if (parts[i](registry, &errors[errors_count]) < 0) {
+            errors_count++;
+        }
+    }
+    registry->has_sighup_failed = errors_count > 0;
+    if (errors_count == 0) {
+        log_reloaded(registry);
         notify_ready(registry);
         return;
     }
-    rf_log(&registry->log, RF_LOG_ERROR, "signal=SIGHUP: %s; nothing was reloaded", err.text);
-    rf_notify_send(&registry->notify, -1, "READY=1\nSTATUS=Nothing was reloaded: %s", err.text);
+    for (size_t i = 0; i < errors_count; i++) {
+        rf_log(&registry->log, RF_LOG_ERROR, "signal=SIGHUP: %s", errors[i].text);
+    }
+    rf_notify_send(&registry->notify, -1, "READY=1\nSTATUS=The reload is incomplete: %s",
+                   errors[0].text);
 }
 
 static void log_started(const struct rf_registry *registry)

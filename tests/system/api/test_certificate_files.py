@@ -59,7 +59,7 @@ def test_unusable_files_change_nothing_and_are_reported(cluster):
         registry.wait_for(f"error tls_files_refused for=clients error=\"'{re.escape(str(volume / 'cert'))}': .*{reason}")
         until(lambda: has_failed(registry))
         until(lambda: "failed to reload" in registry.regfast("doctor", "-wait", "0", code=None).stdout)
-        assert "nothing was reloaded" in registry.reload()
+        assert "the certificate is unchanged" in registry.reload()
         assert old.is_served_by(registry)
         volume.swap(**good)
     for registry in registries:
@@ -82,7 +82,7 @@ def test_tokens_and_options_stay_as_the_last_sighup_has_loaded_them(cluster):
     config.write_text("")
     assert "plaintext=refuse" in registry.reload()
     secure.tokens.write_text("broken\n")
-    assert "nothing was reloaded" in registry.reload()
+    assert "the tokens are unchanged" in registry.reload()
     renew(100)
     secure.tokens.write_text("# truncated\n")
     renew(200)
@@ -100,3 +100,38 @@ def test_a_key_that_others_can_read_is_loaded_once_it_is_private(cluster):
     registry.wait_for("tls_files_refused .*key.pem: .*0644")
     (secure.registry_dir / "key.pem").chmod(0o600)
     until(lambda: new.is_served_by(registry))
+
+
+@pytest.mark.parametrize("part", ["certificate", "keyring", "options"])
+def test_an_unusable_file_does_not_block_a_revocation(cluster, part):
+    secure, config = cluster.secure(), cluster.dir / "registry.conf"
+    secure.add("app", "read:*")
+    header = secure.header("app")
+    config.touch()
+    registry = cluster.registry(*FAST, *secure.options, "-config", config)
+    assert registry.request("GET", "/v1/groups", headers=header).status == 200
+    secure.run("revoke", "app")
+    if part == "certificate":
+        for name, text in Certificate(cluster, "expired", days=1, age_hours=48).files.items():
+            (secure.registry_dir / f"{name}.pem").write_text(text)
+    elif part == "keyring":
+        secure.keyring.chmod(0o644)
+    else:
+        config.write_text("label = new\n")
+    assert registry.reload().startswith(f"the {part} ")
+    until(lambda: registry.request("GET", "/v1/groups", headers=header).status == 401)
+    until(lambda: has_failed(registry))
+
+
+def test_a_missing_tokens_file_blocks_no_other_reload(cluster):
+    secure, config = cluster.secure(), cluster.dir / "registry.conf"
+    config.touch()
+    registry = cluster.registry(*FAST, *secure.options, "-config", config)
+    before = registry.info()
+    secure.run("renew", "-days", 100)
+    secure.tokens.unlink()
+    config.write_text("max-connections = 77\n")
+    assert registry.reload().startswith("the tokens are unchanged")
+    after = registry.info()
+    assert after["certificate_expiry_s"] != before["certificate_expiry_s"] and after["connections_max"] == 77
+    assert "keyring file read" in registry.log()

@@ -110,7 +110,7 @@ class TestReading:
         assert re.search("^r.conf", self.values(re.sub(r"(?m)^#(?=\w)", "", example))["registries"][1])
 
 
-def test_a_reload_applies_all_or_nothing(cluster):
+def test_a_reload_applies_each_file_wholly_or_not_at_all(cluster):
     file, keyring = cluster.dir / "r.conf", cluster.dir / "keys"
     keyring.touch(0o600)
 
@@ -134,12 +134,12 @@ def test_a_reload_applies_all_or_nothing(cluster):
     change, keys = "max-connections = 3\nbusy-poll = 20ms\nlog-level = debug\n", f'["{OTHER_KEY}"]'
     reload(change + "io = fast", keys, "r.conf:5: -io 'fast'")
     reload(change + "label = new", keys, "r.conf:5: option -label has changed: restart")
-    reload(change, "[]", "the array is empty")
     assert (info("connections_max"), info("waits_spun")) == (9, 0)
-    assert fingerprint(KEY) in installed_keys()
+    assert fingerprint(OTHER_KEY) in installed_keys()
     assert " debug " not in registry.log()
 
-    reload(change, keys, "reloaded file=")
+    reload(change, "[]", "the array is empty")
+    assert "reloaded file=" in registry.log()
     assert fingerprint(OTHER_KEY) in installed_keys()
     until(lambda: info("waits_spun"), "the worker polls")
     for _ in range(4):

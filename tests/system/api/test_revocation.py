@@ -286,7 +286,7 @@ def test_a_bad_tokens_file_changes_nothing(cluster, text, words):
     registry.secure.tokens.unlink()
     if text is not None:
         registry.secure.tokens.write_text(text)
-    assert re.match(f"(tokens file|-secure-dir .*: tokens:) .*{words}.*nothing was reloaded", registry.reload())
+    assert re.match(f"the tokens are unchanged: (tokens file|-secure-dir .*: tokens:) .*{words}", registry.reload())
     assert put(registry, "app", "web", "news").status == 200
     streams.await_news(b"news")
     failed = cluster.start(*cluster.registry_command(*registry.secure.options))

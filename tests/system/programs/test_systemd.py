@@ -192,7 +192,7 @@ class TestSystemd:
         file.write_text("label = new")
         registry.send_signal(signal.SIGHUP)
         self.manager.wait_for("READY=1", 2)
-        assert re.search("RELOADING=1 .* STATUS=Nothing was reloaded: .*r.conf:1", " ".join(self.manager.messages))
+        assert re.search("RELOADING=1 .* STATUS=The reload is incomplete: .*r.conf:1", " ".join(self.manager.messages))
 
     def test_the_unit(self):
         need("systemd-analyze")

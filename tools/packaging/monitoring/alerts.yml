@@ -169,7 +169,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} failed to reload, and keeps its old configuration.'
+          summary: '{{ $labels.instance }} failed to reload a file, and keeps using its old contents.'
           runbook: docs/operations/runbook.md#regfastreloadfailed
 
       - alert: RegfastDataDirFailing

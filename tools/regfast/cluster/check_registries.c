@@ -495,7 +495,7 @@ static void check_files(const struct round *round, const struct cli_registry *re
 {
     if (rf_cli_info_number(registry, "last_reload_failed") != 0) {
         report(round, registry, CLI_WARNING, CLI_CHECK_RELOAD,
-               "failed to reload, and keeps its old configuration, certificate and tokens",
+               "failed to reload a file, and keeps using its old contents",
                "Correct the file that its log names. A certificate is then loaded by itself. After "
                "a failed SIGHUP, run " RELOAD " again.",
                WARNINGS);
