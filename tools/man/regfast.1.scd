@@ -107,6 +107,9 @@ In a pipe, lists are tab-separated and have no header.
 	Exits with 0 if there is no problem, 1 if there is one, and 4 if no registry answers. A token needs the grants monitor
 	and read:\*; without them, the exit status is 5 instead of 0.
 
+	With -connect it also opens a TCP connection to each member that owns keys, and sends nothing. Run it on a client's
+	host. It tries 256 addresses at a time, each for -timeout, and reports how many are left after ten times -timeout.
+
 	With -agreement it only prints which registries agree with the majority, which differ and in what group, and which do
 	not answer. It then exits with 0 if all agree, 1 if some differ, and 4 if some do not answer. With the grant monitor it
 	also shows PLACEMENT, and exits with 1 if their tokens files differ.
@@ -450,6 +453,9 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-agreement*
 	Only check that all registries give the same answers.
+
+*-connect*
+	Also connect to each member that owns keys, and name those that this host cannot reach.
 
 *-wait* DURATION
 	Retry for up to this long while there is a problem. Default: 5s.

@@ -96,6 +96,7 @@ struct cli_options {
     bool prune;
     /* doctor */
     bool agreement;
+    bool connect;
     uint64_t wait_ms; /* also for drain */
     bool has_wait;
     /* what-if */

@@ -34,6 +34,7 @@ struct scan {
     const struct cli_registry *source; /* of the members */
     const struct cli_findings *earlier;
     struct cli_findings *findings;
+    struct cli_targets targets;
     size_t compared_count;
     size_t skipped_count;
     /* A request has failed. Further ones could each take the entire timeout. */
@@ -522,7 +523,8 @@ static bool was_reported(const struct cli_findings *earlier, const char *group)
         CLI_CHECK_UNHEALTHY,  CLI_CHECK_DRAINED,         CLI_CHECK_SHARES,
         CLI_CHECK_EMPTY,      CLI_CHECK_FENCING_TOKEN,   CLI_CHECK_LOOPBACK,
         CLI_CHECK_LOAD,       CLI_CHECK_KEYS_LOST,       CLI_CHECK_CANNOT_RECEIVE,
-        CLI_CHECK_STUCK_MOVE, CLI_CHECK_HANDOVER_SECRET, CLI_CHECK_HOST_TIMEOUT};
+        CLI_CHECK_STUCK_MOVE, CLI_CHECK_HANDOVER_SECRET, CLI_CHECK_HOST_TIMEOUT,
+        CLI_CHECK_UNREACHABLE};
     bool is_found = false;
     for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
@@ -610,6 +612,9 @@ static void check_each_group(struct scan *scan)
             rf_cli_check_load(group->name, list, scan->findings);
             check_zones(scan, group->name, list);
             check_token(scan, group->name, list);
+            if (scan->cluster->options->connect) {
+                rf_cli_targets_add(&scan->targets, group->name, list, scan->earlier);
+            }
         } else if (scan->changing_count > changing_count) {
             check_changing_group(scan, group);
         }
@@ -700,5 +705,7 @@ bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_fin
     }
     check_lost_groups(&scan);
     check_coverage(&scan);
-    return scan.silent == NULL && scan.changing_count == 0;
+    const bool has_tried_all =
+        rf_cli_check_addresses(&scan.targets, cluster->options->timeout_ms, findings);
+    return has_tried_all && scan.silent == NULL && scan.changing_count == 0;
 }

@@ -5,6 +5,8 @@
  * It works in rounds, until one finds no problem or -wait is over. So a restart or a change that is
  * still propagating raises no alarm, and a healthy cluster takes one round.
  */
+#include <errno.h>
+
 #include "core/base/clock.h"
 #include "tools/regfast/cluster/checks.h"
 
@@ -119,6 +121,10 @@ static int print(const struct doctor *doctor)
 
 int rf_cli_doctor(const struct cli_options *options)
 {
+    if (options->agreement && options->connect) {
+        return rf_cli_fail(-EINVAL,
+                           "-agreement checks only the registries; leave it out to use -connect");
+    }
     struct doctor doctor = {.cluster.options = options};
     int status = run_rounds(&doctor);
     if (status == CLI_OK) {

@@ -90,14 +90,19 @@ static int compare(const void *left, const void *right)
     return order != 0 ? order : strcmp(a->member, b->member);
 }
 
+bool rf_cli_findings_contain(const struct cli_findings *findings, const struct cli_finding *wanted)
+{
+    return findings->count > 0 &&
+           bsearch(wanted, findings->items, findings->count, sizeof(*wanted), compare) != NULL;
+}
+
 void rf_cli_findings_settle(struct cli_findings *findings, const struct cli_findings *earlier)
 {
     size_t kept_count = 0;
     for (size_t i = 0; i < findings->count; i++) {
         const struct cli_finding *item = &findings->items[i];
         if (earlier == NULL || !checks[item->check].must_last ||
-            (earlier->count > 0 &&
-             bsearch(item, earlier->items, earlier->count, sizeof(*item), compare) != NULL)) {
+            rf_cli_findings_contain(earlier, item)) {
             findings->items[kept_count++] = *item;
         } else {
             free(item->texts);
@@ -152,7 +157,8 @@ void rf_cli_findings_clear(struct cli_findings *findings)
 
 static bool is_repetition(const struct cli_findings *findings, size_t index)
 {
-    return index > 0 && compare_topics(&findings->items[index - 1], &findings->items[index]) == 0;
+    return index > 0 && findings->items[index].check != CLI_CHECK_UNREACHABLE &&
+           compare_topics(&findings->items[index - 1], &findings->items[index]) == 0;
 }
 
 /* Only a terminal gets line breaks within a text, so that scripts can search for it. */
@@ -234,13 +240,17 @@ void rf_cli_findings_print(const struct cli_findings *findings, const struct cli
 
 static json_t *json_finding(const struct cli_finding *finding)
 {
-    return json_pack(
+    json_t *object = json_pack(
         "{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s?}", "severity", severity_names[finding->severity],
         "check", checks[finding->check].name, "subject", rf_cli_json_name(finding->subject),
         "problem", rf_cli_json_name(finding->problem), "advice", rf_cli_json_name(finding->advice),
         "command", rf_cli_json_name(finding->command), "host",
         finding->host != NULL ? rf_cli_json_name(finding->host) : json_null(), "runbook",
         checks[finding->check].runbook);
+    if (finding->check == CLI_CHECK_UNREACHABLE) {
+        (void)json_object_set_new(object, "member", rf_cli_json_name(finding->member));
+    }
+    return object;
 }
 
 int rf_cli_findings_print_json(const struct cli_findings *findings,

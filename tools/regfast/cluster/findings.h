@@ -45,6 +45,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(KEYS_LOST, "keys_lost", NULL, true)                               \
     X(CANNOT_RECEIVE, "cannot_receive", NULL, true)                     \
     X(STUCK_MOVE, "stuck_move", NULL, true)                             \
+    X(UNREACHABLE, "unreachable_member", NULL, true)                    \
     X(FAILED, "failed_members", "RegfastMembersFailed", true)           \
     X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)  \
     X(DRAINED, "drained_members", "RegfastDrainForgotten", true)        \
@@ -67,7 +68,7 @@ struct cli_finding {
     enum cli_severity severity;
     enum cli_check check;
     const char *subject; /* a registry or group; "" for the cluster. Only one finding is printed for
-                            each check and subject. */
+                            each check and subject, except for unreachable members. */
     const char *member;  /* tells findings about one subject apart; NULL: none */
     const char *problem;
     const char *advice;
@@ -112,6 +113,9 @@ bool rf_cli_findings_must_last(const struct cli_findings *findings);
 /* Whether there is a finding of this check; about `subject`, unless that is NULL. */
 bool rf_cli_findings_have(const struct cli_findings *findings, enum cli_check check,
                           const char *subject);
+
+/* Whether there is a finding with the severity, check, subject and member of `wanted`. */
+bool rf_cli_findings_contain(const struct cli_findings *findings, const struct cli_finding *wanted);
 
 /* Print to standard output, worst first. JSON returns an exit code. */
 void rf_cli_findings_print(const struct cli_findings *findings, const struct cli_cluster *cluster);
