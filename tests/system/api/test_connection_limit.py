@@ -130,7 +130,7 @@ SOURCES = {"the_members_address": lambda number: "127.0.0.1", "another_address":
 
 
 def start_secured(cluster, workers, *options):
-    secure = cluster.secure()
+    secure = cluster.secure(name=f"secure-{len(cluster.secures)}")
     secure.add("anonymous", "read:*")
     return start(cluster, workers, *secure.options, "-plaintext", "allow", *options)
 

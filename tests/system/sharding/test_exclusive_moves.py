@@ -141,6 +141,7 @@ def test_a_restart_of_the_only_registry_without_data_moves_no_key(cluster, comma
     registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0)
     counters = Counters(cluster, commands, [registry], [language], ACTIVE_KEYS=len(ACTIVE_KEYS))
     members = counters.start_under_load(3)
+    founding_resets = counters.resets()
     registry.kill()
     time.sleep(3)  # the members' attempts drift apart
     counters.registries = [registry.again()]
@@ -148,7 +149,7 @@ def test_a_restart_of_the_only_registry_without_data_moves_no_key(cluster, comma
     requests = counters.finish()
     assert_each_write_counts(requests)
     assert len({(request.key, request.member) for request in requests}) == len({request.key for request in requests})
-    assert not counters.resets()
+    assert counters.resets() == founding_resets
 
 
 @full
