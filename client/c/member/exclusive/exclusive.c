@@ -114,7 +114,7 @@ static void report_problem(struct rf_exclusive *exclusive, const char *problem)
 static uint64_t step(struct rf_exclusive *exclusive)
 {
     struct rf_machine *machine = &exclusive->machine;
-    rf_exclusive_join_senders(exclusive, false);
+    rf_exclusive_free_senders(exclusive, false);
     rf_exclusive_expire_receivers(exclusive);
     observe(exclusive);
     const bool needs_copies = follow_lifecycle(exclusive);
@@ -276,6 +276,7 @@ int rf_exclusive_new(const struct regfast_register_options *options, struct rf_r
     (void)pthread_mutex_init(&exclusive->mutex, NULL); /* nor these */
     (void)pthread_mutex_init(&exclusive->calling, NULL);
     rf_cond_init(&exclusive->has_stepped);
+    rf_cond_init(&exclusive->has_sent);
     rf_cond_init(&exclusive->has_cleanups);
     rf_cond_init(&exclusive->has_news);
     rf_gate_init(&exclusive->gate, &exclusive->has_work);
@@ -429,7 +430,7 @@ void rf_exclusive_free(struct rf_exclusive *exclusive)
     }
     (void)rf_exclusive_stop(exclusive);
     (void)pthread_mutex_lock(&exclusive->mutex);
-    rf_exclusive_join_senders(exclusive, true);
+    rf_exclusive_free_senders(exclusive, true);
     (void)pthread_mutex_unlock(&exclusive->mutex);
     for (size_t i = 0; i < 2; i++) {
         if (exclusive->snapshots[i].record != NULL) {
@@ -440,6 +441,7 @@ void rf_exclusive_free(struct rf_exclusive *exclusive)
     rf_machine_fini(&exclusive->machine);
     rf_gate_fini(&exclusive->gate);
     (void)pthread_cond_destroy(&exclusive->has_stepped);
+    (void)pthread_cond_destroy(&exclusive->has_sent);
     (void)pthread_cond_destroy(&exclusive->has_cleanups);
     (void)pthread_cond_destroy(&exclusive->has_news);
     (void)pthread_mutex_destroy(&exclusive->calling);

@@ -52,6 +52,7 @@ struct rf_exclusive {
     bool has_left_with_keys, has_lost_state;
     struct rf_list moves; /* that have not been logged, oldest first */
     struct rf_list senders;
+    pthread_cond_t has_sent;  /* one of them is done */
     struct rf_list receivers; /* that are not aborted, oldest first */
     size_t unproven_cost;     /* of those receivers */
 
@@ -102,8 +103,8 @@ void *rf_exclusive_run_cleanups(void *context);
 void rf_exclusive_send(void *context, struct rf_outgoing *message);
 void rf_exclusive_abort(void *context, struct rf_outgoing *message);
 
-/* Frees the senders that have ended, or waits for all. It releases the mutex meanwhile. */
-void rf_exclusive_join_senders(struct rf_exclusive *exclusive, bool must_wait);
+/* Frees the senders that have ended, or waits for all. It releases the mutex while it waits. */
+void rf_exclusive_free_senders(struct rf_exclusive *exclusive, bool must_wait);
 
 /* ---- receiver.c ---- */
 

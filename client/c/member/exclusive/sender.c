@@ -32,7 +32,6 @@ struct sender {
     /* The mutex guards these. */
     struct rf_list_link link;
     struct rf_abort_signal abort;
-    pthread_t thread;
     bool has_thread;
     bool is_done;
 };
@@ -234,8 +233,9 @@ static void *run(void *context)
     exclusive->options.send(exclusive->options.context, &sender->message);
     (void)pthread_mutex_lock(&exclusive->mutex);
     report_reply(sender);
-    (void)pthread_mutex_unlock(&exclusive->mutex);
     rf_exclusive_wake(exclusive);
+    (void)pthread_cond_signal(&exclusive->has_sent);
+    (void)pthread_mutex_unlock(&exclusive->mutex); /* the member may be freed from now on */
     return NULL;
 }
 
@@ -251,11 +251,15 @@ void rf_exclusive_send(void *context, struct rf_outgoing *message)
     sender->outgoing = message;
     message->context = sender;
     rf_list_append(&exclusive->senders, &sender->link);
-    sender->has_thread = rf_thread_start(&sender->thread, run, sender) == 0;
+    pthread_t thread;
+    sender->has_thread = rf_thread_start(&thread, run, sender) == 0;
     if (!sender->has_thread) {
         strcpy(sender->message.reply, "no memory or thread");
         rf_exclusive_wake(exclusive);
+        return;
     }
+    /* Leaving does not wait for `send`, and no thread remains that could join this one. */
+    (void)pthread_detach(thread); /* cannot fail for a new thread */
 }
 
 void rf_exclusive_abort(void *context, struct rf_outgoing *message)
@@ -266,7 +270,7 @@ void rf_exclusive_abort(void *context, struct rf_outgoing *message)
 }
 
 /* Only the caller's thread changes the list. */
-void rf_exclusive_join_senders(struct rf_exclusive *exclusive, bool must_wait)
+void rf_exclusive_free_senders(struct rf_exclusive *exclusive, bool must_wait)
 {
     struct sender *next = RF_LIST_FIRST(&exclusive->senders, struct sender, link);
     while (next != NULL) {
@@ -274,10 +278,9 @@ void rf_exclusive_join_senders(struct rf_exclusive *exclusive, bool must_wait)
         next = RF_LIST_NEXT(sender, struct sender, link);
         if (!sender->has_thread) {
             report_reply(sender);
-        } else if (sender->is_done || must_wait) {
-            (void)pthread_mutex_unlock(&exclusive->mutex);
-            (void)pthread_join(sender->thread, NULL);
-            (void)pthread_mutex_lock(&exclusive->mutex);
+        }
+        while (must_wait && !sender->is_done) {
+            (void)pthread_cond_wait(&exclusive->has_sent, &exclusive->mutex);
         }
         if (sender->is_done) {
             rf_list_remove(&exclusive->senders, &sender->link);
