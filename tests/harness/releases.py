@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Earlier releases, from the repository's history. Their sources and builds stay in build/VERSION."""
 import fcntl
+import os
+from pathlib import Path
 
 import pytest
 
@@ -26,3 +28,10 @@ def release_tree(version, *targets):
             run("cmake", "--preset", "release", cwd=tree)
             run("cmake", "--build", tree / "build/release", "--target", *targets, timeout=3000)
     return tree
+
+
+def first_release_tree():
+    """Builds release 0.1.0. RF_FIRST_TREE names a checkout of it with a build/release instead."""
+    if "RF_FIRST_TREE" in os.environ:
+        return Path(os.environ["RF_FIRST_TREE"])
+    return release_tree("0.1.0", "bin/registry", "bin/regfast", "client/libregfast.so", "conformance_driver")
