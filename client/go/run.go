@@ -20,7 +20,8 @@ const taskRestartDelay = time.Second
 // is called again after a second. A panic releases the key, and continues in the caller.
 //
 // The tasks for a key do not overlap in planned moves. They can overlap after a pause, in a partition, after
-// Close, and when [Registration.Shutdown] gives up on a task that does not return.
+// Close, and when [Registration.Shutdown] gives up on a task that does not return. Shutdown then fails with
+// [ErrStateLost], even if the member has no entries.
 func (r *Registration) Run(ctx context.Context, key string, task func(context.Context)) error {
 	if r.exclusive == nil {
 		return fmt.Errorf("%w: Run needs the exclusive handover; set Service.Exclusive, which needs no functions", ErrInvalid)

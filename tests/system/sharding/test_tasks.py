@@ -3,7 +3,8 @@
 
 A member takes the arguments ID HOST:PORT REGISTRIES. It joins the group "tasks" with the exclusive handover over HTTP, the
 secret in HANDOVER_SECRET, the TTL in TTL_MS, and a drain delay of 100 ms. It calls Run for the first TASKS of the keys task-0,
-task-1 and so on. On SIGTERM it leaves, waits for its tasks, and exits with 0.
+task-1 and so on. On SIGTERM it leaves, waits for its tasks, and exits with 0. If leaving fails, it logs the error, and exits
+with another code.
 
 A task prints "start KEY TIME COUNT", and waits until it is canceled. It then works for another 100 ms, or SLOW_STOP_MS for
 task-0, and prints "stop KEY TIME". TIME is the wall clock in microseconds, and each line is flushed.
@@ -146,3 +147,16 @@ def test_a_successor_waits_for_a_task_that_outlasts_the_time_limit(cluster, prog
     old.stop()
     workers.await_rest(successor)
     assert workers.overlaps() == []
+
+
+@pytest.mark.full
+def test_a_member_without_state_fails_to_leave_if_it_gives_up_on_a_task(cluster, programs):
+    workers = Workers(cluster, programs, SLOW_STOP_MS=600_000)
+    old = workers.start("worker")
+    workers.await_rest(old)
+    successor = workers.start("worker")
+    until(successor.output, "the first tasks have moved")
+    old.terminate()
+    old.wait_for("has left without handing over all keys; busy: ", seconds=120)
+    assert old.wait() != 0
+    workers.await_rest(successor)

@@ -98,7 +98,9 @@ func (m *Machine) LastProblem() Problem { return m.lastProblem }
 
 // lose reports keys that the caller drops although nobody has taken them.
 func (m *Machine) lose(keys Set, event Event, peer Member) {
-	if len(keys) > 0 && !m.options.IsStateless {
+	// A member without entries fails too if its work goes on beside that of the next owner.
+	abandonsWork := m.isLeaving && len(m.host.Busy(keys)) > 0
+	if len(keys) > 0 && (!m.options.IsStateless || abandonsWork) {
 		m.loss = event
 		m.stats.Failed++
 		m.host.Log(event, peer, keys)

@@ -225,7 +225,9 @@ void rf_machine_resume_later(struct rf_machine *machine, struct rf_counterpart *
 void rf_machine_lose(struct rf_machine *machine, const struct rf_set *keys,
                      enum rf_keys_event event, const struct rf_listed *peer)
 {
-    if (keys != NULL && !machine->options.is_stateless) {
+    /* A member without entries fails too if its work goes on beside that of the next owner. */
+    const bool abandons_work = machine->is_leaving && rf_machine_busy_keys(machine, keys) != NULL;
+    if (keys != NULL && (!machine->options.is_stateless || abandons_work)) {
         machine->loss = event;
         machine->stats.failed++;
         machine->host->log(machine->context, event, peer, keys);

@@ -50,7 +50,9 @@ final class Status {
 
     /** Reports keys that the caller drops although nobody has taken them. */
     void lose(Ranges keys, Event event, Peer peer) {
-        if (!keys.isEmpty() && !machine.options.isStateless()) {
+        // A member without entries fails too if its work goes on beside that of the next owner.
+        boolean abandonsWork = machine.leaving.isLeaving && !machine.host.busy(keys).isEmpty();
+        if (!keys.isEmpty() && (!machine.options.isStateless() || abandonsWork)) {
             loss = event;
             failed++;
             machine.host.log(event, peer, keys);
