@@ -7,12 +7,15 @@ dnsmasq stands in for CoreDNS, and the image web for that of the guide's example
 import json
 import os
 import re
+import subprocess
+import sys
 import textwrap
 import time
 from pathlib import Path
 
 import pytest
 from harness import TOP, need, until
+from harness.go import MODULE, go
 
 pytestmark = pytest.mark.packages
 
@@ -38,7 +41,7 @@ KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfig
 KERNEL_SETTINGS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops",
                    "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes")
 KUBECTL = "kubectl --kubeconfig=kubeconfig --cache-dir=cache"
-# Serves the addresses that Kubernetes has published for the service regfast-gossip.
+# Serves the addresses that Kubernetes has published for the service regfast-gossip, also under the name of the service regfast.
 SERVE_NAMES = f"""
 dnsmasq --conf-file=/dev/null --pid-file=/run/dnsmasq.pid --no-resolv --no-hosts --local=/#/ --addn-hosts=/run/names
 while sleep 2; do
@@ -46,7 +49,7 @@ while sleep 2; do
         kill -HUP $(cat /run/dnsmasq.pid)
 done"""
 READY_ENDPOINTS = ("{range .items[*].endpoints[?(@.conditions.ready==true)]}"
-                   "{.addresses[0]} " + SEEDS + " {.hostname}." + SEEDS + "{'\\n'}{end}")
+                   "{.addresses[0]} regfast.default.svc.cluster.local " + SEEDS + " {.hostname}." + SEEDS + "{'\\n'}{end}")
 # The guide has the rest of the container.
 LEASED_POD = """apiVersion: v1
 kind: Pod
@@ -111,9 +114,14 @@ class Node:
         self.sandbox.podman("build", "-t", "pause", "-f", "-", "web", input='FROM web\nENTRYPOINT ["/busybox", "sleep", "1000000"]\n')
         eventually(lambda: self.sandbox.run("ctr", "version", code=None).returncode == 0)
         tagged = f"{IMAGE}:{self.cluster.build.cache['CMAKE_PROJECT_VERSION']}"
-        for number, image in enumerate((tagged, "web", "pause")):
-            self.sandbox.podman("save", "-o", f"{number}.tar", image)
-            self.sandbox.run("ctr", "-n", "k8s.io", "images", "import", "--snapshotter", "native", f"{number}.tar")
+        for image in tagged, "web", "pause":
+            self.import_image(image)
+
+    def import_image(self, image):
+        """Copies an image from Podman to containerd."""
+        self.sandbox.podman("save", "-o", "image.tar", image)
+        self.sandbox.run("ctr", "-n", "k8s.io", "images", "import", "--snapshotter", "native", "image.tar")
+        (self.cluster.dir / "image.tar").unlink()
 
     def start_kubelet(self):
         for setting in KERNEL_SETTINGS:  # kubelet would change them for the whole machine: it gets ordinary files
@@ -125,6 +133,31 @@ class Node:
         self.start(f"kubelet --config=kubelet.json --kubeconfig=kubeconfig --node-ip={NODE_IP}")
 
 
+class Operator:
+    """Has the guide and the programs of the archive."""
+
+    def __init__(self, node, archive):
+        self.node, self.archive = node, archive
+        self.guide = (archive / "docs/operations/kubernetes.md").read_text()
+
+    def shell(self, script):
+        home = self.node.cluster.dir
+        variables = {"PATH": f"{self.archive}/bin:{os.environ['PATH']}", "KUBECONFIG": home / "kubeconfig", "HOME": home, "IMAGE": IMAGE}
+        return self.node.sandbox.run("bash", "-ec", f"trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}", env=variables).stdout
+
+    def guide_blocks(self, language):
+        return re.findall(rf"(?s)```{language}\n(.*?)```", self.guide)
+
+    def guide_command(self, text):
+        [command] = [line for line in self.guide.splitlines() if text in line]
+        return self.shell(command)
+
+    def ask(self, *arguments, code=None):
+        ip = self.node.kubectl("get pod regfast-0 -o jsonpath={.status.podIP}", code=code)
+        return self.node.sandbox.run(self.archive / "bin/regfast", "-s", ip, *arguments, code=code,
+                                     env={"REGFAST_CA": "cluster/ca.pem", "REGFAST_TOKEN_FILE": "cluster/shop.token"})
+
+
 @pytest.fixture(autouse=True)
 def programs():
     need("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl", "helm", "containerd", "dnsmasq")
@@ -132,65 +165,118 @@ def programs():
         pytest.skip("containernetworking-plugins is not installed")
 
 
-def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, sandbox, archive, packages):
-    def shell(script):
-        return sandbox.run("bash", "-ec", f"trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}", env=variables).stdout
+@pytest.fixture
+def node(cluster, sandbox, archive):
+    node = Node(cluster, sandbox)
+    node.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted")
+    return node
 
-    def guide_command(text):
-        [command] = [line for line in guide.splitlines() if text in line]
-        return shell(command)
 
-    def ask(*arguments, code=None):
-        ip = node.kubectl("get pod regfast-0 -o jsonpath={.status.podIP}", code=code)
-        return sandbox.run(archive / "bin/regfast", "-s", ip, *arguments, code=code,
-                           env={"REGFAST_CA": "cluster/ca.pem", "REGFAST_TOKEN_FILE": "cluster/shop.token"})
+@pytest.fixture
+def operator(cluster, node, archive, packages):
+    [chart] = packages("*-chart.tgz")
+    (cluster.dir / chart.name).symlink_to(chart)
+    return Operator(node, archive)
 
+
+def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive, node, operator):
     def await_all_healthy():
         node.kubectl("rollout status --timeout=5m statefulset/regfast statefulset/cache")
         for group in ("registry-group", "cache.default"):
-            eventually(lambda: ask("members", group).stdout.count("\talive\thealthy\tyes\t") == 3)
-        eventually(lambda: ask("doctor", "-agreement").returncode == 0)
+            eventually(lambda: operator.ask("members", group).stdout.count("\talive\thealthy\tyes\t") == 3)
+        eventually(lambda: operator.ask("doctor", "-agreement").returncode == 0)
         assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
 
     def owners():
-        return ask("match", "cache.default", *(f"key-{number}" for number in range(1000)), code=0).stdout
+        return operator.ask("match", "cache.default", *(f"key-{number}" for number in range(1000)), code=0).stdout
 
-    node = Node(cluster, sandbox)
-    node.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted")
-    guide = (archive / "docs/operations/kubernetes.md").read_text()
-    example, member = re.findall(r"(?s)```yaml\n(.*?)```", guide)
-    variables = {"PATH": f"{archive}/bin:{os.environ['PATH']}", "KUBECONFIG": cluster.dir / "kubeconfig", "HOME": cluster.dir,
-                 "IMAGE": IMAGE}
-    [chart] = packages("*-chart.tgz")
-    (cluster.dir / chart.name).symlink_to(chart)
+    example, member = operator.guide_blocks("yaml")
     node.write("cache.yaml", re.sub(r"( +)image: .*", r"\1image: localhost/web\n\1imagePullPolicy: Never\n"
                                     r"\1command: [/busybox, httpd, -f, -p, '11211']", example)
                .replace("      containers:", "      terminationGracePeriodSeconds: 1\n      containers:"))
-    assert re.search(r"alice\tcache-1\t10\.201\.0\.\d+:11211\n$", shell("".join(re.findall(r"(?s)```sh\n(.*?)```", guide))))
+    assert re.search(r"alice\tcache-1\t10\.201\.0\.\d+:11211\n$", operator.shell("".join(operator.guide_blocks("sh"))))
     await_all_healthy()
 
     before = owners()
     node.write("/var/lib/kubelet/seccomp/regfast.json", (archive / "seccomp.json").read_text())
-    shell("regfast secure token cluster web register:web")
-    guide_command("kubectl replace")
-    guide_command("seccompProfile.type")
+    operator.shell("regfast secure token cluster web register:web")
+    operator.guide_command("kubectl replace")
+    operator.guide_command("seccompProfile.type")
     await_all_healthy()
-    assert json.loads(ask("info", "-json").stdout)["engine"] == "uring"
+    assert json.loads(operator.ask("info", "-json").stdout)["engine"] == "uring"
     assert any("member_left name='regfast-0'" in log.read_text()
                for log in cluster.dir.glob("logs/pods/default_regfast-2_*/registry/0.log"))
     assert owners() == before
-    guide_command("kubectl exec")
+    operator.guide_command("kubectl exec")
 
     node.kubectl("create secret generic web --from-file=cluster/ca.pem --from-file=cluster/web.token")
-    node.kubectl("apply -f -", input=LEASED_POD + textwrap.indent(member.replace("regfast.default", SEEDS), " " * 6)
+    node.kubectl("apply -f -", input=LEASED_POD + textwrap.indent(member, " " * 6)
                  + "        - {name: REGFAST_CA, value: /secret/ca.pem}\n        - {name: REGFAST_TOKEN_FILE, value: /secret/web.token}\n")
-    eventually(lambda: "\talive\t" in ask("members", "web").stdout)
+    eventually(lambda: "\talive\t" in operator.ask("members", "web").stdout)
 
     node.kubectl("delete pod regfast-0 regfast-1 regfast-2")
     await_all_healthy()
     assert owners() == before
-    eventually(lambda: "\talive\t" in ask("members", "web").stdout)
+    eventually(lambda: "\talive\t" in operator.ask("members", "web").stdout)
     node.kubectl("delete pod web cache-1")
-    eventually(lambda: "left" in ask("members", "web").stdout)
+    eventually(lambda: "left" in operator.ask("members", "web").stdout)
     await_all_healthy()
     assert re.findall(r"\tcache-\d", owners()) == re.findall(r"\tcache-\d", before)
+
+
+def deploy_workers(node, operator):
+    """Follows "Run the worker in Kubernetes" in docs/guides/state.md."""
+    go("build", "-o", node.cluster.dir / "worker/worker", "./examples/worker", env={"CGO_ENABLED": 0})
+    node.sandbox.podman("build", "-t", "worker:1", "-f", "-", "worker", input='FROM scratch\nCOPY worker /\nENTRYPOINT ["/worker"]\n')
+    node.import_image("worker:1")
+    operator.shell("regfast secure token cluster workers register:workers read:workers")
+    for command in "kubectl replace", "rollout restart", "rollout status statefulset/regfast":
+        operator.guide_command(command)
+    node.kubectl("create secret generic workers --from-file=cluster/ca.pem --from-file=token=cluster/workers.token "
+                 "--from-literal=handover-secret=the-secret-of-the-workers")
+    manifest = (MODULE / "examples/worker/kubernetes.yaml").read_text()
+    node.kubectl("apply -f -", input=manifest.replace("WORKER_IMAGE", "localhost/worker:1"))
+
+
+def test_a_rollout_of_the_worker_loses_no_write_and_one_with_a_wrong_secret_stalls(cluster, sandbox, node, operator):
+    def pods():
+        return set(node.kubectl("get pods -l app=workers -o jsonpath={.items[*].metadata.name}").split())
+
+    def ready_pods():
+        return set(node.kubectl("get endpointslices -l kubernetes.io/service-name=workers "
+                                "-o jsonpath={.items[*].endpoints[?(@.conditions.ready==true)].targetRef.name}").split())
+
+    def await_rollout():
+        node.kubectl("rollout status --timeout=5m deployment/workers")
+        eventually(lambda: len(pods()) == 3)
+        return pods()
+
+    def serving_pods():
+        """The pod of each write so far."""
+        return re.findall(r"(\S+) \d+\n", client.output())
+
+    operator.shell(operator.guide_blocks("sh")[0])
+    deploy_workers(node, operator)
+    first = await_rollout()
+    client = cluster.start(sys.executable, "-B", Path(__file__).with_name("writes.py"), "test-token", name="writes", host=sandbox,
+                           stdin=subprocess.PIPE)
+    client.wait_for("key-999 ", seconds=180)
+
+    node.kubectl("rollout restart deployment/workers")
+    second = await_rollout()
+    assert client.running(), client.log()
+    assert not first & second and set(serving_pods()) == first | second
+
+    writes_before = len(serving_pods())
+    node.kubectl("set env deployment/workers HANDOVER_SECRET=not-the-secret-of-the-workers")
+    eventually(lambda: "does not accept this member's secret" in operator.ask("members", "workers").stdout)
+    node.kubectl("rollout status --timeout=1m deployment/workers", code=1)  # outlasts every time limit of the handover
+    assert len(pods()) == 4 and ready_pods() == second
+    assert set(serving_pods()[writes_before:]) == second
+    assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
+
+    node.kubectl("rollout undo deployment/workers")
+    assert await_rollout() == second
+    client.popen.stdin.close()
+    assert client.wait(180) == 0, client.log()
+    print(f"{len(serving_pods())} writes, of which none failed or was lost")

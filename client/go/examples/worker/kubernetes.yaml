@@ -17,7 +17,7 @@ spec:
     spec:
       terminationGracePeriodSeconds: 45 # raise it if handing over all keys of a pod takes longer
       automountServiceAccountToken: false
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532}
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: worker
           image: WORKER_IMAGE
@@ -28,9 +28,12 @@ spec:
             - {name: HANDOVER_SECRET, valueFrom: {secretKeyRef: {name: workers, key: handover-secret}}}
             - {name: REGFAST_CA, value: /etc/regfast/ca.pem}
             - {name: REGFAST_TOKEN_FILE, value: /etc/regfast/token}
+          resources:
+            requests: {cpu: 100m} # without a request, a busy node can stall the pod until its lease expires
           readinessProbe:
             httpGet: {path: /ready, port: 8080}
             periodSeconds: 2
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: credentials, mountPath: /etc/regfast, readOnly: true}
       volumes:
