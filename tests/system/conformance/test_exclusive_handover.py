@@ -406,13 +406,29 @@ def test_a_newcomer_passes_its_trial_and_takes_each_key_separately(cluster, prog
     until(new.is_ready, "the member is ready")
 
 
-def test_the_keys_of_a_crashed_member_wait_while_another_claims_them(new, cluster):
+def crash_a_third_member(new, cluster):
+    """Returns the transfer with its keys, about which the member now asks the peer."""
     new.peer.register(status="empty", weight=0)
     victim = Peer(cluster, new.registry, "victim")
     victim.register()
     transfer = victim.await_message("transfer")
     new.member.wait_for("keys have been handed over")
     victim.crash()
+    return transfer
+
+
+@pytest.mark.realtime
+def test_a_question_is_repeated_late_in_its_window(new, cluster):
+    def pauses():
+        times = [offer.time / 1e6 for offer in new.peer.of_kind("offer") if offer.asked]
+        return [later - earlier for earlier, later in zip(times, times[1:])]
+
+    crash_a_third_member(new, cluster)
+    until(lambda: any(1.4 < pause < 2 for pause in pauses()), "a question is repeated after one and a half intervals")
+
+
+def test_the_keys_of_a_crashed_member_wait_while_another_claims_them(new, cluster):
+    transfer = crash_a_third_member(new, cluster)
     for fields in [{"claimed": transfer.ranges}, {"coverage": 0}] * 2:
         offer = new.await_offer(lambda offer: offer.asked)
         assert offer.asked == transfer.ranges and "crash" not in new.member.log()

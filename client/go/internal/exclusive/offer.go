@@ -149,6 +149,10 @@ func (m *Machine) sendOffer(p *peer, keys Set) {
 		o.isProven = false
 	}
 	o.offerNumber, o.offered, o.offerAt = t.Number, keys, m.now+m.interval
+	if o.question.isOpen() && len(keys) == 0 {
+		// After a crash all members ask each other, so an early repetition only adds load.
+		o.offerAt += m.interval / 2
+	}
 	o.offer = m.send(p, p.Addr, t, replyTime*m.interval)
 }
 

@@ -47,6 +47,10 @@ static void send_offer(struct rf_machine *machine, struct rf_counterpart *peer,
     out->offer_number = ticket.number;
     out->offered = keys;
     out->offer_ns = machine->now_ns + machine->interval_ns;
+    if (rf_question_is_open(&out->question) && keys == NULL) {
+        /* After a crash all members ask each other, so an early repetition only adds load. */
+        out->offer_ns += machine->interval_ns / 2;
+    }
     out->offer = rf_machine_send(machine, peer, peer->member.addr, &ticket,
                                  RF_REPLY_INTERVALS * machine->interval_ns);
 }

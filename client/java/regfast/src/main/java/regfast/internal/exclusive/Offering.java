@@ -114,6 +114,10 @@ final class Offering {
         out.offerNumber = ticket.number;
         out.offered = keys;
         out.offerAt = timers.now + timers.interval;
+        if (out.question.isOpen() && keys.isEmpty()) {
+            // After a crash all members ask each other, so an early repetition only adds load.
+            out.offerAt += timers.interval / 2;
+        }
         out.offer = send(peer, peer.address, ticket);
     }
 
