@@ -62,7 +62,8 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
 @pytest.mark.both_backends
 def test_secured_registries_and_members_follow_the_manual(cluster, commands, tmp_path):
     """The steps are those of docs/compatibility.md."""
-    def replace_registries(build):
+    def replace_registries(build, probes_hosts=False):
+        cluster.probes_hosts = probes_hosts
         for number in range(3):
             registries.replace(number, build)
         await_services()
@@ -100,6 +101,8 @@ def test_secured_registries_and_members_follow_the_manual(cluster, commands, tmp
         replace_registries(cluster.build)
         restart_members(commands)
         restart_members(commands, REFUSE_VERSION_1=1)
+        if not cluster.lease_store:  # etcd excludes this new option
+            replace_registries(cluster.build, probes_hosts=True)
 
         restart_members(commands)
         restart_members(old)
