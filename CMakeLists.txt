@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 cmake_minimum_required(VERSION 3.25)
-project(regfast VERSION 0.2.0 LANGUAGES C
+project(regfast VERSION 0.3.0 LANGUAGES C
         DESCRIPTION "Service registry: Serf gossip, consistent hashing, io_uring")
 
 if(NOT CMAKE_BUILD_TYPE)
