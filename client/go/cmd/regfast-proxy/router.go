@@ -12,15 +12,21 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"os/signal"
+	"runtime"
 	"syscall"
 
 	"regfast"
 )
 
+// With a heap as small as a router's, the garbage collector would run every few hundred requests. Untouched
+// memory spaces its runs out. A higher GOGC would also multiply the memory of many connections.
+const ballastSize = 16 << 20
+
 var errStopping = errors.New("it is stopping")
 
 func runRouter(stop, abort context.Context, o *options, watch *regfast.Watch) error {
 	signal.Ignore(syscall.SIGHUP) // tools send it after they have renewed a certificate
+	defer runtime.KeepAlive(make([]byte, ballastSize))
 	m := newMetrics(watch)
 	server, err := o.serve(o.limitStreamStalls(m.instrument(newRouter(o, watch))))
 	if err != nil {
