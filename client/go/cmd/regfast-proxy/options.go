@@ -33,6 +33,9 @@ const (
 
 const privateNetworks = "127.0.0.0/8,10.0.0.0/8,100.64.0.0/10,172.16.0.0/12,192.168.0.0/16,::1/128,fc00::/7"
 
+// The visitors of a few routers must not take the connections that a sidecar needs for its handover.
+var defaultMaxConnections = map[string]int{"router": 10_000, "sidecar": 100_000}
+
 type options struct {
 	registries string
 	client     regfast.Options
@@ -105,7 +108,7 @@ func (o *options) defineCommon(f *flag.FlagSet) {
 	f.Func("trusted-proxies", "`NETWORKS` whose forwarding headers are kept, with commas, or none.\n"+
 		"Default: none for a router, and the private networks for a sidecar.", o.setTrustedProxies)
 	f.DurationVar(&o.timeout, "timeout", time.Minute, "Time limit for a reply to begin, and for a transfer that makes no progress.")
-	f.IntVar(&o.maxConnections, "max-connections", 10000, "Connections at -listen. Further ones wait.")
+	f.IntVar(&o.maxConnections, "max-connections", defaultMaxConnections[f.Name()], "Connections at -listen. Further ones wait.")
 	f.Int64Var(&o.bodyBuffer, "body-buffer", 1<<20, "`BYTES` of a request's body that are kept, to repeat it or to find its key.")
 	f.DurationVar(&o.service.DrainDelay, "drain", 2*time.Second, "Time for which requests are still accepted after a signal to stop.")
 	f.DurationVar(&o.grace, "grace", 5*time.Second, "Time that the program, or the requests of a router, get to end after the drain.")

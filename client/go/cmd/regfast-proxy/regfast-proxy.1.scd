@@ -48,7 +48,7 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 	HOST:PORT for requests. Default for a sidecar: *-addr*.
 
 *-max-connections* _N_
-	Connections at *-listen*. Further ones wait. Default: 10000.
+	Connections at *-listen*. Further ones wait. Default: 10000 for a router, and 100000 for a sidecar.
 
 *-member-ca* _FILE_
 	File with the CAs of the sidecars' certificates, which must name the group. Turns on TLS toward the sidecars.

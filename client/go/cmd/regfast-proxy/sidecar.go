@@ -40,6 +40,9 @@ func runSidecar(stop, abort context.Context, o *options, client *regfast.Client,
 	s := &sidecar{options: o, client: client, watch: watch, stop: stop, abort: abort, signals: make(chan os.Signal, 8)}
 	s.hooks = &hooks{addr: o.serverAddr(), transport: o.newTransport(serverIdleTimeout), timeout: o.service.HandoverTimeout / 2}
 	s.setHealth(errors.New("the server has not been checked yet"))
+	if o.secrets[0] == "" {
+		slog.Warn("give all sidecars of the group the same -secret-file, unless their ports are protected")
+	}
 	for _, number := range forwardedSignals {
 		if number != o.stopSignal {
 			signal.Notify(s.signals, number)
