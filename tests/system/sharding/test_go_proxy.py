@@ -389,6 +389,17 @@ def test_large_uploads_take_little_memory(group, tmp_path_factory):
 
 
 @pytest.mark.realtime
+def test_the_refusal_of_a_large_upload_reaches_its_client(group):
+    need("curl")
+    group.registry.hold("rooms", "a", addr=f"127.0.0.1:{group.sidecar('a').port}")  # without a server, it refuses all keys
+    router = group.router().await_ready()
+    for _ in range(10):
+        reply = run("curl", "-si", "--noproxy", "*", "-T", "/dev/zero", "-H", "Transfer-Encoding: chunked",
+                    f"127.0.0.1:{router.port}/file?room=a", code=None).stdout
+        assert "HTTP/1.1 503 " in reply and "Retry-After" in reply
+
+
+@pytest.mark.realtime
 def test_unfinished_bodies_fill_only_the_buffers(group):
     options = "-key", "json=room", "-body-buffer", 4096
     group.join("a", *options, server=NOTES)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -17,6 +18,7 @@ const (
 	maxBodyBuffer   = 1 << 30
 	bodiesInBudget  = 64 // of the full size
 	firstBufferSize = 1024
+	lingerTime      = 500 * time.Millisecond
 )
 
 var (
@@ -72,8 +74,9 @@ func makeRepeatable(r *http.Request, body []byte) {
 
 // An upload is a body that is passed on as it arrives. It may take any time while it makes progress.
 type upload struct {
-	source  io.Reader
-	timeout time.Duration
+	source     io.Reader
+	timeout    time.Duration
+	isComplete atomic.Bool
 
 	mu      sync.Mutex
 	control *http.ResponseController // nil once it is closed or has been read
@@ -94,6 +97,7 @@ func (u *upload) Read(p []byte) (int, error) {
 	n, err := u.source.Read(p)
 	if err == io.EOF {
 		u.setDeadline(time.Time{}) // it would end a long reply
+		u.isComplete.Store(true)
 		u.Close()
 	}
 	return n, err
@@ -112,4 +116,11 @@ func (u *upload) Close() error {
 	defer u.mu.Unlock()
 	u.control = nil
 	return nil
+}
+
+// linger lets a client read an early reply to its upload. Closing a connection with unread data resets it.
+func linger(w http.ResponseWriter) {
+	if http.NewResponseController(w).Flush() == nil {
+		time.Sleep(lingerTime)
+	}
 }

@@ -83,9 +83,13 @@ func (e *entrance) passWithBody(w http.ResponseWriter, original *http.Request) {
 	case err != errBodyTooLarge && err != errBuffersFull:
 		reply(w, http.StatusBadRequest, "the body is incomplete")
 	case e.key.kind != "json":
-		r.Body = newUpload(w, r, body, e.timeout)
-		defer r.Body.Close()
+		rest := newUpload(w, r, body, e.timeout)
+		defer rest.Close()
+		r.Body = rest
 		e.pass(w, r, nil)
+		if !rest.isComplete.Load() && r.ProtoMajor == 1 && r.Header.Get("Upgrade") == "" {
+			linger(w)
+		}
 	case err == errBuffersFull:
 		reply(w, http.StatusServiceUnavailable, err.Error())
 	default:
