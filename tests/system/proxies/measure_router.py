@@ -14,7 +14,8 @@ from harness import need, run, until
 from harness.proxy import Proxies, build_proxy
 from rooms import NGINX, SHIPPED
 
-ROUNDS = 5
+ROUNDS = 7
+WARM_COLLECTIONS = 3  # until then, the router touches new pages
 RANDOM_KEYS = 'request = function() return wrk.format("GET", "/?room=" .. math.random(10000)) end'
 
 
@@ -53,6 +54,9 @@ def test_cpu_for_a_small_request(cluster, tmp_path_factory, connections):
     nginx = start_nginx(cluster, "recipe", recipe.replace("listen 80;", f"listen {cluster.ip}:8000;"))
     router = Proxies(cluster, build_proxy(tmp_path_factory.getbasetemp()), [registry]).router().await_ready()
 
+    while router.metric("go_gc_duration_seconds_count") < WARM_COLLECTIONS:
+        microseconds(f"127.0.0.1:{router.port}", router)
+    microseconds(f"{cluster.ip}:8000", nginx)
     rounds = [(microseconds(f"127.0.0.1:{router.port}", router, registry), microseconds(f"{cluster.ip}:8000", nginx, registry))
               for _ in range(ROUNDS)]
     ours, theirs = map(statistics.median, zip(*rounds))
