@@ -72,7 +72,7 @@ func (a *attempt) send(base http.RoundTripper, request *http.Request, body io.Re
 	}
 	conn, isWritable := response.Body.(io.ReadWriteCloser)
 	if !isWritable {
-		response.Body = &responseBody{response.Body, a}
+		response.Body = &responseBody{response.Body, a, detach, stopWaiting}
 		return response, nil
 	}
 	detach()
@@ -235,19 +235,29 @@ func (b *streamedBody) isIntact() bool {
 // A responseBody ends its attempt when it has been read or closed.
 type responseBody struct {
 	io.ReadCloser
-	attempt *attempt
+	attempt     *attempt
+	detach      func() bool
+	stopWaiting func()
+}
+
+// end saves the goroutine in which the end of the context would call stopWaiting.
+func (b *responseBody) end() {
+	if b.detach() {
+		b.stopWaiting()
+	}
+	b.attempt.cancel(nil)
 }
 
 func (b *responseBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if err = b.attempt.explain(err); err != nil {
-		b.attempt.cancel(nil)
+		b.end()
 	}
 	return n, err
 }
 
 func (b *responseBody) Close() error {
-	defer b.attempt.cancel(nil)
+	defer b.end()
 	return b.ReadCloser.Close()
 }
 
