@@ -3,6 +3,7 @@
  * host_rules.c - decides whether the silence of a host ends the instances on it. hosts_private.h
  * defines the terms, and docs/internals/dead-hosts.md explains the rules.
  */
+#include <string.h>
 #include <sys/param.h>
 
 #include "core/lease/private.h"
@@ -48,15 +49,15 @@ static uint64_t last_renewal_ns(const struct rf_lease_record *own)
 static void note_renewal(struct rf_hosts *hosts, struct rf_probed_member *probed,
                          const struct rf_lease_record *own)
 {
-    const struct rf_member *listed = &own->value.lease->member;
-    const uint64_t ttl_ns = listed->ttl_s * RF_S;
+    const uint64_t instance = own->value.lease->member.instance;
     const uint64_t renewed_ns = last_renewal_ns(own);
-    if (probed->instance != listed->instance) {
-        probed->instance = listed->instance;
-        probed->interval_ns = ttl_ns / 3;
+    uint64_t *intervals_ns = probed->intervals_ns;
+    if (probed->instance != instance) {
+        probed->instance = instance;
+        memset(intervals_ns, 0, sizeof(probed->intervals_ns));
     } else if (renewed_ns > probed->renewed_ns) {
-        const uint64_t shortest_ns = MIN(ttl_ns / 3, LIBRARY_INTERVAL_MS * RF_MS);
-        probed->interval_ns = MIN(MAX(renewed_ns - probed->renewed_ns, shortest_ns), ttl_ns / 2);
+        memmove(&intervals_ns[1], intervals_ns, (RF_RENEWAL_INTERVALS - 1) * sizeof(*intervals_ns));
+        intervals_ns[0] = renewed_ns - probed->renewed_ns;
     }
     probed->renewed_ns = MAX(probed->renewed_ns, renewed_ns);
 
@@ -64,6 +65,18 @@ static void note_renewal(struct rf_hosts *hosts, struct rf_probed_member *probed
     if (host->missed_count > 0 && renewed_ns > host->first_missed_ns + IN_FLIGHT_MS * RF_MS) {
         rf_hosts_set_unproven(hosts, host); /* it runs, so something drops the probes */
     }
+}
+
+static uint64_t expected_interval_ns(const struct rf_probed_member *probed, uint64_t ttl_ns)
+{
+    if (probed->intervals_ns[0] == 0) {
+        return ttl_ns / 3; /* as the manual advises */
+    }
+    uint64_t longest_ns = MIN(ttl_ns / 3, LIBRARY_INTERVAL_MS * RF_MS);
+    for (size_t i = 0; i < RF_RENEWAL_INTERVALS; i++) {
+        longest_ns = MAX(longest_ns, probed->intervals_ns[i]);
+    }
+    return MIN(longest_ns, ttl_ns / 2);
 }
 
 /* Only the registry that has written a lease sees its renewals. */
@@ -74,7 +87,9 @@ static bool is_overdue(const struct rf_leases *leases, const struct rf_probed_me
         return false;
     }
     if (lease->table == leases->own) {
-        return !is_within(leases, probed->renewed_ns + probed->interval_ns, OVERDUE_MS);
+        const uint64_t interval_ns =
+            expected_interval_ns(probed, rf_lease_ttl_s(&lease->value) * RF_S);
+        return !is_within(leases, probed->renewed_ns + interval_ns, OVERDUE_MS);
     }
     const int64_t silence_ns = (int64_t)leases->time.now_ns - lease->table->heartbeat_ns;
     return lease->table->votes.is_probing && silence_ns >= (int64_t)(FAILOVER_MS * RF_MS);

@@ -12,8 +12,9 @@
 #include "core/lease/private.h"
 
 enum {
-    /* A host that is still silent this long after its members' timeouts becomes unproven. */
-    PROOF_S = 17,
+    /* A host that is still silent this long after its verdict was due becomes unproven. */
+    PROOF_MARGIN_S = 5,
+    SUSPECT_S_MAX = 20, /* while other suspects wait for a place */
     /* An unproven host that has missed this many probes is reported, and probed less often. */
     UNPROVEN_MISSED = 5,
     UNPROVEN_INTERVAL_S = 5,
@@ -32,13 +33,21 @@ static void set_listed(struct rf_list *list, size_t *count, struct rf_list_link 
     rf_list_set(list, link, is_in);
 }
 
+/* How many probes a host may miss before it becomes unproven. */
+static uint32_t missed_max(const struct rf_hosts *hosts, const struct rf_host *host)
+{
+    /* Nothing is left to decide, and the next member must not inherit the silence. */
+    if (host->running_count == 0) {
+        return 0;
+    }
+    const uint32_t seconds = host->verdict_s + PROOF_MARGIN_S;
+    const bool is_crowded = hosts->suspects_count > RF_SUSPECTS_MAX;
+    return rf_probes_in(is_crowded ? MIN(seconds, SUSPECT_S_MAX) : seconds);
+}
+
 static void classify(struct rf_hosts *hosts, struct rf_host *host)
 {
-    /* Without running members, nothing is left to decide. The next member must not inherit the
-     * silence either. */
-    const uint32_t missed_max =
-        host->running_count > 0 ? rf_probes_in(host->timeout_s + PROOF_S) : 0;
-    host->is_proven &= host->missed_count <= missed_max;
+    host->is_proven &= host->missed_count <= missed_max(hosts, host);
     set_listed(&hosts->suspects, &hosts->suspects_count, &host->suspect,
                host->is_proven && host->missed_count > 0);
     set_listed(&hosts->unproven, &hosts->unproven_count, &host->unproven,
@@ -151,6 +160,9 @@ static void set_running(struct rf_hosts *hosts, struct rf_probed_member *probed,
     host->running_count -= probed->is_running;
     host->running_count += is_running;
     probed->is_running = is_running;
+    if (!is_running) {
+        probed->instance = 0; /* its absence is no interval between renewals */
+    }
     classify(hosts, host);
 }
 
@@ -219,8 +231,11 @@ void rf_hosts_update_member(struct rf_leases *leases, struct rf_lease_member *me
         return;
     }
     struct rf_probed_member *probed = member->probed;
-    probed->timeout_s = timeout_of(member->listed->value.lease);
-    probed->host->timeout_s = MAX(probed->host->timeout_s, probed->timeout_s);
+    const struct rf_lease *lease = member->listed->value.lease;
+    probed->timeout_s = timeout_of(lease);
+    /* A renewal is overdue after half of the TTL at the latest. */
+    const uint32_t verdict_s = MAX(probed->timeout_s, lease->member.ttl_s / 2);
+    probed->host->verdict_s = MAX(probed->host->verdict_s, verdict_s);
     set_running(hosts, probed, rf_lease_member_is_running(member));
 }
 
@@ -285,6 +300,7 @@ void rf_hosts_choose_probes(struct rf_hosts *hosts, size_t probes_max,
                             struct rf_host_round *ret_round)
 {
     ret_round->count = 0;
-    choose_urgent(hosts, MIN(probes_max, RF_HOSTS_PROBES_MAX - RF_HOSTS_ROUTINE_MAX), ret_round);
+    /* Suspects must not take all sockets, because a verdict also needs the answers of others. */
+    choose_urgent(hosts, MIN(probes_max, RF_HOSTS_PROBES_MAX) / 2, ret_round);
     choose_routine(hosts, probes_max, ret_round);
 }

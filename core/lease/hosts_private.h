@@ -19,6 +19,8 @@ enum {
     RF_SUSPECTS_MAX = 128,
     /* Fewer missed probes are usual with packet loss, or with a long round trip. */
     RF_MISSED_NOTABLE = 3,
+    /* A change between two renewals splits an interval, and one more of these is still whole. */
+    RF_RENEWAL_INTERVALS = 3,
 };
 
 /* The number of probes whose first and last are `seconds` apart. */
@@ -31,7 +33,7 @@ struct rf_host {
     struct rf_map_key key;
     struct rf_list members; /* of struct rf_probed_member */
     size_t running_count;
-    uint32_t timeout_s; /* the longest that a member has had */
+    uint32_t verdict_s; /* the longest silence that a verdict on one of its members may need */
     bool is_proven;
     uint32_t missed_count; /* the probes since the last answer, including those in flight */
     uint64_t answered_ns, first_missed_ns, last_missed_ns;
@@ -49,9 +51,9 @@ struct rf_probed_member {
     size_t index; /* in struct rf_probed_group */
     bool is_running;
     uint32_t timeout_s; /* the silence that ends its instance; 0: only the TTL does */
-    /* The last renewal of the instance at this registry, and the expected time to the next. */
+    /* The last renewal of the instance at this registry, and its latest intervals, or 0. */
     uint64_t instance;
-    uint64_t renewed_ns, interval_ns;
+    uint64_t renewed_ns, intervals_ns[RF_RENEWAL_INTERVALS];
 };
 
 struct rf_probed_group {

@@ -119,11 +119,12 @@ static void reset_at_close(int fd)
     (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger));
 }
 
-/* Such an error says nothing about the other host. */
+/* Such an error says nothing about the other host. EADDRNOTAVAIL is not among them, because a
+ * registry without IPv6 gets it for every IPv6 address. */
 static bool is_shortage(int code)
 {
     return code == -EMFILE || code == -ENFILE || code == -ENOMEM || code == -ENOBUFS ||
-           code == -EAGAIN || code == -EADDRNOTAVAIL;
+           code == -EAGAIN;
 }
 
 /* Returns false if this registry lacks the resources. */

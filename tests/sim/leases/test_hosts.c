@@ -24,7 +24,7 @@ struct member {
     unsigned cut; /* a bit for each registry that it cannot reach */
     bool drops_probes, is_paused, has_no_sequence;
     const char *meta, *addr;
-    uint32_t close_grace_s;
+    uint32_t close_grace_s, ttl_s;
     int period_ms, next_ms;
     uint64_t sequence;
     int out_ms; /* when a registry first listed it as failed; 0: never */
@@ -67,7 +67,7 @@ static void renew(int number, struct rf_leases *leases)
                              .id = id,
                              .addr = member->addr != NULL ? member->addr : addr,
                              .instance = 1,
-                             .ttl_s = TTL_MS / 1000,
+                             .ttl_s = MAX(member->ttl_s, TTL_MS / 1000),
                              .meta = member->meta},
                   .close_grace_s = member->close_grace_s,
                   .sequence = member->has_no_sequence ? 0 : ++member->sequence}};
@@ -318,7 +318,37 @@ static void a_rack_of_a_large_group_is_out(void **state)
     assert_int_equal(count_failed(), 100);
 }
 
+static void a_member_that_renews_rarely_is_out_when_it_is_overdue(void **state)
+{
+    (void)state;
+    members[0] = (struct member){.ttl_s = 90, .period_ms = 30000};
+    start(4);
+    assert_uint_in_range(time_to_fail(0), 28000, 30000);
+}
+
+static void hosts_with_long_timeouts_make_room_for_other_suspects(void **state)
+{
+    (void)state;
+    for (int number = 0; number < 128; number++) {
+        members[number] = (struct member){.ttl_s = 600, .meta = "host-timeout=300\n"};
+    }
+    start(800);
+    cut(128, TTL_MS);
+    assert_uint_in_range(time_to_fail(500), 3000, 5700);
+}
+
 /* ---- hosts that stay ---- */
+
+static void a_change_between_renewals_does_not_make_the_next_one_overdue(void **state)
+{
+    (void)state;
+    members[0].period_ms = 10000;
+    start(4);
+    renew(0, world.registries[0].leases);
+    members[0].drops_probes = true;
+    run(TTL_MS);
+    assert_int_equal(count_failed(), 0);
+}
 
 static void paused_members_stay_under_packet_loss(void **state)
 {
@@ -463,6 +493,9 @@ int main(void)
         TEST(hosts_that_fail_with_their_registry_are_out),
         TEST(ten_thousand_hosts_cost_a_thousand_probes_a_second),
         TEST(a_rack_of_a_large_group_is_out),
+        TEST(a_member_that_renews_rarely_is_out_when_it_is_overdue),
+        TEST(hosts_with_long_timeouts_make_room_for_other_suspects),
+        TEST(a_change_between_renewals_does_not_make_the_next_one_overdue),
         TEST(paused_members_stay_under_packet_loss),
         TEST(short_silences_do_not_add_up),
         TEST(hosts_behind_a_firewall_stay_and_are_named),

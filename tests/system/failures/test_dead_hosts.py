@@ -73,8 +73,9 @@ def test_doctor_and_a_metric_name_the_hosts_that_never_answer(cluster):
     assert "'a'" in problem and "'b'" not in problem
 
     firewalled.filter()
+    registry.host.run("sysctl", "-w", "net.ipv6.conf.all.disable_ipv6=1")
     for number in range(70):  # there is no route to these
-        put(registry, f"far-{number}", addr=f"192.0.2.{number}:80", ttl=600)
+        put(registry, f"far-{number}", addr=f"192.0.2.{number}:80" if number % 2 else f"[2001:db8::{number}]:80", ttl=600)
     until(lambda: (hosts := unproven())["(other)"] == "6" and firewalled.ip not in hosts, "the series are limited")
 
 
