@@ -119,21 +119,30 @@ static int load_part(const struct rf_registry *registry, struct rf_security_conf
     return rf_security_load(&part, ret_loaded, err);
 }
 
-/* The tokens wait for SIGHUP, because a truncated file is valid and would revoke members. */
-static int load_certificate(void *context, struct rf_error *err)
+/* `polled`, unless NULL, must pass its check too. That check comes second, because its errors do
+ * not name the option. */
+static int replace_certificate(struct rf_registry *registry, struct rf_tls_files *polled,
+                               struct rf_error *err)
 {
-    struct rf_registry *registry = context;
     const struct rf_security_config part = {.tls = registry->config.security.tls};
     struct rf_security *loaded = NULL;
-    const int code = load_part(registry, part, &loaded, err);
-    if (code < 0) {
-        return code;
+    int code = load_part(registry, part, &loaded, err);
+    if (code == 0 && polled != NULL) {
+        code = rf_tls_files_check(polled, err);
     }
-    const struct rf_security *old = registry->security;
-    replace_security(registry, rf_security_combine(loaded, old, !old->requires_tls));
+    if (code == 0) {
+        const struct rf_security *old = registry->security;
+        replace_security(registry, rf_security_combine(loaded, old, !old->requires_tls));
+        registry->certificate_warnings = (struct rf_certificate_warnings){0};
+    }
     rf_security_release(loaded);
-    registry->certificate_warnings = (struct rf_certificate_warnings){0};
-    return 0;
+    return code;
+}
+
+/* The tokens wait for SIGHUP, because a truncated file is valid and would revoke members. */
+static int load_certificate(void *registry, struct rf_error *err)
+{
+    return replace_certificate(registry, NULL, err);
 }
 
 /* Call it before the certificate is loaded, so that no change in between is missed. */
@@ -152,10 +161,7 @@ static struct rf_tls_files watch_certificate(struct rf_registry *registry)
 static int reload_certificate(struct rf_registry *registry, struct rf_error *err)
 {
     struct rf_tls_files files = watch_certificate(registry);
-    int code = rf_tls_files_check(&registry->tls_files, err);
-    if (code == 0) {
-        code = load_certificate(registry, err);
-    }
+    const int code = replace_certificate(registry, &registry->tls_files, err);
     if (code < 0) {
         rf_tls_files_fini(&files);
         return rf_error_prefix(err, code, "the certificate is unchanged");
