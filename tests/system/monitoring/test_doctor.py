@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import itertools
+import http.client
 import json
 import resource
 import socket
@@ -253,6 +254,15 @@ def test_an_address_that_the_certificate_lacks(cluster):
     assert cluster.ip in expect(registry, "notice certificate_names registry-1")[0]["problem"]
 
 
+def send_token(registry, connection):
+    """A connection without a token would make room for doctor. Those beyond the limit fail."""
+    client = registry.cluster.enter(contextlib.closing(http.client.HTTPConnection(registry.addr)))
+    with contextlib.suppress(OSError):
+        client.sock = registry.secure.wrap(connection)
+        client.request("GET", "/v1/groups", headers=registry.secure.header())
+        client.getresponse().read()
+
+
 @pytest.mark.parametrize("is_secured", [False, True])
 def test_a_connection_limit_that_many_addresses_share(cluster, is_secured):
     options = *FAST, *(cluster.secure().options if is_secured else ()), "-stall-timeout", "10m"
@@ -260,7 +270,9 @@ def test_a_connection_limit_that_many_addresses_share(cluster, is_secured):
     full = cluster.registry(*options, "-max-connections", 20, join=a)
     until(lambda: a.info()["registries_connected"] == 3)
     for number in range(1, 31):
-        cluster.enter(full.connect_tcp(f"127.0.1.{number}"))
+        connection = cluster.enter(full.connect_tcp(f"127.0.1.{number}"))
+        if is_secured:
+            send_token(full, connection)
     advice = expect(a, "critical descriptors registry-3")[0]["advice"]
     assert "connection limit" in advice and "firewall" not in advice
     until(lambda: "connection limit" in full.regfast("doctor", code=4).stderr)
