@@ -80,7 +80,7 @@ def publish(proxy, module, version, directory):
     (versions / "list").write_text(f"{version}\n")
     (versions / f"{version}.info").write_text(f'{{"Version": "{version}"}}')
     shutil.copy(directory / "go.mod", versions / f"{version}.mod")
-    nested = {path.parent for path in directory.glob("*/go.mod")}
+    nested = {path.parent for path in directory.glob("*/**/go.mod")}
     with zipfile.ZipFile(versions / f"{version}.zip", "w") as archive:
         for path in directory.rglob("*"):
             if path.is_file() and nested.isdisjoint(path.parents):
