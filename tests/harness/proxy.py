@@ -5,11 +5,14 @@ import functools
 import http.client
 import re
 import socket
+import sys
 
+from .cluster import TOP
 from .go import MODULE, go
 from .process import TIMEOUT_S, Process, until
 
 SOURCE = MODULE / "cmd/regfast-proxy"
+NOTES = sys.executable, "-IS", TOP / "tests/system/sharding/servers/notes.py"
 
 
 @functools.cache

@@ -4,10 +4,12 @@ import contextlib
 import http.client
 import http.server
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import until
-from rooms import NEWEST, PROXIES, Site, path_of
+from harness.proxy import NOTES, Proxies, build_proxy
+from rooms import NEWEST, PROXIES, ROOMS, Site, path_of
 
 pytestmark = pytest.mark.full
 
@@ -107,6 +109,43 @@ def test_an_upload_follows_a_key_that_moves_meanwhile(cluster, kind):
         upload.send(body[1:])
         assert upload.getresponse().status == 200
     assert (scene.a.replies, scene.b.requests) == ([], [(scene.path, body)])
+
+
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("kind", ATTEMPTS)
+def test_sidecars_carry_state_behind_the_proxy(cluster, tmp_path_factory, kind):
+    def rolling_restart():
+        for name, sidecar in sidecars.items():
+            sidecar.stop()
+            join(name)
+
+    def join(name):
+        return group.join(name, "-mode", "carry", server=NOTES, host=site.host)
+
+    def append(room):
+        """Returns whether the write was accepted. The reply must have all accepted writes, and no others."""
+        reply = site.request("/notes" + path_of(room)[1:], "POST", b"x")
+        if reply.status == 503:
+            return False
+        notes[room] += b"x"
+        assert (reply.status, reply.body) == (200, notes[room])
+        return True
+
+    def append_to_all():
+        for room in ROOMS:
+            until(lambda: append(room), f"{room} is served")
+
+    site, notes = Site(cluster), dict.fromkeys(ROOMS, b"")
+    group = Proxies(cluster, build_proxy(tmp_path_factory.getbasetemp()), site.registries)
+    sidecars = {name: join(name) for name in "ab"}
+    site.start_proxy(kind)
+    append_to_all()
+    with ThreadPoolExecutor() as pool:
+        restart = pool.submit(rolling_restart)
+        while not restart.done():
+            append_to_all()
+        restart.result()
+    append_to_all()
 
 
 def test_nginx_does_not_fail_over_after_the_owner_has_answered(cluster):

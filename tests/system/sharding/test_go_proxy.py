@@ -7,21 +7,18 @@ import os
 import re
 import signal
 import ssl
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from urllib.parse import quote
 
 import pytest
 from harness import TOP, need, refuses, run, until
 from harness.certificates import Certificate, Volume
 from harness.go import MODULE, go, go_test
-from harness.proxy import SOURCE, Proxies, build_proxy, connect, request
+from harness.proxy import NOTES, SOURCE, Proxies, build_proxy, connect, request
 
 pytestmark = pytest.mark.unsanitized
 
-NOTES = sys.executable, "-IS", Path(__file__).with_name("servers") / "notes.py"
 WRAPPED = "sh", "-c", '"$@"; exit', "sh", *NOTES  # like npm, this shell passes no signal on
 KEYS = ["a/b", "..", "100%", "%2F", "a b+c&d=e#f", "größe 房间", *(f"room-{number}" for number in range(20))]
 MOVE, CARRY = ("-mode", "move"), ("-mode", "carry")
