@@ -8,6 +8,7 @@ from pathlib import Path
 from harness import TOP, need, run, until
 from harness.go import MODULE, MODULE_PATH
 from harness.java import ROOT, class_path
+from harness.proxy import Proxies, build_proxy
 
 HERE = TOP / "tests/compatibility"
 BASELINE = HERE / "baseline"
@@ -69,6 +70,17 @@ def metrics(cluster):
             yield f"{name}{{{labels}}} {kind} {values}"
 
 
+def proxy(cluster):
+    """The options and metrics of regfast-proxy."""
+    group = Proxies(cluster, build_proxy(cluster.dir), [cluster.registry("-allow-leases")])
+    for command, process in ("router", group.router()), ("sidecar", group.sidecar("a")):
+        yield from options_in(command, run(group.program, command, "-help").stdout)
+        process.request("GET", "/")  # the histogram has no series before the first request
+        for name, kind, sample in re.findall(r"(?m)^# TYPE (regfast_\w+) (\w+)\n(.*)", process.status("/metrics")):
+            labels = ",".join(re.findall(r'(\w+)="', sample))
+            yield f"{command} {name}{{{labels}}} {kind}"
+
+
 def vectors(_):
     """Unit tests compare the code with these vectors. Their digests keep anyone from changing both together."""
     def line(name, text):
@@ -126,4 +138,4 @@ def java(_):
         yield from java_declarations(path for path in classes if "internal" not in path.relative_to(ROOT).parts)
 
 
-LISTS = {function.__name__: function for function in (options, metrics, vectors, owners, tags, java)}
+LISTS = {function.__name__: function for function in (options, metrics, proxy, vectors, owners, tags, java)}

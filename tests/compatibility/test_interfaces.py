@@ -94,7 +94,7 @@ def test_python(tmp_path):
 @pytest.mark.parametrize("name, example", [
     ("options", "registry -gossip-option probe-interval=VALUE"), ("metrics", "regfast_connections_closed_total{reason} counter idle"),
     ("vectors", "binary/gossip.reply"), ("owners", "v2 large 10000"), ("tags", "member group=web"),
-    ("java", "regfast.Watch: public abstract regfast.Owner match(java.lang.String);")])
+    ("proxy", "sidecar -mode VALUE"), ("java", "regfast.Watch: public abstract regfast.Owner match(java.lang.String);")])
 def test_no_line_is_lost(cluster, name, example):
     baseline = (BASELINE / f"{name}.txt").read_text()
     assert example in baseline
