@@ -4,6 +4,7 @@ import contextlib
 import http.server
 import itertools
 import os
+import re
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -229,13 +230,18 @@ def discovery_lists_the_ring(scene):
         addrs = {name: scene.registry.members(GROUP)[name]["addr"] for name in names}
         return [[f"counter {name} http://{addr} {addr.replace(':', ' ')} {{zone=a}}" for name, addr in addrs.items()]] * 2
 
+    def discovered():
+        """The library's pair for the largest key comes and goes with the load."""
+        return [[re.sub(r"(, )?largest-key-percent=\d+(, )?", "", instance) for instance in instances]
+                for instances in scene.plain.get("/services/counter")]
+
     assert scene.plain.get("/services") == [["EDGE", "counter"]] * 2  # the other callers have not registered
-    assert scene.plain.get("/services/counter") == listed("a", "b")
+    assert discovered() == listed("a", "b")
     assert all("EDGE other https://[::1]:1 [::1] 1 {secure=true}" in instances for instances in scene.plain.get("/services/EDGE"))
     until(lambda: scene.plain.get("/services/unknown") == [[], []], "the registry knows that there is no such group")
     assert scene.plain.metric("regfast.group.members", f"group:{GROUP}") == 2
     scene.registry.write("PUT", f"/v1/groups/{GROUP}/members/a/drain")
-    until(lambda: scene.plain.get("/services/counter") == listed("b"), "a has left the list")
+    until(lambda: discovered() == listed("b"), "a has left the list")
     assert scene.plain.metric("regfast.group.members", f"group:{GROUP}") == 1
     scene.undrain()
 
