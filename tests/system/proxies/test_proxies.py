@@ -9,7 +9,7 @@ import math
 import re
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from urllib.parse import quote, quote_plus
 
@@ -224,17 +224,21 @@ def test_nginx_can_fail_over_to_the_successor(site):
     assert routes == site.owners()
 
 
-@pytest.mark.parametrize("middlewares", ["[mark-again, retry-510]", "[reply-510]"], ids=["shipped", "without-retries"])
+@pytest.mark.parametrize("middlewares", ["[pause, reply-510]", "[reply-510]"], ids=["shipped", "without-pause"])
 def test_traefik_confirms_no_request_that_has_reached_no_member(cluster, middlewares):
+    """Traefik stalls again and again, as on a busy host. Without the pause, refusals also overtake the requests' bodies."""
     def edit(text):  # no router ever comes
-        return text.replace("?group=rooms", "?group=other").replace("[mark-again, retry-510]", middlewares)
+        return text.replace("?group=rooms", "?group=other").replace("[pause, reply-510]", middlewares)
 
     site = Site(cluster)
     site.put("a", f"{site.host.ip}:8081")
     start_proxy(site, "traefik", edit=edit)
     with ThreadPoolExecutor(16) as pool:
-        statuses = pool.map(lambda size: site.request("/?room=a", "POST", b"x" * size).status, [0, 1, 5000, 300_000] * 8)
-        assert collections.Counter(statuses) == {503: 32}
+        replies = [pool.submit(site.request, "/?room=a", "POST", b"x" * size) for size in [0, 1, 5000, 300_000] * 8]
+        while wait(replies, timeout=0.03).not_done:
+            with site.proxy.paused():
+                time.sleep(0.11)  # longer than Traefik's default flushInterval
+    assert collections.Counter(reply.result().status for reply in replies) == {503: 32}
 
 
 def test_traefik_serves_two_groups(site):

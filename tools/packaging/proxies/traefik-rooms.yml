@@ -83,10 +83,10 @@ http:
       ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 404}
     reply-510: # an obsolete status, so that no reply of a member causes a retry
       ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 510}
-    pause: # keep it: if a reply comes before the whole request is sent, retry-510 can turn it into a 200
+    pause: # it spaces the attempts of retry-510 evenly
       retry: {attempts: 2, initialInterval: 150ms, status: ["510"], retryNonIdempotentMethod: true}
-    retry-510:
-      retry: {attempts: 20, status: ["510"], retryNonIdempotentMethod: true}
+    retry-510: # without the last option, Traefik can turn a 510 into a 200
+      retry: {attempts: 20, status: ["510"], retryNonIdempotentMethod: true, disableRetryOnNetworkError: true}
     lookup-headers:
       headers:
         customRequestHeaders:
@@ -97,6 +97,7 @@ http:
     again:
       loadBalancer:
         servers: [{url: "http://127.0.0.1:9796"}]
+        responseForwarding: {flushInterval: 1h} # a flush would turn a 510 into a 200; streams are not delayed
     registries:
       failover: {service: current-registries, fallback: live-registries}
     current-registries:
