@@ -10,7 +10,7 @@ import time
 from urllib.parse import quote
 
 import pytest
-from harness import TIMEOUT_S, TOP, need, until
+from harness import TIMEOUT_S, TOP, need, run, until
 
 SHIPPED = TOP / "tools/packaging/proxies"
 ECHO = TOP / "tests/system/proxies/echo.js"
@@ -98,6 +98,9 @@ class Site:
         directory = self.cluster.dir / kind
         shutil.copytree(SHIPPED, directory, dirs_exist_ok=True)
         enabled += ("secure",) * bool(self.secure)
+        if kind == "traefik":
+            enabled += ("certificate",)
+            run(*re.search(r"(?m)^openssl .*", (TOP / "docs/reference/proxies.md").read_text())[0].split(), cwd=directory)
         for path in directory.iterdir():
             if (SHIPPED / path.name).exists():
                 path.write_text(edit(self._adapt(path.read_text(), directory, enabled, key)))

@@ -121,3 +121,4 @@ http:
       disableHTTP2: true
       #secure rootCAs: [/etc/regfast/ca.pem]
       #secure serverName: registry-group.regfast
+#certificate tls: {stores: {default: {defaultCertificate: {certFile: /etc/traefik/cert.pem, keyFile: /etc/traefik/key.pem}}}}
