@@ -39,7 +39,7 @@ def start_proxy(site, kind, *enabled, **options):
     until(lambda: site.request("/").status == 400, "the proxy reaches a registry")
     if kind == "traefik" and site.members:  # as docs/reference/proxies.md advises; the request has a key in every place
         headers = {"X-Room": "a", "session_id": "a", "Cookie": "room=a"}
-        until(lambda: site.request("/rooms/a?room=a", headers=headers).member, "Traefik has polled the members")
+        until(lambda: site.request("/rooms/a?room=a", headers=headers).status != 503, "Traefik has polled the members")
 
 
 @each_proxy
