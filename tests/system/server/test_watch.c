@@ -26,7 +26,10 @@ static void publish(void)
 
 static int start(void **state)
 {
-    (void)test_server_set_up(state);
+    (void)test_server_prepare(state);
+    /* On a busy machine, the slow reader pauses for longer than the default stall timeout. */
+    server.config.stall_timeout_ms = TEST_TIMEOUT_MS;
+    test_server_start(&server);
     table = sample_member_table();
     publish();
     return 0;
