@@ -14,7 +14,7 @@ from pathlib import Path
 from urllib.parse import quote, quote_plus
 
 import pytest
-from harness import TOP, until
+from harness import TIMEOUT_S, TOP, until
 from rooms import CLIENT_IP, ECHO, HUB, NEWEST, PROXIES, ROOMS, Site, Visitors, path_of
 
 pytestmark = pytest.mark.full
@@ -239,6 +239,28 @@ def test_traefik_confirms_no_request_that_has_reached_no_member(cluster, middlew
             with site.proxy.paused():
                 time.sleep(0.11)  # longer than Traefik's default flushInterval
     assert collections.Counter(reply.result().status for reply in replies) == {503: 32}
+
+
+def test_traefik_does_not_delay_a_stream_from_a_new_member(cluster):
+    site = Site(cluster)
+    start_proxy(site, "traefik")
+
+    def stream_from_a_new_address():
+        """Returns whether the request had to wait for a poll."""
+        with site.host.socket() as listener, contextlib.closing(http.client.HTTPConnection("rooms.example.com")) as visitor:
+            listener.settimeout(TIMEOUT_S)
+            listener.bind((site.host.ip, 0))
+            listener.listen()
+            site.put("a", f"{site.host.ip}:{listener.getsockname()[1]}")
+            visitor.sock = site.connect()
+            visitor.request("GET", "/?room=a")
+            with listener.accept()[0] as member:
+                request = member.recv(65536)
+                member.sendall(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nfirst\r\n")
+                assert visitor.getresponse().read(5) == b"first"
+        return b"Regfast-Again: 1" in request
+
+    until(stream_from_a_new_address, "a request arrives before its router")
 
 
 def test_traefik_serves_two_groups(site):
