@@ -178,7 +178,7 @@ def runbook(sh):
 
 def purge(sh):
     sh(f"{APT} purge --autoremove -oAPT::AutoRemove::{{Suggests,Recommends}}Important=false "
-       f"regfast regfast-registry libregfast0 libregfast-dev python3-regfast {COMPILER}")
+       f"regfast regfast-registry regfast-proxy libregfast0 libregfast-dev python3-regfast {COMPILER}")
     assert "registry" not in sh("cat /proc/[0-9]*/comm", code=None).splitlines()
     assert sh("systemctl list-units --all --no-legend 'regfast*'") == ""
 
