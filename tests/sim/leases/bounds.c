@@ -56,17 +56,22 @@ static bool shares_deleted_address(const struct world *world, const struct proce
     return false;
 }
 
+static bool has_waited(const struct registry *registry)
+{
+    return registry->status.freshness.current_s >= TTL_MS / 1000;
+}
+
 /* After a restart, a single registry awaits only the instances in its snapshot. */
 static bool is_not_awaited(const struct world *world, const struct registry *registry,
                            const struct process *process)
 {
     const uint64_t restored = registry->restored[process->member];
-    return registry->status.size == 1 && registry->status.freshness.current_s < TTL_MS / 1000 &&
+    return registry->status.size == 1 && !has_waited(registry) &&
            !was_confirmed(process, registry->started_ms, world->now_ms) &&
            (restored == 0 || (process->instance != 0 && process->instance != restored));
 }
 
-static void judge_process(const struct oracle *oracle, const struct world *world,
+static void judge_process(struct oracle *oracle, const struct world *world,
                           const struct registry *registry, const struct process *process,
                           bool is_true[BOUNDS_COUNT])
 {
@@ -94,8 +99,14 @@ static void judge_process(const struct oracle *oracle, const struct world *world
     is_true[OLD_FIELDS] |= is_promised && process->sequence != 0 && process->drained_ms != 0 &&
                            process->drained_ms < now_ms - SILENCE_MS &&
                            entry->instance == process->instance && entry->weight != 0;
-    is_true[PARTIAL] |= !entry->is_running && was_confirmed(process, NEVER_MS, now_ms) &&
-                        (world->setup->kinds[process->member] & DEAF) == 0 &&
+    const bool is_absent = !entry->is_running && was_confirmed(process, NEVER_MS, now_ms);
+    bool *has_expired = &oracle->has_expired[process - world->processes];
+    if (has_waited(registry) || !is_absent) {
+        *has_expired = is_absent;
+    } else if (*has_expired) {
+        return; /* a group that resumes does not await a member that had expired before the gap */
+    }
+    is_true[PARTIAL] |= is_absent && (world->setup->kinds[process->member] & DEAF) == 0 &&
                         now_ms - oracle->none_current_ms <= STEP_MS &&
                         oracle->last_cut_ms <= now_ms - TTL_MS - STEP_MS &&
                         process->wakes_ms <= now_ms - TTL_MS - STEP_MS &&

@@ -34,6 +34,7 @@ struct oracle {
     uint64_t runs[SLOTS_MAX];              /* at the last check */
     int last_cut_ms;
     int none_current_ms;
+    bool has_expired[PROCESSES_MAX]; /* as last seen at a registry that had ended its wait */
 };
 
 /* The longest time for which each was true, in all runs so far. */

@@ -98,6 +98,9 @@ static struct history histories[] = {
             "20 start 0; 20.1 state 0 stale; 23.2 state 0 current; 23.2 lists 0 ab"),
     HISTORY("a pause resets the wait", 1, 1,
             "20 pause 0 20; 40.1 state 0 stale; 40.1 lists 0 a; 50 state 0 current"),
+    HISTORY("a group resumes without a member that had expired before a pause", 1, 2,
+            "10 cut b 0; 25 lists 0 a; 25 state 0 current; 26 pause 0 19; 26 freeze b 2; 27 heal; "
+            "50 state 0 current; 50 lists 0 ab"),
     HISTORY("an isolated registry keeps its ring and its health", 3, 2,
             "20 cut 0 12ab; 23.1 state 0 stale; 200 state 0 stale; 200 lists 0 ab"),
     HISTORY("a stale ring loses deleted members", 3, 2,
