@@ -204,6 +204,9 @@ void network_send(void *context, struct rf_outgoing *message)
 {
     struct stream *stream = open_stream(context, message);
     struct world *world = stream->sender->world;
+    oracle_check(
+        world, !message->ticket.is_accepted || world->now_ns >= stream->sender->machine.receive_ns,
+        "an answer invites a transfer that would be refused");
     if (rf_ticket_has_entries(&message->ticket)) {
         stream->duration_ns = world->transfer_ns + (has_trouble(world) ? DRAIN_NS * 3 / 2 : 0);
         AFTER(world, world_delay(world), pack, &stream->sender->watcher, .object = stream);

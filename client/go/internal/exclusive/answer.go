@@ -79,7 +79,7 @@ func (m *Machine) sendAnswers() {
 		}
 		t := Ticket{Kind: Answer, Number: in.offer.Number, Echo: in.offer.Nonce}
 		t.Claimed, t.Coverage = m.claim(in.offer.Asked)
-		if len(in.expected) > 0 {
+		if len(in.expected) > 0 && m.now >= m.receiveAt {
 			t.IsAccepted, t.Awaited = true, m.host.Awaited().intersect(in.expected)
 		}
 		if in.offer.Transfer == in.ended {

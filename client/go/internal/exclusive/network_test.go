@@ -29,6 +29,7 @@ func (m *member) Abort(message *Message) { m.isAborted[message] = true }
 
 // Send may deliver a message late, twice or in part. Its call may fail although the message arrives.
 func (m *member) Send(message *Message) {
+	m.check(!message.IsAccepted || m.now >= m.machine.receiveAt, "an answer invites a transfer that would be refused")
 	s := &stream{Message: message, sender: m, hugeKey: noKey, breaksAt: keyCount + 1}
 	s.receiver = m.members[slices.IndexFunc(m.members, func(o *member) bool { return o.addr == message.To })]
 	if m.hasTrouble() {

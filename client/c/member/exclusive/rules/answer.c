@@ -57,7 +57,7 @@ static void send_answer(struct rf_machine *machine, struct rf_counterpart *peer)
     struct rf_ticket ticket = {
         .kind = RF_MESSAGE_ANSWER, .number = in->offer->number, .echo = in->offer->nonce};
     rf_machine_claim(machine, in->offer->asked, &ticket);
-    if (in->expected != NULL) {
+    if (in->expected != NULL && machine->now_ns >= machine->receive_ns) {
         ticket.is_accepted = true;
         ticket.awaited = rf_set_intersect(machine->host->awaited(machine->context, &machine->heap),
                                           in->expected);

@@ -89,7 +89,7 @@ final class Answering {
         Ticket ticket = new Ticket(Kind.ANSWER, in.offer.number, Ranges.NONE);
         ticket.echo = in.offer.nonce;
         machine.missing.claim(in.offer.asked, ticket);
-        if (!in.expected.isEmpty()) {
+        if (!in.expected.isEmpty() && timers.now >= machine.receiving.receiveAt) {
             ticket.set(Flag.IS_ACCEPTED, true);
             ticket.awaited = machine.host.awaited().intersect(in.expected);
         }

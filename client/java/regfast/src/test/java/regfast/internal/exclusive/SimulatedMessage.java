@@ -54,6 +54,10 @@ final class SimulatedMessage {
     }
 
     void send() {
+        world.check(
+                !ticket.has(Ticket.Flag.IS_ACCEPTED)
+                        || world.now >= sender.machine.receiving.receiveAt,
+                "an answer invites a transfer that would be refused");
         if (world.hasTrouble()) {
             breaksAt = world.random.nextInt(KEYS + 1);
         }
