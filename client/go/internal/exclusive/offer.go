@@ -208,6 +208,9 @@ func (m *Machine) takeAnswer(p *peer, t *Ticket) Reply {
 	}
 	o.answered, o.nonce, o.silentSince = t.Number, t.Nonce, m.now
 	o.isProven, o.isAccepted, o.awaited = true, t.IsAccepted && t.Number > o.withdrawn, t.Awaited
+	if !t.IsAccepted {
+		o.retries = nil // it takes no keys now, so the failed ones need not go last
+	}
 	if t.Number == o.offerNumber && len(o.offered) == 0 {
 		o.expectsUntil = 0
 	}

@@ -131,6 +131,9 @@ enum rf_reply rf_machine_take_answer(struct rf_machine *machine, struct rf_count
     out->is_proven = true;
     out->is_accepted = ticket->is_accepted && ticket->number > out->withdrawn;
     out->awaited = ticket->awaited;
+    if (!ticket->is_accepted) {
+        out->retries.count = 0; /* it takes no keys now, so the failed ones need not go last */
+    }
     if (ticket->number == out->offer_number && out->offered == NULL) {
         out->expects_until_ns = 0;
     }

@@ -182,6 +182,9 @@ final class Offering {
         out.isProven = true;
         out.isAccepted = ticket.has(Flag.IS_ACCEPTED) && ticket.number > out.withdrawn;
         out.awaited = ticket.awaited;
+        if (!ticket.has(Flag.IS_ACCEPTED)) {
+            out.retries.clear(); // it takes no keys now, so the failed ones need not go last
+        }
         if (ticket.number == out.offerNumber && out.offered.isEmpty()) {
             out.expectsUntil = 0;
         }
