@@ -241,9 +241,9 @@ class Cluster:
                 code = registry.wait()
                 assert code in (0, -signal.SIGKILL), f"{registry.name} ended with code {code}"
 
-    def defer(self, function, *arguments):
+    def defer(self, function, *arguments, **options):
         """Calls the function at the end, before the cleanup of what was started earlier."""
-        self._cleanup.callback(function, *arguments)
+        self._cleanup.callback(function, *arguments, **options)
 
     def enter(self, context):
         """Enters a context manager, such as a socket, and leaves it at the end."""

@@ -27,7 +27,7 @@ def root(request, cluster, sandbox, packages):
     need("mmdebstrap", "systemd-nspawn")
     debs = packages(f"*_{run('dpkg', '--print-architecture').stdout.strip()}.deb") + packages("*_all.deb")
     archives, root = packages("*-linux-*.tar.gz"), cluster.dir / "root"
-    cluster.defer(run, "rm", "-rf", "--one-file-system", root)
+    cluster.defer(run, "rm", "-rf", "--one-file-system", root, timeout=600)
     run("mmdebstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,python3,curl,iproute2,procps,systemd-timesyncd",
         '--aptopt=Acquire::Check-Valid-Until "false"', request.param, root, timeout=1200)
     for name in ("first", "next"):
@@ -214,7 +214,7 @@ def test_the_arm64_packages_find_their_libraries_in_debian_13(cluster, packages)
     """The packages are only unpacked, because their scripts would need an emulator for the whole system."""
     need("mmdebstrap", "qemu-aarch64-static")
     root = cluster.dir / "root"
-    cluster.defer(run, "rm", "-rf", "--one-file-system", root)
+    cluster.defer(run, "rm", "-rf", "--one-file-system", root, timeout=600)
     debs = packages("regfast*_arm64.deb") + packages("libregfast0_*_arm64.deb")
     run("mmdebstrap", "--variant=extract", "--architectures=arm64", "--include=base-files", *(f"--include={deb}" for deb in debs),
         '--aptopt=Acquire::Check-Valid-Until "false"', f'--setup-hook=cp --parents {shlex.join(map(str, debs))} "$1"',

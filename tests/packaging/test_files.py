@@ -124,7 +124,7 @@ def test_a_second_build_has_the_same_bytes(cluster, packages, release):
     """It runs later, in another directory, without git and ccache, and with another umask, time zone and locale."""
     directory = cluster.dir / "second"
     directory.mkdir()
-    cluster.defer(run, "rm", "-rf", directory / "build/packaging")
+    cluster.defer(run, "rm", "-rf", directory / "build/packaging", timeout=600)
     run("bash", "-ec", 'umask 077; tar -xf "$0" --strip-components=1 --touch --no-same-permissions; tools/release',
         *packages("*-source.tar.gz"), cwd=directory, env={"CCACHE_DISABLE": 1, "TZ": "XXX+11", "LC_ALL": "POSIX"}, timeout=3600)
     assert checksums(directory / "build/packages") == checksums(release)
