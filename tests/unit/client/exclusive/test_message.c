@@ -165,7 +165,7 @@ static struct rf_message_writer writer;
 
 static int collect(void *output, const void *data, size_t size)
 {
-    assert_in_range(size, 1, RF_MESSAGE_PIECE_SIZE);
+    assert_uint_in_range(size, 1, RF_MESSAGE_PIECE_SIZE);
     struct rf_slice piece = rf_slice(data, size);
     return rf_collect(output, SIZE_MAX, &piece);
 }
