@@ -189,7 +189,7 @@ static void start(int count)
     start_with(count, ALL);
 }
 
-static int stop(void **state)
+static int tear_down(void **state)
 {
     (void)state;
     for (int slot = 0; slot < REGISTRIES; slot++) {
@@ -482,8 +482,9 @@ static void only_the_present_addresses_are_probed(void **state)
     assert_true(status()->count == 0 && status()->unproven_count == 0);
 }
 
-#define TEST(name) cmocka_unit_test_teardown(name, stop)
-#define SIZED(name, count) cmocka_unit_test_prestate_setup_teardown(name, NULL, stop, &(int){count})
+#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
+#define SIZED(name, count) \
+    cmocka_unit_test_prestate_setup_teardown(name, NULL, tear_down, &(int){count})
 
 int main(void)
 {
