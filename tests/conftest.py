@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Options and fixtures of all pytest tests. docs/internals/testing.md shows how to write one."""
+
 import functools
 import importlib
 import os
@@ -18,31 +19,52 @@ from harness import TOP, Build, Cluster, Stalls, is_only_late  # noqa: E402
 ENGINES = ("uring", "epoll")
 BACKENDS = ("embedded", "etcd")
 # The first pattern that matches a file names its library. The conformance suite has the library as a parameter.
-LIBRARY_FILES = {"go": ("library/test_go*", "sharding/test_go*"), "python": ("library/test_python*",), "java": ("java/*",),
-                 "c": ("library/*",)}
+LIBRARY_FILES = {
+    "go": ("library/test_go*", "sharding/test_go*"),
+    "python": ("library/test_python*",),
+    "java": ("java/*",),
+    "c": ("library/*",),
+}
 
 # Registries must not read the options of an installed one, nor talk to systemd.
 os.environ["REGFAST_CONFIG"] = "none"
-for variable in ("NOTIFY_SOCKET", "WATCHDOG_USEC", "REGFAST_ADMIN", "REGFAST_ENCRYPT", "REGFAST_CA",
-                 "REGFAST_SERVER_NAME", "REGFAST_TOKEN_FILE"):
+for variable in (
+    "NOTIFY_SOCKET",
+    "WATCHDOG_USEC",
+    "REGFAST_ADMIN",
+    "REGFAST_ENCRYPT",
+    "REGFAST_CA",
+    "REGFAST_SERVER_NAME",
+    "REGFAST_TOKEN_FILE",
+):
     os.environ.pop(variable, None)
 os.environ["PATH"] += ":/usr/sbin:/sbin"  # nft, nginx, haproxy
 
 
 def pytest_addoption(parser):
     parser.addoption("--build-dir", type=Path, default=TOP / "build/release", help="the build to test (build/release)")
-    parser.addoption("--engine", choices=("auto", *ENGINES), default="auto",
-                     help="of the registries in tests without the marker both_engines (auto)")
+    parser.addoption(
+        "--engine",
+        choices=("auto", *ENGINES),
+        default="auto",
+        help="of the registries in tests without the marker both_engines (auto)",
+    )
     parser.addoption("--library", choices=list(LIBRARY_FILES), help="run only the tests of this client library")
     parser.addoption("--soak", default="", metavar="NAME=NUMBER,...", help="length, size and seed of a long test")
-    parser.addoption("--figures", type=Path, metavar="DIR",
-                     help="run all simulations of docs/internals/benchmarks.md, and leave their reports in DIR")
+    parser.addoption(
+        "--figures",
+        type=Path,
+        metavar="DIR",
+        help="run all simulations of docs/internals/benchmarks.md, and leave their reports in DIR",
+    )
 
 
 def build_of(config):
     directory = config.getoption("--build-dir")
     if not (directory / "CMakeCache.txt").exists():
-        raise pytest.UsageError(f"--build-dir {directory}: there is no build; run tools/test, or name another directory")
+        raise pytest.UsageError(
+            f"--build-dir {directory}: there is no build; run tools/test, or name another directory"
+        )
     return Build(directory)
 
 
@@ -72,7 +94,9 @@ def pytest_generate_tests(metafunc):
     if metafunc.definition.get_closest_marker("both_backends") and "backend" in metafunc.fixturenames:
         metafunc.parametrize("backend", BACKENDS, indirect=True, scope="module")
     if metafunc.definition.get_closest_marker("also_probing"):
-        metafunc.parametrize("host_probes", ["unprobed", pytest.param("probed", marks=(pytest.mark.full, pytest.mark.embedded_only))])
+        metafunc.parametrize(
+            "host_probes", ["unprobed", pytest.param("probed", marks=(pytest.mark.full, pytest.mark.embedded_only))]
+        )
     if metafunc.definition.get_closest_marker("both_etcds"):
         metafunc.parametrize("etcd_release", ["system", pytest.param("newest", marks=pytest.mark.full)])
 
@@ -80,17 +104,28 @@ def pytest_generate_tests(metafunc):
 @pytest.hookimpl(tryfirst=True)  # before -m selects
 def pytest_collection_modifyitems(config, items):
     sanitizers, library = build_of(config).sanitizers, config.getoption("--library")
-    left_out = {item for item in items if item.get_closest_marker("unsanitized") and sanitizers
-                or item.get_closest_marker("asan") and "address" not in sanitizers
-                or item.get_closest_marker("embedded_only") and parameter_of(item, "backend") == "etcd"
-                or library and library_of(item) != library}
+    left_out = {
+        item
+        for item in items
+        if item.get_closest_marker("unsanitized")
+        and sanitizers
+        or item.get_closest_marker("asan")
+        and "address" not in sanitizers
+        or item.get_closest_marker("embedded_only")
+        and parameter_of(item, "backend") == "etcd"
+        or library
+        and library_of(item) != library
+    }
     config.hook.pytest_deselected(items=list(left_out))
     items[:] = [item for item in items if item not in left_out]
     for item in items:
         variants = parameter_of(item, "engine"), parameter_of(item, "backend")
-        if (any(map(item.get_closest_marker, ("packages", "long", "serial")))
-                or any(marker.args[0] in variants for marker in item.iter_markers("full_with"))
-                or item.get_closest_marker("full_if_sanitized") and sanitizers):
+        if (
+            any(map(item.get_closest_marker, ("packages", "long", "serial")))
+            or any(marker.args[0] in variants for marker in item.iter_markers("full_with"))
+            or item.get_closest_marker("full_if_sanitized")
+            and sanitizers
+        ):
             item.add_marker("full")
         if is_extended(item):
             item.add_marker("extended")
@@ -159,14 +194,18 @@ def module_cluster(build, engine, lease_store, tmp_path_factory):
 @pytest.fixture
 def settings(pytestconfig):
     """settings(NAME=DEFAULT, ...): whole numbers that `--soak NAME=VALUE,...` overrides. There is always a `seed`."""
+
     def merge(**defaults):
         values = {"seed": random.randrange(1 << 32), **defaults}
         for pair in filter(None, pytestconfig.getoption("--soak").split(",")):
             name, _, value = pair.partition("=")
-            assert name in values and value.isdecimal(), f"--soak {pair}: expected NAME=NUMBER, with a name of {list(values)}"
+            assert name in values and value.isdecimal(), (
+                f"--soak {pair}: expected NAME=NUMBER, with a name of {list(values)}"
+            )
             values[name] = int(value)
         print(values)
         return types.SimpleNamespace(**values)
+
     return merge
 
 

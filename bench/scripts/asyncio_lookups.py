@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: MIT
 """Measures the lookups a second of regfast.AsyncClient, or the GETs of redis.asyncio with hiredis.
 libraries.py runs it."""
+
 import argparse
 import asyncio
 import functools
@@ -19,9 +20,11 @@ def connect(side, addr, group):
     """Returns a client and its function for one lookup. Each side needs only its own module."""
     if side != "redis":
         import regfast
+
         client = regfast.AsyncClient(addr)
         return client, functools.partial(client.match, group)
     import redis.asyncio
+
     if not redis.utils.HIREDIS_AVAILABLE:
         sys.exit("the module hiredis is missing: run `pip install hiredis`")
     client = redis.asyncio.from_url(f"redis://{addr}")

@@ -6,6 +6,7 @@ Each round measures all servers at one point of the grid, so that noise affects 
 The arguments come from bench/command/compare.c: the head of the report as JSON, then NAME=VALUE for each option. All
 options are validated already, except for -grid and -protocols.
 """
+
 import contextlib
 import ctypes
 import dataclasses
@@ -41,23 +42,39 @@ FLAGS = "busy-poll check peers tls json csv".split()
 LOAD_OPTIONS = "threads group groups keys distribution match-many rate warmup duration busy-poll cpu check seed".split()
 
 # For each value of -protocols, the registry's name for regfast bench load -protocol, and its peers.
-PROTOCOLS = {"binary": ("registry", "redis", "memcached"), "grpc": ("registry-grpc", "grpc-go"),
-             "http": ("registry-http", "nginx")}
+PROTOCOLS = {
+    "binary": ("registry", "redis", "memcached"),
+    "grpc": ("registry-grpc", "grpc-go"),
+    "http": ("registry-http", "nginx"),
+}
 # Whether each peer is installed, its Debian packages, and how it is measured.
 PEERS = {
-    "redis": (shutil.which("redis-server"), "redis-server",
-              "redis-server --save '' --appendonly no: GET of 16-byte keys, RESP2, one thread"),
-    "memcached": (shutil.which("memcached"), "memcached",
-                  "memcached -t 1 -U 0: meta get, mg KEY v, of 16-byte keys, text protocol, one thread"),
-    "grpc-go": (shutil.which("go") and os.path.exists(f"{GO_PATH}/src/google.golang.org/grpc"),
-                "golang-go golang-google-grpc-dev", "grpc-go, compiled now: /R/Match with a fixed answer, GOMAXPROCS=1"),
+    "redis": (
+        shutil.which("redis-server"),
+        "redis-server",
+        "redis-server --save '' --appendonly no: GET of 16-byte keys, RESP2, one thread",
+    ),
+    "memcached": (
+        shutil.which("memcached"),
+        "memcached",
+        "memcached -t 1 -U 0: meta get, mg KEY v, of 16-byte keys, text protocol, one thread",
+    ),
+    "grpc-go": (
+        shutil.which("go") and os.path.exists(f"{GO_PATH}/src/google.golang.org/grpc"),
+        "golang-go golang-google-grpc-dev",
+        "grpc-go, compiled now: /R/Match with a fixed answer, GOMAXPROCS=1",
+    ),
     "nginx": (NGINX, "nginx", "nginx: return 200 with a fixed answer, no access log, one process"),
 }
 # The rows that each row is compared with, if their load and the generator's engine are the same.
-COMPARED = {"registry": ("ceiling", "baseline", "redis", "memcached"), "registry-grpc": ("baseline-grpc", "grpc-go"),
-            "registry-http": ("baseline-http", "nginx"), "registry-tls": ("registry", "baseline-tls"),
-            "registry-grpc-tls": ("registry-grpc", "baseline-grpc-tls"),
-            "registry-http-tls": ("registry-http", "baseline-http-tls", "nginx-tls")}
+COMPARED = {
+    "registry": ("ceiling", "baseline", "redis", "memcached"),
+    "registry-grpc": ("baseline-grpc", "grpc-go"),
+    "registry-http": ("baseline-http", "nginx"),
+    "registry-tls": ("registry", "baseline-tls"),
+    "registry-grpc-tls": ("registry-grpc", "baseline-grpc-tls"),
+    "registry-http-tls": ("registry-http", "baseline-http-tls", "nginx-tls"),
+}
 LOAD_FIELDS = "connections depth threads keys_per_request client_engine busy_poll rate".split()
 RATIO_FIELDS = "requests_per_second p50_us p99_us p999_us requests_per_cpu_second idle_kib idle_bytes_each".split()
 
@@ -76,18 +93,28 @@ class Subject:
 
     @property
     def name(self):
-        return (self.protocol.replace("registry", "baseline") if self.is_baseline else self.protocol) + "-tls" * self.is_tls
+        return (
+            self.protocol.replace("registry", "baseline") if self.is_baseline else self.protocol
+        ) + "-tls" * self.is_tls
 
 
 # ---- processes ----
+
 
 def end_with_parent():
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
 def run(*command, **environment):
-    return subprocess.run(command, capture_output=True, text=True, errors="replace", check=False,
-                          env={**os.environ, **environment}, preexec_fn=end_with_parent)
+    return subprocess.run(
+        command,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        check=False,
+        env={**os.environ, **environment},
+        preexec_fn=end_with_parent,
+    )
 
 
 def last_line(text):
@@ -101,15 +128,18 @@ def run_or_fail(what, *command, **environment):
 
 def start(cleanup, *command, cpu="none", **environment):
     """Starts a process that ends when the ExitStack `cleanup` is closed."""
+
     def prepare():
         end_with_parent()
         if cpu != "none":
             os.sched_setaffinity(0, {int(cpu)})
+
     if cpu != "none" and int(cpu) not in os.sched_getaffinity(0):
         fail(f"CPU {cpu} is not available to this process")
     log = cleanup.enter_context(tempfile.TemporaryFile("a+", errors="replace"))
-    process = cleanup.enter_context(subprocess.Popen(command, stdout=log, stderr=log, env={**os.environ, **environment},
-                                                     preexec_fn=prepare))
+    process = cleanup.enter_context(
+        subprocess.Popen(command, stdout=log, stderr=log, env={**os.environ, **environment}, preexec_fn=prepare)
+    )
     cleanup.callback(process.kill)
     process.output = lambda: os.pread(log.fileno(), 16384, 0).decode(errors="replace")
     return process
@@ -121,7 +151,9 @@ def wait_until(process, what, probe):
         if process.poll() is not None:
             fail(f"{process.args[0]}: exited: {last_line(process.output())}")
         if time.monotonic() > deadline:
-            fail(f"{process.args[0]}: waited {START_S} s for {what}; its last line is: {last_line(process.output())}", 4)
+            fail(
+                f"{process.args[0]}: waited {START_S} s for {what}; its last line is: {last_line(process.output())}", 4
+            )
         time.sleep(0.005)
     return value
 
@@ -139,13 +171,21 @@ def connect(port):
 
 # ---- servers ----
 
+
 def register_leases(port, groups, members, weight=1000, headers=None, context=None):
     """Gives each group the same members, with leases of an hour. `context` is an ssl.SSLContext, for TLS."""
     fields = "".join(f"{name}: {value}\r\n" for name, value in {"Host": "localhost", **(headers or {})}.items())
-    bodies = [json.dumps({"addr": f"10.{20 + n // 10000}.{30 + n // 100 % 100}.{100 + n % 100}:80", "weight": weight, "ttl": 3600})
-              for n in range(members)]
-    requests = (f"PUT /v1/groups/{group}/members/instance-{n:03} HTTP/1.1\r\n{fields}Content-Length: {len(body)}\r\n\r\n{body}"
-                for group in (quote(group, safe="") for group in groups) for n, body in enumerate(bodies))
+    bodies = [
+        json.dumps(
+            {"addr": f"10.{20 + n // 10000}.{30 + n // 100 % 100}.{100 + n % 100}:80", "weight": weight, "ttl": 3600}
+        )
+        for n in range(members)
+    ]
+    requests = (
+        f"PUT /v1/groups/{group}/members/instance-{n:03} HTTP/1.1\r\n{fields}Content-Length: {len(body)}\r\n\r\n{body}"
+        for group in (quote(group, safe="") for group in groups)
+        for n, body in enumerate(bodies)
+    )
     with contextlib.ExitStack() as cleanup:
         links = []  # a registry executes one write of each connection at a time
         for _ in range(min(WRITERS, len(groups) * members)):
@@ -170,13 +210,30 @@ def start_registry(cleanup, subject, directory):
     uses_leases = subject.is_tls or int(options["groups"]) > 1  # fake members have one group, and no gossip key
     extra = options.get("registry-args", "").split()
     given = dict(re.findall(r"(?<!\S)--?([\w-]+)(?=[= ](\S*)|$)", " ".join(extra)))
-    settings = {"addr": "127.0.0.1:0", "bind": "127.0.0.1:0", "workers": "1", "id": f"bench-{subject.engine}",
-                "io": subject.engine, "busy-poll": "1ms" if options["busy-poll"] else "0",
-                **({"secure-dir": directory / "secure/registry"} if subject.is_tls else {"allow-leases": "true"} if uses_leases else {})}
+    settings = {
+        "addr": "127.0.0.1:0",
+        "bind": "127.0.0.1:0",
+        "workers": "1",
+        "id": f"bench-{subject.engine}",
+        "io": subject.engine,
+        "busy-poll": "1ms" if options["busy-poll"] else "0",
+        **(
+            {"secure-dir": directory / "secure/registry"}
+            if subject.is_tls
+            else {"allow-leases": "true"}
+            if uses_leases
+            else {}
+        ),
+    }
     subject.facts["server_busy_poll"] = {**settings, **given}["busy-poll"]
-    subject.server = start(cleanup, options["baseline" if subject.is_baseline else "registry"], *extra,
-                           *(f"-{name}={value}" for name, value in settings.items() if name not in given),
-                           cpu=options["server-cpu"], REGFAST_CONFIG=os.environ.get("REGFAST_CONFIG", "none"))
+    subject.server = start(
+        cleanup,
+        options["baseline" if subject.is_baseline else "registry"],
+        *extra,
+        *(f"-{name}={value}" for name, value in settings.items() if name not in given),
+        cpu=options["server-cpu"],
+        REGFAST_CONFIG=os.environ.get("REGFAST_CONFIG", "none"),
+    )
     subject.port = int(printed(subject.server, "port"))
     count, members = int(options["groups"]), int(options["members"])
     groups = [f"{options['group']}-{n:05}" for n in range(count)] if count > 1 else [options["group"]]
@@ -196,8 +253,17 @@ def start_registry(cleanup, subject, directory):
     if uses_leases:
         register_leases(subject.port, groups, members, int(options["weight"]), headers, context)
     else:
-        printed(start(cleanup, BENCH, "members", "-gossip", printed(subject.server, "bind"),
-                      *(f"-{name}={options[name]}" for name in ("group", "members", "weight"))), "members")
+        printed(
+            start(
+                cleanup,
+                BENCH,
+                "members",
+                "-gossip",
+                printed(subject.server, "bind"),
+                *(f"-{name}={options[name]}" for name in ("group", "members", "weight")),
+            ),
+            "members",
+        )
     wait_until(subject.server, "all members", has_all_members)
     api.close()
 
@@ -220,8 +286,11 @@ def nginx_config(subject, directory, connections):
 
 def fill_store(subject, connection):
     value, count = ID + ADDR, int(options["keys"])
-    command, confirmed = (f"SET key:%012d {value}\r\n", b"+OK\r\n") if subject.protocol == "redis" else \
-        (f"ms key:%012d {len(value)}\r\n{value}\r\n", b"HD\r\n")
+    command, confirmed = (
+        (f"SET key:%012d {value}\r\n", b"+OK\r\n")
+        if subject.protocol == "redis"
+        else (f"ms key:%012d {len(value)}\r\n{value}\r\n", b"HD\r\n")
+    )
     replies = connection.makefile("rb")
     for first in range(0, count, 256):
         keys = range(first, min(first + 256, count))
@@ -235,8 +304,16 @@ def start_server(cleanup, subject, directory, connections):
         start_registry(cleanup, subject, directory)
         return
     if subject.protocol == "grpc-go":
-        run_or_fail("grpc-go: go build", "go", "build", "-o", directory / "grpc_peer", HERE / "grpc_peer.go",
-                    GO111MODULE="off", GOPATH=GO_PATH)
+        run_or_fail(
+            "grpc-go: go build",
+            "go",
+            "build",
+            "-o",
+            directory / "grpc_peer",
+            HERE / "grpc_peer.go",
+            GO111MODULE="off",
+            GOPATH=GO_PATH,
+        )
         subject.server = start(cleanup, directory / "grpc_peer", ID, ADDR, cpu=options["server-cpu"], GOMAXPROCS="1")
         subject.port = int(printed(subject.server, "addr").rpartition(":")[2])
         return
@@ -248,8 +325,19 @@ def start_server(cleanup, subject, directory, connections):
         (directory / f"{subject.name}.conf").write_text(nginx_config(subject, directory, connections))
         command = NGINX, "-p", directory, "-c", f"{subject.name}.conf"
     elif subject.protocol == "redis":
-        command = ("redis-server", "--port", str(subject.port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no",
-                   "--maxclients", most)
+        command = (
+            "redis-server",
+            "--port",
+            str(subject.port),
+            "--bind",
+            "127.0.0.1",
+            "--save",
+            "",
+            "--appendonly",
+            "no",
+            "--maxclients",
+            most,
+        )
     else:
         command = (*"memcached -l 127.0.0.1 -t 1 -U 0 -m 1024 -u root".split(), "-p", str(subject.port), "-c", most)
     subject.server = start(cleanup, *command, cpu=options["server-cpu"])
@@ -268,17 +356,24 @@ def choose_subjects(protocols):
     tls_choices = (False, True) if options["tls"] else (False,)
     subjects = [Subject("ceiling", engine) for engine in engines if "binary" in protocols]
     for registry, *peers in (servers for protocol, servers in PROTOCOLS.items() if protocol in protocols):
-        subjects += [Subject(registry, engine, is_baseline, is_tls) for engine in engines for is_tls in tls_choices
-                     for is_baseline in ((False, True) if "baseline" in options else (False,))]
+        subjects += [
+            Subject(registry, engine, is_baseline, is_tls)
+            for engine in engines
+            for is_tls in tls_choices
+            for is_baseline in ((False, True) if "baseline" in options else (False,))
+        ]
         for peer in peers if wants_peers else ():
             is_installed, packages, how = PEERS[peer]
             note(how if is_installed else f"without {peer}: not installed (apt install {packages})")
             if is_installed:
-                subjects += [Subject(peer, engines[0], is_tls=is_tls) for is_tls in tls_choices if peer == "nginx" or not is_tls]
+                subjects += [
+                    Subject(peer, engines[0], is_tls=is_tls) for is_tls in tls_choices if peer == "nginx" or not is_tls
+                ]
     return subjects
 
 
 # ---- measuring ----
+
 
 def suspend(subject):
     """A registry keeps running: it is nearly idle, and after a pause its answers would be stale."""
@@ -288,8 +383,14 @@ def suspend(subject):
 
 def measure(subject, directory, connections, depth, **overrides):
     """Returns the result of one round, and its error message or an empty text."""
-    arguments = {**{name: options[name] for name in LOAD_OPTIONS}, "io": subject.engine, "connections": connections,
-                 "depth": depth, "json": True, **overrides}
+    arguments = {
+        **{name: options[name] for name in LOAD_OPTIONS},
+        "io": subject.engine,
+        "connections": connections,
+        "depth": depth,
+        "json": True,
+        **overrides,
+    }
     if subject.server:
         subject.server.send_signal(signal.SIGCONT)
         arguments.update({"s": f"127.0.0.1:{subject.port}", "protocol": subject.protocol, "pid": subject.server.pid})
@@ -297,8 +398,11 @@ def measure(subject, directory, connections, depth, **overrides):
         arguments["server-cpu"] = options["server-cpu"]
     if subject.is_tls:
         arguments.update({"ca": directory / "secure/ca.pem", "token-file": directory / "secure/bench.token"})
-    done = run(BENCH, "load" if subject.server else "ceiling",
-               *(f"-{name}={json.dumps(value) if isinstance(value, bool) else value}" for name, value in arguments.items()))
+    done = run(
+        BENCH,
+        "load" if subject.server else "ceiling",
+        *(f"-{name}={json.dumps(value) if isinstance(value, bool) else value}" for name, value in arguments.items()),
+    )
     suspend(subject)
     is_killed = done.returncode < 0
     reason = f"the load generator was killed by signal {-done.returncode}" if is_killed else last_line(done.stderr)
@@ -307,11 +411,14 @@ def measure(subject, directory, connections, depth, **overrides):
         show_progress("")
         fail(message, max(done.returncode, 1))
     [result] = json.loads(done.stdout)["results"]
-    return {**result, "name": subject.name, "server_busy_poll": None, **subject.facts}, message if result["errors"] else ""
+    return {**result, "name": subject.name, "server_busy_poll": None, **subject.facts}, message if result[
+        "errors"
+    ] else ""
 
 
 def measure_idle(subject, directory):
     """Uses a server of its own, because a grown heap would change the speed, especially Go's."""
+
     def hold(count):
         with contextlib.ExitStack() as cleanup:
             start_server(cleanup, subject, directory, count)
@@ -321,18 +428,26 @@ def measure_idle(subject, directory):
     held = hold(count)
     # nginx preallocates half of each connection's memory, so it is compared with an instance that is not sized for them.
     before_kib = (hold(1) if subject.protocol == "nginx" else held)["idle_before_kib"]
-    subject.facts.update(idle_connections=count, idle_before_kib=before_kib, idle_kib=held["idle_kib"],
-                         idle_bytes_each=(held["idle_kib"] - before_kib) * 1024 / count)
+    subject.facts.update(
+        idle_connections=count,
+        idle_before_kib=before_kib,
+        idle_kib=held["idle_kib"],
+        idle_bytes_each=(held["idle_kib"] - before_kib) * 1024 / count,
+    )
 
 
 def median_round(rounds):
     """The round with the median throughput, with the range and the totals of all. CPU time has a separate median."""
     rounds = sorted(rounds, key=lambda result: result["requests_per_second"])
     costs = sorted(result["requests_per_cpu_second"] or 0 for result in rounds)
-    return {**rounds[len(rounds) // 2], "rounds": len(rounds), "requests_per_cpu_second": costs[len(rounds) // 2] or None,
-            "requests_per_second_min": rounds[0]["requests_per_second"],
-            "requests_per_second_max": rounds[-1]["requests_per_second"],
-            **{name: sum(result[name] for result in rounds) for name in ("checked", "skipped", "errors")}}
+    return {
+        **rounds[len(rounds) // 2],
+        "rounds": len(rounds),
+        "requests_per_cpu_second": costs[len(rounds) // 2] or None,
+        "requests_per_second_min": rounds[0]["requests_per_second"],
+        "requests_per_second_max": rounds[-1]["requests_per_second"],
+        **{name: sum(result[name] for result in rounds) for name in ("checked", "skipped", "errors")},
+    }
 
 
 def quotient(result, other, field):
@@ -350,9 +465,14 @@ def add_ratios(report):
             if other["name"] == "ceiling" != result["name"] and result["engine"] == other["engine"]:
                 result["ratio"] = quotient(result, other, "requests_per_second")
             if other["name"] in COMPARED.get(result["name"], ()):
-                report["ratios"].append({**{field: result[field] for field in ("name", "engine", *LOAD_FIELDS)},
-                                         "over": other["name"], "over_engine": other["engine"],
-                                         **{field.removesuffix("_us"): quotient(result, other, field) for field in RATIO_FIELDS}})
+                report["ratios"].append(
+                    {
+                        **{field: result[field] for field in ("name", "engine", *LOAD_FIELDS)},
+                        "over": other["name"],
+                        "over_engine": other["engine"],
+                        **{field.removesuffix("_us"): quotient(result, other, field) for field in RATIO_FIELDS},
+                    }
+                )
 
 
 def show_progress(text):
@@ -365,8 +485,18 @@ def measure_all(cleanup, grid, protocols):
     if options["tls"]:
         secure = options["regfast"], "secure"
         run_or_fail("regfast secure", *secure, "init", directory / "secure", "-hosts", "127.0.0.1")
-        run_or_fail("regfast secure", *secure, "token", directory / "secure", "bench", "read:*", "register:*", "monitor",
-                    "members=1000000", "points=1000000000")
+        run_or_fail(
+            "regfast secure",
+            *secure,
+            "token",
+            directory / "secure",
+            "bench",
+            "read:*",
+            "register:*",
+            "monitor",
+            "members=1000000",
+            "points=1000000000",
+        )
     subjects = choose_subjects(protocols)
     servers = [subject for subject in subjects if subject.protocol != "ceiling"]
     if int(options["idle"]) > 0:
@@ -381,7 +511,9 @@ def measure_all(cleanup, grid, protocols):
         rounds = [[] for _ in subjects]
         for number in range(int(options["rounds"])):
             for subject, measured in zip(subjects, rounds):
-                show_progress(f"{connections} x {depth}, round {number + 1} of {options['rounds']}: {subject.name} {subject.engine}")
+                show_progress(
+                    f"{connections} x {depth}, round {number + 1} of {options['rounds']}: {subject.name} {subject.engine}"
+                )
                 result, error = measure(subject, directory, connections, depth)
                 measured.append(result)
                 first_error = first_error or error
@@ -418,7 +550,12 @@ def main():
         report["results"], first_error = measure_all(cleanup, grid, protocols)
     add_ratios(report)
     requests, errors = (sum(result[name] for result in report["results"]) for name in ("requests", "errors"))
-    show("load", report, "json" if options["json"] else "csv" if options["csv"] else "table", requests and options.get("plot"))
+    show(
+        "load",
+        report,
+        "json" if options["json"] else "csv" if options["csv"] else "table",
+        requests and options.get("plot"),
+    )
     if errors:
         fail(f"{errors} errors; the first round with errors was {first_error}")
     if not requests:

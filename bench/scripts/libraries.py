@@ -4,6 +4,7 @@
 
 It runs in the source tree, after a release build. It fetches the Redis clients of Go, Python and Java.
 """
+
 import argparse
 import contextlib
 import io
@@ -34,8 +35,11 @@ GROUP, MEMBERS, KEYS = "web", 100, 1024
 ROUND_TRIP_MS, DISTANT_CALLERS = 20, 16
 # Each row has the callers, our side, the peer's side, and the peer's name.
 ROWS = {
-    "c": [(1, "regfast", "redis", "hiredis"), (64, "regfast", "redis", "hiredis, a connection each"),
-          (256, "submitted", "pipeline", "hiredis, a pipeline")],
+    "c": [
+        (1, "regfast", "redis", "hiredis"),
+        (64, "regfast", "redis", "hiredis, a connection each"),
+        (256, "submitted", "pipeline", "hiredis, a pipeline"),
+    ],
     "go": [(callers, "regfast", "redis", "rueidis") for callers in (1, 16, 256)],
     "python": [(callers, "regfast", "redis", "redis.asyncio") for callers in (1, 64)],
     "java": [(callers, "regfast", "redis", "Lettuce") for callers in (1, 16, 256)],
@@ -53,10 +57,21 @@ def require(remedy, *probe):
 # SIDE HOST:PORT GROUP CALLERS SECONDS, and prints {"per_second": N}. With the side "latency", its callers pause for a
 # random time before each call, and print {"latency_ms": N} after it.
 
+
 def build_c(work, _, build_dir):
     require("apt install libhiredis-dev", "pkg-config", "hiredis")
-    run("cc", "-O2", "-pthread", "-I", TOP, "-o", work / "c", HERE / "remote_lookups.c",
-        build_dir / "client/libregfast.so", "-lhiredis")
+    run(
+        "cc",
+        "-O2",
+        "-pthread",
+        "-I",
+        TOP,
+        "-o",
+        work / "c",
+        HERE / "remote_lookups.c",
+        build_dir / "client/libregfast.so",
+        "-lhiredis",
+    )
     return "env", f"LD_LIBRARY_PATH={build_dir / 'client'}", work / "c"
 
 
@@ -75,8 +90,14 @@ def build_python(_, tree, build_dir):
     if not (venv / "bin/pip").exists():
         run(sys.executable, "-m", "venv", venv, timeout=600)
     run(venv / "bin/pip", "install", "redis[hiredis]==8.2.1", timeout=600)
-    return ("env", f"PYTHONPATH={tree / 'client/python'}", f"REGFAST_LIBRARY={build_dir / 'client/libregfast.so'}",
-            venv / "bin/python", "-B", HERE / "asyncio_lookups.py")
+    return (
+        "env",
+        f"PYTHONPATH={tree / 'client/python'}",
+        f"REGFAST_LIBRARY={build_dir / 'client/libregfast.so'}",
+        venv / "bin/python",
+        "-B",
+        HERE / "asyncio_lookups.py",
+    )
 
 
 def build_java(work, *_):
@@ -89,10 +110,13 @@ BUILDERS = {"c": build_c, "go": build_go, "python": build_python, "java": build_
 
 # ---- the servers ----
 
+
 def start_registry(cluster):
     registry = cluster.registry("-workers", "1", "-allow-leases")
     for number in range(MEMBERS):
-        reply = registry.write("PUT", f"/v1/groups/{GROUP}/members/web-{number}", {"addr": f"10.0.0.{number}:80", "ttl": 3600})
+        reply = registry.write(
+            "PUT", f"/v1/groups/{GROUP}/members/web-{number}", {"addr": f"10.0.0.{number}:80", "ttl": 3600}
+        )
         assert reply.status == 200, reply.body
     return registry
 
@@ -100,7 +124,9 @@ def start_registry(cluster):
 def start_redis(cluster):
     """Returns its address. The values have the size of the registry's answers."""
     port = cluster.reserve_port()
-    cluster.start("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", cluster.dir).wait_for("Ready to accept")
+    cluster.start("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", cluster.dir).wait_for(
+        "Ready to accept"
+    )
     run("redis-cli", "-p", port, input="".join(f"SET key-{number} web-10/10.0.0.10:80\n" for number in range(KEYS)))
     return f"127.0.0.1:{port}"
 
@@ -109,11 +135,13 @@ def in_background(function, *arguments):
     def run_until_closed():
         with contextlib.suppress(OSError):
             function(*arguments)
+
     threading.Thread(target=run_until_closed, daemon=True).start()
 
 
 def forward_with_delay(source, target):
     """Delays all bytes by half the round trip, however many are under way."""
+
     def send():
         for due, data in iter(chunks.get, None):
             time.sleep(max(0, due - time.monotonic()))
@@ -144,6 +172,7 @@ def start_distant_proxy(cluster, registry):
 
 # ---- the measurements ----
 
+
 def medians(options, field, callers, *commands):
     """Runs the commands in turn, in an order that alternates. Returns the median of the rounds of each."""
     rounds = {command: [] for command in commands}
@@ -158,12 +187,20 @@ def medians(options, field, callers, *commands):
 
 def measure(options, cluster):
     """Returns the rows of the rates, and those of the latencies."""
+
     def build(library, tree, build_dir):
         return BUILDERS[library](Path(tempfile.mkdtemp(dir=cluster.dir)), tree, build_dir)
 
     def compare(library, callers, peer, *commands):
         ours, theirs = medians(options, "per_second", callers, *commands)
-        return {"library": library, "callers": callers, "ours": ours, "peer": peer, "theirs": theirs, "ratio": ours / theirs}
+        return {
+            "library": library,
+            "callers": callers,
+            "ours": ours,
+            "peer": peer,
+            "theirs": theirs,
+            "ratio": ours / theirs,
+        }
 
     registry, redis = start_registry(cluster), start_redis(cluster)
     distant = start_distant_proxy(cluster, registry)
@@ -177,19 +214,29 @@ def measure(options, cluster):
         if options.against and library in ("c", "go"):
             tree = release_tree(options.against, *(["regfast"] if library == "c" else []))
             programs = program, build(library, tree, tree / "build/release")
-            rates.append(compare(library, 1, f"regfast {options.against}", *((*each, "regfast", registry.addr) for each in programs)))
+            rates.append(
+                compare(
+                    library, 1, f"regfast {options.against}", *((*each, "regfast", registry.addr) for each in programs)
+                )
+            )
         if library != "java":
             [median] = medians(options, "latency_ms", DISTANT_CALLERS, (*program, "latency", distant))
             assert median >= ROUND_TRIP_MS, f"the {library} library has bypassed the proxy: its median is {median} ms"
-            latencies.append({"library": library, "callers": DISTANT_CALLERS, "median": median, "ratio": median / ROUND_TRIP_MS})
+            latencies.append(
+                {"library": library, "callers": DISTANT_CALLERS, "median": median, "ratio": median / ROUND_TRIP_MS}
+            )
     return rates, latencies
 
 
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("libraries", nargs="*", metavar="LIBRARY", help="c, go, python or java (all)")
-    parser.add_argument("--against", metavar="REVISION", help="also compare one caller in C and Go with this release or commit")
-    parser.add_argument("--build-dir", type=Path, default=TOP / "build/release", help="the build to measure (build/release)")
+    parser.add_argument(
+        "--against", metavar="REVISION", help="also compare one caller in C and Go with this release or commit"
+    )
+    parser.add_argument(
+        "--build-dir", type=Path, default=TOP / "build/release", help="the build to measure (build/release)"
+    )
     parser.add_argument("--rounds", type=int, default=5, help="the rounds of each side (5)")
     parser.add_argument("--seconds", type=float, default=1, help="the length of a round, without its warmup (1)")
     options = parser.parse_args()
@@ -198,7 +245,9 @@ def parse_options():
     if options.rounds < 1 or options.seconds <= 0:
         parser.error("--rounds and --seconds must be above 0")
     if not (options.build_dir / "bin/registry").exists():
-        parser.error(f"--build-dir {options.build_dir}: there is no build; run `cmake --preset release && cmake --build build/release`")
+        parser.error(
+            f"--build-dir {options.build_dir}: there is no build; run `cmake --preset release && cmake --build build/release`"
+        )
     if options.against:
         revision = COMMITS.get(options.against, options.against)
         found = run("git", "-C", TOP, "rev-parse", "--short=8", "--verify", f"{revision}^{{commit}}", code=None)
@@ -213,15 +262,29 @@ def main():
     options = parse_options()
     require("apt install redis-server", "redis-server", "--version")
     try:
-        with (tempfile.TemporaryDirectory() as work, contextlib.redirect_stdout(io.StringIO()),  # the servers' logs
-              Cluster(Build(options.build_dir), "auto", Path(work)) as cluster):
+        with (
+            tempfile.TemporaryDirectory() as work,
+            contextlib.redirect_stdout(io.StringIO()),  # the servers' logs
+            Cluster(Build(options.build_dir), "auto", Path(work)) as cluster,
+        ):
             rates, latencies = measure(options, cluster)
     except AssertionError as failure:
         sys.exit(f"libraries.py: {failure}")
     first = ("library", "library", ""), ("callers", "callers", "d")
-    table(rates, *first, ("lookups/s", "ours", "_.0f"), ("peer", "peer", ""), ("peer's lookups/s", "theirs", "_.0f"),
-          ("ratio", "ratio", ".2f"))
-    table(latencies, *first, ("median ms", "median", ".2f"), (f"over the round trip of {ROUND_TRIP_MS} ms", "ratio", ".2f"))
+    table(
+        rates,
+        *first,
+        ("lookups/s", "ours", "_.0f"),
+        ("peer", "peer", ""),
+        ("peer's lookups/s", "theirs", "_.0f"),
+        ("ratio", "ratio", ".2f"),
+    )
+    table(
+        latencies,
+        *first,
+        ("median ms", "median", ".2f"),
+        (f"over the round trip of {ROUND_TRIP_MS} ms", "ratio", ".2f"),
+    )
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@
 With "map" the members have a regfast.Map, and with "scan" a dict that `pack` and `drop` scan. Each member is a process with
 uvicorn. The registry is that of regfast.testing. The benchmark fails if an entry is lost.
 """
+
 import argparse
 import asyncio
 import contextlib
@@ -68,7 +69,9 @@ class Member:
         server = uvicorn.Server(uvicorn.Config(app, lifespan="off", log_level="warning"))
         self.serving = asyncio.create_task(server.serve([listener]))
         addr = f"127.0.0.1:{listener.getsockname()[1]}"
-        member = regfast.register(GROUP, id=name, addr=addr, registries=registry, lease=True, exclusive=self.state, drain=0)
+        member = regfast.register(
+            GROUP, id=name, addr=addr, registries=registry, lease=True, exclusive=self.state, drain=0
+        )
         while True:
             command, *keys = await asyncio.to_thread(pipe.recv)
             if command == "leave":
@@ -126,7 +129,7 @@ def measure(options, stack):
         pipes.append(ours)
     keys = keys_of_leaver(registry, options)
     for first in range(0, len(keys), FILL_SIZE):
-        ask(pipes[0], "fill", *keys[first:first + FILL_SIZE])
+        ask(pipes[0], "fill", *keys[first : first + FILL_SIZE])
     watch = stack.enter_context(regfast.watch(GROUP, registries=registry))
     start = time.monotonic()
     waits = asyncio.run(read_while_leaving(watch, pipes[0], keys, options.rate))

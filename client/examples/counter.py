@@ -60,7 +60,13 @@ app = regfast.ASGIMiddleware(serve, exclusive=state, key=key_of)
 class Server(uvicorn.Server):
     async def main_loop(self):  # the port is open from before it until after it
         async with regfast.register(
-            "counters", id=member_id, addr=addr, registries=registries, lease=True, exclusive=state, handover_timeout=limit
+            "counters",
+            id=member_id,
+            addr=addr,
+            registries=registries,
+            lease=True,
+            exclusive=state,
+            handover_timeout=limit,
         ):
             await super().main_loop()
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The build of release 0.1.0."""
+
 import pytest
 from harness import Build
 from harness.releases import first_release_tree

@@ -3,6 +3,7 @@
 
 It runs with the Python of build/compatibility, which has Griffe.
 """
+
 import json
 import sys
 from pathlib import Path
@@ -16,14 +17,19 @@ def without_details(node):
         node.pop(name, None)
     blank = {"lineno": 1, "filepath": "regfast", "annotation": None, "returns": None, "decorators": []}
     if node.get("kind") == "class":
-        node["members"] = {name: member for name, member in node.get("members", {}).items()
-                           if not name.startswith("_") or name.endswith("__")}
+        node["members"] = {
+            name: member
+            for name, member in node.get("members", {}).items()
+            if not name.startswith("_") or name.endswith("__")
+        }
     return node | {name: value for name, value in blank.items() if name in node}
 
 
 def describe(directory):
     package = griffe.load("regfast", search_paths=[directory])
-    exported = {name: package[name].final_target if package[name].is_alias else package[name] for name in package.exports}
+    exported = {
+        name: package[name].final_target if package[name].is_alias else package[name] for name in package.exports
+    }
     for member in exported.values():
         if member.is_class:
             member.members |= {name: alias.final_target for name, alias in member.inherited_members.items()}

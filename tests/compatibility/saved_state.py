@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Records everything that a registry saves, so that later builds can show that they read it."""
+
 import json
 import shutil
 import sys
@@ -17,8 +18,12 @@ FIELDS = "addr", "weight", "meta", "source", "in_ring"
 
 def group_of(registry, name):
     """What clients get of a group."""
-    return {"members": {id: {field: member.get(field) for field in FIELDS} for id, member in registry.members(name).items()},
-            "owners": " ".join(registry.get(f"/v1/match/{name}/{key}").get("id", "-") for key in range(20))}
+    return {
+        "members": {
+            id: {field: member.get(field) for field in FIELDS} for id, member in registry.members(name).items()
+        },
+        "owners": " ".join(registry.get(f"/v1/match/{name}/{key}").get("id", "-") for key in range(20)),
+    }
 
 
 def add_members(registry, group):
@@ -41,15 +46,20 @@ def record(cluster, target):
     add_members(registry, "leased")
     member = registry.service("gossiping", "g1", "192.0.2.9:80", "-bind", f"{cluster.ip}:7946")
     cluster.regfast("-admin", data / "admin.sock", "panic-threshold", 40)
-    expected = {"time": int(time.time()), "known_node": f"{cluster.ip}:7946",
-                "groups": {name: group_of(registry, name) for name in ("leased", "gossiping")}}
+    expected = {
+        "time": int(time.time()),
+        "known_node": f"{cluster.ip}:7946",
+        "groups": {name: group_of(registry, name) for name in ("leased", "gossiping")},
+    }
     cluster.regfast("-admin", data / "admin.sock", "cluster-size", 3)
     registry.stop()
     member.kill()
 
     # With etcd, leases and drain marks are not in the data directory. So this takes a second registry.
     etcd, kubernetes = cluster.etcd(), ReplayServer(cluster)
-    registry = cluster.registry(*OPTIONS, *IMPORT, *kubernetes.options, "-etcd", etcd.urls, "-data-dir", mirrors, name="saved")
+    registry = cluster.registry(
+        *OPTIONS, *IMPORT, *kubernetes.options, "-etcd", etcd.urls, "-data-dir", mirrors, name="saved"
+    )
     add_members(registry, "stored")
     etcd.put("services/imported/i1", {"Addr": "192.0.2.8:80"})
     kubernetes.await_watches()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Describes the stable interfaces of a build, in the forms that the baselines have."""
+
 import hashlib
 import json
 import re
@@ -15,18 +16,31 @@ BASELINE = HERE / "baseline"
 OPENAPI = TOP / "net/api/v1/openapi.json"
 GO_MODULES = {"regfast": MODULE, "regfastgrpc": MODULE / "regfastgrpc"}
 # Users implement these interfaces, so a new abstract method would break them.
-JAVA_CALLBACKS = {"regfast.Handover", "regfast.Exclusive$Store", "regfast.Exclusive$Sender", "regfast.grpc.OwnershipInterceptor$KeyFunction"}
+JAVA_CALLBACKS = {
+    "regfast.Handover",
+    "regfast.Exclusive$Store",
+    "regfast.Exclusive$Sender",
+    "regfast.grpc.OwnershipInterceptor$KeyFunction",
+}
 # Users generate code from the first kind, so its names count. Of the second, only the encoding counts.
-PROTOS = {"grpc": ("FILE", ["net/api/grpc/regfast.proto", "net/api/grpc/r.proto"]),
-          "internal": ("WIRE", ["core/lease/peer.proto", "net/store/groups.proto", "net/store/history.proto"])}
+PROTOS = {
+    "grpc": ("FILE", ["net/api/grpc/regfast.proto", "net/api/grpc/r.proto"]),
+    "internal": ("WIRE", ["core/lease/peer.proto", "net/store/groups.proto", "net/store/history.proto"]),
+}
 
 
 def tool(name, *arguments, **options):
     """Runs a program of install-tools. The time limit allows for an empty build cache of Go."""
     program = TOP / "build/compatibility/bin" / name
     need(str(program))
-    environment = {"GOFLAGS": "-buildvcs=false -modcacherw", "GO111MODULE": "on", "GOWORK": "off", "CGO_ENABLED": 1, "CC": "gcc",
-                   "BUF_CACHE_DIR": TOP / "build/compatibility/cache"} | options.pop("env", {})
+    environment = {
+        "GOFLAGS": "-buildvcs=false -modcacherw",
+        "GO111MODULE": "on",
+        "GOWORK": "off",
+        "CGO_ENABLED": 1,
+        "CC": "gcc",
+        "BUF_CACHE_DIR": TOP / "build/compatibility/cache",
+    } | options.pop("env", {})
     return run(program, *arguments, env=environment, timeout=1800, **options)
 
 
@@ -45,10 +59,13 @@ def copy_protos(kind, directory):
 
 # ---- lists of lines: a later release has every line of the baseline ----
 
+
 def options_in(command, text):
     for names, value in re.findall(r"(?m)^  (-[a-z-]+(?:, -\w)?|[a-z-]+=)(?: ?([A-Za-z]\S*))?", text):
         for name in names.split(", "):
-            yield f"{command} {'-gossip-option ' if name.endswith('=') else ''}{name}{' VALUE' if value else ''}".replace("= ", "=")
+            yield f"{command} {'-gossip-option ' if name.endswith('=') else ''}{name}{' VALUE' if value else ''}".replace(
+                "= ", "="
+            )
 
 
 def options(cluster):
@@ -83,6 +100,7 @@ def proxy(cluster):
 
 def vectors(_):
     """Unit tests compare the code with these vectors. Their digests keep anyone from changing both together."""
+
     def line(name, text):
         return f"{name} {hashlib.sha256(text.encode()).hexdigest()[:16]}"
 
@@ -95,26 +113,36 @@ def vectors(_):
 
 
 def owners(cluster):
-    rings = {"equal": "a:1,b:1,c:1", "weighted": "a:1=1,b:1=300,c:1=20000,d:1=65535",
-             "large": ",".join(f"web-{number}:80" for number in range(500))}
+    rings = {
+        "equal": "a:1,b:1,c:1",
+        "weighted": "a:1=1,b:1=300,c:1=20000,d:1=65535",
+        "large": ",".join(f"web-{number}:80" for number in range(500)),
+    }
     keys = "".join(f"{'k' * (number % 300)}{number}\n" for number in range(10000))
     for placement in "v2", "crc32":
         for name, servers in rings.items():
-            rows = cluster.regfast("match", "-placement", placement, "-servers", servers, "-", input=keys).stdout.splitlines()
+            rows = cluster.regfast(
+                "match", "-placement", placement, "-servers", servers, "-", input=keys
+            ).stdout.splitlines()
             chosen = " ".join(row.split("\t")[1] for row in rows)
             yield f"{placement} {name} {len(rows)} {hashlib.sha256(chosen.encode()).hexdigest()[:16]}"
 
 
 def tags(cluster):
     """What a registry and a member announce, as a Serf agent receives it. The tag `peer-version` may rise."""
+
     def members():
         result = run("serf", "members", "-rpc-addr", rpc, "-format", "json", code=None)
         found = json.loads(result.stdout)["members"] if result.returncode == 0 else []
         return len(found) == 3 and found
 
     rpc = f"{cluster.ip}:7373"
-    registry = cluster.registry("-advertise", "192.0.2.1:9800", "-gossip-option", "leave-propagate=1ms", name="registry")
-    registry.service("web", "member", "192.0.2.2:80", "-weight", 7, "-placement", "nginx", "-hash-key", "a:80", "-meta", "zone=a")
+    registry = cluster.registry(
+        "-advertise", "192.0.2.1:9800", "-gossip-option", "leave-propagate=1ms", name="registry"
+    )
+    registry.service(
+        "web", "member", "192.0.2.2:80", "-weight", 7, "-placement", "nginx", "-hash-key", "a:80", "-meta", "zone=a"
+    )
     cluster.serf("agent", "-rpc-addr", rpc, "-retry-join", registry.gossip, "-retry-interval", "1s")
     for member in until(members):
         for name, value in member["tags"].items():
@@ -124,7 +152,9 @@ def tags(cluster):
 def java_declarations(classes):
     """What javap prints for the public types among some class files, each declaration after the name of its type."""
     text = run("javap", "-protected", "-constants", *classes, timeout=300).stdout
-    for modifiers, name, supertypes, body in re.findall(r"(?ms)^(public [a-z ]*(?:class|interface)) ([\w.$]+)([^\n]*) \{\n(.*?)^\}", text):
+    for modifiers, name, supertypes, body in re.findall(
+        r"(?ms)^(public [a-z ]*(?:class|interface)) ([\w.$]+)([^\n]*) \{\n(.*?)^\}", text
+    ):
         yield f"{name}: {modifiers}{supertypes}"
         yield from (f"{name}: {line.strip()}" for line in body.splitlines())
         if name in JAVA_CALLBACKS:

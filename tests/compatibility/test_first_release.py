@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Disabled points, pins and load reports beside a real build of release 0.1.0."""
+
 import pytest
 from harness import until
 from harness.drivers import Driver, driver_command
@@ -10,7 +11,12 @@ SAMPLE = [bytes([number]) for number in range(100)]
 
 
 def put(registry, name, **fields):
-    assert registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1} | fields).status == 200
+    assert (
+        registry.write(
+            "PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1} | fields
+        ).status
+        == 200
+    )
 
 
 def owner(registry, key):
@@ -51,8 +57,13 @@ def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, fir
     new = cluster.registry("-allow-leases")
     old = cluster.registry("-allow-leases", join=new, wrapper=("sh", "-c", f'exec {first.registry} "$@"'))
     until(lambda: new.info()["registries_connected"] == 2)
-    driver = cluster.start(*driver_command(cluster.build, "c"), (old if holder == "older" else new).addr, "web",
-                           kind=Driver, env={"RF_NO_DISCOVERY": 1})
+    driver = cluster.start(
+        *driver_command(cluster.build, "c"),
+        (old if holder == "older" else new).addr,
+        "web",
+        kind=Driver,
+        env={"RF_NO_DISCOVERY": 1},
+    )
     put(new, "b", load=600, disabled_points="2")
     new.wait_for("rebalancing_refused group='web' id='b' .*needs release 0.2 on every registry")
     driver.do("watch")
@@ -62,7 +73,9 @@ def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, fir
     driver.do("serve", 20, *SAMPLE)
     for _ in range(200):
         groups = [registry.get("/v1/groups/web") for registry in (old, new)]
-        assert all(group["placement"] == "v2" and not any("load" in member for member in group["members"]) for group in groups)
+        assert all(
+            group["placement"] == "v2" and not any("load" in member for member in group["members"]) for group in groups
+        )
     assert driver.ask("state") == "joined" and old.states("web") == {"a": "alive", "b": "alive"}
 
     old.stop()
@@ -80,14 +93,31 @@ def test_a_downgrade_with_marks_keeps_the_drains(cluster, first):
     registry = cluster.registry(*options, name="r")
     for name in "abc":
         put(registry, name)
-    for command in ("pin", "web", "alice", "b"), ("weight", "web", "b", "5"), ("drain", "web", "a"), ("rebalancing", "web", "off"):
+    for command in (
+        ("pin", "web", "alice", "b"),
+        ("weight", "web", "b", "5"),
+        ("drain", "web", "a"),
+        ("rebalancing", "web", "off"),
+    ):
         registry.regfast(*command)
     registry.stop()
     registry = cluster.registry(*options, name="r", wrapper=("sh", "-c", f'exec {first.registry} "$@"'))
     for name in "abc":
-        until(lambda: registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1}).status == 200)
+        until(
+            lambda: (
+                registry.request(
+                    "PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1}
+                ).status
+                == 200
+            )
+        )
     until(lambda: ring() == {"b": 1000, "c": 1000}, "only the drain applies")
     assert [drain["id"] for drain in registry.get("/v1/drains")["drains"]] == ["a"]
 
     new = cluster.registry("-allow-leases", join=registry)
-    until(lambda: "needs release 0.2 on every registry, but 'r' is older" in new.regfast("pin", "web", "bob", "c", "-force", code=None).stderr)
+    until(
+        lambda: (
+            "needs release 0.2 on every registry, but 'r' is older"
+            in new.regfast("pin", "web", "bob", "c", "-force", code=None).stderr
+        )
+    )

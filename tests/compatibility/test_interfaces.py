@@ -4,13 +4,25 @@
 Each comparison also runs on a copy with a break, which it must report, and an addition, which it must accept.
 tests/system/library/test_abi.py has the C library.
 """
+
 import json
 import re
 import shutil
 
 import pytest
 from harness import TOP, run
-from surface import BASELINE, GO_MODULES, HERE, LISTS, OPENAPI, PROTOS, copy_protos, java_declarations, tool, without_home
+from surface import (
+    BASELINE,
+    GO_MODULES,
+    HERE,
+    LISTS,
+    OPENAPI,
+    PROTOS,
+    copy_protos,
+    java_declarations,
+    tool,
+    without_home,
+)
 
 pytestmark = pytest.mark.unsanitized
 needs_tools = pytest.mark.extended  # tools/test --ci does not run install-tools
@@ -23,8 +35,13 @@ def edit(path, old, new):
 
 
 @needs_tools
-@pytest.mark.parametrize("kind, name, field, broken", [("grpc", "regfast.proto", "string addr = 2;", "string address = 2;"),
-                                                       ("internal", "peer.proto", "string from = 1;", "uint32 from = 1;")])
+@pytest.mark.parametrize(
+    "kind, name, field, broken",
+    [
+        ("grpc", "regfast.proto", "string addr = 2;", "string address = 2;"),
+        ("internal", "peer.proto", "string from = 1;", "uint32 from = 1;"),
+    ],
+)
 def test_protocol_buffers(tmp_path, kind, name, field, broken):
     directory = copy_protos(kind, tmp_path / kind)
     config = json.dumps({"version": "v2", "breaking": {"use": [PROTOS[kind][0]]}})
@@ -37,8 +54,18 @@ def test_protocol_buffers(tmp_path, kind, name, field, broken):
 
 @needs_tools
 def test_openapi(tmp_path):
-    (tmp_path / "levels").write_text("response-optional-property-removed err\nresponse-property-enum-value-added info\n")
-    command = "oasdiff", "breaking", "--fail-on", "WARN", "--severity-levels", tmp_path / "levels", BASELINE / OPENAPI.name
+    (tmp_path / "levels").write_text(
+        "response-optional-property-removed err\nresponse-property-enum-value-added info\n"
+    )
+    command = (
+        "oasdiff",
+        "breaking",
+        "--fail-on",
+        "WARN",
+        "--severity-levels",
+        tmp_path / "levels",
+        BASELINE / OPENAPI.name,
+    )
     tool(*command, OPENAPI)
     api = json.loads(OPENAPI.read_text(encoding="utf-8"))
     fields = api["components"]["schemas"]["Owner"]["properties"]
@@ -75,8 +102,9 @@ def test_a_break_of_java_is_found(tmp_path):
         return set(java_declarations([tmp_path / "Handover.class"]))
 
     baseline = declarations("void send(int a); default void kept() {}")
-    assert baseline - declarations("void send(long a); void added(); default void kept() {} default void harmless() {}") == {
-        "regfast.Handover: public abstract void send(int);", "regfast.Handover: 1 abstract methods"}
+    assert baseline - declarations(
+        "void send(long a); void added(); default void kept() {} default void harmless() {}"
+    ) == {"regfast.Handover: public abstract void send(int);", "regfast.Handover: 1 abstract methods"}
 
 
 @needs_tools
@@ -88,13 +116,25 @@ def test_python(tmp_path):
     edit(package / "_client.py", "def match(self, group", "def match(self, name")
     edit(package / "__init__.py", '"Tracker",', "")
     report = tool(*command, code=1).stdout
-    assert {line.split(":")[0] for line in report.splitlines()} == {"regfast.Client.ping", "regfast.Client.match", "regfast.Tracker"}
+    assert {line.split(":")[0] for line in report.splitlines()} == {
+        "regfast.Client.ping",
+        "regfast.Client.match",
+        "regfast.Tracker",
+    }
 
 
-@pytest.mark.parametrize("name, example", [
-    ("options", "registry -gossip-option probe-interval=VALUE"), ("metrics", "regfast_connections_closed_total{reason} counter idle"),
-    ("vectors", "binary/gossip.reply"), ("owners", "v2 large 10000"), ("tags", "member group=web"),
-    ("proxy", "sidecar -mode VALUE"), ("java", "regfast.Watch: public abstract regfast.Owner match(java.lang.String);")])
+@pytest.mark.parametrize(
+    "name, example",
+    [
+        ("options", "registry -gossip-option probe-interval=VALUE"),
+        ("metrics", "regfast_connections_closed_total{reason} counter idle"),
+        ("vectors", "binary/gossip.reply"),
+        ("owners", "v2 large 10000"),
+        ("tags", "member group=web"),
+        ("proxy", "sidecar -mode VALUE"),
+        ("java", "regfast.Watch: public abstract regfast.Owner match(java.lang.String);"),
+    ],
+)
 def test_no_line_is_lost(cluster, name, example):
     baseline = (BASELINE / f"{name}.txt").read_text()
     assert example in baseline

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The backup and the restore of docs/compatibility.md."""
+
 import os
 import re
 import shutil
@@ -19,7 +20,11 @@ def follow(cluster, heading):
 
 
 def test_a_backup_restores_a_lost_cluster_and_its_ca(cluster):
-    secure, data, config = cluster.secure(name="cluster"), cluster.dir / "var/lib/regfast", cluster.dir / "etc/regfast/registry.conf"
+    secure, data, config = (
+        cluster.secure(name="cluster"),
+        cluster.dir / "var/lib/regfast",
+        cluster.dir / "etc/regfast/registry.conf",
+    )
     private = data.parent / "private/regfast"
     shutil.copytree(secure.registry_dir, private / "secure")
     data.symlink_to(private)  # as systemd does for DynamicUser
@@ -29,7 +34,9 @@ def test_a_backup_restores_a_lost_cluster_and_its_ca(cluster):
     registry.secure = secure
     add_members(registry, "web")
     before, ca = group_of(registry, "web"), secure.ca.read_text()
-    cluster.regfast("-admin", cluster.dir / "admin", "cluster-size", 3)  # so it serves its saved members until peers return
+    cluster.regfast(
+        "-admin", cluster.dir / "admin", "cluster-size", 3
+    )  # so it serves its saved members until peers return
     registry.stop()
     follow(cluster, "Back up")
     assert [path.stat().st_mode & 0o077 for path in cluster.dir.glob("*.tar.gz")] == [0, 0]

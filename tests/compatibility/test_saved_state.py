@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """This build reads what each release has saved."""
+
 import json
 import re
 import shutil
@@ -10,10 +11,20 @@ from harness import run, shifted_clock, until
 from saved_state import IMPORT, OPTIONS, group_of
 from surface import BASELINE
 
-pytestmark = [pytest.mark.unsanitized,
-              pytest.mark.parametrize("state", sorted(BASELINE.glob("state-*")), ids=lambda path: path.name)]
+pytestmark = [
+    pytest.mark.unsanitized,
+    pytest.mark.parametrize("state", sorted(BASELINE.glob("state-*")), ids=lambda path: path.name),
+]
 
-FILES = "drains.log", "etcd.log", "etcd_import.log", "history.log", "kubernetes.log", "members.snapshot", "registry.snapshot"
+FILES = (
+    "drains.log",
+    "etcd.log",
+    "etcd_import.log",
+    "history.log",
+    "kubernetes.log",
+    "members.snapshot",
+    "registry.snapshot",
+)
 
 
 def start(cluster, state, *options):
@@ -39,16 +50,22 @@ def test_the_data_directory(cluster, state, is_damaged):
     mirror, _ = start(cluster, state, "-data-dir", mirrors, "-etcd", away, *IMPORT, "-kubernetes", away)
 
     def files_in_use():
-        return {name for name, is_used in {
-            "drains.log": "a new disk" in str(registry.get("/v1/drains")),
-            "etcd.log": has_group(mirror, expected, "stored"),
-            "etcd_import.log": has_group(mirror, expected, "imported"),
-            "history.log": "'drained'" in str(registry.get("/v1/groups/leased/history")),
-            "kubernetes.log": has_group(mirror, expected, "web.default"),
-            "members.snapshot": expected["known_node"] in registry.log(),
-            "registry.snapshot": has_group(registry, expected, "leased") and has_group(registry, expected, "gossiping")
-            and "panic_threshold percent=40" in registry.log() and "cluster_size size=3" in registry.log(),
-        }.items() if is_used}
+        return {
+            name
+            for name, is_used in {
+                "drains.log": "a new disk" in str(registry.get("/v1/drains")),
+                "etcd.log": has_group(mirror, expected, "stored"),
+                "etcd_import.log": has_group(mirror, expected, "imported"),
+                "history.log": "'drained'" in str(registry.get("/v1/groups/leased/history")),
+                "kubernetes.log": has_group(mirror, expected, "web.default"),
+                "members.snapshot": expected["known_node"] in registry.log(),
+                "registry.snapshot": has_group(registry, expected, "leased")
+                and has_group(registry, expected, "gossiping")
+                and "panic_threshold percent=40" in registry.log()
+                and "cluster_size size=3" in registry.log(),
+            }.items()
+            if is_used
+        }
 
     if is_damaged:
         registry.wait_for("load_failed")
@@ -72,7 +89,10 @@ def test_the_tokens_file(cluster, state):
     tokens.chmod(0o600)
     registry = cluster.registry(*OPTIONS, *cluster.secure().options, "-tokens-file", tokens)
     header = {"Authorization": "Bearer " + (state / "example.token").read_text().strip()}
-    assert [registry.request("GET", path, headers=header).status for path in ("/metrics", "/v1/groups/db")] == [200, 403]
+    assert [registry.request("GET", path, headers=header).status for path in ("/metrics", "/v1/groups/db")] == [
+        200,
+        403,
+    ]
 
 
 def test_the_configuration_file(build, state):

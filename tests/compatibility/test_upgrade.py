@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The upgrade and the downgrade of docs/compatibility.md, between release 0.1.0 and this build, under load."""
+
 import itertools
 
 import pytest
@@ -37,7 +38,10 @@ def test_no_lookup_fails_and_no_key_moves(cluster, first, regfast):
         # Only the libraries of 0.2 can follow a pin, so it is tried in another group, and undone as the manual says.
         registry = registries.all[0]
         registry.write("PUT", "/v1/groups/pinned/members/a", {"addr": CLOSED, "ttl": 600})
-        until(lambda: registry.regfast("pin", "pinned", "alice", "a", code=None).returncode == 0, "all registries are known as new")
+        until(
+            lambda: registry.regfast("pin", "pinned", "alice", "a", code=None).returncode == 0,
+            "all registries are known as new",
+        )
         registry.regfast("unpin", "pinned", "alice")
 
         for number in 2, 1, 0:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A group of the example cache, with its clients and its store, and ways to restart its members."""
+
 import collections
 import contextlib
 import subprocess
@@ -24,8 +25,15 @@ class Caches:
         self.processes, self.addrs = {}, {}
         self.counts = Counts(0, 0, 0, 0, 0)
         self._seeds = ",".join(registry.addr for registry in registries)
-        self._load = cluster.start(cluster.build.dir / "tests/cache_load", self._seeds, keys, seed,
-                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        self._load = cluster.start(
+            cluster.build.dir / "tests/cache_load",
+            self._seeds,
+            keys,
+            seed,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+        )
         cluster.defer(self._load.popen.stdin.close)
         self._replies = cluster.enter(open(self._load.popen.stdout.fileno(), closefd=False, encoding="ascii"))
         self.store = self._replies.readline().strip()
@@ -43,8 +51,16 @@ class Caches:
 
     def start(self, name, *options):
         flags = ["-l"] * (self.kinds[name] == "lease") + ["-n"] * (not self.handover) + list(options)
-        self.processes[name] = self.cluster.start(self.cluster.build.dir / "examples/cache", *flags, self._seeds, name,
-                                                  self.cluster.ip, self.store, name=name, env=self.env)
+        self.processes[name] = self.cluster.start(
+            self.cluster.build.dir / "examples/cache",
+            *flags,
+            self._seeds,
+            name,
+            self.cluster.ip,
+            self.store,
+            name=name,
+            env=self.env,
+        )
         self.addrs[name] = self.processes[name].wait_for(r"serves on (\S+)\n")[1]
 
     def _phase(self, member):
@@ -59,6 +75,7 @@ class Caches:
 
     def await_settled(self):
         """Waits until, on all registries, each cache owns keys and announces nothing."""
+
         def is_settled(registry):
             members = registry.members(GROUP)
             return all(self._phase(members.get(name)) == "owns" for name in self.names)
@@ -126,8 +143,15 @@ class Caches:
         self.await_phase(name, "owns")
         return [other]
 
-    FAULTS = (crash_while_handing_over, crash_of_receiver, crash_while_draining, crash_while_receiving, crash_of_sender,
-              stop_two, start_during_stop)
+    FAULTS = (
+        crash_while_handing_over,
+        crash_of_receiver,
+        crash_while_draining,
+        crash_while_receiving,
+        crash_of_sender,
+        stop_two,
+        start_during_stop,
+    )
 
     def restart(self, way, name, other=None, pause=lambda: None):
         """Restarts in one of the ways above. The group must get over the end of a cache before that comes back."""

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Certificates of an issuer other than `regfast secure`, and the ways in which their files are replaced."""
+
 import ipaddress
 import os
 import ssl
@@ -25,10 +26,29 @@ class Certificate:
             alternative_name = f"IP:{ipaddress.ip_address(host)}"
         except ValueError:
             alternative_name = f"DNS:{host}"
-        run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}",
-            "-days", days, *(("-CA", issuer.cert, "-CAkey", issuer.key) if issuer else ()),
-            *(("-addext", f"subjectAltName={alternative_name}") if host else ()), "-addext", "keyUsage=keyCertSign,digitalSignature",
-            "-keyout", self.key, "-out", self.cert, env=shifted_clock(f"{-age_hours:+}h") if age_hours else None)
+        run(
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-subj",
+            f"/CN={name}",
+            "-days",
+            days,
+            *(("-CA", issuer.cert, "-CAkey", issuer.key) if issuer else ()),
+            *(("-addext", f"subjectAltName={alternative_name}") if host else ()),
+            "-addext",
+            "keyUsage=keyCertSign,digitalSignature",
+            "-keyout",
+            self.key,
+            "-out",
+            self.cert,
+            env=shifted_clock(f"{-age_hours:+}h") if age_hours else None,
+        )
         self.pem = self.cert.read_text()
         self.files = {"cert": self.pem, "key": self.key.read_text()}
         self.options = "-tls-cert", self.cert, "-tls-key", self.key

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Registries, services and Serf agents, on loopback or on hosts in network namespaces."""
+
 import contextlib
 import fcntl
 import functools
@@ -76,9 +77,14 @@ class Registry(Process):
         self.port = int(self.started["port"])
         self.addr = f"{self.ip}:{self.port}"
         self.gossip = self.started["bind"]
-        self.secure = next((secure for secure in cluster.secures
-                            if any(f"{secure.dir}/" in str(option) for option in options)
-                            and self.started.get("tls") == "on"), None)
+        self.secure = next(
+            (
+                secure
+                for secure in cluster.secures
+                if any(f"{secure.dir}/" in str(option) for option in options) and self.started.get("tls") == "on"
+            ),
+            None,
+        )
         if not host and self.started["addr"].startswith("127.0.0.1:"):
             self._reserve_port()
 
@@ -135,7 +141,9 @@ class Registry(Process):
 
     def write(self, *request):
         """As `request`, but repeats an unconfirmed write. A registry waits only 500 ms for its peers."""
-        return until(lambda: (reply := self.request(*request)).status != 202 and reply, "the write is confirmed or refused")
+        return until(
+            lambda: (reply := self.request(*request)).status != 202 and reply, "the write is confirmed or refused"
+        )
 
     def hold(self, group, name, status=200, **fields):
         """Registers a lease on a connection that holds it. Returns the http.client.HTTPConnection."""
@@ -144,11 +152,14 @@ class Registry(Process):
         body = json.dumps({"addr": "127.0.0.1:1", "ttl": 600, "instance": 1, "sequence": 1, "hold": True} | fields)
 
         def is_confirmed():
-            connection.request("PUT", f"/v1/groups/{group}/members/{name}", body, self.secure.header() if self.secure else {})
+            connection.request(
+                "PUT", f"/v1/groups/{group}/members/{name}", body, self.secure.header() if self.secure else {}
+            )
             reply = connection.getresponse()
             text = reply.read()
             assert reply.status in (status, 202), text
             return reply.status == status
+
         until(is_confirmed, "the write is confirmed")
         return connection
 
@@ -192,15 +203,19 @@ class Registry(Process):
     def service(self, group, name, addr, *options, host=None):
         """Starts `regfast register` with this registry as seed, and waits until the member is listed."""
         service = self.cluster.service(self.gossip, group, name, addr, *options, host=host or self.host)
-        until(lambda: self.states(group).get(name) not in (None, "failed", "left") or not service.running(),
-              f"{self.id} lists {name}")
+        until(
+            lambda: self.states(group).get(name) not in (None, "failed", "left") or not service.running(),
+            f"{self.id} lists {name}",
+        )
         assert service.running(), service.log()
         return service
 
     def failing_service(self, group, name):
         """As `service`, with a check that passes only once. Waits until the member is unhealthy."""
         flag = self.cluster.dir / f"{group}-{name}.passed"
-        service = self.service(group, name, "127.0.0.1:1", "-check", f"mkdir {flag}", "-check-timeout", "1m", "-check-fall", "1")
+        service = self.service(
+            group, name, "127.0.0.1:1", "-check", f"mkdir {flag}", "-check-timeout", "1m", "-check-fall", "1"
+        )
         until(lambda: self.members(group)[name]["health"] == "unhealthy", f"{self.id} lists {name} as unhealthy")
         return service
 
@@ -266,10 +281,22 @@ class Cluster:
 
     def registry_command(self, *options, name="a", host=None, free_ports=True):
         """The command line of Cluster.registry, for a registry that is not expected to start as usual."""
-        ports = ("-addr", f"{host and host.ip or '127.0.0.1'}:0", "-bind", self._gossip_port(host)) if free_ports else ()
+        ports = (
+            ("-addr", f"{host and host.ip or '127.0.0.1'}:0", "-bind", self._gossip_port(host)) if free_ports else ()
+        )
         return [self.build.registry, *override(("-id", name, *ports, "-io", self.engine), options)]
 
-    def registry(self, *options, name=None, join=None, host=None, wrapper=(), free_ports=True, awaits_etcd=True, **process_options):
+    def registry(
+        self,
+        *options,
+        name=None,
+        join=None,
+        host=None,
+        wrapper=(),
+        free_ports=True,
+        awaits_etcd=True,
+        **process_options,
+    ):
         """Starts a registry on free ports, and waits until it serves.
 
         `options` override the defaults. `name` is its id: registry-1, registry-2 and so on. `join` is a Registry to use
@@ -284,8 +311,14 @@ class Cluster:
             prefix = join.etcd_prefix if join else f"{self.ip}-{name}"
             store = self.lease_store_of_hosts if host else self.lease_store
             options = override(("-etcd", store.urls, "-etcd-prefix", prefix), options)
-        registry = self.start(*wrapper, *self.registry_command(*options, name=name, host=host, free_ports=free_ports),
-                              name="registry", host=host, kind=Registry, **process_options)
+        registry = self.start(
+            *wrapper,
+            *self.registry_command(*options, name=name, host=host, free_ports=free_ports),
+            name="registry",
+            host=host,
+            kind=Registry,
+            **process_options,
+        )
         self._registries.append(registry)
         registry.await_start(self, name, host, options)
         if self.lease_store:
@@ -298,7 +331,9 @@ class Cluster:
         """Starts registries, each on a host of its own if `hosts`, and waits until they all list one another."""
         started = []
         for _ in range(count):
-            started.append(self.registry(*options, join=started[0] if started else None, host=self.host() if hosts else None))
+            started.append(
+                self.registry(*options, join=started[0] if started else None, host=self.host() if hosts else None)
+            )
         for registry, other in itertools.product(started, started):
             registry.await_state("registry-group", other.id, "alive")
         return started
@@ -306,8 +341,9 @@ class Cluster:
     def service(self, seeds, group, name, addr, *options, host=None, **process_options):
         """Starts `regfast register` on a free port. Unlike Registry.service, it does not wait."""
         defaults = ("-group", group, "-id", name, "-addr", addr, "-bind", self._gossip_port(host), "-registries", seeds)
-        return self.start(self.build.regfast, "register", *override(defaults, options),
-                          name="service", host=host, **process_options)
+        return self.start(
+            self.build.regfast, "register", *override(defaults, options), name="service", host=host, **process_options
+        )
 
     def secure(self, *hosts, name="secure"):
         """Runs `regfast secure init`, and returns a Secure. The certificate has `ip`, loopback and `hosts`."""
@@ -321,8 +357,19 @@ class Cluster:
     def serf(self, name, *options, host=None):
         """Starts a real Serf agent on free ports, unless `options` name others. All its output is in output()."""
         need("serf")
-        return self.start("serf", "agent", "-node", name, "-bind", self._gossip_port(host),
-                          "-rpc-addr", "127.0.0.1:0", *options, host=host, stderr=subprocess.STDOUT)
+        return self.start(
+            "serf",
+            "agent",
+            "-node",
+            name,
+            "-bind",
+            self._gossip_port(host),
+            "-rpc-addr",
+            "127.0.0.1:0",
+            *options,
+            host=host,
+            stderr=subprocess.STDOUT,
+        )
 
     def etcd(self, count=1, *options, **settings):
         """Starts a real etcd cluster, waits until it serves, and returns an Etcd."""
@@ -396,8 +443,15 @@ class Cluster:
         hosts = [host for host in self._network.hosts if host.ip]
         refusals = ("ip protocol icmp accept", "tcp flags & rst == rst accept") if verdict == "reject" else ()
         actions = ("meta l4proto tcp reject with tcp reset", "reject") if verdict == "reject" else (verdict,)
-        rules = {host: [f"ip saddr {source.ip} {action}" for source in hosts for action in actions
-                        if source is not host and is_cut(source, host)] for host in hosts}
+        rules = {
+            host: [
+                f"ip saddr {source.ip} {action}"
+                for source in hosts
+                for action in actions
+                if source is not host and is_cut(source, host)
+            ]
+            for host in hosts
+        }
         targets = [host for host in hosts if rules[host]]
         for host in targets:
             host.filter(*refusals, *rules[host])

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The drivers of docs/internals/conformance.md, which turn lines of text into calls of a client library."""
+
 import fcntl
 import select
 import subprocess

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A real etcd cluster, and a client for its JSON gateway."""
+
 import base64
 import contextlib
 import http.client
@@ -42,15 +43,35 @@ class Node:
         self.dir = etcd.dir / name
 
     def identity(self):
-        return ("--name", self.name, "--data-dir", self.dir, "--initial-advertise-peer-urls", self.peer_url,
-                "--initial-cluster", ",".join(f"{node.name}={node.peer_url}" for node in self.etcd.nodes))
+        return (
+            "--name",
+            self.name,
+            "--data-dir",
+            self.dir,
+            "--initial-advertise-peer-urls",
+            self.peer_url,
+            "--initial-cluster",
+            ",".join(f"{node.name}={node.peer_url}" for node in self.etcd.nodes),
+        )
 
     def start(self):
         """Starts it with the data that it has. Does not wait."""
         self.process = self.etcd.cluster.start(
-            self.etcd.program, *self.identity(), "--listen-peer-urls", self.peer_url, "--listen-client-urls", self.url,
-            "--advertise-client-urls", self.url, "--logger", "zap", "--log-level", "error", *self.etcd.options,
-            host=self.host)
+            self.etcd.program,
+            *self.identity(),
+            "--listen-peer-urls",
+            self.peer_url,
+            "--listen-client-urls",
+            self.url,
+            "--advertise-client-urls",
+            self.url,
+            "--logger",
+            "zap",
+            "--log-level",
+            "error",
+            *self.etcd.options,
+            host=self.host,
+        )
 
     def kill(self):
         self.process.kill()
@@ -77,8 +98,17 @@ class Node:
     def ctl(self, *arguments, **options):
         """Runs etcdctl against this node, as harness.run does."""
         need("etcdctl")
-        command = ("etcdctl", "--endpoints", self.url, "--command-timeout", "30s", "--dial-timeout", "30s",
-                   *self.etcd.ctl_options, *arguments)
+        command = (
+            "etcdctl",
+            "--endpoints",
+            self.url,
+            "--command-timeout",
+            "30s",
+            "--dial-timeout",
+            "30s",
+            *self.etcd.ctl_options,
+            *arguments,
+        )
         return (self.host.run if self.host else run)(*command, **options)
 
 
@@ -111,11 +141,13 @@ class Etcd:
             if not node.process or not node.process.running():
                 node.start()
         for node in self.nodes:
+
             def serves(node=node):
                 assert node.process.running(), node.process.log()
                 if self.tls or self.ctl_options:
                     return node.ctl("endpoint", "health", code=None).returncode == 0
                 return node.call("kv/range", key_range("-", False))
+
             until(serves, f"{node.name} serves")
 
     def kill(self):
@@ -128,11 +160,17 @@ class Etcd:
 
     def call(self, path, body, nodes=None):
         """As Node.call, repeated until one of `nodes` answers. So a write can take effect twice."""
-        return until(lambda: next(filter(None, (node.call(path, body) for node in nodes or self.nodes)), None), f"etcd: {path}")
+        return until(
+            lambda: next(filter(None, (node.call(path, body) for node in nodes or self.nodes)), None), f"etcd: {path}"
+        )
 
     def put(self, key, value, lease=0, nodes=None):
         """Returns the revision."""
-        return int(self.call("kv/put", {"key": encode(key), "value": encode(value), "lease": lease}, nodes)["header"]["revision"])
+        return int(
+            self.call("kv/put", {"key": encode(key), "value": encode(value), "lease": lease}, nodes)["header"][
+                "revision"
+            ]
+        )
 
     def delete(self, key, prefix=False, nodes=None):
         """Returns the revision."""
@@ -140,14 +178,24 @@ class Etcd:
 
     def put_all(self, pairs):
         """Puts {key: value} in one revision; up to 128 keys. None deletes a key."""
-        self.call("kv/txn", {"success": [{"request_delete_range": key_range(key, False)} if value is None else
-                                         {"request_put": {"key": encode(key), "value": encode(value)}}
-                                         for key, value in pairs.items()]})
+        self.call(
+            "kv/txn",
+            {
+                "success": [
+                    {"request_delete_range": key_range(key, False)}
+                    if value is None
+                    else {"request_put": {"key": encode(key), "value": encode(value)}}
+                    for key, value in pairs.items()
+                ]
+            },
+        )
 
     def get(self, prefix):
         """{key: value} of the keys that start with `prefix`, as text."""
-        return {base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", "")).decode()
-                for pair in self.call("kv/range", key_range(prefix, True)).get("kvs", [])}
+        return {
+            base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", "")).decode()
+            for pair in self.call("kv/range", key_range(prefix, True)).get("kvs", [])
+        }
 
     def revision(self):
         return int(self.call("kv/range", key_range("-", False))["header"]["revision"])
@@ -157,9 +205,11 @@ class Etcd:
 
     def leader(self):
         """The node that leads."""
+
         def leads(node):
             status = node.call("maintenance/status", {})
             return status and status.get("leader") == status["header"]["member_id"]
+
         return until(lambda: next(filter(leads, self.nodes), None), "etcd has a leader")
 
     def save(self, name="snapshot"):

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Runs the Go tools on the modules in client/go. tools/test --ci installs a Go that is new enough."""
+
 import re
 
 from .cluster import TOP
@@ -13,8 +14,13 @@ def go(*arguments, cwd=MODULE, env=None, **options):
     """Runs `go ARGUMENT...`, as harness.run does. The time limits allow for an empty build cache and a busy machine."""
     __tracebackhide__ = True
     need("go")
-    environment = {"GOFLAGS": "-buildvcs=false -modcacherw -timeout=29m", "GO111MODULE": "on", "GOWORK": "off",
-                   "CGO_ENABLED": 1, "CC": "gcc"} | (env or {})  # only the race detector needs cgo
+    environment = {
+        "GOFLAGS": "-buildvcs=false -modcacherw -timeout=29m",
+        "GO111MODULE": "on",
+        "GOWORK": "off",
+        "CGO_ENABLED": 1,
+        "CC": "gcc",
+    } | (env or {})  # only the race detector needs cgo
     return run("go", *arguments, cwd=cwd, env=environment, timeout=1800, **options)
 
 

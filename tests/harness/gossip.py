@@ -1,13 +1,22 @@
 # SPDX-License-Identifier: MIT
 """Members without processes, for tests that need thousands."""
+
 import socket
 import struct
 
 from .process import until
 
 # Options of a registry that keeps the members of announce() alive, although they never answer.
-NO_PROBES = ("-gossip-option", "probe-interval=1h", "-gossip-option", "push-pull-interval=1h",
-             "-gossip-option", "broadcast-timeout=100ms", "-gossip-option", "leave-propagate=1ms")
+NO_PROBES = (
+    "-gossip-option",
+    "probe-interval=1h",
+    "-gossip-option",
+    "push-pull-interval=1h",
+    "-gossip-option",
+    "broadcast-timeout=100ms",
+    "-gossip-option",
+    "leave-propagate=1ms",
+)
 
 
 def pack(value):
@@ -22,6 +31,7 @@ def pack(value):
 
 def announce(registry, members, **tags):
     """Tells a registry of `members`, each (group, id, addr), in one push/pull of gossip. They need no processes."""
+
     def count():
         return sum(group["members"] for group in registry.get("/v1/groups").get("groups", []))
 
@@ -29,9 +39,18 @@ def announce(registry, members, **tags):
     sink = registry.cluster.enter(socket.socket(type=socket.SOCK_DGRAM))
     sink.bind((registry.cluster.ip, 0))
     host, port = sink.getsockname()
-    nodes = [{"Name": name, "Addr": socket.inet_aton(host), "Port": port,
-              "Meta": b"\xff" + pack({"group": group, "addr": addr, "replicas": "100", **tags}),
-              "Incarnation": 1, "State": 0, "Vsn": bytes([1, 5, 2, 2, 5, 4])} for group, name, addr in members]
+    nodes = [
+        {
+            "Name": name,
+            "Addr": socket.inet_aton(host),
+            "Port": port,
+            "Meta": b"\xff" + pack({"group": group, "addr": addr, "replicas": "100", **tags}),
+            "Incarnation": 1,
+            "State": 0,
+            "Vsn": bytes([1, 5, 2, 2, 5, 4]),
+        }
+        for group, name, addr in members
+    ]
     with socket.create_connection(registry.gossip.split(":")) as stream:
         stream.sendall(b"\x06" + pack({"Nodes": len(nodes), "UserStateLen": 0}) + b"".join(map(pack, nodes)))
         while stream.recv(65536):

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The messages of docs/reference/handover-messages.md, and a member whose part a test plays."""
+
 import dataclasses
 import hmac
 import http.client
@@ -20,8 +21,13 @@ END_MARK, OVERSIZED_MARK, INFINITE = 0xFFFFFFFF, 0xFFFFFFFE, 2**64 - 1
 MAGIC, FRAME_SIZE = b"RFH2", 65536
 FLAGS = ("leaving", "ended", "heir", "sample", "accepted", "standby")
 # The fields of a ticket's body in version 2, and the layout of the elements of those that are lists.
-BODIES = {"offer": ("transfer", "ranges", "asked"), "answer": ("transfer", "arriving", "coverage", "ranges", "claimed", "awaited"),
-          "transfer": ("copy", "labels"), "copy": ("ranges",), "sample": ("ranges",)}
+BODIES = {
+    "offer": ("transfer", "ranges", "asked"),
+    "answer": ("transfer", "arriving", "coverage", "ranges", "claimed", "awaited"),
+    "transfer": ("copy", "labels"),
+    "copy": ("ranges",),
+    "sample": ("ranges",),
+}
 LISTS = {"ranges": "<QQ", "asked": "<QQ", "claimed": "<QQ", "awaited": "<QQ", "labels": "<QQQQB"}
 
 
@@ -88,34 +94,62 @@ class Message:
         return struct.pack("<I", len(value)) + b"".join(struct.pack(LISTS[field], *each) for each in value)
 
     def encode(self, secret=SECRET, frame_size=FRAME_SIZE):
-        header = bytes([self.version, KINDS.index(self.kind), PLACEMENTS.index(self.placement)]) + sized(self.group.encode(), "B")
-        header += b"".join(sized(member.encode(), "B") + struct.pack("<Q", instance) for member, instance in (self.sender, self.receiver))
+        header = bytes([self.version, KINDS.index(self.kind), PLACEMENTS.index(self.placement)]) + sized(
+            self.group.encode(), "B"
+        )
+        header += b"".join(
+            sized(member.encode(), "B") + struct.pack("<Q", instance)
+            for member, instance in (self.sender, self.receiver)
+        )
         header += struct.pack("<Q", self.number)
         body = b"".join(map(self.encode_field, self.body_fields())) + self.bitmap + self.suffix
-        entries = b"".join(struct.pack("<IIQ", OVERSIZED_MARK, 8, value) if key is None else struct.pack("<II", len(key), len(value)) + key + value
-                           for key, value in self.entries) + struct.pack("<II", END_MARK, len(self.entries))
+        entries = b"".join(
+            struct.pack("<IIQ", OVERSIZED_MARK, 8, value)
+            if key is None
+            else struct.pack("<II", len(key), len(value)) + key + value
+            for key, value in self.entries
+        ) + struct.pack("<II", END_MARK, len(self.entries))
         if self.version == 1:
             return sized(header + body) + hmac.digest(secret.encode(), header + body, "sha256") + entries
         flags = sum(1 << FLAGS.index(flag) for flag in self.flags)
         header += sized(self.addr.encode(), "B") + struct.pack("<QQQB", self.nonce, self.echo, self.time, flags)
         rest = sized(body) + entries
-        return chain([header, *(rest[at:at + frame_size] for at in range(0, len(rest), frame_size))], secret)
+        return chain([header, *(rest[at : at + frame_size] for at in range(0, len(rest), frame_size))], secret)
 
     @classmethod
     def decode(cls, data, secret=SECRET):
         ticket, stream = authenticate(data, secret)
         version, kind, placement = ticket.take("BBB")
-        group, sender, receiver = ticket.name(), (ticket.name(), *ticket.take("<Q")), (ticket.name(), *ticket.take("<Q"))
-        message = cls(KINDS[kind], sender, receiver, *ticket.take("<Q"), entries=[], placement=PLACEMENTS[placement], group=group, version=version)
+        group, sender, receiver = (
+            ticket.name(),
+            (ticket.name(), *ticket.take("<Q")),
+            (ticket.name(), *ticket.take("<Q")),
+        )
+        message = cls(
+            KINDS[kind],
+            sender,
+            receiver,
+            *ticket.take("<Q"),
+            entries=[],
+            placement=PLACEMENTS[placement],
+            group=group,
+            version=version,
+        )
         if version == 2:
             message.addr, message.nonce, message.echo, message.time, flags = ticket.name(), *ticket.take("<QQQB")
             message.flags = {flag for bit, flag in enumerate(FLAGS) if flags >> bit & 1}
         for field in message.body_fields():
-            value = [ticket.take(LISTS[field]) for _ in range(*ticket.take("<I"))] if field in LISTS else ticket.take("<Q")[0]
+            value = (
+                [ticket.take(LISTS[field]) for _ in range(*ticket.take("<I"))]
+                if field in LISTS
+                else ticket.take("<Q")[0]
+            )
             setattr(message, field, value)
         message.bitmap, message.suffix = ticket.read(8192 if message.copy else 0), ticket.read()
         while (sizes := stream.take("<II"))[0] != END_MARK:
-            message.entries.append((None, *stream.take("<Q")) if sizes[0] == OVERSIZED_MARK else stream.take("%ds%ds" % sizes))
+            message.entries.append(
+                (None, *stream.take("<Q")) if sizes[0] == OVERSIZED_MARK else stream.take("%ds%ds" % sizes)
+            )
         assert (sizes[1], stream.read()) == (len(message.entries), b""), "the message has a wrong end mark"
         return message
 
@@ -125,13 +159,17 @@ def authenticate(data, secret):
     stream, frames = Input(data), []
     if not data.startswith(MAGIC):
         ticket, proof = stream.sized(), *stream.take("32s")
-        assert ticket[0] == 1 and proof == hmac.digest(secret.encode(), ticket, "sha256"), "the message has a wrong version or proof"
+        assert ticket[0] == 1 and proof == hmac.digest(secret.encode(), ticket, "sha256"), (
+            "the message has a wrong version or proof"
+        )
         return Input(ticket), stream
     stream.seek(len(MAGIC))
     while not frames or stream.tell() < len(data):
         frames.append(stream.sized())
         stream.take("32s")
-    assert chain(frames, secret) == data and all(0 < len(frame) <= FRAME_SIZE for frame in frames), "the message has a wrong frame"
+    assert chain(frames, secret) == data and all(0 < len(frame) <= FRAME_SIZE for frame in frames), (
+        "the message has a wrong frame"
+    )
     stream = Input(b"".join(frames[1:]))
     return Input(frames[0] + stream.sized()), stream
 
@@ -157,7 +195,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        while self.headers.get("Transfer-Encoding") == "chunked" and (chunk := self.rfile.read(int(self.rfile.readline() or b"0", 16) + 2)[:-2]):
+        while self.headers.get("Transfer-Encoding") == "chunked" and (
+            chunk := self.rfile.read(int(self.rfile.readline() or b"0", 16) + 2)[:-2]
+        ):
             body += chunk
         word = self.server.peer.take(self.path, body)
         self.send_response(STATUSES[word])
@@ -204,7 +244,9 @@ class Peer:
         meta = {"exclusive-handover": status} if status else {}
         if self.version == 2:
             meta["exclusive-version"] = "2"
-        self.connection = self.registry.hold(GROUP, self.name, addr=self.addr, sequence=self.sequence, meta=meta, **fields)
+        self.connection = self.registry.hold(
+            GROUP, self.name, addr=self.addr, sequence=self.sequence, meta=meta, **fields
+        )
 
     def of_kind(self, kind):
         return [message for message in self.messages if message.kind == kind]

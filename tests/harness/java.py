@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Runs Maven on the modules in client/java, and finds the programs among their tests."""
+
 import fcntl
 import re
 import shutil

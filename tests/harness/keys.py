@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Gossip keys."""
+
 import base64
 import hashlib
 import json

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Hosts in network namespaces, on one bridge. All are in a user namespace, so they need no root."""
+
 import collections
 import contextlib
 import select
@@ -33,12 +34,22 @@ class Host:
         self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         cluster.defer(self._channel.close)
         with theirs:
-            self.pid = cluster.start(*unshare, sys.executable, "-IS", "-c", SOCKET_SERVER, name="host", stdin=theirs).pid
+            self.pid = cluster.start(
+                *unshare, sys.executable, "-IS", "-c", SOCKET_SERVER, name="host", stdin=theirs
+            ).pid
         self._channel.settimeout(TIMEOUT_S)
         assert self._channel.recv(16) == b"ready"
         self.ip = None
         # Without --wd, entering a mount namespace changes to its root directory.
-        self.prefix = ["nsenter", f"--target={self.pid}", "--user", "--preserve-credentials", "--net", "--mount", "--wd"]
+        self.prefix = [
+            "nsenter",
+            f"--target={self.pid}",
+            "--user",
+            "--preserve-credentials",
+            "--net",
+            "--mount",
+            "--wd",
+        ]
         self.run("ip", "link", "set", "lo", "up")
 
     def run(self, *command, **options):
@@ -53,8 +64,13 @@ class Host:
     def filter(self, *rules):
         """Replaces the nftables rules for incoming packets, such as "udp dport 7370 drop". No rule admits all."""
         need("nft")
-        self.run("nft", "-f", "-", input="flush ruleset\ntable inet test {\nchain input {\n"
-                 "type filter hook input priority 0\n" + "\n".join(rules) + "\n}\n}\n")
+        self.run(
+            "nft",
+            "-f",
+            "-",
+            input="flush ruleset\ntable inet test {\nchain input {\n"
+            "type filter hook input priority 0\n" + "\n".join(rules) + "\n}\n}\n",
+        )
 
 
 class Network:
@@ -73,20 +89,43 @@ class Network:
         host = Host(self._cluster, [*self._switch.prefix, "unshare", "--net", "--mount"])
         self.hosts.append(host)
         number = len(self.hosts)
-        self._switch.run("ip", "link", "add", "name", f"port{number}", "up", "master", "switch",
-                         "type", "veth", "peer", "name", "eth0", "netns", host.pid)
+        self._switch.run(
+            "ip",
+            "link",
+            "add",
+            "name",
+            f"port{number}",
+            "up",
+            "master",
+            "switch",
+            "type",
+            "veth",
+            "peer",
+            "name",
+            "eth0",
+            "netns",
+            host.pid,
+        )
         if configured:
             host.ip = f"10.77.{number // 256}.{number % 256}"
             host.run("ip", "-batch", "-", input=f"addr add {host.ip}/16 dev eth0\nlink set eth0 up\n")
         return host
 
     def set_plugged(self, host, is_plugged):
-        self._switch.run("ip", "link", "set", f"port{self.hosts.index(host) + 1}", *(("master", "switch") if is_plugged else ("nomaster",)))
+        self._switch.run(
+            "ip",
+            "link",
+            "set",
+            f"port{self.hosts.index(host) + 1}",
+            *(("master", "switch") if is_plugged else ("nomaster",)),
+        )
 
     def throttle(self, host, rate):
         need("tc")
         for side, device in (host, "eth0"), (self._switch, f"port{self.hosts.index(host) + 1}"):
-            side.run("tc", "qdisc", "add", "dev", device, "root", "tbf", "rate", rate, "burst", "16k", "latency", "100ms")
+            side.run(
+                "tc", "qdisc", "add", "dev", device, "root", "tbf", "rate", rate, "burst", "16k", "latency", "100ms"
+            )
 
     def separate(self, sites, round_trip):
         """Moves each site, a list of hosts, to a bridge of its own. A thread passes frames between the bridges.
@@ -95,13 +134,17 @@ class Network:
         """
         uplinks = []
         for number, hosts in enumerate(sites):
-            commands = [f"link add name site{number} up type bridge",
-                        f"link add name down{number} up master site{number} type veth peer name uplink{number}",
-                        f"link set uplink{number} up",
-                        *(f"link set port{self.hosts.index(host) + 1} master site{number}" for host in hosts)]
+            commands = [
+                f"link add name site{number} up type bridge",
+                f"link add name down{number} up master site{number} type veth peer name uplink{number}",
+                f"link set uplink{number} up",
+                *(f"link set port{self.hosts.index(host) + 1} master site{number}" for host in hosts),
+            ]
             self._switch.run("ip", "-batch", "-", input="\n".join(commands) + "\n")
             uplink = self._cluster.enter(self._switch.socket(socket.AF_PACKET, socket.SOCK_RAW))
-            uplink.setsockopt(SOL_PACKET, PACKET_VNET_HDR, 1)  # the frames have no checksums yet, and may exceed the MTU
+            uplink.setsockopt(
+                SOL_PACKET, PACKET_VNET_HDR, 1
+            )  # the frames have no checksums yet, and may exceed the MTU
             uplink.bind((f"uplink{number}", ETH_P_ALL))
             uplinks.append(uplink)
         has_ended = threading.Event()

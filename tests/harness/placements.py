@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The test vectors of the placements that clients compute themselves."""
+
 import json
 import re
 
@@ -25,8 +26,11 @@ def vectors(placement):
             answers = rings.setdefault(tuple(fields), {})
         elif kind == "owners":
             answers[fields[0].strip('"')] = fields[2:]
-    return [({member: int(weight) for member, weight in (pair.split("=") for pair in pairs)}, answers)
-            for (name, *pairs), answers in rings.items() if name == placement]
+    return [
+        ({member: int(weight) for member, weight in (pair.split("=") for pair in pairs)}, answers)
+        for (name, *pairs), answers in rings.items()
+        if name == placement
+    ]
 
 
 def exceptions():

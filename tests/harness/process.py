@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Running programs, and waiting for outcomes."""
+
 import contextlib
 import os
 import re
@@ -88,10 +89,16 @@ def need(*programs):
 
 def shifted_clock(offset):
     """The `env` of a program whose wall clock is wrong by an offset such as "+30" or "-1h"."""
-    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None) or pytest.skip("libfaketime is not installed")
-    return {"LD_PRELOAD": library, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": 1,
-            "FAKETIME_FORCE_MONOTONIC_FIX": 0,  # or timed waits on the monotonic clock return at once
-            "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None) or pytest.skip(
+        "libfaketime is not installed"
+    )
+    return {
+        "LD_PRELOAD": library,
+        "FAKETIME": offset,
+        "FAKETIME_DONT_FAKE_MONOTONIC": 1,
+        "FAKETIME_FORCE_MONOTONIC_FIX": 0,  # or timed waits on the monotonic clock return at once
+        "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
+    }
 
 
 def assert_no_crash(command, code, stderr):
@@ -101,8 +108,10 @@ def assert_no_crash(command, code, stderr):
 
 
 def popen_arguments(command, env):
-    return {"args": [str(word) for word in command],
-            "env": {name: str(value) for name, value in (os.environ | (env or {})).items() if value is not None}}
+    return {
+        "args": [str(word) for word in command],
+        "env": {name: str(value) for name, value in (os.environ | (env or {})).items() if value is not None},
+    }
 
 
 def run(*command, code=0, env=None, **options):
@@ -124,8 +133,9 @@ def run(*command, code=0, env=None, **options):
         assert_no_crash(command, 0, (late.stderr or b"").decode(errors="replace"))
         raise
     assert_no_crash(command, result.returncode, str(result.stderr))
-    assert code in (None, result.returncode), \
+    assert code in (None, result.returncode), (
         f"{result.args} ended with code {result.returncode}, expected {code}:\n{result.stdout}\n{result.stderr}"
+    )
     return result
 
 
@@ -135,9 +145,13 @@ def lease_holder(service, registries):
     service.wait_for("joined group")
 
     def connected():
-        peers = [line.split()[3] for line in run("ss", "-Htnp", "state", "established").stdout.splitlines()
-                 if f"pid={service.pid}," in line]
+        peers = [
+            line.split()[3]
+            for line in run("ss", "-Htnp", "state", "established").stdout.splitlines()
+            if f"pid={service.pid}," in line
+        ]
         return len(peers) == 1 and next(registry for registry in registries if registry.addr == peers[0])
+
     return until(connected, "one registry holds the lease")
 
 
@@ -177,7 +191,9 @@ class Process:
 
     def cpu_wait(self, *names):
         """The seconds for which the threads with these names have been runnable without getting a CPU."""
-        threads = [path for path in Path(f"/proc/{self.pid}/task").iterdir() if (path / "comm").read_text().strip() in names]
+        threads = [
+            path for path in Path(f"/proc/{self.pid}/task").iterdir() if (path / "comm").read_text().strip() in names
+        ]
         return sum(int((path / "schedstat").read_text().split()[1]) for path in threads) / 1e9
 
     def wait_for(self, pattern, seconds=TIMEOUT_S):
@@ -189,6 +205,7 @@ class Process:
             found = re.search(pattern, self.log()) or re.search(pattern, self.output())
             assert found or was_running, f"{self.name} ended with code {self.popen.returncode} before {pattern!r}"
             return found
+
         return until(search, f"{self.name} prints {pattern!r}", seconds)
 
     def send_signal(self, number):

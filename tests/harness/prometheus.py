@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A real Prometheus that scrapes registries, with the shipped alert rules."""
+
 import contextlib
 import http.client
 import json
@@ -18,16 +19,32 @@ class Prometheus:
 
     def __init__(self, cluster, targets, secure, seconds=1, host=None):
         need("prometheus")
-        job = {"job_name": "regfast", "scheme": "https", "static_configs": [{"targets": targets}],
-               "tls_config": {"ca_file": str(secure.ca), "server_name": SERVER_NAME},
-               "authorization": {"credentials_file": str(secure.token_file())}}
+        job = {
+            "job_name": "regfast",
+            "scheme": "https",
+            "static_configs": [{"targets": targets}],
+            "tls_config": {"ca_file": str(secure.ca), "server_name": SERVER_NAME},
+            "authorization": {"credentials_file": str(secure.token_file())},
+        }
         config = cluster.dir / "prometheus.yml"
-        config.write_text(json.dumps({"global": {"scrape_interval": f"{seconds}s", "evaluation_interval": f"{seconds}s"},
-                                      "rule_files": [str(MONITORING / "alerts.yml")], "scrape_configs": [job]}))
+        config.write_text(
+            json.dumps(
+                {
+                    "global": {"scrape_interval": f"{seconds}s", "evaluation_interval": f"{seconds}s"},
+                    "rule_files": [str(MONITORING / "alerts.yml")],
+                    "scrape_configs": [job],
+                }
+            )
+        )
         self._host, self._port = host, 9090 if host else cluster.reserve_port()
         self.addr = f"127.0.0.1:{self._port}"
-        cluster.start("prometheus", f"--config.file={config}", f"--storage.tsdb.path={cluster.dir}/prometheus",
-                      f"--web.listen-address={self.addr}", host=host).wait_for("Server is ready")
+        cluster.start(
+            "prometheus",
+            f"--config.file={config}",
+            f"--storage.tsdb.path={cluster.dir}/prometheus",
+            f"--web.listen-address={self.addr}",
+            host=host,
+        ).wait_for("Server is ready")
 
     def get(self, path, **parameters):
         """The `data` of a successful answer of /api/v1/PATH."""

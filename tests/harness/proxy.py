@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Routers and sidecars of regfast-proxy, for the group `rooms`."""
+
 import contextlib
 import functools
 import http.client
@@ -70,13 +71,23 @@ class Proxies:
 
     def __init__(self, cluster, program, registries, *options):
         self.cluster, self.program, self.registries, self.registry = cluster, program, registries, registries[0]
-        self.options = ("-group", "rooms", "-key", "query=room", "-s", ",".join(each.addr for each in registries),
-                        "-status-addr", "127.0.0.1:0", *options)
+        self.options = (
+            "-group",
+            "rooms",
+            "-key",
+            "query=room",
+            "-s",
+            ",".join(each.addr for each in registries),
+            "-status-addr",
+            "127.0.0.1:0",
+            *options,
+        )
         self.ports = functools.cache(lambda name: (cluster.reserve_port(), cluster.reserve_port()))
 
     def _start(self, command, *options, name, host=None):
-        return self.cluster.start(self.program, command, *self.options, *options, name=name, host=host, kind=Proxy,
-                                  cwd=self.cluster.dir).await_start(host)
+        return self.cluster.start(
+            self.program, command, *self.options, *options, name=name, host=host, kind=Proxy, cwd=self.cluster.dir
+        ).await_start(host)
 
     def router(self, *options):
         return self._start("router", "-listen", "127.0.0.1:0", *options, name="router")
@@ -84,8 +95,19 @@ class Proxies:
     def sidecar(self, name, *options, server=(), host=None):
         """The command `server` gets its port as the last argument."""
         port, server_port = self.ports(name)
-        sidecar = self._start("sidecar", "-id", name, "-addr", f"{'' if host else '127.0.0.1'}:{port}", "-port", server_port, *options,
-                              *(("--", *server, server_port) if server else ()), name=name, host=host)
+        sidecar = self._start(
+            "sidecar",
+            "-id",
+            name,
+            "-addr",
+            f"{'' if host else '127.0.0.1'}:{port}",
+            "-port",
+            server_port,
+            *options,
+            *(("--", *server, server_port) if server else ()),
+            name=name,
+            host=host,
+        )
         sidecar.server_port = server_port
         return sidecar
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Earlier releases, from the repository's history. Their sources and builds stay in build/VERSION."""
+
 import fcntl
 import os
 from pathlib import Path

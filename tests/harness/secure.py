@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The files of `regfast secure`, for tests of TLS and tokens."""
+
 import ssl
 
 from .process import need, run, until
@@ -49,8 +50,25 @@ class Secure:
         request, names, path = (self.dir / f"expired.{kind}" for kind in ("csr", "ext", "pem"))
         names.write_text(f"subjectAltName=DNS:{SERVER_NAME},IP:127.0.0.1\n")
         run("openssl", "req", "-new", "-key", key, "-subj", "/CN=expired", "-out", request)
-        run("openssl", "x509", "-req", "-in", request, "-CA", self.ca, "-CAkey", self.dir / "ca.key", "-set_serial", "1",
-            "-days", "0", "-extfile", names, "-out", path)
+        run(
+            "openssl",
+            "x509",
+            "-req",
+            "-in",
+            request,
+            "-CA",
+            self.ca,
+            "-CAkey",
+            self.dir / "ca.key",
+            "-set_serial",
+            "1",
+            "-days",
+            "0",
+            "-extfile",
+            names,
+            "-out",
+            path,
+        )
         until(lambda: run("openssl", "verify", "-CAfile", self.ca, path, code=None).returncode)
         return "-tls-cert", path, "-tls-key", key
 

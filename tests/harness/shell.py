@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Runs the `console` blocks of a page. docs/internals/testing.md describes their format."""
+
 import os
 import re
 import subprocess
@@ -18,8 +19,10 @@ def commands_of(page):
 
 
 def matches(shown, output):
-    pattern = "".join(r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
-                      for line in shown.splitlines())
+    pattern = "".join(
+        r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
+        for line in shown.splitlines()
+    )
     return re.fullmatch(pattern, output.removesuffix("\n") + "\n") is not None
 
 
@@ -30,8 +33,12 @@ class Shell:
         self._status = cluster.dir / "status"
         directory = cluster.dir / "home"
         directory.mkdir()
-        environment = {"PATH": f"{build.registry.parent}:{os.environ['PATH']}", "NO_COLOR": 1, "TERM": "xterm",
-                       "no_proxy": "*"}
+        environment = {
+            "PATH": f"{build.registry.parent}:{os.environ['PATH']}",
+            "NO_COLOR": 1,
+            "TERM": "xterm",
+            "no_proxy": "*",
+        }
         self.bash = cluster.start("bash", name="shell", host=cluster.host(), stdin=subprocess.PIPE, env=environment)
         cluster.defer(self.bash.popen.stdin.close)
         assert self.run(f"cd '{directory}'") == 0
@@ -47,6 +54,7 @@ class Shell:
             text = self._status.read_text()
             meanwhile()
             return text
+
         return int(until(status, f"the end of: {command}"))
 
     def capture(self, command):
@@ -61,6 +69,7 @@ class Shell:
             def read():
                 while data := terminal.read(65536):
                     output.extend(data)
+
             status = self.run(f"{{ {command}\n}} &>{os.ttyname(theirs)}", read)
         text = output.decode()
         assert not SANITIZER_REPORT.search(text), text
@@ -76,5 +85,7 @@ class Shell:
                 status, output = self.capture(command)
                 if matches(shown, output) and (status != 0) == shown.startswith("regfast:"):
                     break
-                assert time.monotonic() < deadline, f"$ {command}\nexited with {status}:\n{output}\nThe page shows:\n{shown}"
+                assert time.monotonic() < deadline, (
+                    f"$ {command}\nexited with {status}:\n{output}\nThe page shows:\n{shown}"
+                )
                 time.sleep(0.2)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Programs as a person sees them."""
+
 import fcntl
 import os
 import re
@@ -23,9 +24,14 @@ class Terminal:
         cluster.defer(os.close, slave)
         fcntl.ioctl(self.master, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
         self.output = b""
-        self.process = cluster.start(*command, stdin=slave, stdout=slave, stderr=slave,
-                                     env={"TERM": "xterm", "NO_COLOR": None, **(env or {})},
-                                     preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0))
+        self.process = cluster.start(
+            *command,
+            stdin=slave,
+            stdout=slave,
+            stderr=slave,
+            env={"TERM": "xterm", "NO_COLOR": None, **(env or {})},
+            preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0),
+        )
 
     def type(self, text):
         os.write(self.master, text.encode())
@@ -41,9 +47,11 @@ class Terminal:
 
     def finish(self):
         """Waits until the program has exited with 0, and returns all output."""
+
         def has_ended():
             self.read()  # a full terminal would block the program
             return not self.process.running()
+
         until(has_ended, "the program ends")
         assert self.process.wait() == 0, self.read()
         return self.read()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Registries that change their release as docs/compatibility.md describes, and services that must not notice it."""
+
 import collections
 import contextlib
 import sys
@@ -29,31 +30,55 @@ class Registries:
     def start(self, number, build):
         cluster = self.cluster
         store = ("-etcd-prefix", cluster.ip) if cluster.lease_store else ()
-        return cluster.registry(*self.secure.options, *store, "-workers", 1, "-registries", self.seeds,
-                                "-bind", f"{cluster.ip}:{7370 + number}", "-addr", f"{cluster.ip}:{19800 + number}",
-                                "-data-dir", cluster.dir / str(number), name=f"r{number}",
-                                wrapper=("sh", "-c", f'exec {build.registry} "$@"'))
+        return cluster.registry(
+            *self.secure.options,
+            *store,
+            "-workers",
+            1,
+            "-registries",
+            self.seeds,
+            "-bind",
+            f"{cluster.ip}:{7370 + number}",
+            "-addr",
+            f"{cluster.ip}:{19800 + number}",
+            "-data-dir",
+            cluster.dir / str(number),
+            name=f"r{number}",
+            wrapper=("sh", "-c", f'exec {build.registry} "$@"'),
+        )
 
     def replace(self, number, build):
         """The three steps of the manual."""
         self.all[number].stop()
         registry = self.all[number] = self.start(number, build)
         until(lambda: registry.request("GET", "/readyz").status == 200)
-        until(lambda: registry.regfast("doctor", "-agreement", "-wait", 0, code=None).returncode == 0, "the registries agree")
+        until(
+            lambda: registry.regfast("doctor", "-agreement", "-wait", 0, code=None).returncode == 0,
+            "the registries agree",
+        )
 
 
 def libraries(cluster, first, first_tree):
     """The command of each driver, by the id of its member."""
     go("build", "-o", cluster.dir / "old-go", "./internal/conformance", cwd=first_tree / "client/go")
-    old_python = ("env", f"PYTHONPATH={first_tree}/client/python", f"REGFAST_LIBRARY={first.dir}/client/libregfast.so.0",
-                  sys.executable, "-B", first_tree / "tests/system/conformance/drivers/driver.py")
+    old_python = (
+        "env",
+        f"PYTHONPATH={first_tree}/client/python",
+        f"REGFAST_LIBRARY={first.dir}/client/libregfast.so.0",
+        sys.executable,
+        "-B",
+        first_tree / "tests/system/conformance/drivers/driver.py",
+    )
     old = {"old-c": driver_command(first, "c"), "old-python": old_python, "old-go": [cluster.dir / "old-go"]}
-    return old | {f"new-{name}": driver_command(cluster.build, name, race=False) for name in ("c", "python", "go", "java")}
+    return old | {
+        f"new-{name}": driver_command(cluster.build, name, race=False) for name in ("c", "python", "go", "java")
+    }
 
 
 @contextlib.contextmanager
 def load(drivers, owners):
     """Each driver looks up keys, remotely and in its copy. Any error and any other owner fail the test."""
+
     def look_up(name):
         while not has_ended.is_set():
             for key, owner in owners.items():
@@ -85,13 +110,40 @@ def undisturbed_services(cluster, registries):
     """
     secure, first_tree = registries.secure, first_release_tree()
     first = Build(first_tree / "build/release")
-    cluster.start(first.regfast, "register", "-group", "gossiping", "-id", "a", "-addr", CLOSED, "-bind", f"{cluster.ip}:0",
-                  "-registries", registries.seeds, "-keyring-file", secure.keyring)
+    cluster.start(
+        first.regfast,
+        "register",
+        "-group",
+        "gossiping",
+        "-id",
+        "a",
+        "-addr",
+        CLOSED,
+        "-bind",
+        f"{cluster.ip}:0",
+        "-registries",
+        registries.seeds,
+        "-keyring-file",
+        secure.keyring,
+    )
     for name in "command", "drained":
-        cluster.start(first.regfast, "register", "-group", "web", "-id", name, "-addr", CLOSED,
-                      "-registries", registries.addrs, env=secure.variables())
-    drivers = {name: cluster.start(*command, registries.addrs, "web", name=name, kind=Driver, env=secure.variables())
-               for name, command in libraries(cluster, first, first_tree).items()}
+        cluster.start(
+            first.regfast,
+            "register",
+            "-group",
+            "web",
+            "-id",
+            name,
+            "-addr",
+            CLOSED,
+            "-registries",
+            registries.addrs,
+            env=secure.variables(),
+        )
+    drivers = {
+        name: cluster.start(*command, registries.addrs, "web", name=name, kind=Driver, env=secure.variables())
+        for name, command in libraries(cluster, first, first_tree).items()
+    }
     for name, driver in drivers.items():
         driver.do("register", name, CLOSED, TTL, 0, 0)
     registries.all[0].await_alive("command", "drained", *drivers, group="web")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The files that tools/release has built, and a sandbox in which to run them as root."""
+
 import os
 import platform
 import shutil
@@ -14,22 +15,26 @@ SLOW_S = 600  # for installing packages and building images
 @pytest.fixture(scope="session")
 def packages():
     """packages(PATTERN): the matching files of build/packages."""
+
     def find(pattern):
         found = sorted((TOP / "build/packages").glob(pattern))
         if not found:
             pytest.skip(f"build/packages has no {pattern}; run tools/release")
         return found
+
     return find
 
 
 @pytest.fixture
 def unpack(packages, tmp_path):
     """unpack(PROCESSOR): a directory with the contents of that static archive."""
+
     def unpack(processor):
         [archive] = packages(f"regfast-*-linux-{processor}.tar.gz")
         (tmp_path / processor).mkdir()
         run("tar", "-xf", archive, "--strip-components=1", "-C", tmp_path / processor)
         return tmp_path / processor
+
     return unpack
 
 
@@ -42,15 +47,33 @@ class Sandbox:
 
     def __init__(self, cluster):
         self.dir = cluster.dir
-        groups = [self._new_group(cluster, *line.split(":", 2)[1:]) for line in Path("/proc/self/cgroup").read_text().splitlines()]
+        groups = [
+            self._new_group(cluster, *line.split(":", 2)[1:])
+            for line in Path("/proc/self/cgroup").read_text().splitlines()
+        ]
         join = ["sh", "-ec", "".join(f"echo 0 >'{group}/cgroup.procs'; " for group in groups) + 'exec "$@"', "sh"]
         # As process 1, bash reaps orphans.
-        holder = cluster.start(*join, "unshare", "--cgroup", "--mount", "--net", "--pid", "--mount-proc", "--kill-child",
-                               "bash", "-c", "echo ready; while sleep 1000; do :; done", name="sandbox", cwd=cluster.dir)
+        holder = cluster.start(
+            *join,
+            "unshare",
+            "--cgroup",
+            "--mount",
+            "--net",
+            "--pid",
+            "--mount-proc",
+            "--kill-child",
+            "bash",
+            "-c",
+            "echo ready; while sleep 1000; do :; done",
+            name="sandbox",
+            cwd=cluster.dir,
+        )
         holder.wait_for("ready")
         self.pid = self.child_of(holder.pid)
         self.prefix = [*join, "nsenter", f"--target={self.pid}", "--cgroup", "--mount", "--net", "--pid", "--wd"]
-        for mount in self.run("findmnt", "-rn", "-t", "cgroup,cgroup2", "-o", "TARGET,FSTYPE,FS-OPTIONS").stdout.splitlines():
+        for mount in self.run(
+            "findmnt", "-rn", "-t", "cgroup,cgroup2", "-o", "TARGET,FSTYPE,FS-OPTIONS"
+        ).stdout.splitlines():
             target, kind, options = mount.split()
             self.run("umount", "-l", target)
             self.run("mount", "-t", kind, "-o", options, kind, target)
@@ -83,8 +106,21 @@ class Sandbox:
 
     def podman(self, *arguments, **options):
         __tracebackhide__ = True
-        return self.run("podman", "--root", self.dir / "podman", "--storage-driver", "vfs", "--cgroup-manager", "cgroupfs",
-                        "--events-backend", "none", "--runtime", "runc", *arguments, **options).stdout
+        return self.run(
+            "podman",
+            "--root",
+            self.dir / "podman",
+            "--storage-driver",
+            "vfs",
+            "--cgroup-manager",
+            "cgroupfs",
+            "--events-backend",
+            "none",
+            "--runtime",
+            "runc",
+            *arguments,
+            **options,
+        ).stdout
 
 
 @pytest.fixture
@@ -107,8 +143,11 @@ def archive(packages, unpack, sandbox, tmp_path):
     shutil.copy(shutil.which("busybox"), web)
     (web / "service").write_text("#!/busybox sh\nexec /busybox httpd -f -p 8081\n")
     (web / "service").chmod(0o755)
-    documented = [line for line in (archive / "docs/install.md").read_text().splitlines()
-                  if line.startswith(("COPY ", "ENTRYPOINT "))]
+    documented = [
+        line
+        for line in (archive / "docs/install.md").read_text().splitlines()
+        if line.startswith(("COPY ", "ENTRYPOINT "))
+    ]
     (web / "Containerfile").write_text("\n".join(["FROM scratch", "COPY busybox service /", *documented]))
     sandbox.podman("build", "-t", "web", web)
     return archive

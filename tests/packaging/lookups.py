@@ -3,6 +3,7 @@
 
 With REGFAST_CA and REGFAST_TOKEN_FILE it uses TLS and the token.
 """
+
 import collections
 import json
 import os
@@ -22,7 +23,9 @@ HEADERS = {"Authorization": "Bearer " + Path(os.environ["REGFAST_TOKEN_FILE"]).r
 
 def by_http():
     """A new connection each time, and no second try."""
-    request = urllib.request.Request(f"{'https' if TLS else 'http'}://127.0.0.1:9800/v1/match/web/alice", headers=HEADERS)
+    request = urllib.request.Request(
+        f"{'https' if TLS else 'http'}://127.0.0.1:9800/v1/match/web/alice", headers=HEADERS
+    )
     with urllib.request.urlopen(request, timeout=30, context=TLS) as reply:
         return json.load(reply)["id"]
 

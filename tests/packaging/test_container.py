@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The image and the seccomp profile, in Podman."""
+
 import json
 import re
 from pathlib import Path
@@ -24,16 +25,37 @@ def old_kernel_profile(path):
 @pytest.mark.parametrize("profile, expected_engine", [("default", "epoll"), ("ours", "uring"), ("linux-4.18", "epoll")])
 def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path, profile, expected_engine):
     def start(name, *image_and_arguments):
-        sandbox.podman("run", "-d", "--name", name, "--security-opt", f"seccomp={paths[profile]}", "--network", "host",
-                       "--cap-drop", "all", "--read-only", "--ulimit", "nofile=4096", "--ulimit", "nproc=4096",
-                       "--log-driver", "k8s-file", "-v", f"{write_keyring(tmp_path / f'{name}.json', [KEY])}:/keyring.json:U",
-                       *image_and_arguments)
+        sandbox.podman(
+            "run",
+            "-d",
+            "--name",
+            name,
+            "--security-opt",
+            f"seccomp={paths[profile]}",
+            "--network",
+            "host",
+            "--cap-drop",
+            "all",
+            "--read-only",
+            "--ulimit",
+            "nofile=4096",
+            "--ulimit",
+            "nproc=4096",
+            "--log-driver",
+            "k8s-file",
+            "-v",
+            f"{write_keyring(tmp_path / f'{name}.json', [KEY])}:/keyring.json:U",
+            *image_and_arguments,
+        )
 
     def ask(*arguments):
         return sandbox.run(archive / "bin/regfast", *arguments, code=None).stdout
 
-    paths = {"default": "/usr/share/containers/seccomp.json", "ours": archive / "seccomp.json",
-             "linux-4.18": old_kernel_profile(tmp_path / "old.json")}
+    paths = {
+        "default": "/usr/share/containers/seccomp.json",
+        "ours": archive / "seccomp.json",
+        "linux-4.18": old_kernel_profile(tmp_path / "old.json"),
+    }
     keyring = "-keyring-file", "/keyring.json"
     start("registry", "regfast", "-advertise", "127.0.0.1", "-bind-advertise", "127.0.0.1", *keyring)
     start("web", "web", "-group", "web", "-port", 8081, "-registries", "localhost", *keyring, "--", "/service")
@@ -49,11 +71,29 @@ def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path,
 
 def test_a_registry_and_a_service_with_tls_and_a_token(sandbox, archive, tmp_path):
     def start(name, *arguments):
-        sandbox.podman("run", "-d", "--name", name, "--network", "host", "--cap-drop", "all", "--read-only",
-                       "--ulimit", "nofile=4096", "--ulimit", "nproc=4096", "--log-driver", "k8s-file", *arguments)
+        sandbox.podman(
+            "run",
+            "-d",
+            "--name",
+            name,
+            "--network",
+            "host",
+            "--cap-drop",
+            "all",
+            "--read-only",
+            "--ulimit",
+            "nofile=4096",
+            "--ulimit",
+            "nproc=4096",
+            "--log-driver",
+            "k8s-file",
+            *arguments,
+        )
 
     def ask():
-        return sandbox.run(regfast, "-ca", files / "ca.pem", "-token-file", tmp_path / "web.token", "match", "web", "alice", code=None)
+        return sandbox.run(
+            regfast, "-ca", files / "ca.pem", "-token-file", tmp_path / "web.token", "match", "web", "alice", code=None
+        )
 
     regfast, files = archive / "bin/regfast", tmp_path / "cluster"
     run(regfast, "secure", "init", files)
@@ -61,10 +101,38 @@ def test_a_registry_and_a_service_with_tls_and_a_token(sandbox, archive, tmp_pat
     run("cp", files / "web.token", tmp_path)
     run("chown", "-R", "65532", files / "registry")
     keyring = "-keyring-file", "/keyring.json"
-    start("registry", "-v", f"{files}/registry:/secure:ro", "regfast", "-secure-dir", "/secure",
-          "-advertise", "127.0.0.1", "-bind-advertise", "127.0.0.1")
-    start("web", "-v", f"{files}/ca.pem:/ca.pem:ro", "-v", f"{tmp_path}/web.token:/web.token:ro", "-e", "REGFAST_CA=/ca.pem",
-          "-e", "REGFAST_TOKEN_FILE=/web.token", "web", "-group", "web", "-port", 8081, "-registries", "localhost", "--", "/service")
+    start(
+        "registry",
+        "-v",
+        f"{files}/registry:/secure:ro",
+        "regfast",
+        "-secure-dir",
+        "/secure",
+        "-advertise",
+        "127.0.0.1",
+        "-bind-advertise",
+        "127.0.0.1",
+    )
+    start(
+        "web",
+        "-v",
+        f"{files}/ca.pem:/ca.pem:ro",
+        "-v",
+        f"{tmp_path}/web.token:/web.token:ro",
+        "-e",
+        "REGFAST_CA=/ca.pem",
+        "-e",
+        "REGFAST_TOKEN_FILE=/web.token",
+        "web",
+        "-group",
+        "web",
+        "-port",
+        8081,
+        "-registries",
+        "localhost",
+        "--",
+        "/service",
+    )
     until(lambda: ":8081" in ask().stdout)
     run(regfast, "secure", "revoke", files, "web")
     sandbox.podman("kill", "-s", "HUP", "registry")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The Debian packages in fresh roots of this release and of Debian 13, booted with systemd: install, upgrade, secure, purge."""
+
 import json
 import platform
 import re
@@ -28,8 +29,15 @@ def root(request, cluster, sandbox, packages):
     debs = packages(f"*_{run('dpkg', '--print-architecture').stdout.strip()}.deb") + packages("*_all.deb")
     archives, root = packages("*-linux-*.tar.gz"), cluster.dir / "root"
     cluster.defer(run, "rm", "-rf", "--one-file-system", root, timeout=600)
-    run("mmdebstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,python3,curl,iproute2,procps,systemd-timesyncd",
-        '--aptopt=Acquire::Check-Valid-Until "false"', request.param, root, timeout=1200)
+    run(
+        "mmdebstrap",
+        "--variant=minbase",
+        "--include=systemd,systemd-sysv,dbus,python3,curl,iproute2,procps,systemd-timesyncd",
+        '--aptopt=Acquire::Check-Valid-Until "false"',
+        request.param,
+        root,
+        timeout=1200,
+    )
     for name in ("first", "next"):
         (root / "srv" / name).mkdir()
     for file in (*archives, Path(__file__).with_name("lookups.py")):
@@ -43,20 +51,53 @@ def root(request, cluster, sandbox, packages):
         run("dpkg-deb", "-Znone", "--build", unpacked, root / "srv/next")
     for name in ("hosts", "resolv.conf"):
         shutil.copy(f"/etc/{name}", root / "etc")
-    run("chroot", root, "sh", "-c", f"apt-get update && {APT} install --download-only /srv/first/*.deb {COMPILER}", timeout=1200)
+    run(
+        "chroot",
+        root,
+        "sh",
+        "-c",
+        f"apt-get update && {APT} install --download-only /srv/first/*.deb {COMPILER}",
+        timeout=1200,
+    )
     return root
 
 
 @pytest.fixture
 def sh(cluster, sandbox, root):
     """Boots the root without a network. sh(SCRIPT) runs in its /srv, and returns the output; it must succeed unless code=None."""
+
     def sh(script, **options):
         __tracebackhide__ = True
-        return run("nsenter", "--all", f"--target={init}", "env", "-i", "-C", "/srv", "PATH=/usr/sbin:/usr/bin",
-                   "DEBIAN_FRONTEND=noninteractive", "bash", "-eo", "pipefail", "-c", script, timeout=600, **options).stdout
+        return run(
+            "nsenter",
+            "--all",
+            f"--target={init}",
+            "env",
+            "-i",
+            "-C",
+            "/srv",
+            "PATH=/usr/sbin:/usr/bin",
+            "DEBIAN_FRONTEND=noninteractive",
+            "bash",
+            "-eo",
+            "pipefail",
+            "-c",
+            script,
+            timeout=600,
+            **options,
+        ).stdout
 
-    boot = cluster.start("systemd-nspawn", "--directory", root, "--boot", "--private-network", "--register=no", "--keep-unit",
-                         "--console=read-only", host=sandbox)
+    boot = cluster.start(
+        "systemd-nspawn",
+        "--directory",
+        root,
+        "--boot",
+        "--private-network",
+        "--register=no",
+        "--keep-unit",
+        "--console=read-only",
+        host=sandbox,
+    )
     init = sandbox.child_of(sandbox.child_of(boot.pid, "systemd-nspawn"), "systemd")
     until(lambda: sh("systemctl is-active multi-user.target", code=None) == "active\n", seconds=180)
     yield sh
@@ -104,7 +145,9 @@ def safe_defaults(sh):
 def libraries(sh):
     program = re.search(r"(?s)```c\n(.*?)```", sh("cat /usr/share/doc/regfast/README.md"))[1]
     assert "web-1" in sh("cat >ask.c; tcc ask.c -o ask $(pkgconf --cflags --libs regfast); ./ask", input=program)
-    assert sh("python3", input='import regfast; print(regfast.Client("127.0.0.1").match("web", "alice").id)') == "web-1\n"
+    assert (
+        sh("python3", input='import regfast; print(regfast.Client("127.0.0.1").match("web", "alice").id)') == "web-1\n"
+    )
 
 
 def upgrade_under_load(sh):
@@ -127,6 +170,7 @@ def remove_and_install(sh):
 
 def secure(sh):
     """The manual's cluster, with one registry. Its files come from an operator's account, and `cp -p` keeps that owner."""
+
     def client(script, token="web", **options):
         __tracebackhide__ = True
         return sh(f"export REGFAST_CA=cluster/ca.pem REGFAST_TOKEN_FILE={token}.token; {script}", **options)
@@ -152,8 +196,14 @@ def secure(sh):
     until(lambda: "tokens_digest" in client("regfast info", "cluster/monitor", code=None))
     sh("curl -sS --cacert cluster/ca.pem --resolve new.example:9800:10.0.0.1 https://new.example:9800/livez")
 
-    sh("regfast secure renew cluster -hosts newer.example; cp cluster/registry/cert.pem /var/lib/regfast/secure/")  # no reload
-    until(lambda: sh("curl -s --cacert cluster/ca.pem --connect-to ::10.0.0.1: https://newer.example:9800/livez", code=None))
+    sh(
+        "regfast secure renew cluster -hosts newer.example; cp cluster/registry/cert.pem /var/lib/regfast/secure/"
+    )  # no reload
+    until(
+        lambda: sh(
+            "curl -s --cacert cluster/ca.pem --connect-to ::10.0.0.1: https://newer.example:9800/livez", code=None
+        )
+    )
 
     rotate = "regfast keyring -admin /var/lib/regfast/admin.sock rotate /var/lib/regfast/secure/keyring.json"
     for outcome in "step 1", "step 2", "step 3", "done":
@@ -177,8 +227,10 @@ def runbook(sh):
 
 
 def purge(sh):
-    sh(f"{APT} purge --autoremove -oAPT::AutoRemove::{{Suggests,Recommends}}Important=false "
-       f"regfast regfast-registry regfast-proxy libregfast0 libregfast-dev python3-regfast {COMPILER}")
+    sh(
+        f"{APT} purge --autoremove -oAPT::AutoRemove::{{Suggests,Recommends}}Important=false "
+        f"regfast regfast-registry regfast-proxy libregfast0 libregfast-dev python3-regfast {COMPILER}"
+    )
     assert "registry" not in sh("cat /proc/[0-9]*/comm", code=None).splitlines()
     assert sh("systemctl list-units --all --no-legend 'regfast*'") == ""
 
@@ -216,11 +268,36 @@ def test_the_arm64_packages_find_their_libraries_in_debian_13(cluster, packages)
     root = cluster.dir / "root"
     cluster.defer(run, "rm", "-rf", "--one-file-system", root, timeout=600)
     debs = packages("regfast*_arm64.deb") + packages("libregfast0_*_arm64.deb")
-    run("mmdebstrap", "--variant=extract", "--architectures=arm64", "--include=base-files", *(f"--include={deb}" for deb in debs),
-        '--aptopt=Acquire::Check-Valid-Until "false"', f'--setup-hook=cp --parents {shlex.join(map(str, debs))} "$1"',
-        "trixie", root, timeout=1200)
+    run(
+        "mmdebstrap",
+        "--variant=extract",
+        "--architectures=arm64",
+        "--include=base-files",
+        *(f"--include={deb}" for deb in debs),
+        '--aptopt=Acquire::Check-Valid-Until "false"',
+        f'--setup-hook=cp --parents {shlex.join(map(str, debs))} "$1"',
+        "trixie",
+        root,
+        timeout=1200,
+    )
     host, emulated = cluster.host(configured=False), ("qemu-aarch64-static", "-L", root)
-    registry = cluster.start(*emulated, root / "usr/bin/registry", "-id", "arm", "-addr", "127.0.0.1", "-bind", "127.0.0.1",
-                             "-allow-leases", name="registry", host=host)  # leases load libcurl
-    until(lambda: "arm" in host.run(*emulated, root / "usr/bin/regfast", "match", "registry-group", "alice", code=None).stdout, seconds=180)
+    registry = cluster.start(
+        *emulated,
+        root / "usr/bin/registry",
+        "-id",
+        "arm",
+        "-addr",
+        "127.0.0.1",
+        "-bind",
+        "127.0.0.1",
+        "-allow-leases",
+        name="registry",
+        host=host,
+    )  # leases load libcurl
+    until(
+        lambda: (
+            "arm" in host.run(*emulated, root / "usr/bin/regfast", "match", "registry-group", "alice", code=None).stdout
+        ),
+        seconds=180,
+    )
     registry.stop()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The files of a release are complete, pass the checkers of their formats, and can be reproduced."""
+
 import itertools
 import json
 import re
@@ -37,8 +38,10 @@ def test_the_release_has_these_files_and_their_checksums(build, release):
     for processor, architecture in PROCESSORS.items():
         endings += f"linux-{processor}.tar.gz", f"image-{processor}.tar", f"py3-none-manylinux_{processor}.whl"
         others += f"regfast-proxy-{version}-{processor}.tar.gz", f"regfast-proxy-{version}-{processor}-image.tar"
-        others += (f"{name}_{version}_{architecture}.deb"
-                   for name in ("regfast", "regfast-proxy", "regfast-registry", "libregfast0", "libregfast-dev"))
+        others += (
+            f"{name}_{version}_{architecture}.deb"
+            for name in ("regfast", "regfast-proxy", "regfast-registry", "libregfast0", "libregfast-dev")
+        )
     names = {re.sub(r"manylinux_2_\d+", "manylinux", name) for name in checksums(release)}
     assert names == {*others, *(f"regfast-{version}-{ending}" for ending in endings)}
     run("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=release)
@@ -79,8 +82,20 @@ def test_the_sbom_lists_the_files_and_the_libraries_in_them(packages, release, u
     assert files == {name: digest for name, digest in checksums(release).items() if name != path.name}
 
     static = libraries_in(f"*-linux-{processor}.tar.gz")
-    assert set(static) >= {"ck", "curl", "glibc", "jansson", "libinih", "liburing", "mimalloc", "nghttp2", "openssl",
-                           "protobuf-c", "xxhash", "zlib"}
+    assert set(static) >= {
+        "ck",
+        "curl",
+        "glibc",
+        "jansson",
+        "libinih",
+        "liburing",
+        "mimalloc",
+        "nghttp2",
+        "openssl",
+        "protobuf-c",
+        "xxhash",
+        "zlib",
+    }
     program = (unpack(processor) / "bin/registry").read_bytes()
     for name, prefix in ("openssl", "OpenSSL "), ("curl", "libcurl/"):
         assert (prefix + static[name].split("-")[0]).encode() in program
@@ -93,10 +108,18 @@ def test_the_sbom_lists_the_files_and_the_libraries_in_them(packages, release, u
 def test_a_go_program_builds_with_the_modules_of_the_source_archive(packages, tmp_path):
     need("go")
     shutil.copy(*packages("*-source.tar.gz"), tmp_path)
-    (tmp_path / "main.go").write_text(f'package main\nimport (_ "{MODULE_PATH}"; _ "{MODULE_PATH}/regfastgrpc")\nfunc main() {{}}\n')
+    (tmp_path / "main.go").write_text(
+        f'package main\nimport (_ "{MODULE_PATH}"; _ "{MODULE_PATH}/regfastgrpc")\nfunc main() {{}}\n'
+    )
     commands = re.search(r"(?s)## Go\n.*?```\n(.*?)```", (TOP / "docs/install.md").read_text())[1]
-    run("bash", "-ec", f"go mod init shop\n{commands}go mod tidy; go build", cwd=tmp_path, timeout=1200,
-        env={"GOFLAGS": "-modcacherw -buildvcs=false"})
+    run(
+        "bash",
+        "-ec",
+        f"go mod init shop\n{commands}go mod tidy; go build",
+        cwd=tmp_path,
+        timeout=1200,
+        env={"GOFLAGS": "-modcacherw -buildvcs=false"},
+    )
 
 
 def test_a_maven_project_builds_with_the_jars(build, packages, tmp_path):
@@ -104,19 +127,34 @@ def test_a_maven_project_builds_with_the_jars(build, packages, tmp_path):
     version = build.cache["CMAKE_PROJECT_VERSION"]
     names = "regfast", "regfast-grpc", "regfast-spring-boot-starter"
     shutil.copy(*packages("*-maven.tar.gz"), tmp_path)
-    commands, repositories = re.findall(r"(?s)```\w*\n(.*?)```", (TOP / "docs/install.md").read_text().split("## Java\n")[1])[:2]
+    commands, repositories = re.findall(
+        r"(?s)```\w*\n(.*?)```", (TOP / "docs/install.md").read_text().split("## Java\n")[1]
+    )[:2]
     run("bash", "-ec", commands, cwd=tmp_path)
     for name, kind in itertools.product(names, ("sources", "javadoc")):
         [jar] = tmp_path.rglob(f"{name}-{version}-{kind}.jar")
-        assert any(entry.endswith(("package-info.java", "package-summary.html")) for entry in zipfile.ZipFile(jar).namelist())
+        assert any(
+            entry.endswith(("package-info.java", "package-summary.html")) for entry in zipfile.ZipFile(jar).namelist()
+        )
     for copy in (Path.home() / ".m2/repository" / GROUP.replace(".", "/")).glob(f"regfast*/{version}"):
         shutil.rmtree(copy)  # Maven would prefer what an earlier run has left
-    dependencies = "".join(f"<dependency><groupId>{GROUP}</groupId><artifactId>{name}</artifactId><version>{version}</version>"
-                           "</dependency>" for name in names)
-    (tmp_path / "pom.xml").write_text("<project><modelVersion>4.0.0</modelVersion><groupId>shop</groupId><artifactId>shop</artifactId>"
-                                      f"<version>1</version>{repositories}<dependencies>{dependencies}</dependencies></project>")
-    maven("org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath", "-Dmdep.outputFile=path", cwd=tmp_path)
-    (tmp_path / "Lookup.java").write_text(re.search(r"(?s)```java\n(.*?)```", (TOP / "docs/guides/java.md").read_text())[1])
+    dependencies = "".join(
+        f"<dependency><groupId>{GROUP}</groupId><artifactId>{name}</artifactId><version>{version}</version>"
+        "</dependency>"
+        for name in names
+    )
+    (tmp_path / "pom.xml").write_text(
+        "<project><modelVersion>4.0.0</modelVersion><groupId>shop</groupId><artifactId>shop</artifactId>"
+        f"<version>1</version>{repositories}<dependencies>{dependencies}</dependencies></project>"
+    )
+    maven(
+        "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath",
+        "-Dmdep.outputFile=path",
+        cwd=tmp_path,
+    )
+    (tmp_path / "Lookup.java").write_text(
+        re.search(r"(?s)```java\n(.*?)```", (TOP / "docs/guides/java.md").read_text())[1]
+    )
     run("javac", "-cp", (tmp_path / "path").read_text(), "Lookup.java", cwd=tmp_path, timeout=300)
 
 
@@ -125,6 +163,13 @@ def test_a_second_build_has_the_same_bytes(cluster, packages, release):
     directory = cluster.dir / "second"
     directory.mkdir()
     cluster.defer(run, "rm", "-rf", directory / "build/packaging", timeout=600)
-    run("bash", "-ec", 'umask 077; tar -xf "$0" --strip-components=1 --touch --no-same-permissions; tools/release',
-        *packages("*-source.tar.gz"), cwd=directory, env={"CCACHE_DISABLE": 1, "TZ": "XXX+11", "LC_ALL": "POSIX"}, timeout=3600)
+    run(
+        "bash",
+        "-ec",
+        'umask 077; tar -xf "$0" --strip-components=1 --touch --no-same-permissions; tools/release',
+        *packages("*-source.tar.gz"),
+        cwd=directory,
+        env={"CCACHE_DISABLE": 1, "TZ": "XXX+11", "LC_ALL": "POSIX"},
+        timeout=3600,
+    )
     assert checksums(directory / "build/packages") == checksums(release)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """tools/set-home, on a copy of the repository."""
+
 import re
 import shutil
 import tomllib
@@ -14,7 +15,13 @@ pytestmark = pytest.mark.unsanitized
 
 HOME = "https://example.org/Ada/regfast.git", "Ada O'Example", "ada@example.org"
 MODULE = "example.org/Ada/regfast/client/go"
-OTHER_HOME = "https://gitlab.com/some-team/tools/registry", "Someone Else", "else@example.net", "--image", "example.net:5000/r"
+OTHER_HOME = (
+    "https://gitlab.com/some-team/tools/registry",
+    "Someone Else",
+    "else@example.net",
+    "--image",
+    "example.net:5000/r",
+)
 
 
 @pytest.fixture
@@ -57,11 +64,15 @@ def test_no_placeholder_remains_and_a_second_run_corrects_the_first(copy):
     assert changes(copy) == direct
 
 
-@pytest.mark.parametrize("arguments, text", [
-    (("git@example.org:ada/regfast.git", *HOME[1:]), "expected https://HOST/PATH"),
-    ((HOME[0], "Ada <ada@example.org>", HOME[2]), "expected letters"),
-    ((*HOME[:2], "ada"), "'ada': expected an email address"),
-    ((*HOME, "--image", "example.org/regfast:1"), "without a tag")])
+@pytest.mark.parametrize(
+    "arguments, text",
+    [
+        (("git@example.org:ada/regfast.git", *HOME[1:]), "expected https://HOST/PATH"),
+        ((HOME[0], "Ada <ada@example.org>", HOME[2]), "expected letters"),
+        ((*HOME[:2], "ada"), "'ada': expected an email address"),
+        ((*HOME, "--image", "example.org/regfast:1"), "without a tag"),
+    ],
+)
 def test_a_wrong_value_is_named(arguments, text):
     assert text in set_home(TOP, *arguments, code=2).stderr
 
@@ -97,7 +108,9 @@ def test_go_fetches_both_modules(build, cluster, copy, tmp_path):
     go("vet", cwd=copy / "client/go/examples/postgres")
     go("vet", cwd=copy / "client/go/cmd/regfast-proxy")
     for path in "", "/regfastgrpc":
-        publish(tmp_path / "proxy", MODULE + path, f"v{build.cache['CMAKE_PROJECT_VERSION']}", copy / f"client/go{path}")
+        publish(
+            tmp_path / "proxy", MODULE + path, f"v{build.cache['CMAKE_PROJECT_VERSION']}", copy / f"client/go{path}"
+        )
 
     registry = cluster.registry()
     registry.service("web", "web-1", "127.0.0.1:8081")
@@ -107,8 +120,11 @@ def test_go_fetches_both_modules(build, cluster, copy, tmp_path):
     (project / "main.go").write_text(program.replace("127.0.0.1:9800", registry.addr))
     (project / "grpc.go").write_text(f'package main\nimport _ "{MODULE}/regfastgrpc"\n')
     cache, upstream = go("env", "GOMODCACHE", "GOPROXY").stdout.split()
-    env = {"GOPROXY": f"file://{tmp_path}/proxy,file://{cache}/cache/download,{upstream}", "GOSUMDB": "off",
-           "GOMODCACHE": tmp_path / "modules"}
+    env = {
+        "GOPROXY": f"file://{tmp_path}/proxy,file://{cache}/cache/download,{upstream}",
+        "GOSUMDB": "off",
+        "GOMODCACHE": tmp_path / "modules",
+    }
     cluster.defer(shutil.rmtree, tmp_path / "modules")
     go("mod", "init", "shop", cwd=project, env=env)
     go("get", f"{MODULE}/regfastgrpc", cwd=project, env=env)
@@ -125,5 +141,7 @@ def test_the_other_parts_build(build, copy, tmp_path):
     run("cmake", "-S", copy, "-B", tmp_path / "build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None")
     run("cmake", "--build", tmp_path / "build", "--target", "bin/registry", "wheel", timeout=3000)
     [wheel] = tmp_path.glob("build/**/*.whl")
-    metadata = zipfile.ZipFile(wheel).read(f"regfast-{build.cache['CMAKE_PROJECT_VERSION']}.dist-info/METADATA").decode()
+    metadata = (
+        zipfile.ZipFile(wheel).read(f"regfast-{build.cache['CMAKE_PROJECT_VERSION']}.dist-info/METADATA").decode()
+    )
     assert "Project-URL: Homepage, https://example.org/Ada/regfast\n" in metadata and HOME[2] in metadata

@@ -4,6 +4,7 @@
 There is no kube-proxy, so the address of a Service leads nowhere, except that of the API server, which the node has.
 dnsmasq stands in for CoreDNS, and the image web for that of the guide's example.
 """
+
 import json
 import os
 import re
@@ -22,8 +23,13 @@ pytestmark = pytest.mark.packages
 NODE_IP, API_IP = "10.200.0.1", "10.202.0.1"
 IMAGE = re.search(r"repository: (\S+)", (TOP / "tools/packaging/chart/values.yaml").read_text())[1]
 SEEDS = "regfast-gossip.default.svc.cluster.local"
-CNI = {"cniVersion": "0.4.0", "name": "pods", "plugins": [
-    {"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.201.0.0/24", "routes": [{"dst": "0.0.0.0/0"}]}}]}
+CNI = {
+    "cniVersion": "0.4.0",
+    "name": "pods",
+    "plugins": [
+        {"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.201.0.0/24", "routes": [{"dst": "0.0.0.0/0"}]}}
+    ],
+}
 CONTAINERD = """version = 2
 disabled_plugins = ["io.containerd.internal.v1.opt"]
 [plugins."io.containerd.grpc.v1.cri"]
@@ -33,13 +39,29 @@ disable_apparmor = true
 containerd = {snapshotter = "native"}
 cni = {bin_dir = "/usr/lib/cni", conf_dir = "/run/cni"}
 """
-KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "clusterDNS": [NODE_IP],
-           "clusterDomain": "cluster.local", "resolvConf": "/dev/null", "volumePluginDir": "/run/volumes", "failSwapOn": False,
-           "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "makeIPTablesUtilChains": False,
-           # For kubectl exec and port-forward: the API server has no client certificate.
-           "authentication": {"anonymous": {"enabled": True}}, "authorization": {"mode": "AlwaysAllow"}}
-KERNEL_SETTINGS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops",
-                   "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes")
+KUBELET = {
+    "apiVersion": "kubelet.config.k8s.io/v1beta1",
+    "kind": "KubeletConfiguration",
+    "clusterDNS": [NODE_IP],
+    "clusterDomain": "cluster.local",
+    "resolvConf": "/dev/null",
+    "volumePluginDir": "/run/volumes",
+    "failSwapOn": False,
+    "cgroupsPerQOS": False,
+    "enforceNodeAllocatable": [],
+    "makeIPTablesUtilChains": False,
+    # For kubectl exec and port-forward: the API server has no client certificate.
+    "authentication": {"anonymous": {"enabled": True}},
+    "authorization": {"mode": "AlwaysAllow"},
+}
+KERNEL_SETTINGS = (
+    "vm/overcommit_memory",
+    "vm/panic_on_oom",
+    "kernel/panic",
+    "kernel/panic_on_oops",
+    "kernel/keys/root_maxkeys",
+    "kernel/keys/root_maxbytes",
+)
 KUBECTL = "kubectl --kubeconfig=kubeconfig --cache-dir=cache"
 # Serves the addresses that Kubernetes has published for the service regfast-gossip, also under the name of the service regfast.
 SERVE_NAMES = f"""
@@ -48,8 +70,10 @@ while sleep 2; do
     {KUBECTL} get endpointslices -l kubernetes.io/service-name=regfast-gossip -o "jsonpath=$1" >/run/names &&
         kill -HUP $(cat /run/dnsmasq.pid)
 done"""
-READY_ENDPOINTS = ("{range .items[*].endpoints[?(@.conditions.ready==true)]}"
-                   "{.addresses[0]} regfast.default.svc.cluster.local " + SEEDS + " {.hostname}." + SEEDS + "{'\\n'}{end}")
+READY_ENDPOINTS = (
+    "{range .items[*].endpoints[?(@.conditions.ready==true)]}"
+    "{.addresses[0]} regfast.default.svc.cluster.local " + SEEDS + " {.hostname}." + SEEDS + "{'\\n'}{end}"
+)
 # The guide has the rest of the container.
 LEASED_POD = """apiVersion: v1
 kind: Pod
@@ -94,24 +118,34 @@ class Node:
     def start_control_plane(self):
         self.sandbox.run("openssl", "genrsa", "-out", "accounts.key", 2048)
         self.write("tokens", "test-token,admin,admin,system:masters\n")
-        for words in ("set-cluster test --server=https://127.0.0.1:443 --insecure-skip-tls-verify",
-                      "set-credentials admin --token=test-token", "set-context test --cluster=test --user=admin", "use-context test"):
+        for words in (
+            "set-cluster test --server=https://127.0.0.1:443 --insecure-skip-tls-verify",
+            "set-credentials admin --token=test-token",
+            "set-context test --cluster=test --user=admin",
+            "use-context test",
+        ):
             self.kubectl(f"config {words}")
         self.start("etcd --data-dir /run/etcd")
-        self.start("kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certificates --token-auth-file=tokens "
-                   "--secure-port=443 --authorization-mode=RBAC --kubelet-preferred-address-types=InternalIP "
-                   f"--advertise-address={NODE_IP} --service-cluster-ip-range=10.202.0.0/24 --service-account-issuer=test "
-                   "--service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key")
+        self.start(
+            "kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certificates --token-auth-file=tokens "
+            "--secure-port=443 --authorization-mode=RBAC --kubelet-preferred-address-types=InternalIP "
+            f"--advertise-address={NODE_IP} --service-cluster-ip-range=10.202.0.0/24 --service-account-issuer=test "
+            "--service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key"
+        )
         eventually(lambda: self.kubectl("get --raw /readyz", code=None) == "ok")
-        self.start("kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --flex-volume-plugin-dir=/run/volumes "
-                   "--root-ca-file=certificates/apiserver.crt")
+        self.start(
+            "kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --flex-volume-plugin-dir=/run/volumes "
+            "--root-ca-file=certificates/apiserver.crt"
+        )
         self.start("kube-scheduler --kubeconfig=kubeconfig --leader-elect=false")
 
     def start_containerd(self):
         self.write("/run/cni/pods.conflist", json.dumps(CNI))
         self.write("containerd.toml", CONTAINERD)
         self.start("containerd --config containerd.toml")
-        self.sandbox.podman("build", "-t", "pause", "-f", "-", "web", input='FROM web\nENTRYPOINT ["/busybox", "sleep", "1000000"]\n')
+        self.sandbox.podman(
+            "build", "-t", "pause", "-f", "-", "web", input='FROM web\nENTRYPOINT ["/busybox", "sleep", "1000000"]\n'
+        )
         eventually(lambda: self.sandbox.run("ctr", "version", code=None).returncode == 0)
         tagged = f"{IMAGE}:{self.cluster.build.cache['CMAKE_PROJECT_VERSION']}"
         for image in tagged, "web", "pause":
@@ -142,8 +176,15 @@ class Operator:
 
     def shell(self, script):
         home = self.node.cluster.dir
-        variables = {"PATH": f"{self.archive}/bin:{os.environ['PATH']}", "KUBECONFIG": home / "kubeconfig", "HOME": home, "IMAGE": IMAGE}
-        return self.node.sandbox.run("bash", "-ec", f"trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}", env=variables).stdout
+        variables = {
+            "PATH": f"{self.archive}/bin:{os.environ['PATH']}",
+            "KUBECONFIG": home / "kubeconfig",
+            "HOME": home,
+            "IMAGE": IMAGE,
+        }
+        return self.node.sandbox.run(
+            "bash", "-ec", f"trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}", env=variables
+        ).stdout
 
     def guide_blocks(self, language):
         return re.findall(rf"(?s)```{language}\n(.*?)```", self.guide)
@@ -154,13 +195,29 @@ class Operator:
 
     def ask(self, *arguments, code=None):
         ip = self.node.kubectl("get pod regfast-0 -o jsonpath={.status.podIP}", code=code)
-        return self.node.sandbox.run(self.archive / "bin/regfast", "-s", ip, *arguments, code=code,
-                                     env={"REGFAST_CA": "cluster/ca.pem", "REGFAST_TOKEN_FILE": "cluster/shop.token"})
+        return self.node.sandbox.run(
+            self.archive / "bin/regfast",
+            "-s",
+            ip,
+            *arguments,
+            code=code,
+            env={"REGFAST_CA": "cluster/ca.pem", "REGFAST_TOKEN_FILE": "cluster/shop.token"},
+        )
 
 
 @pytest.fixture(autouse=True)
 def programs():
-    need("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl", "helm", "containerd", "dnsmasq")
+    need(
+        "etcd",
+        "kube-apiserver",
+        "kube-controller-manager",
+        "kube-scheduler",
+        "kubelet",
+        "kubectl",
+        "helm",
+        "containerd",
+        "dnsmasq",
+    )
     if not Path("/usr/lib/cni/ptp").exists():
         pytest.skip("containernetworking-plugins is not installed")
 
@@ -168,7 +225,9 @@ def programs():
 @pytest.fixture
 def node(cluster, sandbox, archive):
     node = Node(cluster, sandbox)
-    node.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted")
+    node.kubectl(
+        "label namespace default pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted"
+    )
     return node
 
 
@@ -191,9 +250,15 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
         return operator.ask("match", "cache.default", *(f"key-{number}" for number in range(1000)), code=0).stdout
 
     example, member = operator.guide_blocks("yaml")
-    node.write("cache.yaml", re.sub(r"( +)image: .*", r"\1image: localhost/web\n\1imagePullPolicy: Never\n"
-                                    r"\1command: [/busybox, httpd, -f, -p, '11211']", example)
-               .replace("      containers:", "      terminationGracePeriodSeconds: 1\n      containers:"))
+    node.write(
+        "cache.yaml",
+        re.sub(
+            r"( +)image: .*",
+            r"\1image: localhost/web\n\1imagePullPolicy: Never\n"
+            r"\1command: [/busybox, httpd, -f, -p, '11211']",
+            example,
+        ).replace("      containers:", "      terminationGracePeriodSeconds: 1\n      containers:"),
+    )
     assert re.search(r"alice\tcache-1\t10\.201\.0\.\d+:11211\n$", operator.shell("".join(operator.guide_blocks("sh"))))
     await_all_healthy()
 
@@ -204,14 +269,20 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
     operator.guide_command("seccompProfile.type")
     await_all_healthy()
     assert json.loads(operator.ask("info", "-json").stdout)["engine"] == "uring"
-    assert any("member_left name='regfast-0'" in log.read_text()
-               for log in cluster.dir.glob("logs/pods/default_regfast-2_*/registry/0.log"))
+    assert any(
+        "member_left name='regfast-0'" in log.read_text()
+        for log in cluster.dir.glob("logs/pods/default_regfast-2_*/registry/0.log")
+    )
     assert owners() == before
     operator.guide_command("kubectl exec")
 
     node.kubectl("create secret generic web --from-file=cluster/ca.pem --from-file=cluster/web.token")
-    node.kubectl("apply -f -", input=LEASED_POD + textwrap.indent(member, " " * 6)
-                 + "        - {name: REGFAST_CA, value: /secret/ca.pem}\n        - {name: REGFAST_TOKEN_FILE, value: /secret/web.token}\n")
+    node.kubectl(
+        "apply -f -",
+        input=LEASED_POD
+        + textwrap.indent(member, " " * 6)
+        + "        - {name: REGFAST_CA, value: /secret/ca.pem}\n        - {name: REGFAST_TOKEN_FILE, value: /secret/web.token}\n",
+    )
     eventually(lambda: "\talive\t" in operator.ask("members", "web").stdout)
 
     node.kubectl("delete pod regfast-0 regfast-1 regfast-2")
@@ -227,13 +298,17 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
 def deploy_workers(node, operator):
     """Follows "Run the worker in Kubernetes" in docs/guides/state.md."""
     go("build", "-o", node.cluster.dir / "worker/worker", "./examples/worker", env={"CGO_ENABLED": 0})
-    node.sandbox.podman("build", "-t", "worker:1", "-f", "-", "worker", input='FROM scratch\nCOPY worker /\nENTRYPOINT ["/worker"]\n')
+    node.sandbox.podman(
+        "build", "-t", "worker:1", "-f", "-", "worker", input='FROM scratch\nCOPY worker /\nENTRYPOINT ["/worker"]\n'
+    )
     node.import_image("worker:1")
     operator.shell("regfast secure token cluster workers register:workers read:workers")
     for command in "kubectl replace", "rollout restart", "rollout status statefulset/regfast":
         operator.guide_command(command)
-    node.kubectl("create secret generic workers --from-file=cluster/ca.pem --from-file=token=cluster/workers.token "
-                 "--from-literal=handover-secret=the-secret-of-the-workers")
+    node.kubectl(
+        "create secret generic workers --from-file=cluster/ca.pem --from-file=token=cluster/workers.token "
+        "--from-literal=handover-secret=the-secret-of-the-workers"
+    )
     manifest = (MODULE / "examples/worker/kubernetes.yaml").read_text()
     node.kubectl("apply -f -", input=manifest.replace("WORKER_IMAGE", "localhost/worker:1"))
 
@@ -243,8 +318,12 @@ def test_a_rollout_of_the_worker_loses_no_write_and_one_with_a_wrong_secret_stal
         return set(node.kubectl("get pods -l app=workers -o jsonpath={.items[*].metadata.name}").split())
 
     def ready_pods():
-        return set(node.kubectl("get endpointslices -l kubernetes.io/service-name=workers "
-                                "-o jsonpath={.items[*].endpoints[?(@.conditions.ready==true)].targetRef.name}").split())
+        return set(
+            node.kubectl(
+                "get endpointslices -l kubernetes.io/service-name=workers "
+                "-o jsonpath={.items[*].endpoints[?(@.conditions.ready==true)].targetRef.name}"
+            ).split()
+        )
 
     def await_rollout():
         node.kubectl("rollout status --timeout=5m deployment/workers")
@@ -258,8 +337,15 @@ def test_a_rollout_of_the_worker_loses_no_write_and_one_with_a_wrong_secret_stal
     operator.shell(operator.guide_blocks("sh")[0])
     deploy_workers(node, operator)
     first = await_rollout()
-    client = cluster.start(sys.executable, "-B", Path(__file__).with_name("writes.py"), "test-token", name="writes", host=sandbox,
-                           stdin=subprocess.PIPE)
+    client = cluster.start(
+        sys.executable,
+        "-B",
+        Path(__file__).with_name("writes.py"),
+        "test-token",
+        name="writes",
+        host=sandbox,
+        stdin=subprocess.PIPE,
+    )
     client.wait_for("key-999 ", seconds=180)
 
     node.kubectl("rollout restart deployment/workers")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The recipes in tools/packaging still fit the programs."""
+
 import json
 import re
 
@@ -30,28 +31,50 @@ def test_no_program_calls_what_a_static_glibc_cannot_do(build):
     assert "getaddrinfo" in symbols
     assert re.findall(r" (getpw\w+|getgr[nge]\w+|getservby\w+|initgroups|iconv_open)", symbols) == []
     # That file loads libcurl, which the static programs link instead.
-    assert run("grep", "-rlw", "--include=*.[ch]", "dlopen", "core", "gossip", "net", "client", "bench", "tools",
-               cwd=TOP).stdout == "net/outbound/curl.c\n"
+    assert (
+        run(
+            "grep", "-rlw", "--include=*.[ch]", "dlopen", "core", "gossip", "net", "client", "bench", "tools", cwd=TOP
+        ).stdout
+        == "net/outbound/curl.c\n"
+    )
 
 
 @pytest.mark.parametrize("ip", ["10.0.0.9", "fd00::9"])
 def test_the_registry_takes_the_options_of_the_chart_and_the_image(build, ip):
     """Without Helm, which tests/system/kubernetes/test_chart.py needs."""
-    text = re.sub(r"{{.*?}}", "7", recipe("chart/templates/statefulset.yaml")).replace("$(POD_NAME)", "pod").replace("$(POD_IP)", ip)
+    text = (
+        re.sub(r"{{.*?}}", "7", recipe("chart/templates/statefulset.yaml"))
+        .replace("$(POD_NAME)", "pod")
+        .replace("$(POD_IP)", ip)
+    )
     variables = dict(re.findall(r'"(REGFAST_\w+)=(.*?)"', recipe("container/pack")))
     variables |= dict(re.findall(r'name: (REGFAST_\w+), value: "(.*)"', text))
-    printed = run(build.registry, "-print-config", *re.findall(r" - (-\S+)", text.replace("-registries=7", "-registries=a")),
-                  env=variables | {"KUBERNETES_SERVICE_HOST": ip, "KUBERNETES_SERVICE_PORT": 443}).stdout
+    printed = run(
+        build.registry,
+        "-print-config",
+        *re.findall(r" - (-\S+)", text.replace("-registries=7", "-registries=a")),
+        env=variables | {"KUBERNETES_SERVICE_HOST": ip, "KUBERNETES_SERVICE_PORT": 443},
+    ).stdout
     for word in [f"[{ip}]:7370", "in-cluster", *variables]:
         assert word in printed
 
 
-@pytest.mark.parametrize("name, pattern", [
-    ("tools/packaging/chart/Chart.yaml", r"^version: (.*)"), ("tools/packaging/chart/Chart.yaml", r"^appVersion: (.*)"),
-    ("client/java/pom.xml", r"^  <version>(.*)<"), ("docs/guides/java.md", r"`\S+:regfast:(\S+)`"),
-    ("client/python/pyproject.toml", r'^version = "(.*)"'), ("CHANGELOG.md", r"^## (\S+), \d{4}-\d\d-\d\d$")])
+@pytest.mark.parametrize(
+    "name, pattern",
+    [
+        ("tools/packaging/chart/Chart.yaml", r"^version: (.*)"),
+        ("tools/packaging/chart/Chart.yaml", r"^appVersion: (.*)"),
+        ("client/java/pom.xml", r"^  <version>(.*)<"),
+        ("docs/guides/java.md", r"`\S+:regfast:(\S+)`"),
+        ("client/python/pyproject.toml", r'^version = "(.*)"'),
+        ("CHANGELOG.md", r"^## (\S+), \d{4}-\d\d-\d\d$"),
+    ],
+)
 def test_each_file_has_the_version_of_the_programs(build, name, pattern):
-    assert re.search(pattern, (TOP / name).read_text(encoding="utf-8"), re.MULTILINE)[1] == build.cache["CMAKE_PROJECT_VERSION"]
+    assert (
+        re.search(pattern, (TOP / name).read_text(encoding="utf-8"), re.MULTILINE)[1]
+        == build.cache["CMAKE_PROJECT_VERSION"]
+    )
 
 
 def test_the_installation_page_has_the_version_of_the_programs(build):
@@ -61,14 +84,35 @@ def test_the_installation_page_has_the_version_of_the_programs(build):
 
 def test_a_release_needs_the_tag_of_its_version_and_unchanged_files(build, tmp_path):
     def git(*arguments):
-        run("git", "-c", "user.name=test", "-c", "user.email=", *arguments, cwd=tmp_path, env={"GIT_CONFIG_GLOBAL": "/dev/null"})
+        run(
+            "git",
+            "-c",
+            "user.name=test",
+            "-c",
+            "user.email=",
+            *arguments,
+            cwd=tmp_path,
+            env={"GIT_CONFIG_GLOBAL": "/dev/null"},
+        )
 
     def check(tag, code):
-        return run(tmp_path / "tools/release", "--tag", tag, "--help", code=code).stderr  # --help ends it before the build
+        return run(
+            tmp_path / "tools/release", "--tag", tag, "--help", code=code
+        ).stderr  # --help ends it before the build
 
     need("git")
     tag = "v" + build.cache["CMAKE_PROJECT_VERSION"]
-    run("cp", "--parents", "CMakeLists.txt", "LICENSE", "tools/release", "tools/common.sh", "tools/packaging/archive.sh", tmp_path, cwd=TOP)
+    run(
+        "cp",
+        "--parents",
+        "CMakeLists.txt",
+        "LICENSE",
+        "tools/release",
+        "tools/common.sh",
+        "tools/packaging/archive.sh",
+        tmp_path,
+        cwd=TOP,
+    )
     git("init")
     git("add", ".")
     git("commit", "-m", "release")
@@ -84,17 +128,22 @@ def test_a_release_needs_the_tag_of_its_version_and_unchanged_files(build, tmp_p
 def test_the_seccomp_profile_adds_only_io_uring():
     allow, deny = {"action": "SCMP_ACT_ALLOW"}, {"action": "SCMP_ACT_ERRNO", "errnoRet": 1}
     narrow = allow | {"names": ["personality"], "args": [{"index": 0, "value": 8, "op": "SCMP_CMP_EQ"}]}
-    default = {"defaultAction": "SCMP_ACT_ERRNO", "syscalls": [
-        narrow,
-        allow | {"names": ["bpf"], "includes": {"caps": ["CAP_SYS_ADMIN"]}},
-        deny | {"names": ["bpf", "io_uring_setup"], "excludes": {"caps": ["CAP_SYS_ADMIN"]}},
-        allow | {"names": ["clone"], "includes": {"arches": ["s390x"]}},
-        allow | {"names": ["arch_prctl"], "includes": {"arches": ["amd64"]}},
-    ]}
+    default = {
+        "defaultAction": "SCMP_ACT_ERRNO",
+        "syscalls": [
+            narrow,
+            allow | {"names": ["bpf"], "includes": {"caps": ["CAP_SYS_ADMIN"]}},
+            deny | {"names": ["bpf", "io_uring_setup"], "excludes": {"caps": ["CAP_SYS_ADMIN"]}},
+            allow | {"names": ["clone"], "includes": {"arches": ["s390x"]}},
+            allow | {"names": ["arch_prctl"], "includes": {"arches": ["amd64"]}},
+        ],
+    }
     ours = json.loads(run(PACKAGING / "container/seccomp", "/dev/stdin", input=json.dumps(default)).stdout)
-    assert ours == default | {"syscalls": [
-        narrow,
-        deny | {"names": ["bpf"]},
-        allow | {"names": ["arch_prctl"]},
-        allow | {"names": ["io_uring_enter", "io_uring_register", "io_uring_setup"]},
-    ]}
+    assert ours == default | {
+        "syscalls": [
+            narrow,
+            deny | {"names": ["bpf"]},
+            allow | {"names": ["arch_prctl"]},
+            allow | {"names": ["io_uring_enter", "io_uring_register", "io_uring_setup"]},
+        ]
+    }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The static programs, emulated in roots without any library, and the wheel."""
+
 import platform
 import shutil
 import sys
@@ -30,19 +31,46 @@ def make_root(host, root):
 
 def test_both_processors_form_one_cluster_by_name(cluster, unpack):
     def await_alive(count, group, *regfast):
-        until(lambda: host.run(*regfast, "members", group, code=None).stdout.count("\talive\thealthy\tyes\t") == count, seconds=180)
+        until(
+            lambda: host.run(*regfast, "members", group, code=None).stdout.count("\talive\thealthy\tyes\t") == count,
+            seconds=180,
+        )
 
     need("dnsmasq", "curl")
     host = cluster.host(configured=False)
-    cluster.start("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts",
-                  f"--host-record=in-dns.test,{ADDRESSES['in-dns']}", host=host).wait_for("started")
+    cluster.start(
+        "dnsmasq",
+        "--no-daemon",
+        "--conf-file=/dev/null",
+        "--no-resolv",
+        "--no-hosts",
+        f"--host-record=in-dns.test,{ADDRESSES['in-dns']}",
+        host=host,
+    ).wait_for("started")
     roots = {processor: unpack(processor) for processor in CPUS}
     x86, arm = (make_root(host, root) for root in roots.values())
     for root in roots.values():
         write_keyring(root / "keyring.json", [KEY])
     nodes = (x86, "in-hosts", "in-dns"), (arm, "in-dns", "in-hosts")
-    registries = [cluster.start(*emulated, "/bin/registry", "-id", name, "-addr", ADDRESSES[name], "-bind", ADDRESSES[name],
-                                "-registries", seed, "-keyring-file", "/keyring.json", name=name, host=host) for emulated, name, seed in nodes]
+    registries = [
+        cluster.start(
+            *emulated,
+            "/bin/registry",
+            "-id",
+            name,
+            "-addr",
+            ADDRESSES[name],
+            "-bind",
+            ADDRESSES[name],
+            "-registries",
+            seed,
+            "-keyring-file",
+            "/keyring.json",
+            name=name,
+            host=host,
+        )
+        for emulated, name, seed in nodes
+    ]
     for emulated, name, _ in nodes:
         await_alive(2, "registry-group", *emulated, "/bin/regfast", "-s", name)
 
@@ -50,8 +78,23 @@ def test_both_processors_form_one_cluster_by_name(cluster, unpack):
         (root / "etc/nsswitch.conf").unlink()
     for seed in ADDRESSES:
         for emulated, name in ((x86, "x86"), (arm, "ärm")):
-            cluster.start(*emulated, "/bin/regfast", "register", "-group", "web", "-id", f"{name}-{seed}", "-addr", "127.0.0.1:80",
-                          "-registries", seed, "-keyring-file", "/keyring.json", name="service", host=host)
+            cluster.start(
+                *emulated,
+                "/bin/regfast",
+                "register",
+                "-group",
+                "web",
+                "-id",
+                f"{name}-{seed}",
+                "-addr",
+                "127.0.0.1:80",
+                "-registries",
+                seed,
+                "-keyring-file",
+                "/keyring.json",
+                name="service",
+                host=host,
+            )
     regfast, owners = roots[platform.machine()] / "bin/regfast", set()
     for ip in ADDRESSES.values():
         await_alive(4, "web", regfast, "-s", ip)
@@ -72,10 +115,24 @@ def test_one_processor_issues_and_serves_a_certificate_and_the_other_verifies_it
     host.run(*in_server, "/bin/regfast", "secure", "token", "/cluster", "web", "read:*", "register:web")
     for name in "ca.pem", "web.token":
         shutil.copy(roots[server] / "cluster" / name, roots[client])
-    registry = cluster.start(*in_server, "/bin/registry", "-id", "a", "-addr", "127.0.0.1", "-bind", "127.0.0.1",
-                             "-secure-dir", "/cluster/registry", name="registry", host=host)
+    registry = cluster.start(
+        *in_server,
+        "/bin/registry",
+        "-id",
+        "a",
+        "-addr",
+        "127.0.0.1",
+        "-bind",
+        "127.0.0.1",
+        "-secure-dir",
+        "/cluster/registry",
+        name="registry",
+        host=host,
+    )
     regfast = *in_client, "/bin/regfast", "-ca", "/ca.pem", "-token-file", "/web.token"
-    cluster.start(*regfast, "register", "-group", "web", "-id", "web-1", "-addr", "127.0.0.1:80", name="service", host=host)
+    cluster.start(
+        *regfast, "register", "-group", "web", "-id", "web-1", "-addr", "127.0.0.1:80", name="service", host=host
+    )
     until(lambda: "web-1" in host.run(*regfast, "match", "web", "alice", code=None).stdout, seconds=180)
     assert "requires TLS" in host.run(*in_client, "/bin/regfast", "groups", code=5).stderr
     registry.stop()
@@ -85,7 +142,9 @@ def test_one_processor_issues_and_serves_a_certificate_and_the_other_verifies_it
 def test_leases_in_etcd(cluster, unpack, has_tls):
     """The static libcurl has other options than the system's."""
     secure = cluster.secure()
-    etcd = cluster.etcd(tls=(secure.ca, secure.registry_dir / "cert.pem", secure.registry_dir / "key.pem") if has_tls else None)
+    etcd = cluster.etcd(
+        tls=(secure.ca, secure.registry_dir / "cert.pem", secure.registry_dir / "key.pem") if has_tls else None
+    )
     command = cluster.registry_command("-allow-leases", "-etcd", etcd.urls, *("-etcd-ca-file", secure.ca) * has_tls)
     registry = cluster.start(unpack(platform.machine()) / "bin/registry", *command[1:], kind=Registry)
     registry.await_start(cluster, "a", None, ())
@@ -108,6 +167,11 @@ def test_the_wheel_installs_without_a_compiler_and_asks_a_registry(cluster, pack
 
     secure = cluster.secure()
     registry = cluster.registry(*secure.options)
-    program = (f"import regfast, ssl\nwith regfast.Client('{registry.addr}') as client:\n"  # ssl loads the system's OpenSSL too
-               "    print(client.match('registry-group', 'alice').id)")
-    assert run(tmp_path / "venv/bin/python", "-c", program, env=clean | secure.variables(), cwd=tmp_path).stdout == f"{registry.id}\n"
+    program = (
+        f"import regfast, ssl\nwith regfast.Client('{registry.addr}') as client:\n"  # ssl loads the system's OpenSSL too
+        "    print(client.match('registry-group', 'alice').id)"
+    )
+    assert (
+        run(tmp_path / "venv/bin/python", "-c", program, env=clean | secure.variables(), cwd=tmp_path).stdout
+        == f"{registry.id}\n"
+    )

@@ -4,6 +4,7 @@
 Counts keys at the ready pods of the Service `workers`, and prints each reply as "KEY POD COUNT". It ends with an error if a
 request fails, or if a count is not the next one. Most keys get a request only at the start and after the end of standard input.
 """
+
 import collections
 import contextlib
 import http.client

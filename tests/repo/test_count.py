@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """tools/test adds up the results of ctest and pytest, and repeats only tests that have missed a time limit."""
+
 import re
 import shutil
 import sys
@@ -20,22 +21,33 @@ def report(tmp_path):
     The project has the CMake commands `cmake` and the pytest file `python`. A test may log its starts in ran/.
     The CMake variable `late` has the command LATE.
     """
+
     def report(cmake="", python="", script="run_ctest p; run_again"):
         for directory in "bin", "ran", "tests":
             (tmp_path / directory).mkdir()
         (tmp_path / "bin/python3").symlink_to(sys.executable)
         (tmp_path / "CMakeLists.txt").write_text(
             f'cmake_minimum_required(VERSION 3.25)\nproject(p NONE)\ninclude(CTest)\nset(RF_SANITIZE "" CACHE STRING "")\n'
-            f'set(late "{LATE}")\n{cmake}')
+            f'set(late "{LATE}")\n{cmake}'
+        )
         run("cmake", "-G", "Ninja", "-B", "build/p", cwd=tmp_path)
-        (tmp_path / "tests/test_p.py").write_text(f"import pytest\nfrom pathlib import Path\nfrom harness import *\n{python}")
+        (tmp_path / "tests/test_p.py").write_text(
+            f"import pytest\nfrom pathlib import Path\nfrom harness import *\n{python}"
+        )
         for name in "conftest.py", "pytest.ini":
             shutil.copy(TOP / "tests" / name, tmp_path / "tests")
         (tmp_path / "tests/harness").symlink_to(TOP / "tests/harness")
-        done = run("bash", "-c", f"source {TOP}/tools/common.sh; source {TOP}/tools/test-count.sh; "
-                   f'PATH=$PWD/bin:$PATH; {{ {script}; }} >log 2>&1; report',
-                   cwd=tmp_path, code=None, timeout=600)
+        done = run(
+            "bash",
+            "-c",
+            f"source {TOP}/tools/common.sh; source {TOP}/tools/test-count.sh; "
+            f"PATH=$PWD/bin:$PATH; {{ {script}; }} >log 2>&1; report",
+            cwd=tmp_path,
+            code=None,
+            timeout=600,
+        )
         return done.returncode, done.stdout.splitlines()
+
     return report
 
 
@@ -53,15 +65,19 @@ def test_a_run_without_tests_fails(report, runner):
     assert (code, lines[-1]) == (1, "0 passed, 1 failed")
 
 
-SKIPPING = {"cmake": 'add_test(NAME one COMMAND true)\nadd_test(NAME kernel COMMAND sh -c "exit 77")\n'
-                     "set_tests_properties(kernel PROPERTIES SKIP_RETURN_CODE 77)",
-            "python": "def test_one(): pass\ndef test_tool(): pytest.skip('no tool')"}
+SKIPPING = {
+    "cmake": 'add_test(NAME one COMMAND true)\nadd_test(NAME kernel COMMAND sh -c "exit 77")\n'
+    "set_tests_properties(kernel PROPERTIES SKIP_RETURN_CODE 77)",
+    "python": "def test_one(): pass\ndef test_tool(): pytest.skip('no tool')",
+}
 
 
 def test_skips_are_named(report):
     code, lines = report(**SKIPPING, script="run_ctest p; run_pytest p")
-    assert (code, lines[-3:]) == (0, ["skipped: p: kernel", "skipped: p: test_p.py::test_tool (no tool)",
-                                      "2 passed, 0 failed, 2 skipped"])
+    assert (code, lines[-3:]) == (
+        0,
+        ["skipped: p: kernel", "skipped: p: test_p.py::test_tool (no tool)", "2 passed, 0 failed, 2 skipped"],
+    )
 
 
 def test_unexpected_skips_fail_the_full_tier(report):
@@ -70,18 +86,28 @@ def test_unexpected_skips_fail_the_full_tier(report):
 
 
 def test_a_late_test_runs_again_alone(report, tmp_path):
-    code, lines = report("""
+    code, lines = report(
+        """
         add_test(NAME late.one COMMAND sh -c "echo >>../../ran/one; ${late}; test $(wc -l <../../ran/one) = 2")
         add_test(NAME late_one COMMAND sh -c "echo >>../../ran/other")
-        set_tests_properties(late.one late_one PROPERTIES LABELS "programs;realtime")""", """
+        set_tests_properties(late.one late_one PROPERTIES LABELS "programs;realtime")""",
+        """
 @pytest.mark.realtime
 @pytest.mark.parametrize("name", ["a b", "a"])
 def test_late(name):
     with open(f"ran/{name}", "a") as file:
         print(file=file)
-    until(lambda: name == "a" or Path("ran/a b").stat().st_size == 2, seconds=0)""", "run_ctest p; run_pytest p; run_again")
-    assert (code, lines[-3:]) == (0, ["passed at the second try: p: late.one",
-                                      "passed at the second try: p: test_p.py::test_late[a b]", "4 passed, 0 failed"])
+    until(lambda: name == "a" or Path("ran/a b").stat().st_size == 2, seconds=0)""",
+        "run_ctest p; run_pytest p; run_again",
+    )
+    assert (code, lines[-3:]) == (
+        0,
+        [
+            "passed at the second try: p: late.one",
+            "passed at the second try: p: test_p.py::test_late[a b]",
+            "4 passed, 0 failed",
+        ],
+    )
     assert starts(tmp_path) == {"one": 2, "other": 1, "a b": 2, "a": 1}
 
 
@@ -98,7 +124,8 @@ def test_forged_absent_killed_and_hanging_programs_fail(report):
 
 
 def test_a_fault_of_the_product_gets_no_second_run(report, tmp_path):
-    code, lines = report(r"""
+    code, lines = report(
+        r"""
         function(failing name)
             add_test(NAME ${name} COMMAND sh -c "echo >>../../ran/${name}; ${late}; ${ARGN}")
             set_tests_properties(${name} PROPERTIES LABELS realtime)
@@ -114,17 +141,31 @@ def test_a_fault_of_the_product_gets_no_second_run(report, tmp_path):
         failing(python "python3 -c 'import subprocess; subprocess.run([\"sh\", \"-c\", \"kill -SEGV $$\"], check=True)'")
         failing(unlabelled "exit 1")
         set_tests_properties(slow PROPERTIES TIMEOUT 3)
-        set_tests_properties(unlabelled PROPERTIES LABELS programs)""", """
+        set_tests_properties(unlabelled PROPERTIES LABELS programs)""",
+        """
 @pytest.mark.realtime
 def test_foreground(): run("sh", "-c", "echo >>ran/foreground; kill -SEGV $$")
 @pytest.mark.realtime
 def test_background(cluster): cluster.start("sh", "-c", "echo >>ran/background; kill -SEGV $$").wait()
-def test_unmarked(): run("sh", "-c", "echo >>ran/unmarked"); assert_in_time(2, 1)""", "run_ctest p; run_pytest p; run_again")
+def test_unmarked(): run("sh", "-c", "echo >>ran/unmarked"); assert_in_time(2, 1)""",
+        "run_ctest p; run_pytest p; run_again",
+    )
     assert (code, lines[-1]) == (1, "0 passed, 13 failed")
     assert {line.removeprefix("failed: p: ") for line in lines if line.startswith("failed")} == {
-        "twice (failed twice)", "slow (Timeout)", "reported (a sanitizer's report)", "undefined (a sanitizer's report)",
-        "asserted (a failed assertion)", "crashed (SEGFAULT)", "caught (a crash)", "child (a crash)", "python (a crash)",
-        "unlabelled", "test_p.py::test_foreground (a crash)", "test_p.py::test_background (error)", "test_p.py::test_unmarked"}
+        "twice (failed twice)",
+        "slow (Timeout)",
+        "reported (a sanitizer's report)",
+        "undefined (a sanitizer's report)",
+        "asserted (a failed assertion)",
+        "crashed (SEGFAULT)",
+        "caught (a crash)",
+        "child (a crash)",
+        "python (a crash)",
+        "unlabelled",
+        "test_p.py::test_foreground (a crash)",
+        "test_p.py::test_background (error)",
+        "test_p.py::test_unmarked",
+    }
     assert {name: count for name, count in starts(tmp_path).items() if count != 1} == {"twice": 2}
 
 
@@ -145,9 +186,15 @@ def test_it(cluster):
 """
 
 
-@pytest.mark.parametrize("second_count, ending, is_repeated", [
-    (2, "assert_in_time(2, 1)", True), (1, "assert_in_time(2, 1)", False), (1, "assert_each_write_counts(counters.requests(client))", False)],
-    ids=["late", "late_and_lost", "lost"])
+@pytest.mark.parametrize(
+    "second_count, ending, is_repeated",
+    [
+        (2, "assert_in_time(2, 1)", True),
+        (1, "assert_in_time(2, 1)", False),
+        (1, "assert_each_write_counts(counters.requests(client))", False),
+    ],
+    ids=["late", "late_and_lost", "lost"],
+)
 def test_a_lost_write_is_final(report, tmp_path, second_count, ending, is_repeated):
     python = in_the_first_run(f"""
         from counters import Counters, assert_each_write_counts
@@ -236,9 +283,14 @@ def test_late():
 """
 
 
-@pytest.mark.parametrize("rest, failure", [("    pytest.skip()", "failed: p: test_p.py::test_late (failed, then skipped)"),
-                                           ("def test_next(): raise KeyboardInterrupt", "failed: p: python3, exit code 2")],
-                         ids=["skipped", "interrupted"])
+@pytest.mark.parametrize(
+    "rest, failure",
+    [
+        ("    pytest.skip()", "failed: p: test_p.py::test_late (failed, then skipped)"),
+        ("def test_next(): raise KeyboardInterrupt", "failed: p: python3, exit code 2"),
+    ],
+    ids=["skipped", "interrupted"],
+)
 def test_a_second_run_hides_nothing(report, rest, failure):
     code, lines = report(python=FAILS_AT_FIRST + rest, script="run_pytest p; run_again")
     assert code == 1 and failure in lines
@@ -260,7 +312,9 @@ def test_a_sanitizer_report_that_the_test_ignores_is_a_failure(report, tmp_path)
     assert "AddressSanitizer: SEGV" in (tmp_path / "log").read_text()
 
 
-@pytest.mark.parametrize("rest, failed", [("", 0), ("==7==ERROR: LeakSanitizer: detected memory leaks\n", 1)], ids=["alone", "leak"])
+@pytest.mark.parametrize(
+    "rest, failed", [("", 0), ("==7==ERROR: LeakSanitizer: detected memory leaks\n", 1)], ids=["alone", "leak"]
+)
 def test_a_kill_during_the_leak_check_is_no_failure_and_hides_none(report, tmp_path, rest, failed):
     (tmp_path / "reports").mkdir()
     (tmp_path / "reports/report.7").write_text("==8==Unable to get registers from thread 7.\n" + rest)

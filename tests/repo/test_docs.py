@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The documentation passes tests/repo/docs, and that check finds each kind of problem."""
+
 import re
 
 import pytest
@@ -11,7 +12,7 @@ VALID = {
     "README.md": "![](docs/images/a.svg) [core](core/README.md) [site](https://example.com/x)",
     "docs/README.md": "[page](guides/a-b.md#the--x-option-1)",
     "docs/guides/a-b.md": "# The `-x` option\n# The `-x` option\n[top](#the--x-option) `core/a.c` `a[0](b)`\n"
-                          "```\n# Code\n[x](missing)\n```",
+    "```\n# Code\n[x](missing)\n```",
     "docs/images/a.svg": "",
     "core/README.md": "",
     "core/a.c": "/* See docs/guides/a-b.md. */",
@@ -58,7 +59,9 @@ def test_the_documentation():
 def test_the_proxy_reference_shows_the_shipped_files():
     page = (TOP / "docs/reference/proxies.md").read_text(encoding="utf-8")
     shown = dict(re.findall(r"(?ms)^`tools/packaging/proxies/([\w.-]+)`:\n\n```\w+\n(.*?)^```", page))
-    assert shown == {path.name: path.read_text(encoding="utf-8") for path in (TOP / "tools/packaging/proxies").iterdir()}
+    assert shown == {
+        path.name: path.read_text(encoding="utf-8") for path in (TOP / "tools/packaging/proxies").iterdir()
+    }
 
 
 def test_install_commands_select_one_architecture():

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What docs/internals/extending.md promises about adding a member field or a source."""
+
 import json
 import re
 import shutil
@@ -44,14 +45,39 @@ def test_each_field_of_a_member_and_a_lease_has_a_row():
 def test_the_schemas_have_the_fields_of_the_table():
     stated, listed = rows("STATED").keys(), rows("LISTED").keys()
     openapi = json.loads(read("net/api/v1/openapi.json"))
-    put = openapi["paths"]["/v1/groups/{group}/members/{id}"]["put"]["requestBody"]["content"]["application/json"]["schema"]
+    put = openapi["paths"]["/v1/groups/{group}/members/{id}"]["put"]["requestBody"]["content"]["application/json"][
+        "schema"
+    ]
     grpc = "net/api/grpc/regfast.proto"
     assert set(put["properties"]) == stated | {"healthy", "hold", "hold_unconfirmed", "meta", "next_weight"}
-    assert message(grpc, "RegisterRequest") == stated | {"group", "id", "draining", "unhealthy", "hold", "hold_unconfirmed",
-                                                         "meta", "next_weight"}
-    written_by_hand = {"id", "addr", "state", "health", "in_ring", "weight", "next_weight", "pins", "meta", "share", "fencing_token"}
+    assert message(grpc, "RegisterRequest") == stated | {
+        "group",
+        "id",
+        "draining",
+        "unhealthy",
+        "hold",
+        "hold_unconfirmed",
+        "meta",
+        "next_weight",
+    }
+    written_by_hand = {
+        "id",
+        "addr",
+        "state",
+        "health",
+        "in_ring",
+        "weight",
+        "next_weight",
+        "pins",
+        "meta",
+        "share",
+        "fencing_token",
+    }
     assert message(grpc, "Member") == listed | written_by_hand
-    assert set(openapi["components"]["schemas"]["Member"]["properties"]) == {name.removesuffix("_ms") for name in listed} | written_by_hand
+    assert (
+        set(openapi["components"]["schemas"]["Member"]["properties"])
+        == {name.removesuffix("_ms") for name in listed} | written_by_hand
+    )
     # The registry that holds the connection applies the close grace, so its peers do not need it.
     assert rows("STORED").keys() <= message("core/lease/peer.proto", "Record")
 
@@ -73,8 +99,12 @@ def test_a_fifth_source_needs_a_directory_an_enum_value_and_a_row(tmp_path):
     shutil.copytree(TOP, tree, ignore=shutil.ignore_patterns(".git", "build", "tests"))
     shutil.copytree(TOP / "tests/repo/fifth_source", tree / "net/source/fixed")
     header = tree / "core/value/source.h"
-    text = header.read_text().replace("    RF_MEMBER_SOURCES_COUNT,", "    RF_MEMBER_FIXED,\n    RF_MEMBER_SOURCES_COUNT,")
-    header.write_text(text.replace("    X(RF_MEMBER_ETCD,", '    X(RF_MEMBER_FIXED, fixed, "a list", 4, true) X(RF_MEMBER_ETCD,'))
+    text = header.read_text().replace(
+        "    RF_MEMBER_SOURCES_COUNT,", "    RF_MEMBER_FIXED,\n    RF_MEMBER_SOURCES_COUNT,"
+    )
+    header.write_text(
+        text.replace("    X(RF_MEMBER_ETCD,", '    X(RF_MEMBER_FIXED, fixed, "a list", 4, true) X(RF_MEMBER_ETCD,')
+    )
     run("cmake", "-S", tree, "-B", tree / "build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None")
     run("cmake", "--build", tree / "build", "--target", "registry", "regfast_program", timeout=3000)
 
@@ -85,7 +115,10 @@ def test_a_fifth_source_needs_a_directory_an_enum_value_and_a_row(tmp_path):
         assert json.loads(registry.request("GET", "/v1/match/db/alice").body)["fencing_token"] == 7
         refusal = registry.request("PUT", "/v1/groups/db/members/db-2", b'{"addr": "10.0.0.2:5432"}')
         assert b"has its members from a list" in refusal.body
-        until(lambda: b'regfast_source_age_seconds{source="fixed"}' in registry.request("GET", "/metrics").body, "a metric")
+        until(
+            lambda: b'regfast_source_age_seconds{source="fixed"}' in registry.request("GET", "/metrics").body,
+            "a metric",
+        )
         assert b'regfast_data_dir_failing{file="fixed"} 0' in registry.request("GET", "/metrics").body
         assert "fixed" in run(cluster.build.regfast, "doctor", "-agreement", "-registries", registry.addr).stdout
         until((tmp_path / "data/fixed.log").exists, "the groups are saved")

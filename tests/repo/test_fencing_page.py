@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The SQL of docs/guides/fencing.md. That for fencing tokens runs in SQLite."""
+
 import contextlib
 import random
 import re
@@ -8,7 +9,9 @@ import sqlite3
 import pytest
 from harness import TOP
 
-*EXAMPLE_BLOCKS, TOKEN_BLOCK = re.findall(r"(?s)```sql\n(.*?)\n```", (TOP / "docs/guides/fencing.md").read_text(encoding="utf-8"))
+*EXAMPLE_BLOCKS, TOKEN_BLOCK = re.findall(
+    r"(?s)```sql\n(.*?)\n```", (TOP / "docs/guides/fencing.md").read_text(encoding="utf-8")
+)
 CLAIM, WRITE = TOKEN_BLOCK.splitlines()
 INSERT = "INSERT INTO carts VALUES ('alice', '', 0, 0)"
 

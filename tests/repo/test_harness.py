@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The cluster fixture notices a crash that its test did not look at."""
+
 import signal
 import socket
 from pathlib import Path
@@ -22,8 +23,12 @@ def test_a_program_that_still_runs_is_killed(build, tmp_path):
 
 
 def test_no_thread_runs_after_sigstop(cluster):
-    program = cluster.start("python3", "-uc", "import threading, time\n"
-                            "for _ in range(50): threading.Thread(target=time.sleep, args=[600]).start()\nprint('started')")
+    program = cluster.start(
+        "python3",
+        "-uc",
+        "import threading, time\n"
+        "for _ in range(50): threading.Thread(target=time.sleep, args=[600]).start()\nprint('started')",
+    )
     program.wait_for("started")
     threads = list(Path(f"/proc/{program.pid}/task").glob("*/stat"))
     for _ in range(100):

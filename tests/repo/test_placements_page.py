@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Runs the definition of v2 exactly as docs/reference/placements.md prints it."""
+
 import doctest
 import re
 import statistics
@@ -21,7 +22,9 @@ def test_it_gives_the_vectors(program):
     assert sum(len(answers) for _, answers in rings) == 233
     for weights, answers in rings:
         for key, expected in answers.items():
-            found = program["owners"]({member.encode(): weight for member, weight in weights.items()}, key.encode(), len(expected))
+            found = program["owners"](
+                {member.encode(): weight for member, weight in weights.items()}, key.encode(), len(expected)
+            )
             assert [member.decode() for member in found] == expected, (weights, key)
     assert program["owners"]({b"drained": 0}, b"key") == []
 
@@ -46,8 +49,15 @@ def test_it_gives_the_intermediate_results(program):
 def test_it_has_the_stated_bias_beside_one_member(program):
     def share(weight, number):
         weights = {b"a%d" % number: weight, b"b%d" % number: 1000}
-        ring = sorted((sector << 32 | offset, member) for sector in range(1024) for offset, member in program["points"](weights, sector))
-        return sum((position - ring[i - 1][0]) % 2**42 for i, (position, member) in enumerate(ring) if member < b"b") / 2**42
+        ring = sorted(
+            (sector << 32 | offset, member)
+            for sector in range(1024)
+            for offset, member in program["points"](weights, sector)
+        )
+        return (
+            sum((position - ring[i - 1][0]) % 2**42 for i, (position, member) in enumerate(ring) if member < b"b")
+            / 2**42
+        )
 
     rows = re.findall(r"(?m)^\| (\d+) \| (0\.\d+) \|", PAGE.read_text(encoding="utf-8"))
     assert len(rows) == 3

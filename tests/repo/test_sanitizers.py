@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A sanitizer's report reaches tools/test, whatever a test does with the output and the exit code."""
+
 import subprocess
 
 import pytest

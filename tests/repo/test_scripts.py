@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Usage of tools/test, tools/demo and tools/release, and how they install packages."""
+
 import re
 
 import pytest
@@ -43,11 +44,18 @@ def test_help_and_unknown_options(script):
         assert ": standard output: cannot write" in run(TOP / script, "--help", stdout=full, code=1).stderr
 
 
-@pytest.mark.parametrize("script, arguments, text", [
-    ("tools/test", ["--since"], "--since ''"), ("tools/test", ["--since", "none"], "--since 'none'"),
-    ("tools/test", ["--fuzz-seconds", "none"], "1 to 999"), ("tools/demo", ["--build-dir", "/nonexistent"], "bin/registry"),
-    ("tools/test", ["--only", "rust"], "c, go, python and java"), ("tools/test", ["--ci", "--only", "go"], "--ci and --only"),
-    ("tests/soak/fuzz", ["none"], "no fuzzer 'none'")])
+@pytest.mark.parametrize(
+    "script, arguments, text",
+    [
+        ("tools/test", ["--since"], "--since ''"),
+        ("tools/test", ["--since", "none"], "--since 'none'"),
+        ("tools/test", ["--fuzz-seconds", "none"], "1 to 999"),
+        ("tools/demo", ["--build-dir", "/nonexistent"], "bin/registry"),
+        ("tools/test", ["--only", "rust"], "c, go, python and java"),
+        ("tools/test", ["--ci", "--only", "go"], "--ci and --only"),
+        ("tests/soak/fuzz", ["none"], "no fuzzer 'none'"),
+    ],
+)
 def test_wrong_values_are_named(script, arguments, text):
     assert text in run(TOP / script, *arguments, code=2).stderr
 
@@ -56,11 +64,15 @@ def test_a_build_directory_is_relative_to_the_caller(build):
     assert "--bogus" in run(TOP / "tools/demo", "--build-dir", "..", "--bogus", cwd=build.dir / "bin", code=2).stderr
 
 
-@pytest.mark.parametrize("manager, advice", [
-    ("dnf", "run: dnf install one-dnf\nInstall what Debian calls: three"),
-    ("apk", "run: apk add one-apk\nInstall what Debian calls: three"),
-    ("pacman", "run: pacman -S --needed one-pacman\nInstall what Debian calls: three"),
-    ("", "missing.\nInstall what Debian calls: one three")])
+@pytest.mark.parametrize(
+    "manager, advice",
+    [
+        ("dnf", "run: dnf install one-dnf\nInstall what Debian calls: three"),
+        ("apk", "run: apk add one-apk\nInstall what Debian calls: three"),
+        ("pacman", "run: pacman -S --needed one-pacman\nInstall what Debian calls: three"),
+        ("", "missing.\nInstall what Debian calls: one three"),
+    ],
+)
 def test_without_apt_the_command_is_printed(manager, advice):
     system = f"package_manager() {{ echo {manager}; }}; "
     needs = "one command no-such-command one-dnf one-apk one-pacman\nbash command bash\nthree header no/such.h"
@@ -80,10 +92,14 @@ def install(tmp_path):
     def install(code, wait_s=60, **errors):
         for name, text in errors.items():
             (tmp_path / name).write_text(text)
-        output = shell(f"""PATH={tmp_path}:$PATH apt_wait_s={wait_s}
+        output = shell(
+            f"""PATH={tmp_path}:$PATH apt_wait_s={wait_s}
             package_manager() {{ echo apt-get; }}; is_there() {{ false; }}; as_root() {{ "$@"; }}; sudo() {{ false; }}
-            install_packages 'new command new'""", code)
+            install_packages 'new command new'""",
+            code,
+        )
         return output, (tmp_path / "calls").read_text().split()
+
     return install
 
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Rules for the source tree."""
+
 import json
 import re
 
@@ -24,10 +25,16 @@ def test_modules_have_no_dependency_cycle(build):
 
 CYCLES = {
     "include": {"a.h": "", "a.c": '#include "core/b.h"', "b.h": '#include "core/a.h"'},
-    "private header": {"a.h": "", "a.c": '#include "core/private.h"', "private.h": '#include "core/b.h"',
-                       "b.h": '#include "core/a.h"'},
-    "inline function": {"a.h": "void b(void);\nstatic inline void a(void)\n{\n    b();\n}",
-                        "b.c": '#include "core/a.h"\nvoid b(void) {}'},
+    "private header": {
+        "a.h": "",
+        "a.c": '#include "core/private.h"',
+        "private.h": '#include "core/b.h"',
+        "b.h": '#include "core/a.h"',
+    },
+    "inline function": {
+        "a.h": "void b(void);\nstatic inline void a(void)\n{\n    b();\n}",
+        "b.c": '#include "core/a.h"\nvoid b(void) {}',
+    },
     "call": {"a.c": "void b(void); void a(void) { b(); }", "b.c": "void a(void); void b(void) { a(); }"},
     "import": {"__init__.py": "", "a.py": "from . import b", "b.py": "if False:\n    from .a import A"},
 }
@@ -50,7 +57,9 @@ def test_format():
     need("clang-format")
     if " version 14." not in run("clang-format", "--version").stdout:
         pytest.skip("the format is that of clang-format 14")
-    sources = [path for top in "core gossip net client bench tools tests".split() for path in (TOP / top).rglob("*.[ch]")]
+    sources = [
+        path for top in "core gossip net client bench tools tests".split() for path in (TOP / top).rglob("*.[ch]")
+    ]
     run("clang-format", "--dry-run", "-Werror", *sources, timeout=600)
 
 

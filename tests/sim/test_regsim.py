@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The program regsim: usage, determinism, and the runs behind the figures of docs/internals/benchmarks.md."""
+
 import json
 import re
 
@@ -7,10 +8,31 @@ import pytest
 from harness import need, run
 
 # With --figures they take one core for about 45 minutes, and 10 GB of memory.
-FIGURES = ["crash", "refused", "update", "update --members 10000 --seeds 3", "epidemic --members 128",
-           "epidemic --members 1000 --seeds 60", "bootstrap --members 1000", "bootstrap --members 2000 --seeds 1", "steady",
-           "lossy --seeds 10", "cuts", "partition", "isolated", "mass-failure", "storm", "restart", "corrupt", "pause", "flaky",
-           "lossy-few", "lifeguard", "stopped", "slow16"]
+FIGURES = [
+    "crash",
+    "refused",
+    "update",
+    "update --members 10000 --seeds 3",
+    "epidemic --members 128",
+    "epidemic --members 1000 --seeds 60",
+    "bootstrap --members 1000",
+    "bootstrap --members 2000 --seeds 1",
+    "steady",
+    "lossy --seeds 10",
+    "cuts",
+    "partition",
+    "isolated",
+    "mass-failure",
+    "storm",
+    "restart",
+    "corrupt",
+    "pause",
+    "flaky",
+    "lossy-few",
+    "lifeguard",
+    "stopped",
+    "slow16",
+]
 SHORT = [
     "lossy --duration 1800s",
     "pause --members 16 --seeds 2",
@@ -35,8 +57,9 @@ def pytest_generate_tests(metafunc):
 
 @pytest.fixture
 def regsim(build):
-    return lambda words, *more, timeout=900, **options: run(build.dir / "tests/regsim", *words.split(), *more,
-                                                            timeout=timeout, **options)
+    return lambda words, *more, timeout=900, **options: run(
+        build.dir / "tests/regsim", *words.split(), *more, timeout=timeout, **options
+    )
 
 
 def traces(result):
@@ -47,18 +70,21 @@ def traces(result):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("arguments, code, text", [
-    ("--help", 0, "usage: regsim"),
-    ("--version", 0, "regsim "),
-    ("--list", 0, "crash"),
-    ("--json", 2, "no --scenario"),
-    ("--scenario nothing", 2, "--scenario 'nothing': unknown"),
-    ("--scenario crash --members 1", 2, "members"),
-    ("--scenario crash --duration 5s", 2, "--duration does not apply to scenario"),
-    ("--scenario crash more", 2, "'more': no arguments are taken"),
-    (f"{SMALL} --json", 0, '"pass": true'),
-    ("--scenario bootstrap --members 200 --seeds 1 --duration 1s", 1, "FAIL"),
-])
+@pytest.mark.parametrize(
+    "arguments, code, text",
+    [
+        ("--help", 0, "usage: regsim"),
+        ("--version", 0, "regsim "),
+        ("--list", 0, "crash"),
+        ("--json", 2, "no --scenario"),
+        ("--scenario nothing", 2, "--scenario 'nothing': unknown"),
+        ("--scenario crash --members 1", 2, "members"),
+        ("--scenario crash --duration 5s", 2, "--duration does not apply to scenario"),
+        ("--scenario crash more", 2, "'more': no arguments are taken"),
+        (f"{SMALL} --json", 0, '"pass": true'),
+        ("--scenario bootstrap --members 200 --seeds 1 --duration 1s", 1, "FAIL"),
+    ],
+)
 def test_usage_and_exit_codes(regsim, arguments, code, text):
     result = regsim(arguments, code=code)
     assert text in result.stdout + result.stderr
@@ -86,17 +112,24 @@ def test_plot(regsim, tmp_path):
 @pytest.mark.quick
 @pytest.mark.full_if_sanitized
 @pytest.mark.parametrize("seed", [1, 2, 3])
-@pytest.mark.parametrize("scenario", ["crash --members 32 --seeds 2", "steady --members 40 --duration 60s", "cuts --members 4"])
+@pytest.mark.parametrize(
+    "scenario", ["crash --members 32 --seeds 2", "steady --members 40 --duration 60s", "cuts --members 4"]
+)
 def test_the_seed_determines_the_trace(regsim, scenario, seed):
-    first, second, other = (traces(regsim(f"--scenario {scenario} --seed {n}", code=None)) for n in (seed, seed, seed + 100))
+    first, second, other = (
+        traces(regsim(f"--scenario {scenario} --seed {n}", code=None)) for n in (seed, seed, seed + 100)
+    )
     assert first == second != other
 
 
-@pytest.mark.parametrize("scenario", [
-    pytest.param("stopped --members 32 --seeds 1 --duration 60s", marks=pytest.mark.full),
-    pytest.param("lifeguard --members 32 --seeds 1 --duration 60s", marks=pytest.mark.full),
-    *(pytest.param(scenario, marks=[pytest.mark.quick, pytest.mark.full_if_sanitized]) for scenario in SHORT),
-])
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        pytest.param("stopped --members 32 --seeds 1 --duration 60s", marks=pytest.mark.full),
+        pytest.param("lifeguard --members 32 --seeds 1 --duration 60s", marks=pytest.mark.full),
+        *(pytest.param(scenario, marks=[pytest.mark.quick, pytest.mark.full_if_sanitized]) for scenario in SHORT),
+    ],
+)
 def test_a_scenario_with_faults_passes_twice_with_the_same_trace(regsim, scenario):
     assert traces(regsim(f"--scenario {scenario}")) == traces(regsim(f"--scenario {scenario}"))
 
@@ -107,11 +140,16 @@ def reports(pytestconfig, tmp_path_factory):
     directory = pytestconfig.getoption("--figures") or tmp_path_factory.mktemp("figures")
     directory.mkdir(parents=True, exist_ok=True)
     yield directory
-    runs = [numbers for report in directory.glob("*.txt")
-            for numbers in re.findall(r"(\S+) virtual s \((\S+) node hours\) in (\S+)", report.read_text())]
+    runs = [
+        numbers
+        for report in directory.glob("*.txt")
+        for numbers in re.findall(r"(\S+) virtual s \((\S+) node hours\) in (\S+)", report.read_text())
+    ]
     virtual_s, node_hours, cpu_s = (sum(map(float, column)) for column in zip(*runs))
-    (directory / "total").write_text(f"{virtual_s / 3600:.0f} virtual hours of clusters, {node_hours:.0f} of nodes, "
-                                     f"in {cpu_s:.0f} s of one processor\n")
+    (directory / "total").write_text(
+        f"{virtual_s / 3600:.0f} virtual hours of clusters, {node_hours:.0f} of nodes, "
+        f"in {cpu_s:.0f} s of one processor\n"
+    )
 
 
 @pytest.mark.quick

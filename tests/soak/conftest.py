@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What the soak tests share."""
+
 import threading
 import time
 

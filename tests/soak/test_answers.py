@@ -9,6 +9,7 @@ Once a second, each registry is asked for the owners of 10000 keys. Then:
 
 A longer run: pytest tests/soak/test_answers.py -s -k correct --soak seconds=600,services=30
 """
+
 import collections
 import math
 import random
@@ -109,9 +110,14 @@ class Soak:
         return [service for service in self.services if service.there_at is not None]
 
     def disturb(self, service):
-        name, action, seconds, remedy = self.random.choice([
-            ("restart", service.kill, 0, service.start), ("crash", service.kill, 8, service.start),
-            ("pause", service.pause, 15, service.resume), ("leave", service.leave, 6, service.start)])
+        name, action, seconds, remedy = self.random.choice(
+            [
+                ("restart", service.kill, 0, service.start),
+                ("crash", service.kill, 8, service.start),
+                ("pause", service.pause, 15, service.resume),
+                ("leave", service.leave, 6, service.start),
+            ]
+        )
         self.counts[name] += 1
         action()
         self.timers.enter(seconds, 0, remedy)
@@ -143,6 +149,7 @@ class Soak:
 
     def check(self):
         """Returns whether all registries give the same answers."""
+
         def ask(registry):
             return time.monotonic(), registry.regfast("match", "web", "-", input=KEYS, code=None), time.monotonic()
 

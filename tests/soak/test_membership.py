@@ -8,6 +8,7 @@ its partition heals declares healthy members dead, and they refute.
 A longer run, which also limits the growth of memory to 25 %:
 pytest tests/soak/test_membership.py -s -k mixed --soak seconds=600,nodes=60,registries=4,agents=5,growth=25
 """
+
 import base64
 import collections
 import json
@@ -59,13 +60,17 @@ class Node:
         self.away[-1][1] = time.time()
 
     def resident_kib(self):
-        found = self.process.running() and re.search(r"VmRSS:\s+(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())
+        found = self.process.running() and re.search(
+            r"VmRSS:\s+(\d+)", Path(f"/proc/{self.process.pid}/status").read_text()
+        )
         return int(found[1]) if found else 0
 
     def events(self, pattern):
         """(time, *groups) of the matching lines of all its logs."""
         for process in self.processes:
-            for stamp, *groups in re.findall(rf"(?m)^\s*([\d/-]+[ T][\d:.]+Z?) {pattern}", process.log() + process.output()):
+            for stamp, *groups in re.findall(
+                rf"(?m)^\s*([\d/-]+[ T][\d:.]+Z?) {pattern}", process.log() + process.output()
+            ):
                 rounding = 0.5 if self.kind == "agent" else 0  # Serf logs whole seconds
                 yield datetime.fromisoformat(stamp.replace("/", "-")).timestamp() + rounding, *groups
 
@@ -76,8 +81,11 @@ class Soak:
         self.random = random.Random(settings.seed)
         self.timers = sched.scheduler()
         self.is_cut = False
-        kinds = (["registry"] * settings.registries + ["service"] * (settings.nodes - settings.registries) +
-                 ["agent"] * settings.agents)
+        kinds = (
+            ["registry"] * settings.registries
+            + ["service"] * (settings.nodes - settings.registries)
+            + ["agent"] * settings.agents
+        )
         self.nodes = [Node(kind, f"{kind[0]}{number}", cluster.host()) for number, kind in enumerate(kinds, 1)]
         for kind in set(kinds):
             self.of(kind)[0].is_veteran = True
@@ -97,29 +105,60 @@ class Soak:
             return "02:00:" + ":".join(f"{int(byte):02x}" for byte in host.ip.split("."))
 
         # All namespaces together hold 1024 learned neighbors, and 65 nodes need 4160. Permanent ones do not count.
-        node.host.run("ip", "-batch", "-", input=f"link set eth0 address {mac(node.host)}\n" + "".join(
-            f"neigh replace {other.host.ip} lladdr {mac(other.host)} dev eth0 nud permanent\n" for other in self.nodes))
+        node.host.run(
+            "ip",
+            "-batch",
+            "-",
+            input=f"link set eth0 address {mac(node.host)}\n"
+            + "".join(
+                f"neigh replace {other.host.ip} lladdr {mac(other.host)} dev eth0 nud permanent\n"
+                for other in self.nodes
+            ),
+        )
         self.drop(node, [])
         keyring = self.cluster.dir / f"{node.name}.keys"
         keyring.write_text(json.dumps([self.key]))
         keyring.chmod(0o600)
 
     def drop(self, node, sources):
-        node.host.filter(f'iifname "eth0" numgen random mod 100 < {self.settings.loss} drop' if self.settings.loss else "",
-                         *(f"ip saddr {source.host.ip} drop" for source in sources))
+        node.host.filter(
+            f'iifname "eth0" numgen random mod 100 < {self.settings.loss} drop' if self.settings.loss else "",
+            *(f"ip saddr {source.host.ip} drop" for source in sources),
+        )
 
     def start(self, node):
         ip, seeds, group = node.host.ip, ",".join(self.seeds), GROUPS[self.nodes.index(node) % len(GROUPS)]
         options = ("-bind", f"{ip}:7370", "-keyring-file", self.cluster.dir / f"{node.name}.keys", *self.options)
         if node.kind == "registry":
-            process = self.cluster.registry(*options, "-addr", f"{ip}:9800", "-registries", seeds, "-workers", 1,
-                                            "-busy-poll", 0, name=node.name, host=node.host)
+            process = self.cluster.registry(
+                *options,
+                "-addr",
+                f"{ip}:9800",
+                "-registries",
+                seeds,
+                "-workers",
+                1,
+                "-busy-poll",
+                0,
+                name=node.name,
+                host=node.host,
+            )
         elif node.kind == "service":
             process = self.cluster.service(seeds, group, node.name, f"{ip}:80", *options, host=node.host)
         else:
-            process = self.cluster.serf(node.name, *options, "-rpc-addr", "127.0.0.1:7373", "-retry-interval=2s",
-                                        "-tag", f"group={group}", "-tag", f"addr={ip}:80",
-                                        *(f"-retry-join={seed}" for seed in self.seeds), host=node.host)
+            process = self.cluster.serf(
+                node.name,
+                *options,
+                "-rpc-addr",
+                "127.0.0.1:7373",
+                "-retry-interval=2s",
+                "-tag",
+                f"group={group}",
+                "-tag",
+                f"addr={ip}:80",
+                *(f"-retry-join={seed}" for seed in self.seeds),
+                host=node.host,
+            )
         node.processes.append(process)
         node.started_at = time.time()
 
@@ -128,9 +167,14 @@ class Soak:
     def may_go(self, node, spare=0):
         """Few nodes at a time, and only one registry."""
         busy = [other for other in self.nodes if other.is_busy]
-        return not (node.is_busy or len(busy) + spare >= max(2, len(self.nodes) // 10) or
-                    node.kind == "agent" and time.time() - node.started_at < AGENT_YOUNG_S or
-                    node.kind == "registry" and any(other.kind == "registry" for other in busy))
+        return not (
+            node.is_busy
+            or len(busy) + spare >= max(2, len(self.nodes) // 10)
+            or node.kind == "agent"
+            and time.time() - node.started_at < AGENT_YOUNG_S
+            or node.kind == "registry"
+            and any(other.kind == "registry" for other in busy)
+        )
 
     def some(self, nodes):
         found = [node for node in nodes if self.may_go(node)]
@@ -173,11 +217,14 @@ class Soak:
         if node := self.some(self.of("registry", "service")):  # an agent declares others dead when it wakes
             node.go("paused")
             node.process.send_signal(signal.SIGSTOP)
-            self.later(self.some_time(1, 4, 10, 25), lambda: (node.process.send_signal(signal.SIGCONT), node.come_back()))
+            self.later(
+                self.some_time(1, 4, 10, 25), lambda: (node.process.send_signal(signal.SIGCONT), node.come_back())
+            )
         return node
 
     def cut(self, links, then=lambda: None):
         """Drops the packets of these (source, target) for a while. One cut at a time."""
+
         def heal():
             for target in sources:
                 self.drop(target, [])
@@ -202,17 +249,24 @@ class Soak:
         return True
 
     def isolate(self):
-        if node := not self.is_cut and self.some(node for node in self.of("registry", "service") if not node.is_veteran):
+        if node := not self.is_cut and self.some(
+            node for node in self.of("registry", "service") if not node.is_veteran
+        ):
             how = self.random.choice(PARTITIONS)
             node.go(how)
             others = [other for other in self.nodes if other is not node]
-            self.cut([(other, node) for other in others if how != "mute"] +
-                     [(node, other) for other in others if how != "deaf"], node.come_back)
+            self.cut(
+                [(other, node) for other in others if how != "mute"]
+                + [(node, other) for other in others if how != "deaf"],
+                node.come_back,
+            )
         return node
 
     def assert_all_run(self):
         for node in self.nodes:
-            assert node.is_busy or node.process.running(), f"{node.name} ended by itself with code {node.process.wait()}"
+            assert node.is_busy or node.process.running(), (
+                f"{node.name} ended by itself with code {node.process.wait()}"
+            )
 
     def churn(self, isolate=True):
         def mark_memory():
@@ -223,7 +277,11 @@ class Soak:
         rolling = [node for node in self.nodes if not node.is_veteran]
         self.random.shuffle(rolling)
         restart_at, restart_every_s = begin, max(0.8 * seconds / max(len(rolling), 1), 1.5)
-        every_s = {self.kill: max(4, seconds / 60), self.pause: max(7, seconds / 30), self.cut_links: max(6, seconds / 30)}
+        every_s = {
+            self.kill: max(4, seconds / 60),
+            self.pause: max(7, seconds / 30),
+            self.cut_links: max(6, seconds / 30),
+        }
         if isolate:
             every_s[self.isolate] = max(20, seconds / 12)
         due = {action: begin + self.random.uniform(1, every) for action, every in every_s.items()}
@@ -249,7 +307,10 @@ class Soak:
         """What keeps the views from being equal and complete."""
         self.assert_all_run()
         names = {node.name for node in self.nodes}
-        views = {node.name: set().union(*map(node.process.alive, ["registry-group", *GROUPS])) for node in self.of("registry")}
+        views = {
+            node.name: set().union(*map(node.process.alive, ["registry-group", *GROUPS]))
+            for node in self.of("registry")
+        }
         if all(view == names for view in views.values()):
             for node in self.of("agent"):
                 listed = node.host.run("serf", "members", "-status=alive", code=None).stdout
@@ -271,33 +332,53 @@ class Soak:
     def false_failures(self, delay):
         """[(member, observer, time, the longest scheduling delay before it)]"""
         nodes = {node.name: node for node in self.nodes}
-        accusations = sorted(event for node in self.of("registry")
-                             for event in node.events(r"info member_dead name='(\S+)' by='(\S+)'"))
+        accusations = sorted(
+            event for node in self.of("registry") for event in node.events(r"info member_dead name='(\S+)' by='(\S+)'")
+        )
 
         def is_true(member, when):
             return any(since - 1 <= when <= end + AWAY_S for since, end, _ in nodes[member].away)
 
         def accuser_was_cut_off(member, when):
-            first = [nodes[by] for at, name, by in accusations if name == member and abs(at - when) < 5 and by in nodes][:1]
-            return any(why in PARTITIONS and since <= when <= end + SUSPICION_MAX_S
-                       for accuser in first for since, end, why in accuser.away)
+            first = [
+                nodes[by] for at, name, by in accusations if name == member and abs(at - when) < 5 and by in nodes
+            ][:1]
+            return any(
+                why in PARTITIONS and since <= when <= end + SUSPICION_MAX_S
+                for accuser in first
+                for since, end, why in accuser.away
+            )
 
-        reported = [(member, node.name, when) for node in self.of("registry", "agent") for when, member in
-                    node.events(r"(?:info member_failed name='|\[INFO\] serf: EventMemberFailed: )(\w+)")]
+        reported = [
+            (member, node.name, when)
+            for node in self.of("registry", "agent")
+            for when, member in node.events(r"(?:info member_failed name='|\[INFO\] serf: EventMemberFailed: )(\w+)")
+        ]
         print(f"{len(reported)} failures were reported")
-        return [(member, observer, datetime.fromtimestamp(when), delay(when - SUSPICION_MAX_S, when + 1))
-                for member, observer, when in reported if not is_true(member, when) and not accuser_was_cut_off(member, when)]
+        return [
+            (member, observer, datetime.fromtimestamp(when), delay(when - SUSPICION_MAX_S, when + 1))
+            for member, observer, when in reported
+            if not is_true(member, when) and not accuser_was_cut_off(member, when)
+        ]
 
     def memory_growth(self):
         """{name: percent} of our programs that have run since the mark."""
-        return {node.name: round(100 * (node.resident_kib() / node.marked[1] - 1), 1)
-                for node in self.of("registry", "service") if node.marked[0] is node.process and node.marked[1]}
+        return {
+            node.name: round(100 * (node.resident_kib() / node.marked[1] - 1), 1)
+            for node in self.of("registry", "service")
+            if node.marked[0] is node.process and node.marked[1]
+        }
 
 
-@pytest.mark.parametrize("size, options", [
-    pytest.param({"seconds": 25, "nodes": 12, "agents": 2}, (), id="mixed"),
-    pytest.param({"seconds": 12, "nodes": 8, "agents": 0}, ("-label", "soak"), id="labeled"),  # Debian's Serf has no labels
-])
+@pytest.mark.parametrize(
+    "size, options",
+    [
+        pytest.param({"seconds": 25, "nodes": 12, "agents": 2}, (), id="mixed"),
+        pytest.param(
+            {"seconds": 12, "nodes": 8, "agents": 0}, ("-label", "soak"), id="labeled"
+        ),  # Debian's Serf has no labels
+    ],
+)
 def test_no_false_failures_and_equal_views(cluster, delay, settings, size, options):
     soak = Soak(cluster, settings(**size, registries=3, loss=1, growth=0), *options)
     soak.churn()

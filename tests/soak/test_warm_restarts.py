@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The aims of rolling_restart. tests/system/library/test_cache.py is its small form."""
+
 from pathlib import Path
 
 import pytest

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A real cluster, asked as its users ask it."""
+
 import pytest
 from harness import until
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Freed rings return their memory to the kernel. Versions of mimalloc differ in this, so each system runs it."""
+
 import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Hooks for MkDocs: the navigation follows docs/README.md, and the API references come from the libraries' sources."""
+
 import os
 import re
 import subprocess
@@ -25,7 +26,9 @@ def c_page(path):
     html = re.sub(r'(?s)<table class="(head|foot)">.*?</table>|</?(section|div)\b[^>]*>', "", html)
     return f"# {path.stem}\n" + re.sub(
         r"(?s)<h([12])\b.*?><a\b.*?>(.*?)</a></h\1>",
-        lambda heading: f"\n\n#{'#' * int(heading[1])} {' '.join(heading[2].split())}\n\n", html)
+        lambda heading: f"\n\n#{'#' * int(heading[1])} {' '.join(heading[2].split())}\n\n",
+        html,
+    )
 
 
 def c_pages():
@@ -42,13 +45,19 @@ def c_pages():
 
 def go_page(name, directory):
     """The output of go doc, which has each declaration at the margin and indents its comment by four spaces."""
-    text = output("go", "doc", "-all", cwd=TOP / directory, env=os.environ | {"GO111MODULE": "off", "GOTOOLCHAIN": "local"})
+    text = output(
+        "go", "doc", "-all", cwd=TOP / directory, env=os.environ | {"GO111MODULE": "off", "GOTOOLCHAIN": "local"}
+    )
     overview, *sections = re.split(r"(?m)^(?:CONSTANTS|VARIABLES|FUNCTIONS|TYPES)\n", text)
     parts = [f"# Package {name}", re.sub(r"(?m)^# ", "## ", overview.partition("\n")[2])]
     for entry in re.split(r"(?m)^(?=(?:const|var|func|type) )", "".join(sections))[1:]:
         declaration, indent, comment = entry.partition("\n    ")
         if title := re.match(r"(?:type|func) (?:\((?:\w+ )?\*?(\w+).*?\) )?(\w+)", declaration):
-            parts.append(f"### {title[1]}.{title[2]}" if title[1] else f"{'###' if title[2].startswith('New') else '##'} {title[2]}")
+            parts.append(
+                f"### {title[1]}.{title[2]}"
+                if title[1]
+                else f"{'###' if title[2].startswith('New') else '##'} {title[2]}"
+            )
         parts += [f"```go\n{declaration.strip()}\n```", textwrap.dedent(indent + comment)]
     return "\n\n".join(parts)
 
@@ -68,11 +77,17 @@ def on_files(files, config):
         files.append(file := File.generated(config, f"api/{name}.md", content=text))
         return file.src_uri
 
-    apis = [{"Go": [add("go/regfast", go_page("regfast", "client/go")),
-                    add("go/regfastgrpc", go_page("regfastgrpc", "client/go/regfastgrpc")),
-                    add("go/regfasttest", go_page("regfasttest", "client/go/regfasttest"))]},
-            {"Python": add("python", "# The Python API\n\n::: regfast\n\n::: regfast.testing\n")},
-            {"C": [add(f"c/{name}", text) for name, text in c_pages().items()]}]
+    apis = [
+        {
+            "Go": [
+                add("go/regfast", go_page("regfast", "client/go")),
+                add("go/regfastgrpc", go_page("regfastgrpc", "client/go/regfastgrpc")),
+                add("go/regfasttest", go_page("regfasttest", "client/go/regfasttest")),
+            ]
+        },
+        {"Python": add("python", "# The Python API\n\n::: regfast\n\n::: regfast.testing\n")},
+        {"C": [add(f"c/{name}", text) for name, text in c_pages().items()]},
+    ]
     files.append(File.generated(config, "api/style.css", abs_src_path=str(Path(__file__).with_name("style.css"))))
     notes = (TOP / "CHANGELOG.md").read_text().replace("](docs/", "](")
     files.append(File.generated(config, "CHANGELOG.md", content=notes))
@@ -83,7 +98,9 @@ def on_files(files, config):
 
 def on_page_content(html, page, files, **_):
     """Turns references such as regfast_match(3) into links."""
+
     def link(reference):
         target = files.get_file_from_path(f"api/c/{c_page_of[reference[1]]}.md")
         return f'<a href="{target.url_relative_to(page.file)}">{reference[1]}(3)</a>'
+
     return re.sub(r"(?:<b>)?\b(regfast\w*)(?:</b>)?\(3\)", link, html)

@@ -9,6 +9,7 @@
 The registries need -etcd, and Redis needs shard.lua. docs/guides/fencing.md explains why no confirmed
 update is lost or applied twice. The protocol is that of shard.c, so both can be in one group.
 """
+
 import re
 import secrets
 import signal
@@ -181,9 +182,19 @@ class Worker:
         for _ in range(THREADS):
             threading.Thread(target=self.serve, daemon=True).start()
         # It leaves at the end of the block. There is nothing to hand over: the store has every confirmed update.
-        with regfast.register(
-            GROUP, id=self.id, addr=self.addr, registries=registries, lease=True, ttl=TTL_S, drain=0, timeout=RETRY_S
-        ), self.watch.track(self.id) as tracker:
+        with (
+            regfast.register(
+                GROUP,
+                id=self.id,
+                addr=self.addr,
+                registries=registries,
+                lease=True,
+                ttl=TTL_S,
+                drain=0,
+                timeout=RETRY_S,
+            ),
+            self.watch.track(self.id) as tracker,
+        ):
             for moves in tracker:
                 self.drop_lost(moves)
 

@@ -116,7 +116,9 @@ class ASGIMiddleware:
         if (stack := getattr(scope.get("app"), "middleware_stack", None)) is not None:
             scope["app"].middleware_stack = ASGIMiddleware(stack, exclusive=self._exclusive)
 
-    async def _serve(self, key_of: Callable[[Message], bytes | str | None], scope: Message, receive: Receive, send: Send) -> None:
+    async def _serve(
+        self, key_of: Callable[[Message], bytes | str | None], scope: Message, receive: Receive, send: Send
+    ) -> None:
         try:
             key, is_valid = key_of(scope), len(header_values(scope, KEY_HEADER)) <= 1
         except ValueError:
@@ -153,7 +155,9 @@ class ASGIMiddleware:
                 if request.is_canceled:
                     await end_canceled(request, scope, send)
 
-    async def _call_app(self, meter: Meter | None, key: bytes | str, scope: Message, receive: Receive, send: Send) -> None:
+    async def _call_app(
+        self, meter: Meter | None, key: bytes | str, scope: Message, receive: Receive, send: Send
+    ) -> None:
         """Counts the request when its status is known, or else at its end."""
         cost = 1 if meter is None or self._cost is None else self._cost(scope)
 
@@ -269,7 +273,9 @@ class IncomingMessage:
         """Returns whether the whole body has been read."""
         try:
             async with asyncio.timeout(None) as self._limit:
-                while (event := await receive())["type"] == "http.request" and await self._write(event.get("body", b"")):
+                while (event := await receive())["type"] == "http.request" and await self._write(
+                    event.get("body", b"")
+                ):
                     if not event.get("more_body"):
                         return True
                 return False
@@ -322,7 +328,11 @@ async def respond(scope: Message, send: Send, status: int, body: bytes, *, must_
         await send({"type": "websocket.close"})  # the server then answers 403
         return
     prefix = "websocket.http.response" if is_websocket else "http.response"
-    headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store"), (b"content-length", b"%d" % len(body))]
+    headers = [
+        (b"content-type", b"text/plain"),
+        (b"cache-control", b"no-store"),
+        (b"content-length", b"%d" % len(body)),
+    ]
     if status == MISDIRECTED:
         headers.append((MISDIRECTED_HEADER, b"1"))
     if must_close and scope.get("http_version") == "1.1":

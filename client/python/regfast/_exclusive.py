@@ -135,7 +135,13 @@ class Exclusive:
         if map is not None:
             check_map(map, pack, install, drop)
             pack, install, drop, batches = map._store.pack, map._install, map._store.drop, True
-        for name, function in {"pack": pack, "install": install, "drop": drop, "reset": reset, "conflict": conflict}.items():
+        for name, function in {
+            "pack": pack,
+            "install": install,
+            "drop": drop,
+            "reset": reset,
+            "conflict": conflict,
+        }.items():
             if function is not None:
                 check_plain(name, function)
         if pack is not None and install is None:

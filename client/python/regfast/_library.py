@@ -455,8 +455,7 @@ def load() -> ctypes.CDLL:
         return ctypes.CDLL(name)
     except OSError as error:
         raise ImportError(
-            f"cannot load libregfast: {error}; install it, or set REGFAST_LIBRARY to the path of "
-            f"{SONAME}"
+            f"cannot load libregfast: {error}; install it, or set REGFAST_LIBRARY to the path of {SONAME}"
         ) from None
 
 

@@ -68,7 +68,9 @@ class Meter:
         percent = self._guard.run(local.regfast_largest_key, self._handle, key, ctypes.byref(size))
         previous, self._largest_key = self._largest_key, (key.raw[: size.value], percent)
         if percent > 0 and self._largest_key != previous:
-            logging.getLogger("regfast").info("the largest key of '%s' is %r, with %d %% of its load", self._id, *self._largest_key)
+            logging.getLogger("regfast").info(
+                "the largest key of '%s' is %r, with %d %% of its load", self._id, *self._largest_key
+            )
 
     def stop(self) -> None:
         """Call before the registration is freed."""

@@ -138,7 +138,9 @@ class Map(Generic[V]):
 
     def _install(self, key: bytes, value: bytes) -> None:
         if self._store.get(key) is not None:
-            raise ValueError("the key has several entries, but a map has one value for each key; let the sender pack one")
+            raise ValueError(
+                "the key has several entries, but a map has one value for each key; let the sender pack one"
+            )
         self._decode(value)
         self._store.put(key, value)
 

@@ -182,7 +182,9 @@ class Registration:
         if self._sender is not None:
             self._sender.check_may_block()
         if self._exclusive is not None and running_loop() is not None:
-            raise RuntimeError("this would block the event loop during transfers: use `async with` or asyncio.to_thread")
+            raise RuntimeError(
+                "this would block the event loop during transfers: use `async with` or asyncio.to_thread"
+            )
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T:
         self._check_process()

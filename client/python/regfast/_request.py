@@ -68,7 +68,12 @@ class Request(Work):
             case "http.response.start" | "websocket.http.response.start":
                 self._bytes_left = body_size(self._scope, message)
                 self._is_stream = self._scope.get("method") == "GET" and is_event_stream(message)
-            case "http.response.body" | "http.response.pathsend" | "http.response.zerocopysend" | "websocket.http.response.body":
+            case (
+                "http.response.body"
+                | "http.response.pathsend"
+                | "http.response.zerocopysend"
+                | "websocket.http.response.body"
+            ):
                 self._bytes_left = self._bytes_left - len(message.get("body", b"")) if message.get("more_body") else 0
             case "websocket.accept":
                 self.is_open_websocket = True

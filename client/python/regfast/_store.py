@@ -17,7 +17,9 @@ def new_index() -> Any:
     try:
         return importlib.import_module("sortedcontainers").SortedList()
     except ImportError:
-        raise ImportError("regfast.Map needs the package sortedcontainers: run `pip install sortedcontainers`") from None
+        raise ImportError(
+            "regfast.Map needs the package sortedcontainers: run `pip install sortedcontainers`"
+        ) from None
 
 
 def prefix_of(number: int) -> bytes:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A headless Chromium, driven through its DevTools protocol on two pipes."""
+
 import base64
 import json
 import os
@@ -11,9 +12,20 @@ import tempfile
 from pathlib import Path
 
 TIMEOUT_S = 120
-OPTIONS = ["--headless", "--remote-debugging-pipe", "--disable-gpu", "--disable-dev-shm-usage", "--disable-quic",
-           "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
-           "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--hide-scrollbars"]
+OPTIONS = [
+    "--headless",
+    "--remote-debugging-pipe",
+    "--disable-gpu",
+    "--disable-dev-shm-usage",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    "--hide-scrollbars",
+]
 KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27}
 
 
@@ -33,8 +45,12 @@ class Browser:
             # Chromium reads descriptor 3 and writes descriptor 4.
             self.process = subprocess.Popen(
                 ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 </dev/null >&2', "sh", *options, "about:blank"],
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, start_new_session=True,
-                env={**os.environ, "HOME": str(self.home), "TMPDIR": str(self.home)})
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                start_new_session=True,
+                env={**os.environ, "HOME": str(self.home), "TMPDIR": str(self.home)},
+            )
         cleanup(self.kill)
         self.unread = b""
         self.calls_count = 0
@@ -93,8 +109,10 @@ class Browser:
 
     def texts(self, selector):
         """The text of each visible element, with single spaces between its words."""
-        found = self.evaluate(f"[...document.querySelectorAll({json.dumps(selector)})]"
-                              ".filter((node) => node.checkVisibility()).map((node) => node.innerText ?? node.textContent)")
+        found = self.evaluate(
+            f"[...document.querySelectorAll({json.dumps(selector)})]"
+            ".filter((node) => node.checkVisibility()).map((node) => node.innerText ?? node.textContent)"
+        )
         return [" ".join(text.split()) for text in found]
 
     def press(self, *keys):
@@ -102,12 +120,15 @@ class Browser:
         for key in keys:
             text = "\r" if key == "Enter" else "" if key in KEY_CODES else key
             for kind in "keyDown", "keyUp":
-                self.call("Input.dispatchKeyEvent", type=kind, key=key, text=text,
-                          windowsVirtualKeyCode=KEY_CODES.get(key, 0))
+                self.call(
+                    "Input.dispatchKeyEvent", type=kind, key=key, text=text, windowsVirtualKeyCode=KEY_CODES.get(key, 0)
+                )
 
     def look(self, width, scheme):
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=800, deviceScaleFactor=1, mobile=False)
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
 
     def screenshot(self, path):
-        Path(path).write_bytes(base64.b64decode(self.call("Page.captureScreenshot", captureBeyondViewport=True)["data"]))
+        Path(path).write_bytes(
+            base64.b64decode(self.call("Page.captureScreenshot", captureBeyondViewport=True)["data"])
+        )

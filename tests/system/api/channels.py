@@ -24,6 +24,7 @@ The fixture `clients` compiles the Go program and installs package-lock.json, on
 package.json and run `npm install --package-lock-only --omit-lockfile-registry-resolved`. Then test with Debian's
 Node 18: connect-node declares a newer one, but works with it.
 """
+
 import fcntl
 import hashlib
 import itertools
@@ -60,7 +61,9 @@ def build_clients(built):
     """Compiles and installs the clients, unless their sources are unchanged. Processes may call it concurrently."""
     protos = TOP / "net/api/grpc"
     sources = sorted(path for pattern in ("*.go", "*.json", "*.mjs", "*.proto") for path in SOURCES.glob(pattern))
-    digest = hashlib.sha256(b"".join(path.read_bytes() for path in [*sources, protos / "regfast.proto", Path(__file__)]))
+    digest = hashlib.sha256(
+        b"".join(path.read_bytes() for path in [*sources, protos / "regfast.proto", Path(__file__)])
+    )
     stamp = built / "built"
     built.mkdir(exist_ok=True)
     with (built / "lock").open("w") as lock:
@@ -71,13 +74,47 @@ def build_clients(built):
         for path in sources:
             shutil.copy(path, built)
         options = {"cwd": built, "timeout": 600}
-        run("protoc", "-I.", f"-I{protos}", "-I/usr/share/grpc-proto", "--descriptor_set_out=services.desc", "r.proto",
-            "regfast.proto", "grpc/health/v1/health.proto", "grpc/reflection/v1/reflection.proto",
-            "grpc/reflection/v1alpha/reflection.proto", **options)
-        run("protoc", "--plugin=/usr/bin/protoc-gen-go", "--go_out=plugins=grpc,import_path=main:.", "r.proto", **options)
-        run("go", "build", "-ldflags=-s -w", "-o", "grpc_go", "grpc_go.go", "r.pb.go", **options,
-            env={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOFLAGS": ""})
-        run("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--prefer-offline", **options)
+        run(
+            "protoc",
+            "-I.",
+            f"-I{protos}",
+            "-I/usr/share/grpc-proto",
+            "--descriptor_set_out=services.desc",
+            "r.proto",
+            "regfast.proto",
+            "grpc/health/v1/health.proto",
+            "grpc/reflection/v1/reflection.proto",
+            "grpc/reflection/v1alpha/reflection.proto",
+            **options,
+        )
+        run(
+            "protoc",
+            "--plugin=/usr/bin/protoc-gen-go",
+            "--go_out=plugins=grpc,import_path=main:.",
+            "r.proto",
+            **options,
+        )
+        run(
+            "go",
+            "build",
+            "-ldflags=-s -w",
+            "-o",
+            "grpc_go",
+            "grpc_go.go",
+            "r.pb.go",
+            **options,
+            env={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOFLAGS": ""},
+        )
+        run(
+            "npm",
+            "ci",
+            "--ignore-scripts",
+            "--no-audit",
+            "--no-fund",
+            "--no-update-notifier",
+            "--prefer-offline",
+            **options,
+        )
         stamp.write_text(digest.hexdigest())
 
 
@@ -92,12 +129,20 @@ class Clients:
         self.json_format = pytest.importorskip("google.protobuf.json_format")
         built = build.dir / "grpc-clients"
         build_clients(built)
-        self.commands = {"grpc-go": [built / "grpc_go"], "grpcio": [sys.executable, SOURCES / "grpcio.py"],
-                         "grpc-js": ["node", built / "grpc_js.mjs"], "connect-node": ["node", built / "connect_node.mjs"]}
+        self.commands = {
+            "grpc-go": [built / "grpc_go"],
+            "grpcio": [sys.executable, SOURCES / "grpcio.py"],
+            "grpc-js": ["node", built / "grpc_js.mjs"],
+            "connect-node": ["node", built / "connect_node.mjs"],
+        }
         self.files = descriptor_pb2.FileDescriptorSet.FromString((built / "services.desc").read_bytes()).file
         self.messages = message_factory.GetMessages(self.files)
-        self.methods = {"/" + f"{file.package}.{service.name}/{method.name}".lstrip("."): method
-                        for file in self.files for service in file.service for method in service.method}
+        self.methods = {
+            "/" + f"{file.package}.{service.name}/{method.name}".lstrip("."): method
+            for file in self.files
+            for service in file.service
+            for method in service.method
+        }
 
     def describe(self, path):
         """A method that does not exist gets the messages of /R/Match."""
@@ -163,8 +208,9 @@ class Channel:
         self.clients, self.client = clients, client
         self.name = " ".join([client, *(f"{name}={value}" for name, value in settings.items())])
         argument = json.dumps({"addrs": addrs, "policy": "pick_first", **settings})
-        self.process = cluster.start(*clients.commands[client], argument, name=client,
-                                     stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = cluster.start(
+            *clients.commands[client], argument, name=client, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
         cluster.defer(self.process.popen.stdin.close)
         self.ids = itertools.count()
         self.queues = {}
@@ -189,8 +235,16 @@ class Channel:
 
     def start(self, path, *requests, timeout_ms=TIMEOUT_MS):
         encoded = [b64encode(self.clients.encode(path, request)).decode() for request in requests]
-        return Call(self.clients, path, self.send(method=path, stream=self.clients.describe(path).server_streaming,
-                                                  timeout_ms=timeout_ms, requests=encoded))
+        return Call(
+            self.clients,
+            path,
+            self.send(
+                method=path,
+                stream=self.clients.describe(path).server_streaming,
+                timeout_ms=timeout_ms,
+                requests=encoded,
+            ),
+        )
 
     def ask(self, path, request, **options):
         return self.start(path, request, **options).result()

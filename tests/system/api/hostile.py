@@ -4,6 +4,7 @@
 After each test it checks the peak of the registry's memory, and that no connection and no watch is left. During the test
 a good client asks by both protocols, and checks each answer. measure_hostile.py measures how long such a client waits.
 """
+
 import os
 import re
 import threading
@@ -35,6 +36,7 @@ def start_registry(cluster, *options, **process_options):
 
 class Hostile:
     """The tests of a subclass share a registry with these `options`."""
+
     options = ("-stall-timeout", "300s")
 
     @pytest.fixture(scope="class")
@@ -42,7 +44,9 @@ class Hostile:
         with Cluster(build, engine, tmp_path_factory.mktemp("hostile")) as cluster:
             registry = start_registry(cluster, *self.options)
             clients = [raw.Http1(registry.port), raw.Http1(registry.port), raw.Http2(registry.port).settle()]
-            clients[0].send(request(target=b"/livez"))  # a connection that stays silent during a slow test would be closed
+            clients[0].send(
+                request(target=b"/livez")
+            )  # a connection that stays silent during a slow test would be closed
             assert clients[0].next() == "200"
             yield registry, *clients
             for client in clients:  # or the registry would wait for them as it stops
@@ -117,7 +121,9 @@ class Hostile:
 
     def repeat(self, client, data, pause=0.02):
         """Sends the bytes again and again, in the background."""
+
         def run():
             while not self.is_over.wait(pause) and client.send(data):
                 pass
+
         return self.threads.submit(run)

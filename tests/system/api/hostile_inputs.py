@@ -3,10 +3,41 @@
 
 A reply is a regular expression for a text of raw.py.
 """
-from raw import (ACK, CONTINUATION, DATA, ENABLE_PUSH, END_HEADERS, END_STREAM, FRAME_MAX, FRAME_SIZE, GOAWAY,
-                 HAS_PRIORITY, HEADERS, INITIAL_WINDOW, LOOKUP, MAGIC, PADDED, PING, PRIORITY, PUSH_PROMISE, RST_STREAM,
-                 SETTINGS, TABLE_SIZE, WINDOW_MAX, WINDOW_UPDATE, block, field, frame, grpc_block, headers, message,
-                 request, setting, u32)
+
+from raw import (
+    ACK,
+    CONTINUATION,
+    DATA,
+    ENABLE_PUSH,
+    END_HEADERS,
+    END_STREAM,
+    FRAME_MAX,
+    FRAME_SIZE,
+    GOAWAY,
+    HAS_PRIORITY,
+    HEADERS,
+    INITIAL_WINDOW,
+    LOOKUP,
+    MAGIC,
+    PADDED,
+    PING,
+    PRIORITY,
+    PUSH_PROMISE,
+    RST_STREAM,
+    SETTINGS,
+    TABLE_SIZE,
+    WINDOW_MAX,
+    WINDOW_UPDATE,
+    block,
+    field,
+    frame,
+    grpc_block,
+    headers,
+    message,
+    request,
+    setting,
+    u32,
+)
 
 KIB, MIB = 2**10, 2**20
 CHUNKED = b"Transfer-Encoding: chunked"
@@ -70,8 +101,10 @@ HTTP1_FATAL = {
     "chunk_extension_without_name": (post(CHUNKED) + b"0;=a\r\n\r\n", "400"),
     "chunk_extension_that_is_no_token": (post(CHUNKED) + b"0;a=(b)\r\n\r\n", "400"),
     "chunk_extension_with_open_quote": (post(CHUNKED) + b'0;a="b\\"\r\n\r\n', "400"),
-    "close_before_keep_alive":
-        (request(b"Connection: close", b"Connection: keep-alive").replace(b"1.1", b"1.0"), "200"),
+    "close_before_keep_alive": (
+        request(b"Connection: close", b"Connection: keep-alive").replace(b"1.1", b"1.0"),
+        "200",
+    ),
     "endless_chunk_extensions": (post(CHUNKED) + (b"1;" + b"x" * KIB + b"\r\na\r\n") * 40, "431"),
     "endless_chunks": (post(CHUNKED) + b"1\r\na\r\n" * 129 * KIB, "413"),
     "endless_trailers": (post(CHUNKED) + b"0\r\n" + b"X: a\r\n" * 10000, "431"),
@@ -135,7 +168,7 @@ HTTP2_PREFACES = {
 # After a good preface. The connection goes on unless the reply is GOAWAY.
 HTTP2 = {
     "huge_frame": (frame(HEADERS, END_HEADERS, 1, bytes(FRAME_MAX + 1)), SIZE),
-    "unknown_frames": (frame(0xee, 0xff, 0, b"a") * 100 + GET, "200"),
+    "unknown_frames": (frame(0xEE, 0xFF, 0, b"a") * 100 + GET, "200"),
     "reserved_bit": (headers(block(), 2**31 + 1), "200"),
     "data_on_stream_0": (frame(DATA, 0, 0, b"a"), PROTOCOL),
     "data_on_idle_stream": (frame(DATA, 0, 1, b"a"), PROTOCOL),
@@ -173,8 +206,10 @@ HTTP2 = {
     "transfer_encoding": (headers(block() + field(b"transfer-encoding", b"chunked")), MALFORMED),
     "two_lengths": (headers(POST + field(b"content-length", b"5") + field(b"content-length", b"0")), MALFORMED),
     "body_shorter_than_said": (headers(POST + field(b"content-length", b"5")), MALFORMED),
-    "body_longer_than_said":
-        (headers(POST + field(b"content-length", b"1"), flags=0) + frame(DATA, END_STREAM, 1, KEYS), MALFORMED),
+    "body_longer_than_said": (
+        headers(POST + field(b"content-length", b"1"), flags=0) + frame(DATA, END_STREAM, 1, KEYS),
+        MALFORMED,
+    ),
     "path_in_trailers": (OPEN + headers(field(b":path", b"/livez")), MALFORMED),
     "trailers_without_end": (OPEN + headers(field(b"x", b"a"), flags=0), MALFORMED),
     "push_promise": (OPEN + frame(PUSH_PROMISE, END_HEADERS, 1, u32(2) + block()), PROTOCOL),
@@ -199,8 +234,10 @@ HTTP2 = {
     "stream_window_overflow": (OPEN + frame(WINDOW_UPDATE, 0, 1, u32(WINDOW_MAX)), stream_error("FLOW_CONTROL_ERROR")),
     "flood_of_empty_data": (OPEN + frame(DATA, 0, 1) * 50000 + frame(DATA, END_STREAM, 1, KEYS), "200"),
     "flood_of_window_updates": (frame(WINDOW_UPDATE, 0, 0, u32(1)) * 50000 + GET, "200"),
-    "flood_of_priorities":
-        (b"".join(frame(PRIORITY, 0, i, u32(i + 2) + b"\0") for i in range(3, 100000, 2)) + GET, "200"),
+    "flood_of_priorities": (
+        b"".join(frame(PRIORITY, 0, i, u32(i + 2) + b"\0") for i in range(3, 100000, 2)) + GET,
+        "200",
+    ),
 }
 
 WEB = b"\x0a\x03web"
@@ -231,10 +268,13 @@ NO_WINDOW = setting(INITIAL_WINDOW, 0)
 HTTP2_SLOW = {
     "silence_in_head": (HALF_HEAD, b"", CALM),
     "slow_head": (headers(block() + field(b"x", b"a" * 9000))[:200], b"a", CALM),
-    "silence_in_frame": (frame(0xee, 0, 0, bytes(FRAME_MAX))[:-1], b"", CALM),
+    "silence_in_frame": (frame(0xEE, 0, 0, bytes(FRAME_MAX))[:-1], b"", CALM),
     "slow_body": (OPEN, frame(DATA, 0, 1, b" "), "408"),
-    "slow_grpc_message":
-        (headers(grpc_block(), flags=0) + frame(DATA, 0, 1, b"\0" + u32(MIB)), frame(DATA, 0, 1, b"a"), "grpc 4"),
+    "slow_grpc_message": (
+        headers(grpc_block(), flags=0) + frame(DATA, 0, 1, b"\0" + u32(MIB)),
+        frame(DATA, 0, 1, b"a"),
+        "grpc 4",
+    ),
     "zero_window": (NO_WINDOW + GET, b"", "reset CANCEL"),
     "zero_window_with_pings": (NO_WINDOW + GET, frame(PING, 0, 0, bytes(8)), "reset CANCEL"),
     "zero_window_of_a_stream_of_events": (NO_WINDOW + headers(EVENTS), b"", "reset CANCEL"),

@@ -5,6 +5,7 @@
 
 The group "big" must exist. Prints a line when each connection has been opened once.
 """
+
 import resource
 import select
 import socket
@@ -27,8 +28,10 @@ class Load(NamedTuple):
 
 def unfinished_streams():
     head, part = raw.grpc_block(b"/grpc.health.v1.Health/Check"), raw.message(bytes(16000))[:15000]
-    return Load(raw.PREFACE + b"".join(raw.headers(head, i, 0) + raw.frame(raw.DATA, 0, i, part) for i in raw.streams(500)),
-                read_size=65536)
+    return Load(
+        raw.PREFACE + b"".join(raw.headers(head, i, 0) + raw.frame(raw.DATA, 0, i, part) for i in raw.streams(500)),
+        read_size=65536,
+    )
 
 
 def pipelined_lookups():
@@ -40,7 +43,9 @@ LOADS = {
     "unfinished_streams": unfinished_streams,
     "pipelined_lookups": pipelined_lookups,
     "unread_lists": lambda: Load(PREFACE + binary(MEMBERS, name(b"big") + name(b"")) * 2000),
-    "slow_watchers": lambda: Load(PREFACE + binary(WATCH, name(b"big") + bytes(16)), read_size=16384, pause=1, lifetime=1000),
+    "slow_watchers": lambda: Load(
+        PREFACE + binary(WATCH, name(b"big") + bytes(16)), read_size=16384, pause=1, lifetime=1000
+    ),
 }
 
 
@@ -57,7 +62,7 @@ class Client:
         events = sum(mask for _, mask in poller.poll(0))
         try:
             if self.unsent and events & select.POLLOUT:
-                self.unsent = self.unsent[self.socket.send(self.unsent):] or memoryview(self.load.again)
+                self.unsent = self.unsent[self.socket.send(self.unsent) :] or memoryview(self.load.again)
             if self.load.read_size and events & select.POLLIN:
                 self.socket.recv(self.load.read_size, socket.MSG_TRUNC)
         except OSError:

@@ -5,6 +5,7 @@
 
 Use a release build. Each change drains a member of a matched group of 24, or brings it back.
 """
+
 import statistics
 from contextlib import closing
 from pathlib import Path

@@ -5,6 +5,7 @@
 
 Run it with a release build, and with dig, dnsperf and knotd in PATH. Knot serves the same answers from a static zone.
 """
+
 import re
 import statistics
 from pathlib import Path
@@ -31,12 +32,18 @@ def start_knot(cluster):
     port = cluster.reserve_port(cluster.ip)
     records = [f"{key}.web A {ip(number % 10)}" for number, key in enumerate(KEYS)]
     records += [f"{group} A {ip(number)}" for group, size in SIZES.items() for number in range(size)]
-    (cluster.dir / "regfast.zone").write_text("$ORIGIN regfast.\n$TTL 1\n@ SOA @ @ 1 3600 600 86400 1\n" + "\n".join(records) + "\n")
-    (cluster.dir / "knot.conf").write_text(f"server:\n  listen: {cluster.ip}@{port}\n  udp-workers: 1\n  rundir: {cluster.dir}\n"
-                                           f"database:\n  storage: {cluster.dir}\n"
-                                           f"zone:\n  - domain: regfast\n    storage: {cluster.dir}\n")
+    (cluster.dir / "regfast.zone").write_text(
+        "$ORIGIN regfast.\n$TTL 1\n@ SOA @ @ 1 3600 600 86400 1\n" + "\n".join(records) + "\n"
+    )
+    (cluster.dir / "knot.conf").write_text(
+        f"server:\n  listen: {cluster.ip}@{port}\n  udp-workers: 1\n  rundir: {cluster.dir}\n"
+        f"database:\n  storage: {cluster.dir}\n"
+        f"zone:\n  - domain: regfast\n    storage: {cluster.dir}\n"
+    )
     knot = cluster.start("knotd", "-c", cluster.dir / "knot.conf")
-    until(lambda: ip(0) in run("dig", "-r", f"@{cluster.ip}", "-p", port, "web.regfast", code=None).stdout, "Knot answers")
+    until(
+        lambda: ip(0) in run("dig", "-r", f"@{cluster.ip}", "-p", port, "web.regfast", code=None).stdout, "Knot answers"
+    )
     return knot, port
 
 
@@ -55,8 +62,11 @@ def test_queries_per_cpu_second_beside_knot(cluster, kind):
     need("dig", "dnsperf", "knotd")
     registry = cluster.registry("-workers", "1", "-dns", f"{cluster.ip}:0", *NO_PROBES)
     port = registry.wait_for(r"dns addr=\S+:(\d+) ")[1]
-    announce(registry, [(group, f"{group}-{number}", f"{ip(number)}:80") for group, size in SIZES.items() for number in range(size)]
-             + [(f"group-{number}", f"single-{number}", "10.1.0.1:80") for number in range(10000)])
+    announce(
+        registry,
+        [(group, f"{group}-{number}", f"{ip(number)}:80") for group, size in SIZES.items() for number in range(size)]
+        + [(f"group-{number}", f"single-{number}", "10.1.0.1:80") for number in range(10000)],
+    )
     knot = start_knot(cluster)
     (cluster.dir / "queries").write_text("\n".join(QUERIES[kind]) + "\n")
     rounds = [(rate(cluster, registry, port), rate(cluster, *knot)) for _ in range(7)]

@@ -7,6 +7,7 @@ Run it on a quiet machine, with a release build. The registry has one worker on 
 HTTP/1.1 and checks each answer. It pauses 1 ms between lookups, and a slow answer also counts for the lookups that it has
 delayed. The hostile clients share its CPU, and run only while it is idle. A case fails if its p99 has more than doubled.
 """
+
 import contextlib
 import itertools
 import multiprocessing
@@ -35,7 +36,7 @@ def pour(port, pieces):
                 if can_read and not peer.recv(65536):
                     return
                 if can_write:
-                    rest = rest[peer.send(rest[:16384]):]
+                    rest = rest[peer.send(rest[:16384]) :]
 
 
 def flood(first, more):
@@ -43,6 +44,7 @@ def flood(first, more):
         ready.set()
         while True:
             pour(port, itertools.chain([first], itertools.repeat(more * (16384 // len(more) + 1))))
+
     return run
 
 
@@ -52,6 +54,7 @@ def flood_of_streams(make):
         ready.set()
         while True:
             pour(port, [data])
+
     return run
 
 
@@ -61,11 +64,13 @@ def each_of(first, *tables):
         for data, _ in itertools.cycle(row for table in tables for row in table.values()):
             pour(port, [first, data[:65536]])
             time.sleep(PAUSE)
+
     return run
 
 
 def crowd(first, more=b""):
     """Clients that never read. Each sends `more` once a second."""
+
     def run(port, ready):
         clients = [raw.Connection(port, 4096) for _ in range(CROWD)]
         for client in clients:
@@ -75,6 +80,7 @@ def crowd(first, more=b""):
         for client in itertools.cycle(clients):
             client.send(more)
             time.sleep(1 / CROWD)
+
     return run
 
 
@@ -134,8 +140,10 @@ def test_latency(cluster, kind):
     os.sched_setscheduler(hostile.pid, os.SCHED_IDLE, os.sched_param(0))
     beside = latency_us(client)
     assert hostile.is_alive()
-    print(f"\n{kind}: p50 and p99 alone {alone[0]:.0f} and {alone[1]:.0f} us, beside {beside[0]:.0f} and {beside[1]:.0f} us,"
-          f" peak {memory_mib(registry, 'VmHWM'):.0f} MiB")
+    print(
+        f"\n{kind}: p50 and p99 alone {alone[0]:.0f} and {alone[1]:.0f} us, beside {beside[0]:.0f} and {beside[1]:.0f} us,"
+        f" peak {memory_mib(registry, 'VmHWM'):.0f} MiB"
+    )
     hostile.kill()
     registry.kill()
     assert beside[1] <= 2 * alone[1]

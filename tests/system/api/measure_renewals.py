@@ -5,6 +5,7 @@
 
 Three registries hold 100 000 leases, six on each connection. Each member sends a request every 10 s, as the libraries do.
 """
+
 import itertools
 import resource
 import select
@@ -23,12 +24,20 @@ MEMBERS, PER_CONNECTION, PERIOD_S, TTL_S = 100_000, 6, 10, 30
 def renewal(number, sequence, ttl):
     names = name(b"group-%d" % (number // 100)) + name(b"member-%d" % number) + struct.pack("<Q", 1)
     addr = name(b"10.%d.%d.%d:80" % (number >> 16, number >> 8 & 255, number & 255))
-    return binary(REGISTER, names + addr + struct.pack("<QBHHH15x", sequence, 1, 0, ttl, 0) + b"zone=zone-%d\n" % (number % 3))
+    return binary(
+        REGISTER, names + addr + struct.pack("<QBHHH15x", sequence, 1, 0, ttl, 0) + b"zone=zone-%d\n" % (number % 3)
+    )
 
 
 def cpu_s(registries):
-    return sum(int(path.read_text().split()[0]) for registry in registries
-               for path in Path(f"/proc/{registry.pid}/task").glob("*/schedstat")) / 1e9
+    return (
+        sum(
+            int(path.read_text().split()[0])
+            for registry in registries
+            for path in Path(f"/proc/{registry.pid}/task").glob("*/schedstat")
+        )
+        / 1e9
+    )
 
 
 def test_a_renewal_costs_little_more_than_a_ping(cluster):
@@ -54,7 +63,9 @@ def test_a_renewal_costs_little_more_than_a_ping(cluster):
         return (cpu_s(registries) - before) / MEMBERS * 1e6
 
     def measure(request):
-        return statistics.median(run_period(lambda number: request(number, sequence)) for sequence in itertools.islice(sequences, 3))
+        return statistics.median(
+            run_period(lambda number: request(number, sequence)) for sequence in itertools.islice(sequences, 3)
+        )
 
     sequences = itertools.count(2)
     run_period(lambda number: renewal(number, 1, TTL_S))
@@ -62,7 +73,9 @@ def test_a_renewal_costs_little_more_than_a_ping(cluster):
     sequence = next(sequences)
     run_period(lambda number: renewal(number, sequence, 3600))  # a PING renews nothing
     ping_us = measure(lambda *_: binary(PING))
-    print(f"\nRESULT a renewal takes {renewal_us:.1f} us, and a PING {ping_us:.1f} us; ratio {renewal_us / ping_us:.2f}")
+    print(
+        f"\nRESULT a renewal takes {renewal_us:.1f} us, and a PING {ping_us:.1f} us; ratio {renewal_us / ping_us:.2f}"
+    )
     for registry in registries:  # or they would probe every member
         registry.kill()
     assert renewal_us / ping_us <= 1.3

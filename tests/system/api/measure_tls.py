@@ -5,6 +5,7 @@
 
 Use a release build. The registry has tokens and one worker. nginx has one process and the same certificate.
 """
+
 import contextlib
 import os
 import resource
@@ -52,9 +53,16 @@ class Server:
 
 def start_registry(cluster, secure, *options):
     registry = cluster.registry(*secure.options, "-workers", "1", "-busy-poll", "0", *options)
-    for group, member, fields in [("web", "web-1", {}), *(("large", f"m{i}", {"meta": {"pad": "x" * 4000}}) for i in range(64))]:
-        assert registry.request("PUT", f"/v1/groups/{group}/members/{member}",
-                                {"addr": "10.0.0.1:80", "ttl": 3600, **fields}).status == 200
+    for group, member, fields in [
+        ("web", "web-1", {}),
+        *(("large", f"m{i}", {"meta": {"pad": "x" * 4000}}) for i in range(64)),
+    ]:
+        assert (
+            registry.request(
+                "PUT", f"/v1/groups/{group}/members/{member}", {"addr": "10.0.0.1:80", "ttl": 3600, **fields}
+            ).status
+            == 200
+        )
     return Server(registry, registry.port, secure)
 
 
@@ -98,8 +106,10 @@ def test_new_connections_beside_nginx(cluster, secure, engine):
     rounds = [[connections_per_cpu_second(server) for server in servers] for _ in range(31)]
     ratio, bare_ratio = (statistics.median(rates[0] / rates[other] for rates in rounds) for other in (1, 2))
     ours, theirs, _ = map(statistics.median, zip(*rounds))
-    print(f"\nRESULT {engine}, P-256: {ours:.0f} connections with a lookup per CPU second, nginx {theirs:.0f}; "
-          f"ratio {ratio:.2f}, and {bare_ratio:.2f} if nginx issues no tickets")
+    print(
+        f"\nRESULT {engine}, P-256: {ours:.0f} connections with a lookup per CPU second, nginx {theirs:.0f}; "
+        f"ratio {ratio:.2f}, and {bare_ratio:.2f} if nginx issues no tickets"
+    )
     assert ratio >= 1
 
 
@@ -128,8 +138,10 @@ def longest_wait_ms(server):
 def test_wait_of_a_lookup_behind_1000_handshakes(cluster, secure, engine):
     servers = start_registry(cluster, secure), start_nginx(cluster, secure)
     ours, theirs = zip(*([longest_wait_ms(server) for server in servers] for _ in range(5)))
-    print(f"\nRESULT {engine}: the longest wait of a round is {statistics.median(ours):.1f} ms, at worst {max(ours):.1f}; "
-          f"nginx {statistics.median(theirs):.0f} ms")
+    print(
+        f"\nRESULT {engine}: the longest wait of a round is {statistics.median(ours):.1f} ms, at worst {max(ours):.1f}; "
+        f"nginx {statistics.median(theirs):.0f} ms"
+    )
     assert statistics.median(ours) <= 20
 
 
@@ -142,7 +154,11 @@ def use_http(server, is_large):
 
 def use_binary(server, is_large):
     client = raw.Connection(server.connect())
-    call = lists.binary(lists.MEMBERS, lists.name(b"large") + b"\0") if is_large else lists.binary(lists.MATCH, b"\3webalice")
+    call = (
+        lists.binary(lists.MEMBERS, lists.name(b"large") + b"\0")
+        if is_large
+        else lists.binary(lists.MATCH, b"\3webalice")
+    )
     client.send(lists.PREFACE + lists.binary(11, server.token) + call * 4)
     assert [lists.read_frame(client)[0] for _ in range(5)] == [0] * 5
     return client.socket
@@ -159,5 +175,7 @@ def test_memory_of_an_idle_connection(cluster, secure, engine, use, is_large):
         time.sleep(1)
         sizes_mib.append(memory_mib(server.process, "VmRSS"))
     size_kib = (sizes_mib[1] - sizes_mib[0]) * 1024 / IDLE_COUNT
-    print(f"\nRESULT {engine}, {use.__name__[4:]}, after {'256 KiB' if is_large else 'lookups'}: {size_kib:.1f} KiB each")
+    print(
+        f"\nRESULT {engine}, {use.__name__[4:]}, after {'256 KiB' if is_large else 'lookups'}: {size_kib:.1f} KiB each"
+    )
     assert size_kib <= 16

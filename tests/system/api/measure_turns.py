@@ -6,6 +6,7 @@
 Use a release build. The registry has one worker. A wait is the CPU time that the worker uses between a lookup and its
 reply. The client shares the worker's CPU at a higher priority, so it reads that time as soon as the reply is sent.
 """
+
 import contextlib
 import itertools
 import json
@@ -29,7 +30,9 @@ SECONDS, WAIT_MS_MAX = 1.5, 10
 
 
 def threads(registry, *names):
-    return [task for task in Path(f"/proc/{registry.pid}/task").iterdir() if (task / "comm").read_text().strip() in names]
+    return [
+        task for task in Path(f"/proc/{registry.pid}/task").iterdir() if (task / "comm").read_text().strip() in names
+    ]
 
 
 def cpu_ns(tasks):
@@ -49,8 +52,13 @@ def registry(module_cluster):
     write_all(registry, [put("meta", f"m{i}", meta={"pad": "<" * 4000}) for i in range(1000)])
     write_all(registry, [put("skewed", f"m{i}", weight=65535 if i < 100 else 1) for i in range(1200)])
     write_all(registry, [put("ketama", f"m{i}", addr=f"10.0.0.1:{i + 1}", placement="ketama") for i in range(400)])
-    write_all(registry, [put("hashed", f"m{i}", addr=f"10.0.0.1:{i + 1}", placement="nginx", weight=400 if i < 100 else 1)
-                         for i in range(1100)])
+    write_all(
+        registry,
+        [
+            put("hashed", f"m{i}", addr=f"10.0.0.1:{i + 1}", placement="nginx", weight=400 if i < 100 else 1)
+            for i in range(1100)
+        ],
+    )
     write_all(registry, [put(f"g{i}", "m") for i in range(20000)])
     for group in "web", "big", "skewed", "ketama", "hashed":
         until(lambda: "id" in registry.get(f"/v1/match/{group}/alice"), "the ring is built")
@@ -71,10 +79,16 @@ def multiplexed(target):
 
 def grpc(method, message, count=200):
     data = raw.message(message)
-    parts = [data[at:at + raw.FRAME_MAX] for at in range(0, len(data), raw.FRAME_MAX)]
-    return lambda: (raw.PREFACE + b"".join(
-        headers(raw.grpc_block(b"/regfast.v1.Registry/" + method), i, 0) +
-        b"".join(frame(raw.DATA, n == len(parts), i, part) for n, part in enumerate(parts, 1)) for i in streams(count)), b"")
+    parts = [data[at : at + raw.FRAME_MAX] for at in range(0, len(data), raw.FRAME_MAX)]
+    return lambda: (
+        raw.PREFACE
+        + b"".join(
+            headers(raw.grpc_block(b"/regfast.v1.Registry/" + method), i, 0)
+            + b"".join(frame(raw.DATA, n == len(parts), i, part) for n, part in enumerate(parts, 1))
+            for i in streams(count)
+        ),
+        b"",
+    )
 
 
 def pipeline(operation, payload, count=1000):
@@ -119,7 +133,9 @@ def flood(port, load, count, ready):
     selector, writer, buffer = selectors.DefaultSelector(), raw.Http1(port), bytearray(2**20)
     for client in [raw.Connection(port) for _ in range(count)]:
         client.socket.setblocking(False)
-        selector.register(client.socket, selectors.EVENT_READ | selectors.EVENT_WRITE, [client, memoryview(first or more)])
+        selector.register(
+            client.socket, selectors.EVENT_READ | selectors.EVENT_WRITE, [client, memoryview(first or more)]
+        )
     ready.set()
     change_at = 0
     for turn in itertools.count():
@@ -130,7 +146,7 @@ def flood(port, load, count, ready):
             with contextlib.suppress(BlockingIOError):
                 assert not events & selectors.EVENT_READ or key.fileobj.recv_into(buffer), "the registry has closed"
                 if events & selectors.EVENT_WRITE:
-                    key.data[1] = key.data[1][key.fileobj.send(key.data[1][:65536]):] or memoryview(more)
+                    key.data[1] = key.data[1][key.fileobj.send(key.data[1][:65536]) :] or memoryview(more)
                     if not key.data[1]:
                         selector.modify(key.fileobj, selectors.EVENT_READ, key.data)
 
@@ -158,7 +174,9 @@ def test_wait_of_a_lookup(registry, kind, connections):
     worker, waits_ms, ready = threads(registry, "rf-worker"), [], multiprocessing.Event()
     with contextlib.closing(raw.Http1(registry.port)) as client:
         assert client.look_up() == "200"
-        load = multiprocessing.get_context("fork").Process(target=flood, args=(registry.port, LOADS[kind], connections, ready))
+        load = multiprocessing.get_context("fork").Process(
+            target=flood, args=(registry.port, LOADS[kind], connections, ready)
+        )
         load.start()
         try:
             assert ready.wait(60)
@@ -174,8 +192,10 @@ def test_wait_of_a_lookup(registry, kind, connections):
             load.kill()
             load.join()
     until(lambda: registry.info()["connections_open"] < 3, "the connections are gone", 120)
-    print(f"\nRESULT {kind}, {connections} connections: median {statistics.median(waits_ms):.2f} ms, "
-          f"longest {max(waits_ms):.2f} ms of {len(waits_ms)}")
+    print(
+        f"\nRESULT {kind}, {connections} connections: median {statistics.median(waits_ms):.2f} ms, "
+        f"longest {max(waits_ms):.2f} ms of {len(waits_ms)}"
+    )
     assert max(waits_ms) <= WAIT_MS_MAX
 
 
@@ -218,6 +238,8 @@ def test_cpu_per_update(cluster):
     watch_us = cost_us(begin_watch, nothing, lists.read_frame)
     delta_us = cost_us(nothing, poll(b"&delta=true"), raw.Http1.next)
     list_us = cost_us(nothing, poll(b""), raw.Http1.next)
-    print(f"\nRESULT binary watch {watch_us:.1f} us; long poll of the changes {delta_us:.1f} us "
-          f"({delta_us / watch_us:.1f} watches), of the whole list {list_us:.1f} us ({list_us / watch_us:.1f} watches)")
+    print(
+        f"\nRESULT binary watch {watch_us:.1f} us; long poll of the changes {delta_us:.1f} us "
+        f"({delta_us / watch_us:.1f} watches), of the whole list {list_us:.1f} us ({list_us / watch_us:.1f} watches)"
+    )
     assert delta_us <= 8 * watch_us

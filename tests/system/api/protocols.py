@@ -3,6 +3,7 @@
 
 A reply is reduced to an Outcome: "ok", "unauthenticated", "denied" or another text, and all its bytes.
 """
+
 import contextlib
 import json
 import struct
@@ -13,8 +14,17 @@ import raw
 V1 = "/regfast.v1.Registry/"
 MATCH, MATCH_MANY, OWNERS, MEMBERS, GROUPS, INFO, PING, WATCH, REGISTER, DEREGISTER, AUTH, GOSSIP = range(1, 13)
 REGISTRIES, DEREGISTER_CRASHED, MATCH_WITH, OWNERS_ACROSS_ZONES = range(13, 17)
-CODES = {"200": "ok", "401": "unauthenticated", "403": "denied", "grpc 0": "ok", "grpc 16": "unauthenticated",
-         "grpc 7": "denied", 0: "ok", 10: "unauthenticated", 11: "denied"}
+CODES = {
+    "200": "ok",
+    "401": "unauthenticated",
+    "403": "denied",
+    "grpc 0": "ok",
+    "grpc 16": "unauthenticated",
+    "grpc 7": "denied",
+    0: "ok",
+    10: "unauthenticated",
+    11: "denied",
+}
 
 
 class Outcome(NamedTuple):
@@ -57,11 +67,21 @@ class Client:
 
     def start_http2(self, method, path, body=b"", *fields):
         connection = raw.Http2(self.connect())
-        block = b"".join(raw.field(*pair) for pair in (
-            (b":method", method.encode()), (b":scheme", b"http"), (b":authority", b"localhost"), (b":path", path.encode()),
-            *self.bearer, *fields))
-        connection.send(raw.headers(block, flags=0 if body else raw.END_STREAM) +
-                        (raw.frame(raw.DATA, raw.END_STREAM, 1, body) if body else b""))
+        block = b"".join(
+            raw.field(*pair)
+            for pair in (
+                (b":method", method.encode()),
+                (b":scheme", b"http"),
+                (b":authority", b"localhost"),
+                (b":path", path.encode()),
+                *self.bearer,
+                *fields,
+            )
+        )
+        connection.send(
+            raw.headers(block, flags=0 if body else raw.END_STREAM)
+            + (raw.frame(raw.DATA, raw.END_STREAM, 1, body) if body else b"")
+        )
         return connection
 
     def http2(self, *request, is_stream=False):
@@ -107,7 +127,9 @@ class Binary(raw.Connection):
 
 def binary_put(group, member, is_held=False):
     number = struct.pack("<Q", is_held)  # the instance and the sequence
-    return name(group) + name(member) + number + name("10.0.0.9:80") + number + struct.pack("<BHHH15x", is_held, 0, 600, 0)
+    return (
+        name(group) + name(member) + number + name("10.0.0.9:80") + number + struct.pack("<BHHH15x", is_held, 0, 600, 0)
+    )
 
 
 def binary_watch(group):
@@ -122,7 +144,10 @@ PUT_BODY = b'{"addr":"10.0.0.9:80","ttl":600}'
 def over_http(*requests, is_stream=False):
     for request in requests:
         yield f"HTTP/1.1 {request[0]} {request[1]}", lambda client, request=request: client.http1(*request)
-        yield f"HTTP/2 {request[0]} {request[1]}", lambda client, request=request: client.http2(*request, is_stream=is_stream)
+        yield (
+            f"HTTP/2 {request[0]} {request[1]}",
+            lambda client, request=request: client.http2(*request, is_stream=is_stream),
+        )
 
 
 def over_grpc(messages, is_stream=False):
@@ -141,27 +166,67 @@ def reads(group, member="m"):
     """(name, function of a Client) for each way to read one group."""
     escaped = "".join(f"%{byte:02x}" for byte in group.encode())
     body = json.dumps({"group": group, "key": "k", "keys": ["k"]}).encode()
-    yield from over_http(*(("GET", path) for path in (
-        f"/v1/match/{group}/k", f"/v1/match/{escaped}/k", f"/v1/match/{group}/k?without={member}2", f"/v1/owners/{group}/k",
-        f"/v1/match/{group}/k?next_owner=true", f"/v1/match/{group}/k?zone=a&spread=true", f"/v1/groups/{group}/hot",
-        f"/v1/explain/{group}/k", f"/v1/groups/{group}", f"/v1/groups/{group}?delta=true",
-        f"/v1/groups/{group}/members/{member}", f"/v1/ring/{group}", f"/v1/groups/{group}/history",
-        f"/v1/sd/prometheus?group={group}", f"/v1/sd/traefik?group={group}",
-        f"/match?group={group}&group=registry-group&key=k",
-        f"/match/?group={escaped}&key=k", f"/members?group={group}", f"/members/?group={group}")))
-    yield from over_http(("HEAD", f"/v1/groups/{group}"), ("POST", f"/v1/match/{group}", body),
-                         ("POST", "/R/Match", body), ("POST", "/R/Members?group=registry-group", body))
-    yield from over_http(("GET", f"/v1/route/{group}?header=accept", b"", EVENTS),
-                         ("DELETE", f"/v1/route/{group}/segment=1/uri/k?group=registry-group"))
+    yield from over_http(
+        *(
+            ("GET", path)
+            for path in (
+                f"/v1/match/{group}/k",
+                f"/v1/match/{escaped}/k",
+                f"/v1/match/{group}/k?without={member}2",
+                f"/v1/owners/{group}/k",
+                f"/v1/match/{group}/k?next_owner=true",
+                f"/v1/match/{group}/k?zone=a&spread=true",
+                f"/v1/groups/{group}/hot",
+                f"/v1/explain/{group}/k",
+                f"/v1/groups/{group}",
+                f"/v1/groups/{group}?delta=true",
+                f"/v1/groups/{group}/members/{member}",
+                f"/v1/ring/{group}",
+                f"/v1/groups/{group}/history",
+                f"/v1/sd/prometheus?group={group}",
+                f"/v1/sd/traefik?group={group}",
+                f"/match?group={group}&group=registry-group&key=k",
+                f"/match/?group={escaped}&key=k",
+                f"/members?group={group}",
+                f"/members/?group={group}",
+            )
+        )
+    )
+    yield from over_http(
+        ("HEAD", f"/v1/groups/{group}"),
+        ("POST", f"/v1/match/{group}", body),
+        ("POST", "/R/Match", body),
+        ("POST", "/R/Members?group=registry-group", body),
+    )
+    yield from over_http(
+        ("GET", f"/v1/route/{group}?header=accept", b"", EVENTS),
+        ("DELETE", f"/v1/route/{group}/segment=1/uri/k?group=registry-group"),
+    )
     yield from over_http(("GET", f"/v1/groups/{group}?", b"", EVENTS), is_stream=True)
     twice = proto("registry-group") + proto(group)  # the last value of a field counts
-    yield from over_grpc({"/R/Match": proto(group, "k"), "/R/Members": twice, V1 + "Match": proto(group, "k"),
-                          V1 + "MatchMany": proto(group, "k"), V1 + "Owners": proto(group, "k"), V1 + "Members": proto(group),
-                          V1 + "GetMember": proto(group, member), V1 + "History": proto(group), V1 + "HotKeys": proto(group)})
+    yield from over_grpc(
+        {
+            "/R/Match": proto(group, "k"),
+            "/R/Members": twice,
+            V1 + "Match": proto(group, "k"),
+            V1 + "MatchMany": proto(group, "k"),
+            V1 + "Owners": proto(group, "k"),
+            V1 + "Members": proto(group),
+            V1 + "GetMember": proto(group, member),
+            V1 + "History": proto(group),
+            V1 + "HotKeys": proto(group),
+        }
+    )
     yield from over_grpc({V1 + "Watch": proto(group)}, is_stream=True)
-    yield from over_binary((MATCH, name(group) + b"k"), (MATCH_MANY, name(group) + b"\1\0\1\0k"),
-                           (MATCH_WITH, name(group) + b"\1\0\1ak"), (OWNERS_ACROSS_ZONES, name(group) + b"\1\0k"),
-                           (OWNERS, name(group) + b"\1\0k"), (MEMBERS, name(group) + b"\0"), (WATCH, binary_watch(group)))
+    yield from over_binary(
+        (MATCH, name(group) + b"k"),
+        (MATCH_MANY, name(group) + b"\1\0\1\0k"),
+        (MATCH_WITH, name(group) + b"\1\0\1ak"),
+        (OWNERS_ACROSS_ZONES, name(group) + b"\1\0k"),
+        (OWNERS, name(group) + b"\1\0k"),
+        (MEMBERS, name(group) + b"\0"),
+        (WATCH, binary_watch(group)),
+    )
 
 
 def writes(group, member):
@@ -176,20 +241,34 @@ def writes(group, member):
 
 def operations(group, member):
     """The last one undrains the member."""
-    for path, body in ((f"members/{member}/weight", b'{"weight": 500, "force": true}'),
-                       ("pins/alice", b'{"id": "%s", "force": true}' % member.encode()), ("rebalancing-off", b'{"force": true}')):
+    for path, body in (
+        (f"members/{member}/weight", b'{"weight": 500, "force": true}'),
+        ("pins/alice", b'{"id": "%s", "force": true}' % member.encode()),
+        ("rebalancing-off", b'{"force": true}'),
+    ):
         path = f"/v1/groups/{group}/{path}"
-        for put_and_delete in zip(over_http(("PUT", path, body)), over_http(("DELETE", path))):  # only a pin that exists can be lifted
+        for put_and_delete in zip(
+            over_http(("PUT", path, body)), over_http(("DELETE", path))
+        ):  # only a pin that exists can be lifted
             yield from put_and_delete
-    yield from over_grpc({V1 + "SetMark": proto(group, "drain", member), V1 + "LiftMark": proto(group, "weight", member)})
+    yield from over_grpc(
+        {V1 + "SetMark": proto(group, "drain", member), V1 + "LiftMark": proto(group, "weight", member)}
+    )
     path = f"/v1/groups/{group}/members/{member}/drain"
     yield from over_http(("PUT", path, b"{}"), ("DELETE", path))
     yield from over_grpc({V1 + "Drain": proto(group, member), V1 + "Undrain": proto(group, member)})
 
 
 def lists():
-    yield from over_http(("GET", "/v1/groups"), ("GET", "/v1/sd/prometheus"), ("GET", "/v1/sd/prometheus?group="),
-                         ("GET", "/v1/sd/traefik"), ("GET", "/v1/history"), ("GET", "/v1/drains"), ("GET", "/v1/marks"))
+    yield from over_http(
+        ("GET", "/v1/groups"),
+        ("GET", "/v1/sd/prometheus"),
+        ("GET", "/v1/sd/prometheus?group="),
+        ("GET", "/v1/sd/traefik"),
+        ("GET", "/v1/history"),
+        ("GET", "/v1/drains"),
+        ("GET", "/v1/marks"),
+    )
     yield from over_grpc({V1 + "Drains": b"", V1 + "Marks": b""})
     yield from over_binary((GROUPS, b"\0"))
 
@@ -200,14 +279,23 @@ def monitoring():
 
 
 def administration():
-    yield from over_http(*(("POST", f"/v1/admin/{path}", b"{}")
-                           for path in ("force-leave", "cluster-size", "panic-threshold", "keyring/list")))
+    yield from over_http(
+        *(
+            ("POST", f"/v1/admin/{path}", b"{}")
+            for path in ("force-leave", "cluster-size", "panic-threshold", "keyring/list")
+        )
+    )
 
 
 def public():
     yield from over_http(("GET", "/"), ("GET", "/openapi.json"))
-    yield from over_grpc({f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo": b"\x3a\0"
-                          for version in ("v1", "v1alpha")}, is_stream=True)
+    yield from over_grpc(
+        {
+            f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo": b"\x3a\0"
+            for version in ("v1", "v1alpha")
+        },
+        is_stream=True,
+    )
 
 
 def health():

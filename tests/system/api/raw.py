@@ -3,6 +3,7 @@
 
 Both describe what comes in short texts: "200", "grpc 8", "reset CANCEL", "goaway PROTOCOL_ERROR", "closed".
 """
+
 import ctypes
 import json
 import re
@@ -57,6 +58,7 @@ class Connection:
 
 # ---- HTTP/1.1 ----
 
+
 def request(*lines, target=LOOKUP, method=b"GET"):
     return b"\r\n".join([b"%s %s HTTP/1.1" % (method, target), b"Host: a", *lines, b"", b""])
 
@@ -79,6 +81,7 @@ class Http1(Connection):
 
 
 # ---- HTTP/2 ----
+
 
 def u32(number):
     return struct.pack(">I", number)
@@ -116,9 +119,15 @@ def grpc_block(target=b"/R/Match"):
 
 def headers(fields, stream=1, flags=END_STREAM):
     """HEADERS, and as many CONTINUATION frames as it takes."""
-    return b"".join(frame(CONTINUATION if at else HEADERS,
-                          (0 if at else flags) | (END_HEADERS if at + FRAME_MAX >= len(fields) else 0),
-                          stream, fields[at:at + FRAME_MAX]) for at in range(0, len(fields), FRAME_MAX))
+    return b"".join(
+        frame(
+            CONTINUATION if at else HEADERS,
+            (0 if at else flags) | (END_HEADERS if at + FRAME_MAX >= len(fields) else 0),
+            stream,
+            fields[at : at + FRAME_MAX],
+        )
+        for at in range(0, len(fields), FRAME_MAX)
+    )
 
 
 def message(data):
@@ -134,6 +143,7 @@ PREFACE = MAGIC + setting(INITIAL_WINDOW, 2**30) + frame(WINDOW_UPDATE, 0, 0, u3
 
 class Decoder:
     """HPACK, by libnghttp2."""
+
     nghttp2 = ctypes.CDLL("libnghttp2.so.14")
     IS_LAST, HAS_FIELD = 1, 2
 
@@ -145,8 +155,9 @@ class Decoder:
         pair = (ctypes.c_char_p * 5)()  # struct nghttp2_nv begins with the name and the value
         flags = ctypes.c_int()
         while not flags.value & self.IS_LAST:
-            used = self.nghttp2.nghttp2_hd_inflate_hd2(self.table, pair, ctypes.byref(flags), data,
-                                                       ctypes.c_size_t(len(data)), 1)
+            used = self.nghttp2.nghttp2_hd_inflate_hd2(
+                self.table, pair, ctypes.byref(flags), data, ctypes.c_size_t(len(data)), 1
+            )
             assert used >= 0, data
             data = data[used:]
             if flags.value & self.HAS_FIELD:
@@ -241,8 +252,12 @@ class Http2(Connection):
         """Sends a body as the windows allow, until the stream ends."""
         rest = memoryview(data)
         while rest and stream not in self.ended:
-            size = min(len(rest), FRAME_MAX, WINDOW_FIRST + self.credit.get(0, 0),
-                       self.initial_window + self.credit.get(stream, 0))
+            size = min(
+                len(rest),
+                FRAME_MAX,
+                WINDOW_FIRST + self.credit.get(0, 0),
+                self.initial_window + self.credit.get(stream, 0),
+            )
             if size == 0:
                 assert self.read_frame(), self.events
                 continue

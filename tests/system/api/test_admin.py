@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The admin API: HTTP on the admin socket."""
+
 import base64
 import contextlib
 import http.client
@@ -53,31 +54,34 @@ def test_the_client_port_refuses_administration(registry, method, path):
     response = registry.request(method, f"/v1/admin/{path}", {"key": OTHER_KEY})
     assert (response.status, json.loads(response.body)["code"]) == (403, "permission_denied")
     assert b"admin socket" in response.body
-    assert [entry["fingerprint"] for entry in request(registry, "POST", "/v1/admin/keyring/list")[1]["keys"]] == [fingerprint(KEY)]
+    assert [entry["fingerprint"] for entry in request(registry, "POST", "/v1/admin/keyring/list")[1]["keys"]] == [
+        fingerprint(KEY)
+    ]
 
 
 def test_invalid_requests_name_their_fault_and_keep_the_connection(registry):
     with contextlib.closing(connect(registry)) as connection:
         for path, body, status, text in [
-                ("force-leave", None, 400, "name"),
-                ("force-leave", "[]", 400, "it is an array"),
-                ("force-leave", b"\xff", 400, "must be JSON"),
-                ("force-leave", '{"name":"a","name":"b"}', 400, "duplicate"),
-                ("force-leave", {"name": 7}, 400, "Expected string"),
-                ("force-leave", {"name": ""}, 400, "name has 0 bytes"),
-                ("force-leave", {"name": "x" * 256}, 400, "name has 256 bytes"),
-                ("force-leave", {"name": "a\nb"}, 400, "control character"),
-                ("force-leave", {"name": "a\0b"}, 400, "must be JSON"),
-                ("force-leave", {"name": "a", "purne": True}, 400, "purne"),
-                ("force-leave", {"name": registry.id}, 400, registry.id),
-                ("force-leave", {"name": "nobody"}, 404, "no member 'nobody'"),
-                ("keyring/burn", {"key": KEY}, 400, "allowed list, install, use, remove"),
-                ("keyring/install", None, 400, "needs a key"),
-                ("keyring/list", {"key": KEY}, 400, "takes no key"),
-                ("keyring/list", {"relay": 6}, 400, "relay 6, allowed 0..5"),
-                ("keyring/list", {"relay": -2**40}, 400, "allowed 0..5"),
-                ("keyring/use", {"key": "short"}, 400, "base64 of 16, 24 or 32 bytes"),
-                ("reboot", None, 404, "no route")]:
+            ("force-leave", None, 400, "name"),
+            ("force-leave", "[]", 400, "it is an array"),
+            ("force-leave", b"\xff", 400, "must be JSON"),
+            ("force-leave", '{"name":"a","name":"b"}', 400, "duplicate"),
+            ("force-leave", {"name": 7}, 400, "Expected string"),
+            ("force-leave", {"name": ""}, 400, "name has 0 bytes"),
+            ("force-leave", {"name": "x" * 256}, 400, "name has 256 bytes"),
+            ("force-leave", {"name": "a\nb"}, 400, "control character"),
+            ("force-leave", {"name": "a\0b"}, 400, "must be JSON"),
+            ("force-leave", {"name": "a", "purne": True}, 400, "purne"),
+            ("force-leave", {"name": registry.id}, 400, registry.id),
+            ("force-leave", {"name": "nobody"}, 404, "no member 'nobody'"),
+            ("keyring/burn", {"key": KEY}, 400, "allowed list, install, use, remove"),
+            ("keyring/install", None, 400, "needs a key"),
+            ("keyring/list", {"key": KEY}, 400, "takes no key"),
+            ("keyring/list", {"relay": 6}, 400, "relay 6, allowed 0..5"),
+            ("keyring/list", {"relay": -(2**40)}, 400, "allowed 0..5"),
+            ("keyring/use", {"key": "short"}, 400, "base64 of 16, 24 or 32 bytes"),
+            ("reboot", None, 404, "no route"),
+        ]:
             got_status, error = exchange(connection, "POST", f"/v1/admin/{path}", body)
             assert got_status == status and text in error["message"], (path, body, error)
         assert exchange(connection, "GET", "/v1/admin/force-leave")[0] == 405
@@ -86,8 +90,15 @@ def test_invalid_requests_name_their_fault_and_keep_the_connection(registry):
 
 def test_no_error_repeats_a_key(registry):
     key = "QUJDREVGR0hJSktMTU5PUA=="
-    for path, body in (("install", '{"key":"%s' % key[:12]), ("install", '{"key":%s}' % key), ("install", '{"key" "%s"}' % key[:12]),
-                       ("install", {key: 1}), ("install", {"key": key + "="}), ("install", key), (key, {})):
+    for path, body in (
+        ("install", '{"key":"%s' % key[:12]),
+        ("install", '{"key":%s}' % key),
+        ("install", '{"key" "%s"}' % key[:12]),
+        ("install", {key: 1}),
+        ("install", {"key": key + "="}),
+        ("install", key),
+        (key, {}),
+    ):
         status, error = request(registry, "POST", f"/v1/admin/keyring/{path}", body)
         assert status == 400 and key[:6] not in error["message"] + registry.log(), (body, error)
 
@@ -97,9 +108,23 @@ def test_curl_reaches_admin_and_client_routes(registry, version):
     need("curl")
 
     def curl(path, *arguments):
-        return json.loads(run("curl", "-qsSf", "--noproxy", "*", version, "--unix-socket", registry.admin, *arguments,
-                              f"http://localhost{path}").stdout)
-    assert curl("/v1/admin/keyring/list", "-d", "{}")["keys"] == [{"fingerprint": fingerprint(KEY), "nodes": 1, "primary": 1}]
+        return json.loads(
+            run(
+                "curl",
+                "-qsSf",
+                "--noproxy",
+                "*",
+                version,
+                "--unix-socket",
+                registry.admin,
+                *arguments,
+                f"http://localhost{path}",
+            ).stdout
+        )
+
+    assert curl("/v1/admin/keyring/list", "-d", "{}")["keys"] == [
+        {"fingerprint": fingerprint(KEY), "nodes": 1, "primary": 1}
+    ]
     assert curl("/v1/groups") == registry.get("/v1/groups")
 
 
@@ -110,15 +135,21 @@ def test_force_leave_is_logged_and_counted_and_a_key_is_not_logged(cluster):
     assert (status, error["code"]) == (409, "failed_precondition")
     service.kill()
     registry.await_state("web", "web-1", "failed")
-    assert request(registry, "POST", "/v1/admin/force-leave", {"name": "web-1"}) == (200, {"name": "web-1", "state": "left"})
+    assert request(registry, "POST", "/v1/admin/force-leave", {"name": "web-1"}) == (
+        200,
+        {"name": "web-1", "state": "left"},
+    )
     registry.await_state("web", "web-1", "left")
     assert request(registry, "POST", "/v1/admin/keyring/install", {"key": OTHER_KEY, "force": True})[0] == 200
     registry.wait_for(f"admin command=force-leave member='web-1' uid={os.getuid()} pid={os.getpid()} result=ok")
     registry.wait_for("admin command=keyring operation=install ")
     assert OTHER_KEY not in registry.log()
     metrics = registry.request("GET", "/metrics").body.decode()
-    assert dict(re.findall(r'^regfast_requests_total{protocol="http",method="force_leave",code="(\w+)"} ([1-9])$', metrics, re.M)) == \
-        {"ok": "1", "failed_precondition": "1"}
+    assert dict(
+        re.findall(
+            r'^regfast_requests_total{protocol="http",method="force_leave",code="(\w+)"} ([1-9])$', metrics, re.M
+        )
+    ) == {"ok": "1", "failed_precondition": "1"}
 
 
 def test_the_socket_has_its_own_connection_limit(cluster):
@@ -136,11 +167,12 @@ def test_the_socket_has_its_own_connection_limit(cluster):
     def is_served():
         with contextlib.suppress(ConnectionError):
             return request(registry, "GET", "/livez")[0] == 200
+
     until(is_served)
 
 
 def test_clients_may_disconnect_at_any_moment(registry):
-    message = b'POST /v1/admin/keyring/list HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}'
+    message = b"POST /v1/admin/keyring/list HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}"
     for size in (0, 1, 20, len(message) - 1, len(message)):
         with contextlib.closing(connect(registry)) as connection:
             connection.sock.sendall(message[:size])
@@ -151,8 +183,9 @@ def start_slow_request(cluster):
     """Returns a registry whose admin thread waits for a stuck disk, and the connection of that request."""
     (cluster.dir / "keys").write_text(json.dumps([KEY]))
     (cluster.dir / "keys").chmod(0o600)
-    registry = cluster.registry("-admin", cluster.dir / "admin.sock", "-keyring-file", cluster.dir / "keys",
-                                wrapper=cluster.stuck_disk())
+    registry = cluster.registry(
+        "-admin", cluster.dir / "admin.sock", "-keyring-file", cluster.dir / "keys", wrapper=cluster.stuck_disk()
+    )
     registry.admin = str(cluster.dir / "admin.sock")
     slow = cluster.enter(contextlib.closing(connect(registry)))
     slow.request("POST", "/v1/admin/keyring/install", json.dumps({"key": OTHER_KEY}))

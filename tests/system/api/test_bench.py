@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast bench compare by gRPC and HTTP, with the real grpc-go and nginx. No speed is checked."""
+
 import json
 import os
 import re
@@ -12,9 +13,29 @@ pytestmark = pytest.mark.full
 
 def compare(cluster, *options, **environment):
     need("go", "nginx")
-    return cluster.regfast("bench", "compare", "-rounds", "1", "-warmup", "0", "-duration", "0.5s", "-grid", "2x8",
-                           "-members", "5", "-cpu", "none", "-server-cpu", "none", "-json", *options, code=None, timeout=600,
-                           env=environment)
+    return cluster.regfast(
+        "bench",
+        "compare",
+        "-rounds",
+        "1",
+        "-warmup",
+        "0",
+        "-duration",
+        "0.5s",
+        "-grid",
+        "2x8",
+        "-members",
+        "5",
+        "-cpu",
+        "none",
+        "-server-cpu",
+        "none",
+        "-json",
+        *options,
+        code=None,
+        timeout=600,
+        env=environment,
+    )
 
 
 def report_of(run):
@@ -28,11 +49,14 @@ def report_of(run):
 def test_each_protocol_is_measured_beside_its_peer(cluster):
     directory = cluster.dir
     # This name needs escapes in a path, and two bytes for its length in a message.
-    report = report_of(compare(cluster, "-protocols", "grpc,http", "-idle", "100", "-group", "a/%?" + "b" * 130,
-                               TMPDIR=directory))
+    report = report_of(
+        compare(cluster, "-protocols", "grpc,http", "-idle", "100", "-group", "a/%?" + "b" * 130, TMPDIR=directory)
+    )
     assert os.listdir(directory) == []
-    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"]} == \
-        {("registry-grpc", "grpc-go"), ("registry-http", "nginx")}
+    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"]} == {
+        ("registry-grpc", "grpc-go"),
+        ("registry-http", "nginx"),
+    }
     for result in report["results"]:
         assert result["server_busy_poll"] == ("0" if result["engine"] else None)
         assert result["idle_connections"] == 100
@@ -45,16 +69,22 @@ def test_each_protocol_is_measured_beside_its_peer(cluster):
 def test_tls_is_measured_beside_plaintext_and_nginx(cluster):
     report = report_of(compare(cluster, "-tls", "-protocols", "http", "-idle", "20", TMPDIR=cluster.dir))
     assert os.listdir(cluster.dir) == []
-    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"]} == \
-        {("registry-http", "nginx"), ("registry-http-tls", "nginx-tls"), ("registry-http-tls", "registry-http")}
+    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"]} == {
+        ("registry-http", "nginx"),
+        ("registry-http-tls", "nginx-tls"),
+        ("registry-http-tls", "registry-http"),
+    }
     for result in report["results"]:
-        assert (result["tls"] or "").lower() == ("x25519 tls_aes_128_gcm_sha256" if result["name"].endswith("-tls") else "")
+        assert (result["tls"] or "").lower() == (
+            "x25519 tls_aes_128_gcm_sha256" if result["name"].endswith("-tls") else ""
+        )
 
 
 def test_a_missing_peer_is_said_and_the_rest_is_measured(cluster):
     run = compare(cluster, "-protocols", "grpc", "-registry-args", "--busy-poll=adaptive", PATH="/nowhere")
-    assert {(result["name"], result["server_busy_poll"]) for result in report_of(run)["results"]} == \
-        {("registry-grpc", "adaptive")}
+    assert {(result["name"], result["server_busy_poll"]) for result in report_of(run)["results"]} == {
+        ("registry-grpc", "adaptive")
+    }
     assert "without grpc-go: not installed (apt install golang-go golang-google-grpc-dev)\n" in run.stderr
 
 
@@ -76,6 +106,12 @@ def test_the_baseline_is_the_program_that_is_named(cluster):
     other.chmod(0o700)
     report = report_of(compare(cluster, "-baseline", other, "-peers=false", "-tls", "-protocols", "binary,grpc,http"))
     assert other.with_suffix(".ran").exists()
-    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"]
-            if "baseline" in ratio["over"] and ratio["engine"] == ratio["over_engine"] == "epoll"} == \
-        {(f"registry{protocol}{tls}", f"baseline{protocol}{tls}") for protocol in ("", "-grpc", "-http") for tls in ("", "-tls")}
+    assert {
+        (ratio["name"], ratio["over"])
+        for ratio in report["ratios"]
+        if "baseline" in ratio["over"] and ratio["engine"] == ratio["over_engine"] == "epoll"
+    } == {
+        (f"registry{protocol}{tls}", f"baseline{protocol}{tls}")
+        for protocol in ("", "-grpc", "-http")
+        for tls in ("", "-tls")
+    }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A registry loads a changed certificate without a signal, and keeps the old one while the files are not usable."""
+
 import os
 import re
 
@@ -43,20 +44,24 @@ def test_unusable_files_change_nothing_and_are_reported(cluster):
     middle = Certificate(cluster, "middle", Certificate(cluster, "root"))
     old, new, expired, early = (Certificate(cluster, "leaf", middle, days=1, age_hours=age) for age in (0, 0, 48, -48))
     good = new.files | {"cert": new.pem + middle.pem}
-    cases = [({"cert": ""}, "the file is empty"),
-             ({"cert": new.pem[:300]}, "certificate 1 is missing or incomplete"),
-             ({"cert": new.pem + middle.pem[:300]}, "certificate 2 is missing or incomplete"),
-             ({"cert": new.pem}, "the intermediate certificate is missing"),
-             ({"key": good["key"][:100]}, "no private key"),
-             ({"key": old.files["key"]}, "the key does not match"),
-             (expired.files, "it has expired or is not valid yet"),
-             (early.files, "it has expired or is not valid yet")]
+    cases = [
+        ({"cert": ""}, "the file is empty"),
+        ({"cert": new.pem[:300]}, "certificate 1 is missing or incomplete"),
+        ({"cert": new.pem + middle.pem[:300]}, "certificate 2 is missing or incomplete"),
+        ({"cert": new.pem}, "the intermediate certificate is missing"),
+        ({"key": good["key"][:100]}, "no private key"),
+        ({"key": old.files["key"]}, "the key does not match"),
+        (expired.files, "it has expired or is not valid yet"),
+        (early.files, "it has expired or is not valid yet"),
+    ]
     volumes = [Volume(cluster, **old.files | {"cert": old.pem + middle.pem}) for _ in cases]
     registries = [cluster.registry(*FAST, *volume.options, "-plaintext", "allow") for volume in volumes]
     for volume, (files, _) in zip(volumes, cases):
         volume.swap(**good | files)
     for registry, volume, (_, reason) in zip(registries, volumes, cases):
-        registry.wait_for(f"error tls_files_refused for=clients error=\"'{re.escape(str(volume / 'cert'))}': .*{reason}")
+        registry.wait_for(
+            f"error tls_files_refused for=clients error=\"'{re.escape(str(volume / 'cert'))}': .*{reason}"
+        )
         until(lambda: has_failed(registry))
         until(lambda: "failed to reload" in registry.regfast("doctor", "-wait", "0", code=None).stdout)
         assert "the certificate is unchanged" in registry.reload()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Health checks, by `regfast register` and by a registry, against real servers. measure_checks.py has the times."""
+
 import concurrent.futures
 import http.server
 import json
@@ -41,8 +42,22 @@ class Server(http.server.ThreadingHTTPServer):
 def certificate(cluster):
     need("openssl")
     pem = cluster.dir / "server.pem"
-    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-        "-subj", "/CN=other.example", "-keyout", pem, "-out", pem)
+    run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+        "-nodes",
+        "-subj",
+        "/CN=other.example",
+        "-keyout",
+        pem,
+        "-out",
+        pem,
+    )
     return pem
 
 
@@ -73,7 +88,10 @@ def test_health_follows_the_status_and_ignores_redirects_and_proxies(cluster, mo
     else:
         checking = registry
         assert put(registry, "other", "127.0.0.1:1").status == 200
-        assert registry.request("PUT", "/v1/groups/web/members/it", {"addr": server.addr, "check": url, "ttl": 600}).status == 200
+        assert (
+            registry.request("PUT", "/v1/groups/web/members/it", {"addr": server.addr, "check": url, "ttl": 600}).status
+            == 200
+        )
     registry.await_state("web", "it", "alive")
     server.status = 503
     registry.await_state("web", "it", "unhealthy")
@@ -89,10 +107,15 @@ def start_check(registry, checker, name, addr, check, **settings):
         response = put(registry, name, addr, check=check, **{f"check_{key}": value for key, value in settings.items()})
         assert response.status == 200, response.body
         return
-    options = [word for key, value in settings.items()
-               for word in (f"-check-{key.removesuffix('_ms')}", f"{value}{'ms' * key.endswith('_ms')}")]
+    options = [
+        word
+        for key, value in settings.items()
+        for word in (f"-check-{key.removesuffix('_ms')}", f"{value}{'ms' * key.endswith('_ms')}")
+    ]
     is_leased = checker == "lease" or bool(registry.cluster.lease_store)  # a group in etcd has no gossiping members
-    registry.cluster.service(registry.addr, "web", name, addr, "-check", check, *options, *["-lease"] * is_leased, host=registry.host)
+    registry.cluster.service(
+        registry.addr, "web", name, addr, "-check", check, *options, *["-lease"] * is_leased, host=registry.host
+    )
 
 
 def await_output(registry, name, text):
@@ -111,7 +134,9 @@ def test_grpc_health_of_the_server_and_of_one_service(cluster, scheme, checker):
             context.abort(grpc.StatusCode.NOT_FOUND, "unknown service")
         return bytes([8, statuses[request]])
 
-    handler = grpc.method_handlers_generic_handler("grpc.health.v1.Health", {"Check": grpc.unary_unary_rpc_method_handler(check)})
+    handler = grpc.method_handlers_generic_handler(
+        "grpc.health.v1.Health", {"Check": grpc.unary_unary_rpc_method_handler(check)}
+    )
     server = grpc.server(concurrent.futures.ThreadPoolExecutor(4), [handler])
     if scheme == "grpcs":
         pem = certificate(cluster).read_bytes()
@@ -121,8 +146,13 @@ def test_grpc_health_of_the_server_and_of_one_service(cluster, scheme, checker):
     server.start()
     cluster.defer(lambda: server.stop(0).wait())
     first, second = cluster.registries(2, "-allow-leases")
-    checks = {"all": f"{scheme}://:{port}", "db": f"{scheme}://:{port}/shop.Db", "long": f"{scheme}://:{port}/{long_name}",
-              "typo": f"{scheme}://:{port}/shop.DB", "web": f"grpc://:{web_server(cluster, 'http').server_port}"}
+    checks = {
+        "all": f"{scheme}://:{port}",
+        "db": f"{scheme}://:{port}/shop.Db",
+        "long": f"{scheme}://:{port}/{long_name}",
+        "typo": f"{scheme}://:{port}/shop.DB",
+        "web": f"grpc://:{web_server(cluster, 'http').server_port}",
+    }
     for name, url in checks.items():
         start_check(first, checker, name, f"127.0.0.1:{port}", url, timeout_ms=10000, fall=1)
     second.await_alive("all", "db", "long", group="web")
@@ -162,7 +192,10 @@ def test_a_first_pass_outlasts_the_registries_that_saw_it(cluster):
     first.stop()
     assert second.states("web")["it"] in ("alive", "panic")
     second.await_state("web", "it", "panic")
-    assert put(second, "it", f"{cluster.ip}:8081", check="tcp", instance=second.members("web")["it"]["instance"]).status == 200
+    assert (
+        put(second, "it", f"{cluster.ip}:8081", check="tcp", instance=second.members("web")["it"]["instance"]).status
+        == 200
+    )
     assert second.states("web")["it"] == "unhealthy"
 
 
@@ -226,7 +259,12 @@ def test_below_the_panic_threshold_only_members_that_time_out_keep_their_keys(cl
     for percent, state in (0, "unhealthy"), (50, "panic"), (20, "unhealthy"):
         cluster.regfast("panic-threshold", "-admin", admin, percent)
         for registry in registries:
-            until(lambda: registry.states("web") == {"good": "alive", "broken": "unhealthy", **dict.fromkeys(slow, state)}, state)
+            until(
+                lambda: (
+                    registry.states("web") == {"good": "alive", "broken": "unhealthy", **dict.fromkeys(slow, state)}
+                ),
+                state,
+            )
     keys = [f"k{i}" for i in range(50)]
     cluster.regfast("panic-threshold", "-admin", admin, 21)
     registries[0].await_state("web", "lease", "panic")
@@ -238,12 +276,16 @@ def test_below_the_panic_threshold_only_members_that_time_out_keep_their_keys(cl
 
 def test_invalid_settings_name_the_field_and_its_range(cluster):
     registry = cluster.registry("-allow-leases")
-    for fields, text in (({"check": "tcp", "check_interval_ms": 499}, "check_interval_ms 499: expected an integer in 500.."),
-                         ({"check": "tcp", "check_timeout_ms": 10001}, "check_timeout_ms 10001: expected an integer in 10..10000"),
-                         ({"check": "tcp", "check_fall": 0}, "check_fall 0"), ({"check": "tcp", "check_rise": 101}, "check_rise 101"),
-                         ({"check_rise": 2}, "need `check`"), ({"check": "redis-cli ping"}, "expected tcp"),
-                         ({"healthy": False, "failure": "slow"}, "expected error, timeout or never_passed"),
-                         ({"healthy": False, "failure": 1}, "expected error, timeout or never_passed")):
+    for fields, text in (
+        ({"check": "tcp", "check_interval_ms": 499}, "check_interval_ms 499: expected an integer in 500.."),
+        ({"check": "tcp", "check_timeout_ms": 10001}, "check_timeout_ms 10001: expected an integer in 10..10000"),
+        ({"check": "tcp", "check_fall": 0}, "check_fall 0"),
+        ({"check": "tcp", "check_rise": 101}, "check_rise 101"),
+        ({"check_rise": 2}, "need `check`"),
+        ({"check": "redis-cli ping"}, "expected tcp"),
+        ({"healthy": False, "failure": "slow"}, "expected error, timeout or never_passed"),
+        ({"healthy": False, "failure": 1}, "expected error, timeout or never_passed"),
+    ):
         response = put(registry, "it", "10.0.0.1:80", **fields)
         assert response.status == 400 and text in response.body.decode(), response.body
     assert put(registry, "it", "10.0.0.1:80", healthy=False, failure="never_passed").status == 200
@@ -293,14 +335,26 @@ def test_only_http_checks_load_libcurl(cluster, build):
 @pytest.mark.embedded_only("no lease is involved")
 def test_a_missing_libcurl_is_named_at_the_start(cluster, build):
     (cluster.dir / "libcurl.so.4").touch()
-    for command in ([build.regfast, "run", "-group", "web", "-port", "1", "-check", "http://:1/", "--", "true"],
-                    cluster.registry_command("-allow-leases")):
+    for command in (
+        [build.regfast, "run", "-group", "web", "-port", "1", "-check", "http://:1/", "--", "true"],
+        cluster.registry_command("-allow-leases"),
+    ):
         done = run(*command, code=None, env={"LD_LIBRARY_PATH": cluster.dir})
         assert done.returncode != 0 and "cannot load libcurl: " in done.stderr and "install libcurl" in done.stderr
 
 
-LOCAL_IPS = ["127.0.0.1", "127.9.9.9", "[::1]", "[::ffff:127.0.0.1]", "[::ffff:7f00:1]", "0.1.2.3", "169.254.169.254",
-             "[::ffff:169.254.0.1]", "[fe80::1]", "[febf::1]"]
+LOCAL_IPS = [
+    "127.0.0.1",
+    "127.9.9.9",
+    "[::1]",
+    "[::ffff:127.0.0.1]",
+    "[::ffff:7f00:1]",
+    "0.1.2.3",
+    "169.254.169.254",
+    "[::ffff:169.254.0.1]",
+    "[fe80::1]",
+    "[febf::1]",
+]
 LOCAL_NAMES = ["localhost", "127.1", "2130706433", "0x7f.1", "0"]
 
 

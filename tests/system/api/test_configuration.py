@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The configuration file, the variables, and SIGHUP."""
+
 import re
 import signal
 
@@ -19,8 +20,13 @@ class TestReading:
 
     def registry(self, text, *options, **variables):
         self.file.write_text(text, encoding="utf-8")
-        done = run(self.cluster.build.registry, *options, cwd=self.cluster.dir, code=None,
-                   env={"REGFAST_CONFIG": "r.conf", **variables})
+        done = run(
+            self.cluster.build.registry,
+            *options,
+            cwd=self.cluster.dir,
+            code=None,
+            env={"REGFAST_CONFIG": "r.conf", **variables},
+        )
         assert KEY[:8] not in done.stdout + done.stderr
         return done
 
@@ -36,8 +42,14 @@ class TestReading:
         return done.stderr
 
     def test_each_source_overrides_the_one_before(self):
-        values = self.values("label = file\nbind = :1\nprofile = wan\ndata-dir = file\n", "-profile", "local",
-                             REGFAST_DATA_DIR="variable", REGFAST_PROFILE="lan", REGFAST_LABEL="")
+        values = self.values(
+            "label = file\nbind = :1\nprofile = wan\ndata-dir = file\n",
+            "-profile",
+            "local",
+            REGFAST_DATA_DIR="variable",
+            REGFAST_PROFILE="lan",
+            REGFAST_LABEL="",
+        )
         assert values["label"] == ("file", "r.conf:1")
         assert values["data-dir"] == ("variable", "REGFAST_DATA_DIR")
         assert values["profile"] == ("local", "command line")
@@ -47,8 +59,12 @@ class TestReading:
         assert values["probe-timeout"] == ("200ms", "default")
 
     def test_gossip_options_are_overridden_one_by_one(self):
-        values = self.values("gossip-option = gossip-nodes=1, probe-interval=1s\ngossip-option = gossip-interval=1s\n",
-                             "-gossip-option", "gossip-nodes=3", REGFAST_GOSSIP_OPTION="gossip-nodes=2,probe-interval=2s")
+        values = self.values(
+            "gossip-option = gossip-nodes=1, probe-interval=1s\ngossip-option = gossip-interval=1s\n",
+            "-gossip-option",
+            "gossip-nodes=3",
+            REGFAST_GOSSIP_OPTION="gossip-nodes=2,probe-interval=2s",
+        )
         assert values["gossip-nodes"] == ("3", "command line")
         assert values["probe-interval"] == ("2s", "REGFAST_GOSSIP_OPTION")
         assert values["gossip-interval"] == ("1s", "r.conf:2")
@@ -62,8 +78,9 @@ class TestReading:
         assert values["id"] == ("a#b", "r.conf:1")
         assert values["registries"] == ("a, b,[::1]:7", "r.conf:5")
 
-    @pytest.mark.parametrize("name", ["keyring-file", "secure-dir", "tls-cert", "tls-key",
-                                      "tokens-file", "plaintext", "gossip-encryption"])
+    @pytest.mark.parametrize(
+        "name", ["keyring-file", "secure-dir", "tls-cert", "tls-key", "tokens-file", "plaintext", "gossip-encryption"]
+    )
     def test_an_empty_security_option_is_an_error_in_every_source(self, name):
         variable = "REGFAST_" + name.upper().replace("-", "_")
         assert f"{variable} is set but empty" in self.refusal("", **{variable: ""})
@@ -98,12 +115,16 @@ class TestReading:
 
     def test_variables_of_other_programs_are_ignored(self):
         others = "PORT SERVICE_HOST SERVICE_PORT PORT_9800_TCP_ADDR DNS_PORT ADMIN LIBRARY VERSION".split()
-        assert self.values("", **{f"REGFAST_{name}": "tcp://10.0.0.1:9800" for name in others}) == \
-            self.values("nonsense", "-config", "none")
+        assert self.values("", **{f"REGFAST_{name}": "tcp://10.0.0.1:9800" for name in others}) == self.values(
+            "nonsense", "-config", "none"
+        )
         done = self.registry("", "-check-config", REGFAST_LOGLEVEL="debug")
         assert done.returncode == 0
         assert "REGFAST_LOGLEVEL is ignored, perhaps REGFAST_LOG_LEVEL" in done.stderr
-        assert self.registry("", "-check-config", REGFAST_CA="a", REGFAST_TOKEN_FILE="b", REGFAST_SERVER_NAME="c").stderr == ""
+        assert (
+            self.registry("", "-check-config", REGFAST_CA="a", REGFAST_TOKEN_FILE="b", REGFAST_SERVER_NAME="c").stderr
+            == ""
+        )
 
     def test_each_line_of_the_example_is_valid(self):
         example = (TOP / "tools/packaging/registry.conf").read_text()

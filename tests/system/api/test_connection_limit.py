@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """One address cannot keep the others out, however it holds its connections. Nor can clients without a token."""
+
 import contextlib
 import os
 import resource
@@ -113,7 +114,15 @@ def test_a_connection_that_does_not_begin_its_protocol_is_closed(cluster):
     with contextlib.ExitStack() as stack:
         http2 = raw.Http2(registry.port, raw.MAGIC)
         stack.callback(http2.close)
-        beginnings = [b"", b"P", b"GET ", b"GET / HTTP/1.1\r\n", raw.MAGIC[:-1], raw.PREFACE[:len(raw.MAGIC) + 9], lists.PREFACE[:-1]]
+        beginnings = [
+            b"",
+            b"P",
+            b"GET ",
+            b"GET / HTTP/1.1\r\n",
+            raw.MAGIC[:-1],
+            raw.PREFACE[: len(raw.MAGIC) + 9],
+            lists.PREFACE[:-1],
+        ]
         for client in [connect(stack, registry, HOG, data) for data in beginnings]:
             until(lambda: is_closed(client))
         assert (http2.next(), http2.next()) == ("goaway ENHANCE_YOUR_CALM", "closed")
@@ -125,8 +134,11 @@ TOKENLESS = HOLDS | {
     "partial_handshake": b"\x16\x03\x01",
     "unknown_token": request(b"Authorization: Bearer rft_unknown", target=b"/livez"),
 }
-SOURCES = {"the_members_address": lambda number: "127.0.0.1", "another_address": lambda number: HOG,
-           "many_addresses": lambda number: f"127.0.{1 + number // 250}.{1 + number % 250}"}
+SOURCES = {
+    "the_members_address": lambda number: "127.0.0.1",
+    "another_address": lambda number: HOG,
+    "many_addresses": lambda number: f"127.0.{1 + number // 250}.{1 + number % 250}",
+}
 
 
 def start_secured(cluster, workers, *options):
@@ -168,7 +180,9 @@ def test_connections_without_a_token_make_room_for_members(secured, source):
             for number in range(LIMIT):
                 connect(stack, registry, SOURCES[source](number), data)
             until(lambda: metric_over(holders[0], registry, "connections_accepted_total") == accepted + LIMIT, kind)
-            until(lambda: metric_over(holders[0], registry, "connections_open") <= LIMIT + 4, kind)  # one more for each worker
+            until(
+                lambda: metric_over(holders[0], registry, "connections_open") <= LIMIT + 4, kind
+            )  # one more for each worker
             assert put(registry, "new") == 200, kind
             assert all(map(is_held, holders)), kind
 
@@ -246,7 +260,9 @@ def test_the_lease_of_an_evicted_holder_lasts_another_ttl(cluster):
 @pytest.mark.parametrize("source", ["many_addresses", pytest.param("the_members_address", marks=pytest.mark.full)])
 def test_no_lease_expires_while_connections_without_a_token_fill_every_port(cluster, source):
     limit, ttl = 100, 9
-    registries = cluster.registries(3, *cluster.secure().options, "-max-connections", limit, "-workers", 2, "-dns", f"{cluster.ip}:0")
+    registries = cluster.registries(
+        3, *cluster.secure().options, "-max-connections", limit, "-workers", 2, "-dns", f"{cluster.ip}:0"
+    )
     for number in range(16):
         start_member(cluster, registries[number % 3], f"held-{number}", ttl)
     until(lambda: put(registries[0], "unheld", ttl) == 200)
@@ -256,7 +272,11 @@ def test_no_lease_expires_while_connections_without_a_token_fill_every_port(clus
     for registry in registries:
         gossip_ip, gossip_port = registry.gossip.split(":")
         dns_port = registry.wait_for(r"dns addr=\S+:(\d+)")[1]
-        targets += [((registry.ip, registry.port), LIVE), ((gossip_ip, int(gossip_port)), b""), ((cluster.ip, int(dns_port)), b"")]
+        targets += [
+            ((registry.ip, registry.port), LIVE),
+            ((gossip_ip, int(gossip_port)), b""),
+            ((cluster.ip, int(dns_port)), b""),
+        ]
     resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
     clients = {}
 
@@ -267,7 +287,9 @@ def test_no_lease_expires_while_connections_without_a_token_fill_every_port(clus
                 continue
             if old:
                 old.close()
-            clients[address, number] = raw.Connection(socket.create_connection(address, source_address=(SOURCES[source](number), 0)))
+            clients[address, number] = raw.Connection(
+                socket.create_connection(address, source_address=(SOURCES[source](number), 0))
+            )
             clients[address, number].send(data)
 
     try:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """DNS of a real registry, asked by dig, by HAProxy with the documented recipe, and by clients that misbehave."""
+
 import csv
 import re
 import signal
@@ -24,12 +25,15 @@ def framed(message):
 
 def read_reply(stream):
     """The number of the next reply, and how many answers it has."""
-    size, = struct.unpack(">H", stream.read(2))
+    (size,) = struct.unpack(">H", stream.read(2))
     return struct.unpack_from(">H4xH", stream.read(size))
 
 
 def put(registry, group, addr, **fields):
-    assert registry.request("PUT", f"/v1/groups/{group}/members/{addr}", {"addr": addr, "ttl": 600, **fields}).status == 200
+    assert (
+        registry.request("PUT", f"/v1/groups/{group}/members/{addr}", {"addr": addr, "ttl": 600, **fields}).status
+        == 200
+    )
 
 
 def has_ipv6():
@@ -46,7 +50,9 @@ class Dns:
     def __init__(self, cluster, *options, host="127.0.0.1"):
         need("dig")
         self.registry = cluster.registry("-workers", "1", "-dns", f"{host}:0", *options)
-        self.port, self.connections_max = map(int, self.registry.wait_for(r"dns addr=\S+:(\d+) connections_max=(\d+)\n").groups())
+        self.port, self.connections_max = map(
+            int, self.registry.wait_for(r"dns addr=\S+:(\d+) connections_max=(\d+)\n").groups()
+        )
         until(lambda: self.registry.info()["groups"], "the registry lists itself")
 
     def dig(self, arguments, host="127.0.0.1"):
@@ -76,9 +82,12 @@ def dns(module_cluster):
 
 def test_a_group_over_udp_and_tcp(dns):
     for options in ("", "+noedns", "+tcp +keepopen"):
-        assert dns.short(f"{options} web.regfast A WEB.regfast AAAA web.regfast TXT web.regfast SRV") == \
-            ["10.0.0.1", "2001:db8::2", "0 1000 81 10-0-0-1-81.by-ip.regfast.",
-             "0 2000 82 2001-db8-0-0-0-0-0-2-82.by-ip.regfast."]
+        assert dns.short(f"{options} web.regfast A WEB.regfast AAAA web.regfast TXT web.regfast SRV") == [
+            "10.0.0.1",
+            "2001:db8::2",
+            "0 1000 81 10-0-0-1-81.by-ip.regfast.",
+            "0 2000 82 2001-db8-0-0-0-0-0-2-82.by-ip.regfast.",
+        ]
 
 
 def test_a_key_has_the_same_owner_as_over_http(dns):
@@ -155,8 +164,7 @@ def test_what_is_no_query_ends_the_connection(cluster, dns):
 
 def test_a_second_registry_cannot_have_the_port(cluster, dns):
     addr = f"127.0.0.1:{dns.port}"
-    second = cluster.start(cluster.build.registry, "-addr", "127.0.0.1:0",
-                           "-bind", "127.0.0.1:0", "-dns", addr)
+    second = cluster.start(cluster.build.registry, "-addr", "127.0.0.1:0", "-bind", "127.0.0.1:0", "-dns", addr)
     assert second.wait() == 1
     assert f"cannot serve DNS on {addr}: the port is in use" in second.log()
 
@@ -192,9 +200,11 @@ def start_haproxy(cluster, dns, transport):
     directory.mkdir()
     page = (TOP / "docs/guides/proxies-dns.md").read_text(encoding="utf-8")
     recipe = re.search(r"(?ms)^(resolvers regfast\n.*?)^```", page)[1]
-    (directory / "config").write_text(f"global\n maxconn 50\n stats socket {directory}/stats\n"
-                                   f"frontend web\n bind {directory}/web\n default_backend web\n" +
-                                   recipe.replace("tcp@127.0.0.1:8600", f"{transport}127.0.0.1:{dns.port}"))
+    (directory / "config").write_text(
+        f"global\n maxconn 50\n stats socket {directory}/stats\n"
+        f"frontend web\n bind {directory}/web\n default_backend web\n"
+        + recipe.replace("tcp@127.0.0.1:8600", f"{transport}127.0.0.1:{dns.port}")
+    )
     haproxy = cluster.start("haproxy", "-db", "-f", directory / "config")
 
     def servers():
@@ -204,6 +214,7 @@ def start_haproxy(cluster, dns, transport):
                 return None
             stats.sendall(b"show stat -1 4 -1\n")
             return {row["addr"]: int(row["weight"]) for row in csv.DictReader(table) if "MAINT" not in row["status"]}
+
     return servers
 
 
@@ -244,7 +255,10 @@ def test_haproxy_keeps_its_servers_when_the_only_registry_restarts(cluster):
     with service.paused():
         dns.registry.kill()
         dns.registry = dns.registry.again("-dns", f"127.0.0.1:{dns.port}")
-        until(lambda: dns.metric('requests_total{protocol="dns",method="members",code="unavailable"}') >= 8, "HAProxy asks")
+        until(
+            lambda: dns.metric('requests_total{protocol="dns",method="members",code="unavailable"}') >= 8,
+            "HAProxy asks",
+        )
         assert servers() == {"127.0.0.1:81": 4}
 
 
@@ -275,8 +289,10 @@ def test_answers_can_be_limited(cluster):
 
 
 def test_the_zone_names_its_servers(dns):
-    assert re.search(r"(?s)IN\s+NS\s+registry-group\.regfast\..*\nregistry-group\.regfast\.\s+1\s+IN\s+A\s+127\.0\.0\.1\n",
-                     dns.dig("regfast NS"))
+    assert re.search(
+        r"(?s)IN\s+NS\s+registry-group\.regfast\..*\nregistry-group\.regfast\.\s+1\s+IN\s+A\s+127\.0\.0\.1\n",
+        dns.dig("regfast NS"),
+    )
 
 
 def test_a_group_without_owners_hides_no_other(cluster):
@@ -291,4 +307,6 @@ def test_a_group_without_owners_hides_no_other(cluster):
     write("DELETE", "shop-api")
     write("PUT", "Shop.api", addr="10.0.0.3:80", ttl=600, weight=0)
     until(lambda: dns.registry.members("Shop.api"), "the third is listed")
-    until(lambda: dns.short("shop-api.regfast") == dns.short("key.shop-api.regfast") == ["10.0.0.1"], "the first is found")
+    until(
+        lambda: dns.short("shop-api.regfast") == dns.short("key.shop-api.regfast") == ["10.0.0.1"], "the first is found"
+    )

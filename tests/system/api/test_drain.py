@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast drain and undrain, and their routes. tests/system/failures/test_drains.py has the faults."""
+
 import concurrent.futures
 import json
 import re
@@ -17,7 +18,9 @@ KEYS = [f"key-{i}" for i in range(100)]
 
 
 def put(registry, name, group="web", **fields):
-    return registry.request("PUT", f"/v1/groups/{group}/members/{name}", {"addr": f"{name}.test:80", "ttl": 3600, **fields}).status
+    return registry.request(
+        "PUT", f"/v1/groups/{group}/members/{name}", {"addr": f"{name}.test:80", "ttl": 3600, **fields}
+    ).status
 
 
 def drain(registry, name, body=None, method="PUT", headers=None):
@@ -26,7 +29,9 @@ def drain(registry, name, body=None, method="PUT", headers=None):
 
 
 def owners(registry):
-    return [owner["id"] for owner in json.loads(registry.request("POST", "/v1/match/web", {"keys": KEYS}).body)["owners"]]
+    return [
+        owner["id"] for owner in json.loads(registry.request("POST", "/v1/match/web", {"keys": KEYS}).body)["owners"]
+    ]
 
 
 def marks(registry):
@@ -37,8 +42,20 @@ def service(registry, addr, *options):
     """The member "service". It gossips, unless the group is in etcd."""
     if not registry.cluster.lease_store:
         return registry.service("web", "service", addr, *options)
-    process = registry.cluster.start(registry.cluster.build.regfast, "register", "-lease", "-registries", registry.addr,
-                                     "-group", "web", "-id", "service", "-addr", addr, *options)
+    process = registry.cluster.start(
+        registry.cluster.build.regfast,
+        "register",
+        "-lease",
+        "-registries",
+        registry.addr,
+        "-group",
+        "web",
+        "-id",
+        "service",
+        "-addr",
+        addr,
+        *options,
+    )
     process.wait_for("joined group")
     return process
 
@@ -54,15 +71,25 @@ def test_only_the_keys_of_the_member_move_and_they_come_back(registry):
     service(registry, "10.0.0.3:80", "-weight", "2000")
     before, members = owners(registry), registry.members("web")
     for name in "a", "service":
-        assert registry.regfast("drain", "web", name, "-reason", "new disk").stdout == f"drained '{name}' in group 'web'\n"
+        assert (
+            registry.regfast("drain", "web", name, "-reason", "new disk").stdout == f"drained '{name}' in group 'web'\n"
+        )
         assert all(new != name and (old == name or old == new) for old, new in zip(before, owners(registry)))
         member = registry.members("web")[name]
-        assert [member[key] for key in ("state", "in_ring", "reason", "output")] == ["draining", False, "drained", "new disk"]
+        assert [member[key] for key in ("state", "in_ring", "reason", "output")] == [
+            "draining",
+            False,
+            "drained",
+            "new disk",
+        ]
         assert "\tdrained: new disk\t" in registry.regfast("members", "web").stdout
         assert registry.regfast("drain").stdout == f"web\t{name}\t{member['since']}\tnew disk\n"
         assert registry.regfast("undrain", "web", name).stdout == f"undrained '{name}' in group 'web'\n"
         assert (owners(registry), registry.members("web"), marks(registry)) == (before, members, [])
-    assert 'regfast_member_exits_total{group="web",reason="drained"} 2' in registry.request("GET", "/metrics").body.decode()
+    assert (
+        'regfast_member_exits_total{group="web",reason="drained"} 2'
+        in registry.request("GET", "/metrics").body.decode()
+    )
     registry.wait_for(r"drain_lifted token=- from=127\S+ group='web' id='service'")
 
 
@@ -83,7 +110,9 @@ def test_it_outlasts_renewals_and_restarts_of_the_member(registry):
     assert (registry.members("web")["a"]["weight"], registry.states("web")["a"]) == (9, "alive")
 
 
-@pytest.mark.parametrize("fields, state", [({"weight": 0}, "draining"), ({"healthy": False, "output": "disk full"}, "unhealthy")])
+@pytest.mark.parametrize(
+    "fields, state", [({"weight": 0}, "draining"), ({"healthy": False, "output": "disk full"}, "unhealthy")]
+)
 def test_undrain_restores_what_the_member_has_said_meanwhile(registry, fields, state):
     assert drain(registry, "a", {"reason": "ours"})[0] == put(registry, "a", **fields) == 200
     assert registry.members("web")["a"]["output"] == "ours"
@@ -113,8 +142,10 @@ def test_a_repetition_keeps_the_time_and_may_change_the_reason(registry):
 def test_the_last_member_needs_force(registry):
     assert put(registry, "c", healthy=False) == 200
     registry.regfast("drain", "web", "a")
-    assert registry.regfast("drain", "web", "b", code=1).stderr == \
-        "regfast: 'b' is the last member in the ring of group 'web'; add or undrain another one, or use -force\n"
+    assert (
+        registry.regfast("drain", "web", "b", code=1).stderr
+        == "regfast: 'b' is the last member in the ring of group 'web'; add or undrain another one, or use -force\n"
+    )
     registry.regfast("drain", "web", "c")
     registry.regfast("drain", "web", "b", "-force")
     assert registry.get("/v1/match/web/k")["code"] == "not_found"
@@ -139,15 +170,24 @@ def test_an_unknown_member_needs_force_and_then_joins_drained(registry):
 def test_names_are_escaped(registry):
     group, name = "a/b?c", ".."
     assert put(registry, "%2E%2E", "a%2Fb%3Fc", addr="10.0.0.1:80") == 200
-    assert json.loads(registry.regfast("drain", group, name, "-force", "-json").stdout) == {"group": group, "id": name, "drained": True}
+    assert json.loads(registry.regfast("drain", group, name, "-force", "-json").stdout) == {
+        "group": group,
+        "id": name,
+        "drained": True,
+    }
     assert registry.states(group) == {name: "draining"}
     assert registry.regfast("history", group, name).stdout.endswith("\tdrained\n")
 
 
 def test_bad_requests_name_the_mistake(registry):
-    for body, text in (({"reason": "x" * 256}, "reason has 256 bytes"), ({"reason": "a\x1b[2J"}, "only printable"),
-                       ({"reason": 1}, "the string reason"), ({"why": "x"}, "why"), ({"force": "yes"}, "boolean force"),
-                       ("[", "JSON")):
+    for body, text in (
+        ({"reason": "x" * 256}, "reason has 256 bytes"),
+        ({"reason": "a\x1b[2J"}, "only printable"),
+        ({"reason": 1}, "the string reason"),
+        ({"why": "x"}, "why"),
+        ({"force": "yes"}, "boolean force"),
+        ("[", "JSON"),
+    ):
         status, message = drain(registry, "a", body)
         assert status == 400 and text in message, message
     assert drain(registry, "a", method="GET")[0] == 405
@@ -161,14 +201,24 @@ def test_bad_requests_name_the_mistake(registry):
 def test_the_grpc_methods(registry):
     def call(method, request, reply, text):
         def protoc(option, data):
-            return subprocess.run(["protoc", f"-I{TOP}/net/api/grpc", option, "regfast.proto"], input=data, capture_output=True,
-                                  check=True).stdout
+            return subprocess.run(
+                ["protoc", f"-I{TOP}/net/api/grpc", option, "regfast.proto"],
+                input=data,
+                capture_output=True,
+                check=True,
+            ).stdout
 
-        response = registry.request("POST", f"/regfast.v1.Registry/{method}", protoc(f"--encode=regfast.v1.{request}", text.encode()),
-                                    {"Content-Type": "application/proto"})
+        response = registry.request(
+            "POST",
+            f"/regfast.v1.Registry/{method}",
+            protoc(f"--encode=regfast.v1.{request}", text.encode()),
+            {"Content-Type": "application/proto"},
+        )
         if response.status != 200:
             return json.loads(response.body)["code"]
-        return re.sub(r"_ms: \d{13}", "_ms: T", " ".join(protoc(f"--decode=regfast.v1.{reply}", response.body).decode().split()))
+        return re.sub(
+            r"_ms: \d{13}", "_ms: T", " ".join(protoc(f"--decode=regfast.v1.{reply}", response.body).decode().split())
+        )
 
     drain_types = "DrainRequest", "DrainResponse"
     assert call("Drains", "DrainsRequest", "DrainsResponse", "") == ""
@@ -177,18 +227,25 @@ def test_the_grpc_methods(registry):
     assert call("Drain", *drain_types, 'group: "web" id: "b" force: true') == "confirmed: true"
     assert call("Undrain", *drain_types, 'group: "web" id: "b"') == "confirmed: true"
     assert call("Undrain", *drain_types, 'group: "web"') == "invalid_argument"
-    assert call("Drains", "DrainsRequest", "DrainsResponse", "") == 'drains { group: "web" id: "a" reason: "new disk" since_ms: T }'
+    assert (
+        call("Drains", "DrainsRequest", "DrainsResponse", "")
+        == 'drains { group: "web" id: "a" reason: "new disk" since_ms: T }'
+    )
     assert call("History", "HistoryRequest", "HistoryResponse", 'group: "web" id: "a" limit: 1').startswith(
         'changes { time_ms: T id: "a" reason: "drained" output: "new disk" '
         'before { addr: "a.test:80" state: "alive" weight: 1000 health: "healthy" in_ring: true } '
-        'after { addr: "a.test:80" state: "draining" health: "healthy" } } since_ms: T')
+        'after { addr: "a.test:80" state: "draining" health: "healthy" } } since_ms: T'
+    )
     assert call("History", "HistoryRequest", "HistoryResponse", 'group: "web" limit: 1001') == "invalid_argument"
 
 
 def test_only_the_own_page_may_drain(registry):
-    for headers, status in (({"Origin": "http://elsewhere.example"}, 403), ({"Origin": "null"}, 403),
-                            ({"Origin": "http://elsewhere.example", "Host": "elsewhere.example"}, 403),
-                            ({"Origin": f"http://{registry.addr}"}, 200)):
+    for headers, status in (
+        ({"Origin": "http://elsewhere.example"}, 403),
+        ({"Origin": "null"}, 403),
+        ({"Origin": "http://elsewhere.example", "Host": "elsewhere.example"}, 403),
+        ({"Origin": f"http://{registry.addr}"}, 200),
+    ):
         assert drain(registry, "a", headers=headers)[0] == status
         assert bool(marks(registry)) == (status == 200)
 
@@ -198,7 +255,10 @@ def test_without_leases_it_needs_the_admin_socket(cluster):
     admin = cluster.dir / "data/admin.sock"
     for name in "a", "b":
         registry.service("web", name, "10.0.0.1:80")
-    assert "add -admin DATA_DIR/admin.sock to the command" in registry.regfast("drain", "web", "a", code=5, env={"REGFAST_ADMIN": str(admin)}).stderr
+    assert (
+        "add -admin DATA_DIR/admin.sock to the command"
+        in registry.regfast("drain", "web", "a", code=5, env={"REGFAST_ADMIN": str(admin)}).stderr
+    )
     cluster.regfast("drain", "web", "a", "-admin", admin)
     assert registry.states("web") == {"a": "draining", "b": "alive"}
     assert registry.regfast("drain").stdout.startswith("web\ta\t")
@@ -213,7 +273,10 @@ def test_the_command_uses_tls_and_its_token(cluster):
     secure.add("reader", "read:web")
     registry = cluster.registry(*secure.options, "-data-dir", cluster.dir / "data")
     assert [put(registry, name) for name in ("a", "b")] == [200, 200]
-    assert "lacks the grant operate" in registry.regfast("drain", "web", "a", code=5, env=secure.variables("reader")).stderr
+    assert (
+        "lacks the grant operate"
+        in registry.regfast("drain", "web", "a", code=5, env=secure.variables("reader")).stderr
+    )
     assert "TLS failed" in registry.regfast("drain", "web", "a", "-server-name", "other.example", code=5).stderr
     assert "TLS failed" in registry.regfast("drain", "web", "a", "-ca", cluster.secure(name="other").ca, code=5).stderr
     assert "requires TLS" in cluster.regfast("-s", registry.addr, "drain", "web", "a", code=5).stderr
@@ -235,8 +298,9 @@ def test_the_command_goes_on_to_the_next_registry(cluster, registry):
 @pytest.mark.embedded_only("those registries do not list a group in etcd")
 def test_it_is_refused_beside_a_registry_that_could_not_see_it(cluster, registry):
     assert put(registry, "c") == drain(registry, "c")[0] == 200
-    other = cluster.serf("old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000",
-                         f"-join={registry.gossip}")
+    other = cluster.serf(
+        "old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000", f"-join={registry.gossip}"
+    )
     registry.await_state("registry-group", "old", "alive")
     assert "a Go registry is alive" in registry.regfast("drain", "web", "a", "-force", code=1).stderr
     registry.regfast("undrain", "web", "c")
@@ -249,7 +313,9 @@ def test_an_answered_drain_survives_a_crash_of_the_only_registry(registry, backe
         until(lambda: put(registry, "a") == put(registry, "b") == 200)
         assert drain(registry, "a", {"reason": "kept"} if method == "PUT" else None, method)[0] == 200
         if backend == "embedded":
-            until(lambda: b"kept" in (registry.cluster.dir / "data/drains.log").read_bytes())  # unless the disk takes over a second
+            until(
+                lambda: b"kept" in (registry.cluster.dir / "data/drains.log").read_bytes()
+            )  # unless the disk takes over a second
         registry.kill()
         registry = registry.again()
         until(lambda: put(registry, "a") == 200)
@@ -260,8 +326,11 @@ def test_an_answered_drain_survives_a_crash_of_the_only_registry(registry, backe
 @pytest.mark.embedded_only("etcd has the marks")
 def test_a_failing_disk_confirms_no_drain_and_the_files_recover(cluster, registry):
     def failing():
-        return {name for name in ("drains", "history")
-                if f'regfast_data_dir_failing{{file="{name}"}} 1' in registry.request("GET", "/metrics").body.decode()}
+        return {
+            name
+            for name in ("drains", "history")
+            if f'regfast_data_dir_failing{{file="{name}"}} 1' in registry.request("GET", "/metrics").body.decode()
+        }
 
     files = [cluster.dir / "data" / name for name in ("drains.log", "history.log")]
     for file in files:
@@ -270,7 +339,9 @@ def test_a_failing_disk_confirms_no_drain_and_the_files_recover(cluster, registr
         file.unlink()
     until(lambda: drain(registry, "a")[0] == 503)  # at once, unless the failure takes over a second
     assert registry.states("web")["a"] == "draining"
-    assert "in effect, but this registry cannot write drains.log" in registry.regfast("undrain", "web", "b", code=4).stderr
+    assert (
+        "in effect, but this registry cannot write drains.log" in registry.regfast("undrain", "web", "b", code=4).stderr
+    )
     until(lambda: len(failing()) == 2)
     registry.wait_for("save_failed file=drains.log")
     for file in files:
@@ -278,7 +349,10 @@ def test_a_failing_disk_confirms_no_drain_and_the_files_recover(cluster, registr
     registry.stop()
     registry = registry.again()
     assert (marks(registry), failing()) == ([("a", None)], set())
-    assert [change["reason"] for change in registry.get("/v1/groups/web/history?id=a")["changes"]] == ["drained", "registered"]
+    assert [change["reason"] for change in registry.get("/v1/groups/web/history?id=a")["changes"]] == [
+        "drained",
+        "registered",
+    ]
 
 
 def test_a_stuck_disk_delays_neither_drains_nor_the_stop(cluster):
@@ -307,16 +381,25 @@ def test_two_hosts_with_one_id_do_not_harm_each_other(registry):
 def test_the_command_says_that_nothing_is_handed_over(registry):
     for options in [], ["-wait"]:
         done = registry.regfast("drain", *options, "web", "a")
-        assert (done.stdout, done.stderr) == ("drained 'a' in group 'web'\n", "nothing is handed over: the member does not use the exclusive handover\n")
+        assert (done.stdout, done.stderr) == (
+            "drained 'a' in group 'web'\n",
+            "nothing is handed over: the member does not use the exclusive handover\n",
+        )
 
 
 @pytest.mark.embedded_only("the command reads only the listing")
-@pytest.mark.parametrize("end, code, text", [("empty", 0, "holds no keys now"), ("undrain", 1, "no longer drained"), ("timeout", 1, "still holds keys")])
+@pytest.mark.parametrize(
+    "end, code, text",
+    [("empty", 0, "holds no keys now"), ("undrain", 1, "no longer drained"), ("timeout", 1, "still holds keys")],
+)
 def test_the_command_waits_for_an_exclusive_member(cluster, registry, end, code, text):
     def publish(status):
         assert put(registry, "c", meta={"exclusive-handover": status}) == 200
+
     publish("0.25" if end == "timeout" else "0")
-    waiting = cluster.start(cluster.build.regfast, "-s", registry.addr, "drain", "web", "c", "-wait", *["2s"] * (end == "timeout"))
+    waiting = cluster.start(
+        cluster.build.regfast, "-s", registry.addr, "drain", "web", "c", "-wait", *["2s"] * (end == "timeout")
+    )
     waiting.wait_for("drained 'c'")
     publish("0.25")
     waiting.wait_for("'c' has still to hand over 25.00% of the group's keys")
@@ -333,6 +416,9 @@ def test_waiting_needs_the_grant_to_read(cluster):
     secure.add("operator", "operate:web")
     registry = cluster.registry(*secure.options)
     assert [put(registry, name) for name in ("a", "b")] == [200, 200]
-    assert "nothing was drained" in registry.regfast("drain", "-wait", "web", "a", env=secure.variables("operator"), code=5).stderr
+    assert (
+        "nothing was drained"
+        in registry.regfast("drain", "-wait", "web", "a", env=secure.variables("operator"), code=5).stderr
+    )
     assert registry.members("web")["a"]["in_ring"]
     assert "unless the member uses" in registry.regfast("drain", "web", "a", env=secure.variables("operator")).stderr

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Conditional requests and long polls with the ETags that proxies pass on."""
+
 import http.client
 import re
 import socket
@@ -20,7 +21,9 @@ def registry(cluster):
 
 
 def put(registry, number):
-    assert registry.request("PUT", f"{GROUP}/members/m{number}", {"addr": f"10.0.0.{number}:80", "ttl": 600}).status == 200
+    assert (
+        registry.request("PUT", f"{GROUP}/members/m{number}", {"addr": f"10.0.0.{number}:80", "ttl": 600}).status == 200
+    )
 
 
 def send(port, target, *headers):
@@ -41,6 +44,7 @@ def get(port, target, *tags):
 
 def assert_poll_waits(registry, port, tag, number):
     """A poll that did not wait would get 400, or the old version."""
+
     def watches_count():
         return int(re.search(rb"(?m)^regfast_watches_open (\d+)", registry.request("GET", "/metrics").body)[1])
 
@@ -54,7 +58,15 @@ def assert_poll_waits(registry, port, tag, number):
 
 def test_if_none_match_takes_every_form_of_a_tag(registry):
     version = get(registry.port, GROUP)[1].strip('"')
-    for tags in ['W/"V"'], ['"V-gzip"'], ['W/"V-br"'], ['"V;gzip"'], ['"other", W/"0-1",, "V-zstd"'], ['"a,b"', '"V"'], ["*"]:
+    for tags in (
+        ['W/"V"'],
+        ['"V-gzip"'],
+        ['W/"V-br"'],
+        ['"V;gzip"'],
+        ['"other", W/"0-1",, "V-zstd"'],
+        ['"a,b"', '"V"'],
+        ["*"],
+    ):
         assert get(registry.port, GROUP, *(tag.replace("V", version) for tag in tags)) == (304, f'"{version}"'), tags
     for tag in '"V0"', '"V0-gzip"', '"Vgzip"', '"other", "0-1"', '"*"', "":
         assert get(registry.port, GROUP, tag.replace("V", version))[0] == 200, tag
@@ -71,19 +83,23 @@ def test_since_takes_every_form_of_a_tag(registry):
 
 def apache(directory, port, upstream):
     modules = "mpm_event authz_core proxy proxy_http filter deflate".split()
-    (directory / "config").write_text("".join(f"LoadModule {name}_module /usr/lib/apache2/modules/mod_{name}.so\n" for name in modules) + f"""
+    (directory / "config").write_text(
+        "".join(f"LoadModule {name}_module /usr/lib/apache2/modules/mod_{name}.so\n" for name in modules)
+        + f"""
         ServerName localhost
         Listen 127.0.0.1:{port}
         PidFile {directory}/pid
         ErrorLog {directory}/errors
         ProxyPass / http://{upstream}/
-        AddOutputFilterByType DEFLATE application/json\n""")
+        AddOutputFilterByType DEFLATE application/json\n"""
+    )
     return "apache2", "-X", "-d", directory, "-f", directory / "config"
 
 
 def caddy(directory, port, upstream):
     (directory / "config").write_text(
-        f"{{\nadmin off\n}}\nhttp://:{port} {{\nbind 127.0.0.1\nencode gzip\nreverse_proxy {upstream}\n}}\n")
+        f"{{\nadmin off\n}}\nhttp://:{port} {{\nbind 127.0.0.1\nencode gzip\nreverse_proxy {upstream}\n}}\n"
+    )
     return "caddy", "run", "--adapter", "caddyfile", "--config", directory / "config"
 
 

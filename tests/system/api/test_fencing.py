@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The fencing token of a group in etcd, in each API and library."""
+
 import json
 import re
 import struct
@@ -11,7 +12,9 @@ from protocols import Client, reads
 pytestmark = pytest.mark.both_etcds
 
 # The Go registry's API, hypothetical owners, answers for proxies, and those that name no owner.
-WITHOUT_TOKEN = re.compile(r"/R/| /match| /members|without=|/ring/|[hH]istory|/sd/|/route/|HEAD|zone=|/hot|HotKeys|binary 15")
+WITHOUT_TOKEN = re.compile(
+    r"/R/| /match| /members|without=|/ring/|[hH]istory|/sd/|/route/|HEAD|zone=|/hot|HotKeys|binary 15"
+)
 
 
 class Group:
@@ -33,6 +36,7 @@ class Group:
         def token():
             group = self.registry.get("/v1/groups/web")
             return {member["id"] for member in group.get("members", [])} == self.ids and group.get("fencing_token")
+
         self.token = until(token, f"{name} is sealed")
 
 
@@ -61,8 +65,11 @@ def test_a_new_token_for_the_same_members_ends_a_long_poll_and_a_cached_reply(we
     before = web.registry.request("GET", "/v1/groups/web")
     web.etcd.put_all({"regfast/members/web/m": None})
     web.add("m")
-    after = web.registry.request("GET", f"/v1/match/web/k?since={json.loads(before.body)['version']}&wait=20s",
-                                 headers={"If-None-Match": before.getheader("ETag")})
+    after = web.registry.request(
+        "GET",
+        f"/v1/match/web/k?since={json.loads(before.body)['version']}&wait=20s",
+        headers={"If-None-Match": before.getheader("ETag")},
+    )
     assert after.status == 200 and json.loads(after.body)["fencing_token"] > json.loads(before.body)["fencing_token"]
 
 
@@ -70,7 +77,13 @@ def test_the_command_line_prints_it(web):
     def printed(*arguments):
         return web.registry.regfast(arguments[0], "-json", *arguments[1:]).stdout
 
-    for command in ("match", "web", "k"), ("owners", "web", "k", 2), ("members", "web"), ("groups",), ("explain", "web", "k"):
+    for command in (
+        ("match", "web", "k"),
+        ("owners", "web", "k", 2),
+        ("members", "web"),
+        ("groups",),
+        ("explain", "web", "k"),
+    ):
         assert re.findall(r'"fencing_token": ?(\d+)', printed(*command)) == [str(web.token)], command
     assert "fencing_token" not in printed("members", "registry-group")
 
@@ -81,9 +94,18 @@ def test_the_libraries_return_it_with_each_owner(regfast, web):
         for name in "abc":
             web.add(name)
             until(lambda: watch.status.fencing_token == web.token, "the copy has the token")
-            answers = [client.match("web", "k"), *client.match_many("web", ["k", "l"]), *client.owners("web", "k", 2),
-                       client.members("web"), next(group for group in client.groups() if group.name == "web"),
-                       watch.match("k"), *watch.match_many(["k"]), *watch.owners("k", 2), watch.members(), watch.status]
+            answers = [
+                client.match("web", "k"),
+                *client.match_many("web", ["k", "l"]),
+                *client.owners("web", "k", 2),
+                client.members("web"),
+                next(group for group in client.groups() if group.name == "web"),
+                watch.match("k"),
+                *watch.match_many(["k"]),
+                *watch.owners("k", 2),
+                watch.members(),
+                watch.status,
+            ]
             assert {(answer.fencing_token, answer.version) for answer in answers} == {(web.token, web.token)}
         assert watch.status.resyncs == 0
         assert client.match("registry-group", "k").fencing_token is None

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A client of the Go registry gets the owners that it got before, and the binary protocol agrees."""
+
 import bisect
 import functools
 import zlib
@@ -49,8 +50,10 @@ class Group:
 
     def owners_by_go(self):
         size = len(KEYS) // GOROUTINES
-        queues = [self.channel.send(group="web", keys=KEYS[i:i + size], timeout_ms=TIMEOUT_MS)
-                  for i in range(0, len(KEYS), size)]
+        queues = [
+            self.channel.send(group="web", keys=KEYS[i : i + size], timeout_ms=TIMEOUT_MS)
+            for i in range(0, len(KEYS), size)
+        ]
         lines = [queue.get(timeout=TIMEOUT_S) for queue in queues]
         assert [line for line in lines if "owners" not in line] == []
         return [owner for line in lines for owner in line["owners"]]

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """With each kind of token, every request of every protocol is tried: only what is granted gets through."""
+
 import contextlib
 import json
 import re
@@ -28,7 +29,9 @@ def start(cluster, *options, tokens=TOKENS):
     secure = cluster.secure(name=f"secure-{len(cluster.secures)}")
     for name, grants in tokens.items():
         secure.add(name, *grants)
-    registry = cluster.registry(*secure.options, "-data-dir", f"{secure.dir}-data", *options)  # lists all targets at once
+    registry = cluster.registry(
+        *secure.options, "-data-dir", f"{secure.dir}-data", *options
+    )  # lists all targets at once
     for group in GROUPS:
         for member in "m", "m2":
             body = {"addr": "10.7.7.7:77" if group in HIDDEN else "10.0.0.1:80", "ttl": 3600}
@@ -67,8 +70,9 @@ def test_a_token_reads_only_its_groups(registry, name):
 
 def test_a_refusal_does_not_tell_whether_a_group_exists(registry):
     client = client_of(registry, "reader")
-    assert [data.replace(b"sho", b"shx") for data in check(client, protocols.reads("sho"), "denied")] == \
-        check(client, protocols.reads("shx"), "denied")
+    assert [data.replace(b"sho", b"shx") for data in check(client, protocols.reads("sho"), "denied")] == check(
+        client, protocols.reads("shx"), "denied"
+    )
 
 
 @pytest.mark.parametrize("name", [*TOKENS, "root"])
@@ -89,7 +93,9 @@ def test_a_token_drains_only_its_groups(registry, name):
     client = client_of(registry, name)
     check(client, protocols.operations("shop-a", "m2"), "ok" if name in ("operator", "root") else "denied")
     if name != "root":
-        assert all(b"lacks the grant operate" in data for data in check(client, protocols.operations("shop", "m2"), "denied"))
+        assert all(
+            b"lacks the grant operate" in data for data in check(client, protocols.operations("shop", "m2"), "denied")
+        )
     assert registry.states("shop") == registry.states("shop-a") == {"m": "alive", "m2": "alive"}
 
 
@@ -115,12 +121,22 @@ def test_monitoring_needs_its_grant_and_administration_its_socket(registry, name
 @pytest.mark.parametrize("name", ["none", "wrong", "empty"])
 def test_without_a_valid_token_only_public_requests_work(registry, name):
     client = client_of(registry, name)
-    for attempts in (protocols.reads("shop"), protocols.reads("registry-group"), protocols.writes("shop", "m"),
-                     protocols.operations("shop", "m"), protocols.lists(), protocols.monitoring()):
+    for attempts in (
+        protocols.reads("shop"),
+        protocols.reads("registry-group"),
+        protocols.writes("shop", "m"),
+        protocols.operations("shop", "m"),
+        protocols.lists(),
+        protocols.monitoring(),
+    ):
         for data in check(client, attempts, "unauthenticated"):
             assert not data or (b"Authorization: Bearer" if name == "none" else b"regfast secure token") in data
     check(client, [*protocols.public(), *protocols.health()], "ok")
-    assert registry.request("GET", "/v1/groups", headers={"Authorization": None}).headers["WWW-Authenticate"].startswith("Bearer")
+    assert (
+        registry.request("GET", "/v1/groups", headers={"Authorization": None})
+        .headers["WWW-Authenticate"]
+        .startswith("Bearer")
+    )
 
 
 @pytest.mark.parametrize("name", ["none", "root"])
@@ -129,8 +145,14 @@ def test_plaintext_gets_only_health_checks(registry, name):
     public = list(protocols.public())
     page = [attempt for attempt in public if attempt[0].endswith("GET /")]
     assert set(check(client, page, "307")) == {b"this registry requires TLS; use https://\n"}
-    for attempts in (protocols.reads("shop"), protocols.writes("shop", "m"), protocols.lists(), protocols.monitoring(),
-                     protocols.operations("shop", "m"), [attempt for attempt in public if attempt not in page]):
+    for attempts in (
+        protocols.reads("shop"),
+        protocols.writes("shop", "m"),
+        protocols.lists(),
+        protocols.monitoring(),
+        protocols.operations("shop", "m"),
+        [attempt for attempt in public if attempt not in page],
+    ):
         assert all(not data or b"requires TLS" in data for data in check(client, attempts, "denied"))
     check(client, protocols.health(), "ok")
 
@@ -145,12 +167,17 @@ def test_a_hash_or_a_name_from_the_file_is_not_a_token(registry):
     line = re.search(r"^root sha256:(\w+)", registry.secure.tokens.read_text(), re.MULTILINE)
     for text in line[1], "sha256:" + line[1], "root", "anonymous", registry.secure.token()[:-1], "x" * 300:
         assert Client(registry.connect, text).http1("GET", "/v1/groups").code == "unauthenticated"
-    assert Client(registry.connect, None).http1("GET", f"/v1/groups?access_token={registry.secure.token()}").code != "ok"
+    assert (
+        Client(registry.connect, None).http1("GET", f"/v1/groups?access_token={registry.secure.token()}").code != "ok"
+    )
 
 
 @pytest.mark.parametrize("scheme, status", [("bearer  ", 200), ("", 200), ("Basic ", 401), ("Bearer", 401)])
 def test_the_scheme_is_bearer_or_absent(registry, scheme, status):
-    assert registry.request("GET", "/v1/groups", headers={"Authorization": scheme + registry.secure.token()}).status == status
+    assert (
+        registry.request("GET", "/v1/groups", headers={"Authorization": scheme + registry.secure.token()}).status
+        == status
+    )
 
 
 def test_a_token_lasts_for_one_http_request_and_until_the_next_auth(registry):
@@ -169,9 +196,15 @@ def test_a_token_lasts_for_one_http_request_and_until_the_next_auth(registry):
 def test_each_lookup_of_a_pipeline_is_authorized(registry):
     groups = ["shop", "shop", "sho", "shop", "shophidden", "shop-a", "team"] * 20
     with contextlib.closing(client_of(registry, "reader").start_binary()) as connection:
-        connection.send(b"".join(struct.pack("<IBBHI", len(group) + 4, protocols.MATCH, 0, 0, 1) + protocols.name(group) + b"key"
-                                 for group in groups))
-        assert [connection.next().code for _ in groups] == ["ok" if group in READABLE["reader"] else "denied" for group in groups]
+        connection.send(
+            b"".join(
+                struct.pack("<IBBHI", len(group) + 4, protocols.MATCH, 0, 0, 1) + protocols.name(group) + b"key"
+                for group in groups
+            )
+        )
+        assert [connection.next().code for _ in groups] == [
+            "ok" if group in READABLE["reader"] else "denied" for group in groups
+        ]
 
 
 def test_a_filtered_list_is_never_answered_from_the_cache_of_another_token(registry):
@@ -185,7 +218,12 @@ def test_a_large_list_is_filtered_too(cluster):
     registry = start(cluster)
     with contextlib.closing(client_of(registry, "root").start_binary()) as connection:
         for number in range(600):
-            assert connection.ask(protocols.REGISTER, protocols.binary_put(f"{('shop-', 'hidden')[number % 2]}{number}", "m")).code == "ok"
+            assert (
+                connection.ask(
+                    protocols.REGISTER, protocols.binary_put(f"{('shop-', 'hidden')[number % 2]}{number}", "m")
+                ).code
+                == "ok"
+            )
     for name, count in ("root", 600 + len(GROUPS)), ("prefix", 302), ("reader", 2), ("prefix", 302):
         client = client_of(registry, name)
         assert len(json.loads(client.http1("GET", "/v1/groups").data)["groups"]) == count + 1
@@ -193,13 +231,22 @@ def test_a_large_list_is_filtered_too(cluster):
             assert (b"hidden" in client.http2("GET", path).data) == (name == "root")
 
 
-@pytest.mark.parametrize("name, path, code", [("none", "/v1/match/shop", "401"), ("reader", "/v1/match/sho", "403"),
-                                              ("root", "/nothing", "404")])
+@pytest.mark.parametrize(
+    "name, path, code",
+    [("none", "/v1/match/shop", "401"), ("reader", "/v1/match/sho", "403"), ("root", "/nothing", "404")],
+)
 def test_a_request_is_refused_before_its_body_is_sent(registry, name, path, code):
     client = client_of(registry, name)
     with contextlib.closing(raw.Http1(registry.connect())) as connection:
-        connection.send(raw.request(*(b"%s: %s" % pair for pair in client.bearer), b"Content-Length: 100000",
-                                    b"Expect: 100-continue", target=path.encode(), method=b"POST"))
+        connection.send(
+            raw.request(
+                *(b"%s: %s" % pair for pair in client.bearer),
+                b"Content-Length: 100000",
+                b"Expect: 100-continue",
+                target=path.encode(),
+                method=b"POST",
+            )
+        )
         assert connection.next() == code
     with contextlib.closing(raw.Http2(registry.connect())) as connection:
         fields = raw.block(path.encode(), b"POST") + b"".join(raw.field(*pair) for pair in client.bearer)
@@ -214,19 +261,33 @@ def test_a_request_that_needs_no_token_has_a_small_body(registry):
         assert connection.next() == "grpc 8"
 
 
-@pytest.mark.parametrize("path, message", [("/grpc.health.v1.Health/Watch", b""),
-                                           ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", b"\x3a\0")])
+@pytest.mark.parametrize(
+    "path, message",
+    [("/grpc.health.v1.Health/Watch", b""), ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", b"\x3a\0")],
+)
 def test_streams_that_need_no_token_leave_room_for_the_others(cluster, path, message):
     registry = start(cluster, "-workers", "1", "-max-buffer-memory", "8MiB", tokens={})
     for padding in 15000, 0:  # small streams take what the large ones leave
-        block = b"".join(raw.field(*pair) for pair in (
-            (b":method", b"POST"), (b":scheme", b"http"), (b":authority", b"a"), (b":path", path.encode()),
-            (b"content-type", b"application/grpc"), (b"te", b"trailers"), (b"padding", b"x" * padding)))
+        block = b"".join(
+            raw.field(*pair)
+            for pair in (
+                (b":method", b"POST"),
+                (b":scheme", b"http"),
+                (b":authority", b"a"),
+                (b":path", path.encode()),
+                (b"content-type", b"application/grpc"),
+                (b"te", b"trailers"),
+                (b"padding", b"x" * padding),
+            )
+        )
         connection = raw.Http2(registry.connect())
         cluster.defer(connection.close)
         for stream in range(1, 1024, 2):
-            connection.send(raw.headers(block, stream, 0) + raw.frame(raw.WINDOW_UPDATE, 0, 0, struct.pack(">I", 1000)) +
-                            raw.frame(raw.DATA, 0 if message else raw.END_STREAM, stream, raw.message(message)))
+            connection.send(
+                raw.headers(block, stream, 0)
+                + raw.frame(raw.WINDOW_UPDATE, 0, 0, struct.pack(">I", 1000))
+                + raw.frame(raw.DATA, 0 if message else raw.END_STREAM, stream, raw.message(message))
+            )
             connection.read_until(lambda: connection.events or connection.received(stream))
             if connection.events:
                 break
@@ -253,16 +314,24 @@ def dig(registry, name, pattern=r"status: (\w+)"):
 
 
 def test_dns_without_a_line_serves_no_group(registry):
-    assert {dig(registry, f"{name}.regfast") for name in ("shop", "k.shop", "_shop._tcp", "nothing", "registry-group")} == {"REFUSED"}
+    assert {
+        dig(registry, f"{name}.regfast") for name in ("shop", "k.shop", "_shop._tcp", "nothing", "registry-group")
+    } == {"REFUSED"}
 
 
 def test_dns_has_the_grants_of_its_line_or_else_of_anonymous(cluster):
     registry = start(cluster, "-dns", f"{cluster.ip}:0", tokens={"anonymous": ("read:team",)})
-    assert [dig(registry, f"{name}.regfast") for name in ("team", "shop", "nothing")] == ["NOERROR", "REFUSED", "REFUSED"]
+    assert [dig(registry, f"{name}.regfast") for name in ("team", "shop", "nothing")] == [
+        "NOERROR",
+        "REFUSED",
+        "REFUSED",
+    ]
     registry.secure.add("dns", "read:shop-*")
     registry.reload()
     assert [dig(registry, f"{name}.regfast") for name in ("team", "k.shop-a")] == ["REFUSED", "NOERROR"]
-    assert dig(registry, "shop-hidden.regfast") == dig(registry, "shop-nothing.regfast") != "NOERROR"  # shop.hidden has that label
+    assert (
+        dig(registry, "shop-hidden.regfast") == dig(registry, "shop-nothing.regfast") != "NOERROR"
+    )  # shop.hidden has that label
 
 
 def test_a_group_that_dns_may_not_read_changes_no_answer(cluster):
@@ -279,8 +348,13 @@ def test_a_group_that_dns_may_not_read_changes_no_answer(cluster):
 
 
 def insecure_counts(registry):
-    return dict(re.findall(r'^regfast_insecure_requests_total\{kind="(\w+)"\} (\d+)',
-                           registry.request("GET", "/metrics").body.decode(), re.MULTILINE))
+    return dict(
+        re.findall(
+            r'^regfast_insecure_requests_total\{kind="(\w+)"\} (\d+)',
+            registry.request("GET", "/metrics").body.decode(),
+            re.MULTILINE,
+        )
+    )
 
 
 def test_anonymous_and_plaintext_clients_are_allowed_counted_and_logged(cluster):
@@ -309,8 +383,18 @@ def test_a_token_in_plaintext_is_accepted_only_from_loopback(cluster):
     assert client_of(registry, "root", lambda: registry.connect_tcp("127.0.0.1")).http1("GET", "/metrics").code == "ok"
 
 
-@pytest.mark.parametrize("host, status", [("site.example", 403), ("site.example.:9800", 403), ("localhost:1", 200), ("[::1]", 200),
-                                          ("10.0.0.1:9800", 200), ("upstream", 200), ("Registry.Example", 200)])
+@pytest.mark.parametrize(
+    "host, status",
+    [
+        ("site.example", 403),
+        ("site.example.:9800", 403),
+        ("localhost:1", 200),
+        ("[::1]", 200),
+        ("10.0.0.1:9800", 200),
+        ("upstream", 200),
+        ("Registry.Example", 200),
+    ],
+)
 def test_on_loopback_a_page_of_another_site_cannot_read(cluster, host, status):
     registry = cluster.registry("-http-hosts", "registry.example")
     for path in "/v1/groups", "/", "/metrics", "/members?group=web":

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What grpc-go, grpcio, grpc-js and connect-node tell their callers about a registry's replies."""
+
 import contextlib
 import functools
 import re
@@ -29,8 +30,13 @@ JOIN_WAIT_S = 2
 SERVING = {"status": "SERVING"}
 NOT_SERVING = {"status": "NOT_SERVING"}
 GRPC = {client: {"client": client} for client in CLIENTS}
-CONNECT_PROTO, CONNECT_JSON = ({f"connect-{codec}-http{version}": {"client": "connect-node", "connect": codec, "http": version}
-                                for version in ("1.1", "2")} for codec in ("proto", "json"))
+CONNECT_PROTO, CONNECT_JSON = (
+    {
+        f"connect-{codec}-http{version}": {"client": "connect-node", "connect": codec, "http": version}
+        for version in ("1.1", "2")
+    }
+    for codec in ("proto", "json")
+)
 
 
 def over(transports):
@@ -70,7 +76,9 @@ def registry(module_cluster):
 
 @pytest.fixture(scope="module")
 def shared_channel(clients, module_cluster, registry):
-    return functools.cache(lambda client, **settings: clients.channel(module_cluster, client, registry.addr, **settings))
+    return functools.cache(
+        lambda client, **settings: clients.channel(module_cluster, client, registry.addr, **settings)
+    )
 
 
 @pytest.fixture
@@ -89,12 +97,15 @@ class TestGoRegistry:
 
     def test_a_nul_is_part_of_a_key(self, registry, channel):
         for i in range(20):
-            assert channel.ask("/R/Match", {"group": "web", "key": f"a\0{i}"})["id"] == owner(registry, f"a%00{i}")["id"]
+            assert (
+                channel.ask("/R/Match", {"group": "web", "key": f"a\0{i}"})["id"] == owner(registry, f"a%00{i}")["id"]
+            )
 
     def test_members(self, registry, channel):
         assert unordered(channel.ask("/R/Members", {"group": "web"})["services"]) == unordered(services(WEB))
-        assert channel.ask("/R/Members", {"group": "registry-group"})["services"] == \
-            services([("registry-group", "registry-1", registry.addr)])
+        assert channel.ask("/R/Members", {"group": "registry-group"})["services"] == services(
+            [("registry-group", "registry-1", registry.addr)]
+        )
 
     def test_unknown_group(self, channel):
         for path in "/R/Match", "/R/Members":
@@ -120,8 +131,9 @@ class TestGoRegistry:
         assert channel.ask("/R/Match", clients.encode("/R/Match", {"group": "web"}) + request) == SERVICE
 
     def test_a_message_may_have_4_mib(self, clients, channel):
-        assert channel.ask("/R/Match", {"key": "k" * MESSAGE_MAX}) == \
-            Status("RESOURCE_EXHAUSTED", "grpc: received message larger than max (4194309 vs. 4194304)")
+        assert channel.ask("/R/Match", {"key": "k" * MESSAGE_MAX}) == Status(
+            "RESOURCE_EXHAUSTED", "grpc: received message larger than max (4194309 vs. 4194304)"
+        )
         largest = clients.encode("/R/Match", {"group": "one", "key": "k" * (MESSAGE_MAX - 10)})
         assert len(largest) == MESSAGE_MAX
         assert channel.ask("/R/Match", largest) == SERVICE
@@ -142,17 +154,26 @@ class TestOwnService:
             request = {"group": "web", "key_bytes": key}
             assert channel.ask(V1 + "Match", {**request, "next_owner": True}) == {**member, "next_owner": member}
             assert channel.ask(V1 + "Owners", request)["owners"][0] == member
-        for method, fields in (("Match", {"key": "a", "key_bytes": b"a"}), ("Owners", {"key": "a", "key_bytes": b"a"}),
-                               ("MatchMany", {"keys": ["a"], "key_bytes": keys})):
+        for method, fields in (
+            ("Match", {"key": "a", "key_bytes": b"a"}),
+            ("Owners", {"key": "a", "key_bytes": b"a"}),
+            ("MatchMany", {"keys": ["a"], "key_bytes": keys}),
+        ):
             assert_status(channel.ask(V1 + method, {"group": "web", **fields}), "INVALID_ARGUMENT", "set only one")
-        assert_status(channel.ask(V1 + "MatchMany", {"group": "web", "key_bytes": [b"k"] * 1025}), "RESOURCE_EXHAUSTED", "1024")
+        assert_status(
+            channel.ask(V1 + "MatchMany", {"group": "web", "key_bytes": [b"k"] * 1025}), "RESOURCE_EXHAUSTED", "1024"
+        )
 
     def test_match_many(self, registry, channel):
         keys = [f"{i:0100}" for i in range(32)]
-        assert channel.ask(V1 + "MatchMany", {"group": "web", "keys": keys * 32})["owners"] == \
-            [owner(registry, key) for key in keys] * 32
+        assert (
+            channel.ask(V1 + "MatchMany", {"group": "web", "keys": keys * 32})["owners"]
+            == [owner(registry, key) for key in keys] * 32
+        )
         assert channel.ask(V1 + "MatchMany", {"group": "web"}) == {}
-        assert_status(channel.ask(V1 + "MatchMany", {"group": "web", "keys": ["k"] * 1025}), "RESOURCE_EXHAUSTED", "1024")
+        assert_status(
+            channel.ask(V1 + "MatchMany", {"group": "web", "keys": ["k"] * 1025}), "RESOURCE_EXHAUSTED", "1024"
+        )
 
     def test_owners(self, registry, channel):
         in_line = registry.get("/v1/owners/web/alice?n=5")["owners"]
@@ -170,7 +191,9 @@ class TestOwnService:
                 member.setdefault("in_ring", False)
                 member.setdefault("weight", 0)
                 member.setdefault("meta", {})
-                assert int(member.pop("since_ms")) == round(datetime.fromisoformat(other.pop("since")).timestamp() * 1000)
+                assert int(member.pop("since_ms")) == round(
+                    datetime.fromisoformat(other.pop("since")).timestamp() * 1000
+                )
             assert reply.pop("cluster_state") == "current"
             assert expected.pop("omitted") == {"failed": 0, "left": 0}
             assert {"panic": False, **reply, "name": group} == expected  # proto3 omits defaults
@@ -185,16 +208,21 @@ class TestOwnService:
         assert ask("churn", states=["alive", "failed"]) == (1, 0, 0)
         assert ask("churn", meta={"zone": "a"}) == (0, 0, 0)
         assert ask("zoned", meta={"zone": "a"}) == (1, 0, 0)
-        assert_status(channel.ask(V1 + "Members", {"group": "web", "states": ["up"]}), "INVALID_ARGUMENT", "state 'up': expected")
+        assert_status(
+            channel.ask(V1 + "Members", {"group": "web", "states": ["up"]}), "INVALID_ARGUMENT", "state 'up': expected"
+        )
 
     def test_one_member(self, channel):
         assert_status(channel.ask(V1 + "GetMember", {"group": "one", "id": "web-1"}), "NOT_FOUND", "no member 'web-1'")
-        assert [channel.ask(V1 + "GetMember", {"group": "one", "id": "one-1"})] == \
-            channel.ask(V1 + "Members", {"group": "one"})["members"]
+        assert [channel.ask(V1 + "GetMember", {"group": "one", "id": "one-1"})] == channel.ask(
+            V1 + "Members", {"group": "one"}
+        )["members"]
 
     def test_the_text_of_an_error_arrives_whole(self, channel):
         for method in "Match", "MatchMany", "Owners", "Members":
-            assert_status(channel.ask(V1 + method, {"group": '"wéb" 100%'}), "NOT_FOUND", re.escape(r"'\x22wéb\x22 100%'"))
+            assert_status(
+                channel.ask(V1 + method, {"group": '"wéb" 100%'}), "NOT_FOUND", re.escape(r"'\x22wéb\x22 100%'")
+            )
         assert_status(channel.ask(V1 + "Match", {"group": "emptied"}), "NOT_FOUND", "emptied")
 
     def test_a_long_name_does_not_spoil_an_error(self, channel):
@@ -258,7 +286,9 @@ def test_snapshots_and_deltas_above_4_mib_come_in_pages(cluster, clients):
                 pages.append(watches[-1].next())
             assert pages[0].pop("snapshot", False) == (since == "")
             assert [member["id"] for page in pages for member in page.pop("members")] == expected
-            assert pages.pop() == {field: group[field] for field in ("version", "digest", "placement")} | {"cluster_state": "current"}
+            assert pages.pop() == {field: group[field] for field in ("version", "digest", "placement")} | {
+                "cluster_state": "current"
+            }
             assert pages == [{"more": True}] * 4
     write_all(registry, [put("web", "last")])
     for watch in watches:
@@ -277,12 +307,17 @@ class TestStreams:
 
     def test_reflection(self, clients, channel):
         def fields(file):
-            return {(message.name, field.name, field.number, field.type, field.label, field.type_name)
-                    for message in file.message_type for field in message.field}
+            return {
+                (message.name, field.name, field.number, field.type, field.label, field.type_name)
+                for message in file.message_type
+                for field in message.field
+            }
 
         def methods(file):
-            return [(method.name, method.input_type, method.output_type, method.client_streaming, method.server_streaming)
-                    for method in file.service[0].method]
+            return [
+                (method.name, method.input_type, method.output_type, method.client_streaming, method.server_streaming)
+                for method in file.service[0].method
+            ]
 
         def next_file(call):
             data = b64decode(call.next()["file_descriptor_response"]["file_descriptor_proto"][0])
@@ -291,7 +326,9 @@ class TestStreams:
         files = {f"{file.package}.{file.service[0].name}".lstrip("."): file for file in clients.files}
         for version in "v1", "v1alpha":
             path = f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"
-            names = [each["name"] for each in channel.ask(path, {"list_services": ""})["list_services_response"]["service"]]
+            names = [
+                each["name"] for each in channel.ask(path, {"list_services": ""})["list_services_response"]["service"]
+            ]
             assert {"R", "regfast.v1.Registry", "grpc.health.v1.Health"} <= set(names)
             symbols = [*names, "Nope", "regfast.v1.Registry.Watch", "regfast.v1.Member"]
             call = channel.start(path, *({"file_containing_symbol": symbol} for symbol in symbols))
@@ -328,7 +365,9 @@ class TestTransport:
     def test_a_thousand_missed_deadlines_do_not_end_a_channel(self, registry, channel):
         """Each one is a RST_STREAM, and the registry reads them all at once."""
         group = f"after-{channel.client}"
-        announce(registry, [(group, f"before-{channel.client}", "10.0.4.2:80")])  # a long pause ends watches of unknown groups
+        announce(
+            registry, [(group, f"before-{channel.client}", "10.0.4.2:80")]
+        )  # a long pause ends watches of unknown groups
         watch = channel.start(V1 + "Watch", {"group": group})
         assert watch.next()["snapshot"]
         with registry.paused():
@@ -344,9 +383,11 @@ class TestTransport:
 
 @pytest.mark.parametrize("client", CLIENTS)
 def test_a_tls_client_learns_that_there_is_no_tls(clients, cluster, registry, client):
-    assert_status(clients.channel(cluster, client, registry.addr, tls=True).ask("/R/Match", ALICE),
-                  "INTERNAL" if client == "connect-node" else "UNAVAILABLE",
-                  "wrong version number|first record does not look like a TLS handshake")
+    assert_status(
+        clients.channel(cluster, client, registry.addr, tls=True).ask("/R/Match", ALICE),
+        "INTERNAL" if client == "connect-node" else "UNAVAILABLE",
+        "wrong version number|first record does not look like a TLS handshake",
+    )
 
 
 class TestLife:
@@ -376,15 +417,32 @@ class TestLife:
         all_see({})
         first = own.service("db", "db-1", "10.0.0.1:80")
         version = all_see({"db-1": "alive"})[0]["version"]
-        watches += [(channel.start(V1 + "Watch", {"group": "db", "since": version}), {"db-1": "alive"}) for channel in channels]
+        watches += [
+            (channel.start(V1 + "Watch", {"group": "db", "since": version}), {"db-1": "alive"}) for channel in channels
+        ]
         second = own.service("db", "db-2", "10.0.0.2:80", "-weight", "7", "-meta", "zone=b")
         group = own.get("/v1/groups/db")
         for change in all_see({"db-1": "alive", "db-2": "alive"}):
             assert int(change["members"][0].pop("since_ms")) > 0
-            assert change == {"version": group["version"], "digest": group["digest"], "placement": "v2", "cluster_state": "current",
-                                      "members": [{"id": "db-2", "addr": "10.0.0.2:80", "state": "alive", "health": "healthy",
-                                                   "in_ring": True, "weight": 7, "source": "gossip", "reason": "registered",
-                                                   "meta": {"zone": "b"}}]}
+            assert change == {
+                "version": group["version"],
+                "digest": group["digest"],
+                "placement": "v2",
+                "cluster_state": "current",
+                "members": [
+                    {
+                        "id": "db-2",
+                        "addr": "10.0.0.2:80",
+                        "state": "alive",
+                        "health": "healthy",
+                        "in_ring": True,
+                        "weight": 7,
+                        "source": "gossip",
+                        "reason": "registered",
+                        "meta": {"zone": "b"},
+                    }
+                ],
+            }
         first.stop()
         all_see({"db-2": "alive"})
         own.failing_service("db", "db-3")
@@ -451,7 +509,15 @@ class TestLife:
             by_json = clients.channel(cluster, "connect-node", own.addr, connect="json", http="1.1")
             healths = [channel.start(HEALTH + "Watch", {}) for channel in channels]
             for channel, health in zip(channels, healths):
-                for path in "/R/Match", "/R/Members", V1 + "Match", V1 + "MatchMany", V1 + "Owners", V1 + "Members", V1 + "Watch":
+                for path in (
+                    "/R/Match",
+                    "/R/Members",
+                    V1 + "Match",
+                    V1 + "MatchMany",
+                    V1 + "Owners",
+                    V1 + "Members",
+                    V1 + "Watch",
+                ):
                     assert_status(channel.start(path, {"group": "one"}).next(), "UNAVAILABLE", "joined")
                 assert [channel.ask(HEALTH + "Check", {}), health.next()] == [NOT_SERVING] * 2
             assert_status(by_json.ask("/R/Match", ALICE), "UNAVAILABLE", "joined")
@@ -461,8 +527,9 @@ class TestLife:
             assert channel.ask("/R/Match", {"group": "nope"}) == Status("UNKNOWN", "group not found")
 
     def test_a_registry_that_is_cut_off_marks_its_answers(self, clients, cluster):
-        own = cluster.registry("-gossip-option", "probe-interval=200ms", "-gossip-option", "probe-timeout=100ms",
-                               "-profile", "local")
+        own = cluster.registry(
+            "-gossip-option", "probe-interval=200ms", "-gossip-option", "probe-timeout=100ms", "-profile", "local"
+        )
         peer = cluster.registry(join=own)
         until(lambda: own.info()["registries_connected"] == 2, "the registries meet")
         with contextlib.ExitStack() as pauses:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast history and explain -at."""
+
 import datetime
 import json
 import random
@@ -32,7 +33,9 @@ def text(moment):
 
 
 def explain(registry, key, moment, **options):
-    return registry.regfast("explain", "web", key, "-at", moment if isinstance(moment, str) else text(moment), **options)
+    return registry.regfast(
+        "explain", "web", key, "-at", moment if isinstance(moment, str) else text(moment), **options
+    )
 
 
 @pytest.fixture
@@ -43,7 +46,14 @@ def registry(cluster):
 def test_each_change_has_its_time_and_reason(registry):
     start = text(instant())
     assert put(registry, "other") == 200
-    for fields in {}, {}, {"meta": {"rack": "a"}}, {"weight": 5}, {"weight": 5, "healthy": False, "output": "disk full"}, {"weight": 5}:
+    for fields in (
+        {},
+        {},
+        {"meta": {"rack": "a"}},
+        {"weight": 5},
+        {"weight": 5, "healthy": False, "output": "disk full"},
+        {"weight": 5},
+    ):
         assert put(registry, "a", **fields) == 200
     assert drain(registry, "a", {"reason": "new disk"})[0] == drain(registry, "a", method="DELETE")[0] == 200
     assert put(registry, "a", weight=0) == registry.request("DELETE", "/v1/groups/web/members/a").status == 200
@@ -52,11 +62,17 @@ def test_each_change_has_its_time_and_reason(registry):
     registry.service("web", "g", "10.0.0.3:80").kill()
     registry.await_state("web", "g", "failed")
     assert [row[2:] for row in rows(registry, "web", "a")] == [
-        ["a.test:80", "alive", "yes", "registered"], ["a.test:80", "alive", "yes", "updated: weight 1000 to 5"],
-        ["a.test:80", "alive", "no", "check_failed: disk full"], ["a.test:80", "alive", "yes", "recovered"],
-        ["a.test:80", "draining", "no", "drained: new disk"], ["a.test:80", "alive", "yes", "undrained"],
-        ["a.test:80", "draining", "no", "draining"], ["a.test:80", "left", "no", "stopped"],
-        ["10.0.0.2:80", "alive", "yes", "registered"], ["10.0.0.2:80", "failed", "no", "expired"]]
+        ["a.test:80", "alive", "yes", "registered"],
+        ["a.test:80", "alive", "yes", "updated: weight 1000 to 5"],
+        ["a.test:80", "alive", "no", "check_failed: disk full"],
+        ["a.test:80", "alive", "yes", "recovered"],
+        ["a.test:80", "draining", "no", "drained: new disk"],
+        ["a.test:80", "alive", "yes", "undrained"],
+        ["a.test:80", "draining", "no", "draining"],
+        ["a.test:80", "left", "no", "stopped"],
+        ["10.0.0.2:80", "alive", "yes", "registered"],
+        ["10.0.0.2:80", "failed", "no", "expired"],
+    ]
     assert [row[1::4] for row in rows(registry, "web", "-limit", "2")] == [["g", "registered"], ["g", "crashed"]]
     times = [start, *(row[0] for row in rows(registry, "web")), text(instant())]
     assert times == sorted(times)
@@ -65,12 +81,18 @@ def test_each_change_has_its_time_and_reason(registry):
 
 def test_reasons_stay_readable_in_80_columns(cluster, registry):
     def shown(command):
-        return plain(Terminal(cluster, cluster.build.regfast, "-s", registry.addr, command, "web", columns=80).finish()).splitlines()
+        return plain(
+            Terminal(cluster, cluster.build.regfast, "-s", registry.addr, command, "web", columns=80).finish()
+        ).splitlines()
 
     assert put(registry, "a") == put(registry, "b", healthy=False, output="no response within 2500 ms") == 200
     assert re.fullmatch(r"b .* unhealthy +no +no respo.*… .*", shown("members")[1])
     lines = shown("history")
-    assert lines[0].split() == ["TIME", "MEMBER", "IN", "RING", "REASON"] and "" not in lines and max(map(len, lines)) <= 80
+    assert (
+        lines[0].split() == ["TIME", "MEMBER", "IN", "RING", "REASON"]
+        and "" not in lines
+        and max(map(len, lines)) <= 80
+    )
     assert re.search(r" b +no +check_failed: no response within", lines[2])
 
 
@@ -92,7 +114,10 @@ def test_times_may_be_local_or_relative(registry):
     assert put(registry, "b") == drain(registry, "a")[0] == 200
     local = moment.astimezone(datetime.timezone(datetime.timedelta(hours=-11, minutes=-30)))
     for spelling in (local.isoformat(), local.strftime("%F %T.%f"), local.strftime("%T.%f"), moment.strftime("%T.%fZ")):
-        assert explain(registry, "k", spelling, env={"TZ": "XXX+11:30"}).stdout == f"k -> a (a.test:80) at {text(moment)}\n"
+        assert (
+            explain(registry, "k", spelling, env={"TZ": "XXX+11:30"}).stdout
+            == f"k -> a (a.test:80) at {text(moment)}\n"
+        )
     time.sleep(0.01)
     assert explain(registry, "k", "5ms").stdout.startswith("k -> b ")
 
@@ -103,20 +128,33 @@ def test_explain_at_repeats_the_answers_of_the_past_after_a_restart(registry, pl
     answers = []
     for _ in range(30):
         name = choose("abcde")
-        fields = {"weight": choose([1, 2, 3, 0]), "healthy": choose([True, True, False]), "placement": choose(placements),
-                  "instance": len(answers) + 1, "addr": f"10.0.{choose([1, 2])}.{ord(name)}:80"}
-        choose([lambda: put(registry, name, **fields)] * 4 + [lambda: drain(registry, name), lambda: drain(registry, name, method="DELETE")])()
+        fields = {
+            "weight": choose([1, 2, 3, 0]),
+            "healthy": choose([True, True, False]),
+            "placement": choose(placements),
+            "instance": len(answers) + 1,
+            "addr": f"10.0.{choose([1, 2])}.{ord(name)}:80",
+        }
+        choose(
+            [lambda: put(registry, name, **fields)] * 4
+            + [lambda: drain(registry, name), lambda: drain(registry, name, method="DELETE")]
+        )()
         key = choose(KEYS)
         answers.append((instant(), key, registry.get(f"/v1/match/web/{key}")))
     assert len({answer.get("id") for _, _, answer in answers}) > 2
     before = rows(registry, "web")
     registry.stop()
     registry = registry.again()
-    assert [row for row in rows(registry, "web") if row[1] != "-"][:len(before)] == [row for row in before if row[1] != "-"]
+    assert [row for row in rows(registry, "web") if row[1] != "-"][: len(before)] == [
+        row for row in before if row[1] != "-"
+    ]
     until(lambda: registry.request("GET", "/v1/groups/web").status == 200)
     for moment, key, answer in answers:
         if "id" in answer:
-            assert explain(registry, key, moment).stdout == f"{key} -> {answer['id']} ({answer['addr']}) at {text(moment)}\n"
+            assert (
+                explain(registry, key, moment).stdout
+                == f"{key} -> {answer['id']} ({answer['addr']}) at {text(moment)}\n"
+            )
         else:
             assert "had no member in its ring" in explain(registry, key, moment, code=3).stderr
 
@@ -155,7 +193,9 @@ def test_the_history_and_its_file_are_bounded(cluster, registry):
     assert put(registry, "a", "quiet") == 200
     start = instant()
     for weight in range(1, 1201):
-        assert put(registry, "a", weight=weight, hash_key="x" * 255, addr="y" * 60 + ".test:80", placement="nginx") == 200
+        assert (
+            put(registry, "a", weight=weight, hash_key="x" * 255, addr="y" * 60 + ".test:80", placement="nginx") == 200
+        )
     registry.stop()
     file = cluster.dir / "data/history.log"
     with file.open("ab") as damaged:  # as after a power failure

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Hostile clients of HTTP/1.1 and HTTP/2. hostile.py says what each test checks besides the reply."""
+
 import select
 import socket
 import struct
@@ -97,8 +98,10 @@ class TestFloods(Hostile):
 
     @staticmethod
     def resets(count, first=1):
-        return b"".join(frame(raw.HEADERS, raw.END_HEADERS, i, inputs.POST) + frame(raw.RST_STREAM, 0, i, u32(8))
-                        for i in streams(count, first))
+        return b"".join(
+            frame(raw.HEADERS, raw.END_HEADERS, i, inputs.POST) + frame(raw.RST_STREAM, 0, i, u32(8))
+            for i in streams(count, first)
+        )
 
     def test_http2_thousands_of_missed_deadlines(self):
         self.assert_goes_on(self.http2(self.resets(5000)))
@@ -175,9 +178,14 @@ class TestSlow(Hostile):
         time.sleep(0.3)  # no request has begun, so none is late
         self.assert_goes_on(client)
 
-    @cases("first, more", {"http1_pipeline": (b"", request(target=LARGE)),
-                           "http2_pings": (raw.PREFACE, frame(raw.PING, 0, 0, bytes(8))),
-                           "http2_settings": (raw.PREFACE, frame(raw.SETTINGS, 0, 0))})
+    @cases(
+        "first, more",
+        {
+            "http1_pipeline": (b"", request(target=LARGE)),
+            "http2_pings": (raw.PREFACE, frame(raw.PING, 0, 0, bytes(8))),
+            "http2_settings": (raw.PREFACE, frame(raw.SETTINGS, 0, 0)),
+        },
+    )
     def test_unread(self, first, more):
         client = self.connect(raw.Connection, 4 * KIB)
         client.send(first)
@@ -186,6 +194,7 @@ class TestSlow(Hostile):
 
 class TestFewBuffers(Hostile):
     """The clients ask for several times the buffers that there are."""
+
     options = (*Hostile.options, "-max-buffer-memory", "8MiB")
 
     def crowd(self, count, data):
@@ -218,8 +227,10 @@ class TestFewBuffers(Hostile):
     def test_grpc_health_watches(self):
         head = raw.grpc_block(b"/grpc.health.v1.Health/Watch")
         end = raw.message(b"")
-        self.crowd(100, raw.PREFACE + b"".join(headers(head, i, 0) + frame(raw.DATA, raw.END_STREAM, i, end)
-                                               for i in streams(30)))
+        self.crowd(
+            100,
+            raw.PREFACE + b"".join(headers(head, i, 0) + frame(raw.DATA, raw.END_STREAM, i, end) for i in streams(30)),
+        )
 
     def test_http2_open_streams(self):
         self.crowd(30, raw.PREFACE + b"".join(headers(inputs.POST, i, 0) for i in streams(300)))

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What a server must add to libnghttp2's sessions. docs/internals/server.md lists the rules."""
+
 import ctypes
 import resource
 
@@ -9,7 +10,20 @@ import raw
 from harness import until
 from hostile import LARGE, Hostile, memory_mib, start_registry
 from hostile_inputs import CALM, EVENTS, MIB, NO_WINDOW, WEB
-from raw import DATA, END_STREAM, RST_STREAM, WINDOW_UPDATE, block, field, frame, grpc_block, headers, message, streams, u32
+from raw import (
+    DATA,
+    END_STREAM,
+    RST_STREAM,
+    WINDOW_UPDATE,
+    block,
+    field,
+    frame,
+    grpc_block,
+    headers,
+    message,
+    streams,
+    u32,
+)
 
 NO_ERROR, CANCEL = u32(0), u32(8)
 STREAMS_MAX = 512
@@ -25,7 +39,7 @@ def start_watch(client, group=b"web"):
 
 def look_up_many(client, ids):
     for at in range(0, len(ids), 250):
-        batch = ids[at:at + 250]
+        batch = ids[at : at + 250]
         client.send(b"".join(headers(block(method=b"HEAD"), stream) for stream in batch))
         assert {client.next() for _ in batch} == {"200"}
 
@@ -64,8 +78,9 @@ class TestPatient(Hostile):
         self.assert_goes_on(client)
         assert (client.resets, self.metric("watches_open")) == ({}, 1)
 
-    @pytest.mark.parametrize("wrong", [field(b"connection", b"close"), field(b"content-length", b"5")],
-                             ids=["connection", "content_length"])
+    @pytest.mark.parametrize(
+        "wrong", [field(b"connection", b"close"), field(b"content-length", b"5")], ids=["connection", "content_length"]
+    )
     def test_a_malformed_request_ends_only_its_stream(self, wrong):
         client = start_watch(self.http2())
         client.send(headers(block() + wrong, 3))
@@ -89,7 +104,9 @@ class TestPatient(Hostile):
         ids = streams(8)
         client = self.http2(NO_WINDOW + b"".join(headers(block(LARGE), stream) for stream in ids))
         client.read_until(lambda: len(client.replies) == len(ids))
-        client.send(raw.setting(raw.INITIAL_WINDOW, MIB) + b"".join(frame(RST_STREAM, 0, stream, CANCEL) for stream in ids))
+        client.send(
+            raw.setting(raw.INITIAL_WINDOW, MIB) + b"".join(frame(RST_STREAM, 0, stream, CANCEL) for stream in ids)
+        )
         client.ping()
         assert (client.events, {bytes(client.received(stream)) for stream in ids}) == ([], {b""})
 
@@ -129,6 +146,7 @@ class TestPatient(Hostile):
 
 class TestImpatient(Hostile):
     """The registry resets a stream whose client does not finish its request."""
+
     options = ("-stall-timeout", "1s")
 
     def test_streams_that_stay_open_after_their_trailers_are_released(self):

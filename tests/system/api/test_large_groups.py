@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Lists of large clusters: problems first, filters, and no growth with the members that have departed."""
+
 import json
 import re
 
@@ -71,8 +72,11 @@ class TestDeparted:
     def test_planned_stops_do_not_hide_failures(self, cluster):
         registry = cluster.registry("-allow-leases")
         pods = [f"pod-{i}" for i in range(30)]
-        write_all(registry, [put("web", pod) for pod in pods] +
-                  [put("web", f"lost-{i}", ttl=1, meta={"zone": str(i)}) for i in range(25)])
+        write_all(
+            registry,
+            [put("web", pod) for pod in pods]
+            + [put("web", f"lost-{i}", ttl=1, meta={"zone": str(i)}) for i in range(25)],
+        )
         registry.await_alive(*pods, group="web")
         delete_all(registry, "web", pods)
         assert registry.get("/v1/groups/web")["omitted"] == {"failed": 5, "left": 10}
@@ -94,34 +98,55 @@ class TestFleet:
 
     def test_unhealthy_members_come_first(self, registry):
         first = [*registry.unhealthy, "web-50", "web-60"]
-        assert names(registry, "members", "web") == first + [f"web-{i}" for i in range(1, 1001) if f"web-{i}" not in first]
+        assert names(registry, "members", "web") == first + [
+            f"web-{i}" for i in range(1, 1001) if f"web-{i}" not in first
+        ]
         shown = screen(registry, "members", "web")
-        assert re.fullmatch(r"web-17 \S+ 10 alive unhealthy no check_failed: connection refused \d+[sm] lease rack=17,zone=eu-2", shown[1])
-        assert len(shown) == 33 and shown[-2:] == ["In total: 7 unhealthy, 2 draining, 991 alive.",
-                                                   "Not shown: 971 alive; -all shows them."]
+        assert re.fullmatch(
+            r"web-17 \S+ 10 alive unhealthy no check_failed: connection refused \d+[sm] lease rack=17,zone=eu-2",
+            shown[1],
+        )
+        assert len(shown) == 33 and shown[-2:] == [
+            "In total: 7 unhealthy, 2 draining, 991 alive.",
+            "Not shown: 971 alive; -all shows them.",
+        ]
         assert len(screen(registry, "members", "web", "-all")) == 1001
         listed = ids(json.loads(registry.regfast("members", "web", "-json").stdout))
         assert listed == ids(registry.get("/v1/groups/web")) == sorted(f"web-{i}" for i in range(1, 1001))
 
     def test_unhealthy_groups_come_first(self, registry):
         groups = rows(registry, "groups")
-        assert [row[0] for row in groups] == ["web", "auth", "cache", "db", "registry-group", *(f"shard-{i}" for i in range(1, 47))]
-        assert groups[0][6:8] == ["7", "0"] and groups[0][8].startswith("check_failed: ") and groups[1][6:] == ["0", "0", "-", "-"]
+        assert [row[0] for row in groups] == [
+            "web",
+            "auth",
+            "cache",
+            "db",
+            "registry-group",
+            *(f"shard-{i}" for i in range(1, 47)),
+        ]
+        assert (
+            groups[0][6:8] == ["7", "0"]
+            and groups[0][8].startswith("check_failed: ")
+            and groups[1][6:] == ["0", "0", "-", "-"]
+        )
         assert re.fullmatch(r"web 991 7 0 v2 check_failed: .* \d+[sm]", screen(registry, "groups")[1])
         overview = screen(registry)
         assert overview[1].startswith("web web-17 ") and len(overview) == 13
         assert overview[-1] == "Not shown: 1090 alive; -all shows them."
 
-    @pytest.mark.parametrize("filters, expected", [
-        (["state=unhealthy"], [17, 204, 333, 512, 640, 871, 998]),
-        (["state=drained"], [50]),
-        (["state=draining,failed"], [50, 60]),
-        (["state=left", "state=drained"], [50]),
-        (["state=unhealthy", "meta=zone=eu-0"], [204, 333]),
-        (["state=healthy", "meta=zone=eu-0", "meta=rack=4"], [i for i in range(24, 1000, 60) if i != 204]),
-        (["meta=zone=eu"], []),
-        (["meta=zon=eu-0"], []),
-    ])
+    @pytest.mark.parametrize(
+        "filters, expected",
+        [
+            (["state=unhealthy"], [17, 204, 333, 512, 640, 871, 998]),
+            (["state=drained"], [50]),
+            (["state=draining,failed"], [50, 60]),
+            (["state=left", "state=drained"], [50]),
+            (["state=unhealthy", "meta=zone=eu-0"], [204, 333]),
+            (["state=healthy", "meta=zone=eu-0", "meta=rack=4"], [i for i in range(24, 1000, 60) if i != 204]),
+            (["meta=zone=eu"], []),
+            (["meta=zon=eu-0"], []),
+        ],
+    )
     def test_filters(self, registry, filters, expected):
         expected = [f"web-{i}" for i in expected]
         query, options = "&".join(filters), ["-" + text for text in filters]
@@ -133,8 +158,11 @@ class TestFleet:
         assert names(registry, "groups", *options) == groups
 
     def test_a_wrong_filter_is_refused(self, registry):
-        for text, message in [("state=up", "state 'up': expected alive, leaving"), ("state=left,", "state '': expected"),
-                              ("meta=zone", "meta 'zone': expected KEY=VALUE")]:
+        for text, message in [
+            ("state=up", "state 'up': expected alive, leaving"),
+            ("state=left,", "state '': expected"),
+            ("meta=zone", "meta 'zone': expected KEY=VALUE"),
+        ]:
             for path in "/v1/groups", "/v1/groups/web":
                 reply = registry.request("GET", f"{path}?{text}")
                 assert reply.status == 400 and message in json.loads(reply.body)["message"]
@@ -142,15 +170,18 @@ class TestFleet:
         assert "given twice" in registry.get("/v1/groups/web?meta=a=1&meta=a=2")["message"]
         assert "allowed 256" in registry.get("/v1/groups/web?" + "&".join(f"meta={i}=" for i in range(300)))["message"]
         assert "do not apply to a delta" in registry.get("/v1/groups/web?state=left&delta=true")["message"]
-        assert registry.request("GET", "/v1/groups/web?state=left", headers={"Accept": "text/event-stream"}).status == 400
+        assert (
+            registry.request("GET", "/v1/groups/web?state=left", headers={"Accept": "text/event-stream"}).status == 400
+        )
 
     def test_explain_and_what_if_print_their_answer(self, registry):
         explained = registry.get("/v1/explain/web/alice")
         lines = screen(registry, "explain", "web", "alice")
         assert {line.split()[0] for line in lines[3:-1]} == {explained["owner"]["id"], explained["next"]["id"]}
         assert lines[-1] == "989 more in the ring; -all shows them"
-        assert [line.split()[0] for line in screen(registry, "explain", "web", "alice", "-all")[3:]] == \
-            names(registry, "members", "web")[9:]
+        assert [line.split()[0] for line in screen(registry, "explain", "web", "alice", "-all")[3:]] == names(
+            registry, "members", "web"
+        )[9:]
         lines = screen(registry, "what-if", "web", "-add", "new:1000")
         assert len(lines) == 27 and lines[16].startswith("new - - 1000 ")
         assert len(screen(registry, "what-if", "web", "-add", "new:1000", "-all")) > 1000
@@ -165,4 +196,7 @@ def test_a_filtered_watch_shows_members_that_enter_and_leave_the_filter(cluster)
         write_all(registry, [write])
     watch.wait_for("web-2")
     assert re.findall(r"(present|changed) +(\S+).*?(\w*healthy)", plain(watch.read())) == [
-        ("present", "web-1", "unhealthy"), ("changed", "web-1", "healthy"), ("changed", "web-2", "unhealthy")]
+        ("present", "web-1", "unhealthy"),
+        ("changed", "web-1", "healthy"),
+        ("changed", "web-2", "unhealthy"),
+    ]

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Registration by lease: HTTP, gRPC and the binary protocol, the documented scripts, and our own clients."""
+
 import http.server
 import json
 import os
@@ -34,12 +35,22 @@ CONFIRMED, UNCONFIRMED, SUPERSEDED, CONFLICT, DELETED, INVALID = range(6)
 def curl(registry, method, name, *arguments, group="web"):
     """Status and JSON."""
     need("curl")
-    done = run(*CURL, "-w", "%{stderr}%{http_code}", "-X", method, *arguments, f"{registry.addr}/v1/groups/{group}/members/{name}")
+    done = run(
+        *CURL,
+        "-w",
+        "%{stderr}%{http_code}",
+        "-X",
+        method,
+        *arguments,
+        f"{registry.addr}/v1/groups/{group}/members/{name}",
+    )
     return int(done.stderr), json.loads(done.stdout)
 
 
 def put(registry, name, *arguments, group="web", **fields):
-    return curl(registry, "PUT", name, "-d", json.dumps({"addr": NOBODY, "ttl": 600, **fields}), *arguments, group=group)
+    return curl(
+        registry, "PUT", name, "-d", json.dumps({"addr": NOBODY, "ttl": 600, **fields}), *arguments, group=group
+    )
 
 
 def hold(registry, name, protocol, addr=NOBODY):
@@ -48,7 +59,9 @@ def hold(registry, name, protocol, addr=NOBODY):
         return registry.hold("web", name, addr=addr)
     client = Client(registry.connect, None)
     if protocol == "grpc":  # instance 1, sequence 1, hold
-        request = client.grpc_request("/regfast.v1.Registry/Register", proto("web", name, addr) + b"\x20\1\xa8\1\1\xb0\1\1")
+        request = client.grpc_request(
+            "/regfast.v1.Registry/Register", proto("web", name, addr) + b"\x20\1\xa8\1\1\xb0\1\1"
+        )
     else:
         request = "PUT", f"/v1/groups/web/members/{name}", json.dumps({"addr": addr, "ttl": 600, **HOLD}).encode()
     connection = client.start_http2(*request)
@@ -59,6 +72,7 @@ def hold(registry, name, protocol, addr=NOBODY):
 def await_member(registries, name, group="web", **fields):
     def has_fields(registry):
         return fields.items() <= registry.members(group).get(name, {}).items()
+
     until(lambda: all(map(has_fields, registries)), f"{name} has {fields}")
 
 
@@ -68,8 +82,10 @@ def refused(answer, status, words):
 
 
 def count(registry, protocol, method, code):
-    line = re.search(rf'regfast_requests_total\{{protocol="{protocol}",method="{method}",code="{code}"\}} (\d+)',
-                     registry.request("GET", "/metrics").body.decode())
+    line = re.search(
+        rf'regfast_requests_total\{{protocol="{protocol}",method="{method}",code="{code}"\}} (\d+)',
+        registry.request("GET", "/metrics").body.decode(),
+    )
     return int(line[1]) if line else 0
 
 
@@ -100,17 +116,34 @@ def reader(module_cluster):
 
 # ---- HTTP ----
 
+
 def test_wrong_requests(registry):
     for fields, words in [
-        ({"addr": None}, "addr is missing"), ({"addr": ":80"}, "is a wildcard address"), ({"addr": "x\0y:1"}, "printable"),
-        ({"ttl": 0}, "1..3600"), ({"ttl": "9s"}, "not a number"), ({"weight": 1.5}, "0..65535"), ({"tll": 1}, "unknown field 'tll'"),
-        ({"check": "http://169.254.169.254/"}, "must use the host of addr"), ({"check": "touch x"}, "'touch x'"),
-        ({"check": "http://127.0.0.1@example.com/"}, "example.com"), ({"placement": "best"}, "'best'"),
-        ({"hash_key": "p" * 256}, "256 bytes"), ({"group": "registry-group"}, "for registries"),
-        ({"instance": 0}, "instance"), ({"instance": 2**53}, "instance"), ({"close_grace": 3601}, "0..3600"),
-        ({"meta": []}, "not an object"), ({"meta": {"a": 1}}, "not a string"), ({"meta": {"a=": ""}}, "meta"),
-        ({"meta": {"a": "x" * 4096}}, "4096"), ({"healthy": "no"}, "not a boolean"), ({"hold": 1}, "hold is not a boolean"),
-        ({"sequence": 2**53}, "sequence"), (HOLD | {"sequence": 0}, "hold needs"), (HOLD | {"instance": None}, "hold needs"),
+        ({"addr": None}, "addr is missing"),
+        ({"addr": ":80"}, "is a wildcard address"),
+        ({"addr": "x\0y:1"}, "printable"),
+        ({"ttl": 0}, "1..3600"),
+        ({"ttl": "9s"}, "not a number"),
+        ({"weight": 1.5}, "0..65535"),
+        ({"tll": 1}, "unknown field 'tll'"),
+        ({"check": "http://169.254.169.254/"}, "must use the host of addr"),
+        ({"check": "touch x"}, "'touch x'"),
+        ({"check": "http://127.0.0.1@example.com/"}, "example.com"),
+        ({"placement": "best"}, "'best'"),
+        ({"hash_key": "p" * 256}, "256 bytes"),
+        ({"group": "registry-group"}, "for registries"),
+        ({"instance": 0}, "instance"),
+        ({"instance": 2**53}, "instance"),
+        ({"close_grace": 3601}, "0..3600"),
+        ({"meta": []}, "not an object"),
+        ({"meta": {"a": 1}}, "not a string"),
+        ({"meta": {"a=": ""}}, "meta"),
+        ({"meta": {"a": "x" * 4096}}, "4096"),
+        ({"healthy": "no"}, "not a boolean"),
+        ({"hold": 1}, "hold is not a boolean"),
+        ({"sequence": 2**53}, "sequence"),
+        (HOLD | {"sequence": 0}, "hold needs"),
+        (HOLD | {"instance": None}, "hold needs"),
     ]:
         refused(put(registry, "wrong", **fields), 400, words)
     refused(put(registry, "n" * 256), 400, "256 bytes")
@@ -125,8 +158,21 @@ def test_the_host_of_addr_is_an_ip_address_or_a_name(registry):
         refused(put(registry, "host", addr=f"{host}:80"), 400, "addr")
     for host in "a", "Web_1.example-2.org.", "10.0.0.1", "[2001:db8::1]", "a" * 63:
         assert put(registry, "host", group="hosts", addr=f"{host}:80")[0] == 200, host
-    refuses(2, "the host must be an IP address, or a name", registry.cluster.build.regfast, "register", "-lease",
-            "-registries", registry.addr, "-group", "web", "-id", "host", "-addr", "a;b:80")
+    refuses(
+        2,
+        "the host must be an IP address, or a name",
+        registry.cluster.build.regfast,
+        "register",
+        "-lease",
+        "-registries",
+        registry.addr,
+        "-group",
+        "web",
+        "-id",
+        "host",
+        "-addr",
+        "a;b:80",
+    )
 
 
 @pytest.mark.embedded_only("a group in etcd has no gossiping members")
@@ -307,11 +353,19 @@ def test_a_paused_registry_drops_the_writes_of_clients_that_have_gone(cluster):
     registry = cluster.registry(*WRITE)
     put(registry, "kept")
     body = b'{"addr":"10.0.0.1:80"}'
-    http2 = raw.PREFACE + raw.headers(raw.block(b"/v1/groups/web/members/kept", b"DELETE").replace(
-        raw.field(b":authority", b"a"), raw.field(b":authority", b"localhost")))
-    requests = [b"PUT /v1/groups/web/members/late HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body),
-                b"DELETE /v1/groups/web/members/kept HTTP/1.1\r\nHost: localhost\r\n\r\n", http2,
-                PREFACE + register("late"), PREFACE + deregister("kept")]
+    http2 = raw.PREFACE + raw.headers(
+        raw.block(b"/v1/groups/web/members/kept", b"DELETE").replace(
+            raw.field(b":authority", b"a"), raw.field(b":authority", b"localhost")
+        )
+    )
+    requests = [
+        b"PUT /v1/groups/web/members/late HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s"
+        % (len(body), body),
+        b"DELETE /v1/groups/web/members/kept HTTP/1.1\r\nHost: localhost\r\n\r\n",
+        http2,
+        PREFACE + register("late"),
+        PREFACE + deregister("kept"),
+    ]
     registry.send_signal(signal.SIGSTOP)
     for request in requests:
         with registry.connect() as connection:
@@ -319,8 +373,17 @@ def test_a_paused_registry_drops_the_writes_of_clients_that_have_gone(cluster):
     cancelled = cluster.enter(registry.connect())  # stays open, with the reset beyond the first receive buffer
     cancelled.sendall(http2 + raw.frame(0xF0, 0, 0, bytes(12000)) + raw.frame(raw.RST_STREAM, 0, 1, raw.u32(8)))
     registry.send_signal(signal.SIGCONT)
-    until(lambda: sum(count(registry, protocol, method, "cancelled") for protocol in ("http", "binary")
-                      for method in ("register", "deregister")) == len(requests) + 1, "all are dropped")
+    until(
+        lambda: (
+            sum(
+                count(registry, protocol, method, "cancelled")
+                for protocol in ("http", "binary")
+                for method in ("register", "deregister")
+            )
+            == len(requests) + 1
+        ),
+        "all are dropped",
+    )
     assert put(registry, "last")[0] == 200
     assert registry.states("web") == {"kept": "alive", "last": "alive"}
 
@@ -355,7 +418,17 @@ def test_a_check_outlives_the_registry_that_took_the_member(cluster):
 def test_beside_a_go_registry_only_renewals_are_accepted(cluster):
     registry = cluster.registry(*WRITE)
     assert put(registry, "early", instance=1)[0] == 200
-    agent = cluster.serf("go", "-tag", "group=registry-group", "-tag", "addr=127.0.0.1:9", "-tag", "replicas=10000", "-join", registry.gossip)
+    agent = cluster.serf(
+        "go",
+        "-tag",
+        "group=registry-group",
+        "-tag",
+        "addr=127.0.0.1:9",
+        "-tag",
+        "replicas=10000",
+        "-join",
+        registry.gossip,
+    )
     registry.await_state("registry-group", "go", "alive")
     refused(put(registry, "late"), 409, "Go registry")
     assert put(registry, "early", instance=1)[0] == 200
@@ -367,6 +440,7 @@ def test_beside_a_go_registry_only_renewals_are_accepted(cluster):
 
 
 # ---- the scripts of the manual ----
+
 
 def script(index, *addrs):
     page = (TOP / "docs/reference/registration.md").read_text(encoding="utf-8")
@@ -380,7 +454,9 @@ def test_the_scripts_of_the_page_pass_a_minority_and_a_paused_registry(cluster, 
     paused, good = cluster.registry(*WRITE), cluster.registry(*WRITE)
     name = f"script-{index}-{backend}"
     text = script(index, NOBODY, minority.addr, paused.addr, good.addr).replace("web-1", name)
-    shell = cluster.start(sys.executable if index else "sh", "-c", text.replace("sleep 10", "sleep 1").replace("sleep(10)", "sleep(1)"))
+    shell = cluster.start(
+        sys.executable if index else "sh", "-c", text.replace("sleep 10", "sleep 1").replace("sleep(10)", "sleep(1)")
+    )
     await_member([minority, paused], name, addr=NOBODY)
     paused.send_signal(signal.SIGSTOP)
     await_member([good], name, state="alive")
@@ -394,6 +470,7 @@ def test_the_scripts_of_the_page_pass_a_minority_and_a_paused_registry(cluster, 
 
 # ---- the binary protocol ----
 
+
 def sized(text):
     return bytes([len(text)]) + text.encode()
 
@@ -402,10 +479,24 @@ def frame(op, payload, request_id=1):
     return struct.pack("<IBBHI", len(payload), op, 0, 0, request_id) + payload
 
 
-def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1, addr=NOBODY, sequence=1, holds_unconfirmed=False):
+def register(
+    name,
+    instance=0,
+    is_held=False,
+    ttl=600,
+    weight=None,
+    request_id=1,
+    addr=NOBODY,
+    sequence=1,
+    holds_unconfirmed=False,
+):
     flags = is_held | (weight is not None) << 1 | holds_unconfirmed << 3
     numbers = struct.pack("<QBHHH11x", sequence if instance else 0, flags, weight or 0, ttl, 0)
-    return frame(REGISTER, sized("web") + sized(name) + struct.pack("<Q", instance) + sized(addr) + numbers + bytes(4) + b"a=b\n", request_id)
+    return frame(
+        REGISTER,
+        sized("web") + sized(name) + struct.pack("<Q", instance) + sized(addr) + numbers + bytes(4) + b"a=b\n",
+        request_id,
+    )
 
 
 def deregister(name, instance=0):
@@ -452,8 +543,24 @@ def test_binary_and_grpc_carry_the_settings_of_a_check(cluster, registry):
 
     def over_grpc(name, timeout_ms):
         timeout = bytes([0x80, 1, timeout_ms & 127 | 128, timeout_ms >> 7])  # field 16; 17 is the fall
-        body = b"\x0a" + sized("web") + b"\x12" + sized(name) + b"\x1a" + sized(addr) + b"\x4a" + sized(url) + timeout + b"\x88\1\1"
-        return registry.request("POST", "/regfast.v1.Registry/Register", body, {"Content-Type": "application/proto"}).status == 200
+        body = (
+            b"\x0a"
+            + sized("web")
+            + b"\x12"
+            + sized(name)
+            + b"\x1a"
+            + sized(addr)
+            + b"\x4a"
+            + sized(url)
+            + timeout
+            + b"\x88\1\1"
+        )
+        return (
+            registry.request(
+                "POST", "/regfast.v1.Registry/Register", body, {"Content-Type": "application/proto"}
+            ).status
+            == 200
+        )
 
     silent, connection = cluster.enter(socket.create_server(("127.0.0.1", 0))), Binary(cluster, registry)
     addr = f"127.0.0.1:{silent.getsockname()[1]}"
@@ -490,6 +597,7 @@ def test_binary_renewals_are_answered_beside_a_watch(cluster, registry):
 
 # ---- gRPC ----
 
+
 def test_grpc_results(cluster, clients, registry, minority, reader):
     request = {"group": "web", "id": "g", "addr": NOBODY, "instance": 2, "ttl": 600}
     reply = {"group": "web", "id": "g", "instance": "2", "ttl": 600}
@@ -498,7 +606,14 @@ def test_grpc_results(cluster, clients, registry, minority, reader):
     assert channel.ask(V1 + "Register", request) == reply
 
     channel = clients.channel(cluster, "grpc-go", registry.addr)
-    for wrong in {"addr": ""}, {"addr": "a;b:80"}, {"ttl": 3601}, {"hold": True}, {"meta": {"a": "b\0c"}}, {"id": "a\0b"}:
+    for wrong in (
+        {"addr": ""},
+        {"addr": "a;b:80"},
+        {"ttl": 3601},
+        {"hold": True},
+        {"meta": {"a": "b\0c"}},
+        {"id": "a\0b"},
+    ):
         assert channel.ask(V1 + "Register", request | wrong).code == "INVALID_ARGUMENT"
     assert channel.ask(V1 + "Register", request | {"meta": {"a": "b"}, "draining": True}) == reply | {"confirmed": True}
     assert {"state": "draining", "meta": {"a": "b"}}.items() <= registry.members("web")["g"].items()
@@ -519,10 +634,23 @@ def test_a_grpc_watch_has_heartbeats(cluster, clients, registry):
 
 # ---- regfast register and run ----
 
+
 def leased(cluster, registries, name, *options, addr=NOBODY):
     addrs = ",".join(getattr(registry, "addr", registry) for registry in registries)
-    return cluster.start(cluster.build.regfast, "register", "-lease", "-registries", addrs, "-group", "web", "-id", name,
-                         "-addr", addr, *options)
+    return cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-lease",
+        "-registries",
+        addrs,
+        "-group",
+        "web",
+        "-id",
+        name,
+        "-addr",
+        addr,
+        *options,
+    )
 
 
 def test_register_names_the_missing_option(build, reader):
@@ -560,6 +688,7 @@ def test_register_retries_with_jitter(cluster):
         listener.accept()[0].close()
         times.append(time.monotonic())
         return sum(b - a < 0.28 for a, b in zip(times[4:], times[5:])) >= 3
+
     until(has_three_short_pauses)
 
 
@@ -577,7 +706,9 @@ def test_a_successor_waits_for_its_first_pass_and_a_crashed_standby_does_not_ret
     flag = cluster.dir / "healthy"
     old = leased(cluster, [registry], "warm", "-ttl", "600s", addr="127.0.0.1:2")
     old.wait_for("joined group")
-    new = leased(cluster, [registry], "warm", "-check", f"test -e {flag}", "-check-interval", "500ms", "-check-fall", "1")
+    new = leased(
+        cluster, [registry], "warm", "-check", f"test -e {flag}", "-check-interval", "500ms", "-check-fall", "1"
+    )
     new.wait_for("is listed as .*still trying")
     assert registry.members("web")["warm"]["addr"] == "127.0.0.1:2"
     flag.touch()
@@ -636,7 +767,9 @@ def test_watch_leaves_a_paused_registry(cluster):
     for name, registry in registries.items():
         registry.service("web", "common", NOBODY)
         registry.service("web", f"at-{name}", NOBODY)
-    watch = cluster.start(cluster.build.regfast, "-s", ",".join(registry.addr for registry in registries.values()), "watch", "web")
+    watch = cluster.start(
+        cluster.build.regfast, "-s", ",".join(registry.addr for registry in registries.values()), "watch", "web"
+    )
     first = watch.wait_for("at-(one|two)")[1]
     registries.pop(first).send_signal(signal.SIGSTOP)
     watch.wait_for(f"at-{next(iter(registries))}")
@@ -652,8 +785,27 @@ def test_register_returns_to_the_only_registry_after_its_restart(cluster):
 @pytest.mark.parametrize("ending, reason", [("crash", "crashed"), ("stop", "stopped")])
 def test_run_tells_a_crash_from_a_stop(cluster, registry, ending, reason):
     port = cluster.reserve_port()
-    process = cluster.start(cluster.build.regfast, "run", "-lease", "-ttl", "600s", "-registries", registry.addr, "-group", "web",
-                            "-id", ending, "-port", port, "-drain", "0", "--", sys.executable, Path(__file__).parents[1] / "regfast/service.py", port)
+    process = cluster.start(
+        cluster.build.regfast,
+        "run",
+        "-lease",
+        "-ttl",
+        "600s",
+        "-registries",
+        registry.addr,
+        "-group",
+        "web",
+        "-id",
+        ending,
+        "-port",
+        port,
+        "-drain",
+        "0",
+        "--",
+        sys.executable,
+        Path(__file__).parents[1] / "regfast/service.py",
+        port,
+    )
     await_member([registry], ending, state="alive")
     if ending == "crash":
         os.kill(int(process.wait_for(r"pid (\d+)")[1]), signal.SIGKILL)

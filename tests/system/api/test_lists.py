@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Lists that are too large for a worker to encode, and workers that have too much to do."""
+
 import json
 import re
 import struct
@@ -22,7 +23,9 @@ BIG = b"/v1/groups/big"
 
 @pytest.fixture
 def registry(cluster):
-    registry = cluster.registry("-allow-leases", "-workers", "1", "-max-buffer-memory", "16MiB", "-stall-timeout", "300s")
+    registry = cluster.registry(
+        "-allow-leases", "-workers", "1", "-max-buffer-memory", "16MiB", "-stall-timeout", "300s"
+    )
     write_all(registry, [put("web", "web-1")] + [put("big", f"m{i}", meta=PAD) for i in range(COUNT)])
     until(lambda: len(registry.get("/v1/groups/big")["members"]) == COUNT, "all are listed")
     return registry
@@ -35,6 +38,7 @@ def connect(registry):
     def connect(kind=raw.Http1, *arguments):
         clients.append(kind(registry.port, *arguments))
         return clients[-1]
+
     yield connect
     for client in clients:
         client.close()
@@ -173,12 +177,16 @@ def test_expensive_requests_of_many_connections_all_get_their_turns(registry, co
     http2 = [connect(raw.Http2) for _ in range(10)]
     owners = b"/v1/owners/big/alice?n=1024"
     for client in pages:
-        client.send(lists.PREFACE + (binary(lists.MEMBERS, name(b"big") + name(b"")) +
-                                     binary(lists.MATCH, name(b"web") + b"alice")) * 20)
+        client.send(
+            lists.PREFACE
+            + (binary(lists.MEMBERS, name(b"big") + name(b"")) + binary(lists.MATCH, name(b"web") + b"alice")) * 20
+        )
     for client in http1:
         client.send((request(target=BIG) + request(target=owners) + request()) * 5)
     for client in http2:
-        client.send(b"".join(headers(block(target), i) for target, i in zip([BIG, owners, raw.LOOKUP] * 5, streams(15))))
+        client.send(
+            b"".join(headers(block(target), i) for target, i in zip([BIG, owners, raw.LOOKUP] * 5, streams(15)))
+        )
     assert {lists.read_frame(client)[0] for client in pages for _ in range(40)} == {0}
     assert {client.next() for client in http1 + http2 for _ in range(15)} == {"200"}
     assert registry.info()["batches"] - before >= 100

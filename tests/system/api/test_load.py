@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Zones and hot keys in HTTP, gRPC, /v1/route and the command line. The conformance suite has the libraries."""
+
 import contextlib
 import json
 import struct
@@ -19,7 +20,9 @@ KEYS = [f"key-{number}" for number in range(20)]
 
 def put(registry, member, zone=None, group="web"):
     meta = {"zone": member[0] if zone is None else zone}
-    reply = registry.request("PUT", f"/v1/groups/{group}/members/{member}", {"addr": f"{member[:9]}:80", "ttl": 600, "meta": meta})
+    reply = registry.request(
+        "PUT", f"/v1/groups/{group}/members/{member}", {"addr": f"{member[:9]}:80", "ttl": 600, "meta": meta}
+    )
     assert reply.status in (200, 202), reply.body
     until(lambda: registry.members(group).get(member, {}).get("meta") == meta)
 
@@ -54,24 +57,39 @@ def channel(cluster, clients, registry):
 @pytest.fixture
 def apis(registry, channel):
     """Functions of (keys, zone) that spread, and return the answers."""
+
     def routed(key, zone):
         member, zone, is_owner, _ = route(registry, key, f"zone={zone}&spread=true&cost=3")
         return {"id": member, "zone": zone, "is_owner": json.loads(is_owner)}
+
     return [
         lambda keys, zone: [registry.get(f"/v1/match/web/{key}?zone={zone}&spread=true&cost=3") for key in keys],
-        lambda keys, zone: [channel.ask(V1 + "Match", {"group": "web", "key": key, "zone": zone, "spread": True, "cost": 3}) for key in keys],
+        lambda keys, zone: [
+            channel.ask(V1 + "Match", {"group": "web", "key": key, "zone": zone, "spread": True, "cost": 3})
+            for key in keys
+        ],
         lambda keys, zone: [routed(key, zone) for key in keys],
-        lambda keys, zone: cli(registry, "match", *["-zone", zone] * bool(zone), "-spread", "-cost", 3, "web", *keys)["matches"]]
+        lambda keys, zone: cli(registry, "match", *["-zone", zone] * bool(zone), "-spread", "-cost", 3, "web", *keys)[
+            "matches"
+        ],
+    ]
 
 
 def test_each_api_stays_in_a_zone_and_spreads_only_hot_keys(registry, apis):
     for zone in "b", "", "lost":
         pool = [member for member in NAMES if member[0] == zone] or NAMES
-        owners = [next(each for each in ids(registry.get(f"/v1/owners/web/{key}?n=6")) if each in pool) for key in ("hot", *KEYS)]
+        owners = [
+            next(each for each in ids(registry.get(f"/v1/owners/web/{key}?n=6")) if each in pool)
+            for key in ("hot", *KEYS)
+        ]
         for ask in apis:
-            assert [(a["id"], a["zone"], a["is_owner"]) for a in ask(KEYS, zone)] == [(each, each[0], True) for each in owners[1:]]
+            assert [(a["id"], a["zone"], a["is_owner"]) for a in ask(KEYS, zone)] == [
+                (each, each[0], True) for each in owners[1:]
+            ]
             answers = ask(["hot"] * 150, zone)
-            assert {(a["id"], a.get("is_owner", False)) for a in answers} == {(each, each == owners[0]) for each in pool}
+            assert {(a["id"], a.get("is_owner", False)) for a in answers} == {
+                (each, each == owners[0]) for each in pool
+            }
     assert registry.info()["zone_fallbacks"] == 4 * 170 and registry.info()["keys_spread"] > 1000
 
 
@@ -103,19 +121,30 @@ def test_a_visitor_cannot_choose_and_a_cache_cannot_keep_a_spread_answer(registr
 
 def test_bad_options_are_named(registry, channel):
     for path, text in {
-        "match/web/k?meta=zone=a": "'meta' is unknown", "owners/web/k?zone=a": "'zone' is unknown",
-        "explain/web/k?spread=true": "'spread' is unknown", "match/web/k?zone=a&zone=b": "'zone' is repeated",
-        "match/web/k?spread=1": "spread '1': expected true", "match/web/k?cost=2": "unless spread is set",
-        "match/web/k?spread=true&cost=0": "cost '0': allowed 1..65535", "match/web/k?zone=a%00": "control characters",
-        "match/web/k?zone=" + "z" * 256: "at most 255 bytes", "match/web/k?zone=a&without=a1": "cannot be combined",
-        "owners/web/k?across=racks": "across 'racks': expected zones", "match/web/k?group=db": "'group' is unknown",
+        "match/web/k?meta=zone=a": "'meta' is unknown",
+        "owners/web/k?zone=a": "'zone' is unknown",
+        "explain/web/k?spread=true": "'spread' is unknown",
+        "match/web/k?zone=a&zone=b": "'zone' is repeated",
+        "match/web/k?spread=1": "spread '1': expected true",
+        "match/web/k?cost=2": "unless spread is set",
+        "match/web/k?spread=true&cost=0": "cost '0': allowed 1..65535",
+        "match/web/k?zone=a%00": "control characters",
+        "match/web/k?zone=" + "z" * 256: "at most 255 bytes",
+        "match/web/k?zone=a&without=a1": "cannot be combined",
+        "owners/web/k?across=racks": "across 'racks': expected zones",
+        "match/web/k?group=db": "'group' is unknown",
     }.items():
         assert text in registry.get(f"/v1/{path}")["message"]
     assert registry.request("POST", "/v1/match/web?zone=a", {"keys": ["k"]}).status == 400
-    assert registry.request("PUT", "/v1/groups/web/members/x", {"addr": "x:1", "meta": {"zone": "z" * 256}}).status == 400
+    assert (
+        registry.request("PUT", "/v1/groups/web/members/x", {"addr": "x:1", "meta": {"zone": "z" * 256}}).status == 400
+    )
     assert "cost 65536" in channel.ask(V1 + "Match", {"group": "web", "spread": True, "cost": 65536}).text
-    for text, *arguments in [("unless spread", "match", "-cost", 2, "web", "k"), ("expected zones", "owners", "-across", "x", "web", "k", 2),
-                             ("cannot be combined", "match", "-spread", "-next-owner", "web", "k")]:
+    for text, *arguments in [
+        ("unless spread", "match", "-cost", 2, "web", "k"),
+        ("expected zones", "owners", "-across", "x", "web", "k", 2),
+        ("cannot be combined", "match", "-spread", "-next-owner", "web", "k"),
+    ]:
         refuses(2, text, registry.cluster.build.regfast, *arguments, "-registries", registry.addr)
 
 
@@ -138,7 +167,9 @@ def test_a_new_zone_changes_the_digest_and_is_in_the_history(registry, channel):
 
 
 def test_what_if_removes_a_zone_and_doctor_reports_a_small_one(registry):
-    assert cli(registry, "what-if", "web", "-remove-zone", "a") == cli(registry, "what-if", "web", "-remove", "a1", "-remove", "a2")
+    assert cli(registry, "what-if", "web", "-remove-zone", "a") == cli(
+        registry, "what-if", "web", "-remove", "a1", "-remove", "a2"
+    )
     assert "no member is in the zone 'x'" in registry.regfast("what-if", "web", "-remove-zone", "x", code=3).stderr
     assert "zone" not in registry.regfast("doctor").stdout
     put(registry, "c2", "a")
@@ -146,6 +177,7 @@ def test_what_if_removes_a_zone_and_doctor_reports_a_small_one(registry):
 
 
 # ---- the list of hot keys ----
+
 
 def look_up(registry, counts, group="web"):
     registry.regfast("match", group, "-", input="\n".join(Counter(counts).elements()))

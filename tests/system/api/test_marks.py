@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Weight marks, pins and the mark that turns rebalancing off. tests/system/failures/test_marks_in_faults.py has the faults."""
+
 import concurrent.futures
 import json
 import re
@@ -14,7 +15,9 @@ KEYS = [f"key-{i}" for i in range(200)]
 
 
 def put(registry, name, group="web", **fields):
-    return registry.request("PUT", f"/v1/groups/{group}/members/{name}", {"addr": f"{name}.test:80", "ttl": 3600, **fields}).status
+    return registry.request(
+        "PUT", f"/v1/groups/{group}/members/{name}", {"addr": f"{name}.test:80", "ttl": 3600, **fields}
+    ).status
 
 
 def mark(registry, path, body=None, method="PUT", group="web"):
@@ -31,7 +34,15 @@ def weights(registry):
 
 
 def owners(registry):
-    return dict(zip(KEYS, (owner["id"] for owner in json.loads(registry.request("POST", "/v1/match/web", {"keys": KEYS}).body)["owners"])))
+    return dict(
+        zip(
+            KEYS,
+            (
+                owner["id"]
+                for owner in json.loads(registry.request("POST", "/v1/match/web", {"keys": KEYS}).body)["owners"]
+            ),
+        )
+    )
 
 
 @pytest.fixture
@@ -47,7 +58,10 @@ def test_a_weight_mark_gives_the_ring_of_that_weight_until_it_is_lifted(registry
     lighter, lighter_digest = owners(registry), registry.get("/v1/groups/web")["digest"]
     assert put(registry, "a", weight=1000) == 200 and lighter != before
 
-    assert registry.regfast("weight", "web", "a", "300", "-reason", "old host").stdout == "set the weight of 'a' to 300 in group 'web'\n"
+    assert (
+        registry.regfast("weight", "web", "a", "300", "-reason", "old host").stdout
+        == "set the weight of 'a' to 300 in group 'web'\n"
+    )
     assert (owners(registry), registry.get("/v1/groups/web")["digest"]) == (lighter, lighter_digest)
     assert re.fullmatch(r"web\ta\t300\tactive\t\S+Z\told host\n", registry.regfast("weight").stdout)
     assert registry.regfast("weight", "db").stdout == registry.regfast("drain").stdout == ""
@@ -59,8 +73,12 @@ def test_a_weight_mark_gives_the_ring_of_that_weight_until_it_is_lifted(registry
 
 def test_the_own_weight_0_slow_start_and_a_drain_override_a_weight_mark(registry):
     assert mark(registry, "members/a/weight", {"weight": 3001}) == (200, None)
-    for fields, weight in (({"weight": 7}, 3001), ({"weight": 0}, 0), ({}, 3001),
-                           ({"weight": 100, "meta": {"slow-start-percent": "10"}}, 301)):
+    for fields, weight in (
+        ({"weight": 7}, 3001),
+        ({"weight": 0}, 0),
+        ({}, 3001),
+        ({"weight": 100, "meta": {"slow-start-percent": "10"}}, 301),
+    ):
         assert put(registry, "a", **fields) == 200
         assert (weights(registry)["a"], registry.members("web")["a"]["in_ring"]) == (weight, weight > 0)
     assert put(registry, "a") == mark(registry, "members/a/drain")[0] == 200
@@ -71,8 +89,12 @@ def test_the_own_weight_0_slow_start_and_a_drain_override_a_weight_mark(registry
 
 
 def test_a_weight_mark_is_the_weight_in_the_next_ring(registry):
-    assert put(registry, "d", weight=0, next_weight=1000) == mark(registry, "members/d/weight", {"weight": 9000})[0] == 200
-    predicted = json.loads(registry.request("POST", "/v1/match/web?next_owner=true", {"keys": KEYS}).body)["next_owners"]
+    assert (
+        put(registry, "d", weight=0, next_weight=1000) == mark(registry, "members/d/weight", {"weight": 9000})[0] == 200
+    )
+    predicted = json.loads(registry.request("POST", "/v1/match/web?next_owner=true", {"keys": KEYS}).body)[
+        "next_owners"
+    ]
     assert put(registry, "d", weight=1000) == 200
     assert [owner["id"] for owner in predicted] == list(owners(registry).values())
 
@@ -90,7 +112,9 @@ def test_other_placements_have_weight_marks_within_their_limits_but_no_pins(clus
     assert [put(registry, name, "proxy", placement="nginx") for name in "ab"] == [200] * 2
     registry.regfast("weight", "proxy", "a", "3")
     assert [member["weight"] for member in registry.members("proxy").values()] == [3, 1]
-    assert [put(registry, name, "old", placement="crc32", weight=40000 if name == "a" else 1) for name in "ab"] == [200] * 2
+    assert [put(registry, name, "old", placement="crc32", weight=40000 if name == "a" else 1) for name in "ab"] == [
+        200
+    ] * 2
     assert "use smaller weights" in registry.regfast("weight", "old", "b", "65535", "-force", code=1).stderr
     assert "only v2 has pins" in registry.regfast("pin", "proxy", "alice", "a", code=1).stderr
 
@@ -113,7 +137,11 @@ def test_a_mark_for_an_absent_member_needs_force_and_applies_when_it_joins(regis
 
 
 def test_marks_outlast_a_restart_of_the_only_registry(registry):
-    for command in ("weight", "web", "a", "5"), ("pin", "web", "alice", "b", "-reason", "large"), ("rebalancing", "web", "off"):
+    for command in (
+        ("weight", "web", "a", "5"),
+        ("pin", "web", "alice", "b", "-reason", "large"),
+        ("rebalancing", "web", "off"),
+    ):
         registry.regfast(*command)
     before = registry.get("/v1/marks")
     registry.stop()
@@ -130,9 +158,15 @@ def test_only_an_operator_sees_the_keys_of_pins(cluster):
     secure.add("reader", "read:web")
     registry = cluster.registry(*secure.options, "-data-dir", cluster.dir / "data")
     assert put(registry, "a") == 200
-    assert "lacks the grant operate" in registry.regfast("pin", "web", "s3cret", "a", code=5, env=secure.variables("reader")).stderr
+    assert (
+        "lacks the grant operate"
+        in registry.regfast("pin", "web", "s3cret", "a", code=5, env=secure.variables("reader")).stderr
+    )
     result = registry.regfast("pin", "web", "s3cret", "a", env=secure.variables("operator"))
-    assert result.stdout == "pinned 's3cret' to 'a' in group 'web'\n" and "upgrade the group's libraries first" in result.stderr
+    assert (
+        result.stdout == "pinned 's3cret' to 'a' in group 'web'\n"
+        and "upgrade the group's libraries first" in result.stderr
+    )
     assert registry.regfast("pin", env=secure.variables("operator")).stdout.startswith("web\ts3cret\ta\tactive\t")
     assert re.match(r"web\thash:[0-9a-f]{16}\ta\t", registry.regfast("pin", env=secure.variables("reader")).stdout)
     registry.wait_for(r"pin_set token=operator .* id='a' position=[0-9a-f]{16}")
@@ -142,22 +176,32 @@ def test_only_an_operator_sees_the_keys_of_pins(cluster):
 def test_any_bytes_can_be_pinned(registry):
     for key in "%00%FF", "a%2Fb", "x" * 300, "":
         assert mark(registry, f"pins/{key}", {"id": "a"}) == (200, None)
-    assert sorted(key or "" for key, in marks(registry, "key")) == ["", "", "", "a/b"]
+    assert sorted(key or "" for (key,) in marks(registry, "key")) == ["", "", "", "a/b"]
     assert mark(registry, "pins/%00%FF", method="DELETE") == (200, None)
     assert len(marks(registry)) == 3
 
 
 def test_bad_requests_name_the_mistake(registry):
-    for path, body, text in (("members/a/weight", {"weight": 0}, "a drain takes"), ("members/a/weight", {"weight": 65536}, "1..65535"),
-                             ("members/a/weight", {"weight": "5"}, "weight is missing or invalid"), ("members/a/weight", None, '{"weight":500}'),
-                             ("members/a/weight", {"weight": 5, "id": "b"}, "id"), ("pins/k", {}, "id is missing"),
-                             ("pins/k", {"id": ""}, "id has 0 bytes"), ("rebalancing-off", {"why": "x"}, "why")):
+    for path, body, text in (
+        ("members/a/weight", {"weight": 0}, "a drain takes"),
+        ("members/a/weight", {"weight": 65536}, "1..65535"),
+        ("members/a/weight", {"weight": "5"}, "weight is missing or invalid"),
+        ("members/a/weight", None, '{"weight":500}'),
+        ("members/a/weight", {"weight": 5, "id": "b"}, "id"),
+        ("pins/k", {}, "id is missing"),
+        ("pins/k", {"id": ""}, "id has 0 bytes"),
+        ("rebalancing-off", {"why": "x"}, "why"),
+    ):
         status, message = mark(registry, path, body)
         assert status == 400 and text in message, message
     assert "expected drain, weight, pin or rebalancing_off" in registry.get("/v1/marks?kind=x")["message"]
-    for arguments, text in ((("weight", "web", "a"), "expected GROUP, ID and N"), (("weight", "web", "a", "0"), "regfast drain"),
-                            (("pin", "web", "k"), "expected GROUP, KEY and ID"), (("rebalancing", "web", "no"), "expected on or off"),
-                            (("weight", "registry-group", registry.id, "5"), "a registry cannot be marked")):
+    for arguments, text in (
+        (("weight", "web", "a"), "expected GROUP, ID and N"),
+        (("weight", "web", "a", "0"), "regfast drain"),
+        (("pin", "web", "k"), "expected GROUP, KEY and ID"),
+        (("rebalancing", "web", "no"), "expected on or off"),
+        (("weight", "registry-group", registry.id, "5"), "a registry cannot be marked"),
+    ):
         assert text in registry.regfast(*arguments, code=2).stderr
     assert marks(registry) == []
 
@@ -165,30 +209,51 @@ def test_bad_requests_name_the_mistake(registry):
 def test_the_grpc_methods(registry):
     def call(method, request, reply, text):
         def protoc(option, data):
-            return subprocess.run(["protoc", f"-I{TOP}/net/api/grpc", option, "regfast.proto"], input=data, capture_output=True,
-                                  check=True).stdout
+            return subprocess.run(
+                ["protoc", f"-I{TOP}/net/api/grpc", option, "regfast.proto"],
+                input=data,
+                capture_output=True,
+                check=True,
+            ).stdout
 
-        response = registry.request("POST", f"/regfast.v1.Registry/{method}", protoc(f"--encode=regfast.v1.{request}", text.encode()),
-                                    {"Content-Type": "application/proto"})
+        response = registry.request(
+            "POST",
+            f"/regfast.v1.Registry/{method}",
+            protoc(f"--encode=regfast.v1.{request}", text.encode()),
+            {"Content-Type": "application/proto"},
+        )
         if response.status != 200:
             return json.loads(response.body)["code"]
-        return re.sub(r"(_ms|position): \d+", r"\1: N", " ".join(protoc(f"--decode=regfast.v1.{reply}", response.body).decode().split()))
+        return re.sub(
+            r"(_ms|position): \d+",
+            r"\1: N",
+            " ".join(protoc(f"--decode=regfast.v1.{reply}", response.body).decode().split()),
+        )
 
     types = "MarkRequest", "DrainResponse"
     assert call("SetMark", *types, 'group: "web" kind: "weight" id: "a" weight: 5') == "confirmed: true"
     assert call("SetMark", *types, 'group: "web" kind: "pin" id: "b" key: "alice"') == "confirmed: true"
     assert call("SetMark", *types, 'group: "web" id: "a"') == "invalid_argument"
-    assert call("Marks", "MarksRequest", "MarksResponse", 'kind: "pin"') == \
-        'marks { group: "web" kind: "pin" id: "b" position: N key: "alice" since_ms: N state: "active" }'
+    assert (
+        call("Marks", "MarksRequest", "MarksResponse", 'kind: "pin"')
+        == 'marks { group: "web" kind: "pin" id: "b" position: N key: "alice" since_ms: N state: "active" }'
+    )
     assert call("LiftMark", *types, 'group: "web" kind: "pin" key: "alice"') == "confirmed: true"
     assert marks(registry, "kind", "weight") == [("weight", 5)]
 
 
 def test_a_put_that_replaces_an_instance_for_its_weight_gets_advice(registry):
     def advice(**fields):
-        return json.loads(registry.request("PUT", "/v1/groups/web/members/d", {"addr": "d.test:80", **fields}).body).get("message")
+        return json.loads(
+            registry.request("PUT", "/v1/groups/web/members/d", {"addr": "d.test:80", **fields}).body
+        ).get("message")
 
-    assert advice(instance=5, sequence=1) is advice(instance=5, sequence=2, weight=7) is advice(instance=6, sequence=1, weight=7) is None
+    assert (
+        advice(instance=5, sequence=1)
+        is advice(instance=5, sequence=2, weight=7)
+        is advice(instance=6, sequence=1, weight=7)
+        is None
+    )
     assert "to change only the weight, use regfast weight" in advice(weight=500)
     assert advice(weight=600) is advice(weight=700, addr="e.test:80") is None
 
@@ -196,19 +261,37 @@ def test_a_put_that_replaces_an_instance_for_its_weight_gets_advice(registry):
 def test_they_are_refused_beside_a_registry_of_the_first_release(cluster, registry):
     registry.regfast("weight", "web", "b", "5")
     rpc = f"-rpc-addr=127.0.0.1:{cluster.reserve_port()}"
-    cluster.serf("old", rpc, "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=peer-version=2", f"-join={registry.gossip}")
+    cluster.serf(
+        "old",
+        rpc,
+        "-tag=group=registry-group",
+        "-tag=addr=127.0.0.1:1",
+        "-tag=peer-version=2",
+        f"-join={registry.gossip}",
+    )
     registry.await_state("registry-group", "old", "alive")
     for command in ("weight", "web", "a", "5"), ("pin", "web", "alice", "a"), ("rebalancing", "web", "off"):
-        until(lambda: "needs release 0.2 on every registry, but 'old' is older" in registry.regfast(*command, "-force", code=None).stderr)
+        until(
+            lambda: (
+                "needs release 0.2 on every registry, but 'old' is older"
+                in registry.regfast(*command, "-force", code=None).stderr
+            )
+        )
     assert mark(registry, "members/b/weight", method="DELETE")[0] in (200, 202)
     assert weights(registry)["b"] == 1000
     run("serf", "tags", rpc, "-set", "peer-version=3")  # the upgrade
-    until(lambda: mark(registry, "members/a/weight", {"weight": 5, "force": True})[0] in (200, 202), "the other has been upgraded")
+    until(
+        lambda: mark(registry, "members/a/weight", {"weight": 5, "force": True})[0] in (200, 202),
+        "the other has been upgraded",
+    )
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("path, body, groups", [
-    ("members/{}/drain", {}, 1), ("members/{}/weight", {"weight": 5}, 100), ("pins/{}", {"id": "a"}, 100)], ids=["drain", "weight", "pin"])
+@pytest.mark.parametrize(
+    "path, body, groups",
+    [("members/{}/drain", {}, 1), ("members/{}/weight", {"weight": 5}, 100), ("pins/{}", {"id": "a"}, 100)],
+    ids=["drain", "weight", "pin"],
+)
 def test_marks_for_absent_members_leave_room_for_other_groups(cluster, path, body, groups):
     def force(number):
         return mark(registry, path.format(f"m{number}"), body | {"force": True}, group=f"hog-{number % groups}")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A member's metadata, source, reason and time, from its registration to each way of reading them."""
+
 import json
 import socket
 import time
@@ -25,31 +26,54 @@ def await_reason(registry, reason):
     return until(lambda: (found := member(registry)).get("reason") == reason and found, f"the reason is {reason}")
 
 
-@pytest.mark.parametrize("metas, code, message", [
-    (["zone"], 2, "-meta 'zone': expected KEY=VALUE"),
-    (["a=1", "a=2"], 2, "-meta: key 'a' is given twice"),
-    (["addr=h:1"], 2, "key 'addr' is a reserved gossip tag"),
-    (["a=" + "x" * 450], 1, "shorten it, or register by lease"),
-])
+@pytest.mark.parametrize(
+    "metas, code, message",
+    [
+        (["zone"], 2, "-meta 'zone': expected KEY=VALUE"),
+        (["a=1", "a=2"], 2, "-meta: key 'a' is given twice"),
+        (["addr=h:1"], 2, "key 'addr' is a reserved gossip tag"),
+        (["a=" + "x" * 450], 1, "shorten it, or register by lease"),
+    ],
+)
 def test_invalid_metadata_is_refused(cluster, metas, code, message):
     options = [word for meta in metas for word in ("-meta", meta)]
-    assert message in cluster.regfast("register", "-group", "web", "-id", "a", "-addr", "h:1", "-registries", "127.0.0.1:1",
-                                      *options, code=code).stderr
+    assert (
+        message
+        in cluster.regfast(
+            "register", "-group", "web", "-id", "a", "-addr", "h:1", "-registries", "127.0.0.1:1", *options, code=code
+        ).stderr
+    )
 
 
 def test_a_gossiping_member_shows_why_it_has_its_state(cluster, registry):
     flag = cluster.dir / "healthy"
     began = time.time()
-    service = registry.service("web", "a", "10.0.0.1:80", "-meta", "zone=eu 1", "-meta", "café=a=b",
-                               "-check", f"test -e {flag} || exit 7", "-check-interval", "1s")
+    service = registry.service(
+        "web",
+        "a",
+        "10.0.0.1:80",
+        "-meta",
+        "zone=eu 1",
+        "-meta",
+        "café=a=b",
+        "-check",
+        f"test -e {flag} || exit 7",
+        "-check-interval",
+        "1s",
+    )
     failed = until(lambda: "7" in (found := member(registry)).get("output", "") and found, "the output is shown")
-    assert (failed["reason"], failed["source"], failed["meta"]) == ("check_failed", "gossip", {"café": "a=b", "zone": "eu 1"})
+    assert (failed["reason"], failed["source"], failed["meta"]) == (
+        "check_failed",
+        "gossip",
+        {"café": "a=b", "zone": "eu 1"},
+    )
     assert began - 1 <= datetime.fromisoformat(failed["since"]).timestamp() <= time.time() + 1
     failed.pop("share")
     assert failed["failure"] == "never_passed"
     assert json.loads(registry.regfast("members", "web", "-json").stdout)["members"] == [failed]
     assert registry.regfast("members", "web").stdout.endswith(
-        f"\tcheck_failed: {failed['output']}\t{failed['since']}\tgossip\tcafé=a=b,zone=eu 1\n")
+        f"\tcheck_failed: {failed['output']}\t{failed['since']}\tgossip\tcafé=a=b,zone=eu 1\n"
+    )
 
     flag.touch()
     recovered = await_reason(registry, "recovered")
@@ -64,8 +88,15 @@ def test_a_member_that_changes_its_tags_leaves_its_old_group(cluster, registry):
     port = sink.getsockname()[1]
 
     def announce(incarnation, tags):
-        node = {"Name": "a", "Addr": socket.inet_aton(cluster.ip), "Port": port, "Meta": b"\xff" + pack(tags),
-                "Incarnation": incarnation, "State": 0, "Vsn": bytes([1, 5, 2, 2, 5, 4])}
+        node = {
+            "Name": "a",
+            "Addr": socket.inet_aton(cluster.ip),
+            "Port": port,
+            "Meta": b"\xff" + pack(tags),
+            "Incarnation": incarnation,
+            "State": 0,
+            "Vsn": bytes([1, 5, 2, 2, 5, 4]),
+        }
         with socket.create_connection(registry.gossip.split(":")) as stream:
             stream.sendall(b"\x06" + pack({"Nodes": 1, "UserStateLen": 0}) + pack(node))
             while stream.recv(65536):
@@ -94,10 +125,14 @@ def test_one_id_is_in_several_groups(cluster, registry):
         assert registry.get(f"/v1/explain/{group}/k")["owner"] == found
         found.pop("share")
         assert json.loads(registry.regfast("members", group, "-json").stdout)["members"] == [found]
-        for name in f"{group}.regfast", run("dig", "+short", "-p", "5353", f"@{cluster.ip}", f"{group}.regfast", "SRV").stdout.split()[-1]:
+        for name in (
+            f"{group}.regfast",
+            run("dig", "+short", "-p", "5353", f"@{cluster.ip}", f"{group}.regfast", "SRV").stdout.split()[-1],
+        ):
             assert run("dig", "+short", "-p", "5353", f"@{cluster.ip}", name).stdout == ip + "\n"
     assert registry.request("DELETE", "/v1/groups/web/members/a?instance=7").status == 200
     assert await_reason(registry, "stopped")["state"] == "left"
     assert registry.states("db") == {"a": "alive"}
-    assert [(change["group"], change["reason"]) for change in registry.get("/v1/history")["changes"] if change["id"] == "a"] == \
-        [("web", "stopped"), ("db", "registered"), ("web", "registered")]
+    assert [
+        (change["group"], change["reason"]) for change in registry.get("/v1/history")["changes"] if change["id"] == "a"
+    ] == [("web", "stopped"), ("db", "registered"), ("web", "registered")]

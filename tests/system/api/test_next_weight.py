@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Next weights and the next ring, in each API and the command line. What is predicted must then happen."""
+
 import json
 
 import pytest
@@ -23,8 +24,12 @@ def send(registry, method, path, body):
 
 
 def try_put(registry, member, **fields):
-    return send(registry, "PUT", f"/v1/groups/web/members/{member}",
-                {"addr": f"10.0.0.{ord(member)}:80", "ttl": 600, "instance": 1, **fields})
+    return send(
+        registry,
+        "PUT",
+        f"/v1/groups/web/members/{member}",
+        {"addr": f"10.0.0.{ord(member)}:80", "ttl": 600, "instance": 1, **fields},
+    )
 
 
 def put(registry, member, **fields):
@@ -33,7 +38,11 @@ def put(registry, member, **fields):
     def is_listed():
         listed = registry.members("web").get(member, {})
         return [listed.get("weight"), listed.get("next_weight"), listed.get("health") == "healthy"] == [
-            fields["weight"], fields.get("next_weight"), fields.get("healthy", True)]
+            fields["weight"],
+            fields.get("next_weight"),
+            fields.get("healthy", True),
+        ]
+
     until(is_listed, f"{member} has {fields}")
 
 
@@ -64,7 +73,9 @@ def test_the_next_ring_is_the_ring_after_a_stop_a_start_and_a_new_weight(registr
     assert (owners, registry.get("/v1/groups/web")["digest"]) == (before, digest)
     assert set(predicted) == {"b", "c", "d"} and cli_next_owners(registry) == predicted
     assert registry.get(f"/v1/match/web/{KEYS[0]}?next_owner=true")["next_owner"] == {
-        "id": predicted[0], "addr": f"10.0.0.{ord(predicted[0])}:80"}
+        "id": predicted[0],
+        "addr": f"10.0.0.{ord(predicted[0])}:80",
+    }
     preview = json.loads(registry.regfast("what-if", "-json", "web").stdout)
 
     for member, (weight, next_weight) in weights.items():
@@ -72,7 +83,8 @@ def test_the_next_ring_is_the_ring_after_a_stop_a_start_and_a_new_weight(registr
     assert match(registry) == [predicted, predicted]
     shares = {member["id"]: member["share"] for member in registry.get("/v1/groups/web?shares=true")["members"]}
     assert {row["id"]: (row["after"] or {"share": 0})["share"] for row in preview["members"]} == pytest.approx(
-        {member: shares[member] for member in "abcd"}, abs=1e-5)
+        {member: shares[member] for member in "abcd"}, abs=1e-5
+    )
 
 
 def test_only_members_that_could_own_keys_are_in_the_next_ring(registry):
@@ -94,7 +106,10 @@ def test_the_next_ring_may_be_empty(registry):
     assert registry.get("/v1/match/web/k?next_owner=true")["next_owner"] is None
     assert "next_owner" not in registry.get("/v1/match/web/k")
     assert set(cli_next_owners(registry)) == {"-"}
-    assert json.loads(registry.regfast("match", "-json", "-next-owner", "web", "k").stdout)["matches"][0]["next_owner"] is None
+    assert (
+        json.loads(registry.regfast("match", "-json", "-next-owner", "web", "k").stdout)["matches"][0]["next_owner"]
+        is None
+    )
 
 
 def test_a_next_ring_that_is_too_large_is_an_error_and_harms_no_lookup(cluster):
@@ -108,7 +123,7 @@ def test_a_next_ring_that_is_too_large_is_an_error_and_harms_no_lookup(cluster):
 
 def test_lists_and_metrics_show_it_apart_from_the_metadata(registry):
     put(registry, "a", weight=100, next_weight=0, meta={"a": "1", "z": "2"})
-    printed, = json.loads(registry.regfast("members", "-json", "web").stdout)["members"]
+    (printed,) = json.loads(registry.regfast("members", "-json", "web").stdout)["members"]
     for listed in registry.members("web")["a"], printed:
         assert (listed["next_weight"], listed["meta"]) == (0, {"a": "1", "z": "2"})
     assert "registered, next weight 0" in registry.regfast("members", "web").stdout
@@ -136,20 +151,28 @@ def test_grpc_announces_and_predicts(cluster, clients, registry):
 
 @pytest.mark.parametrize("value, weight", [("0", 0), ("65535", 65535), ("65536", None), ("-1", None), ("1e3", None)])
 def test_a_serf_agent_announces_with_a_tag(cluster, registry, value, weight):
-    cluster.serf("s", "-tag", "group=web", "-tag", "addr=10.0.0.1:80", "-tag", f"next-weight={value}", "-join", registry.gossip)
+    cluster.serf(
+        "s", "-tag", "group=web", "-tag", "addr=10.0.0.1:80", "-tag", f"next-weight={value}", "-join", registry.gossip
+    )
     listed = until(lambda: registry.members("web").get("s"))
     assert (listed.get("next_weight"), listed["meta"]) == (weight, {"next-weight": value} if weight is None else {})
 
 
 def test_bad_input_is_named(registry):
-    for fields, text in (({"next_weight": 65536}, "next_weight 65536"), ({"next_weight": -1}, "next_weight -1"),
-                         ({"next_weight": "0"}, "next_weight"), ({"meta": {"next-weight": "0"}}, "is reserved"),
-                         ({"next_weight": 0, "meta": {"k": "v" * 4090}}, "with the next weight: meta: 4103 bytes")):
+    for fields, text in (
+        ({"next_weight": 65536}, "next_weight 65536"),
+        ({"next_weight": -1}, "next_weight -1"),
+        ({"next_weight": "0"}, "next_weight"),
+        ({"meta": {"next-weight": "0"}}, "is reserved"),
+        ({"next_weight": 0, "meta": {"k": "v" * 4090}}, "with the next weight: meta: 4103 bytes"),
+    ):
         status, reply = try_put(registry, "a", **fields)
         assert status == 400 and text in reply["message"], reply
     put(registry, "a", weight=100)
     assert "expected true or false" in registry.get("/v1/match/web/k?next_owner=1")["message"]
     assert "cannot be combined" in registry.get("/v1/match/web/k?next_owner=true&without=a")["message"]
     regfast = registry.cluster.build.regfast
-    refuses(2, "is reserved", regfast, "register", "-group", "web", "-id", "b", "-addr", ":80", "-meta", "next-weight=0")
+    refuses(
+        2, "is reserved", regfast, "register", "-group", "web", "-id", "b", "-addr", ":80", "-meta", "next-weight=0"
+    )
     refuses(2, "-next-owner needs a group", regfast, "match", "-next-owner", "-placement", "v2", "-servers", "a", "k")

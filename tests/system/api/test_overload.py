@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """While other clients take a registry's buffers, it renews leases, and answers probes and scrapes."""
+
 import contextlib
 import itertools
 import json
@@ -26,8 +27,14 @@ def start(cluster, is_secured, *options):
 
 
 def start_load(cluster, registry, kind, count):
-    return cluster.start(sys.executable, Path(__file__).with_name("loads.py"), kind, registry.port, count,
-                         env={"PYTHONPATH": os.pathsep.join(sys.path)})
+    return cluster.start(
+        sys.executable,
+        Path(__file__).with_name("loads.py"),
+        kind,
+        registry.port,
+        count,
+        env={"PYTHONPATH": os.pathsep.join(sys.path)},
+    )
 
 
 def metric(registry, series):
@@ -41,7 +48,9 @@ def renew_on_new_connections(registry, ttl):
     client = Client(registry.connect, registry.secure and registry.secure.token())
     body = {"addr": "10.0.0.1:80", "ttl": ttl, "meta": META}
     assert registry.request("PUT", "/v1/groups/web/members/http1", body).status == 200
-    with contextlib.closing(client.start_http2("PUT", "/v1/groups/web/members/http2", json.dumps(body).encode())) as connection:
+    with contextlib.closing(
+        client.start_http2("PUT", "/v1/groups/web/members/http2", json.dumps(body).encode())
+    ) as connection:
         assert connection.next() == "200"
     assert client.grpc("/regfast.v1.Registry/Register", proto("web", "grpc", "10.0.0.1:80")).code == "ok"
     registry.regfast("match", "web", "alice")
@@ -50,15 +59,36 @@ def renew_on_new_connections(registry, ttl):
 
 
 def start_member(cluster, registry, name, ttl):
-    member = cluster.start(cluster.build.regfast, "register", "-lease", "-registries", registry.addr, "-group", "web", "-id", name,
-                           "-addr", "10.0.0.1:80", "-ttl", f"{ttl}s", env=registry.secure.variables() if registry.secure else {})
+    member = cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-lease",
+        "-registries",
+        registry.addr,
+        "-group",
+        "web",
+        "-id",
+        name,
+        "-addr",
+        "10.0.0.1:80",
+        "-ttl",
+        f"{ttl}s",
+        env=registry.secure.variables() if registry.secure else {},
+    )
     member.wait_for("joined group")
     return member
 
 
-@pytest.mark.parametrize("kind, count, is_secured", [
-    ("unfinished_streams", 4, True), ("unfinished_streams", 60, False), ("pipelined_lookups", 250, False),
-    ("unread_lists", 150, False), ("slow_watchers", 200, False)])
+@pytest.mark.parametrize(
+    "kind, count, is_secured",
+    [
+        ("unfinished_streams", 4, True),
+        ("unfinished_streams", 60, False),
+        ("pipelined_lookups", 250, False),
+        ("unread_lists", 150, False),
+        ("slow_watchers", 200, False),
+    ],
+)
 def test_readers_are_shed_before_renewals(cluster, kind, count, is_secured):
     registry = start(cluster, is_secured, "-workers", "1", "-max-buffer-memory", "8MiB")
     load = start_load(cluster, registry, kind, count)
@@ -119,9 +149,15 @@ def keep_leases_under_load(cluster, kind, count, is_secured):
 @pytest.mark.serial
 @pytest.mark.unsanitized
 @pytest.mark.realtime
-@pytest.mark.parametrize("kind, count, is_secured", [
-    ("unfinished_streams", 100, True), ("unfinished_streams", 100, False),
-    ("unread_lists", 6000, False), ("slow_watchers", 9000, False)])
+@pytest.mark.parametrize(
+    "kind, count, is_secured",
+    [
+        ("unfinished_streams", 100, True),
+        ("unfinished_streams", 100, False),
+        ("unread_lists", 6000, False),
+        ("slow_watchers", 9000, False),
+    ],
+)
 def test_no_lease_expires_with_default_options(cluster, kind, count, is_secured):
     assert keep_leases_under_load(cluster, kind, count, is_secured) > 0
 

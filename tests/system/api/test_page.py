@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The page at / in a real browser. With RF_SCREENSHOTS=DIR it leaves pictures of all that it checks."""
+
 import json
 import os
 from pathlib import Path
@@ -92,8 +93,11 @@ class TestPage:
     def test_zones_and_hot_keys(self):
         registry = self.cluster.registry("-allow-leases")
         for i, zone in enumerate(["eu-1"] * 6 + ["eu-2", ""]):
-            registry.request("PUT", f"/v1/groups/web/members/web-{i}",
-                             {"addr": "h:80", "ttl": 600, "meta": {"zone": zone}, "healthy": zone != "eu-2"})
+            registry.request(
+                "PUT",
+                f"/v1/groups/web/members/web-{i}",
+                {"addr": "h:80", "ttl": 600, "meta": {"zone": zone}, "healthy": zone != "eu-2"},
+            )
         self.open(registry)
         self.see("#zones b", "No zone", "eu-1", "eu-2")
         self.see_part("#zones", "web-0, web-1, web-2, web-3, …")
@@ -105,7 +109,9 @@ class TestPage:
         self.see_part("#hot li:nth-child(2)", "your key")
         self.see_part("#answer", "A hot key")
         self.check("zones")
-        assert self.browser.evaluate("document.querySelector('#members li').getBoundingClientRect().bottom + scrollY < innerHeight")
+        assert self.browser.evaluate(
+            "document.querySelector('#members li').getBoundingClientRect().bottom + scrollY < innerHeight"
+        )
 
         lookups = registry.get("/v1/status")["lookups"]
         self.choose("simulate:web-0")
@@ -117,14 +123,18 @@ class TestPage:
         for number in range(10):  # they would fill the first rows
             registry.write("PUT", f"/v1/groups/web/members/a{number}", {"addr": "h:80", "ttl": 600})
         self.open(registry)
-        for status, problem, title, way_out in (("0.25", "oversized: <b>an entry</b>", "A move is stuck", "undrain"),
-                                                ("empty", "lost: a1 has taken nothing", "Keys were lost", "restore"),
-                                                ("joining", "denied: a1 has another secret", "Cannot receive keys", "stop this member")):
+        for status, problem, title, way_out in (
+            ("0.25", "oversized: <b>an entry</b>", "A move is stuck", "undrain"),
+            ("empty", "lost: a1 has taken nothing", "Keys were lost", "restore"),
+            ("joining", "denied: a1 has another secret", "Cannot receive keys", "stop this member"),
+        ):
             lease = {"addr": "h:80", "ttl": 600, "meta": {"exclusive-handover": status, "exclusive-problem": problem}}
             registry.write("PUT", "/v1/groups/web/members/z", lease)
             self.see("#members .handover .failed", f"{title} · {problem}")
             self.see_part("#members .handover", way_out)
-        registry.write("PUT", "/v1/groups/web/members/z", lease | {"weight": 0, "healthy": False, "failure": "never_passed"})
+        registry.write(
+            "PUT", "/v1/groups/web/members/z", lease | {"weight": 0, "healthy": False, "failure": "never_passed"}
+        )
         self.see_part("#problems", "Cannot receive keys")
         self.check("handover")
 
@@ -172,11 +182,17 @@ class TestPage:
         explained = registry.get("/v1/explain/web/alice")
         owner, heir = regfast(registry, "match", "web", "alice")[0][1], explained["next"]["id"]
         self.see("#answer b", owner, heir, f"{explained['position']:.1%}")
-        assert explained["position"] == pytest.approx(self.browser.evaluate("""
+        assert explained["position"] == pytest.approx(
+            self.browser.evaluate("""
             (({ cx, cy }) => (Math.atan2(cx.baseVal.value, -cy.baseVal.value) / 2 / Math.PI + 1) % 1)
-            (document.querySelector(".pin"))"""), abs=5e-4)
+            (document.querySelector(".pin"))"""),
+            abs=5e-4,
+        )
         assert len(self.browser.texts("#ring .sample")) == 180
-        self.see("#ring .share", *(f"{m['id']}: {m['share']:.1%}" for m in registry.get("/v1/groups/web?shares=true")["members"]))
+        self.see(
+            "#ring .share",
+            *(f"{m['id']}: {m['share']:.1%}" for m in registry.get("/v1/groups/web?shares=true")["members"]),
+        )
         self.check("key")
 
         sample = regfast(registry, "match", "web", *(f"user-{i + 1}" for i in range(1000)))
@@ -249,8 +265,9 @@ class TestPage:
         registry = self.cluster.registry()
         other = self.cluster.registry("-registries", registry.gossip, "-placement", "crc32", name="R" * 128)
         for name in names:
-            self.cluster.serf(name, "-tag", f"group={group}", "-tag", f"addr=<img>{'m' * 200}",
-                              "-retry-join", registry.gossip)
+            self.cluster.serf(
+                name, "-tag", f"group={group}", "-tag", f"addr=<img>{'m' * 200}", "-retry-join", registry.gossip
+            )
         self.open(registry)
         until(lambda: sorted(self.browser.texts("#alive b")) == names, "all are listed")
         self.see("#agreement", "they differ")
@@ -332,7 +349,9 @@ class TestPage:
         self.browser.press(*"<b>new disk", "Enter")
         self.see("#write")
         self.see_part("#drained", "drained: <b>new disk")
-        assert [(drain["id"], drain["reason"]) for drain in registry.get("/v1/drains")["drains"]] == [("a/b", "<b>new disk")]
+        assert [(drain["id"], drain["reason"]) for drain in registry.get("/v1/drains")["drains"]] == [
+            ("a/b", "<b>new disk")
+        ]
         self.see_part("#history", "a/b was drained <b>new disk")
 
         self.choose("drain:web-1")
@@ -368,7 +387,12 @@ class TestPage:
         registry = self.cluster.registry("-allow-leases")
 
         def report(name, load, **fields):
-            assert registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "load": load, **fields}).status == 200
+            assert (
+                registry.request(
+                    "PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "load": load, **fields}
+                ).status
+                == 200
+            )
 
         for name, load in {"a": 1000, "b": 190, "c": 1100, "d": 2110, "e": 900}.items():
             report(name, load)
@@ -383,7 +407,12 @@ class TestPage:
     def test_weights_pins_load_and_rebalancing(self):
         registry = self.cluster.registry("-allow-leases")
         for name, load in ("a", 3000), ("b", 1000):
-            assert registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "load": load}).status == 200
+            assert (
+                registry.request(
+                    "PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "load": load}
+                ).status
+                == 200
+            )
         self.open(registry)
         self.see_part("#alive", "load 3K a minute, 1.50 times the mean")
         self.choose("rebalancing_off:web")
@@ -441,9 +470,11 @@ class TestPage:
 
     def test_the_check_finds_flaws(self):
         self.open(self.cluster.registry())
-        for style, flaw in [("width: 1rem; overflow: hidden; white-space: nowrap", "outside its box: Traffic"),
-                            ("margin-bottom: -1.75rem", "overlap: Traffic, Lookups a second"),
-                            ("color: silver", "too pale: Traffic")]:
+        for style, flaw in [
+            ("width: 1rem; overflow: hidden; white-space: nowrap", "outside its box: Traffic"),
+            ("margin-bottom: -1.75rem", "overlap: Traffic, Lookups a second"),
+            ("color: silver", "too pale: Traffic"),
+        ]:
             self.browser.evaluate(f"document.getElementById('traffic-title').style.cssText = '{style}'")
             assert flaw in self.browser.evaluate(FLAWS)
 
@@ -460,7 +491,12 @@ class TestPage:
         secure.add("shop", "read:shop")
         registry = self.cluster.registry(*secure.options, "-plaintext", "allow")
         for group in "shop", "web":
-            until(lambda: registry.request("PUT", f"/v1/groups/{group}/members/m", {"addr": "10.0.0.1:80", "ttl": 600}).status == 200)
+            until(
+                lambda: (
+                    registry.request("PUT", f"/v1/groups/{group}/members/m", {"addr": "10.0.0.1:80", "ttl": 600}).status
+                    == 200
+                )
+            )
         self.url = f"http://{registry.addr}/"
         self.browser.open(self.url)
         self.see("#sign-in label", "Enter a token")

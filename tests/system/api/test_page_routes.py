@@ -22,8 +22,14 @@ def test_status_counts_lookups_and_their_latency(registry):
         registry.get(f"/v1/match/registry-group/{key}")
     until(lambda: sum(count for _, count in registry.get("/v1/status")["latency_ns"]) >= 20, "latencies")
     status = registry.get("/v1/status")
-    expected = {"id": "registry-1", "gossip": registry.gossip, "cluster_state": "current", "placement": "v2",
-                "lookups": 20, "version": registry.get("/v1/groups")["version"]}
+    expected = {
+        "id": "registry-1",
+        "gossip": registry.gossip,
+        "cluster_state": "current",
+        "placement": "v2",
+        "lookups": 20,
+        "version": registry.get("/v1/groups")["version"],
+    }
     assert {name: status[name] for name in expected} == expected
 
 
@@ -36,14 +42,20 @@ def test_ring_and_changes_follow_the_members(registry):
     for key in range(50):  # The ring has two arcs, so a key has the owners of a place beside it.
         answer = registry.get(f"/v1/explain/web/{key}")
         index = int(answer["position"] * 180)
-        assert [answer["owner"]["id"], answer["next"]["id"]] in (samples * 2)[index:index + 2]
+        assert [answer["owner"]["id"], answer["next"]["id"]] in (samples * 2)[index : index + 2]
 
     history = registry.get("/v1/history")
     changes = history["changes"]
     assert history["since"] <= changes[-1]["time"] <= changes[0].pop("time") <= history["now"]
     assert changes[0].pop("previous_digest") != registry.get("/v1/groups/web")["digest"]
-    assert changes[0] == {"group": "web", "id": "web-2", "reason": "registered", "before": None, "previous_placement": "v2",
-                          "after": {"addr": "10.0.0.2:80", "state": "alive", "health": "healthy", "in_ring": True, "weight": 1}}
+    assert changes[0] == {
+        "group": "web",
+        "id": "web-2",
+        "reason": "registered",
+        "before": None,
+        "previous_placement": "v2",
+        "after": {"addr": "10.0.0.2:80", "state": "alive", "health": "healthy", "in_ring": True, "weight": 1},
+    }
 
 
 def test_registries_report_their_digests_until_they_leave(cluster, registry):
@@ -51,8 +63,16 @@ def test_registries_report_their_digests_until_they_leave(cluster, registry):
     other = cluster.registry(join=registry, name="other")
     until(lambda: len(other.states("registry-group")) == 2, "the registries meet")
     digest = other.get("/v1/groups")["digest"]
-    until(lambda: digests(registry) == [{"id": "registry-1", "addr": registry.addr, "digest": digest},
-                                        {"id": "other", "addr": other.addr, "digest": digest}], "both agree")
+    until(
+        lambda: (
+            digests(registry)
+            == [
+                {"id": "registry-1", "addr": registry.addr, "digest": digest},
+                {"id": "other", "addr": other.addr, "digest": digest},
+            ]
+        ),
+        "both agree",
+    )
     other.stop()
     until(lambda: len(digests(registry)) == 1, "the other one is not listed")
 

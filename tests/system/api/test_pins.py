@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What a pin does to each kind of lookup, and how the tools show pins and load. test_marks.py has the marks themselves."""
+
 import json
 import re
 
@@ -39,7 +40,11 @@ def registry(cluster):
 
 @pytest.mark.both_backends
 def test_a_pin_moves_only_its_key_and_only_while_its_member_is_in_the_ring(registry):
-    plain, digest, (first, second, last) = owners(registry), registry.get("/v1/groups/web")["digest"], replicas(registry)
+    plain, digest, (first, second, last) = (
+        owners(registry),
+        registry.get("/v1/groups/web")["digest"],
+        replicas(registry),
+    )
     registry.regfast("pin", "web", KEY, last)
     assert (owners(registry), replicas(registry)) == (plain | {KEY: last}, [last, first, second])
     assert registry.get(f"/v1/match/web/{KEY}?without={last}")["id"] == first
@@ -87,16 +92,29 @@ def test_the_exclusive_handover_moves_the_state_with_a_pin_and_a_weight(cluster)
     registry = cluster.registry("-allow-leases")
     addrs = {name: f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}" for name in "ab"}
     for name, addr in addrs.items():
-        cluster.start(cluster.build.dir / "examples/counter", name, addr, registry.addr, name=name, env={"HANDOVER_SECRET": SECRET})
+        cluster.start(
+            cluster.build.dir / "examples/counter",
+            name,
+            addr,
+            registry.addr,
+            name=name,
+            env={"HANDOVER_SECRET": SECRET},
+        )
         until(lambda: registry.members(GROUP).get(name, {}).get("in_ring"), f"{name} is in the ring")
     keys = KEYS[:20]
     plain = {key: until(lambda: add(key))[0] for key in keys}
     key = next(key for key in keys if plain[key] == "a")
-    steps = ((("pin", key, "b"), plain | {key: "b"}), (("weight", "b", "1"), dict.fromkeys(keys, "a") | {key: "b"}),
-             (("unpin", key), dict.fromkeys(keys, "a")), (("unweight", "b"), plain))
+    steps = (
+        (("pin", key, "b"), plain | {key: "b"}),
+        (("weight", "b", "1"), dict.fromkeys(keys, "a") | {key: "b"}),
+        (("unpin", key), dict.fromkeys(keys, "a")),
+        (("unweight", "b"), plain),
+    )
     for count, ((command, *arguments), expected) in enumerate(steps, 2):
         registry.regfast(command, GROUP, *arguments)
-        assert {key: until(lambda: add(key)) for key in keys} == {key: [name, str(count)] for key, name in expected.items()}
+        assert {key: until(lambda: add(key)) for key in keys} == {
+            key: [name, str(count)] for key, name in expected.items()
+        }
 
 
 def test_one_fencing_token_names_one_owner(cluster):
@@ -106,7 +124,9 @@ def test_one_fencing_token_names_one_owner(cluster):
         return "fencing_token" in reply and (reply["fencing_token"], reply["id"])
 
     def await_owner(name, after):
-        until(lambda: all([(each := answer(registry)) and each[0] > after and each[1] == name for registry in registries]))
+        until(
+            lambda: all([(each := answer(registry)) and each[0] > after and each[1] == name for registry in registries])
+        )
         return answer(registries[0])[0]
 
     seen = set()
@@ -116,9 +136,13 @@ def test_one_fencing_token_names_one_owner(cluster):
     until(lambda: len(registries[0].members("web")) == 2)
     token, plain = until(lambda: answer(registries[0]))
     other = "b" if plain == "a" else "a"
-    for path, body, method, owner in ((f"pins/{KEY}", {"id": other}, "PUT", other), (f"pins/{KEY}", {"id": plain}, "PUT", plain),
-                                      (f"pins/{KEY}", None, "DELETE", plain), (f"members/{plain}/weight", {"weight": 1}, "PUT", other),
-                                      (f"members/{plain}/weight", None, "DELETE", plain)):
+    for path, body, method, owner in (
+        (f"pins/{KEY}", {"id": other}, "PUT", other),
+        (f"pins/{KEY}", {"id": plain}, "PUT", plain),
+        (f"pins/{KEY}", None, "DELETE", plain),
+        (f"members/{plain}/weight", {"weight": 1}, "PUT", other),
+        (f"members/{plain}/weight", None, "DELETE", plain),
+    ):
         until(lambda: mark(registries[1], path, body, method)[0] == 200)
         token = await_owner(owner, token)
     tokens = [token for token, _ in seen if token]
@@ -137,7 +161,10 @@ def test_the_mark_on_a_group_returns_all_moved_keys(registry):
     registry.regfast("rebalancing", "web", "on")
     assert owners(registry) == moved
     changes = registry.get("/v1/groups/web/history")["changes"]
-    assert [change["reason"] for change in changes if change["reason"].startswith("rebalancing")] == ["rebalancing_on", "rebalancing_off"]
+    assert [change["reason"] for change in changes if change["reason"].startswith("rebalancing")] == [
+        "rebalancing_on",
+        "rebalancing_off",
+    ]
 
 
 def test_the_history_has_the_marks(registry):
@@ -156,7 +183,9 @@ def test_the_history_has_the_marks(registry):
 def test_explain_says_why_a_key_is_not_at_its_plain_owner(registry):
     def explained(key):
         exception = json.loads(registry.regfast("explain", "web", key, "-json").stdout).get("exception")
-        return exception and (exception["by"], exception["plain_owner"]["id"]), registry.regfast("explain", "web", key).stdout
+        return exception and (exception["by"], exception["plain_owner"]["id"]), registry.regfast(
+            "explain", "web", key
+        ).stdout
 
     plain, (first, _, last) = owners(registry), replicas(registry)
     assert explained(KEY)[0] is None
@@ -169,19 +198,28 @@ def test_explain_says_why_a_key_is_not_at_its_plain_owner(registry):
     put(registry, last, disabled_points=HALF)
     key = next(key for key, owner in owners(registry).items() if plain[key] == last != owner)
     exception, text = explained(key)
-    assert exception == ("disabled_point", last) and re.search(rf"Its plain owner {last} has disabled the point \d*[13579],", text)
+    assert exception == ("disabled_point", last) and re.search(
+        rf"Its plain owner {last} has disabled the point \d*[13579],", text
+    )
 
 
 def test_what_if_predicts_the_owners(registry):
     def predict(*options):
-        keys = json.loads(registry.regfast("what-if", "web", "-json", *options, *(f"-key={key}" for key in KEYS[:30])).stdout)["keys"]
+        keys = json.loads(
+            registry.regfast("what-if", "web", "-json", *options, *(f"-key={key}" for key in KEYS[:30])).stdout
+        )["keys"]
         assert {key["key"]: key["before"] for key in keys}.items() <= owners(registry).items()
         return {key["key"]: key["after"] for key in keys}
 
     first, _, last = replicas(registry)
-    assert re.search(rf"(?m)^{KEY}\s+{first}\s+{last}$", registry.regfast("what-if", "web", f"-pin={KEY}={last}").stdout)
-    for options, command in (((f"-pin={KEY}={last}",), ("pin", "web", KEY, last)), ((f"-weight={last}=1",), ("weight", "web", last, "1")),
-                             ((f"-unpin={KEY}",), ("unpin", "web", KEY))):
+    assert re.search(
+        rf"(?m)^{KEY}\s+{first}\s+{last}$", registry.regfast("what-if", "web", f"-pin={KEY}={last}").stdout
+    )
+    for options, command in (
+        ((f"-pin={KEY}={last}",), ("pin", "web", KEY, last)),
+        ((f"-weight={last}=1",), ("weight", "web", last, "1")),
+        ((f"-unpin={KEY}",), ("unpin", "web", KEY)),
+    ):
         predicted = predict(*options)
         assert not predicted.items() <= owners(registry).items()
         registry.regfast(*command)
@@ -202,7 +240,10 @@ def test_doctor_reports_a_pin_whose_member_is_gone(registry):
 
 def test_the_tools_show_the_load(registry):
     def metrics():
-        return re.findall(r'(?m)^regfast_group_load\{group="web",kind="(\w+)"\} (\S+)$', registry.request("GET", "/metrics").body.decode())
+        return re.findall(
+            r'(?m)^regfast_group_load\{group="web",kind="(\w+)"\} (\S+)$',
+            registry.request("GET", "/metrics").body.decode(),
+        )
 
     plain = registry.regfast("members", "web").stdout
     assert metrics() == [] and "mean_load" not in registry.get("/v1/groups/web")
@@ -211,7 +252,11 @@ def test_the_tools_show_the_load(registry):
     assert findings(registry, "load") == []
     put(registry, "c", load=12000)
     rows = [row.split("\t") for row in registry.regfast("members", "web").stdout.splitlines()]
-    assert [row[len(plain.splitlines()[0].split("\t")):] for row in rows] == [["6000", "1.00"], ["6000", "1.00"], ["12000", "2.00"]]
+    assert [row[len(plain.splitlines()[0].split("\t")) :] for row in rows] == [
+        ["6000", "1.00"],
+        ["6000", "1.00"],
+        ["12000", "2.00"],
+    ]
     assert registry.get("/v1/groups/web")["mean_load"] == 6
     until(lambda: metrics() == [("largest", "12000.0"), ("mean", "6000.0")])
     [finding] = findings(registry, "load")
@@ -226,6 +271,7 @@ def test_the_tools_show_the_load(registry):
 @pytest.mark.parametrize("others, key_load", [(12000, 0), (9000, 3000), (6000, 18000)])
 def test_following_the_advice_on_load_ends_the_warning(registry, others, key_load):
     """The member "c" has one large key, and others whose load follows its weight."""
+
     def report(weight):
         left = others * weight // 1000
         for name in "a", "b":
@@ -247,7 +293,9 @@ def test_following_the_advice_on_load_ends_the_warning(registry, others, key_loa
 def test_a_small_excess_and_an_idle_member_are_notices(registry):
     for name, load in {"a": 22, "b": 200, "c": 422}.items():
         put(registry, name, load=load)
-    found = {(finding["severity"], re.search(r"\d\.\d\d", finding["problem"])[0]) for finding in findings(registry, "load")}
+    found = {
+        (finding["severity"], re.search(r"\d\.\d\d", finding["problem"])[0]) for finding in findings(registry, "load")
+    }
     assert found == {("notice", "2.11"), ("notice", "0.11")}
 
 
@@ -256,7 +304,9 @@ def test_the_state_of_each_member_is_listed(registry):
     put(registry, "b", load=300)
     expected = ["900\t1.50\t40 %\thold", "300\t0.50\t-\tpassive", "-\t-\t-\texcluded"]
     for command in "members", "rebalancing":
-        assert [row.split("\t")[-4:] for row in registry.regfast(command, "web").stdout.splitlines()] == [row.split("\t") for row in expected]
+        assert [row.split("\t")[-4:] for row in registry.regfast(command, "web").stdout.splitlines()] == [
+            row.split("\t") for row in expected
+        ]
     registry.regfast("rebalancing", "web", "off")
     listed = json.loads(registry.regfast("rebalancing", "web", "-json").stdout)
     assert len(listed["marks"]) == 1 and [member["rebalancing"] for member in listed["members"]] == ["off"] * 3

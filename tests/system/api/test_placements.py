@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Groups with the placement of another program, beside that program."""
+
 import json
 import re
 import socket
@@ -48,8 +49,9 @@ class TestPlacements:
             connection.connect(self.front)
             connection.settimeout(60)
             for first in range(0, len(URLS), 100):
-                connection.sendall("".join(f"GET {url} HTTP/1.1\r\nHost: x\r\n\r\n"
-                                           for url in URLS[first:first + 100]).encode())
+                connection.sendall(
+                    "".join(f"GET {url} HTTP/1.1\r\nHost: x\r\n\r\n" for url in URLS[first : first + 100]).encode()
+                )
                 text = ""
                 while len(names := re.findall(r"<(\w)>", text)) < 100:
                     more = connection.recv(65536).decode()
@@ -65,10 +67,14 @@ class TestPlacements:
         assert "".join(self.owners_by_http(URLS[:500])) == "".join(theirs[:500])
 
     def nginx(self, name, http):
-        paths = "".join(f"{kind}_temp_path {self.directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        paths = "".join(
+            f"{kind}_temp_path {self.directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+        )
         config = self.directory / f"{name}.conf"
-        config.write_text(f"daemon off; master_process off; pid {self.directory}/{name}.pid; events {{}}"
-                          f"http {{ access_log off; keepalive_requests 100000; {paths} {http} }}")
+        config.write_text(
+            f"daemon off; master_process off; pid {self.directory}/{name}.pid; events {{}}"
+            f"http {{ access_log off; keepalive_requests 100000; {paths} {http} }}"
+        )
         need("nginx")
         return self.cluster.start("nginx", "-e", "stderr", "-c", config)
 
@@ -111,9 +117,12 @@ class TestPlacements:
     def test_nginx_has_the_same_owners_also_after_one_is_down(self):
         servers = {name: self.upstream(name) for name in WEIGHTS}
         lines = "".join(f"server {servers[name].addr} weight={WEIGHTS[name]};" for name in WEIGHTS)
-        self.nginx("front", f"""upstream web {{ hash $request_uri consistent; {lines} keepalive 8; }}
+        self.nginx(
+            "front",
+            f"""upstream web {{ hash $request_uri consistent; {lines} keepalive 8; }}
             server {{ listen unix:{self.front};
-                      location / {{ proxy_pass http://web; proxy_http_version 1.1; proxy_set_header Connection ""; }} }}""")
+                      location / {{ proxy_pass http://web; proxy_http_version 1.1; proxy_set_header Connection ""; }} }}""",
+        )
         members = {name: self.member(name, servers[name].addr, "nginx") for name in WEIGHTS}
         until(lambda: listens(socket.AF_UNIX, self.front), "nginx listens")
         self.assert_as_proxy("abc")
@@ -125,15 +134,32 @@ class TestPlacements:
     def test_haproxy_has_the_same_owners_also_after_one_is_down(self):
         servers = {name: self.upstream(name) for name in WEIGHTS}
         config = self.directory / "haproxy.cfg"
-        config.write_text("\n".join([
-            "global", "nbthread 1", "maxconn 50", "listen web", "mode http", f"bind {self.front}",
-            *(f"timeout {kind} 60s" for kind in ("connect", "client", "server", "check")),
-            "balance uri whole", "hash-type consistent",
-            *(f"server {name} {servers[name].addr} weight {WEIGHTS[name]} check inter 1s fall 2" for name in WEIGHTS), ""]))
+        config.write_text(
+            "\n".join(
+                [
+                    "global",
+                    "nbthread 1",
+                    "maxconn 50",
+                    "listen web",
+                    "mode http",
+                    f"bind {self.front}",
+                    *(f"timeout {kind} 60s" for kind in ("connect", "client", "server", "check")),
+                    "balance uri whole",
+                    "hash-type consistent",
+                    *(
+                        f"server {name} {servers[name].addr} weight {WEIGHTS[name]} check inter 1s fall 2"
+                        for name in WEIGHTS
+                    ),
+                    "",
+                ]
+            )
+        )
         need("haproxy")
         proxy = self.cluster.start("haproxy", "-db", "-f", config)
-        members = {name: self.member(name, servers[name].addr, "haproxy", "-hash-key", str(number))
-                   for number, name in enumerate(WEIGHTS, 1)}
+        members = {
+            name: self.member(name, servers[name].addr, "haproxy", "-hash-key", str(number))
+            for number, name in enumerate(WEIGHTS, 1)
+        }
         until(lambda: listens(socket.AF_UNIX, self.front), "HAProxy listens")
         self.assert_as_proxy("abc")
         servers["c"].kill()
@@ -152,8 +178,11 @@ class TestPlacements:
         assert self.owners([f"x{{{url}}}" for url in URLS[:50]]) == self.owners(URLS[:50])
         for group in self.registry.get("/v1/groups/web"), json.loads(self.regfast("members", "-json", "web")):
             assert group["placement"] == rule
-            assert [(member["weight"], member["hash_key"]) for member in group["members"]] == \
-                [(1, "alpha"), (2, "10.0.0.2:11211"), (1, "10.0.0.3:11211")]
+            assert [(member["weight"], member["hash_key"]) for member in group["members"]] == [
+                (1, "alpha"),
+                (2, "10.0.0.2:11211"),
+                (1, "10.0.0.3:11211"),
+            ]
         self.leave_as_foretold("b", heavy)
 
     def test_without_works_in_a_large_ring(self):
@@ -192,7 +221,9 @@ class TestPlacements:
         def rpc(method, *asked):
             """Field 1 of each request is the group, and field 2 a key. An owner's id is its address too."""
             body = b"\x0a\x03web" + b"".join(b"\x12%c%s" % (len(key), key.encode()) for key in asked)
-            response = self.registry.request("POST", f"/regfast.v1.Registry/{method}", body, {"Content-Type": "application/proto"})
+            response = self.registry.request(
+                "POST", f"/regfast.v1.Registry/{method}", body, {"Content-Type": "application/proto"}
+            )
             return re.findall(r"10\.0\.0\.\d:80", response.body.decode())[::2]
 
         assert rpc("MatchMany", *keys) == wanted
@@ -208,7 +239,9 @@ class TestPlacements:
             assert [ask(key)["id"] for key in keys] == wanted, api
         port = re.search(r"dns addr=\S+:(\d+)", self.registry.log())[1]
         need("dig")
-        hosts = run("dig", "@127.0.0.1", "-p", port, "+short", "+time=30", *(f"{key}.web.regfast" for key in keys)).stdout
+        hosts = run(
+            "dig", "@127.0.0.1", "-p", port, "+short", "+time=30", *(f"{key}.web.regfast" for key in keys)
+        ).stdout
         assert [f"{host}:80" for host in hosts.split()] == wanted
 
     def test_members_without_the_tag_follow_the_registry(self):

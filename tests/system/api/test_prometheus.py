@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """promtool has no complaint about /metrics. Prometheus finds registries and services, and scrapes the registries."""
+
 import http.client
 import json
 import re
@@ -87,23 +88,31 @@ class Prometheus:
         directory = cluster.dir
         (directory / "config.yml").write_text(CONFIG.replace("ADDR", registry.addr))
         self.addr = f"127.0.0.1:{cluster.reserve_port()}"
-        prometheus = cluster.start("prometheus", f"--config.file={directory}/config.yml",
-                                   f"--storage.tsdb.path={directory}/data", f"--web.listen-address={self.addr}")
+        prometheus = cluster.start(
+            "prometheus",
+            f"--config.file={directory}/config.yml",
+            f"--storage.tsdb.path={directory}/data",
+            f"--web.listen-address={self.addr}",
+        )
         prometheus.wait_for("Server is ready")
 
     def expect(self, query, ids):
         """Waits until the query has a result for exactly these registries."""
+
         def found():
             results = json.loads(get(self.addr, "/api/v1/query?query=" + quote(query)))["data"]["result"]
             return sorted(result["metric"]["id"] for result in results)
+
         until(lambda: found() == ids, f"{query} holds for {ids}")
 
     def discovered(self, ids):
         """Waits until Prometheus knows exactly these members. Returns their labels by id."""
+
         def found():
             targets = json.loads(get(self.addr, "/api/v1/targets"))["data"]["droppedTargets"]
             labels = {target["discoveredLabels"]["__meta_regfast_id"]: target["discoveredLabels"] for target in targets}
             return sorted(labels) == ids and labels
+
         return until(found, f"Prometheus has discovered {ids}")
 
 
@@ -118,8 +127,12 @@ def test_discovery_and_scrapes(cluster):
     prometheus = Prometheus(cluster, first)
 
     labels = prometheus.discovered([*both, "web-1"])["web-1"]
-    assert [labels["__address__"], *(labels[f"__meta_regfast_{name}"] for name in ("group", "state", "weight"))] == \
-        ["10.0.0.1:80", ODD_GROUP, "alive", "7"]
+    assert [labels["__address__"], *(labels[f"__meta_regfast_{name}"] for name in ("group", "state", "weight"))] == [
+        "10.0.0.1:80",
+        ODD_GROUP,
+        "alive",
+        "7",
+    ]
     prometheus.expect("up == 1", both)
     prometheus.expect("regfast_ready == 1", both)
     prometheus.expect(f'regfast_group_members{{{group},state="alive"}} == 1', both)

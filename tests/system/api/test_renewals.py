@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Connections that renew leases: what a worker answers by itself, and when a silent one is closed."""
+
 import json
 import re
 import socket
@@ -27,7 +28,12 @@ class Member:
         self.sequence += 1
         body = json.dumps(self.fields | {"sequence": self.sequence} | fields).encode()
         token = [b"Authorization: Bearer " + self.registry.secure.token("web").encode()] if self.registry.secure else []
-        head = raw.request(b"Content-Length: %d" % len(body), *token, method=b"PUT", target=b"/v1/groups/web/members/" + self.name.encode())
+        head = raw.request(
+            b"Content-Length: %d" % len(body),
+            *token,
+            method=b"PUT",
+            target=b"/v1/groups/web/members/" + self.name.encode(),
+        )
         return head.replace(b"Host: a", b"Host: localhost") + body
 
     def put(self, **fields):
@@ -48,7 +54,9 @@ def count(registry, series):
 
 
 def write(registry, method, name, **fields):
-    return registry.write(method, f"/v1/groups/web/members/{name}", {"addr": "127.0.0.1:1", "ttl": 600, "instance": 1} | fields).status
+    return registry.write(
+        method, f"/v1/groups/web/members/{name}", {"addr": "127.0.0.1:1", "ttl": 600, "instance": 1} | fields
+    ).status
 
 
 @pytest.fixture
@@ -126,8 +134,11 @@ def test_a_connection_is_closed_once_its_leases_have_gone_their_ttl(cluster, reg
 
     watching = raw.Connection(registry.connect())
     cluster.defer(watching.close)
-    watching.send(lists.PREFACE + lists.binary(lists.WATCH, lists.name(b"other") + bytes(16)) + lists.binary(
-        lists.REGISTER, b"\3web\1w" + bytes(8) + b"\3h:1" + bytes(11) + b"\2\0" + bytes(17)))
+    watching.send(
+        lists.PREFACE
+        + lists.binary(lists.WATCH, lists.name(b"other") + bytes(16))
+        + lists.binary(lists.REGISTER, b"\3web\1w" + bytes(8) + b"\3h:1" + bytes(11) + b"\2\0" + bytes(17))
+    )
     registry.await_state("web", "w", "alive")
     http2 = Client(registry.connect, None).start_http2("PUT", "/v1/groups/web/members/http2", b'{"addr":"h:1","ttl":2}')
     cluster.defer(http2.close)

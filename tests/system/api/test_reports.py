@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A member's load and disabled points, in both lease stores: see docs/reference/rebalancing.md."""
+
 import contextlib
 import http.client
 import json
@@ -16,7 +17,9 @@ HALF = "a" * 256  # every second point
 
 
 def put(registry, name, status=200, group="web", **fields):
-    reply = registry.write("PUT", f"/v1/groups/{group}/members/{name}", {"addr": "127.0.0.1:1", "ttl": 600, "instance": 1} | fields)
+    reply = registry.write(
+        "PUT", f"/v1/groups/{group}/members/{name}", {"addr": "127.0.0.1:1", "ttl": 600, "instance": 1} | fields
+    )
     assert reply.status == status, reply.body
     return reply
 
@@ -26,7 +29,10 @@ def owners(registry, group="web"):
 
 
 def await_field(registry, name, field, value):
-    until(lambda: registry.members("web").get(name, {}).get(field) == value, f"{registry.id} lists {field} {value} for {name}")
+    until(
+        lambda: registry.members("web").get(name, {}).get(field) == value,
+        f"{registry.id} lists {field} {value} for {name}",
+    )
 
 
 @pytest.fixture
@@ -41,8 +47,13 @@ def registry(cluster):
 def test_a_report_is_listed_everywhere_and_changes_nothing_else(cluster, registry):
     def facts():
         group = registry.get("/v1/groups/web")
-        return (group["digest"], group.get("fencing_token"), group["placement"], registry.members("web")["a"]["since"],
-                registry.get("/v1/groups/web/history")["changes"])
+        return (
+            group["digest"],
+            group.get("fencing_token"),
+            group["placement"],
+            registry.members("web")["a"]["since"],
+            registry.get("/v1/groups/web/history")["changes"],
+        )
 
     before = facts()
     for load in 600, 2**53 - 1, None, 5:
@@ -75,7 +86,12 @@ def test_disabled_points_give_the_owners_of_the_vectors(registry):
     assert len(rings) == 3
     for number, ring in enumerate(rings):
         for member in ring["members"]:
-            put(registry, member["id"], group=f"g{number}", **{name: value for name, value in member.items() if name != "id"})
+            put(
+                registry,
+                member["id"],
+                group=f"g{number}",
+                **{name: value for name, value in member.items() if name != "id"},
+            )
         assert registry.get(f"/v1/groups/g{number}")["placement"] == "v2_exceptions"
         for key, expected in ring["owners"].items():
             assert [owner["id"] for owner in registry.get(f"/v1/owners/g{number}/{key}?n=3")["owners"]] == expected
@@ -91,7 +107,10 @@ def test_a_move_changes_only_the_members_own_keys_and_is_recorded(cluster, regis
     moved, second = owners(registry), instant()
     assert {plain[key] for key in KEYS if moved[key] != plain[key]} == {"a"}
     if cluster.lease_store:
-        until(lambda: registry.get("/v1/groups/web").get("fencing_token", 0) > group["fencing_token"], "there is a new token")
+        until(
+            lambda: registry.get("/v1/groups/web").get("fencing_token", 0) > group["fencing_token"],
+            "there is a new token",
+        )
     text = "0 points were disabled and now 512 are, at a load of 900 and a mean of 600"
     registry.wait_for(re.escape(f"member_rebalanced id='a' group='web' text=\"{text}\""))
     changes = registry.get("/v1/groups/web/history")["changes"]
@@ -101,7 +120,10 @@ def test_a_move_changes_only_the_members_own_keys_and_is_recorded(cluster, regis
 
     put(registry, "a", load=900)
     assert owners(registry) == plain
-    assert {name: registry.get("/v1/groups/web")[name] for name in ("placement", "digest")} == {"placement": "v2", "digest": group["digest"]}
+    assert {name: registry.get("/v1/groups/web")[name] for name in ("placement", "digest")} == {
+        "placement": "v2",
+        "digest": group["digest"],
+    }
     key = next(key for key in KEYS if moved[key] != plain[key])
     for moment, expected in (first, plain), (second, moved):
         assert explain(registry, key, moment).stdout.startswith(f"{key} -> {expected[key]} ")
@@ -123,11 +145,22 @@ def test_the_set_outlasts_the_registry_and_is_listed_after_the_member(registry):
 
 def test_beside_a_registry_of_the_first_release_a_lease_is_stored_without_them(cluster, registry):
     rpc = f"-rpc-addr=127.0.0.1:{cluster.reserve_port()}"
-    cluster.serf("old", rpc, "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=peer-version=2", f"-join={registry.gossip}")
+    cluster.serf(
+        "old",
+        rpc,
+        "-tag=group=registry-group",
+        "-tag=addr=127.0.0.1:1",
+        "-tag=peer-version=2",
+        f"-join={registry.gossip}",
+    )
     registry.await_state("registry-group", "old", "alive")
 
     def fields():
-        reply = registry.request("PUT", "/v1/groups/web/members/a", {"addr": "h:1", "ttl": 600, "instance": 1, "load": 9, "disabled_points": "2"})
+        reply = registry.request(
+            "PUT",
+            "/v1/groups/web/members/a",
+            {"addr": "h:1", "ttl": 600, "instance": 1, "load": 9, "disabled_points": "2"},
+        )
         assert reply.status in (200, 202)
         return {"load", "disabled_points"} & registry.members("web")["a"].keys()
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """DNS behind real resolvers and proxies, which run the recipes of the manual on a host of their own."""
+
 import collections
 import http.client
 import re
@@ -28,8 +29,17 @@ class Site:
     def __init__(self, cluster, *options):
         need("dig")
         self.cluster, self.host = cluster, cluster.host()
-        self.registry = cluster.registry("-workers", "1", "-allow-leases", "-dns", "127.0.0.1:8600",
-                                         "-data-dir", cluster.dir / "data", *options, host=self.host)
+        self.registry = cluster.registry(
+            "-workers",
+            "1",
+            "-allow-leases",
+            "-dns",
+            "127.0.0.1:8600",
+            "-data-dir",
+            cluster.dir / "data",
+            *options,
+            host=self.host,
+        )
         self.registry.await_alive(self.registry.id)
 
     def put(self, group, name, addr, **fields):
@@ -45,8 +55,18 @@ class Site:
 
     def dig(self, question):
         """The status, and the sorted data of the answer's records."""
-        text = self.host.run("dig", "-r", "@127.0.0.1", "+time=5", "+tries=1", "+noall", "+comments", "+answer",
-                             *question.split(), code=None).stdout
+        text = self.host.run(
+            "dig",
+            "-r",
+            "@127.0.0.1",
+            "+time=5",
+            "+tries=1",
+            "+noall",
+            "+comments",
+            "+answer",
+            *question.split(),
+            code=None,
+        ).stdout
         status = re.findall(r"status: (\w+)", text)
         return status and status[-1], sorted(re.findall(r"(?m)^[^;\s]+\s+\d+\s+IN\s+\w+\s+(.*)", text))
 
@@ -60,24 +80,50 @@ class Site:
     def start(self, *command):
         need(command[0])
         program = self.cluster.start(*command, host=self.host, cwd=self.cluster.dir)
-        until(lambda: self.dig("registry-group.regfast")[0] == "NOERROR" or not program.running(), f"{command[0]} answers")
+        until(
+            lambda: self.dig("registry-group.regfast")[0] == "NOERROR" or not program.running(), f"{command[0]} answers"
+        )
         assert program.running(), program.log()
 
     def unbound(self, edit=str, more=""):
-        self.start("unbound", "-d", "-c", self.write("unbound.conf", f"""server:
+        self.start(
+            "unbound",
+            "-d",
+            "-c",
+            self.write(
+                "unbound.conf",
+                f"""server:
             username: ""\nchroot: ""\ndirectory: ""\npidfile: ""\nuse-syslog: no\ndo-ip6: no
-            trust-anchor: ". DS {ROOT_DS}"\nprivate-address: 10.0.0.0/8\n{more}\n""" + edit(recipe(DNS, "unbound"))))
+            trust-anchor: ". DS {ROOT_DS}"\nprivate-address: 10.0.0.0/8\n{more}\n"""
+                + edit(recipe(DNS, "unbound")),
+            ),
+        )
 
     def bind(self, edit=str, more=""):
         option, zone = edit(recipe(DNS, "bind")).split("\n", 1)
-        self.start("named", "-g", "-4", "-n", "1", "-c", self.write("named.conf", f"""controls {{}};
+        self.start(
+            "named",
+            "-g",
+            "-4",
+            "-n",
+            "1",
+            "-c",
+            self.write(
+                "named.conf",
+                f"""controls {{}};
             options {{ directory "{self.cluster.dir}"; pid-file none; session-keyfile none; listen-on {{ 127.0.0.1; }};
                        dnssec-validation yes; {option} {more} }};
-            trust-anchors {{ . static-ds {ROOT_DS[:9]} "{ROOT_DS[10:]}"; }}; {zone}"""))
+            trust-anchors {{ . static-ds {ROOT_DS[:9]} "{ROOT_DS[10:]}"; }}; {zone}""",
+            ),
+        )
 
     def dnsmasq(self):
-        self.start("dnsmasq", "--no-daemon", "-C", self.write("dnsmasq.conf", "no-resolv\nno-hosts\nstop-dns-rebind\n" +
-                                                              recipe(DNS, "dnsmasq")))
+        self.start(
+            "dnsmasq",
+            "--no-daemon",
+            "-C",
+            self.write("dnsmasq.conf", "no-resolv\nno-hosts\nstop-dns-rebind\n" + recipe(DNS, "dnsmasq")),
+        )
 
     def coredns(self):
         self.start("coredns", "-conf", self.write("Corefile", recipe(DNS, "coredns")))
@@ -99,7 +145,14 @@ def check_zone(site, follows_cname):
     site.expect("_nothing._tcp.regfast SRV", "NXDOMAIN")
     site.expect("key._one._tcp.regfast SRV", "NOERROR", "0 1000 83 10-0-0-3-83.by-ip.regfast.")
     site.expect("10-0-0-9-80.by-ip.regfast", "NOERROR", "10.0.0.9")
-    for empty in "_tcp.regfast", "by-ip.regfast", "web.regfast TXT", "web.regfast NS", "web.regfast HTTPS", "one.regfast AAAA":
+    for empty in (
+        "_tcp.regfast",
+        "by-ip.regfast",
+        "web.regfast TXT",
+        "web.regfast NS",
+        "web.regfast HTTPS",
+        "one.regfast AAAA",
+    ):
         site.expect(empty, "NOERROR")
     for options in "", "+tcp", "+noedns", "+dnssec":
         site.expect(f"{options} kEy.OnE.rEgFaSt", "NOERROR", "10.0.0.3")
@@ -119,8 +172,11 @@ def check_zone(site, follows_cname):
 STRICT = "qname-minimisation-strict: yes\nharden-below-nxdomain: yes\nuse-caps-for-id: yes"
 
 
-@pytest.mark.parametrize("zone, more", [("stub", ""), ("stub", STRICT), ("stub", "tcp-upstream: yes"), ("forward", "")],
-                         ids=["recipe", "strict", "tcp", "forward"])
+@pytest.mark.parametrize(
+    "zone, more",
+    [("stub", ""), ("stub", STRICT), ("stub", "tcp-upstream: yes"), ("forward", "")],
+    ids=["recipe", "strict", "tcp", "forward"],
+)
 def test_unbound(cluster, zone, more):
     site = Site(cluster)
     site.unbound(lambda text: text.replace("stub-", f"{zone}-"), more)
@@ -146,7 +202,9 @@ def test_bind(cluster):
 @pytest.mark.parametrize("kind", ["stub; primaries", "static-stub; server-addresses"], ids=["stub", "static-stub"])
 def test_bind_iterates_in_the_zone(cluster, kind):
     site = on_port_53(cluster)
-    site.bind(lambda text: re.sub(r"(?s)forward;.*8600;", f"{kind} {{ {site.host.ip};", text), "qname-minimization strict;")
+    site.bind(
+        lambda text: re.sub(r"(?s)forward;.*8600;", f"{kind} {{ {site.host.ip};", text), "qname-minimization strict;"
+    )
     check_zone(site, follows_cname=True)
 
 
@@ -198,13 +256,22 @@ def test_a_limit_makes_a_large_group_reach_musl(cluster, resolver):
     site = Site(cluster, "-dns-max-records", "15")
     for i in range(40):
         site.put("web", f"m{i}", f"10.1.0.{i}:80")
-    run("musl-gcc", "-static", "-o", cluster.dir / "count", site.write("count.c", """#include <netdb.h>
+    run(
+        "musl-gcc",
+        "-static",
+        "-o",
+        cluster.dir / "count",
+        site.write(
+            "count.c",
+            """#include <netdb.h>
         int main(void) {
             struct addrinfo *at = 0, hints = {.ai_socktype = SOCK_STREAM};
             int count = 0;
             for (getaddrinfo("web.regfast", 0, &hints, &at); at != 0; at = at->ai_next) count++;
             return count;
-        }"""))
+        }""",
+        ),
+    )
     resolver(site)
     site.use_resolver()
     site.host.run(cluster.dir / "count", code=15)
@@ -227,12 +294,20 @@ class Proxies(Site):
     def haproxy(self, port, backend):
         need("haproxy")
         resolvers = recipe(PROXIES, "haproxy", "resolvers").split("\nbackend")[0]
-        proxy = self.cluster.start("haproxy", "-db", "-f", self.write(f"{port}.cfg", f"""global\nmaxconn 100
+        proxy = self.cluster.start(
+            "haproxy",
+            "-db",
+            "-f",
+            self.write(
+                f"{port}.cfg",
+                f"""global\nmaxconn 100
             frontend servers\nmode http\nbind :8081-8082
             http-request return content-type text/plain lf-string %[dst]:%[dst_port]
-            frontend front\nmode http\nbind :{port}\ndefault_backend {backend}\n{resolvers}hold valid 100ms\n""" +
-                                                                     recipe(PROXIES, "haproxy", f"backend {backend}")),
-                                   host=self.host)
+            frontend front\nmode http\nbind :{port}\ndefault_backend {backend}\n{resolvers}hold valid 100ms\n"""
+                + recipe(PROXIES, "haproxy", f"backend {backend}"),
+            ),
+            host=self.host,
+        )
         until(lambda: f":{port} " in self.host.run("ss", "-Hltn").stdout or not proxy.running(), "HAProxy listens")
         assert proxy.running(), proxy.log()
 
@@ -280,5 +355,10 @@ def test_proxies_that_look_keys_up_agree_with_the_group(cluster):
     site.put("web", "web-1", "127.0.0.1:8081")
     site.haproxy(7002, "by-lookup")
     assert len(site.await_agreement([7001, 7002], "/?user=%s", "%s")) == 4
-    for query in "", "user=Alice", "user=a.b", "user=Alice&user=alice":  # the value that is checked is the one that is used
+    for query in (
+        "",
+        "user=Alice",
+        "user=a.b",
+        "user=Alice&user=alice",
+    ):  # the value that is checked is the one that is used
         assert "400 Bad request" in site.ask(7001, "/?" + query), query

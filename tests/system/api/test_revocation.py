@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A reload of the tokens file under watches and held leases; quotas; the log of changes."""
+
 import contextlib
 import json
 import re
@@ -78,12 +79,22 @@ class Streams:
             return (op == protocols.WATCH or outcome.data[0] != BINARY_UNCONFIRMED) and connection
 
         self.poll = own(client.start_http1("GET", f"/v1/groups/registry-group?since={version}&wait=10m"))
-        self.http1 = [over_http1("GET", "/v1/groups/web", b""), until(lambda: over_http1("PUT", path + "-1", HOLD_BODY))]
-        self.http2 = [over_http2("GET", "/v1/groups/web", b""), until(lambda: over_http2("PUT", path + "-2", HOLD_BODY))]
-        self.grpc = [over_grpc("Watch", proto("web")),
-                     until(lambda: over_grpc("Register", proto("web", prefix + "-3", "10.0.0.9:80") + GRPC_HOLD))]
-        self.binary = [over_binary(protocols.WATCH, protocols.binary_watch("web")),
-                       until(lambda: over_binary(protocols.REGISTER, protocols.binary_put("web", prefix + "-4", is_held=True)))]
+        self.http1 = [
+            over_http1("GET", "/v1/groups/web", b""),
+            until(lambda: over_http1("PUT", path + "-1", HOLD_BODY)),
+        ]
+        self.http2 = [
+            over_http2("GET", "/v1/groups/web", b""),
+            until(lambda: over_http2("PUT", path + "-2", HOLD_BODY)),
+        ]
+        self.grpc = [
+            over_grpc("Watch", proto("web")),
+            until(lambda: over_grpc("Register", proto("web", prefix + "-3", "10.0.0.9:80") + GRPC_HOLD)),
+        ]
+        self.binary = [
+            over_binary(protocols.WATCH, protocols.binary_watch("web")),
+            until(lambda: over_binary(protocols.REGISTER, protocols.binary_put("web", prefix + "-4", is_held=True))),
+        ]
         assert self.members <= registry.alive("web")
 
     def await_end(self, index, code):
@@ -141,8 +152,24 @@ def revoke(registries, token):
 
 def test_an_overwritten_member_counts_against_the_writer_and_returns_after_its_revocation(cluster):
     a, b = start(cluster, count=2, own="register:web", other="register:web members=1")
-    cluster.start(cluster.build.regfast, "register", "-registries", a.addr, "-group", "web", "-id", "1", "-addr", "10.0.0.7:80",
-                  "-ttl", "6s", "-ca", a.secure.ca, "-token-file", a.secure.token_file("own"))
+    cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-registries",
+        a.addr,
+        "-group",
+        "web",
+        "-id",
+        "1",
+        "-addr",
+        "10.0.0.7:80",
+        "-ttl",
+        "6s",
+        "-ca",
+        a.secure.ca,
+        "-token-file",
+        a.secure.token_file("own"),
+    )
     assert put(a, "own", "web", "2", instance=1).status == 200
     b.await_state("web", "1", "alive")
     instance = b.members("web")["1"]["instance"]
@@ -176,8 +203,15 @@ def test_revocation_undoes_the_deletions_of_that_token_only(cluster):
 def test_the_reload_of_a_registry_without_tokens_revokes_nothing(cluster):
     secure = cluster.secure()
     guarded = cluster.registry(*secure.options)
-    plain = cluster.registry("-tls-cert", secure.registry_dir / "cert.pem", "-tls-key", secure.registry_dir / "key.pem",
-                             "-keyring-file", secure.keyring, join=guarded)
+    plain = cluster.registry(
+        "-tls-cert",
+        secure.registry_dir / "cert.pem",
+        "-tls-key",
+        secure.registry_dir / "key.pem",
+        "-keyring-file",
+        secure.keyring,
+        join=guarded,
+    )
     until(lambda: put(guarded, "root", "web", "it").status == 200)
     plain.await_alive("it", group="web")
     guarded.stop()
@@ -188,8 +222,9 @@ def test_the_reload_of_a_registry_without_tokens_revokes_nothing(cluster):
 def test_the_connection_of_a_revoked_token_reports_no_crash(cluster):
     registry = start(cluster, leaked="register:web")
     body = b'{"addr":"127.0.0.1:1","instance":1,"sequence":1000,"hold":true}'
-    with contextlib.closing(Client(registry.connect, registry.secure.token("leaked")).start_http1(
-            "PUT", "/v1/groups/web/members/it", body)) as held:
+    with contextlib.closing(
+        Client(registry.connect, registry.secure.token("leaked")).start_http1("PUT", "/v1/groups/web/members/it", body)
+    ) as held:
         assert held.next() == "200"
         registry.secure.run("revoke", "leaked")
         registry.reload()
@@ -207,7 +242,9 @@ def reason_of(registry, member):
 def test_revocation_ends_the_leases_of_a_registry_that_is_gone(cluster, event):
     gone, *others = start(cluster, count=3, leaked="register:web", other="register:web")
     secure = gone.secure
-    assert put(gone, "leaked", "web", "plain").status == put(gone, "leaked", "web", "numbered", instance=7).status == 200
+    assert (
+        put(gone, "leaked", "web", "plain").status == put(gone, "leaked", "web", "numbered", instance=7).status == 200
+    )
     assert put(gone, "leaked", "web", "moved").status == put(others[0], "other", "web", "moved").status == 200
     assert put(gone, "other", "web", "kept").status == 200
     secure.run("revoke", "leaked")
@@ -218,7 +255,9 @@ def test_revocation_ends_the_leases_of_a_registry_that_is_gone(cluster, event):
     elif event == "restart":
         others.append(gone.again("-registries", others[0].gossip))
     for registry in others:
-        until(lambda: registry.reload() and registry.alive("web") == {"base", "moved", "kept"}, "a reload ends the leases")
+        until(
+            lambda: registry.reload() and registry.alive("web") == {"base", "moved", "kept"}, "a reload ends the leases"
+        )
         assert reason_of(registry, "plain") == reason_of(registry, "numbered") == "expired"
     for member, fields in ("plain", {}), ("numbered", {"instance": 7}):  # the process has got a new token
         until(lambda: put(others[0], "other", "web", member, **fields).status == 200)
@@ -279,7 +318,9 @@ def test_refusing_plaintext_ends_its_streams(cluster):
     streams.await_end(1, "denied")
 
 
-@pytest.mark.parametrize("text, words", [("", "the file is empty"), ("app read:web\n", "line 1: expected sha256:"), (None, "No such file")])
+@pytest.mark.parametrize(
+    "text, words", [("", "the file is empty"), ("app read:web\n", "line 1: expected sha256:"), (None, "No such file")]
+)
 def test_a_bad_tokens_file_changes_nothing(cluster, text, words):
     registry = start(cluster, app="read:web register:web")
     streams = streams_of(cluster, registry, "app")
@@ -322,7 +363,9 @@ def test_a_quota_of_members_holds_across_groups_and_registries(cluster):
 
 def test_a_quota_of_points_counts_weights_standbys_and_placements(cluster):
     registry = start(cluster, app="register:* points=3000")
-    assert refused(put(registry, "app", "web", "1", weight=65535), "65535 more points exceed the quota of the token 'app'")
+    assert refused(
+        put(registry, "app", "web", "1", weight=65535), "65535 more points exceed the quota of the token 'app'"
+    )
     assert refused(put(registry, "app", "proxied", "1", weight=19, placement="nginx"), "3040 more points")
     assert put(registry, "app", "web", "1", instance=9, weight=1).status == 200
     assert refused(put(registry, "app", "web", "1", instance=9, weight=1, next_weight=3001), "3000 more points")
@@ -333,7 +376,9 @@ def test_a_quota_of_points_counts_weights_standbys_and_placements(cluster):
     assert registry.members("web")["2"]["weight"] == 500
     edit(registry.secure.tokens, "points=3000", "points=10")
     registry.reload()
-    assert put(registry, "app", "web", "2", weight=500).status == put(registry, "app", "web", "2", weight=0).status == 200
+    assert (
+        put(registry, "app", "web", "2", weight=500).status == put(registry, "app", "web", "2", weight=0).status == 200
+    )
 
 
 @pytest.mark.parametrize("placement", ["ketama", "ring_hash", "haproxy"])
@@ -382,7 +427,9 @@ def test_members_that_come_and_go_cannot_fill_the_catalog(cluster):
     for first in range(0, 1200, 100):
         groups = [f"g{number}" for number in range(first, first + 100)]
         assert ask_all(protocols.REGISTER, [protocols.binary_put(group, "m") for group in groups]) == {"ok"}
-        assert ask_all(protocols.DEREGISTER, [protocols.name(group) + protocols.name("m") + bytes(9) for group in groups]) == {"ok"}
+        assert ask_all(
+            protocols.DEREGISTER, [protocols.name(group) + protocols.name("m") + bytes(9) for group in groups]
+        ) == {"ok"}
     assert refused(put(registry, "app", "new", "m"), "1200 members of the token 'app' have left within a minute")
     assert put(registry, "app", "g1199", "m").status == put(registry, "root", "new", "m").status == 200
 
@@ -394,9 +441,14 @@ def test_the_log_names_the_token_of_each_change_and_no_renewal(cluster):
     assert put(registry, "app", "other", "1").status == 403
     assert registry.request("DELETE", "/v1/groups/web/members/1", headers=registry.secure.header("app")).status == 200
     registry.wait_for("lease_deleted")
-    assert re.findall(r"(\w+) token=app from=127\.0\.0\.1:\d+ group='web' id='1'", registry.log()) == \
-        ["lease_written", "lease_written", "lease_deleted"]
-    assert re.search(r"request_denied from=127\.0\.0\.1:\d+ token=app text=.*register for the group 'other'", registry.log())
+    assert re.findall(r"(\w+) token=app from=127\.0\.0\.1:\d+ group='web' id='1'", registry.log()) == [
+        "lease_written",
+        "lease_written",
+        "lease_deleted",
+    ]
+    assert re.search(
+        r"request_denied from=127\.0\.0\.1:\d+ token=app text=.*register for the group 'other'", registry.log()
+    )
     with contextlib.closing(Client(registry.connect, None).start_binary()) as connection:
         assert connection.ask(protocols.AUTH, registry.secure.token("app").encode() + b"x").code == "unauthenticated"
     assert registry.secure.token("app") not in registry.log()

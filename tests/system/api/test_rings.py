@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Placements that need a table: waiting for it, its budget, and the members that exceed it. test_scans.py covers v2."""
+
 import json
 import re
 import signal
@@ -20,12 +21,13 @@ LARGE = 5  # members of weight 65535 whose ring is built by a job
 
 
 def start(cluster, *options, placement="crc32", **arguments):
-    return cluster.registry("-allow-leases", "-placement", placement,
-                            "-workers", "1", *options, **arguments)
+    return cluster.registry("-allow-leases", "-placement", placement, "-workers", "1", *options, **arguments)
 
 
 def metric(registry, series):
-    return int(re.search(rf"^regfast_{re.escape(series)} (\d+)$", registry.request("GET", "/metrics").body.decode(), re.M)[1])
+    return int(
+        re.search(rf"^regfast_{re.escape(series)} (\d+)$", registry.request("GET", "/metrics").body.decode(), re.M)[1]
+    )
 
 
 def used(registry):
@@ -37,8 +39,11 @@ def has_ring(registry, group):
 
 
 def lease(registry, group, member, **fields):
-    return registry.request("PUT", f"/v1/groups/{group}/members/{member}",
-                            json.dumps({"addr": f"{member}:80", "ttl": 600, "instance": 1, **fields}))
+    return registry.request(
+        "PUT",
+        f"/v1/groups/{group}/members/{member}",
+        json.dumps({"addr": f"{member}:80", "ttl": 600, "instance": 1, **fields}),
+    )
 
 
 def owners(registry, group, query=""):
@@ -61,7 +66,9 @@ def test_lists_watches_and_metrics_build_no_ring(cluster):
         assert client.recv(1232)[3] & 15 == 0
     assert used(registry) == 0 and not has_ring(registry, "web")
     version = registry.get("/v1/groups/web")["version"]
-    assert sum(member["share"] for member in registry.get("/v1/groups/web?shares=true")["members"]) == pytest.approx(1, abs=1e-4)
+    assert sum(member["share"] for member in registry.get("/v1/groups/web?shares=true")["members"]) == pytest.approx(
+        1, abs=1e-4
+    )
     assert used(registry) > 0 and has_ring(registry, "web")
     assert registry.get("/v1/groups/web")["version"] == version
 
@@ -74,8 +81,11 @@ def test_the_first_lookup_of_every_protocol_waits_for_the_ring(cluster, count):
     groups = "match many owners http legacy connect grpc udp tcp cli".split()
     write_all(registry, [put(group, f"m{i}", weight=65535) for group in groups for i in range(count)])
 
-    for group, operation, payload in ((b"match", lists.MATCH, b"k"), (b"many", lists.MATCH_MANY, b"\1\0\1\0k"),
-                                      (b"owners", lists.OWNERS, b"\1\0k")):
+    for group, operation, payload in (
+        (b"match", lists.MATCH, b"k"),
+        (b"many", lists.MATCH_MANY, b"\1\0\1\0k"),
+        (b"owners", lists.OWNERS, b"\1\0k"),
+    ):
         client = cluster.enter(closing(raw.Connection(registry.port)))
         client.send(lists.PREFACE + binary(operation, name(group) + payload) * 3000 + binary(lists.PING, b"last"))
         client.socket.shutdown(socket.SHUT_WR)
@@ -100,9 +110,13 @@ def test_the_first_lookup_of_every_protocol_waits_for_the_ring(cluster, count):
             client.connect(dns)
             client.send(query)
             return client.recv(2000).endswith(socket.inet_aton("10.0.0.1"))
+
     query = dns_query("k.tcp.regfast")
     # A query waits for only 2 s, which a sanitizer on a busy machine may exceed.
-    for kind, message in (socket.SOCK_DGRAM, dns_query("k.udp.regfast")), (socket.SOCK_STREAM, struct.pack(">H", len(query)) + query):
+    for kind, message in (
+        (socket.SOCK_DGRAM, dns_query("k.udp.regfast")),
+        (socket.SOCK_STREAM, struct.pack(">H", len(query)) + query),
+    ):
         assert ask(kind, message) or (count == LARGE and until(lambda: ask(kind, message)))
     until(lambda: registry.regfast("match", "cli", "k", code=None).returncode == 0)
 
@@ -129,9 +143,16 @@ def test_a_connection_keeps_its_lease_and_its_watch_while_a_lookup_waits(cluster
     registry = start(cluster)
     write_all(registry, [put("large", f"m{i}", weight=65535) for i in range(LARGE)] + [put("web", "a")])
     client = cluster.enter(closing(raw.Connection(registry.port)))
-    held = name(b"web") + name(b"held") + struct.pack("<Q", 1) + name(b"h:80") + struct.pack("<QBHHH15x", 1, 1, 0, 600, 0)
-    client.send(lists.PREFACE + binary(lists.WATCH, name(b"web") + bytes(16)) + binary(lists.REGISTER, held) +
-                binary(lists.MATCH, name(b"large") + b"k") + binary(lists.PING, b"last"))
+    held = (
+        name(b"web") + name(b"held") + struct.pack("<Q", 1) + name(b"h:80") + struct.pack("<QBHHH15x", 1, 1, 0, 600, 0)
+    )
+    client.send(
+        lists.PREFACE
+        + binary(lists.WATCH, name(b"web") + bytes(16))
+        + binary(lists.REGISTER, held)
+        + binary(lists.MATCH, name(b"large") + b"k")
+        + binary(lists.PING, b"last")
+    )
     assert lease(registry, "web", "other").status == 200
     received = b""
     while not all(word in received for word in (b"last", b"held", b"other")):
@@ -240,5 +261,12 @@ def test_without_builds_a_ring_once_per_version_and_not_the_groups_own(cluster):
 
 @pytest.mark.parametrize("value", ["1000KiB", "64", "1.5GiB", "-1M", "1XB", "99999999999999999999G"])
 def test_a_bad_budget_is_refused(build, value):
-    refuses(2, f"-max-ring-memory '{value}': expected a whole number with KiB, MiB or GiB, allowed 1MiB..1024GiB",
-            build.registry, "-config", "none", "-check-config", f"-max-ring-memory={value}")
+    refuses(
+        2,
+        f"-max-ring-memory '{value}': expected a whole number with KiB, MiB or GiB, allowed 1MiB..1024GiB",
+        build.registry,
+        "-config",
+        "none",
+        "-check-config",
+        f"-max-ring-memory={value}",
+    )

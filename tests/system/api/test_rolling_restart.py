@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Three registries restart one after the other, and no call fails."""
+
 import collections
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -34,9 +35,14 @@ def sockets(*condition):
 
 
 def start_registry(cluster, index, port, seeds):
-    registry = cluster.registry("-workers", "2", "-addr", f"127.0.0.1:{port}",
-                                *(["-registries", ",".join(seed.gossip for seed in seeds)] if seeds else []),
-                                name=f"registry-{index}")
+    registry = cluster.registry(
+        "-workers",
+        "2",
+        "-addr",
+        f"127.0.0.1:{port}",
+        *(["-registries", ",".join(seed.gossip for seed in seeds)] if seeds else []),
+        name=f"registry-{index}",
+    )
     if not seeds:
         registry.service("web", SERVICE["id"], SERVICE["addr"])
     until(lambda: registry.states("web"), "the registry has joined")
@@ -55,14 +61,18 @@ def start_balancer(cluster, addrs):
 
 def wait_for_return(registry, channels):
     """A client waits a second or more before it tries an address again. An operator gives it that time."""
+
     def have_returned():
         table = sockets("state", "established", "dst", registry.addr)
         return all(f"pid={channel.process.pid}," in table for channel in channels)
+
     until(have_returned, "the clients connect again")
 
 
 @pytest.mark.both_engines
-@pytest.mark.parametrize("with_balancer", [False, pytest.param(True, marks=pytest.mark.full)], ids=["direct", "haproxy"])
+@pytest.mark.parametrize(
+    "with_balancer", [False, pytest.param(True, marks=pytest.mark.full)], ids=["direct", "haproxy"]
+)
 def test_no_call_fails(clients, cluster, with_balancer):
     ports = [cluster.reserve_port() for _ in range(3)]
     registries = []

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Every route by curl, over HTTP/1.1 and HTTP/2, with good and bad input. Answers are compared literally."""
+
 import contextlib
 import http.client
 import json
@@ -18,8 +19,12 @@ GO_JSON = "application/json; charset=utf-8"
 ONE, TWO = (f'{{"id":"web-{i}","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
 GO_ONE, GO_TWO = (f'{{"id":"web-{i}","group":"web","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
 DETAILS = '"reason":"registered","since":T,"source":"gossip","meta":{}'
-MEMBER_ONE = ONE[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.495735}'
-MEMBER_TWO = TWO[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.504265}'
+MEMBER_ONE = (
+    ONE[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.495735}'
+)
+MEMBER_TWO = (
+    TWO[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.504265}'
+)
 
 
 def ok(body):
@@ -46,54 +51,72 @@ CASES = {
     "/v1/match/%77eb/%62ob?next_owner=false": ok(TWO),
     "/v1/match/web/alice?without=web-1": ok(TWO),
     "/v1/match/web/alice?without=web-2": ok(ONE),
-    "/v1/match/registry-group/k?without=registry-1":
-        error(404, "not_found", "without 'registry-1', no member of the group is in its ring"),
+    "/v1/match/registry-group/k?without=registry-1": error(
+        404, "not_found", "without 'registry-1', no member of the group is in its ring"
+    ),
     "/v1/match/wbe/alice": NO_GROUP,
     "/v1/match/idle/alice": NO_OWNER,
     "/v1/match//alice": wrong("the group name is empty"),
     "/v1/match/web/100%": wrong("'100%' is not percent-encoded: write % as %25, and ; as %3B"),
-    "/v1/match/web":
-        error(405, "unimplemented", "'/v1/match/web' allows only POST; for one key use GET /v1/match/GROUP/KEY"),
+    "/v1/match/web": error(
+        405, "unimplemented", "'/v1/match/web' allows only POST; for one key use GET /v1/match/GROUP/KEY"
+    ),
     '/v1/match/web -d {"keys":["bob","alice"]}': ok(f'{{"owners":[{TWO},{ONE}]}}'),
-    '/v1/match/web?without=web-2 -d {"keys":["bob"]} -H Expect:100-continue --expect100-timeout 0.1':
-        ok(f'{{"owners":[{ONE}]}}'),
+    '/v1/match/web?without=web-2 -d {"keys":["bob"]} -H Expect:100-continue --expect100-timeout 0.1': ok(
+        f'{{"owners":[{ONE}]}}'
+    ),
     '/v1/match/web -d {"keys":[]}': ok('{"owners":[]}'),
     '/v1/match/wbe -d {"keys":[]}': NO_GROUP,
     '/v1/match/web -d {"keys":["a",7]}': wrong("keys[1] is not a string; put it in quotes"),
     '/v1/match/web -d {"key":"a"}': wrong("the body needs 'keys', an array of strings"),
     '/v1/match/web -d ["a"]': wrong('the body must be JSON such as {"keys":["alice","bob"]}: it is an array'),
-    '/v1/match/web -d {"keys":[' + '"",' * 1024 + '""]}':
-        error(413, "resource_exhausted", "1025 keys, allowed 0..1024 in one request"),
-    '/v1/match/web?without=web-2 -d {"keys":["' + r'\",[' * 2000 + '"]}': ok(f'{{"owners":[{ONE}]}}'),
-    '/v1/match/web -d {"keys":[' + r'"\\",' * 2000 + '""]}':
-        error(413, "resource_exhausted", "the body has too many values; the limit is 1024 keys"),
+    '/v1/match/web -d {"keys":[' + '"",' * 1024 + '""]}': error(
+        413, "resource_exhausted", "1025 keys, allowed 0..1024 in one request"
+    ),
+    '/v1/match/web?without=web-2 -d {"keys":["' + r"\",[" * 2000 + '"]}': ok(f'{{"owners":[{ONE}]}}'),
+    '/v1/match/web -d {"keys":[' + r'"\\",' * 2000 + '""]}': error(
+        413, "resource_exhausted", "the body has too many values; the limit is 1024 keys"
+    ),
     "/v1/owners/web/bob": ok(f'{{"owners":[{TWO},{ONE}]}}'),
     "/v1/owners/web/bob?n=1": ok(f'{{"owners":[{TWO}]}}'),
     "/v1/owners/web/bob?n=1024": ok(f'{{"owners":[{TWO},{ONE}]}}'),
     **{f"/v1/owners/web/bob?n={n}": wrong(f"n '{n}': allowed 1..1024") for n in ("0", "1025", "2x", "9" * 30)},
     "/v1/owners/idle/bob": NO_OWNER,
-    "/v1/explain/web/alice":
-        ok(f'{{"placement":"v2","hash":"4da10dd61a0116b0","position":0.303239,"owner":{MEMBER_ONE},"next":{MEMBER_TWO}}}'),
+    "/v1/explain/web/alice": ok(
+        f'{{"placement":"v2","hash":"4da10dd61a0116b0","position":0.303239,"owner":{MEMBER_ONE},"next":{MEMBER_TWO}}}'
+    ),
     "/v1/explain/wbe/alice": NO_GROUP,
-    "/v1/groups": ok('{V,"cluster_state":"current","groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"},'
-                     '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"},'
-                     '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"}]}'),
+    "/v1/groups": ok(
+        '{V,"cluster_state":"current","groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"},'
+        '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"},'
+        '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"}]}'
+    ),
     "/v1/groups/web?shares=1": wrong("shares '1': expected true or false"),
-    "/v1/groups/web?shares=true": ok(f'{{"name":"web",V,"placement":"v2","panic":false,"omitted":{{"failed":0,"left":0}},"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
+    "/v1/groups/web?shares=true": ok(
+        f'{{"name":"web",V,"placement":"v2","panic":false,"omitted":{{"failed":0,"left":0}},"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'
+    ),
     "/v1/groups/wbe": NO_GROUP,
     "/v1/groups/web/members/web-2?shares=true": ok(MEMBER_TWO),
-    "/v1/groups/web/members/web-3":
-        error(404, "not_found", "no member 'web-3' in the group 'web'; /v1/groups/GROUP lists the members"),
+    "/v1/groups/web/members/web-3": error(
+        404, "not_found", "no member 'web-3' in the group 'web'; /v1/groups/GROUP lists the members"
+    ),
     "/v1/groups/wbe/members/web-2": NO_GROUP,
-    "/v1/groups/web?since=12": wrong("since '12': expected the version of an earlier reply, such as 5f0c9a3e71b2d4c7-12"),
-    **{f"/v1/groups/web?wait={wait}": wrong(f"wait '{wait}': expected a duration such as 500ms or 30s, at most 10m")
-       for wait in ("30", "11m", "s")},
-    "/v1/groups/web -X DELETE": error(405, "unimplemented", "'/v1/groups/web' allows only GET, HEAD; see /openapi.json"),
+    "/v1/groups/web?since=12": wrong(
+        "since '12': expected the version of an earlier reply, such as 5f0c9a3e71b2d4c7-12"
+    ),
+    **{
+        f"/v1/groups/web?wait={wait}": wrong(f"wait '{wait}': expected a duration such as 500ms or 30s, at most 10m")
+        for wait in ("30", "11m", "s")
+    },
+    "/v1/groups/web -X DELETE": error(
+        405, "unimplemented", "'/v1/groups/web' allows only GET, HEAD; see /openapi.json"
+    ),
     "/v1/group": error(404, "not_found", "no route '/v1/group'; try /v1/match/GROUP/KEY, or see /openapi.json"),
-    "/v1/sd/prometheus?group=idle":
-        ok('[{"targets":["10.0.0.9:80"],"labels":{"__meta_regfast_group":"idle","__meta_regfast_id":"idle-1",'
-           '"__meta_regfast_state":"draining","__meta_regfast_health":"healthy","__meta_regfast_in_ring":"false",'
-           '"__meta_regfast_source":"gossip","__meta_regfast_weight":"0"}}]'),
+    "/v1/sd/prometheus?group=idle": ok(
+        '[{"targets":["10.0.0.9:80"],"labels":{"__meta_regfast_group":"idle","__meta_regfast_id":"idle-1",'
+        '"__meta_regfast_state":"draining","__meta_regfast_health":"healthy","__meta_regfast_in_ring":"false",'
+        '"__meta_regfast_source":"gossip","__meta_regfast_weight":"0"}}]'
+    ),
     "/v1/sd/prometheus?group=wbe": ok("[]"),
     "/livez": ok('{"status":"ok"}'),
     "/livez -X OPTIONS": ok('{"status":"ok"}'),
@@ -122,8 +145,16 @@ CASES = {
 def curl(registry, target, *arguments):
     """Status, content type and body."""
     need("curl")
-    result = run("curl", "-qsSg", "--noproxy", "*", "-w", "%{stderr}%{http_code} %{content_type}", *arguments,
-                 registry.addr + target)
+    result = run(
+        "curl",
+        "-qsSg",
+        "--noproxy",
+        "*",
+        "-w",
+        "%{stderr}%{http_code} %{content_type}",
+        *arguments,
+        registry.addr + target,
+    )
     status, kind = result.stderr.split(" ", 1)
     return int(status), kind, result.stdout
 
@@ -192,7 +223,10 @@ def test_v1_refuses_exactly_the_parameters_that_openapi_lacks(registry):
 
     def names_of(*objects):
         listed = (one for item in objects for one in item.get("parameters", []))
-        resolved = (schema["components"]["parameters"][one["$ref"].rpartition("/")[2]] if "$ref" in one else one for one in listed)
+        resolved = (
+            schema["components"]["parameters"][one["$ref"].rpartition("/")[2]] if "$ref" in one else one
+            for one in listed
+        )
         return {one["name"] for one in resolved if one["in"] == "query"}
 
     for pattern, methods in schema["paths"].items():
@@ -202,18 +236,31 @@ def test_v1_refuses_exactly_the_parameters_that_openapi_lacks(registry):
         for method in set(methods) & {"get", "post"}:
             for name in names_of(methods, methods[method]) | {"status"}:
                 reply = registry.request(method.upper(), f"{path}?{name}=", {"keys": []} if method == "post" else None)
-                assert (b"is unknown; " in reply.body and reply.status == 400) == (name == "status"), (method, path, name)
+                assert (b"is unknown; " in reply.body and reply.status == 400) == (name == "status"), (
+                    method,
+                    path,
+                    name,
+                )
 
 
-@pytest.mark.parametrize("accept, is_stream", [
-    ("application/json, text/event-stream;q=0", False), ("text/event-stream; Q=0.000", False),
-    ("text/event-stream;q=0.5, application/json", False), ("text/event-stream;q=0.45, application/json;q=0.5", False),
-    ("application/json;q=0.9, text/event-stream;q=1.0", True), ("text/event-stream;charset=utf-8;q=0.001", True),
-    ("application/json, text/event-stream", True)])
+@pytest.mark.parametrize(
+    "accept, is_stream",
+    [
+        ("application/json, text/event-stream;q=0", False),
+        ("text/event-stream; Q=0.000", False),
+        ("text/event-stream;q=0.5, application/json", False),
+        ("text/event-stream;q=0.45, application/json;q=0.5", False),
+        ("application/json;q=0.9, text/event-stream;q=1.0", True),
+        ("text/event-stream;charset=utf-8;q=0.001", True),
+        ("application/json, text/event-stream", True),
+    ],
+)
 def test_the_weights_in_accept_choose_between_a_list_and_a_stream(registry, accept, is_stream):
     with contextlib.closing(http.client.HTTPConnection(registry.ip, registry.port)) as connection:
         connection.request("GET", "/v1/groups/web", headers={"Accept": accept})
-        assert connection.getresponse().headers.get_content_type() == ("text/event-stream" if is_stream else "application/json")
+        assert connection.getresponse().headers.get_content_type() == (
+            "text/event-stream" if is_stream else "application/json"
+        )
 
 
 def start_curl(cluster, target, *arguments):
@@ -242,11 +289,13 @@ def test_the_default_checks_of_haproxy_pass_and_are_no_errors(cluster):
     need("haproxy")
     registry = cluster.registry()
     config = cluster.dir / "haproxy.cfg"
-    config.write_text("global\n maxconn 50\nlisten all\n mode http\n"
-                      f" bind 127.0.0.1:{cluster.reserve_port()}\n"
-                      " option httpchk /readyz\n option log-health-checks\n timeout check 30s\n"
-                      f" server one {registry.addr} check inter 100\n"
-                      f" server two {registry.addr} check inter 100 proto h2\n")
+    config.write_text(
+        "global\n maxconn 50\nlisten all\n mode http\n"
+        f" bind 127.0.0.1:{cluster.reserve_port()}\n"
+        " option httpchk /readyz\n option log-health-checks\n timeout check 30s\n"
+        f" server one {registry.addr} check inter 100\n"
+        f" server two {registry.addr} check inter 100 proto h2\n"
+    )
     haproxy = cluster.start("haproxy", "-db", "-f", config)
     for name in "one", "two":
         haproxy.wait_for(f"all/{name} succeeded")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The placement v2: lookups need no table, and a table changes no answer."""
+
 import json
 import struct
 import threading
@@ -17,7 +18,9 @@ KEYS = [f"{i:04}" for i in range(1024)]
 
 
 def match_many(keys):
-    return binary(lists.MATCH_MANY, name(b"web") + struct.pack("<H", len(keys)) + b"".join(b"\4\0" + key.encode() for key in keys))
+    return binary(
+        lists.MATCH_MANY, name(b"web") + struct.pack("<H", len(keys)) + b"".join(b"\4\0" + key.encode() for key in keys)
+    )
 
 
 def ids_of(frame):
@@ -25,7 +28,7 @@ def ids_of(frame):
     assert status == 0, payload
     names, at = [], 10
     while at < len(payload):
-        names.append(payload[at + 1:at + 1 + payload[at]].decode())
+        names.append(payload[at + 1 : at + 1 + payload[at]].decode())
         at += 1 + payload[at]
     return names[::2]
 
@@ -38,7 +41,9 @@ def connect(cluster, registry):
 
 @pytest.mark.threads
 def test_a_busy_group_gets_a_table_if_it_fits_and_the_answers_stay(cluster):
-    roomy, tight = registries = [start(cluster, *options, placement="v2") for options in ((), ("-max-ring-memory", "1MiB"))]
+    roomy, tight = registries = [
+        start(cluster, *options, placement="v2") for options in ((), ("-max-ring-memory", "1MiB"))
+    ]
     for registry in registries:  # so many light members make the scans expensive, and the table cheap
         write_all(registry, [put("web", f"m{i}", weight=3000 if i < 30 else 1) for i in range(400)])
     expected = owners(roomy, "web")
@@ -50,6 +55,7 @@ def test_a_busy_group_gets_a_table_if_it_fits_and_the_answers_stay(cluster):
             client.send(match_many(KEYS) * 16)
         assert len({lists.read_frame(client)[1][8:] for client in clients for _ in range(16)}) == 1
         return used(roomy) > 0
+
     until(load, "the busy group has a table")
     assert used(tight) == 0 and owners(roomy, "web") == owners(tight, "web") == expected
     foretold = owners(tight, "web", "?without=m0")
@@ -57,7 +63,9 @@ def test_a_busy_group_gets_a_table_if_it_fits_and_the_answers_stay(cluster):
         lists.delete_all(registry, "web", ["m0"])
         assert owners(registry, "web") == foretold != expected
         assert metric(registry, WAITS) == 0
-    shares = [[member["share"] for member in registry.get("/v1/groups/web?shares=true")["members"]] for registry in registries]
+    shares = [
+        [member["share"] for member in registry.get("/v1/groups/web?shares=true")["members"]] for registry in registries
+    ]
     assert shares[0] == shares[1] and sum(shares[0]) == pytest.approx(1, abs=1e-3) and used(tight) == 0
 
 
@@ -77,6 +85,7 @@ def test_the_largest_group_answers_batches_while_it_changes_and_refuses_more_lay
         while not is_over.is_set():
             for weight in 1, 2:
                 lease(registry, "web", "light", weight=weight)
+
     writer = threading.Thread(target=change)
     writer.start()
     try:
@@ -101,11 +110,19 @@ def test_a_vote_for_v1_is_refused_with_the_remedy(cluster):
 
 def test_pipelined_lookups_in_many_groups_equal_single_ones(cluster):
     registry = start(cluster, placement="v2")
-    write_all(registry, [put(f"g{i % 300}", f"m{i}", weight=1000 if i % 300 % 7 else 1, placement="v2" if i % 30 else "crc32")
-                         for i in range(900)])
+    write_all(
+        registry,
+        [
+            put(f"g{i % 300}", f"m{i}", weight=1000 if i % 300 % 7 else 1, placement="v2" if i % 30 else "crc32")
+            for i in range(900)
+        ],
+    )
     client = connect(cluster, registry)
     # Some groups are unknown, and some follow themselves.
-    requests = [binary(lists.MATCH if i % 50 else lists.PING, name(b"g%d" % (i * 3 // 4 % 310)) + b"%d" % i) for i in range(1000)]
+    requests = [
+        binary(lists.MATCH if i % 50 else lists.PING, name(b"g%d" % (i * 3 // 4 % 310)) + b"%d" % i)
+        for i in range(1000)
+    ]
     client.send(b"".join(requests))
     for request, reply in zip(requests, [lists.read_frame(client) for _ in requests]):
         client.send(request)

@@ -3,6 +3,7 @@
 
 libregfast, Python and the command line have the same cases in tests/system/library/test_credentials.py.
 """
+
 import json
 import re
 from typing import NamedTuple
@@ -42,7 +43,11 @@ def cases(module_cluster):
     secure.add("other", "read:other")
     expired = module_cluster.registry(*secure.options, *secure.expired_options())
     registry = module_cluster.registry(*secure.options)
-    until(lambda: registry.request("PUT", "/v1/groups/web/members/web-1", {"addr": "10.0.0.1:80", "ttl": 3600}).status == 200)
+    until(
+        lambda: (
+            registry.request("PUT", "/v1/groups/web/members/web-1", {"addr": "10.0.0.1:80", "ttl": 3600}).status == 200
+        )
+    )
     good = Case(registry.addr, str(secure.ca), str(secure.token_file("good")))
     return {
         "good token": good,
@@ -71,8 +76,19 @@ def test_curl(cases, version):
     need("curl")
 
     def ask(case):
-        result = run("curl", "-sS", "--noproxy", "*", version, *(("--cacert", case.ca) if case.ca else ()), "-H", "@-",
-                     case.url + "/v1/match/web/alice", input=f"Authorization: Bearer {token_of(case)}\n", code=None)
+        result = run(
+            "curl",
+            "-sS",
+            "--noproxy",
+            "*",
+            version,
+            *(("--cacert", case.ca) if case.ca else ()),
+            "-H",
+            "@-",
+            case.url + "/v1/match/web/alice",
+            input=f"Authorization: Bearer {token_of(case)}\n",
+            code=None,
+        )
         return result.stdout + result.stderr
 
     check(f"curl {version}", {name: ask(case) for name, case in cases.items()})
@@ -82,20 +98,32 @@ def test_curl(cases, version):
 def test_the_page_redirects_to_https(cases, version):
     need("curl")
     case = cases["plaintext"]
-    result = run("curl", "-sS", "--noproxy", "*", version, "-o", "/dev/null", "-w", "%{http_code} %{redirect_url}", case.url)
+    result = run(
+        "curl", "-sS", "--noproxy", "*", version, "-o", "/dev/null", "-w", "%{http_code} %{redirect_url}", case.url
+    )
     assert result.stdout == f"307 https://{case.addr}/"
 
 
 @pytest.mark.parametrize("client", ["grpcio", "grpc-js", "grpc-go"])
 def test_grpc(cases, clients, cluster, client):
-    channels = {name: clients.channel(cluster, client, case.addr, ca_file=case.ca, name=SERVER_NAME, token_file=case.token_file)
-                for name, case in cases.items()}
+    channels = {
+        name: clients.channel(cluster, client, case.addr, ca_file=case.ca, name=SERVER_NAME, token_file=case.token_file)
+        for name, case in cases.items()
+    }
     results = {name: channel.ask(V1 + "Match", {"group": "web", "key": "alice"}) for name, channel in channels.items()}
-    assert [result.code for result in list(results.values())[1:]] == \
-        ["UNAUTHENTICATED", "PERMISSION_DENIED", "UNAVAILABLE", "UNAVAILABLE", "PERMISSION_DENIED"]
+    assert [result.code for result in list(results.values())[1:]] == [
+        "UNAUTHENTICATED",
+        "PERMISSION_DENIED",
+        "UNAVAILABLE",
+        "UNAVAILABLE",
+        "PERMISSION_DENIED",
+    ]
     unverified = dict.fromkeys(("unknown CA", "expired"), "certificate verify failed")  # grpcio 1.51 gives no reason
-    check(client, {name: result["addr"] if isinstance(result, dict) else result.text for name, result in results.items()},
-          EXPECTED | (unverified if client == "grpcio" else {}))
+    check(
+        client,
+        {name: result["addr"] if isinstance(result, dict) else result.text for name, result in results.items()},
+        EXPECTED | (unverified if client == "grpcio" else {}),
+    )
     watch = channels["good token"].start(V1 + "Watch", {"group": "web"})
     assert [member["id"] for member in watch.next()["members"]] == ["web-1"]
 
@@ -106,23 +134,47 @@ def test_prometheus(cases, cluster):
     good = cases["good token"]
     page = (TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
     config = re.search(r"```yaml\n(scrape_configs:\n[^`]*scheme: https[^`]*)```", page)[1]
-    config = config.replace("ca.pem", good.ca).replace("prometheus.token", good.token_file).replace("10.0.0.1:9800", good.addr)
+    config = (
+        config.replace("ca.pem", good.ca)
+        .replace("prometheus.token", good.token_file)
+        .replace("10.0.0.1:9800", good.addr)
+    )
     for name, case in list(cases.items())[1:]:
-        config += "  - " + json.dumps({
-            "job_name": name, "scheme": case.url.split(":")[0], "authorization": {"credentials_file": case.token_file},
-            "tls_config": {"ca_file": case.ca or "", "server_name": SERVER_NAME}, "static_configs": [{"targets": [case.addr]}]}) + "\n"
+        config += (
+            "  - "
+            + json.dumps(
+                {
+                    "job_name": name,
+                    "scheme": case.url.split(":")[0],
+                    "authorization": {"credentials_file": case.token_file},
+                    "tls_config": {"ca_file": case.ca or "", "server_name": SERVER_NAME},
+                    "static_configs": [{"targets": [case.addr]}],
+                }
+            )
+            + "\n"
+        )
     (cluster.dir / "config.yml").write_text("global: {scrape_interval: 2s}\n" + config)
     addr = f"127.0.0.1:{cluster.reserve_port()}"
-    cluster.start("prometheus", f"--config.file={cluster.dir}/config.yml", f"--storage.tsdb.path={cluster.dir}/data",
-                  f"--web.listen-address={addr}").wait_for("Server is ready")
+    cluster.start(
+        "prometheus",
+        f"--config.file={cluster.dir}/config.yml",
+        f"--storage.tsdb.path={cluster.dir}/data",
+        f"--web.listen-address={addr}",
+    ).wait_for("Server is ready")
 
     def scraped():
-        found = {target["scrapePool"].replace("regfast", "good token"): target["lastError"] or target["health"]
-                 for target in json.loads(get(addr, "/api/v1/targets"))["data"]["activeTargets"]
-                 if target["health"] != "unknown" and "deadline" not in target["lastError"]}
+        found = {
+            target["scrapePool"].replace("regfast", "good token"): target["lastError"] or target["health"]
+            for target in json.loads(get(addr, "/api/v1/targets"))["data"]["activeTargets"]
+            if target["health"] != "unknown" and "deadline" not in target["lastError"]
+        }
         return len(found) == len(cases) and found
 
-    check("Prometheus", until(scraped), EXPECTED | {"good token": "^up$", "wrong token": "401", "missing grant": "403", "plaintext": "403"})
+    check(
+        "Prometheus",
+        until(scraped),
+        EXPECTED | {"good token": "^up$", "wrong token": "401", "missing grant": "403", "plaintext": "403"},
+    )
 
 
 @pytest.mark.full
@@ -145,5 +197,9 @@ def test_chromium(cases, cluster):
         return until(lambda: " ".join(browser.texts("#members, #token-error, #error-code, body > pre")))
 
     # The plaintext visit is redirected.
-    check("Chromium", {name: visit(case) for name, case in cases.items()}, EXPECTED | {"plaintext": EXPECTED["good token"]})
+    check(
+        "Chromium",
+        {name: visit(case) for name, case in cases.items()},
+        EXPECTED | {"plaintext": EXPECTED["good token"]},
+    )
     assert browsers[cases["good token"].ca].evaluate("document.getElementById('metrics-link').hidden")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The steps of docs/operations/security.md, from an open cluster to a secured one, while no lookup fails."""
+
 import collections
 import re
 import signal
@@ -22,12 +23,16 @@ class Load:
 
     def __init__(self, cluster, clients, regfast, addrs, secure=None):
         files = {"ca_file": str(secure.ca), "token_file": str(secure.token_file("app"))} if secure else {}
-        self.channels = [clients.channel(cluster, client, *addrs, policy="round_robin", name=SERVER_NAME, **files)
-                         for client in WITH_LIST]
+        self.channels = [
+            clients.channel(cluster, client, *addrs, policy="round_robin", name=SERVER_NAME, **files)
+            for client in WITH_LIST
+        ]
         library = cluster.enter(regfast.Client(",".join(addrs), call_timeout=30, **files))
         lookups = {"libregfast": lambda group: library.match(group, "alice").addr}
         for channel in self.channels:
-            lookups[channel.client] = lambda group, channel=channel: channel.ask("/R/Match", {"group": group, "key": "alice"})
+            lookups[channel.client] = lambda group, channel=channel: channel.ask(
+                "/R/Match", {"group": group, "key": "alice"}
+            )
         self.counts, self.failures = dict.fromkeys(lookups, 0), collections.Counter()
         self.done = threading.Event()
         pool = cluster.enter(ThreadPoolExecutor(len(lookups)))
@@ -73,8 +78,20 @@ def test_a_running_cluster_is_secured_and_its_certificate_renewed(cluster, clien
     seeds = ",".join(registry.gossip for registry in registries)
 
     def register(group, name, *options, env=None):
-        service = cluster.start(cluster.build.regfast, "register", "-s", ",".join(addrs), "-group", group, "-id", name,
-                                "-addr", GROUPS[group], *options, env=env)
+        service = cluster.start(
+            cluster.build.regfast,
+            "register",
+            "-s",
+            ",".join(addrs),
+            "-group",
+            group,
+            "-id",
+            name,
+            "-addr",
+            GROUPS[group],
+            *options,
+            env=env,
+        )
         for registry in registries:
             registry.await_state(group, name, "alive")
         return service
@@ -107,7 +124,9 @@ def test_a_running_cluster_is_secured_and_its_certificate_renewed(cluster, clien
     for step in "accept", "send", "require":
         config.write_text(f"allow-leases = true\nkeyring-file = {secure.keyring}\ngossip-encryption = {step}\n")
         (restart_all if step == "accept" else reload_all)()
-        gossiping = replace(gossiping, "gossiping", step, *bind, "-keyring-file", secure.keyring, "-gossip-encryption", step)
+        gossiping = replace(
+            gossiping, "gossiping", step, *bind, "-keyring-file", secure.keyring, "-gossip-encryption", step
+        )
 
     secure.add("anonymous", "read:*", "register:*", "monitor")
     secure.add("app", "read:*", "register:*")
@@ -132,7 +151,9 @@ def test_a_running_cluster_is_secured_and_its_certificate_renewed(cluster, clien
     reload_all()
     for registry in registries:
         with registry.connect() as connection:
-            assert ssl.DER_cert_to_PEM_cert(connection.getpeercert(True)) == (secure.registry_dir / "cert.pem").read_text()
+            assert (
+                ssl.DER_cert_to_PEM_cert(connection.getpeercert(True)) == (secure.registry_dir / "cert.pem").read_text()
+            )
     restart_all()
     load.stop()
     assert not any("member_failed" in log.read_text() for log in cluster.dir.glob("*registry.log"))

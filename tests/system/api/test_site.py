@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The manual as tools/site builds it, in a browser."""
+
 import sys
 
 import pytest
@@ -19,12 +20,21 @@ def test_the_search_finds_pages_and_apis(cluster):
     url = server.wait_for(r"http://\S+/")[0]
     browser = Browser(cluster.defer)
     browser.look(1400, "light")
-    for word, page in (("partition", "guarantees"), ("OwnersAcrossZones", "api/go/regfast"), ("AsyncClient", "api/python"),
-                       ("regfast_match_many", "api/c/regfast_match")):
+    for word, page in (
+        ("partition", "guarantees"),
+        ("OwnersAcrossZones", "api/go/regfast"),
+        ("AsyncClient", "api/python"),
+        ("regfast_match_many", "api/c/regfast_match"),
+    ):
         browser.open(url)
         browser.press("/", *word)
-        until(lambda: browser.evaluate(f"!!document.querySelector('.md-search-result a[href*=\"/{page}.html\"]')"), word)
-        assert all(event["request"]["url"].startswith((url, "data:")) for event in browser.reported("Network.requestWillBeSent"))
+        until(
+            lambda: browser.evaluate(f"!!document.querySelector('.md-search-result a[href*=\"/{page}.html\"]')"), word
+        )
+        assert all(
+            event["request"]["url"].startswith((url, "data:"))
+            for event in browser.reported("Network.requestWillBeSent")
+        )
 
 
 def test_other_files_are_not_replaced(tmp_path):

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """-slow-start and -zone of `regfast run` and `regfast register`. The conformance suite has the libraries' rules."""
+
 import itertools
 import json
 import sys
@@ -21,15 +22,35 @@ def registry(cluster):
 
 def put(registry, *names, **fields):
     for name in names:
-        assert registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": f"{name}:80", "ttl": 600, **fields}).status == 200
+        assert (
+            registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": f"{name}:80", "ttl": 600, **fields}).status
+            == 200
+        )
     until(lambda: weights(registry).keys() >= set(names), "they are in the ring")
 
 
 def start(registry, method, name, duration, *options, env=None):
     cluster = registry.cluster
-    way = ("-lease", "-registries", registry.addr) if method == "lease" else ("-bind", f"{cluster.ip}:0", "-registries", registry.gossip)
-    return cluster.start(cluster.build.regfast, "register", "-group", "web", "-id", name, "-addr", "127.0.0.1:1", *way,
-                         "-slow-start", duration, *options, env=env)
+    way = (
+        ("-lease", "-registries", registry.addr)
+        if method == "lease"
+        else ("-bind", f"{cluster.ip}:0", "-registries", registry.gossip)
+    )
+    return cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-group",
+        "web",
+        "-id",
+        name,
+        "-addr",
+        "127.0.0.1:1",
+        *way,
+        "-slow-start",
+        duration,
+        *options,
+        env=env,
+    )
 
 
 def weights(registry):
@@ -46,13 +67,16 @@ def assert_keys_move_only_to_the_new_member(registry, method, placement, weight)
         reply = json.loads(registry.request("POST", "/v1/match/web", {"keys": KEYS}).body)
         owners.append([owner["id"] for owner in reply["owners"]])
         return seen[-1] == weight
+
     seen, owners = [], []
     put(registry, "a", "b", "c", placement=placement, weight=weight)
     look()
     start(registry, method, "new", "3s", "-placement", placement, "-weight", weight)
     until(look, "it has its full weight")
     assert seen == sorted(seen) and {0, weight} < set(seen) <= {-(-weight * step // 10) for step in range(11)}
-    assert {new for before, after in itertools.pairwise(owners) for old, new in zip(before, after) if old != new} == {"new"}
+    assert {new for before, after in itertools.pairwise(owners) for old, new in zip(before, after) if old != new} == {
+        "new"
+    }
 
 
 @pytest.mark.both_backends
@@ -71,6 +95,7 @@ def test_it_leads_to_the_weight_that_an_operator_has_set(registry, method):
     def look():
         seen.append(weights(registry).get("new", 0))
         return seen[-1] == 5000
+
     seen = []
     put(registry, "a")
     registry.regfast("weight", "web", "new", "5000", "-force")
@@ -94,8 +119,13 @@ def test_a_default_weight_is_a_default_again_afterwards(registry, method):
 @each_method
 def test_half_of_a_group_has_its_full_weight_after_a_common_start_and_a_rolling_restart(registry, method):
     def await_balance():
-        until(lambda: len(now := weights(registry)) == len(members) and 2 * list(now.values()).count(1000) >= len(members))
-    members = {f"m{number}": start(registry, method, f"m{number}", "1h") for number in range(10 if method == "lease" else 3)}
+        until(
+            lambda: len(now := weights(registry)) == len(members) and 2 * list(now.values()).count(1000) >= len(members)
+        )
+
+    members = {
+        f"m{number}": start(registry, method, f"m{number}", "1h") for number in range(10 if method == "lease" else 3)
+    }
     await_balance()
     for name in members:
         members[name].stop()
@@ -137,7 +167,9 @@ def test_it_is_off_beside_a_go_registry(cluster, registry):
     registry.service("web", "a", "a:80")
     start(registry, "gossip", "early", "45s")
     assert first_weight(registry, "early") < 1000
-    cluster.serf("go", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000", "-join", registry.gossip)
+    cluster.serf(
+        "go", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000", "-join", registry.gossip
+    )
     until(lambda: weights(registry)["early"] == 10000)
     start(registry, "gossip", "late", "1h").wait_for("joined group")
     assert first_weight(registry, "late") == 10000
@@ -155,27 +187,64 @@ def test_a_token_that_cannot_read_is_refused(cluster):
     secure.add("blind", "register:web")
     registry = cluster.registry(*secure.options)
     member = start(registry, "lease", "new", "1m", env=secure.variables("blind"))
-    assert member.wait() == 5 and "slow start must read the group" in member.log() and "lacks the grant read" in member.log()
+    assert (
+        member.wait() == 5
+        and "slow start must read the group" in member.log()
+        and "lacks the grant read" in member.log()
+    )
     assert not registry.members("web")
 
 
 def test_invalid_options_are_refused_before_the_program_starts(cluster):
-    for options, message in {"-placement ketama:fnv1a_64 -weight 10": "each step would move keys", "-weight 1": "no lower weight",
-                             "-placement ring_hash -weight 10": "each step would move keys", "-placement nginx": "no lower weight",
-                             "-zone a -meta zone=b": "zone"}.items():
-        result = cluster.regfast("run", "-group", "web", "-port", 1, "-slow-start", "1m", *options.split(), "--", "echo", "ran", code=2)
+    for options, message in {
+        "-placement ketama:fnv1a_64 -weight 10": "each step would move keys",
+        "-weight 1": "no lower weight",
+        "-placement ring_hash -weight 10": "each step would move keys",
+        "-placement nginx": "no lower weight",
+        "-zone a -meta zone=b": "zone",
+    }.items():
+        result = cluster.regfast(
+            "run", "-group", "web", "-port", 1, "-slow-start", "1m", *options.split(), "--", "echo", "ran", code=2
+        )
         assert message in result.stderr and not result.stdout
 
 
 def test_run_with_a_zone(cluster, registry):
     put(registry, "a", meta={"zone": "eu-1"})
     port = cluster.reserve_port()
-    run = cluster.start(cluster.build.regfast, "run", "-lease", "-registries", registry.addr, "-group", "web", "-id", "new",
-                        "-addr", f"127.0.0.1:{port}", "-drain", "10ms", "-slow-start", "1h", "-zone", "eu-2", "-meta", "rack=1",
-                        "--", sys.executable, "-m", "http.server", "-b", "127.0.0.1", port)
+    run = cluster.start(
+        cluster.build.regfast,
+        "run",
+        "-lease",
+        "-registries",
+        registry.addr,
+        "-group",
+        "web",
+        "-id",
+        "new",
+        "-addr",
+        f"127.0.0.1:{port}",
+        "-drain",
+        "10ms",
+        "-slow-start",
+        "1h",
+        "-zone",
+        "eu-2",
+        "-meta",
+        "rack=1",
+        "--",
+        sys.executable,
+        "-m",
+        "http.server",
+        "-b",
+        "127.0.0.1",
+        port,
+    )
     assert first_weight(registry, "new") == 100
     listed = json.loads(registry.regfast("members", "web", "-zone", "eu-2", "-json").stdout)["members"]
-    assert [(member["id"], member["meta"]) for member in listed] == [("new", {"rack": "1", "slow-start-percent": "10", "zone": "eu-2"})]
+    assert [(member["id"], member["meta"]) for member in listed] == [
+        ("new", {"rack": "1", "slow-start-percent": "10", "zone": "eu-2"})
+    ]
     run.terminate()
     assert run.wait() == 143
     registry.await_state("web", "new", "left")

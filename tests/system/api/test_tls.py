@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """TLS on the client port, without tokens: records, handshakes, limits, stopping and certificates."""
+
 import contextlib
 import fcntl
 import json
@@ -33,8 +34,18 @@ class Server:
     def __init__(self, cluster, *options):
         self.cluster, self.secure = cluster, cluster.secure()
         self.cert, self.key = self.secure.registry_dir / "cert.pem", self.secure.registry_dir / "key.pem"
-        self.registry = cluster.registry("-tls-cert", self.cert, "-tls-key", self.key, "-plaintext", "allow", "-allow-leases",
-                                         "-workers", "1", *options)
+        self.registry = cluster.registry(
+            "-tls-cert",
+            self.cert,
+            "-tls-key",
+            self.key,
+            "-plaintext",
+            "allow",
+            "-allow-leases",
+            "-workers",
+            "1",
+            *options,
+        )
         self.context = context_of(self.secure.ca)
         self.context.set_ecdh_curve("prime256v1")  # whatever the system prefers, the first ClientHello is enough
 
@@ -82,6 +93,7 @@ def is_closed(client):
 
 # ---- records ----
 
+
 @pytest.mark.both_engines
 @pytest.mark.parametrize("offered, chosen", [((), None), (("http/1.1", "h2"), "h2"), (("x", "http/1.1"), "http/1.1")])
 def test_every_protocol_is_served_whatever_alpn_says(server, offered, chosen):
@@ -120,8 +132,17 @@ def test_records_may_arrive_byte_by_byte_and_requests_in_any_records(server):
 def test_a_request_may_come_with_the_end_of_a_handshake_that_needs_a_second_hello(cluster):
     need("openssl")
     server = Server(cluster)
-    client = run("openssl", "s_client", "-connect", server.registry.addr, "-groups", "P-384:P-256", "-ign_eof", "-msg",
-                 input=request(b"Connection: close", target=b"/livez").decode())
+    client = run(
+        "openssl",
+        "s_client",
+        "-connect",
+        server.registry.addr,
+        "-groups",
+        "P-384:P-256",
+        "-ign_eof",
+        "-msg",
+        input=request(b"Connection: close", target=b"/livez").decode(),
+    )
     assert client.stdout.count("ClientHello") == 2 and "HTTP/1.1 200" in client.stdout
     client = server.open()
     client.tcp.sendall(client.hello)
@@ -153,8 +174,16 @@ def test_a_client_that_reads_late_gets_every_large_reply(server):
 def test_after_a_half_close_all_replies_come_and_then_close_notify(server, ending):
     client = server.connect()
     tls = client.socket
-    tls.tcp.sendall(tls.records(LARGE * 20) + (tls.close_notify() if ending in ("close_notify", "both") else
-                                               tls.records(LIVE)[:-1] if ending == "partial_record" else b""))
+    tls.tcp.sendall(
+        tls.records(LARGE * 20)
+        + (
+            tls.close_notify()
+            if ending in ("close_notify", "both")
+            else tls.records(LIVE)[:-1]
+            if ending == "partial_record"
+            else b""
+        )
+    )
     if ending != "close_notify":
         tls.tcp.shutdown(socket.SHUT_WR)
     assert [client.next() for _ in range(21)] == ["200"] * 20 + ["closed"]
@@ -187,13 +216,19 @@ def test_a_held_lease_lasts_until_close_notify(server):
 def test_a_paused_registry_drops_the_writes_that_their_clients_have_cancelled(cluster):
     server = Server(cluster)
     assert ask(server.connect(), lists.put("web", "kept")) == "200"
-    delete = raw.headers(raw.block(b"/v1/groups/web/members/kept", b"DELETE").replace(
-        raw.field(b":authority", b"a"), raw.field(b":authority", b"localhost")))
+    delete = raw.headers(
+        raw.block(b"/v1/groups/web/members/kept", b"DELETE").replace(
+            raw.field(b":authority", b"a"), raw.field(b":authority", b"localhost")
+        )
+    )
     reset, notified = server.open().handshake(), server.open().handshake()
     until(lambda: server.handshakes("completed") == 3)
     server.pause()
-    reset.tcp.sendall(reset.records(raw.PREFACE + delete, raw.frame(0xF0, 0, 0, bytes(12000)),
-                                    raw.frame(raw.RST_STREAM, 0, 1, raw.u32(8))))
+    reset.tcp.sendall(
+        reset.records(
+            raw.PREFACE + delete, raw.frame(0xF0, 0, 0, bytes(12000)), raw.frame(raw.RST_STREAM, 0, 1, raw.u32(8))
+        )
+    )
     notified.tcp.sendall(notified.records(raw.PREFACE + delete) + notified.close_notify())
     server.registry.send_signal(signal.SIGCONT)
     until(lambda: server.metric('requests_total{protocol="http",method="deregister",code="cancelled"}') == 2)
@@ -201,6 +236,7 @@ def test_a_paused_registry_drops_the_writes_that_their_clients_have_cancelled(cl
 
 
 # ---- limits ----
+
 
 @pytest.mark.both_engines
 def test_timeouts_apply_under_tls(cluster):
@@ -235,7 +271,9 @@ def test_a_handshake_has_a_deadline_of_its_own(cluster):
 @pytest.mark.both_engines
 @pytest.mark.parametrize("kind", ["unread_replies", "partial_records"])
 def test_clients_that_hold_buffers_are_shed(cluster, kind):
-    server = Server(cluster, "-max-buffer-memory", "8MiB", "-stall-timeout", "10m" if kind == "unread_replies" else "500ms")
+    server = Server(
+        cluster, "-max-buffer-memory", "8MiB", "-stall-timeout", "10m" if kind == "unread_replies" else "500ms"
+    )
     good = server.connect(raw.Connection)
     good.send(lists.PREFACE)
 
@@ -247,8 +285,11 @@ def test_clients_that_hold_buffers_are_shed(cluster, kind):
     for _ in range(340):
         with contextlib.suppress(ConnectionError, ssl.SSLError):
             clients.append(client := server.open(receive_size=4096))
-            client.handshake().tcp.sendall(client.records(lists.PREFACE + binary(lists.INFO) * 40) if kind == "unread_replies" else
-                                           client.records(lists.PREFACE, bytes(16000))[:-1])
+            client.handshake().tcp.sendall(
+                client.records(lists.PREFACE + binary(lists.INFO) * 40)
+                if kind == "unread_replies"
+                else client.records(lists.PREFACE, bytes(16000))[:-1]
+            )
         if closed_count():
             break
     until(closed_count)
@@ -275,6 +316,7 @@ def test_one_address_cannot_take_all_handshake_slots(cluster):
 
 
 # ---- handshakes that fail ----
+
 
 def tls_1_2(context):
     context.maximum_version = ssl.TLSVersion.TLSv1_2
@@ -312,6 +354,7 @@ def test_bytes_that_only_begin_like_tls_are_refused(server):
 
 
 # ---- stopping ----
+
 
 @pytest.mark.both_engines
 def test_a_stop_answers_what_has_arrived_and_ends_with_close_notify(cluster):
@@ -351,6 +394,7 @@ def test_a_handshake_that_a_stop_interrupts_gets_its_first_request_answered(clus
 
 # ---- certificates ----
 
+
 def expiry_of(client):
     return ssl.cert_time_to_seconds(client.socket.session.getpeercert()["notAfter"])
 
@@ -389,9 +433,28 @@ def issue(directory, name, issuer=None, days=30, key=("ec", "-pkeyopt", "ec_para
     """Writes NAME.pem and NAME.key. Every certificate may issue others."""
     need("openssl")
     signing = ("-CA", f"{issuer}.pem", "-CAkey", f"{issuer}.key") if issuer else ()
-    run("openssl", "req", "-x509", "-newkey", *key, "-nodes", "-subj", f"/CN={name}", "-days", days, *signing,
-        "-addext", f"subjectAltName=DNS:{SERVER_NAME}", "-addext", "keyUsage=keyCertSign,digitalSignature",
-        "-keyout", f"{name}.key", "-out", f"{name}.pem", cwd=directory)
+    run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        *key,
+        "-nodes",
+        "-subj",
+        f"/CN={name}",
+        "-days",
+        days,
+        *signing,
+        "-addext",
+        f"subjectAltName=DNS:{SERVER_NAME}",
+        "-addext",
+        "keyUsage=keyCertSign,digitalSignature",
+        "-keyout",
+        f"{name}.key",
+        "-out",
+        f"{name}.pem",
+        cwd=directory,
+    )
     return directory / f"{name}.pem", directory / f"{name}.key"
 
 
@@ -412,8 +475,20 @@ def test_an_expired_certificate_is_refused_by_a_reload_but_served_after_a_start(
     server = Server(cluster)
     need("openssl")
     signing_request = run("openssl", "req", "-new", "-key", server.key, "-subj", f"/CN={SERVER_NAME}").stdout
-    run("openssl", "x509", "-req", "-CA", server.secure.ca, "-CAkey", server.secure.dir / "ca.key", "-days", 0,
-        "-out", server.cert, input=signing_request)
+    run(
+        "openssl",
+        "x509",
+        "-req",
+        "-CA",
+        server.secure.ca,
+        "-CAkey",
+        server.secure.dir / "ca.key",
+        "-days",
+        0,
+        "-out",
+        server.cert,
+        input=signing_request,
+    )
     until(lambda: run("openssl", "verify", "-CAfile", server.secure.ca, server.cert, code=None).returncode)
     assert "it has expired" in server.registry.reload()
     server.connect()
@@ -431,11 +506,18 @@ def test_files_that_cannot_be_used_are_named_with_a_remedy(cluster):
     empty.touch()
     cut.write_text(cert.read_text() + cert.read_text()[:200])
     run("openssl", "pkey", "-in", key, "-aes128", "-passout", "pass:secret", "-out", locked)
-    for files, text in [((missing, key), f"-tls-cert '{missing}': "), ((cert, missing), f"-tls-key '{missing}': "),
-                        ((empty, key), "empty"), ((cert, empty), "empty"),
-                        ((key, key), "certificate 1 is missing"), ((cert, cert), "no private key"),
-                        ((cut, key), "certificate 2 is missing or incomplete"), ((cert, locked), "has a passphrase"),
-                        ((cert, other_key), "does not match"), ((cert, rsa_key), "does not match")]:
+    for files, text in [
+        ((missing, key), f"-tls-cert '{missing}': "),
+        ((cert, missing), f"-tls-key '{missing}': "),
+        ((empty, key), "empty"),
+        ((cert, empty), "empty"),
+        ((key, key), "certificate 1 is missing"),
+        ((cert, cert), "no private key"),
+        ((cut, key), "certificate 2 is missing or incomplete"),
+        ((cert, locked), "has a passphrase"),
+        ((cert, other_key), "does not match"),
+        ((cert, rsa_key), "does not match"),
+    ]:
         line = refuses(2, text, *cluster.registry_command("-tls-cert", files[0], "-tls-key", *files[1:]))
         assert key.read_text().splitlines()[1] not in line
 

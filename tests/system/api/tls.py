@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A TLS client whose records the test sends itself."""
+
 import contextlib
 import io
 import ssl

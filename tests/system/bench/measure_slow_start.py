@@ -6,6 +6,7 @@
 The caches are processes of client/examples/cache.c, without handover. Two groups run side by side, and get the same
 requests for 200 000 keys with Zipf exponent 0.9. All keys are cached beforehand, so every request to the store is extra.
 """
+
 import statistics
 import time
 
@@ -40,7 +41,7 @@ def store_loads(cluster, seed, seconds, rate):
 
 def peak(batches):
     """The most requests in any second."""
-    return max(sum(batches[first:first + BATCHES_PER_S]) for first in range(len(batches)))
+    return max(sum(batches[first : first + BATCHES_PER_S]) for first in range(len(batches)))
 
 
 def test_a_cold_cache_joins_ten(cluster, settings):
@@ -50,7 +51,9 @@ def test_a_cold_cache_joins_ten(cluster, settings):
         (cluster.dir / str(seed)).mkdir()
         with Cluster(cluster.build, cluster.engine, cluster.dir / str(seed)) as own:
             peaks.append([peak(loads) for loads in store_loads(own, seed, given.seconds, given.rate)])
-    print(f"\nthe peak of the store's requests a second, at {given.rate} requests a second and a slow start of {given.seconds} s")
+    print(
+        f"\nthe peak of the store's requests a second, at {given.rate} requests a second and a slow start of {given.seconds} s"
+    )
     for at_once, slowly in peaks:
         print(f"  at once {at_once}, with slow start {slowly}: {slowly / at_once:.2f}")
     print(f"  median ratio {statistics.median(slowly / at_once for at_once, slowly in peaks):.2f}")

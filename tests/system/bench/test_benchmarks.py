@@ -3,6 +3,7 @@
 
 Tests that put load on a server are `realtime`: a measurement fails if no answer comes within its duration.
 """
+
 import json
 import re
 import shutil
@@ -37,12 +38,14 @@ while True:
 @pytest.fixture
 def bench(build):
     """Runs `regfast bench ARGUMENT...`, as harness.run does."""
+
     def bench(*arguments, code=0, **options):
         result = run(build.regfast, "bench", *arguments, code=None, **options)
         if code == 0 and "no request was answered during the measurement" in result.stderr:
             raise MissedTimeLimit(result.stderr)
         assert code in (None, result.returncode), f"{result.stdout}\n{result.stderr}"
         return result
+
     return bench
 
 
@@ -78,7 +81,12 @@ def start_rebalanced_group(cluster):
     """The member a has disabled every second point, and a pin has moved the benchmark's first key."""
     registry, key = cluster.registry("-allow-leases"), "key:000000000000"
     for member, fields in ("a", {"disabled_points": "a" * 256}), ("b", {}), ("c", {}):
-        assert registry.write("PUT", f"/v1/groups/web/members/{member}", {"addr": f"{member}:80", "ttl": 600} | fields).status == 200
+        assert (
+            registry.write(
+                "PUT", f"/v1/groups/web/members/{member}", {"addr": f"{member}:80", "ttl": 600} | fields
+            ).status
+            == 200
+        )
     last = registry.get(f"/v1/owners/web/{key}?n=3")["owners"][2]["id"]
     registry.regfast("pin", "web", key, last)
     until(lambda: registry.get(f"/v1/match/web/{key}")["id"] == last, "the pin applies")
@@ -103,18 +111,52 @@ def test_load_verifies_the_certificate_and_sends_the_token(bench, cluster, engin
 
 @pytest.mark.realtime
 def test_compare_measures_tls_beside_plaintext(bench, tmp_path):
-    report = json.loads(bench("compare", *SHORT_OWN_SERVER, "-tls", "-protocols", "binary,grpc", "-peers=false", "-rounds", "1",
-                              "-grid", "2x8", "-members", "3", "-json", env={"TMPDIR": tmp_path, "REGFAST_CA": "/missing"}).stdout)
+    report = json.loads(
+        bench(
+            "compare",
+            *SHORT_OWN_SERVER,
+            "-tls",
+            "-protocols",
+            "binary,grpc",
+            "-peers=false",
+            "-rounds",
+            "1",
+            "-grid",
+            "2x8",
+            "-members",
+            "3",
+            "-json",
+            env={"TMPDIR": tmp_path, "REGFAST_CA": "/missing"},
+        ).stdout
+    )
     assert all(result["checked"] > 0 for result in report["results"])
-    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"] if ratio["name"].endswith("-tls")} == \
-        {("registry-tls", "registry"), ("registry-grpc-tls", "registry-grpc")}
+    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"] if ratio["name"].endswith("-tls")} == {
+        ("registry-tls", "registry"),
+        ("registry-grpc-tls", "registry-grpc"),
+    }
     assert not list(tmp_path.iterdir())
 
 
 @pytest.mark.realtime
 def test_compare_registers_several_groups(bench):
-    found = results(bench("compare", *SHORT_OWN_SERVER, "-groups", "7", "-members", "3", "-protocols", "binary,http",
-                          "-peers=false", "-rounds", "1", "-grid", "2x8", "-json").stdout)
+    found = results(
+        bench(
+            "compare",
+            *SHORT_OWN_SERVER,
+            "-groups",
+            "7",
+            "-members",
+            "3",
+            "-protocols",
+            "binary,http",
+            "-peers=false",
+            "-rounds",
+            "1",
+            "-grid",
+            "2x8",
+            "-json",
+        ).stdout
+    )
     assert all(result["checked"] > 0 and result["skipped"] == 0 for result in found)
 
 
@@ -133,7 +175,9 @@ def test_load_verifies_the_answers_of_each_group(bench, cluster):
 
 def start_load(cluster, registry, requests, *options):
     """Starts a load in the background, and waits until so many requests were answered."""
-    load = cluster.start(cluster.build.regfast, "bench", "load", "-s", registry.addr, "--io", "epoll", "--json", *options)
+    load = cluster.start(
+        cluster.build.regfast, "bench", "load", "-s", registry.addr, "--io", "epoll", "--json", *options
+    )
     until(lambda: registry.info()["requests_match"] >= requests, "the load has begun")
     return load
 
@@ -150,6 +194,7 @@ def texts_of_svg(path):
 
 # ---- the command line ----
 
+
 @pytest.mark.parametrize("words", [(), ("help",), ("-h",), ("-help",), ("--help",)])
 def test_the_benchmarks_are_listed(bench, words):
     text = bench(*words).stdout
@@ -165,8 +210,19 @@ def test_help_and_version(bench, name):
     assert re.fullmatch(r"regfast bench \d+\.\d+\.\d+\n", bench(name, "-version").stdout)
 
 
-@pytest.mark.parametrize("arguments", ["", "load -help", "load -version", "ring -help", "ring -version", "local -help",
-                                       "ring -quick", "ring -quick -json"])
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        "",
+        "load -help",
+        "load -version",
+        "ring -help",
+        "ring -version",
+        "local -help",
+        "ring -quick",
+        "ring -quick -json",
+    ],
+)
 def test_output_that_cannot_be_written_is_an_error(bench, arguments):
     with open("/dev/full", "wb") as full:
         error = bench(*arguments.split(), code=1, stdout=full).stderr
@@ -174,33 +230,38 @@ def test_output_that_cannot_be_written_is_an_error(bench, arguments):
     assert not arguments or error == "regfast bench: standard output: cannot write\n"
 
 
-@pytest.mark.parametrize("text, arguments", [
-    ("did you mean 'load'?", ["laod"]),
-    ("regfast bench lists them", ["frobnicate"]),
-    ("regfast bench ring -json", ["-json", "ring"]),
-    ("--help", ["load", "reload"]),
-    ("bogus", ["load", "-bogus"]),
-    ("grid", ["load", "--grid", "1x1"]),
-    ("quick", ["load", "--quick"]),
-    *(("zipf", ["load", "--distribution", value]) for value in ("zipf:x", "pareto", "zipf: 1")),
-    *(("duration", ["load", "--duration", value]) for value in ("0", "1", " 1s", "0x1s")),
-    ("cpu", ["load", "--cpu", "1,x"]),
-    ("connections", ["load", "--connections", "0"]),
-    ("-pid", ["load", "--idle", "5"]),
-    ("no process 5000000", ["load", "--pid", "5000000"]),  # above the largest pid_max
-    ("csv", ["load", "--csv", "--json"]),
-    ("callers", ["load", "--callers", "2"]),
-    *((name, ["client", f"--{name}", value]) for name, value in (("callers", "1"), ("in-flight", "4097"), ("batch", "1025"),
-                                                                 ("plot", "client.svg"))),
-    ("'memor'", ["scale", "--rows", "rest,memor"]),
-    ("members", ["scale", "--members", "0"]),
-    ("grid", ["scale", "--grid", "1x1"]),
-    ("8by8", ["compare", "--grid", "1x1,8by8"]),
-    ("'htt'", ["compare", "--protocols", "grpc,htt"]),
-    ("match-many", ["compare", "--protocols", "grpc", "--match-many", "2"]),
-    ("threads", ["compare", "--grid", "1x1", "--threads", "2"]),
-    *((word, [name, word]) for name in ("ring", "local") for word in ("-no-such-option", "surplus", "-csv")),
-])
+@pytest.mark.parametrize(
+    "text, arguments",
+    [
+        ("did you mean 'load'?", ["laod"]),
+        ("regfast bench lists them", ["frobnicate"]),
+        ("regfast bench ring -json", ["-json", "ring"]),
+        ("--help", ["load", "reload"]),
+        ("bogus", ["load", "-bogus"]),
+        ("grid", ["load", "--grid", "1x1"]),
+        ("quick", ["load", "--quick"]),
+        *(("zipf", ["load", "--distribution", value]) for value in ("zipf:x", "pareto", "zipf: 1")),
+        *(("duration", ["load", "--duration", value]) for value in ("0", "1", " 1s", "0x1s")),
+        ("cpu", ["load", "--cpu", "1,x"]),
+        ("connections", ["load", "--connections", "0"]),
+        ("-pid", ["load", "--idle", "5"]),
+        ("no process 5000000", ["load", "--pid", "5000000"]),  # above the largest pid_max
+        ("csv", ["load", "--csv", "--json"]),
+        ("callers", ["load", "--callers", "2"]),
+        *(
+            (name, ["client", f"--{name}", value])
+            for name, value in (("callers", "1"), ("in-flight", "4097"), ("batch", "1025"), ("plot", "client.svg"))
+        ),
+        ("'memor'", ["scale", "--rows", "rest,memor"]),
+        ("members", ["scale", "--members", "0"]),
+        ("grid", ["scale", "--grid", "1x1"]),
+        ("8by8", ["compare", "--grid", "1x1,8by8"]),
+        ("'htt'", ["compare", "--protocols", "grpc,htt"]),
+        ("match-many", ["compare", "--protocols", "grpc", "--match-many", "2"]),
+        ("threads", ["compare", "--grid", "1x1", "--threads", "2"]),
+        *((word, [name, word]) for name in ("ring", "local") for word in ("-no-such-option", "surplus", "-csv")),
+    ],
+)
 def test_wrong_usage(build, text, arguments):
     refuses(2, text, build.regfast, "bench", *arguments)
 
@@ -215,22 +276,66 @@ def test_what_is_missing_is_named(build, cluster):
     refuses(1, "nothing-here", *command, "compare", "--registry", cluster.dir / "nothing-here")
     refuses(1, "threads", *command, "ceiling", "--connections", "1", "--threads", "2")
     refuses(1, "web", *command, "load", "-s", cluster.registry().addr)
-    refuses(1, "io_uring", build.dir / "tests/without_uring", *command, "ceiling", "--io", "uring", "--server-cpu", "none")
-    assert "ulimit -n" in run("sh", "-c", 'ulimit -n 300 && exec "$@"', "sh", *command, "compare", "--idle", "1000",
-                              "--peers=false", *SHORT_OWN_SERVER, code=1).stderr
+    refuses(
+        1, "io_uring", build.dir / "tests/without_uring", *command, "ceiling", "--io", "uring", "--server-cpu", "none"
+    )
+    assert (
+        "ulimit -n"
+        in run(
+            "sh",
+            "-c",
+            'ulimit -n 300 && exec "$@"',
+            "sh",
+            *command,
+            "compare",
+            "--idle",
+            "1000",
+            "--peers=false",
+            *SHORT_OWN_SERVER,
+            code=1,
+        ).stderr
+    )
 
 
 @pytest.mark.realtime
 def test_a_moved_installation_finds_its_programs(build, engines, tmp_path):
     for component in ("Unspecified", "bench"):
-        run(build.cache["CMAKE_COMMAND"], "--install", build.dir, "--prefix", tmp_path / "prefix", "--component", component,
-            env={"DESTDIR": None})
+        run(
+            build.cache["CMAKE_COMMAND"],
+            "--install",
+            build.dir,
+            "--prefix",
+            tmp_path / "prefix",
+            "--component",
+            component,
+            env={"DESTDIR": None},
+        )
     moved = (tmp_path / "prefix").rename(tmp_path / "moved here")
     linked = tmp_path / "linked"
     linked.symlink_to(moved / "bin/regfast")
-    assert {path.name for path in (moved / "libexec/regfast").iterdir()} == {"bench", "compare.py", "report.py", "grpc_peer.go"}
-    measured(run(linked, "bench", "compare", *SHORT_OWN_SERVER, "--rounds", "1", "--grid", "1x1", "--members", "5",
-                 "--peers=false", "--json").stdout, 2 * len(engines))
+    assert {path.name for path in (moved / "libexec/regfast").iterdir()} == {
+        "bench",
+        "compare.py",
+        "report.py",
+        "grpc_peer.go",
+    }
+    measured(
+        run(
+            linked,
+            "bench",
+            "compare",
+            *SHORT_OWN_SERVER,
+            "--rounds",
+            "1",
+            "--grid",
+            "1x1",
+            "--members",
+            "5",
+            "--peers=false",
+            "--json",
+        ).stdout,
+        2 * len(engines),
+    )
 
     (moved / "libexec/regfast/compare.py").write_text("#!/missing/python3\n")
     refuses(1, "apt install python3", linked, "bench", "compare", "-json")
@@ -241,6 +346,7 @@ def test_a_moved_installation_finds_its_programs(build, engines, tmp_path):
 
 
 # ---- load, ceiling and members ----
+
 
 @pytest.mark.realtime
 def test_wrong_answers_are_errors(build, bench, cluster):
@@ -257,8 +363,11 @@ def test_the_ceiling_spins_and_blocks(bench, engines):
     for engine in engines:
         ceiling = ("ceiling", "--io", engine, *SHORT_OWN_SERVER, "--json")
         for spin in (False, True):
-            [result] = measured(bench(*ceiling, f"--busy-poll={json.dumps(spin)}", "--connections", "3", "--depth", "5",
-                                      "--threads", "2").stdout)
+            [result] = measured(
+                bench(
+                    *ceiling, f"--busy-poll={json.dumps(spin)}", "--connections", "3", "--depth", "5", "--threads", "2"
+                ).stdout
+            )
             assert result["busy_poll"] is spin
         measured(bench(*ceiling, "--match-many", "64", "--depth", "300").stdout)
 
@@ -268,10 +377,15 @@ def test_the_ceiling_spins_and_blocks(bench, engines):
 def test_answers_of_each_kind_are_checked(bench, cluster, engines):
     registry = start_group(cluster, "a", "b", "c")
     for client_engine in engines:
-        for options in ("--threads 2", "--match-many 100 --depth 3", "--rate 2000 --busy-poll",
-                        "--connections 1 --depth 2000 --distribution zipf:1.1 --keys 77"):
-            [result] = measured(bench("load", "-s", registry.addr, "--io", client_engine, *SHORT, "--json",
-                                      *options.split()).stdout)
+        for options in (
+            "--threads 2",
+            "--match-many 100 --depth 3",
+            "--rate 2000 --busy-poll",
+            "--connections 1 --depth 2000 --distribution zipf:1.1 --keys 77",
+        ):
+            [result] = measured(
+                bench("load", "-s", registry.addr, "--io", client_engine, *SHORT, "--json", *options.split()).stdout
+            )
             assert (result["engine"], result["client_engine"]) == (cluster.engine, client_engine)
 
 
@@ -279,7 +393,9 @@ def test_answers_of_each_kind_are_checked(bench, cluster, engines):
 @pytest.mark.parametrize("options", ["", "-match-many 8", "-protocol registry-grpc", "-protocol registry-http"])
 def test_load_checks_a_group_with_pins_and_disabled_points(bench, cluster, options):
     registry = start_rebalanced_group(cluster)
-    [result] = measured(bench("load", "-s", registry.addr, *SHORT, "-io", "epoll", "-keys", "64", "-json", *options.split()).stdout)
+    [result] = measured(
+        bench("load", "-s", registry.addr, *SHORT, "-io", "epoll", "-keys", "64", "-json", *options.split()).stdout
+    )
     assert result["skipped"] == 0
 
 
@@ -293,7 +409,9 @@ def test_the_load_follows_a_group_that_changes(cluster):
     assert measured(load.output())[0]["skipped"] > 0
 
 
-@pytest.mark.parametrize("requests, options", [(1000, ""), (1, "--rate 1 --connections 1 --warmup 0")], ids=["busy", "idle"])
+@pytest.mark.parametrize(
+    "requests, options", [(1000, ""), (1, "--rate 1 --connections 1 --warmup 0")], ids=["busy", "idle"]
+)
 def test_a_lost_connection_is_an_error(cluster, requests, options):
     registry = start_group(cluster, "a")
     load = start_load(cluster, registry, requests, "--duration", "600s", *options.split())
@@ -307,9 +425,30 @@ def test_late_answers_count_for_the_latency_only(build, bench, cluster):
     """A hundred requests a second, of which each takes 20 ms."""
     server = cluster.start(build.regfast, "bench", "respond", "--io", "epoll", "--connections", "1")
     proxy = cluster.start(sys.executable, "-c", SLOW_PROXY, address_of(server).split(":")[1], "0.02")
-    [result] = results(bench("load", "-s", address_of(proxy), "--protocol", "ceiling", "--io", "epoll", "--connections", "1",
-                             "--depth", "1", "--rate", "100", "--warmup", "0", "--duration", "0.5s", "--cpu", "none",
-                             "--json").stdout)
+    [result] = results(
+        bench(
+            "load",
+            "-s",
+            address_of(proxy),
+            "--protocol",
+            "ceiling",
+            "--io",
+            "epoll",
+            "--connections",
+            "1",
+            "--depth",
+            "1",
+            "--rate",
+            "100",
+            "--warmup",
+            "0",
+            "--duration",
+            "0.5s",
+            "--cpu",
+            "none",
+            "--json",
+        ).stdout
+    )
     assert (result["requests"], result["errors"]) == (50, 0)
     assert 0 < result["requests_per_second"] < 60
     assert result["max_us"] >= 450_000  # the last one was due half a second before
@@ -319,9 +458,28 @@ def test_late_answers_count_for_the_latency_only(build, bench, cluster):
 def test_an_open_loop_measures_exactly_the_requests_that_are_due(bench):
     """The threads come late to the beginning and the end: one round of theirs takes longer than the measurement."""
     for _ in range(5):
-        [result] = results(bench("ceiling", "--io", "epoll", "--rate", "5000000", "--warmup", "0.002s", "--duration", "0.002s",
-                                 "--connections", "500", "--threads", "2", "--cpu", "none", "--server-cpu", "none",
-                                 "--json").stdout)
+        [result] = results(
+            bench(
+                "ceiling",
+                "--io",
+                "epoll",
+                "--rate",
+                "5000000",
+                "--warmup",
+                "0.002s",
+                "--duration",
+                "0.002s",
+                "--connections",
+                "500",
+                "--threads",
+                "2",
+                "--cpu",
+                "none",
+                "--server-cpu",
+                "none",
+                "--json",
+            ).stdout
+        )
         assert (result["requests"], result["errors"]) == (10_000, 0)
 
 
@@ -329,8 +487,19 @@ def test_an_open_loop_measures_exactly_the_requests_that_are_due(bench):
 @pytest.mark.parametrize("churn_ms", [0, 200])
 def test_fake_members(build, bench, cluster, churn_ms):
     registry = cluster.registry()
-    cluster.start(build.regfast, "bench", "members", "--gossip", registry.gossip, "--members", "30", "--weight", "50",
-                  "--churn", f"{churn_ms}ms")
+    cluster.start(
+        build.regfast,
+        "bench",
+        "members",
+        "--gossip",
+        registry.gossip,
+        "--members",
+        "30",
+        "--weight",
+        "50",
+        "--churn",
+        f"{churn_ms}ms",
+    )
     for count in (29, 30) if churn_ms else (30,):
         until(lambda: len(registry.alive("web")) == count, f"{count} are alive")
     assert len(registry.members("web")) == 30
@@ -340,9 +509,28 @@ def test_fake_members(build, bench, cluster, churn_ms):
 
 # ---- client ----
 
-CLIENT = "client", "-warmup", "0.05s", "-duration", "0.3s", "-callers", "3", "-in-flight", "5", "-batch", "7", "-keys", "64"
-CLIENT_ROWS = [("regfast_match", 1, 1), ("regfast_match", 3, 3), ("regfast_submit_match", 1, 5), ("regfast_match_many", 1, 7),
-               ("regfast_local_match", 1, 1)]
+CLIENT = (
+    "client",
+    "-warmup",
+    "0.05s",
+    "-duration",
+    "0.3s",
+    "-callers",
+    "3",
+    "-in-flight",
+    "5",
+    "-batch",
+    "7",
+    "-keys",
+    "64",
+)
+CLIENT_ROWS = [
+    ("regfast_match", 1, 1),
+    ("regfast_match", 3, 3),
+    ("regfast_submit_match", 1, 5),
+    ("regfast_match_many", 1, 7),
+    ("regfast_local_match", 1, 1),
+]
 
 
 @pytest.mark.realtime
@@ -364,14 +552,22 @@ def test_client_prints_a_table_for_a_secured_registry(bench, cluster):
     table = bench(*client, env={"REGFAST_TOKEN_FILE": secure.token_file("reader")}).stdout
     assert re.findall(r"\n(regfast_\w+) +(\d+) +(\d+) +\d", table) == [tuple(map(str, row)) for row in CLIENT_ROWS]
     assert "token" in bench(*client, code=1).stderr
-    assert "certificate" in bench(*client, "-token-file", secure.token_file(), "-server-name", "other.example", code=1).stderr
+    assert (
+        "certificate"
+        in bench(*client, "-token-file", secure.token_file(), "-server-name", "other.example", code=1).stderr
+    )
 
 
 def test_client_names_what_is_wrong(build, cluster):
     client = build.regfast, "bench", "client", "-duration", "600s", "-s"
     refuses(4, "127.0.0.1:1", *client, "127.0.0.1:1")
     refuses(1, "select one with -group", *client, cluster.registry().addr)
-    refuses(1, "not the member that the local ring gives", *client, address_of(cluster.start(build.dir / "tests/lying_registry")))
+    refuses(
+        1,
+        "not the member that the local ring gives",
+        *client,
+        address_of(cluster.start(build.dir / "tests/lying_registry")),
+    )
 
 
 @pytest.mark.realtime
@@ -392,27 +588,39 @@ def test_client_outlasts_a_change_of_the_group_but_not_its_registry(build, clust
 
 # ---- reports ----
 
+
 @pytest.mark.realtime
 def test_a_report_as_json_csv_and_table(bench):
     ceiling = ("ceiling", "--io", "epoll", "--connections", "2", "--depth", "4", *SHORT_OWN_SERVER)
     output = bench(*ceiling, "--json").stdout
     [result] = measured(output)
-    expected = {"name": "ceiling", "engine": "epoll", "client_engine": "epoll", "connections": 2, "depth": 4, "threads": 1}
+    expected = {
+        "name": "ceiling",
+        "engine": "epoll",
+        "client_engine": "epoll",
+        "connections": 2,
+        "depth": 4,
+        "threads": 1,
+    }
     assert expected.items() <= result.items()
     assert all(result[name] > 0 for name in FIGURES)
     assert json.loads(output)["command"] == " ".join(("regfast bench", *ceiling, "--json"))
     assert json.loads(output)["environment"]["cpus_online"] > 0
 
     assert re.fullmatch(r"name,engine,connections,.*\nceiling,epoll,2,4,1,.*\n", bench(*ceiling, "--csv").stdout)
-    assert re.search(r"(?s)\nhost     .*\nbuild    .*\nload     .*\nceiling +epoll +epoll +2 x 4 +1 +[0-9 ]+ +- ",
-                     bench(*ceiling).stdout)
+    assert re.search(
+        r"(?s)\nhost     .*\nbuild    .*\nload     .*\nceiling +epoll +epoll +2 x 4 +1 +[0-9 ]+ +- ",
+        bench(*ceiling).stdout,
+    )
 
 
 @pytest.mark.realtime
 def test_compare_in_rounds_and_with_peers(bench, engines):
     compare = ("compare", *SHORT_OWN_SERVER, "--grid", "2x2")
-    found = measured(bench(*compare, "--rounds", "3", "--members", "5", "--match-many", "8", "--rate", "500", "--json").stdout,
-                     2 * len(engines))
+    found = measured(
+        bench(*compare, "--rounds", "3", "--members", "5", "--match-many", "8", "--rate", "500", "--json").stdout,
+        2 * len(engines),
+    )
     assert {result["rounds"] for result in found} == {3}
     assert bench(*compare, "--rounds", "1", "--csv").stdout.count("\n") >= 1 + 2 * len(engines)
 
@@ -421,39 +629,84 @@ def test_compare_in_rounds_and_with_peers(bench, engines):
 def test_compare_draws_a_picture(bench, engines, tmp_path):
     need("gnuplot")
     picture = tmp_path / "it's <a & b>.svg"
-    measured(bench("compare", *SHORT_OWN_SERVER, "--rounds", "1", "--grid", "1x1,3x4", "--members", "20", "--peers=false",
-                   "--json", "--plot", picture).stdout, 4 * len(engines))
-    assert texts_of_svg(picture) >= {"Throughput: 1 connection", "Throughput: 3 connections", "Latency: 1 x 1",
-                                     "Latency: 3 x 4", "registry epoll", "ceiling epoll", "99.9"}
+    measured(
+        bench(
+            "compare",
+            *SHORT_OWN_SERVER,
+            "--rounds",
+            "1",
+            "--grid",
+            "1x1,3x4",
+            "--members",
+            "20",
+            "--peers=false",
+            "--json",
+            "--plot",
+            picture,
+        ).stdout,
+        4 * len(engines),
+    )
+    assert texts_of_svg(picture) >= {
+        "Throughput: 1 connection",
+        "Throughput: 3 connections",
+        "Latency: 1 x 1",
+        "Latency: 3 x 4",
+        "registry epoll",
+        "ceiling epoll",
+        "99.9",
+    }
 
 
 @pytest.mark.realtime
 def test_a_picture_that_cannot_be_written_is_an_error(build, bench, tmp_path):
     need("gnuplot")
-    refuses(1, "missing", build.regfast, "bench", "ceiling", "--duration", "600s", "--plot", tmp_path / "missing/plot.svg")
-    assert "-plot /dev/full: " in bench("ceiling", "--io", "epoll", *SHORT_OWN_SERVER, "--plot", "/dev/full", code=1).stderr
+    refuses(
+        1, "missing", build.regfast, "bench", "ceiling", "--duration", "600s", "--plot", tmp_path / "missing/plot.svg"
+    )
+    assert (
+        "-plot /dev/full: "
+        in bench("ceiling", "--io", "epoll", *SHORT_OWN_SERVER, "--plot", "/dev/full", code=1).stderr
+    )
 
 
 def test_missing_gnuplot_is_reported_before_the_measurement(build, tmp_path):
-    refuses(1, "apt install gnuplot-nox", build.regfast, "bench", "ceiling", "--duration", "600s",
-            "--plot", tmp_path / "plot.svg", env={"PATH": tmp_path})
+    refuses(
+        1,
+        "apt install gnuplot-nox",
+        build.regfast,
+        "bench",
+        "ceiling",
+        "--duration",
+        "600s",
+        "--plot",
+        tmp_path / "plot.svg",
+        env={"PATH": tmp_path},
+    )
 
 
 # ---- ring and local, which exit with 1 if their methods disagree on an owner ----
+
 
 def test_ring(bench):
     methods = ("hash", "binary", "index", "line", "except")
     sets = ((100, 100), (1000, 1000))
     table = bench("ring", "-quick").stdout
-    assert re.findall(r"\n(\d+) x (\d+) +(\w+) +\d", table) == [(str(m), str(r), method) for m, r in sets for method in methods]
+    assert re.findall(r"\n(\d+) x (\d+) +(\w+) +\d", table) == [
+        (str(m), str(r), method) for m, r in sets for method in methods
+    ]
 
     report = json.loads(bench("ring", "--quick", "--json").stdout)
     assert report["environment"]["cpu"]
     rows = [(result.pop("members"), result.pop("replicas"), result.pop("method")) for result in report["results"]]
     assert rows == [(*size, method) for size in sets for method in methods]
     searched = {"ns_single", "bytes_per_point", "max_over_mean"}
-    known = {"hash": {"ns_single"}, "except": {"ns_single"}, "binary": searched, "index": searched,
-             "line": searched | {"ns_batch", "ns_tail", "build_ms", "add_ms", "memcpy_ms"}}
+    known = {
+        "hash": {"ns_single"},
+        "except": {"ns_single"},
+        "binary": searched,
+        "index": searched,
+        "line": searched | {"ns_batch", "ns_tail", "build_ms", "add_ms", "memcpy_ms"},
+    }
     for (_, _, method), result in zip(rows, report["results"]):
         assert result.keys() == known["line"]
         assert {name for name, value in result.items() if value is not None} == known[method]

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """bench/scripts/libraries.py with the real Redis clients. No speed is checked."""
+
 import re
 
 import pytest
@@ -10,8 +11,9 @@ pytestmark = [pytest.mark.full, pytest.mark.unsanitized]
 SCRIPT = TOP / "bench/scripts/libraries.py"
 
 
-@pytest.mark.parametrize("library, callers", [("c", "1 64 256 1 16"), ("go", "1 16 256 1 16"), ("python", "1 64 16"),
-                                              ("java", "1 16 256")])
+@pytest.mark.parametrize(
+    "library, callers", [("c", "1 64 256 1 16"), ("go", "1 16 256 1 16"), ("python", "1 64 16"), ("java", "1 16 256")]
+)
 def test_each_row_gets_a_ratio(build, library, callers):
     need("redis-server")
     release_tree("0.2.0")  # skips the test in a tree without history

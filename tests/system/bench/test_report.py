@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The medians, ratios, tables and plots of bench/scripts, with made-up results."""
+
 import importlib
 import json
 import subprocess
@@ -11,8 +12,15 @@ from harness import TOP, run
 pytestmark = pytest.mark.extended
 
 SCRIPTS = TOP / "bench/scripts"
-ENVIRONMENT = {"cpu": "Some CPU <3 & more", "cpus_online": 2, "kernel": "Linux 6.1", "compiler": "gcc", "flags": "-O2",
-               "load_average": 0.5, "warnings": []}
+ENVIRONMENT = {
+    "cpu": "Some CPU <3 & more",
+    "cpus_online": 2,
+    "kernel": "Linux 6.1",
+    "compiler": "gcc",
+    "flags": "-O2",
+    "load_average": 0.5,
+    "warnings": [],
+}
 
 
 @pytest.fixture
@@ -28,16 +36,41 @@ def script(compare):
 
 
 def result(name, engine="uring", per_second=1e6, **fields):
-    return {"name": name, "engine": engine, "connections": 8, "depth": 64, "threads": 1, "keys_per_request": 1,
-            "client_engine": engine or "uring", "busy_poll": False, "rate": None, "requests_per_second": per_second,
-            "checked": 900, "skipped": 0, "errors": 0, "p50_us": 10.0, "p99_us": 20.0, "p999_us": 30.0, "max_us": 40.0,
-            "requests_per_cpu_second": None, "server_cpus": None, "idle_kib": None, "idle_bytes_each": None, "tls": None,
-            "quantiles_us": [0, 1.5], **fields}
+    return {
+        "name": name,
+        "engine": engine,
+        "connections": 8,
+        "depth": 64,
+        "threads": 1,
+        "keys_per_request": 1,
+        "client_engine": engine or "uring",
+        "busy_poll": False,
+        "rate": None,
+        "requests_per_second": per_second,
+        "checked": 900,
+        "skipped": 0,
+        "errors": 0,
+        "p50_us": 10.0,
+        "p99_us": 20.0,
+        "p999_us": 30.0,
+        "max_us": 40.0,
+        "requests_per_cpu_second": None,
+        "server_cpus": None,
+        "idle_kib": None,
+        "idle_bytes_each": None,
+        "tls": None,
+        "quantiles_us": [0, 1.5],
+        **fields,
+    }
 
 
 def report_of(compare, *results, **environment):
-    report = {"version": "1.0.0", "command": "regfast bench compare > 'a & b'", "environment": {**ENVIRONMENT, **environment},
-              "results": list(results)}
+    report = {
+        "version": "1.0.0",
+        "command": "regfast bench compare > 'a & b'",
+        "environment": {**ENVIRONMENT, **environment},
+        "results": list(results),
+    }
     compare.add_ratios(report)
     return report
 
@@ -47,25 +80,52 @@ def printed(report, form="table"):
 
 
 def test_a_registry_is_compared_with_the_ceiling_of_its_engine_and_with_the_peers_of_its_protocol(compare):
-    report = report_of(compare, *(result(name, engine) for name in ("ceiling", "registry") for engine in ("uring", "epoll")),
-                       result("registry-http"), *(result(name, None) for name in ("redis", "nginx", "grpc-go")))
+    report = report_of(
+        compare,
+        *(result(name, engine) for name in ("ceiling", "registry") for engine in ("uring", "epoll")),
+        result("registry-http"),
+        *(result(name, None) for name in ("redis", "nginx", "grpc-go")),
+    )
     assert [(ratio["name"], ratio["engine"], ratio["over"], ratio["over_engine"]) for ratio in report["ratios"]] == [
-        ("registry", "uring", "ceiling", "uring"), ("registry", "uring", "redis", None),
-        ("registry", "epoll", "ceiling", "epoll"), ("registry-http", "uring", "nginx", None)]
+        ("registry", "uring", "ceiling", "uring"),
+        ("registry", "uring", "redis", None),
+        ("registry", "epoll", "ceiling", "epoll"),
+        ("registry-http", "uring", "nginx", None),
+    ]
     assert [row["ratio"] for row in report["results"]] == [None, None, 1, 1, 1, None, None, None]
 
 
-@pytest.mark.parametrize("field, value", [("connections", 9), ("depth", 1), ("threads", 2), ("keys_per_request", 2),
-                                          ("client_engine", "epoll"), ("busy_poll", True), ("rate", 5)])
+@pytest.mark.parametrize(
+    "field, value",
+    [
+        ("connections", 9),
+        ("depth", 1),
+        ("threads", 2),
+        ("keys_per_request", 2),
+        ("client_engine", "epoll"),
+        ("busy_poll", True),
+        ("rate", 5),
+    ],
+)
 def test_different_loads_are_never_compared(compare, field, value):
     assert report_of(compare, result("ceiling"), result("registry", **{field: value}))["ratios"] == []
 
 
 def test_ratios_are_of_throughput_quantiles_and_costs(compare):
     costs = {"requests_per_cpu_second": 100, "server_cpus": 1, "idle_kib": 4096, "idle_bytes_each": 1024}
-    report = report_of(compare, result("nginx", None, 200, **costs),
-                       result("registry-http", "uring", 100, p50_us=15, p99_us=40, p999_us=90,
-                              **{**costs, "requests_per_cpu_second": 250, "idle_kib": 2048, "idle_bytes_each": 256}))
+    report = report_of(
+        compare,
+        result("nginx", None, 200, **costs),
+        result(
+            "registry-http",
+            "uring",
+            100,
+            p50_us=15,
+            p99_us=40,
+            p999_us=90,
+            **{**costs, "requests_per_cpu_second": 250, "idle_kib": 2048, "idle_bytes_each": 256},
+        ),
+    )
     assert "uring   nginx  8 x 64        0.50  1.50  2.00   3.00\n" in printed(report)
     assert "uring   nginx  8 x 64            2.50      0.50        0.25\n" in printed(report)
 
@@ -76,16 +136,32 @@ def test_nothing_measured_has_no_ratio(compare):
 
 
 def test_the_median_round_has_the_totals_and_a_median_of_its_own_for_cpu_time(compare):
-    median = compare.median_round([result("registry", per_second=rate, requests_per_cpu_second=cost, errors=1, p50_us=rate)
-                                   for rate, cost in ((3, 10), (1, 20), (2, 30))])
-    assert {"requests_per_second": 2, "p50_us": 2, "requests_per_cpu_second": 20, "requests_per_second_min": 1,
-            "requests_per_second_max": 3, "errors": 3, "checked": 2700, "rounds": 3}.items() <= median.items()
+    median = compare.median_round(
+        [
+            result("registry", per_second=rate, requests_per_cpu_second=cost, errors=1, p50_us=rate)
+            for rate, cost in ((3, 10), (1, 20), (2, 30))
+        ]
+    )
+    assert {
+        "requests_per_second": 2,
+        "p50_us": 2,
+        "requests_per_cpu_second": 20,
+        "requests_per_second_min": 1,
+        "requests_per_second_max": 3,
+        "errors": 3,
+        "checked": 2700,
+        "rounds": 3,
+    }.items() <= median.items()
 
 
 def test_the_table_names_the_host_and_aligns_its_rows(compare):
-    text = printed(report_of(compare, result("ceiling", per_second=13900123.25), result("redis", None, 5, errors=10**12)))
-    assert text.startswith("command  regfast bench compare > 'a & b'\nhost     Some CPU <3 & more, 2 CPUs, Linux 6.1\n"
-                           "build    regfast 1.0.0, gcc, -O2\nload     0.50 in the minute before\n\n")
+    text = printed(
+        report_of(compare, result("ceiling", per_second=13900123.25), result("redis", None, 5, errors=10**12))
+    )
+    assert text.startswith(
+        "command  regfast bench compare > 'a & b'\nhost     Some CPU <3 & more, 2 CPUs, Linux 6.1\n"
+        "build    regfast 1.0.0, gcc, -O2\nload     0.50 in the minute before\n\n"
+    )
     *lines, checked = text.split("\n\n")[1].splitlines()
     assert len(set(map(len, lines))) == 1 and " 13 900 123        -    10.0" in lines[1]  # one round has no range
     assert checked == "checked  1800 answers; 0 skipped because the group changed"
@@ -101,21 +177,36 @@ def test_warnings_of_the_build_and_of_a_noisy_host(compare):
 
 def test_a_load_is_named_by_all_that_is_unusual(script):
     assert script.load_text(result("a")) == "8 x 64"
-    assert script.load_text(result("a", keys_per_request=32, rate=2e5, busy_poll=True)) == "8 x 64 x 32 keys at 200000/s spin"
+    assert (
+        script.load_text(result("a", keys_per_request=32, rate=2e5, busy_poll=True))
+        == "8 x 64 x 32 keys at 200000/s spin"
+    )
 
 
 def test_csv_has_one_line_of_names_and_one_for_each_result(compare):
-    names, first, second = printed(report_of(compare, result("registry", per_second=13900123.25), result("redis", None)),
-                                   "csv").splitlines()
+    names, first, second = printed(
+        report_of(compare, result("registry", per_second=13900123.25), result("redis", None)), "csv"
+    ).splitlines()
     assert names.startswith("name,engine,connections,depth,threads,") and names.count(",") == first.count(",")
     assert first.startswith("registry,uring,8,64,1,1,uring,false,,13900123.25,") and second.startswith("redis,,8,64,")
 
 
 def test_throughput_is_sorted_by_depth_and_each_load_has_a_latency_panel(compare, script):
-    panels = script.panels_of("load", report_of(compare, *(result("registry", per_second=depth, depth=depth) for depth in (64, 4)),
-                                                result("registry", rate=5), result("redis", None, 0, quantiles_us=[])))
-    assert [key[0] for key in panels] == ["Throughput: 8 connections", "Latency: 8 x 64", "Latency: 8 x 4",
-                                          "Latency: 8 x 64 at 5/s"]
+    panels = script.panels_of(
+        "load",
+        report_of(
+            compare,
+            *(result("registry", per_second=depth, depth=depth) for depth in (64, 4)),
+            result("registry", rate=5),
+            result("redis", None, 0, quantiles_us=[]),
+        ),
+    )
+    assert [key[0] for key in panels] == [
+        "Throughput: 8 connections",
+        "Latency: 8 x 64",
+        "Latency: 8 x 4",
+        "Latency: 8 x 64 at 5/s",
+    ]
     throughput, latency, *_ = panels.values()
     assert throughput == {"registry uring": [(4, 4), (64, 64)]}
     assert latency["registry uring"][0] == (1, 0.001)  # a logarithmic axis has no 0
@@ -131,4 +222,6 @@ def test_a_killed_generator_is_reported_in_place_of_the_progress_line(compare, m
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
     with pytest.raises(SystemExit, match="^1$"):
         compare.measure(compare.Subject("ceiling", "epoll"), None, 8, 64)
-    assert capsys.readouterr().err == "\r\033[Kregfast bench: ceiling: 8 x 64: the load generator was killed by signal 9\n"
+    assert (
+        capsys.readouterr().err == "\r\033[Kregfast bench: ceiling: 8 x 64: the load generator was killed by signal 9\n"
+    )

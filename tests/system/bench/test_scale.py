@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast bench scale, with tiny clusters. No speed is checked."""
+
 import json
 import signal
 from xml.etree import ElementTree
@@ -11,11 +12,34 @@ pytestmark = pytest.mark.extended
 
 SIZES = "-members 90 -groups 7 -matched-members 10 -watchers 7 -watchers-per-connection 3".split()
 TINY = [*SIZES, "-rounds", "1"]
-FIGURES = ["propagation_p50", "propagation_p99", "registration_cpu", "registration_rate", "change_cpu", "change_small_cpu",
-           "change_growth", "memory", "memory_per_member", "rest_cpu", "renewal_rate", "disk_steady", "disk_burst", "join",
-           "watchers_cpu", "watchers_last"]
+FIGURES = [
+    "propagation_p50",
+    "propagation_p99",
+    "registration_cpu",
+    "registration_rate",
+    "change_cpu",
+    "change_small_cpu",
+    "change_growth",
+    "memory",
+    "memory_per_member",
+    "rest_cpu",
+    "renewal_rate",
+    "disk_steady",
+    "disk_burst",
+    "join",
+    "watchers_cpu",
+    "watchers_last",
+]
 # The others are differences, or counts within a short time, and may be 0 or less in a tiny cluster.
-POSITIVE = {"propagation_p50", "propagation_p99", "registration_cpu", "registration_rate", "memory", "join", "watchers_last"}
+POSITIVE = {
+    "propagation_p50",
+    "propagation_p99",
+    "registration_cpu",
+    "registration_rate",
+    "memory",
+    "join",
+    "watchers_last",
+}
 
 
 @pytest.fixture
@@ -71,14 +95,20 @@ def test_a_signal_leaves_nothing_behind(scale, cluster, data, number):
 
 def test_selected_rows_beside_a_baseline(scale, recorded):
     baseline, starts = recorded
-    result = run(*scale, *SIZES, "-rounds", 2, "-duration", "100ms", "-peers=false", "-rows", "memory", "-baseline", baseline)
+    result = run(
+        *scale, *SIZES, "-rounds", 2, "-duration", "100ms", "-peers=false", "-rows", "memory", "-baseline", baseline
+    )
     header, total, each = result.stdout.split("\n\n")[1].splitlines()
     assert header.lower().split() == ["figure", "unit", "regfast", "baseline", "of", "baseline"]
     assert total.startswith("memory of a node") and each.startswith("memory per member")
     own, other, ratio = map(float, total.split()[-3:])
     assert ratio == pytest.approx(own / other, abs=0.01)
     assert [line for line in result.stderr.splitlines() if line.endswith(": start")] == [
-        "round 1/2, regfast: start", "round 1/2, baseline: start", "round 2/2, baseline: start", "round 2/2, regfast: start"]
+        "round 1/2, regfast: start",
+        "round 1/2, baseline: start",
+        "round 2/2, baseline: start",
+        "round 2/2, regfast: start",
+    ]
     assert len(starts()) == 6
 
 
@@ -95,7 +125,19 @@ def test_the_leases_outlive_their_ttl(scale):
 def test_registries_with_etcd_as_their_store(scale, recorded):
     need("etcd")
     registry, starts = recorded
-    result = run(*scale, *TINY, "-duration", "100ms", "-peers=false", "-etcd-store", "-rows", "change", "-registry", registry, "-json")
+    result = run(
+        *scale,
+        *TINY,
+        "-duration",
+        "100ms",
+        "-peers=false",
+        "-etcd-store",
+        "-rows",
+        "change",
+        "-registry",
+        registry,
+        "-json",
+    )
     assert [arguments.count("http://") for arguments in starts()] == [3, 3, 3]
     report = json.loads(result.stdout)
     assert report["store"] == "etcd" and [figure["name"] for figure in report["results"]] == FIGURES[4:7]

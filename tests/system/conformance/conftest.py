@@ -1,13 +1,18 @@
 # SPDX-License-Identifier: MIT
 """Starts the drivers of docs/internals/conformance.md. RF_DRIVER is the command of one to test instead of ours."""
+
 import os
 import shlex
 
 import pytest
 from harness.drivers import Driver, driver_command
 
-LIBRARIES = ["c", pytest.param("python", marks=[pytest.mark.unsanitized, pytest.mark.extended]),  # it wraps the C library
-             pytest.param("go", marks=pytest.mark.unsanitized), pytest.param("java", marks=pytest.mark.unsanitized)]
+LIBRARIES = [
+    "c",
+    pytest.param("python", marks=[pytest.mark.unsanitized, pytest.mark.extended]),  # it wraps the C library
+    pytest.param("go", marks=pytest.mark.unsanitized),
+    pytest.param("java", marks=pytest.mark.unsanitized),
+]
 
 
 @pytest.fixture(scope="session", params=["other"] if "RF_DRIVER" in os.environ else LIBRARIES)
@@ -23,4 +28,5 @@ def command(request, build):
 def start(cluster, command):
     """start(REGISTRY..., group=, env=, host=) returns a new Driver."""
     return lambda *registries, group="web", **options: cluster.start(
-        *command, ",".join(registry.addr for registry in registries), group, name="driver", kind=Driver, **options)
+        *command, ",".join(registry.addr for registry in registries), group, name="driver", kind=Driver, **options
+    )

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What every client library must do when certificates and CAs are replaced, or are issued for each host."""
+
 import collections
 import sys
 import threading
@@ -25,9 +26,24 @@ def test_a_certificate_and_its_ca_are_rotated_under_load(start, cluster):
     port = cluster.reserve_port(cluster.ip)
     addr = f"{cluster.ip}:{port}"
     member = "-lease", "-group", "web", "-addr", addr, "-ttl", "10s"
-    services = [cluster.start(cluster.build.regfast, "run", *member, "-id", "run", "--",
-                              sys.executable, "-m", "http.server", "-b", cluster.ip, port, env=env),
-                cluster.start(cluster.build.regfast, "register", *member, "-id", "register", env=env)]
+    services = [
+        cluster.start(
+            cluster.build.regfast,
+            "run",
+            *member,
+            "-id",
+            "run",
+            "--",
+            sys.executable,
+            "-m",
+            "http.server",
+            "-b",
+            cluster.ip,
+            port,
+            env=env,
+        ),
+        cluster.start(cluster.build.regfast, "register", *member, "-id", "register", env=env),
+    ]
     driver = start(*registries, env=env)
     driver.do("register", "library", addr, 10, 0, 0)
     for registry in registries:
@@ -42,8 +58,17 @@ def test_a_certificate_and_its_ca_are_rotated_under_load(start, cluster):
         return answer
 
     def ask_curl():
-        return run("curl", "-fsS", "--noproxy", "*", "--cacert", trusted / "ca", "--connect-to", f"::{registries[0].addr}",
-                   f"https://{SERVER_NAME}/v1/match/web/alice").stdout
+        return run(
+            "curl",
+            "-fsS",
+            "--noproxy",
+            "*",
+            "--cacert",
+            trusted / "ca",
+            "--connect-to",
+            f"::{registries[0].addr}",
+            f"https://{SERVER_NAME}/v1/match/web/alice",
+        ).stdout
 
     def repeat(name, ask, pause):
         while not has_ended.wait(pause):
@@ -59,7 +84,11 @@ def test_a_certificate_and_its_ca_are_rotated_under_load(start, cluster):
         until(lambda: all(map(certificate.is_served_by, registries)), "all registries serve the new certificate")
         await_requests()
 
-    loads = ("one client", lambda: driver.ask("remote", 1, KEY), 0.001), ("new clients", ask_new_client, 0.2), ("curl", ask_curl, 0.02)
+    loads = (
+        ("one client", lambda: driver.ask("remote", 1, KEY), 0.001),
+        ("new clients", ask_new_client, 0.2),
+        ("curl", ask_curl, 0.02),
+    )
     counts, has_ended = collections.Counter(), threading.Event()
     with ThreadPoolExecutor(len(loads)) as pool:
         tasks = [pool.submit(repeat, *load) for load in loads]
@@ -118,9 +147,16 @@ def test_a_certificate_for_the_given_host_is_accepted_unless_a_name_is_set(start
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("host, expected, is_accepted", [
-    (None, None, False), ("*.regfast", None, False), ("*.regfast", SERVER_NAME, False),
-    ("r*.example.test", "r1.example.test", False), ("*.example.test", "r1.example.test", True)])
+@pytest.mark.parametrize(
+    "host, expected, is_accepted",
+    [
+        (None, None, False),
+        ("*.regfast", None, False),
+        ("*.regfast", SERVER_NAME, False),
+        ("r*.example.test", "r1.example.test", False),
+        ("*.example.test", "r1.example.test", True),
+    ],
+)
 def test_only_an_alternative_name_or_a_wildcard_within_a_domain_counts(start, cluster, host, expected, is_accepted):
     ca = Certificate(cluster, "ca")
     registry = cluster.registry(*OPTIONS, *Certificate(cluster, SERVER_NAME, ca, host).options)

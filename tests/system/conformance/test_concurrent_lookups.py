@@ -8,6 +8,7 @@ program with status 1. It reads these commands, and answers each with an empty l
     callers N   starts callers until there are N
     progress    waits until every caller has completed a call that began after this command
 """
+
 import contextlib
 import os
 import socket
@@ -24,10 +25,19 @@ from harness.java import java_program
 CALLERS, MEMBERS = 256, 64
 PREFACE_SIZE, HEADER = 8, struct.Struct("<I8x")
 
-pytestmark = [pytest.mark.extended, pytest.mark.parametrize("program, mode", [
-    *(pytest.param("c", mode, marks=pytest.mark.threads) for mode in ("threads", "submitted")),
-    *(pytest.param(*pair, marks=pytest.mark.unsanitized)
-      for pair in (("go", "goroutines"), ("python", "tasks"), ("python", "threads"), ("java", "threads")))])]
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.parametrize(
+        "program, mode",
+        [
+            *(pytest.param("c", mode, marks=pytest.mark.threads) for mode in ("threads", "submitted")),
+            *(
+                pytest.param(*pair, marks=pytest.mark.unsanitized)
+                for pair in (("go", "goroutines"), ("python", "tasks"), ("python", "threads"), ("java", "threads"))
+            ),
+        ],
+    ),
+]
 
 
 @pytest.fixture
@@ -55,8 +65,10 @@ def fill_group(*registries):
 
 
 def await_streams(registries):
-    until(lambda: all(registry.info()["registries_connected"] == len(registries) for registry in registries),
-          "the registries are connected")
+    until(
+        lambda: all(registry.info()["registries_connected"] == len(registries) for registry in registries),
+        "the registries are connected",
+    )
 
 
 def registry_in_use(registries, callers):
@@ -67,14 +79,23 @@ def registry_in_use(registries, callers):
 
 @pytest.mark.realtime
 @pytest.mark.parametrize("transport", ["plain", "tls"])
-def test_no_call_fails_or_gets_a_wrong_answer_when_its_registry_freezes_or_dies(cluster, callers_command, settings, program, transport):
+def test_no_call_fails_or_gets_a_wrong_answer_when_its_registry_freezes_or_dies(
+    cluster, callers_command, settings, program, transport
+):
     # The default of 3 s is too short for a busy host, where the first TLS handshake of a JVM alone can take longer.
     timeout_s = settings(timeout_s=30 if program == "java" else 10).timeout_s
     secure = cluster.secure() if transport == "tls" else None
     registries = cluster.registries(3, "-workers", "1", *(secure.options if secure else ["-allow-leases"]))
     await_streams(registries)
-    callers = cluster.start(*callers_command, ",".join(registry.addr for registry in registries), timeout_s,
-                            *fill_group(*registries), name="callers", kind=Driver, env=secure and secure.variables())
+    callers = cluster.start(
+        *callers_command,
+        ",".join(registry.addr for registry in registries),
+        timeout_s,
+        *fill_group(*registries),
+        name="callers",
+        kind=Driver,
+        env=secure and secure.variables(),
+    )
     callers.do("callers", CALLERS)
     with registry_in_use(registries, callers).paused():
         callers.do("progress")
@@ -106,6 +127,7 @@ class Relay:
             with contextlib.suppress(OSError, ValueError):  # the test has closed a socket
                 while data := read(65536):
                     target.sendall(data)
+
         threading.Thread(target=copy, daemon=True).start()
 
     def frames(self, lookups):
@@ -122,8 +144,14 @@ def test_no_lookup_waits_for_the_reply_to_another(cluster, callers_command):
     registry = cluster.registry("-allow-leases", "-workers", "1")
     listener = cluster.enter(socket.create_server(("127.0.0.1", 0)))
     listener.settimeout(TIMEOUT_S)
-    callers = cluster.start(*callers_command, f"127.0.0.1:{listener.getsockname()[1]}", 3600, *fill_group(registry),
-                            name="callers", kind=Driver)
+    callers = cluster.start(
+        *callers_command,
+        f"127.0.0.1:{listener.getsockname()[1]}",
+        3600,
+        *fill_group(registry),
+        name="callers",
+        kind=Driver,
+    )
     cluster.defer(callers.popen.kill)  # after a failure, its calls would wait for an hour
     callers.do("callers", 1)
     relay = Relay(cluster, listener, registry)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What every client library must do, against real registries: see docs/internals/conformance.md."""
+
 import contextlib
 import re
 import select
@@ -28,7 +29,10 @@ def registry(cluster):
 
 def connected(cluster, count):
     registries = cluster.registries(count, *OPTIONS)
-    until(lambda: all(registry.info()["registries_connected"] == count for registry in registries), "all have their streams")
+    until(
+        lambda: all(registry.info()["registries_connected"] == count for registry in registries),
+        "all have their streams",
+    )
     return registries
 
 
@@ -43,7 +47,10 @@ def await_member(registry, name, **fields):
 
 
 def await_mark(registry, mark):
-    until(lambda: registry.request("GET", "/v1/groups/web").getheader("regfast-stale") == mark, f"the group is marked {mark}")
+    until(
+        lambda: registry.request("GET", "/v1/groups/web").getheader("regfast-stale") == mark,
+        f"the group is marked {mark}",
+    )
 
 
 def listed(*names, token=0):
@@ -72,6 +79,7 @@ def joined(driver, name="a", addr=CLOSED, ttl=30, handover=NO_HANDOVER, slow_sta
 
 # ---- lookups ----
 
+
 @pytest.mark.parametrize("placement", ["v2", "crc32"])
 def test_vectors(start, registry, placement):
     rings = []
@@ -97,7 +105,9 @@ def test_a_copy_agrees_with_the_registry_after_each_kind_of_change(start, regist
             put(registry, name, **fields)
             until(lambda: registry.get("/v1/groups/web")["version"] != version)
         for key in b"\xff\0\xfe", b"k" * 1000, *SAMPLE[:10]:
-            until(lambda: driver.ask("local", 16, key) == listed(*owners(registry, key, 16)), f"both agree after {fields}")
+            until(
+                lambda: driver.ask("local", 16, key) == listed(*owners(registry, key, 16)), f"both agree after {fields}"
+            )
 
     put(registry, "a")
     driver = watching(start(registry))
@@ -121,8 +131,11 @@ def test_a_snapshot_of_several_pages(start, registry):
     assert watching(start(registry)).ask("local", 16, KEY) == listed(*owners(registry, KEY, 16))
 
 
-@pytest.mark.parametrize("placement, fields", [("v2", {"meta": {f"key{i}": "v" * 240 for i in range(16)}}), ("crc32", {"weight": 2000})],
-                         ids=["members", "ring"])
+@pytest.mark.parametrize(
+    "placement, fields",
+    [("v2", {"meta": {f"key{i}": "v" * 240 for i in range(16)}}), ("crc32", {"weight": 2000})],
+    ids=["members", "ring"],
+)
 def test_a_group_above_the_budget_is_refused_until_it_shrinks(start, registry, placement, fields):
     names = [f"m{number}" for number in range(20)]
     put(registry, "a", placement=placement, weight=10)
@@ -179,6 +192,7 @@ def test_answers_have_the_fencing_token(start, cluster, shared_etcd):
 
 # ---- zones and hot keys ----
 
+
 @pytest.mark.parametrize("placement", ["v2", "crc32", "nginx"])
 def test_zones(start, registry, placement):
     def check(**changes):
@@ -189,7 +203,7 @@ def test_zones(start, registry, placement):
             order = owners(registry, key, 16)
             across = sorted(order, key=lambda name: [each for each in order if zones[each] == zones[name]].index(name))
             for place in "local", "remote":
-                driver.reaches(listed(*across[:key[0] + 1]), "across", place, key[0] + 1, key)
+                driver.reaches(listed(*across[: key[0] + 1]), "across", place, key[0] + 1, key)
                 for zone in "xyz":
                     owner = next((name for name in order if zones[name] == zone), order[0])
                     driver.reaches(f"{listed(owner)} owner {zones[owner]}".strip(), "choose", place, 0, zone, key)
@@ -228,6 +242,7 @@ def test_hot_keys(start, registry, place):
 
 # ---- failures of registries ----
 
+
 @pytest.mark.parametrize("fault", ["stop", "kill", "pause"])
 @pytest.mark.realtime  # a call has 3 s to find the next registry
 def test_failover(start, cluster, fault):
@@ -245,7 +260,9 @@ def test_failover(start, cluster, fault):
     await_member(second, "a", weight=2000)
     put(second, "b")
     driver.reaches(listed(*owners(second, KEY, 2)), "local", 2, KEY)
-    assert all(change["after"]["in_ring"] for change in second.get("/v1/groups/web/history")["changes"] if change["id"] == "a")
+    assert all(
+        change["after"]["in_ring"] for change in second.get("/v1/groups/web/history")["changes"] if change["id"] == "a"
+    )
 
 
 def test_without_discovery_nothing_reaches_an_advertised_address(start, cluster, registry):
@@ -319,7 +336,12 @@ def test_current_is_preferred_to_alone_and_alone_to_stale(start, cluster, regist
     await_member(alone, "alone", state="alive")
     await_mark(alone, "alone")
     await_mark(stale, "1")
-    for best, *registries in (("stale", stale), ("alone", stale, alone), ("alone", alone, stale), ("current", stale, alone, registry)):
+    for best, *registries in (
+        ("stale", stale),
+        ("alone", stale, alone),
+        ("alone", alone, stale),
+        ("current", stale, alone, registry),
+    ):
         assert start(*registries).ask("remote", 1, KEY) == f"{best} {listed(best)}"
         driver = watching(start(*registries))
         driver.reaches(best, "status")
@@ -328,12 +350,17 @@ def test_current_is_preferred_to_alone_and_alone_to_stale(start, cluster, regist
 
 # ---- leases ----
 
+
 def test_health_drain_and_leave(start, registry):
     driver = joined(start(registry))
     await_member(registry, "a", addr=CLOSED, state="alive", ttl=30, weight=1000)
-    for words, fields in ((("healthy", 0), {"health": "unhealthy"}), (("healthy", 1), {"health": "healthy"}),
-                          (("weight", 0), {"state": "draining"}), (("weight", 7), {"state": "alive", "weight": 7}),
-                          (("leave",), {"state": "left", "reason": "stopped"})):
+    for words, fields in (
+        (("healthy", 0), {"health": "unhealthy"}),
+        (("healthy", 1), {"health": "healthy"}),
+        (("weight", 0), {"state": "draining"}),
+        (("weight", 7), {"state": "alive", "weight": 7}),
+        (("leave",), {"state": "left", "reason": "stopped"}),
+    ):
         driver.do(*words)
         await_member(registry, "a", **fields)
     assert driver.ask("state") == "left"
@@ -359,6 +386,7 @@ def test_a_lost_lease_is_reported_and_regained(start, registry):
 @pytest.mark.realtime  # the faults must fall between two renewals
 def test_the_end_of_a_partition_revives_no_dead_or_frozen_member(start, cluster):
     """The kernel retransmits an unacknowledged renewal even if its process no longer runs."""
+
     def unacknowledged():
         return re.findall(r"(?m)^(?:ESTAB|FIN-WAIT-1) +\d+ +[1-9]", host.run("ss", "-tnH").stdout)
 
@@ -404,6 +432,7 @@ def test_a_deleted_instance_ends(start, registry):
 
 # ---- TLS and tokens ----
 
+
 @pytest.fixture
 def secured(cluster):
     """A registry with the tokens "old" and "new" for the group web."""
@@ -415,11 +444,13 @@ def secured(cluster):
 
 def test_refusals(start, cluster, secured, registry):
     access = secured.secure.variables("old")
-    for error, driver in (("denied", start(secured, group="db", env=access)),
-                          ("unauthenticated", start(secured, env=access | {"REGFAST_TOKEN_FILE": None})),
-                          ("tls", start(secured, env=access | {"REGFAST_CA": cluster.secure(name="other").ca})),
-                          ("tls", start(secured, env=access | {"REGFAST_SERVER_NAME": "other.example"})),
-                          ("tls", start(registry, env=access))):
+    for error, driver in (
+        ("denied", start(secured, group="db", env=access)),
+        ("unauthenticated", start(secured, env=access | {"REGFAST_TOKEN_FILE": None})),
+        ("tls", start(secured, env=access | {"REGFAST_CA": cluster.secure(name="other").ca})),
+        ("tls", start(secured, env=access | {"REGFAST_SERVER_NAME": "other.example"})),
+        ("tls", start(registry, env=access)),
+    ):
         assert driver.ask("remote", 1, KEY) == driver.ask("watch") == f"error {error}"
     put(secured, "a")
     assert start(registry, secured, env=access).ask("remote", 1, KEY) == "current " + listed("a")
@@ -488,6 +519,7 @@ def test_a_revoked_token_is_reported_until_its_file_is_replaced(start, secured):
 
 
 # ---- slow start ----
+
 
 def weight_of(registry, name="a"):
     return until(lambda: registry.members("web").get(name), f"{name} is listed")["weight"]
@@ -637,6 +669,7 @@ def test_slow_start_needs_to_read_and_stays_within_a_quota(start, secured):
     def grant(text):
         secure.tokens.write_text(re.sub(r"(?m)^(small\s+\S+).*", rf"\1 register:web {text}", secure.tokens.read_text()))
         secured.reload()
+
     secure = secured.secure
     secure.add("small", "register:web")
     secured.reload()
@@ -664,6 +697,7 @@ def test_slow_start_is_refused_with_handover_and_in_an_unsuitable_group(start, r
 
 
 # ---- handover ----
+
 
 def transferred(sender, receiver):
     return set(sender.wait_for(rf"(?m)^transfer {receiver}\b(.*)\n")[1].split())

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The rules of docs/reference/exclusive-handover.md, seen from another member. RF_COUNTER is the command of a member to test
 instead of ours: see docs/internals/conformance.md."""
+
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -19,13 +20,19 @@ from harness.handover import ALL, GROUP, INFINITE, LONG_LIMIT, SECRET, Message, 
 from harness.java import counters_program
 
 KEYS = [f"key-{number}" for number in range(40)]
-LIBRARIES = [pytest.param("c", marks=pytest.mark.threads), pytest.param("python", marks=[pytest.mark.unsanitized, pytest.mark.extended]),
-             pytest.param("go", marks=pytest.mark.unsanitized), pytest.param("java", marks=pytest.mark.unsanitized)]
+LIBRARIES = [
+    pytest.param("c", marks=pytest.mark.threads),
+    pytest.param("python", marks=[pytest.mark.unsanitized, pytest.mark.extended]),
+    pytest.param("go", marks=pytest.mark.unsanitized),
+    pytest.param("java", marks=pytest.mark.unsanitized),
+]
 # Of the ranges that "member" gives to "peer". Libraries that disagree by one position would leave it missing.
 DIGESTS = {"v2": "dc42c0d6f8feabc3", "crc32": "4a8c6018a7ddadc4"}
 
 
-@pytest.fixture(scope="module", params=["other"] if "RF_COUNTER" in os.environ or "RF_DRIVER" in os.environ else LIBRARIES)
+@pytest.fixture(
+    scope="module", params=["other"] if "RF_COUNTER" in os.environ or "RF_DRIVER" in os.environ else LIBRARIES
+)
 def program(request, build, tmp_path_factory):
     if request.param == "other":
         assert "RF_COUNTER" in os.environ, "set RF_COUNTER too, or leave these tests out with -k 'not exclusive'"
@@ -91,8 +98,15 @@ class Group:
         return [key for key in KEYS if self.registry.get(f"/v1/match/{GROUP}/{key}")["id"] == name]
 
     def message(self, kind, number, ranges, *entries, **fields):
-        return Message(kind, ("peer", 1), (self.name, self.listing()["instance"]), number, ranges,
-                       [(key.encode(), b"%d" % count) for key, count in entries], **{"placement": self.placement} | fields)
+        return Message(
+            kind,
+            ("peer", 1),
+            (self.name, self.listing()["instance"]),
+            number,
+            ranges,
+            [(key.encode(), b"%d" % count) for key, count in entries],
+            **{"placement": self.placement} | fields,
+        )
 
     def send(self, *arguments, **fields):
         return send(self.addr, self.message(*arguments, **fields).encode())
@@ -103,9 +117,11 @@ class Group:
 
     def transfer(self, *arguments, **fields):
         """Repeats a transfer as a sender does: it gets `retry` while old entries of its keys wait to be dropped."""
+
         def final_reply():
             reply = self.send("transfer", *arguments, **fields)
             return reply != "retry" and reply
+
         assert until(final_reply, "the transfer is answered") == "ok"
 
 
@@ -118,7 +134,11 @@ def group(cluster, program):
 def test_the_codec_of_these_tests_gives_the_vectors(name):
     for vector in json.loads((TOP / "tests/vectors/handover" / name).read_text()):
         message = Message.decode(bytes.fromhex(vector["message"]), vector["secret"])
-        assert (message.kind, message.number, message.receiver[0]) == (vector["kind"], vector["number"], vector["receiver_id"])
+        assert (message.kind, message.number, message.receiver[0]) == (
+            vector["kind"],
+            vector["number"],
+            vector["receiver_id"],
+        )
         assert message.encode(vector["secret"]).hex() == vector["message"]
 
 
@@ -133,10 +153,16 @@ def test_keys_are_served_until_their_offer_is_accepted(cluster, program, placeme
     peer.register()
     offer = peer.await_message("offer", 2)
     assert offer.number > peer.messages[0].number and offer.suffix == b"\2"
-    assert (offer.sender, offer.receiver, offer.placement) == (("member", group.listing()["instance"]), ("peer", 1), placement)
+    assert (offer.sender, offer.receiver, offer.placement) == (
+        ("member", group.listing()["instance"]),
+        ("peer", 1),
+        placement,
+    )
     assert hashlib.sha256(repr(offer.ranges).encode()).hexdigest()[:16] == DIGESTS[placement]
     share = sum(last - first + 1 for first, last in offer.ranges) / 2**64
-    until(lambda: 0 <= float(group.listing()["meta"]["exclusive-handover"]) - share < 0.0001, "the member shows its share")
+    until(
+        lambda: 0 <= float(group.listing()["meta"]["exclusive-handover"]) - share < 0.0001, "the member shows its share"
+    )
     moving = group.keys_of("peer")
     assert [group.add(key) for key in moving] == [2] * len(moving)
 
@@ -173,7 +199,10 @@ def test_a_transfer_is_installed_once_and_whole(group):
     group.peer.register(weight=0)
     group.offer(5, transfer.ranges)
     assert [group.send("transfer", number, transfer.ranges) for number in (4, 6)] == ["gone", "gone"]
-    assert send(group.addr, group.message("transfer", 5, transfer.ranges, (key, 3), (other_key, 3)).encode()[:-8]) == "retry"
+    assert (
+        send(group.addr, group.message("transfer", 5, transfer.ranges, (key, 3), (other_key, 3)).encode()[:-8])
+        == "retry"
+    )
     group.transfer(5, transfer.ranges, (key, 10), (own_key, 10))
     assert [group.add(key), group.add(other_key), group.add(own_key)] == [11, 1, 2]
     assert group.send("transfer", 5, transfer.ranges, (key, 10)) == "ok"
@@ -190,9 +219,17 @@ def test_of_two_holders_the_one_that_has_used_a_key_keeps_it(group):
 
 def test_a_message_needs_the_secret_and_its_receiver(group):
     offer = group.message("offer", 1, ALL)
-    assert [send(group.addr, offer.encode(secret)) for secret in ("", "another secret of enough bytes")] == ["denied"] * 2
-    for fields, reply in [({"receiver": ("member", 1)}, "gone"), ({"placement": "crc32"}, "retry"), ({"group": "other"}, "invalid"),
-                          ({"number": 0}, "invalid"), ({"suffix": b"\2"}, "invalid"), ({"ranges": [(0, 5), (6, 9)]}, "invalid")]:
+    assert [send(group.addr, offer.encode(secret)) for secret in ("", "another secret of enough bytes")] == [
+        "denied"
+    ] * 2
+    for fields, reply in [
+        ({"receiver": ("member", 1)}, "gone"),
+        ({"placement": "crc32"}, "retry"),
+        ({"group": "other"}, "invalid"),
+        ({"number": 0}, "invalid"),
+        ({"suffix": b"\2"}, "invalid"),
+        ({"ranges": [(0, 5), (6, 9)]}, "invalid"),
+    ]:
         assert send(group.addr, dataclasses.replace(offer, **fields).encode()) == reply, fields
     assert [send(group.addr, data) for data in (offer.encode()[:-8], offer.encode())] == ["retry", "ok"]
     assert send(group.addr, group.message("transfer", 1, ALL).encode("another secret of enough bytes")) == "denied"
@@ -255,7 +292,10 @@ def test_the_least_id_founds_a_group(cluster, program):
     group.peer.register(status="joining", weight=0)
     group.launch("zed")
     time.sleep(3.5)
-    assert (group.listing()["meta"], group.listing()["in_ring"]) == ({"exclusive-handover": "joining", "exclusive-version": "2"}, False)
+    assert (group.listing()["meta"], group.listing()["in_ring"]) == (
+        {"exclusive-handover": "joining", "exclusive-version": "2"},
+        False,
+    )
     group.peer.register(weight=0)
     group.offer(1, ALL)
     assert group.send("transfer", 1, ALL, (KEYS[0], 4)) == "ok"
@@ -278,6 +318,7 @@ def test_a_member_leaves_only_when_its_transfers_are_answered(group):
 
 # ---- with a member of version 2 ----
 
+
 class NewGroup(Group):
     """Its peer answers only when the test says so."""
 
@@ -290,9 +331,11 @@ class NewGroup(Group):
 
     def await_offer(self, condition=lambda offer: True):
         """Returns the latest offer, once that is unanswered and meets the condition."""
+
         def latest():
             offers = self.peer.of_kind("offer")
             return offers and offers[-1].number > self.answered and condition(offers[-1]) and offers[-1]
+
         return until(latest, "the member sends its offer")
 
     def answer(self, offer, taken=(), **fields):
@@ -305,12 +348,15 @@ class NewGroup(Group):
         def answer_latest():
             self.answer(self.peer.of_kind("offer")[-1])
             return condition()
+
         until(answer_latest, "the answers have their effect")
 
     def ask(self, number, ranges=(), **fields):
         """Sends an offer, and returns its answer."""
         assert self.send("offer", number, ranges, **fields) == "ok"
-        return until(lambda: [each for each in self.peer.of_kind("answer") if each.number == number], "the member answers")[0]
+        return until(
+            lambda: [each for each in self.peer.of_kind("answer") if each.number == number], "the member answers"
+        )[0]
 
     def accept(self):
         """Accepts an offer. Returns its transfer, and the offer that asks for the outcome."""
@@ -321,7 +367,10 @@ class NewGroup(Group):
         return transfer, offer
 
     def await_problem(self, cause):
-        until(lambda: self.listing()["meta"].get("exclusive-problem", "").startswith(cause + ": "), f"the member reports {cause}")
+        until(
+            lambda: self.listing()["meta"].get("exclusive-problem", "").startswith(cause + ": "),
+            f"the member reports {cause}",
+        )
 
     def is_ready(self):
         with contextlib.closing(http.client.HTTPConnection(self.addr)) as connection:
@@ -347,7 +396,9 @@ def test_only_the_outcome_drops_keys(new):
 
     transfer, offer = new.accept()
     assert len(transfer.entries) == len(moving) and new.add(moving[0]) is None
-    assert [(first == last, born > 0) for first, last, born, cut, _ in transfer.labels if cut == INFINITE] == [(True, True)] * len(moving)
+    assert [(first == last, born > 0) for first, last, born, cut, _ in transfer.labels if cut == INFINITE] == [
+        (True, True)
+    ] * len(moving)
     new.answer(offer, transfer=transfer.number)  # nothing was taken, although the reply was ok
     assert new.await_count(moving[0]) == 3
 
@@ -368,7 +419,15 @@ def test_the_spares_of_a_crashed_receiver_keep_their_entries(new):
 
 def test_a_transfer_needs_the_nonce_and_begins_only_once(new):
     def transfer(number, count, **fields):
-        return new.message("transfer", number, (), ("unused", count), (KEYS[0], count), **{"labels": labels(ALL), "echo": nonce} | fields)
+        return new.message(
+            "transfer",
+            number,
+            (),
+            ("unused", count),
+            (KEYS[0], count),
+            **{"labels": labels(ALL), "echo": nonce} | fields,
+        )
+
     answer = new.ask(1, ALL)
     nonce = answer.nonce
     assert (answer.flags, answer.echo, answer.addr) == ({"accepted"}, 77, new.addr)
@@ -392,7 +451,10 @@ def test_a_newcomer_passes_its_trial_and_takes_each_key_separately(cluster, prog
     offer = new.await_offer(lambda offer: "sample" in offer.flags)
     new.await_problem("unanswered")
     assert (new.listing()["health"], new.listing()["in_ring"], new.is_ready()) == ("unhealthy", False, False)
-    assert send(new.addr, dataclasses.replace(new.message("offer", 1, ALL, version=1), sender=("old", 1)).encode()) == "invalid"
+    assert (
+        send(new.addr, dataclasses.replace(new.message("offer", 1, ALL, version=1), sender=("old", 1)).encode())
+        == "invalid"
+    )
     assert new.send("sample", 1, ALL, (KEYS[0], 9), echo=offer.nonce) == "ok"
     until(lambda: new.listing()["in_ring"], "the member takes its weight")
     assert "accepted" in new.ask(2, ALL, flags={"heir"}).flags and not new.is_ready()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The address of a member that gives only its port: see docs/internals/conformance.md."""
+
 import select
 import socket
 
@@ -39,18 +40,23 @@ def addr_of(registry):
     return until(lambda: registry.members("web").get("a"), "it is listed")["addr"]
 
 
-@pytest.mark.parametrize("registry_ip, given, server_ip, expected", [
-    ("[::]", "[fd00::1]", "0.0.0.0", "10.77.0.1"),
-    ("[::]", "10.77.0.1", "::", "[fd00::1]"),
-    ("[::]", "127.0.0.1", "0.0.0.0", "10.77.0.1"),
-    ("[::]", "[::1]", "0.0.0.0", "10.77.0.1"),
-    ("[::]", "127.0.0.1", "127.0.0.1", "127.0.0.1"),
-    ("[::]", "10.77.0.1", "10.77.9.9", "10.77.9.9"),
-    ("127.0.0.1", "127.0.0.1", "0.0.0.0", "127.0.0.1"),
-    ("127.0.0.1", "127.0.0.1", "10.77.0.1", "10.77.0.1"),
-])
+@pytest.mark.parametrize(
+    "registry_ip, given, server_ip, expected",
+    [
+        ("[::]", "[fd00::1]", "0.0.0.0", "10.77.0.1"),
+        ("[::]", "10.77.0.1", "::", "[fd00::1]"),
+        ("[::]", "127.0.0.1", "0.0.0.0", "10.77.0.1"),
+        ("[::]", "[::1]", "0.0.0.0", "10.77.0.1"),
+        ("[::]", "127.0.0.1", "127.0.0.1", "127.0.0.1"),
+        ("[::]", "10.77.0.1", "10.77.9.9", "10.77.9.9"),
+        ("127.0.0.1", "127.0.0.1", "0.0.0.0", "127.0.0.1"),
+        ("127.0.0.1", "127.0.0.1", "10.77.0.1", "10.77.0.1"),
+    ],
+)
 def test_the_server_listens_at_the_first_address(cluster, command, host, registry_ip, given, server_ip, expected):
-    registry = cluster.registry(*OPTIONS, "-addr", f"{registry_ip}:9800", "-bind", registry_ip, host=host, free_ports=False)
+    registry = cluster.registry(
+        *OPTIONS, "-addr", f"{registry_ip}:9800", "-bind", registry_ip, host=host, free_ports=False
+    )
     registry.ip = "127.0.0.1"
     listen(cluster, host, server_ip)
     register(cluster, command, host, given)
@@ -71,7 +77,9 @@ def test_a_server_that_listens_late_or_restarts_is_found(cluster, command, host)
 
 
 def test_a_registry_behind_a_loopback_port_that_advertises_another_address(cluster, command, host):
-    registry = cluster.registry(*OPTIONS, "-addr", "127.0.0.1:9800", "-advertise", "10.77.0.2:9800", host=host, free_ports=False)
+    registry = cluster.registry(
+        *OPTIONS, "-addr", "127.0.0.1:9800", "-advertise", "10.77.0.2:9800", host=host, free_ports=False
+    )
     registry.ip = "127.0.0.1"
     register(cluster, command, host, "127.0.0.1")
     until(lambda: addr_of(registry) == f"10.77.0.1:{PORT}")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What every client library must do while registries fail: see docs/internals/conformance.md."""
+
 import contextlib
 import socket
 import socketserver
@@ -122,6 +123,7 @@ def assert_stays_current(driver, seconds):
 
 # ---- watches ----
 
+
 @pytest.mark.realtime  # the failover has a second
 def test_a_copy_stays_current_if_its_registry_freezes(start, cluster):
     first, second, third = connected(cluster, 3)
@@ -174,7 +176,10 @@ def test_an_outage_is_a_gap_but_no_loss(start, registry):
 def test_a_member_that_was_out_unseen_has_lost_all_its_keys(start, cluster, returns_to):
     first, second = cluster.registries(2, *OPTIONS)
     for name in "a", "b":
-        assert first.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1}).status == 200
+        assert (
+            first.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1}).status
+            == 200
+        )
         await_member(second, name, state="alive")
     relay = Relay(cluster, first)
     driver = tracking(start(relay))
@@ -268,6 +273,7 @@ def test_a_registry_that_is_alone_takes_keys_away_only_after_another_ttl(start, 
 
 # ---- leases ----
 
+
 @pytest.fixture
 def minority(cluster):
     return cluster.registry(*OPTIONS, "-cluster-size", 3)
@@ -280,8 +286,11 @@ def test_a_crash_is_noticed_without_a_majority(start, cluster, minority):
     direct.kill()
     await_member(minority, "a", state="failed", reason="crashed")
     until(lambda: len(relay.flags) > 8, "it keeps renewing")
-    assert not [change for change in minority.get("/v1/groups/web/history")["changes"]
-                if change["id"] == "b" and not change["after"]["in_ring"]]
+    assert not [
+        change
+        for change in minority.get("/v1/groups/web/history")["changes"]
+        if change["id"] == "b" and not change["after"]["in_ring"]
+    ]
     relayed.do("leave")
 
 
@@ -341,12 +350,15 @@ def test_a_lease_settles_at_one_of_several_distant_registries(start, cluster, re
 
 # ---- a restart of the only registry ----
 
+
 def assert_keeps_its_ring(driver, names):
     """Follows the copy until it is current again."""
+
     def is_current():
         status = driver.ask("status")
         assert ring(driver) == names
         return status == "current"
+
     until(is_current)
     assert driver.ask("moves") == ""
 

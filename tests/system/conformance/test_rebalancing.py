@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What every client library must do with exceptions and load: see docs/reference/rebalancing.md."""
+
 import pytest
 from harness import until
 from harness.placements import exceptions
@@ -41,7 +42,13 @@ def test_vectors_with_exceptions(start, registry):
         put(registry, "a", group, addr=CLOSED)
         drivers.append(watching(start(registry, group=group)))  # it sees the name change
         for member in ring["members"]:
-            put(registry, member["id"], group, addr=CLOSED, **{name: member[name] for name in ("weight", "disabled_points") if name in member})
+            put(
+                registry,
+                member["id"],
+                group,
+                addr=CLOSED,
+                **{name: member[name] for name in ("weight", "disabled_points") if name in member},
+            )
             for key in member.get("pinned_keys", ()):
                 registry.regfast("pin", group, key, member["id"], "-force")
         for key, names in ring["owners"].items():
@@ -118,7 +125,10 @@ def test_load_is_reported_without_rebalancing(start, registry):
 def test_the_share_of_the_largest_key_is_published(start, registry):
     driver = serving(start(registry), LONG_HOLD_MS)
     driver.do("serve", 10 * RATE, *SAMPLE[:2])
-    until(lambda: 40 <= int((field(registry, "meta") or {}).get("largest-key-percent", 0)) <= 65, "one key has half of the load")
+    until(
+        lambda: 40 <= int((field(registry, "meta") or {}).get("largest-key-percent", 0)) <= 65,
+        "one key has half of the load",
+    )
     assert field(registry, "meta")["rebalancing-state"] == "hold"
     driver.do("serve", RATE)
     until(lambda: "largest-key-percent" not in field(registry, "meta"), "an idle member has no large key")
@@ -172,7 +182,11 @@ def test_an_older_registry_gets_no_report_and_keeps_the_lease(cluster, start, re
         driver.do("serve", rate, *SAMPLE)
         until(lambda: len(relay.flags) > count, "the lease is written again")
     assert not any(flags & LOAD_FLAG for flags in relay.flags)
-    assert (driver.ask("state"), registry.states("web"), field(registry, "load")) == ("joined", {"a": "alive", "b": "alive"}, None)
+    assert (driver.ask("state"), registry.states("web"), field(registry, "load")) == (
+        "joined",
+        {"a": "alive", "b": "alive"},
+        None,
+    )
     relay.is_old = False
     relay.disconnect()
     until(lambda: field(registry, "load"), "the upgraded registry gets the report")

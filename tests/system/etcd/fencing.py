@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Shared by the tests of etcd groups: keys, an audit of fencing tokens, and a proxy that delays one call."""
+
 import contextlib
 import http.client
 import json
@@ -22,8 +23,15 @@ def endpoint(port=80, **metadata):
 
 def enable_auth(cluster, etcd):
     """Adds the user "registry", with the least permissions. Returns the registry's options for its password."""
-    for command in ("user add root:root-secret", "user grant-role root root", "user add registry:our-secret", "role add registry",
-                    "role grant-permission --prefix registry readwrite regfast/", "user grant-role registry registry", "auth enable"):
+    for command in (
+        "user add root:root-secret",
+        "user grant-role root root",
+        "user add registry:our-secret",
+        "role add registry",
+        "role grant-permission --prefix registry readwrite regfast/",
+        "user grant-role registry registry",
+        "auth enable",
+    ):
         etcd.ctl(*command.split())
     etcd.ctl_options += ["--user", "root:root-secret"]
     (cluster.dir / "password").write_text("our-secret\n")
@@ -40,15 +48,22 @@ def await_token(registry, *names, group="web"):
 
     def token():
         reply = registry.get(f"/v1/groups/{group}?all=true")
-        return {member["id"] for member in running(reply.get("members", []))} == set(names) and reply.get("fencing_token")
+        return {member["id"] for member in running(reply.get("members", []))} == set(names) and reply.get(
+            "fencing_token"
+        )
+
     return until(token, f"{registry.id} has a token for exactly {names[:5]}")
 
 
 def await_agreement(registries, *names, group="web"):
     """As await_token, for one token on all registries."""
     __tracebackhide__ = True
-    return until(lambda: len(tokens := {await_token(registry, *names, group=group) for registry in registries}) == 1
-                 and tokens.pop(), "the registries have the same token")
+    return until(
+        lambda: (
+            len(tokens := {await_token(registry, *names, group=group) for registry in registries}) == 1 and tokens.pop()
+        ),
+        "the registries have the same token",
+    )
 
 
 def is_stale(registry, group="web"):
@@ -74,6 +89,7 @@ def events(registry, group):
                     members = {name: member for name, member in members.items() if name not in gone}
                     members |= {member["id"]: member for member in running(event["members"])}
                     yield event.get("fencing_token"), members
+
     return sock, read()
 
 
@@ -94,8 +110,16 @@ class Audit:
 
         def record():
             for token, members in stream:
-                history.append((token, frozenset((name, member["addr"], member["weight"], member["state"], member["health"])
-                                                 for name, member in members.items())))
+                history.append(
+                    (
+                        token,
+                        frozenset(
+                            (name, member["addr"], member["weight"], member["state"], member["health"])
+                            for name, member in members.items()
+                        ),
+                    )
+                )
+
         self.histories.append((registry.id, history))
         self._streams.append((sock, threading.Thread(target=record)))
         self._streams[-1][1].start()
@@ -109,7 +133,10 @@ class Audit:
     def check(self, last_token):
         """First waits until each registry's latest stream has `last_token`. Returns {token: membership}."""
         for name, history in dict(self.histories).items():
-            until(lambda history=history: any(token == last_token for token, _ in history), f"{name} reports the last token")
+            until(
+                lambda history=history: any(token == last_token for token, _ in history),
+                f"{name} reports the last token",
+            )
         memberships = {}
         for name, history in self.histories:
             sealed = [(token, membership) for token, membership in history if token]
@@ -166,6 +193,7 @@ class Gate:
     def _read_request(client):
         """Returns the bytes up to the first DATA frame of HTTP/2, and that frame's payload."""
         with client.makefile("rb", buffering=0) as stream:
+
             def read(size):
                 data = b""
                 while len(data) < size:
@@ -173,6 +201,7 @@ class Gate:
                     if not part:
                         raise ConnectionResetError
                 return data
+
             start = read(24)
             while True:
                 header = read(9)
@@ -197,7 +226,10 @@ class Gate:
             if is_held:
                 self._held.set()
                 self._released.wait()
-            with socket.create_connection((self._node.ip, self._node.port)) as server, selectors.DefaultSelector() as selector:
+            with (
+                socket.create_connection((self._node.ip, self._node.port)) as server,
+                selectors.DefaultSelector() as selector,
+            ):
                 if self._is_dropped(client, request):
                     return
                 server.sendall(start)
@@ -206,7 +238,9 @@ class Gate:
                 selector.register(server, selectors.EVENT_READ, client)
                 while True:
                     for ready, _ in selector.select():
-                        if not (data := ready.fileobj.recv(65536)) or (ready.fileobj is client and self._is_dropped(client, data)):
+                        if not (data := ready.fileobj.recv(65536)) or (
+                            ready.fileobj is client and self._is_dropped(client, data)
+                        ):
                             return
                         if ready.fileobj is client:
                             self.lists_count += bool(re.search(self.LIST.removeprefix(b"^"), data, re.DOTALL))

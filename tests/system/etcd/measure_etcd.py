@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Measures the time from a put in etcd to a watcher, lookups, and writes through a registry. Needs a release build.
 
-    /usr/bin/python3 -m pytest tests/system/etcd/measure_etcd.py -s
+/usr/bin/python3 -m pytest tests/system/etcd/measure_etcd.py -s
 """
+
 import json
 import select
 import socket
@@ -29,7 +30,9 @@ class Grpc:
         self.sock = socket.create_connection((node.ip, node.port))
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         window = (1 << 30).to_bytes(4, "big")
-        self.sock.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.frame(4, 0, 0, b"\0\4" + window) + self.frame(8, 0, 0, window))
+        self.sock.sendall(
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.frame(4, 0, 0, b"\0\4" + window) + self.frame(8, 0, 0, window)
+        )
         self.sock.recv(65536)
         self.sock.sendall(self.frame(4, 1, 0, b""))
         self.stream = -1
@@ -40,11 +43,22 @@ class Grpc:
 
     def call(self, method, message, is_last):
         self.stream += 2
-        headers = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb." + method, ":authority": "etcd",
-                   "content-type": "application/grpc", "te": "trailers"}
-        block = b"".join(bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode() for name, value in headers.items())
-        self.sock.sendall(self.frame(1, 4, self.stream, block)
-                          + self.frame(0, int(is_last), self.stream, len(message).to_bytes(5, "big") + message))
+        headers = {
+            ":method": "POST",
+            ":scheme": "http",
+            ":path": "/etcdserverpb." + method,
+            ":authority": "etcd",
+            "content-type": "application/grpc",
+            "te": "trailers",
+        }
+        block = b"".join(
+            bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode()
+            for name, value in headers.items()
+        )
+        self.sock.sendall(
+            self.frame(1, 4, self.stream, block)
+            + self.frame(0, int(is_last), self.stream, len(message).to_bytes(5, "big") + message)
+        )
 
 
 @pytest.mark.parametrize("fsync", [True, False], ids=["fsync", "no-fsync"])
@@ -53,9 +67,11 @@ def test_from_a_put_to_a_watcher(cluster, fsync, nodes, count, members):
     etcd = cluster.etcd(nodes, fsync=fsync)
     names = [f"m{number}" for number in range(members)]
     for start in range(0, members, 100):
-        etcd.put_all({key(name): endpoint() for name in names[start:start + 100]})
+        etcd.put_all({key(name): endpoint() for name in names[start : start + 100]})
     node = etcd.leader()
-    registries = [cluster.registry("-etcd", each.url) for each in sorted(etcd.nodes, key=lambda each: each is not node)[:count]]
+    registries = [
+        cluster.registry("-etcd", each.url) for each in sorted(etcd.nodes, key=lambda each: each is not node)[:count]
+    ]
     await_agreement(registries, *names)
     writer, direct, ours = Grpc(node), Grpc(node), cluster.enter(registries[0].connect())
     direct.call("Watch/Watch", field(1, field(1, key("m0").encode())), False)
@@ -79,8 +95,10 @@ def test_from_a_put_to_a_watcher(cluster, fsync, nodes, count, members):
                     del received[sock]
         writer.sock.recv(65536)
     theirs, mine = (1000 * statistics.median(each) for each in times.values())
-    print(f"\n{nodes} etcd nodes, {count} registries, {members} members, fsync {fsync}: medians of {PUTS}: "
-          f"direct watch {theirs:.2f} ms, registry {mine:.2f} ms, ratio {mine / theirs:.1f}")
+    print(
+        f"\n{nodes} etcd nodes, {count} registries, {members} members, fsync {fsync}: medians of {PUTS}: "
+        f"direct watch {theirs:.2f} ms, registry {mine:.2f} ms, ratio {mine / theirs:.1f}"
+    )
 
 
 def test_lookups(cluster):
@@ -88,23 +106,38 @@ def test_lookups(cluster):
     names = [f"member-{number}" for number in range(100)]
     etcd.put_all({key(name, "sealed"): endpoint() for name in names})
     registry = cluster.registry("-etcd", etcd.urls, "-workers", 1)
-    cluster.start(cluster.build.regfast, "bench", "members", "-group", "gossip", "-members", 100, "-gossip", registry.gossip)
+    cluster.start(
+        cluster.build.regfast, "bench", "members", "-group", "gossip", "-members", 100, "-gossip", registry.gossip
+    )
     await_token(registry, *names, group="sealed")
     until(lambda: len(registry.alive("gossip")) == 100)
     rates = {"sealed": [], "gossip": []}
     for _ in range(15):
         for group, found in rates.items():
-            report = cluster.regfast("bench", "load", "-s", registry.addr, "-group", group, "-duration", "1s", "-json").stdout
+            report = cluster.regfast(
+                "bench", "load", "-s", registry.addr, "-group", group, "-duration", "1s", "-json"
+            ).stdout
             found.append(json.loads(report)["results"][0]["requests_per_second"])
     sealed, gossip = map(statistics.median, rates.values())
-    print(f"\nlookups per second, medians of 15: etcd group {sealed:.0f}, gossip group {gossip:.0f}, ratio {sealed / gossip:.2f}")
+    print(
+        f"\nlookups per second, medians of 15: etcd group {sealed:.0f}, gossip group {gossip:.0f}, ratio {sealed / gossip:.2f}"
+    )
 
 
 def register(group, name):
     """A frame of the binary protocol."""
+
     def sized(text):
         return bytes([len(text)]) + text.encode()
-    payload = sized(group) + sized(name) + struct.pack("<Q", 1) + sized("10.0.0.1:80") + struct.pack("<8xBHHH11x", 0, 0, 600, 0) + bytes(4)
+
+    payload = (
+        sized(group)
+        + sized(name)
+        + struct.pack("<Q", 1)
+        + sized("10.0.0.1:80")
+        + struct.pack("<8xBHHH11x", 0, 0, 600, 0)
+        + bytes(4)
+    )
     return struct.pack("<IBBHI", len(payload), 9, 0, 0, 1) + payload
 
 
@@ -130,4 +163,6 @@ def test_writes(cluster, nodes):
     batches = [[register(f"g{group}", f"m{number}") for number in range(100)] for group in range(100)]
     for what in "registration", "renewal":
         median = 1000 * statistics.median(seconds([frame]) for frame in single)
-        print(f"\n{nodes} etcd nodes: {what}: median {median:.2f} ms; 100 at a time: {10000 / sum(map(seconds, batches)):.0f} per second")
+        print(
+            f"\n{nodes} etcd nodes: {what}: median {median:.2f} ms; 100 at a time: {10000 / sum(map(seconds, batches)):.0f} per second"
+        )

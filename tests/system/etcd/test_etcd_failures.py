@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Registries during the failures of a real etcd."""
+
 import re
 import time
 
@@ -65,7 +66,7 @@ def test_a_frozen_member(cluster):
     with node.process.paused():
         etcd.put(key("b"), endpoint(), nodes=others(etcd, node))
         assert await_token(registry, "a", "b") > token
-        registry.wait_for(f"source_failed source=etcd error=\"{node.url}")
+        registry.wait_for(f'source_failed source=etcd error="{node.url}')
 
 
 def test_one_name_with_several_addresses(cluster):
@@ -88,7 +89,17 @@ def test_the_grpc_proxy_is_named(cluster):
     """etcd 3.4.23 and 3.7.5: it drops progress requests, so nothing shows that a watch is current.
     https://github.com/etcd-io/etcd/issues/19710"""
     etcd, addr = cluster.etcd(), f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
-    cluster.start(etcd.program, "grpc-proxy", "start", "--endpoints", etcd.urls, "--listen-addr", addr, "--data-dir", cluster.dir / "proxy")
+    cluster.start(
+        etcd.program,
+        "grpc-proxy",
+        "start",
+        "--endpoints",
+        etcd.urls,
+        "--listen-addr",
+        addr,
+        "--data-dir",
+        cluster.dir / "proxy",
+    )
     registry = cluster.registry("-etcd", f"http://{addr}")
     registry.wait_for("source_failed .*not the progress requests.*gRPC proxy")
     until(lambda: "gRPC proxy" in registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout)
@@ -97,7 +108,10 @@ def test_the_grpc_proxy_is_named(cluster):
 def test_a_full_outage(cluster):
     etcd = cluster.etcd(3)
     etcd.put(key("a"), endpoint())
-    running, saving = cluster.registry("-etcd", etcd.urls), cluster.registry("-etcd", etcd.urls, "-data-dir", cluster.dir / "data")
+    running, saving = (
+        cluster.registry("-etcd", etcd.urls),
+        cluster.registry("-etcd", etcd.urls, "-data-dir", cluster.dir / "data"),
+    )
     token = await_agreement([running, saving], "a")
     until(lambda: not is_stale(running) and not is_stale(saving))
     audit = Audit(cluster, [running])
@@ -282,8 +296,10 @@ def test_an_auth_token_that_expires(cluster):
     def await_expiry():
         def count():
             return len(re.findall(r'deleted a simple token.*"registry"', etcd.nodes[0].process.log()))
+
         before = count()
         until(lambda: count() > before, "the token expires")
+
     until(lambda: re.search(r'deleted a simple token.*"registry"', etcd.nodes[0].process.log()))
     gate.release()
     etcd.ctl("del", key("b"))
@@ -298,11 +314,14 @@ def test_an_auth_token_that_expires(cluster):
 def test_renewals_outlast_an_auth_token(cluster):
     """etcd 3.7.5 checks the token of an open stream at each renewal. https://github.com/zeromicro/go-zero/issues/4393"""
     (cluster.dir / "jwt").write_text("a-key")
-    etcd = cluster.etcd(1, "--bcrypt-cost", 4, "--auth-token", f"jwt,sign-method=HS256,priv-key={cluster.dir}/jwt,ttl=3s")
+    etcd = cluster.etcd(
+        1, "--bcrypt-cost", 4, "--auth-token", f"jwt,sign-method=HS256,priv-key={cluster.dir}/jwt,ttl=3s"
+    )
     registry = cluster.registry("-etcd", etcd.urls, "-allow-leases", *enable_auth(cluster, etcd))
 
     def renew():
         return registry.request("PUT", "/v1/groups/web/members/a", {"addr": "10.0.0.1:80", "ttl": 600, "instance": 7})
+
     until(lambda: renew().status == 200)
     for _ in range(16):
         time.sleep(0.5)  # two tokens expire
@@ -320,16 +339,43 @@ def test_a_wrong_password_is_named_and_can_be_replaced(cluster):
     options[-1].write_text("our-secret\n")
     await_token(registry, "a", "b")
     denied.wait_for("source_failed .*permission denied.*grant the user readwrite")
-    assert "-secret" not in registry.log() + run(*cluster.registry_command("-etcd", etcd.urls, *options, "-print-config")).stdout
+    assert (
+        "-secret"
+        not in registry.log() + run(*cluster.registry_command("-etcd", etcd.urls, *options, "-print-config")).stdout
+    )
 
 
 def certificate(cluster, name, ca=None):
     """Returns the paths of a certificate for the cluster's address, and of its key. Without `ca` it is a CA."""
     need("openssl")
     cert, private = cluster.dir / f"{name}.pem", cluster.dir / f"{name}.key"
-    signed = ca and ("-CA", ca[0], "-CAkey", ca[1], "-addext", "basicConstraints=CA:FALSE", "-addext", f"subjectAltName=IP:{cluster.ip}")
-    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}",
-        "-out", cert, "-keyout", private, *signed or ())
+    signed = ca and (
+        "-CA",
+        ca[0],
+        "-CAkey",
+        ca[1],
+        "-addext",
+        "basicConstraints=CA:FALSE",
+        "-addext",
+        f"subjectAltName=IP:{cluster.ip}",
+    )
+    run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:P-256",
+        "-nodes",
+        "-subj",
+        f"/CN={name}",
+        "-out",
+        cert,
+        "-keyout",
+        private,
+        *signed or (),
+    )
     return cert, private
 
 
@@ -337,8 +383,16 @@ def test_tls_with_a_client_certificate(cluster):
     """etcd 3.4.23: the certificate's CN is the user, which its JSON gateway would refuse."""
     ca = certificate(cluster, "ca")
     server, client, root = (certificate(cluster, name, ca) for name in ("server", "registry", "root"))
-    etcd = cluster.etcd(1, "--bcrypt-cost", 4, "--client-cert-auth", "--trusted-ca-file", ca[0], tls=(ca[0], *server),
-                        ctl_options=("--cert", root[0], "--key", root[1]))
+    etcd = cluster.etcd(
+        1,
+        "--bcrypt-cost",
+        4,
+        "--client-cert-auth",
+        "--trusted-ca-file",
+        ca[0],
+        tls=(ca[0], *server),
+        ctl_options=("--cert", root[0], "--key", root[1]),
+    )
     enable_auth(cluster, etcd)
     identity = ("-etcd", etcd.urls, "-etcd-cert-file", client[0], "-etcd-key-file", client[1])
     registry = cluster.registry(*identity, "-etcd-ca-file", ca[0], env={"https_proxy": "http://127.0.0.1:1"})
@@ -349,7 +403,9 @@ def test_tls_with_a_client_certificate(cluster):
     distrustful.wait_for("source_failed .*check -etcd-ca-file")
     anonymous.wait_for("source_failed .*-etcd-cert-file")
     cluster.registry("-etcd", etcd.urls.replace("https", "http")).wait_for("source_failed .*whether etcd expects https")
-    assert distrustful.request("GET", "/v1/groups/web").status == anonymous.request("GET", "/v1/groups/web").status == 503
+    assert (
+        distrustful.request("GET", "/v1/groups/web").status == anonymous.request("GET", "/v1/groups/web").status == 503
+    )
 
 
 def test_the_client_certificate_and_the_ca_follow_their_files(cluster):
@@ -365,9 +421,17 @@ def test_the_client_certificate_and_the_ca_follow_their_files(cluster):
 
     old, new = issue("old"), issue("new")
     theirs, ours = Volume(cluster, **old), Volume(cluster, **old)
-    etcd = cluster.etcd(1, "--client-cert-auth", "--trusted-ca-file", theirs / "ca", tls=(theirs / "ca", theirs / "cert", theirs / "key"),
-                        ctl_options=("--cert", theirs / "cert", "--key", theirs / "key"))
-    registry = cluster.registry("-etcd", etcd.urls, *(word for name in old for word in (f"-etcd-{name}-file", ours / name)))
+    etcd = cluster.etcd(
+        1,
+        "--client-cert-auth",
+        "--trusted-ca-file",
+        theirs / "ca",
+        tls=(theirs / "ca", theirs / "cert", theirs / "key"),
+        ctl_options=("--cert", theirs / "cert", "--key", theirs / "key"),
+    )
+    registry = cluster.registry(
+        "-etcd", etcd.urls, *(word for name in old for word in (f"-etcd-{name}-file", ours / name))
+    )
     ours.swap(cert=new["cert"], ca=new["ca"])
     registry.wait_for("tls_files_refused for=etcd .*does not match")
     restart_etcd_and_add("a")
@@ -383,7 +447,9 @@ def test_an_endpoint_that_is_not_etcd_is_passed_over(cluster):
 
 
 def test_https_to_an_etcd_without_tls_is_named(cluster):
-    cluster.registry("-etcd", cluster.etcd().urls.replace("http", "https")).wait_for("source_failed .*whether etcd expects http ")
+    cluster.registry("-etcd", cluster.etcd().urls.replace("http", "https")).wait_for(
+        "source_failed .*whether etcd expects http "
+    )
 
 
 def test_each_endpoint_is_logged_once_in_an_outage(cluster):
@@ -392,12 +458,16 @@ def test_each_endpoint_is_logged_once_in_an_outage(cluster):
     urls = [etcd.urls, f"http://{cluster.ip}:1"]
     registry = cluster.registry("-etcd", ",".join(urls))
     for url in 2 * urls:
-        until(lambda url=url: registry.get("/v1/status")["sources"][0].get("error", "").startswith(url + ":"), f"{url} fails")
+        until(
+            lambda url=url: registry.get("/v1/status")["sources"][0].get("error", "").startswith(url + ":"),
+            f"{url} fails",
+        )
     etcd.start()
     registry.wait_for("source_state=current")
 
     def refusals():
         return re.findall(r'source_failed source=etcd error="(\S+): [^"]*connect to server', registry.log())
+
     assert refusals() == urls
     etcd.kill()
     until(lambda: len(refusals()) == 4, "the next outage is logged too")

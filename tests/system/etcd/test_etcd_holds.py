@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Holds: a group keeps members whose etcd leases have expired, if they are probably alive."""
+
 import contextlib
 import json
 import random
@@ -36,6 +37,7 @@ def await_view(registry, state, names, group="web"):
     def matching():
         seen = view(registry, group)
         return seen[0] == state and set(seen[1]) == set(names) and seen
+
     return until(matching, f"{group} is {state} with {names} at {registry.id}")
 
 
@@ -103,11 +105,17 @@ def test_known_changes_count_during_a_hold_and_have_no_token(cluster):
     await_view(registry, "stale", names)
 
     def revoke():
-        secure.tokens.write_text("".join(line for line in secure.tokens.read_text().splitlines(True) if "other" not in line))
+        secure.tokens.write_text(
+            "".join(line for line in secure.tokens.read_text().splitlines(True) if "other" not in line)
+        )
         registry.reload()
-    for name, reason, end in (("deleted", "stopped", lambda: registry.request("DELETE", "/v1/groups/web/members/deleted?instance=1")),
-                              ("unnumbered", "stopped", lambda: registry.request("DELETE", "/v1/groups/web/members/unnumbered")),
-                              ("crashed", "crashed", holder.close), ("revoked", "expired", revoke)):
+
+    for name, reason, end in (
+        ("deleted", "stopped", lambda: registry.request("DELETE", "/v1/groups/web/members/deleted?instance=1")),
+        ("unnumbered", "stopped", lambda: registry.request("DELETE", "/v1/groups/web/members/unnumbered")),
+        ("crashed", "crashed", holder.close),
+        ("revoked", "expired", revoke),
+    ):
         end()
         names.remove(name)
         assert await_view(registry, "stale", names)[2] is None
@@ -116,8 +124,11 @@ def test_known_changes_count_during_a_hold_and_have_no_token(cluster):
     assert await_view(registry, "stale", {"stays", "new"})[2] is None
 
 
-@pytest.mark.parametrize(("hosts", "dead", "survivors", "others"), [(1, 1, 0, 0), (2, 20, 0, 0), (20, 17, 3, 0), (5, 5, 0, 40)],
-                         ids=["a lone member", "two hosts", "17 of 20", "a killed job"])
+@pytest.mark.parametrize(
+    ("hosts", "dead", "survivors", "others"),
+    [(1, 1, 0, 0), (2, 20, 0, 0), (20, 17, 3, 0), (5, 5, 0, 40)],
+    ids=["a lone member", "two hosts", "17 of 20", "a killed job"],
+)
 def test_members_that_are_not_nearly_all_expire_without_a_hold(cluster, hosts, dead, survivors, others):
     """A hold would outlast the test, because the silence would never end."""
     registry = start(cluster, cluster.etcd())
@@ -139,6 +150,7 @@ def test_replacements_end_the_hold_of_members_that_have_died(cluster):
             put(registry, name, host, ttl=3)
         state, ring, _ = view(registry)
         return state == "current" and set(ring) == set("abc") and expire(etcd) is None
+
     until(register)
     await_view(registry, "stale", "abc")
     put(registry, "new", 9)
@@ -164,6 +176,7 @@ def test_a_group_that_waits_delays_no_other(cluster):
 
 # ---- services with etcd leases of their own ----
 
+
 def register_services(etcd, numbers):
     """Each service is both imported into "imported" and registered in "web". Returns their leases."""
     leases = [etcd.call("lease/grant", {"TTL": 600})["ID"] for _ in numbers]
@@ -180,7 +193,10 @@ def revoke(etcd, leases):
 
 def await_services(registry, state, numbers):
     __tracebackhide__ = True
-    return [await_view(registry, state, [f"10.0.0.1:{number}" for number in numbers], group)[1] for group in ("imported", "web")]
+    return [
+        await_view(registry, state, [f"10.0.0.1:{number}" for number in numbers], group)[1]
+        for group in ("imported", "web")
+    ]
 
 
 def cause_outage(etcd, registry):
@@ -241,18 +257,47 @@ class Fleet:
         self.cluster, etcd = cluster, cluster.etcd(hosts=True)
         self.hosts, self.member_hosts = ([cluster.host() for _ in range(3)] for _ in range(2))
         self.registries = [
-            cluster.registry("-etcd", etcd.urls, "-allow-leases", "-workers", 1, "-data-dir", cluster.dir / host.ip,
-                             "-addr", f"{host.ip}:9800", "-bind", f"{host.ip}:7370",
-                             "-registries", ",".join(f"{other.ip}:7370" for other in self.hosts), host=host) for host in self.hosts]
+            cluster.registry(
+                "-etcd",
+                etcd.urls,
+                "-allow-leases",
+                "-workers",
+                1,
+                "-data-dir",
+                cluster.dir / host.ip,
+                "-addr",
+                f"{host.ip}:9800",
+                "-bind",
+                f"{host.ip}:7370",
+                "-registries",
+                ",".join(f"{other.ip}:7370" for other in self.hosts),
+                host=host,
+            )
+            for host in self.hosts
+        ]
         self.names = [f"m{number}" for number in range(6)]
         for number, name in enumerate(self.names):
             host = self.member_hosts[number % 3]
             server = cluster.enter(host.socket())
             server.bind((host.ip, 80 + number))
             server.listen(4096)
-            cluster.start(cluster.build.regfast, "register", "-lease", "-ttl", f"{TTL}s", "-group", "web", "-id", name,
-                          "-addr", f"{host.ip}:{80 + number}", "-registries", ",".join(each.addr for each in self.registries),
-                          *(("-check", "tcp") if number == 0 else ()), host=host)
+            cluster.start(
+                cluster.build.regfast,
+                "register",
+                "-lease",
+                "-ttl",
+                f"{TTL}s",
+                "-group",
+                "web",
+                "-id",
+                name,
+                "-addr",
+                f"{host.ip}:{80 + number}",
+                "-registries",
+                ",".join(each.addr for each in self.registries),
+                *(("-check", "tcp") if number == 0 else ()),
+                host=host,
+            )
         self.ring = [await_sealed(registry, self.names) for registry in self.registries][-1][1]
         time.sleep(2)  # the registries save their groups once a second
         self.changes, self.is_over = [], False
@@ -349,7 +394,15 @@ def random_faults(fleet):
             crashed, frozen = sorted(generator.choices(range(4), k=2))
             network = generator.choice((fleet.members_cut_off, fleet.registries_cut_apart, contextlib.nullcontext))
             ttls = generator.choice((0.2, 0.45, 2, 3))
-            print(time.strftime("%X"), network.__name__, "crashed", indexes[:crashed], "frozen", indexes[crashed:frozen], ttls)
+            print(
+                time.strftime("%X"),
+                network.__name__,
+                "crashed",
+                indexes[:crashed],
+                "frozen",
+                indexes[crashed:frozen],
+                ttls,
+            )
             for fault in network(), fleet.crashed(*indexes[:crashed]), fleet.frozen(*indexes[crashed:frozen]):
                 faults.enter_context(fault)
             wait(ttls)
@@ -359,7 +412,9 @@ def random_faults(fleet):
 @pytest.mark.full
 @pytest.mark.realtime
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("day", [cut_off, all_crash, all_freeze, restarts_while_cut_off, one_registry_returns, random_faults])
+@pytest.mark.parametrize(
+    "day", [cut_off, all_crash, all_freeze, restarts_while_cut_off, one_registry_returns, random_faults]
+)
 def test_no_watcher_sees_a_change_while_only_the_registries_fail(cluster, day):
     fleet = Fleet(cluster)
     day(fleet)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """-etcd-import: the keys of service frameworks in a real etcd become groups."""
+
 import json
 import subprocess
 
@@ -29,7 +30,9 @@ def finding(registry, check):
 def await_member(registry, vector):
     registry.await_alive(vector["member"]["id"], group=vector["group"])
     [member] = registry.members(vector["group"]).values()
-    assert {name: member.get(name) for name in vector["member"]} == vector["member"] and member["source"] == "etcd_import"
+    assert {name: member.get(name) for name in vector["member"]} == vector["member"] and member[
+        "source"
+    ] == "etcd_import"
     assert "fencing_token" not in registry.get(f"/v1/match/{vector['group']}/key")
 
 
@@ -39,7 +42,9 @@ def await_gone(registry, group):
 
 @pytest.mark.threads
 def test_the_recorded_keys_become_groups_that_outlast_an_outage_and_a_restart(cluster, etcd):
-    registry = importing(cluster, etcd, " ".join(vector["import"] for vector in VECTORS), "-data-dir", cluster.dir / "data")
+    registry = importing(
+        cluster, etcd, " ".join(vector["import"] for vector in VECTORS), "-data-dir", cluster.dir / "data"
+    )
     for vector in VECTORS:
         revision = etcd.put(vector["key"], vector["value"])
         await_member(registry, vector)
@@ -72,9 +77,14 @@ def test_a_service_of_the_real_library_appears_and_leaves(cluster, name, service
     await_gone(registry, vector["group"])
 
 
-@pytest.mark.parametrize(("name", "old", "new"), [
-    ("go-zero", "7587864068988009477", "7587864068988009479"), ("grpc", "694d77aa9e38260f", "694d77aa9e382611"),
-    ("kratos", "2f1c7d0e-aaaa-11f0-8de9-0242ac120002", "3b0a51c4-aaaa-11f0-8de9-0242ac120002")])
+@pytest.mark.parametrize(
+    ("name", "old", "new"),
+    [
+        ("go-zero", "7587864068988009477", "7587864068988009479"),
+        ("grpc", "694d77aa9e38260f", "694d77aa9e382611"),
+        ("kratos", "2f1c7d0e-aaaa-11f0-8de9-0242ac120002", "3b0a51c4-aaaa-11f0-8de9-0242ac120002"),
+    ],
+)
 def test_a_restart_under_a_new_key_changes_no_member(cluster, etcd, name, old, new):
     """The key of the process that crashed stays until its lease expires."""
     value = {"go-zero": A, "grpc": {"Addr": A}, "kratos": {"endpoints": [f"http://{A}"]}}[name]
@@ -98,22 +108,40 @@ def test_a_kratos_group_has_one_protocol_or_is_reported(cluster, etcd):
     registry = importing(cluster, etcd, "kratos:s")
     until(lambda: "mixes protocols; choose one" in finding(registry, "malformed_objects"))
     etcd.put("s/web/a", {"endpoints": ["http://10.0.0.1:8000", "grpc://10.0.0.1:9000"]})
-    until(lambda: registry.members("web")["a"]["addr"] == "10.0.0.1:9000" and not finding(registry, "malformed_objects"))
+    until(
+        lambda: registry.members("web")["a"]["addr"] == "10.0.0.1:9000" and not finding(registry, "malformed_objects")
+    )
 
 
 def test_prefixes_names_and_weights(cluster, etcd):
-    etcd.put_all({
-        "web.rpc/1": A, "named/a": {"addr": A}, "dev/api/1": "[::1]:80", key("a", "own"): endpoint(),
-        "x/one/a": {"address": A, "weight": 0, "tags": None}, "x/one/b": {"address": B, "weight": 5},
-        "k/two/a": {"endpoints": [f"http://{A}/"]}, "k/two/b": {"endpoints": [f"http://{B}"], "metadata": {"weight": "0"}},
-        "m/large/a": {"endpoints": [{"name": "x" * 100_000}], "nodes": [{"address": A}]}})
+    etcd.put_all(
+        {
+            "web.rpc/1": A,
+            "named/a": {"addr": A},
+            "dev/api/1": "[::1]:80",
+            key("a", "own"): endpoint(),
+            "x/one/a": {"address": A, "weight": 0, "tags": None},
+            "x/one/b": {"address": B, "weight": 5},
+            "k/two/a": {"endpoints": [f"http://{A}/"]},
+            "k/two/b": {"endpoints": [f"http://{B}"], "metadata": {"weight": "0"}},
+            "m/large/a": {"endpoints": [{"name": "x" * 100_000}], "nodes": [{"address": A}]},
+        }
+    )
     imports = "go-zero: grpc: kitex:x/one/,kratos:k go-micro:m"
     registry, ketama = importing(cluster, etcd, imports), importing(cluster, etcd, imports, "-placement", "ketama")
 
     def weights(registry, group):
         return {name: member["weight"] for name, member in until(lambda: registry.members(group)).items()}
-    expected = {"web.rpc": {A: 1000}, "named": {"a": 1000}, "dev/api": {"[::1]:80": 1000}, "own": {"a": 1000},
-                "one": {"a": 1000, "b": 500}, "two": {"a": 1000, "b": 0}, "large": {"a": 1000}}
+
+    expected = {
+        "web.rpc": {A: 1000},
+        "named": {"a": 1000},
+        "dev/api": {"[::1]:80": 1000},
+        "own": {"a": 1000},
+        "one": {"a": 1000, "b": 500},
+        "two": {"a": 1000, "b": 0},
+        "large": {"a": 1000},
+    }
     assert {group: weights(registry, group) for group in expected} == expected
     until(lambda: registry.request("GET", "/readyz").status == 200)
     assert {group["name"] for group in registry.get("/v1/groups")["groups"]} - {"registry-group"} == set(expected)
@@ -143,7 +171,9 @@ def test_it_neither_joins_nor_displaces_another_source(cluster, etcd):
         await_token(registry, "leased")
     early.request("DELETE", path)
     for registry in (early, late):
-        until(lambda registry=registry: set(registry.members("web")) == {B} and not finding(registry, "displaced_members"))
+        until(
+            lambda registry=registry: set(registry.members("web")) == {B} and not finding(registry, "displaced_members")
+        )
 
 
 def test_a_member_without_keys_does_not_displace_it(cluster, etcd):
@@ -154,6 +184,7 @@ def test_a_member_without_keys_does_not_displace_it(cluster, etcd):
     def put(**fields):
         body = {"addr": f"127.0.0.1:{port}", "ttl": 600, "instance": 1, **fields}
         until(lambda: registry.request("PUT", "/v1/groups/web/members/leased", body).status == 200)
+
     port = cluster.reserve_port()
     for fields in {"check": "tcp"}, {"weight": 0}, {"healthy": False}:
         put(**fields)
@@ -177,7 +208,14 @@ def test_marks_are_not_written_to_etcd(cluster, etcd):
 
 
 def test_a_key_of_no_format_is_logged_once_and_shown_until_it_is_corrected(cluster, etcd):
-    bad = {"s/web/2": "a-secret", "s/web/3": {"Addr": A}, "s/web/4": "", "s/web/": A, "s/registry-group/1": A, "s/\t/1": A}
+    bad = {
+        "s/web/2": "a-secret",
+        "s/web/3": {"Addr": A},
+        "s/web/4": "",
+        "s/web/": A,
+        "s/registry-group/1": A,
+        "s/\t/1": A,
+    }
     etcd.put_all(bad | {"s/web/1": A})
     registry = importing(cluster, etcd, "go-zero:s")
     until(lambda: "skipped: 6, such as s/" in finding(registry, "malformed_objects"))

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Keys in a real etcd become sealed groups."""
+
 import json
 import subprocess
 from pathlib import Path
@@ -60,17 +61,27 @@ def test_what_changes_no_sealed_key_keeps_the_token(cluster, etcd):
 
 
 def test_names_and_values(cluster, etcd):
-    etcd.put_all({
-        key("10.0.0.1:80"): endpoint(zone="a", cores=8, load=0.1, canary=True, nested={"a": 1}, huge=10**30, **{"a=b": "c"}),
-        key("dc1/rack 2/é"): {"addr": "[::1]:80", "METADATA": "any JSON", "op": 1},
-        key("heavy"): endpoint(weight=5, regfast={"weight": 3000}),
-        key("idle"): endpoint(regfast={"weight": 0}),
-        key("a", "100%25%2Fweb"): endpoint(),
-    })
+    etcd.put_all(
+        {
+            key("10.0.0.1:80"): endpoint(
+                zone="a", cores=8, load=0.1, canary=True, nested={"a": 1}, huge=10**30, **{"a=b": "c"}
+            ),
+            key("dc1/rack 2/é"): {"addr": "[::1]:80", "METADATA": "any JSON", "op": 1},
+            key("heavy"): endpoint(weight=5, regfast={"weight": 3000}),
+            key("idle"): endpoint(regfast={"weight": 0}),
+            key("a", "100%25%2Fweb"): endpoint(),
+        }
+    )
     registry = cluster.registry("-etcd", etcd.urls)
     await_token(registry, "10.0.0.1:80", "dc1/rack 2/é", "heavy", "idle")
     members = registry.members("web")
-    assert members["10.0.0.1:80"]["meta"] == {"zone": "a", "cores": "8", "load": "0.1", "canary": "true", "huge": "1e+30"}
+    assert members["10.0.0.1:80"]["meta"] == {
+        "zone": "a",
+        "cores": "8",
+        "load": "0.1",
+        "canary": "true",
+        "huge": "1e+30",
+    }
     assert members["dc1/rack 2/é"]["addr"] == "[::1]:80"
     assert (members["heavy"]["weight"], members["heavy"]["meta"]) == (3000, {"weight": "5"})
     assert members["idle"]["state"] == "draining"
@@ -86,17 +97,33 @@ def test_a_change_of_any_field_is_published(cluster, etcd):
     registry = cluster.registry("-etcd", etcd.urls)
     await_token(registry, "a")
     fields = {}
-    for name, value in {"weight": 20, "placement": "ketama", "hash_key": "k", "ttl": 9, "instance": 7, "unhealthy": True,
-                        "output": "full", "since_ms": 5, "meta_regfast": "text"}.items():
+    for name, value in {
+        "weight": 20,
+        "placement": "ketama",
+        "hash_key": "k",
+        "ttl": 9,
+        "instance": 7,
+        "unhealthy": True,
+        "output": "full",
+        "since_ms": 5,
+        "meta_regfast": "text",
+    }.items():
         before, fields[name] = published(), value
         etcd.put(key("a"), endpoint(regfast=fields))
         until(lambda before=before: published() != before, f"{name} changes the group")
 
 
 def test_a_malformed_key_is_skipped_and_logged_once(cluster, etcd):
-    bad = {key("text"): "10.0.0.1:80", key("no-port"): {"Addr": "10.0.0.1"}, key("large"): endpoint(text="x" * 40000),
-           key("placement"): endpoint(regfast={"placement": "unknown"}), key("tab\t"): endpoint(),
-           "regfast/members/no-id": endpoint(), "regfast/other": "", key("intruder", "registry-group"): endpoint()}
+    bad = {
+        key("text"): "10.0.0.1:80",
+        key("no-port"): {"Addr": "10.0.0.1"},
+        key("large"): endpoint(text="x" * 40000),
+        key("placement"): endpoint(regfast={"placement": "unknown"}),
+        key("tab\t"): endpoint(),
+        "regfast/members/no-id": endpoint(),
+        "regfast/other": "",
+        key("intruder", "registry-group"): endpoint(),
+    }
     etcd.put_all(bad | {key("a"): endpoint()})
     registry = cluster.registry("-etcd", etcd.urls)
     await_token(registry, "a")
@@ -115,7 +142,10 @@ def test_drain_marks_and_check_results_are_sealed(cluster, etcd):
     registry = cluster.registry("-etcd", etcd.urls)
     tokens = [await_token(registry, "a", "b")]
     assert registry.states("web") == {"a": "alive", "b": "unhealthy"}
-    for kind, name, value, state in (("checks", "b", {"instance": 7}, "alive"), ("drains", "a", {"reason": "disk"}, "draining")):
+    for kind, name, value, state in (
+        ("checks", "b", {"instance": 7}, "alive"),
+        ("drains", "a", {"reason": "disk"}, "draining"),
+    ):
         etcd.put(key(name, kind=kind), value)
         registry.await_state("web", name, state)
         tokens.append(await_token(registry, "a", "b"))
@@ -169,7 +199,9 @@ def test_a_seal_whose_placement_is_edited_gets_a_new_token(cluster, etcd):
     etcd.put(key("a"), endpoint())
     registry = cluster.registry("-etcd", etcd.urls)
     token = await_token(registry, "a")
-    etcd.put("regfast/seals/web", json.loads(etcd.get("regfast/seals/web")["regfast/seals/web"]) | {"placement": "ketama"})
+    etcd.put(
+        "regfast/seals/web", json.loads(etcd.get("regfast/seals/web")["regfast/seals/web"]) | {"placement": "ketama"}
+    )
     until(lambda: await_token(registry, "a") > token)
     assert registry.get("/v1/groups/web")["placement"] == "ketama"
 
@@ -187,10 +219,14 @@ def test_a_seal_for_v1_is_replaced_with_a_greater_token_also_if_it_is_ahead_of_t
 def test_a_list_has_pages(cluster, etcd):
     names = [f"m{number}" for number in range(2100)]
     for start in range(0, len(names), 100):
-        etcd.put_all({key(name, f"g{start % 300}"): endpoint() for name in names[start:start + 100]})
+        etcd.put_all({key(name, f"g{start % 300}"): endpoint() for name in names[start : start + 100]})
     registry = cluster.registry("-etcd", etcd.urls)
     for group in (0, 100, 200):
-        await_token(registry, *(name for number, name in enumerate(names) if number % 300 // 100 * 100 == group), group=f"g{group}")
+        await_token(
+            registry,
+            *(name for number, name in enumerate(names) if number % 300 // 100 * 100 == group),
+            group=f"g{group}",
+        )
 
 
 def test_a_restart_keeps_the_tokens_and_forgets_groups_that_have_gone(cluster, etcd):
@@ -213,13 +249,35 @@ def test_services_of_the_go_naming_package(cluster, etcd):
     """clientv3/naming/endpoints of etcd 3.4.23 (Debian's golang-etcd-server-dev)."""
     need("go")
     program = cluster.dir / "register"
-    run("go", "build", "-o", program, Path(__file__).parent / "clients/register.go", timeout=600,
-        env={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOFLAGS": ""})
+    run(
+        "go",
+        "build",
+        "-o",
+        program,
+        Path(__file__).parent / "clients/register.go",
+        timeout=600,
+        env={"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOFLAGS": ""},
+    )
     registry = cluster.registry("-etcd", etcd.urls, "-allow-leases")
-    assert registry.request("PUT", "/v1/groups/web/members/leased", {"addr": "10.0.0.9:80", "meta": {"zone": "c"}}).status < 300
-    service = cluster.start(program, etcd.urls, "regfast/members/web", "10.0.0.1:80", "10.0.0.1:80", "null",
-                            "dc1/b", "[::1]:80", '{"zone":"<b>","regfast":{"weight":2000}}', "c", "host.example:80", '"text"',
-                            stdin=subprocess.PIPE)
+    assert (
+        registry.request("PUT", "/v1/groups/web/members/leased", {"addr": "10.0.0.9:80", "meta": {"zone": "c"}}).status
+        < 300
+    )
+    service = cluster.start(
+        program,
+        etcd.urls,
+        "regfast/members/web",
+        "10.0.0.1:80",
+        "10.0.0.1:80",
+        "null",
+        "dc1/b",
+        "[::1]:80",
+        '{"zone":"<b>","regfast":{"weight":2000}}',
+        "c",
+        "host.example:80",
+        '"text"',
+        stdin=subprocess.PIPE,
+    )
     token = await_token(registry, "leased", "10.0.0.1:80", "dc1/b", "c")
     member = registry.members("web")["dc1/b"]
     assert (member["addr"], member["weight"], member["meta"]) == ("[::1]:80", 2000, {"zone": "<b>"})
@@ -229,21 +287,24 @@ def test_services_of_the_go_naming_package(cluster, etcd):
     assert await_token(registry, "leased") > token
 
 
-@pytest.mark.parametrize(("options", "text"), [
-    ("-etcd 10.0.0.1:2379", "expected http://HOST:PORT"),
-    ("-etcd http://a/v3", "expected http://HOST:PORT"),
-    ("-etcd http://a,https://b", "mix http and https"),
-    ("-etcd http://user:secret@a", "use -etcd-user and -etcd-password-file"),
-    ("-etcd http://a -etcd-prefix regfast/", "without a final '/'"),
-    ("-etcd-import grpc:a", "-etcd-import needs -etcd"),
-    ("-etcd http://a -etcd-import dubbo:a", "'dubbo:a': expected FORMAT:PREFIX, with the format grpc, go-zero"),
-    ("-etcd http://a -etcd-import kratos", "expected FORMAT:PREFIX"),
-    ("-etcd http://a -etcd-import grpc:regfast/members", "need no import"),
-    ("-etcd http://a -etcd-ca-file ca.pem", "-etcd-ca-file needs -etcd with https URLs"),
-    ("-etcd https://a -etcd-cert-file cert.pem", "-etcd-cert-file needs -etcd-key-file"),
-    ("-etcd http://a -etcd-user me", "-etcd-user needs -etcd-password-file"),
-    ("-etcd http://a -etcd-user me -etcd-password-file /none", "-etcd-password-file: /none"),
-])
+@pytest.mark.parametrize(
+    ("options", "text"),
+    [
+        ("-etcd 10.0.0.1:2379", "expected http://HOST:PORT"),
+        ("-etcd http://a/v3", "expected http://HOST:PORT"),
+        ("-etcd http://a,https://b", "mix http and https"),
+        ("-etcd http://user:secret@a", "use -etcd-user and -etcd-password-file"),
+        ("-etcd http://a -etcd-prefix regfast/", "without a final '/'"),
+        ("-etcd-import grpc:a", "-etcd-import needs -etcd"),
+        ("-etcd http://a -etcd-import dubbo:a", "'dubbo:a': expected FORMAT:PREFIX, with the format grpc, go-zero"),
+        ("-etcd http://a -etcd-import kratos", "expected FORMAT:PREFIX"),
+        ("-etcd http://a -etcd-import grpc:regfast/members", "need no import"),
+        ("-etcd http://a -etcd-ca-file ca.pem", "-etcd-ca-file needs -etcd with https URLs"),
+        ("-etcd https://a -etcd-cert-file cert.pem", "-etcd-cert-file needs -etcd-key-file"),
+        ("-etcd http://a -etcd-user me", "-etcd-user needs -etcd-password-file"),
+        ("-etcd http://a -etcd-user me -etcd-password-file /none", "-etcd-password-file: /none"),
+    ],
+)
 def test_invalid_options(cluster, options, text):
     for mode in ((), ("-check-config",)):
         assert "secret" not in refuses(2, text, *cluster.registry_command(*options.split(), *mode))

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What is particular to leases in etcd. The API's own tests have the marker both_backends."""
+
 import concurrent.futures
 import json
 import re
@@ -27,8 +28,21 @@ def delete(registry, name):
 
 
 def register(cluster, registries, name, ttl, addr=NOBODY):
-    service = cluster.start(cluster.build.regfast, "register", "-lease", "-registries", ",".join(each.addr for each in registries),
-                            "-group", "web", "-id", name, "-addr", addr, "-ttl", ttl)
+    service = cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-lease",
+        "-registries",
+        ",".join(each.addr for each in registries),
+        "-group",
+        "web",
+        "-id",
+        name,
+        "-addr",
+        addr,
+        "-ttl",
+        ttl,
+    )
     service.wait_for("joined group")
     return service
 
@@ -40,7 +54,9 @@ class Store:
         self.cluster, self.etcd, self.prefix = cluster, etcd, cluster.ip
 
     def registry(self, *options, **settings):
-        registry = self.cluster.registry(*WRITE, "-etcd", self.etcd.urls, "-etcd-prefix", self.prefix, *options, **settings)
+        registry = self.cluster.registry(
+            *WRITE, "-etcd", self.etcd.urls, "-etcd-prefix", self.prefix, *options, **settings
+        )
         registry.wait_for("source_state=current")
         return registry
 
@@ -73,10 +89,20 @@ def current(cluster, urls, *options, **settings):
 
 # ---- keys and leases ----
 
+
 def test_a_renewal_at_any_registry_puts_nothing(store):
     a, b = store.registry(), store.registry()
-    fields = {"weight": 7, "meta": {"zone": "a", "regfast": "x"}, "healthy": False, "output": "why", "failure": "timeout",
-              "placement": "v2", "hash_key": "h", "close_grace": 3, "instance": 5}
+    fields = {
+        "weight": 7,
+        "meta": {"zone": "a", "regfast": "x"},
+        "healthy": False,
+        "output": "why",
+        "failure": "timeout",
+        "placement": "v2",
+        "hash_key": "h",
+        "close_grace": 3,
+        "instance": 5,
+    }
     for name, own in ("plain", {"meta": {}}), ("full", fields):
         assert put(a, name, **own) == 200
         before = store.pair(name)
@@ -125,8 +151,10 @@ def test_writes_that_share_a_transaction_fail_separately(cluster, operations_max
     gate.is_frozen = True
     etcd.put_all(taken)
     with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+
         def settle(name):
             return until(lambda: (status := put(registry, name, instance=1)) != 503 and status)
+
         statuses = pool.map(settle, names)
         until(lambda: len(etcd.get("regfast/members/")) > len(taken))
         gate.disconnect_and_hold_again()
@@ -153,8 +181,13 @@ def test_a_key_that_a_service_has_put_is_never_harmed(store):
     lease = etcd.call("lease/grant", {"TTL": 600})["ID"]
     assert put(registry, "copied", instance=3) == put(registry, "overwritten", instance=3) == 200
     ours = etcd.get(store.key("copied"))[store.key("copied")]
-    values = {"leased": (endpoint(), lease), "lasting": (endpoint(), 0), "malformed": ("{", lease), "copied": (ours, lease),
-              "overwritten": (endpoint(81), lease)}
+    values = {
+        "leased": (endpoint(), lease),
+        "lasting": (endpoint(), 0),
+        "malformed": ("{", lease),
+        "copied": (ours, lease),
+        "overwritten": (endpoint(81), lease),
+    }
     for name, (value, its_lease) in values.items():
         etcd.put(store.key(name), value, its_lease)
     before = etcd.get(store.key(""))
@@ -188,7 +221,10 @@ def test_a_lease_that_etcd_has_lost_is_registered_again(store):
     for lease in lost.values():
         store.etcd.call("lease/revoke", {"ID": lease})
     assert put(registry, "plain", instance=1) == 200
-    until(lambda: all((store.pair(name) or {"lease": lease})["lease"] != lease for name, lease in lost.items()), "both are back")
+    until(
+        lambda: all((store.pair(name) or {"lease": lease})["lease"] != lease for name, lease in lost.items()),
+        "both are back",
+    )
     registry.await_alive("held", "plain", group="web")
     assert registry.members("web")["held"]["instance"] == instance
 
@@ -196,11 +232,18 @@ def test_a_lease_that_etcd_has_lost_is_registered_again(store):
 def test_a_standby_takes_over_after_an_expiry_and_a_third_instance_waits(store):
     registry = store.registry()
     assert put(registry, "it", instance=3, addr="10.0.0.3:80") == 200
-    assert put(registry, "it", instance=1, addr="10.0.0.1:80") == put(registry, "it", instance=2, addr="10.0.0.2:80") == 409
+    assert (
+        put(registry, "it", instance=1, addr="10.0.0.1:80")
+        == put(registry, "it", instance=2, addr="10.0.0.2:80")
+        == 409
+    )
     status, reply = write(registry, "PUT", "web/members/it", {"addr": "10.0.0.1:80", "instance": 1})
     assert (status, reply["code"]) == (409, "aborted")
     assert put(registry, "it", instance=3, addr="10.0.0.3:80", ttl=1) == 200
-    until(lambda: registry.members("web")["it"]["addr"] == "10.0.0.2:80" and registry.alive("web"), "the standby is listed")
+    until(
+        lambda: registry.members("web")["it"]["addr"] == "10.0.0.2:80" and registry.alive("web"),
+        "the standby is listed",
+    )
     assert put(registry, "it", instance=1, addr="10.0.0.1:80") == 409
     assert delete(registry, "it?instance=2") == 200
     assert {"state": "alive", "addr": "10.0.0.1:80"}.items() <= registry.members("web")["it"].items()
@@ -214,14 +257,21 @@ def test_concurrent_writes_at_two_registries(store):
     names = [f"m{number}" for number in range(8)]
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         # At one address, the standby would depend on the order: a successor drops the instances that wrote before it.
-        statuses = pool.map(lambda number: put(registries[number % 2], "it", "db", instance=number, addr=f"127.0.0.{number}:1"), range(1, 9))
+        statuses = pool.map(
+            lambda number: put(registries[number % 2], "it", "db", instance=number, addr=f"127.0.0.{number}:1"),
+            range(1, 9),
+        )
         assert set(statuses) <= {200, 409}
         assert set(pool.map(lambda name: put(registries[0], name), names)) == {200}
         await_agreement(registries, *names)
-        drains = pool.map(lambda number: write(registries[number % 2], "PUT", f"web/members/m{number}/drain")[0], range(8))
+        drains = pool.map(
+            lambda number: write(registries[number % 2], "PUT", f"web/members/m{number}/drain")[0], range(8)
+        )
         assert sorted(drains) == [200] * 7 + [409]
     for registry in registries:
-        until(lambda registry=registry: len(registry.alive("web")) == 1 and registry.members("db")["it"]["instance"] == 8)
+        until(
+            lambda registry=registry: len(registry.alive("web")) == 1 and registry.members("db")["it"]["instance"] == 8
+        )
     assert '"instance":7' in store.etcd.get(store.key("it", "standbys", "db"))[store.key("it", "standbys", "db")]
 
 
@@ -248,7 +298,9 @@ def test_crashes_wait_for_a_slow_etcd_longer_than_a_request_would(cluster):
     gate.release()
     registry = current(cluster, gate.url)
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        connections = list(pool.map(lambda number: registry.hold("web", f"m{number}", close_grace=number % 2), range(120)))
+        connections = list(
+            pool.map(lambda number: registry.hold("web", f"m{number}", close_grace=number % 2), range(120))
+        )
     gate.latency_s = 0.3  # 24 leases are requested at a time, so the last ones wait for much longer than 4 s
     for connection in connections:
         connection.close()
@@ -256,6 +308,7 @@ def test_crashes_wait_for_a_slow_etcd_longer_than_a_request_would(cluster):
 
 
 # ---- drain marks ----
+
 
 def test_a_mark_is_kept_where_its_group_is(store):
     registry = store.registry()
@@ -288,12 +341,14 @@ def test_only_the_marks_of_running_members_are_prolonged(store):
 
     def ages():
         return [store.ttl(lease) - int(store.etcd.call("lease/timetolive", {"ID": lease})["TTL"]) for lease in leases]
+
     until(lambda: ages()[1] >= 3, "the marks have aged")
     store.registry()
     until(lambda: (both := ages())[0] - both[1] >= 2, "one is prolonged")
 
 
 # ---- checks ----
+
 
 def health(registry):
     return {member["health"] for member in registry.members("web").values()}
@@ -310,8 +365,18 @@ def test_the_majority_decides_on_health_and_checks_outlive_a_registry(cluster):
     registries = [current(cluster, etcd.urls, host=cluster.host()) for _ in range(3)]
     names = [f"m{number}" for number in range(8)]
     for name in names:
-        assert put(registries[0], name, addr=f"{server.ip}:80", check="tcp", check_interval_ms=500, check_timeout_ms=10000,
-                   check_fall=1) == 200
+        assert (
+            put(
+                registries[0],
+                name,
+                addr=f"{server.ip}:80",
+                check="tcp",
+                check_interval_ms=500,
+                check_timeout_ms=10000,
+                check_fall=1,
+            )
+            == 200
+        )
     until(lambda: all(health(each) == {"healthy"} for each in registries) and len(etcd.get("regfast/registries/")) == 3)
     token = await_agreement(registries, *names)
 
@@ -338,7 +403,9 @@ def test_a_result_follows_its_lease_and_survives_the_registries(cluster, store):
     assert put(registry, "other") == put(registry, "it", **fields) == 200
     fields |= {"check": f"http://{fields['addr']}/", "check_timeout_ms": 100, "check_fall": 1}
     assert put(registry, "it", **fields) == 200
-    until(lambda: registry.members("web")["it"].get("failure") == "timeout", "it fails, and not as one that never passed")
+    until(
+        lambda: registry.members("web")["it"].get("failure") == "timeout", "it fails, and not as one that never passed"
+    )
     before = registry.members("web")["it"]
     assert put(registry, "it", **fields, ttl=700) == 200
     registry.kill()
@@ -352,6 +419,7 @@ def test_a_result_follows_its_lease_and_survives_the_registries(cluster, store):
 
 
 # ---- failures ----
+
 
 @pytest.mark.realtime
 def test_a_killed_registry_moves_no_key(cluster, store):
@@ -408,7 +476,10 @@ def test_a_leader_that_is_paused_beyond_the_ttl(cluster):
         registry.await_state("web", "clock", "failed")
     until(lambda: leader.call("kv/range", {"key": "AA=="}), "it has caught up")
     before = renewals_at(etcd.leader())
-    until(lambda: renewals_at(etcd.leader()) > before and registry.alive("web") == {"held"}, "the new leader gets the renewals")
+    until(
+        lambda: renewals_at(etcd.leader()) > before and registry.alive("web") == {"held"},
+        "the new leader gets the renewals",
+    )
 
 
 @pytest.mark.realtime
@@ -419,8 +490,13 @@ def test_a_frozen_etcd_gives_503(cluster):
     registry = current(cluster, etcd.urls)
     assert put(registry, "old") == 200
     with etcd.nodes[0].process.paused(), concurrent.futures.ThreadPoolExecutor(40) as pool:
-        replies = pool.map(lambda name: write(registry, "PUT", f"web/members/{name}", {"addr": NOBODY, "ttl": 600}), ["old", *range(39)])
-        assert {(status, reply["message"].split(":")[0]) for status, reply in replies} == {(503, "cannot write to etcd")}
+        replies = pool.map(
+            lambda name: write(registry, "PUT", f"web/members/{name}", {"addr": NOBODY, "ttl": 600}),
+            ["old", *range(39)],
+        )
+        assert {(status, reply["message"].split(":")[0]) for status, reply in replies} == {
+            (503, "cannot write to etcd")
+        }
     until(lambda: put(registry, "new") == put(registry, "old") == 200, "writes work again")
 
 
@@ -429,7 +505,13 @@ def test_with_a_full_quota_members_renew_and_leave(cluster):
     """etcd 3.4.23: grants and transactions fail, while renewals and revocations work."""
     etcd = cluster.etcd(1, "--quota-backend-bytes", 1 << 20)
     registry = current(cluster, etcd.urls)
-    assert put(registry, "a") == put(registry, "b") == put(registry, "c") == write(registry, "PUT", "web/members/a/drain")[0] == 200
+    assert (
+        put(registry, "a")
+        == put(registry, "b")
+        == put(registry, "c")
+        == write(registry, "PUT", "web/members/a/drain")[0]
+        == 200
+    )
     connection = registry.hold("web", "held")
     until(lambda: etcd.ctl("put", "ballast", input="x" * 400_000, code=None).returncode != 0)
     for name, fields in ("new", {}), ("a", {"weight": 0}):
@@ -451,7 +533,9 @@ def test_with_a_full_quota_members_renew_and_leave(cluster):
 def test_writes_with_the_least_permissions_and_an_auth_token_that_expires(cluster):
     """etcd 3.4.23: a call with an expired token gets UNAUTHENTICATED."""
     (cluster.dir / "jwt").write_text("x" * 32)
-    etcd = cluster.etcd(1, "--bcrypt-cost", 4, "--auth-token", f"jwt,sign-method=HS256,priv-key={cluster.dir}/jwt,ttl=2s")
+    etcd = cluster.etcd(
+        1, "--bcrypt-cost", 4, "--auth-token", f"jwt,sign-method=HS256,priv-key={cluster.dir}/jwt,ttl=2s"
+    )
     registry = current(cluster, etcd.urls, *enable_auth(cluster, etcd))
     assert put(registry, "clock", ttl=3) == put(registry, "it") == 200
     registry.await_state("web", "clock", "failed")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Leases that expire in etcd while no registry can renew them."""
+
 import json
 
 import pytest
@@ -15,7 +16,9 @@ class Outage:
 
     def __init__(self, cluster, ttl):
         self.cluster, self.ttl, self.etcd, self.host = cluster, ttl, cluster.etcd(hosts=True), cluster.host()
-        self.registry = cluster.registry("-etcd", self.etcd.urls, "-allow-leases", "-data-dir", cluster.dir / "data", host=self.host)
+        self.registry = cluster.registry(
+            "-etcd", self.etcd.urls, "-allow-leases", "-data-dir", cluster.dir / "data", host=self.host
+        )
         self.etcd.put("regfast/members/other/a", {"Addr": "10.0.0.1:80"})
         with self.listening():
             self.before = until(lambda: self.put("plain") and self.put("checked") and self.current(NAMES))
@@ -35,8 +38,11 @@ class Outage:
         """Whether the group is current, its ring, and its fencing token."""
         response = self.registry.request("GET", f"/v1/groups/{group}")
         reply = json.loads(response.body)
-        return (response.status != 503 and not response.getheader("regfast-stale"),
-                {member["id"] for member in reply.get("members", []) if member.get("in_ring")}, reply.get("fencing_token"))
+        return (
+            response.status != 503 and not response.getheader("regfast-stale"),
+            {member["id"] for member in reply.get("members", []) if member.get("in_ring")},
+            reply.get("fencing_token"),
+        )
 
     def current(self, names):
         view = self.view()
@@ -55,7 +61,9 @@ class Outage:
         else:
             self.registry.stop()
             self.expire()
-            self.registry = self.registry.again("-data-dir", self.cluster.dir / ("data" if fault == "restart" else "empty"))
+            self.registry = self.registry.again(
+                "-data-dir", self.cluster.dir / ("data" if fault == "restart" else "empty")
+            )
 
 
 @pytest.mark.parametrize("fault", ["partition", "restart", "restart without data"])
@@ -64,7 +72,9 @@ def test_the_last_ring_stays_until_its_members_are_back(cluster, fault):
     outage.cause(fault)
     for name in sorted(NAMES):
         outage.put(name)
-        assert outage.view() == ((False, set(), None) if fault == "restart without data" else (False, *outage.before[1:]))
+        assert outage.view() == (
+            (False, set(), None) if fault == "restart without data" else (False, *outage.before[1:])
+        )
     with outage.listening():
         assert int(until(lambda: outage.current(NAMES), "it need not wait for 60 s", 45)[2]) > int(outage.before[2])
 

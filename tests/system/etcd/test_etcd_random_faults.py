@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Changes a group in a real three-node etcd during random faults, and audits the tokens of three registries."""
+
 import collections
 import random
 import time
@@ -18,9 +19,18 @@ class Faults:
         self.etcd = cluster.etcd(3, hosts=True)
         self.host = cluster.host()
         urls = self.etcd.urls.split(",")
-        self.registries = [cluster.registry("-etcd", ",".join(urls[number:] + urls[:number]), "-data-dir", cluster.dir / str(number),
-                                            "-placement", placement, host=self.host)
-                           for number, placement in enumerate(("v2", "crc32", "v2"))]
+        self.registries = [
+            cluster.registry(
+                "-etcd",
+                ",".join(urls[number:] + urls[:number]),
+                "-data-dir",
+                cluster.dir / str(number),
+                "-placement",
+                placement,
+                host=self.host,
+            )
+            for number, placement in enumerate(("v2", "crc32", "v2"))
+        ]
         self.audit = Audit(cluster, self.registries)
         self.changes = 0
         self.change(10)
@@ -31,8 +41,11 @@ class Faults:
             name, kind = self.random.choice(NAMES), self.random.choice(["members"] * 5 + ["drains"])
             if self.random.random() < 0.4:
                 self.etcd.delete(key(name, kind=kind), nodes=nodes)
-            self.etcd.put(key(self.random.choice(NAMES), kind=kind), endpoint(1 + self.changes % 60000) if kind == "members"
-                          else {"since_ms": self.changes}, nodes=nodes)
+            self.etcd.put(
+                key(self.random.choice(NAMES), kind=kind),
+                endpoint(1 + self.changes % 60000) if kind == "members" else {"since_ms": self.changes},
+                nodes=nodes,
+            )
             self.changes += 1
             time.sleep(self.random.choice((0, 0, 0.002, 0.01)))
 
@@ -47,7 +60,9 @@ class Faults:
 
     def cut_off_member(self):
         node = self.random.choice(self.etcd.nodes)
-        with self.cluster.cut(lambda source, target: self.host not in (source, target) and node.host in (source, target)):
+        with self.cluster.cut(
+            lambda source, target: self.host not in (source, target) and node.host in (source, target)
+        ):
             self.change(100, self.others(node))
             time.sleep(self.random.uniform(0, 6))
         self.etcd.start()
@@ -86,8 +101,15 @@ class Faults:
 def test_no_token_is_reused_or_falls(cluster, settings):
     values = settings(changes=1500)
     faults = Faults(cluster, random.Random(values.seed))
-    kinds = [faults.leader_loss, faults.cut_off_member, faults.frozen_member, faults.compaction, faults.outage,
-             faults.restore, faults.registry_restart]
+    kinds = [
+        faults.leader_loss,
+        faults.cut_off_member,
+        faults.frozen_member,
+        faults.compaction,
+        faults.outage,
+        faults.restore,
+        faults.registry_restart,
+    ]
     counts = collections.Counter()
     while faults.changes < values.changes:
         for fault in faults.random.sample(kinds, len(kinds)):
@@ -98,8 +120,12 @@ def test_no_token_is_reused_or_falls(cluster, settings):
     faults.etcd.put(key("last"), endpoint())
     memberships = faults.audit.check(await_agreement(faults.registries, "last", *names))
     tokens = [token for _, history in faults.audit.histories for token, _ in history]
-    shared = collections.Counter(token for _, history in faults.audit.histories for token in {token for token, _ in history} if token)
-    print(f"{faults.changes} changes, {dict(counts)}: {len(memberships)} tokens, of which "
-          f"{sum(count > 1 for count in shared.values())} at several registries; {tokens.count(None)} of {len(tokens)} "
-          "events had none")
+    shared = collections.Counter(
+        token for _, history in faults.audit.histories for token in {token for token, _ in history} if token
+    )
+    print(
+        f"{faults.changes} changes, {dict(counts)}: {len(memberships)} tokens, of which "
+        f"{sum(count > 1 for count in shared.values())} at several registries; {tokens.count(None)} of {len(tokens)} "
+        "events had none"
+    )
     assert len(memberships) > faults.changes / 20

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Three registries with tokens and skewed clocks, and their faults, for the tests that choose faults at random."""
+
 import collections
 import contextlib
 import http.client
@@ -45,11 +46,17 @@ def view_of(registry, group, is_gossiping=False):
         return None
     assert response.status in (200, 404, 503), response.json
     state = {None: "current", "alone": "alone", "1": "stale"}[response.getheader("regfast-stale")]
-    members = [member for member in response.json.get("members", [])
-               if member.get("in_ring") and member["id"].startswith("gossiping") == is_gossiping]
-    return View("unavailable" if response.status == 503 else state,
-                {member["id"]: int(member.get("instance", 0)) for member in members},
-                {member["id"]: member["addr"] for member in members}, response.json.get("fencing_token"))
+    members = [
+        member
+        for member in response.json.get("members", [])
+        if member.get("in_ring") and member["id"].startswith("gossiping") == is_gossiping
+    ]
+    return View(
+        "unavailable" if response.status == 503 else state,
+        {member["id"]: int(member.get("instance", 0)) for member in members},
+        {member["id"]: member["addr"] for member in members},
+        response.json.get("fencing_token"),
+    )
 
 
 class Faults:
@@ -81,7 +88,9 @@ class Faults:
         self.note(f"{kind} ends")
 
     def start_services(self):
-        services = Services(self.cluster, self.member_hosts[:3], self.registries, TTL, self.note, env=self.secure.variables())
+        services = Services(
+            self.cluster, self.member_hosts[:3], self.registries, TTL, self.note, env=self.secure.variables()
+        )
         services.await_agreement(self.registries[0])
         return services
 
@@ -90,11 +99,24 @@ class Faults:
         self.counts["start with data" if has_data else "start without data"] += 1
         self.note(f"r{index + 1} starts {'with' if has_data else 'without'} data")
         return self.cluster.registry(
-            *self.secure.options, "-plaintext", "allow", *(("-etcd-prefix", "regfast") if self.etcd else ()),
-            "-workers", 1, "-addr", f"{host.ip}:{PORT}", "-bind", f"{host.ip}:{GOSSIP_PORT}",
-            "-registries", ",".join(f"{other.ip}:{GOSSIP_PORT}" for other in self.registry_hosts),
-            *(("-data-dir", self.cluster.dir / f"data-{index}") if has_data else ()), name=f"r{index + 1}", host=host,
-            env=shifted_clock(CLOCKS[index]), awaits_etcd=False)
+            *self.secure.options,
+            "-plaintext",
+            "allow",
+            *(("-etcd-prefix", "regfast") if self.etcd else ()),
+            "-workers",
+            1,
+            "-addr",
+            f"{host.ip}:{PORT}",
+            "-bind",
+            f"{host.ip}:{GOSSIP_PORT}",
+            "-registries",
+            ",".join(f"{other.ip}:{GOSSIP_PORT}" for other in self.registry_hosts),
+            *(("-data-dir", self.cluster.dir / f"data-{index}") if has_data else ()),
+            name=f"r{index + 1}",
+            host=host,
+            env=shifted_clock(CLOCKS[index]),
+            awaits_etcd=False,
+        )
 
     def restart(self, kind, indexes, seconds, keeps_data=False):
         with self.span(kind, [f"r{index + 1}" for index in indexes]):
@@ -124,8 +146,13 @@ class Faults:
         directions = set(itertools.permutations(set(sides), 2))
         if kind == "one_way":
             directions = {self.random.choice((pair, pair[::-1])) for pair in sorted(directions) if pair[0] < pair[1]}
-        with self.span(kind, f"{list(side.values())} {directions}"), self.cluster.cut(
-                lambda source, target: (side[source], side[target]) in directions, "reject" if kind == "reject" else "drop"):
+        with (
+            self.span(kind, f"{list(side.values())} {directions}"),
+            self.cluster.cut(
+                lambda source, target: (side[source], side[target]) in directions,
+                "reject" if kind == "reject" else "drop",
+            ),
+        ):
             yield
 
     @contextlib.contextmanager

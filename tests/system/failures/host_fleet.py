@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Three registries, and leased members with the default TTL on hosts of their own, for the tests of dead hosts."""
+
 import contextlib
 import re
 import time
@@ -48,7 +49,10 @@ class Fleet:
 
     def await_all(self):
         """Waits until all members are listed, and have renewed twice."""
-        until(lambda: all(len(ring(registry)) == len(self.hosts) for registry in self.registries), "all members are listed")
+        until(
+            lambda: all(len(ring(registry)) == len(self.hosts) for registry in self.registries),
+            "all members are listed",
+        )
         time.sleep(2 * RENEWAL_S + 1)
 
     def cut(self, hosts, seconds=0, registries=None):

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Registries on hosts of their own, and members that register there by lease."""
+
 import concurrent.futures
 import contextlib
 import http.client
@@ -17,24 +18,57 @@ each_verdict = pytest.mark.parametrize("verdict", ["drop", "reject"])
 def start(cluster, count=3, has_data=False, seed_port=7370, hosts=None, options=()):
     """Registries that all name one another, on new hosts or on `hosts`. Returns when each confirms writes."""
     hosts = hosts or [cluster.host() for _ in range(count)]
-    registries = [cluster.registry("-allow-leases", "-workers", 1, *options,
-                                   "-addr", f"{host.ip}:9800", "-bind", f"{host.ip}:7370",
-                                   "-registries", ",".join(f"{other.ip}:{seed_port}" for other in hosts),
-                                   *(("-data-dir", cluster.dir / host.ip) if has_data else ()), host=host) for host in hosts]
-    until(lambda: all(registry.info()["registries_connected"] == len(hosts) for registry in registries), "all have their streams")
+    registries = [
+        cluster.registry(
+            "-allow-leases",
+            "-workers",
+            1,
+            *options,
+            "-addr",
+            f"{host.ip}:9800",
+            "-bind",
+            f"{host.ip}:7370",
+            "-registries",
+            ",".join(f"{other.ip}:{seed_port}" for other in hosts),
+            *(("-data-dir", cluster.dir / host.ip) if has_data else ()),
+            host=host,
+        )
+        for host in hosts
+    ]
+    until(
+        lambda: all(registry.info()["registries_connected"] == len(hosts) for registry in registries),
+        "all have their streams",
+    )
     until(lambda: all(state(registry, "registry-group") == "current" for registry in registries), "all are current")
     return registries
 
 
 def register(cluster, host, registries, name, *options, group="web", port=80, ttl=TTL):
     """Starts `regfast register` on a host, with a held lease. Nothing listens at the member's address."""
-    return cluster.start(cluster.build.regfast, "register", "-lease", "-ttl", f"{ttl}s", "-group", group, "-id", name,
-                         "-addr", f"{(host or cluster).ip}:{port}", "-registries", ",".join(registry.addr for registry in registries),
-                         *options, name=name, host=host)
+    return cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-lease",
+        "-ttl",
+        f"{ttl}s",
+        "-group",
+        group,
+        "-id",
+        name,
+        "-addr",
+        f"{(host or cluster).ip}:{port}",
+        "-registries",
+        ",".join(registry.addr for registry in registries),
+        *options,
+        name=name,
+        host=host,
+    )
 
 
 def put(registry, name, **fields):
-    return registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "127.0.0.1:1", "ttl": TTL, **fields}).status
+    return registry.request(
+        "PUT", f"/v1/groups/web/members/{name}", {"addr": "127.0.0.1:1", "ttl": TTL, **fields}
+    ).status
 
 
 def delete(registry, name, query=""):
@@ -54,12 +88,15 @@ def ring(registry):
 
 def await_current(registries, names):
     __tracebackhide__ = True
-    until(lambda: all(ring(registry) == set(names) and state(registry) == "current" for registry in registries),
-          f"all are current and list {names}")
+    until(
+        lambda: all(ring(registry) == set(names) and state(registry) == "current" for registry in registries),
+        f"all are current and list {names}",
+    )
 
 
 def renew(cluster, registries, names, **fields):
     """Until the test ends, renews each member that is still in the list `names`, at one registry after the other until 200."""
+
     def loop():
         while not ended.wait(0.5):
             for name in list(names):
@@ -90,6 +127,7 @@ def during(seconds):
 
 def measure(stalls, condition, begin=None):
     """Waits for a condition. Returns for how long it has certainly been false, less the test's own stalls."""
+
     def check():
         nonlocal seconds
         elapsed = stalls.since(begin)

@@ -5,6 +5,7 @@
 
 Run it on a quiet machine, with a release build. The run with packet loss takes ten minutes, or LOSS_SECONDS.
 """
+
 import collections
 import os
 import random
@@ -54,13 +55,20 @@ def register(registries, host, way, name, addr, check):
         assert registries[0].request("PUT", f"/v1/groups/web/members/{name}", body).status in (200, 202)
         return []
     seeds = ",".join(registry.addr for registry in registries)
-    return [registries[0].cluster.service(seeds, "web", name, addr, "-check", check, *["-lease"] * (way == "lease"), host=host)]
+    return [
+        registries[0].cluster.service(
+            seeds, "web", name, addr, "-check", check, *["-lease"] * (way == "lease"), host=host
+        )
+    ]
 
 
 def versions(registries):
     """Changes whenever a member's state or health does."""
-    return {(registry.id, name): (member["state"], member["health"], member["since"])
-            for registry in registries for name, member in registry.members("web").items()}
+    return {
+        (registry.id, name): (member["state"], member["health"], member["since"])
+        for registry in registries
+        for name, member in registry.members("web").items()
+    }
 
 
 def await_all(registries, names, state="alive"):

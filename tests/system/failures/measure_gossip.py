@@ -5,6 +5,7 @@
 
 Run it on a quiet machine, with a release build.
 """
+
 import itertools
 import signal
 import statistics
@@ -26,6 +27,7 @@ def report(text):
 
 def keep_gossip_busy(cluster, registry):
     """Two members join each second, and leave again."""
+
     def loop():
         for number in itertools.count():
             service = cluster.service(registry.gossip, "other", f"other-{number}", "h:1")
@@ -51,8 +53,21 @@ def test_from_sigterm_until_no_registry_gives_it_keys(cluster, command, is_busy)
     for number in range(9):
         name, port = f"m{number}", 8000 + number
         program = ("--", sys.executable, "-c", SERVER, cluster.ip, port) if command == "run" else ()
-        member = cluster.start(cluster.build.regfast, *command.split(), "-group", "web", "-id", name, "-addr",
-                               f"{cluster.ip}:{port}", "-bind", f"{cluster.ip}:0", "-registries", registries[0].gossip, *program)
+        member = cluster.start(
+            cluster.build.regfast,
+            *command.split(),
+            "-group",
+            "web",
+            "-id",
+            name,
+            "-addr",
+            f"{cluster.ip}:{port}",
+            "-bind",
+            f"{cluster.ip}:0",
+            "-registries",
+            registries[0].gossip,
+            *program,
+        )
         for registry in registries:
             registry.await_state("web", name, "alive")
         time.sleep(0.1 * number)
@@ -63,14 +78,22 @@ def test_from_sigterm_until_no_registry_gives_it_keys(cluster, command, is_busy)
                 time.sleep(0.001)
         times_ms.append(1000 * (time.monotonic() - began))
     stop()
-    report(f"SIGTERM of {command}, {'busy' if is_busy else 'quiet'} gossip: median {statistics.median(times_ms):.0f} ms, "
-           f"worst {max(times_ms):.0f} ms")
+    report(
+        f"SIGTERM of {command}, {'busy' if is_busy else 'quiet'} gossip: median {statistics.median(times_ms):.0f} ms, "
+        f"worst {max(times_ms):.0f} ms"
+    )
     assert statistics.median(times_ms) <= 65
 
 
 def gossip_cpu_ms(registry):
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in Path(f"/proc/{registry.pid}/task").iterdir()
-               if "gossip" in (task / "comm").read_text()) / 1e6
+    return (
+        sum(
+            int((task / "schedstat").read_text().split()[0])
+            for task in Path(f"/proc/{registry.pid}/task").iterdir()
+            if "gossip" in (task / "comm").read_text()
+        )
+        / 1e6
+    )
 
 
 @pytest.mark.parametrize("departed_count", [0, 3600])
@@ -95,5 +118,7 @@ def test_cost_of_departed_members(cluster, departed_count):
         time.sleep(0.5)
         service.send_signal(signal.SIGTERM)
     service.wait()
-    report(f"{departed_count} departed: the gossip thread takes {(gossip_cpu_ms(registry) - before_ms) / 20:.1f} ms for a "
-           f"join and a leave, and {rest_ms / 10:.2f} ms per second at rest")
+    report(
+        f"{departed_count} departed: the gossip thread takes {(gossip_cpu_ms(registry) - before_ms) / 20:.1f} ms for a "
+        f"join and a leave, and {rest_ms / 10:.2f} ms per second at rest"
+    )

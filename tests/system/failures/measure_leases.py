@@ -5,6 +5,7 @@
 
 Run it on a quiet machine, with a release build and etcd in PATH. Three registries run in network namespaces.
 """
+
 import collections
 import json
 import re
@@ -28,8 +29,10 @@ class Client:
 
     def send(self, method, path, body=None, headers=""):
         body = json.dumps(body) if body else ""
-        self.socket.sendall(f"{method} {path} HTTP/1.1\r\nHost: localhost\r\n{headers}"
-                            f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        self.socket.sendall(
+            f"{method} {path} HTTP/1.1\r\nHost: localhost\r\n{headers}"
+            f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
+        )
 
     def status(self):
         status, size = int(self.file.readline().split()[1]), 0
@@ -40,8 +43,10 @@ class Client:
 
 
 def member(number, groups):
-    return (f"/v1/groups/g{number % groups}/members/m{number}",
-            {"addr": f"10.1.{number >> 16}.{number >> 8 & 255}:{1000 + (number & 255)}", "instance": 1, "ttl": 600})
+    return (
+        f"/v1/groups/g{number % groups}/members/m{number}",
+        {"addr": f"10.1.{number >> 16}.{number >> 8 & 255}:{1000 + (number & 255)}", "instance": 1, "ttl": 600},
+    )
 
 
 def write_all(host, registry, writes, connections=64):
@@ -49,7 +54,7 @@ def write_all(host, registry, writes, connections=64):
     clients = [Client(host, registry.ip, registry.port) for _ in range(connections)]
     statuses = collections.Counter()
     for start in range(0, len(writes), connections):
-        batch = list(zip(clients, writes[start:start + connections]))
+        batch = list(zip(clients, writes[start : start + connections]))
         for client, write in batch:
             client.send(*write)
         statuses.update(client.status() for client, _ in batch)
@@ -79,8 +84,20 @@ def test_from_the_kill_of_a_holder_to_a_watcher_on_another_registry(cluster):
     watch.send("GET", "/v1/groups/web", headers="Accept: text/event-stream\r\n")
     times_ms = []
     for number in range(21):
-        holder = cluster.start(cluster.build.regfast, "register", "-lease", "-group", "web", "-id", f"m{number}",
-                               "-addr", f"{host.ip}:8080", "-registries", first.addr, host=host)
+        holder = cluster.start(
+            cluster.build.regfast,
+            "register",
+            "-lease",
+            "-group",
+            "web",
+            "-id",
+            f"m{number}",
+            "-addr",
+            f"{host.ip}:8080",
+            "-registries",
+            first.addr,
+            host=host,
+        )
         second.await_state("web", f"m{number}", "alive")
         time.sleep(0.2)  # until it has seen the reply
         began = time.monotonic()
@@ -103,8 +120,14 @@ def test_100000_leases_fail_over(cluster):
     until(lambda: len(digests(registries)) == 1, "all agree")
 
     def versions():
-        return [{group["name"]: (group["version"], group["digest"]) for group in registry.get("/v1/groups")["groups"]
-                 if group["name"] != "registry-group"} for registry in registries[1:]]
+        return [
+            {
+                group["name"]: (group["version"], group["digest"])
+                for group in registry.get("/v1/groups")["groups"]
+                if group["name"] != "registry-group"
+            }
+            for registry in registries[1:]
+        ]
 
     # Short leases, so that those of the dead registry lapse during the test.
     renewals = [(method, path, body | {"ttl": 30}) for method, path, body in writes[0::3]]
@@ -132,8 +155,10 @@ def test_agreement_after_3000_writes_with_loss(cluster):
     times_s = []
     for turn in range(5):
         writes = [("PUT", *member(3000 * turn + number, 100)) for number in range(3000)]
-        statuses = sum((write_all(host, registry, writes[index::3], 16) for index, registry in enumerate(registries)),
-                       collections.Counter())
+        statuses = sum(
+            (write_all(host, registry, writes[index::3], 16) for index, registry in enumerate(registries)),
+            collections.Counter(),
+        )
         began = time.monotonic()
         until(lambda: len(digests(registries)) == 1, "all agree")
         times_s.append(time.monotonic() - began)
@@ -148,14 +173,17 @@ def resident_kib(process):
 
 def sent_bytes(hosts):
     """With Ethernet, IP and TCP headers."""
-    return sum(int(re.search(r"eth0:(.*)", Path(f"/proc/{host.pid}/net/dev").read_text())[1].split()[8])
-               for host in hosts)
+    return sum(
+        int(re.search(r"eth0:(.*)", Path(f"/proc/{host.pid}/net/dev").read_text())[1].split()[8]) for host in hosts
+    )
 
 
 def test_idle_traffic_and_the_memory_of_a_gossiping_service(cluster):
     registries = start(cluster)
     hosts = [cluster.host() for _ in range(20)]
-    services = [registries[0].service("web", f"s{index}", f"{host.ip}:80", host=host) for index, host in enumerate(hosts)]
+    services = [
+        registries[0].service("web", f"s{index}", f"{host.ip}:80", host=host) for index, host in enumerate(hosts)
+    ]
     time.sleep(35)
     before_kib = statistics.median(map(resident_kib, services))
     client = cluster.host()
@@ -187,8 +215,14 @@ def test_cpu_of_the_renewals_of_10_000_members(cluster):
     until(lambda: len(digests(registries)) == 1, "the registries agree")
 
     def cpu_s():
-        return sum(int(path.read_text().split()[0]) for registry in registries
-                   for path in Path(f"/proc/{registry.pid}/task").glob("*/schedstat")) / 1e9
+        return (
+            sum(
+                int(path.read_text().split()[0])
+                for registry in registries
+                for path in Path(f"/proc/{registry.pid}/task").glob("*/schedstat")
+            )
+            / 1e9
+        )
 
     before, began = cpu_s(), time.monotonic()
     for number, write in enumerate(writes):
@@ -201,12 +235,23 @@ def test_cpu_of_the_renewals_of_10_000_members(cluster):
 def etcd_renewer(host, ip):
     """A function that renews a lease on a LeaseKeepAlive stream, etcd's fastest way, without a gRPC library's cost."""
     client = Client(host, ip, 2379)
-    fields = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb.Lease/LeaseKeepAlive", ":authority": "etcd",
-              "content-type": "application/grpc", "te": "trailers"}
-    block = b"".join(bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode()
-                     for name, value in fields.items())
-    client.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + http2_frame(4, 0, 0, struct.pack(">HI", 4, 1 << 30))
-                          + http2_frame(8, 0, 0, struct.pack(">I", 1 << 30)) + http2_frame(1, 4, 1, block))
+    fields = {
+        ":method": "POST",
+        ":scheme": "http",
+        ":path": "/etcdserverpb.Lease/LeaseKeepAlive",
+        ":authority": "etcd",
+        "content-type": "application/grpc",
+        "te": "trailers",
+    }
+    block = b"".join(
+        bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode() for name, value in fields.items()
+    )
+    client.socket.sendall(
+        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+        + http2_frame(4, 0, 0, struct.pack(">HI", 4, 1 << 30))
+        + http2_frame(8, 0, 0, struct.pack(">I", 1 << 30))
+        + http2_frame(1, 4, 1, block)
+    )
     request = http2_frame(0, 0, 1, b"\0\0\0\0\2\x08\7")  # lease 7
 
     def renew():
@@ -219,6 +264,7 @@ def etcd_renewer(host, ip):
                 return
             if head[3] in (4, 6) and not head[4]:  # SETTINGS and PING want an acknowledgement
                 client.socket.sendall(http2_frame(head[3], 1, 0, payload if head[3] == 6 else b""))
+
     return renew
 
 
@@ -228,14 +274,29 @@ def test_renewals_of_one_client_beside_etcd(cluster):
     host = cluster.host()
     peers = ",".join(f"{registry.id}=http://{registry.ip}:2380" for registry in registries)
     for registry in registries:
-        urls = (f"--{name}-urls=http://{registry.ip}:{port}" for name, port in
-                (("listen-peer", 2380), ("initial-advertise-peer", 2380), ("listen-client", 2379), ("advertise-client", 2379)))
-        cluster.start("etcd", f"--name={registry.id}", f"--data-dir={cluster.dir / registry.id}", *urls,
-                      f"--initial-cluster={peers}", host=registry.host)
+        urls = (
+            f"--{name}-urls=http://{registry.ip}:{port}"
+            for name, port in (
+                ("listen-peer", 2380),
+                ("initial-advertise-peer", 2380),
+                ("listen-client", 2379),
+                ("advertise-client", 2379),
+            )
+        )
+        cluster.start(
+            "etcd",
+            f"--name={registry.id}",
+            f"--data-dir={cluster.dir / registry.id}",
+            *urls,
+            f"--initial-cluster={peers}",
+            host=registry.host,
+        )
     ips = [registry.ip for registry in registries]
 
     def leader():
-        lines = host.run("etcdctl", "--endpoints", ",".join(f"{ip}:2379" for ip in ips), "endpoint", "status", code=None)
+        lines = host.run(
+            "etcdctl", "--endpoints", ",".join(f"{ip}:2379" for ip in ips), "endpoint", "status", code=None
+        )
         return next((line.split(":")[0] for line in lines.stdout.splitlines() if ", true," in line), None)
 
     ip = until(leader, "etcd has a leader")

@@ -5,6 +5,7 @@ A service is a member of the group "counters", and counts the requests for each 
 REGISTRIES ID ADDR TTL. It reads one key per line, a number below 1000, and looks it up in its local copy. It replies
 "count N" if it owns the key, and otherwise "owner ID" or "error TEXT".
 """
+
 import collections
 import itertools
 import sys
@@ -23,16 +24,28 @@ class Services:
 
     def __init__(self, cluster, hosts, registries, ttl, note, **options):
         go("build", "-o", cluster.dir / "counter", "./internal/testprog/counter")
-        commands = {"c": [cluster.build.dir / "tests/counter"], "go": [cluster.dir / "counter"],
-                    "python": [sys.executable, "-B", Path(__file__).parent / "counter/counter.py"]}
+        commands = {
+            "c": [cluster.build.dir / "tests/counter"],
+            "go": [cluster.dir / "counter"],
+            "python": [sys.executable, "-B", Path(__file__).parent / "counter/counter.py"],
+        }
         self.note, self.services = note, {}
         for host, (port, language) in itertools.product(hosts, enumerate(commands, 8000)):
             listener = cluster.enter(host.socket())  # so that a closed connection is not taken for a crash
             listener.bind((host.ip, port))
             listener.listen(4096)
             name = f"{language}-{host.ip}"
-            self.services[name] = cluster.start(*commands[language], ",".join(registry.addr for registry in registries),
-                                                name, f"{host.ip}:{port}", ttl, name=name, host=host, kind=Driver, **options)
+            self.services[name] = cluster.start(
+                *commands[language],
+                ",".join(registry.addr for registry in registries),
+                name,
+                f"{host.ip}:{port}",
+                ttl,
+                name=name,
+                host=host,
+                kind=Driver,
+                **options,
+            )
         self.entries = itertools.cycle(self.services)
         self.acknowledged = {}  # {key: (owner, count)}
         self.outcomes = collections.Counter()
@@ -48,6 +61,7 @@ class Services:
 
     def await_agreement(self, registry):
         """Waits until each service routes every key as this registry does, and then starts a new record."""
+
         def agrees(name, key):
             owner = registry.get(f"/v1/match/{GROUP}/{key}").get("id")
             return self.services[name].ask(key).startswith("count" if owner == name else f"owner {owner}")

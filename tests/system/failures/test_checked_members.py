@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Restarts of registries, and delays between them, change nothing for the members that registries check."""
+
 import json
 
 from harness import until
@@ -8,8 +9,10 @@ from leasing import listen, put, ring, start
 
 def changes(registry, name):
     """Oldest first."""
-    return [(change["reason"], change["after"]["in_ring"])
-            for change in reversed(registry.get(f"/v1/groups/web/history?id={name}")["changes"])]
+    return [
+        (change["reason"], change["after"]["in_ring"])
+        for change in reversed(registry.get(f"/v1/groups/web/history?id={name}")["changes"])
+    ]
 
 
 def test_a_renewal_before_the_peers_are_reached_keeps_the_keys(cluster):
@@ -29,7 +32,7 @@ def test_a_renewal_before_the_peers_are_reached_keeps_the_keys(cluster):
 
 
 def test_a_member_that_was_unhealthy_gets_no_keys_until_it_passes(cluster):
-    registry, = start(cluster, 1, has_data=True)
+    (registry,) = start(cluster, 1, has_data=True)
     host = cluster.host()
     addr, server = listen(cluster, host)
     fields = {"addr": addr, "ttl": 600, "check": "tcp", "check_fall": 2}
@@ -55,8 +58,21 @@ def test_a_first_pass_holds_while_the_registry_of_the_lease_is_slow(cluster):
     holder, _, late = three = start(cluster)
     host = cluster.host()
     with cluster.cut(lambda source, target: target is host and source is not three[1].host):
-        until(lambda: put(holder, "it", addr=f"{host.ip}:80", ttl=600, check="tcp", check_interval_ms=500,
-                          check_timeout_ms=10000, check_fall=100) == 200)
+        until(
+            lambda: (
+                put(
+                    holder,
+                    "it",
+                    addr=f"{host.ip}:80",
+                    ttl=600,
+                    check="tcp",
+                    check_interval_ms=500,
+                    check_timeout_ms=10000,
+                    check_fall=100,
+                )
+                == 200
+            )
+        )
         late.await_state("web", "it", "unhealthy")
         late.host.filter(f"ip saddr {holder.ip} drop")
         listen(cluster, host)

@@ -3,6 +3,7 @@
 
 pytest tests/system/failures/test_dead_hosts.py -s -k long --soak seconds=900,seed=7
 """
+
 import json
 import random
 import re
@@ -27,10 +28,14 @@ def findings_of(registry, check):
 
 def await_probes(host, count):
     host.filter("tcp dport 9 tcp flags == syn counter")
-    until(lambda: int(re.search(r"packets (\d+)", host.run("nft", "list", "ruleset").stdout)[1]) >= count, "the host is probed")
+    until(
+        lambda: int(re.search(r"packets (\d+)", host.run("nft", "list", "ruleset").stdout)[1]) >= count,
+        "the host is probed",
+    )
 
 
 # ---- what operators see ----
+
 
 @pytest.mark.threads
 def test_one_registry_ends_silent_hosts_of_each_kind_of_address(cluster):
@@ -52,7 +57,9 @@ def test_one_registry_ends_silent_hosts_of_each_kind_of_address(cluster):
     for host in ipv4, ipv6, named:
         host.filter("drop")
     registry.await_alive(*paused, group="web")
-    assert all(registry.members("web")[name].items() >= {"reason": "crashed", "output": SILENT}.items() for name in dead)
+    assert all(
+        registry.members("web")[name].items() >= {"reason": "crashed", "output": SILENT}.items() for name in dead
+    )
     until(lambda: registry.regfast("history", "web").stdout.count(SILENT) == len(dead), "the history names the cause")
     assert put(registry, "ipv4", addr=dead["ipv4"], instance=1, sequence=3, ttl=600) == 200
     registry.await_state("web", "ipv4", "alive")
@@ -60,7 +67,9 @@ def test_one_registry_ends_silent_hosts_of_each_kind_of_address(cluster):
 
 def test_doctor_and_a_metric_name_the_hosts_that_never_answer(cluster):
     def unproven():
-        return dict(re.findall(r'regfast_unproven_hosts{host="(.*)"} (\d+)', registry.request("GET", "/metrics").body.decode()))
+        return dict(
+            re.findall(r'regfast_unproven_hosts{host="(.*)"} (\d+)', registry.request("GET", "/metrics").body.decode())
+        )
 
     [registry], answering, firewalled = start(cluster, 1), cluster.host(), cluster.host()
     firewalled.filter("tcp dport 9 reject with icmp host-unreachable")
@@ -75,7 +84,12 @@ def test_doctor_and_a_metric_name_the_hosts_that_never_answer(cluster):
     firewalled.filter()
     registry.host.run("sysctl", "-w", "net.ipv6.conf.all.disable_ipv6=1")
     for number in range(70):  # there is no route to these
-        put(registry, f"far-{number}", addr=f"192.0.2.{number}:80" if number % 2 else f"[2001:db8::{number}]:80", ttl=600)
+        put(
+            registry,
+            f"far-{number}",
+            addr=f"192.0.2.{number}:80" if number % 2 else f"[2001:db8::{number}]:80",
+            ttl=600,
+        )
     until(lambda: (hosts := unproven())["(other)"] == "6" and firewalled.ip not in hosts, "the series are limited")
 
 
@@ -108,6 +122,7 @@ def test_members_keep_their_ttl_beside_a_registry_that_does_not_probe(cluster, m
 
 
 # ---- hosts that are out ----
+
 
 @pytest.mark.realtime
 def test_a_silent_host_is_out_and_its_member_returns(cluster, stalls):
@@ -149,6 +164,7 @@ def test_hosts_that_go_silent_with_their_registry_are_out(cluster, stalls):
 
 # ---- living members stay ----
 
+
 def pause_under_loss(fleet):
     fleet.lose_packets(20)
     with fleet.paused(fleet.hosts[:3]):
@@ -188,14 +204,23 @@ def cut_all_for_most_of_a_ttl(fleet):
 
 def cut_one_by_one(fleet):
     for count in range(len(fleet.hosts)):
-        fleet.cut(fleet.hosts[:count + 1], 0.8)
+        fleet.cut(fleet.hosts[: count + 1], 0.8)
     time.sleep(6)
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("fault, count, options", [
-    (pause_under_loss, 8, {}), (cut_briefly, 8, {}), (drop_probes, 6, {"firewalled_count": 1}),
-    (leave_one_path, 6, {"one_holder": True}), (cut_all, 6, {}), (cut_all_for_most_of_a_ttl, 6, {}), (cut_one_by_one, 12, {})])
+@pytest.mark.parametrize(
+    "fault, count, options",
+    [
+        (pause_under_loss, 8, {}),
+        (cut_briefly, 8, {}),
+        (drop_probes, 6, {"firewalled_count": 1}),
+        (leave_one_path, 6, {"one_holder": True}),
+        (cut_all, 6, {}),
+        (cut_all_for_most_of_a_ttl, 6, {}),
+        (cut_one_by_one, 12, {}),
+    ],
+)
 def test_living_members_stay(cluster, fault, count, options):
     fleet = Fleet(cluster, count, **options)
     fault(fleet)

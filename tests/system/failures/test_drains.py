@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Drain marks and the panic threshold, while registries restart, pause and are cut off."""
+
 import signal
 import sys
 
@@ -87,7 +88,15 @@ def test_the_panic_threshold_reaches_all_registries_and_outlasts_them(cluster):
     slow = cluster.start(sys.executable, "-m", "http.server", "-b", host.ip, "81", host=host)
     good, _ = listen(cluster, host)
     renew(cluster, three, ["good"], addr=good)
-    renew(cluster, three, ["slow-1", "slow-2"], addr=f"{host.ip}:81", check=f"http://{host.ip}:81/", check_timeout_ms=500, check_fall=1)
+    renew(
+        cluster,
+        three,
+        ["slow-1", "slow-2"],
+        addr=f"{host.ip}:81",
+        check=f"http://{host.ip}:81/",
+        check_timeout_ms=500,
+        check_fall=1,
+    )
     await_current(three, {"good", "slow-1", "slow-2"})
     slow.send_signal(signal.SIGSTOP)
     await_current(three, {"good"})

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Members that gossip, when addresses, processes and networks change."""
+
 import re
 import signal
 import socket
@@ -37,11 +38,24 @@ def with_defaults(cluster, host, *options, **more):
 
 
 def register_with_defaults(cluster, host, seed, wrapper=()):
-    return cluster.start(*wrapper, cluster.build.regfast, "register", "-group", "web", "-id", "a", "-addr", ":80",
-                         "-registries", seed, host=host)
+    return cluster.start(
+        *wrapper,
+        cluster.build.regfast,
+        "register",
+        "-group",
+        "web",
+        "-id",
+        "a",
+        "-addr",
+        ":80",
+        "-registries",
+        seed,
+        host=host,
+    )
 
 
 # ---- address families ----
+
 
 @pytest.mark.parametrize("port", [7370, 9800])
 def test_ipv6_only_member(cluster, port):
@@ -84,6 +98,7 @@ def test_defaults_work_without_ipv6(cluster, lacks):
 
 # ---- restarts ----
 
+
 @pytest.mark.realtime
 @pytest.mark.full_if_sanitized
 def test_many_restart_at_once(cluster):
@@ -108,9 +123,28 @@ def test_many_restart_at_once(cluster):
 @pytest.mark.parametrize("successor_is", ["waiting", "late"])
 def test_run_same_id_gap(cluster, successor_is):
     """The old program never ends, so only a handover can free the id."""
+
     def run(host):
-        return cluster.start(cluster.build.regfast, "run", "-group", "web", "-id", "web-1", "-port", 80, "-drain", "1h",
-                             "-registries", registry.gossip, "--", sys.executable, "-IS", "-c", SLOW_SERVER, host=host)
+        return cluster.start(
+            cluster.build.regfast,
+            "run",
+            "-group",
+            "web",
+            "-id",
+            "web-1",
+            "-port",
+            80,
+            "-drain",
+            "1h",
+            "-registries",
+            registry.gossip,
+            "--",
+            sys.executable,
+            "-IS",
+            "-c",
+            SLOW_SERVER,
+            host=host,
+        )
 
     def is_owner(host):
         return f'"{host.ip}:80"'.encode() in registry.request("GET", KEY).body
@@ -136,16 +170,22 @@ def test_run_same_id_gap(cluster, successor_is):
 
 # ---- reused addresses ----
 
+
 @pytest.mark.parametrize("path", ["reconnect", "snapshot", "push-pull", "gossip"])
 def test_clusters_merge(cluster, path):
     """A member of one cluster crashes, and a member of another gets its address."""
-    def has_gossiped_all(sample):
-        return '"members"} 2' in sample and not re.search(r"^regfast_gossip_queue_messages\S+ [1-9]", sample, re.MULTILINE)
 
-    options = {"reconnect": ("-gossip-option", "reconnect-interval=100ms"),
-               "snapshot": ("-data-dir", cluster.dir / "data"),
-               "push-pull": ("-gossip-option", "push-pull-interval=1s", "-gossip-option", "probe-interval=1h"),
-               "gossip": ()}[path]
+    def has_gossiped_all(sample):
+        return '"members"} 2' in sample and not re.search(
+            r"^regfast_gossip_queue_messages\S+ [1-9]", sample, re.MULTILINE
+        )
+
+    options = {
+        "reconnect": ("-gossip-option", "reconnect-interval=100ms"),
+        "snapshot": ("-data-dir", cluster.dir / "data"),
+        "push-pull": ("-gossip-option", "push-pull-interval=1s", "-gossip-option", "probe-interval=1h"),
+        "gossip": (),
+    }[path]
     ours, theirs = cluster.registry(*options), cluster.registry()
     bind = ("-bind", f"{cluster.ip}:7946")
     ours.service("web", "m1", "h:1", *bind).kill()
@@ -174,6 +214,7 @@ def test_clusters_merge(cluster, path):
 
 # ---- leaving ----
 
+
 @pytest.mark.parametrize("options", [(), ("-weight", "7")])
 def test_a_member_gives_up_its_keys_before_it_leaves(cluster, options):
     registry = cluster.registry()
@@ -186,18 +227,31 @@ def test_a_member_gives_up_its_keys_before_it_leaves(cluster, options):
 
 # ---- UDP is blocked ----
 
+
 @pytest.mark.realtime
 def test_registries_agree_on_a_dead_member_without_udp(cluster):
-    registries = cluster.registries(3, "-gossip-option", "push-pull-interval=1h",
-                                    "-gossip-option", "probe-interval=300ms", "-gossip-option", "probe-timeout=150ms",
-                                    "-gossip-option", "suspicion-mult=1000", hosts=True)
+    registries = cluster.registries(
+        3,
+        "-gossip-option",
+        "push-pull-interval=1h",
+        "-gossip-option",
+        "probe-interval=300ms",
+        "-gossip-option",
+        "probe-timeout=150ms",
+        "-gossip-option",
+        "suspicion-mult=1000",
+        hosts=True,
+    )
     host = cluster.host()
     seeds = ",".join(registry.gossip for registry in registries)
     services = [cluster.service(seeds, "web", f"m{number}", "h:1", host=host) for number in range(16)]
     until(lambda: all(len(addrs(registry)) == len(services) for registry in registries))
     for blocked in host, *(registry.host for registry in registries):
         blocked.filter("ip protocol udp drop")
-    until(lambda: all(counter(registry, "probe_misses", "tcp") >= 12 for registry in registries), "only TCP has worked for a while")
+    until(
+        lambda: all(counter(registry, "probe_misses", "tcp") >= 12 for registry in registries),
+        "only TCP has worked for a while",
+    )
     services[0].kill()
     until(lambda: any("m0" not in addrs(registry) for registry in registries))
     begin = time.monotonic()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Members that register by lease, when registries fail and requests come late."""
+
 import contextlib
 import json
 import time
@@ -55,8 +56,10 @@ def test_late_put_revives(cluster, fields, client):
     with paused.paused():
         for name in names:
             connection = cluster.enter(paused.connect())
-            connection.sendall(f"PUT /v1/groups/web/members/{name} HTTP/1.1\r\nHost: {paused.addr}\r\n"
-                               f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+            connection.sendall(
+                f"PUT /v1/groups/web/members/{name} HTTP/1.1\r\nHost: {paused.addr}\r\n"
+                f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
+            )
             if client == "closes":
                 connection.close()
             put(second, name, ttl=600, **fields)
@@ -71,11 +74,14 @@ def test_late_put_revives(cluster, fields, client):
 @pytest.mark.parametrize("count", [1, 3])
 def test_old_instance_deletes_new(cluster, count, has_numbers):
     """A deployment with a stable id: the new instance registers, and then the old one drains and leaves."""
+
     def owners():
         return {registry.get(KEY).get("addr") for registry in registries}
 
     registries = start(cluster, count)
-    old, new = ({"addr": f"host{number}:80", "ttl": 600} | ({"instance": number} if has_numbers else {}) for number in (1, 2))
+    old, new = (
+        {"addr": f"host{number}:80", "ttl": 600} | ({"instance": number} if has_numbers else {}) for number in (1, 2)
+    )
     put(registries[0], "web-1", **old)
     until(lambda: owners() == {old["addr"]})
     time.sleep(0.01)  # without a number, the instance is the registry's clock in milliseconds

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """When a group is current again, what a proxy gets meanwhile, and which registries count toward the majority."""
+
 import json
 
 import pytest
@@ -15,10 +16,23 @@ def grow(cluster, count):
     """Registries that are current at once for any TTL, because the first one has started by itself."""
     registries = []
     for number in range(count):
-        registries.append(cluster.registry("-allow-leases", "-workers", 1, "-data-dir", cluster.dir / str(number),
-                                           "-admin", cluster.dir / f"{number}.sock",
-                                           join=registries[0] if number else None, host=cluster.host()))
-    until(lambda: all(registry.info()["registries_connected"] == count for registry in registries), "all have their streams")
+        registries.append(
+            cluster.registry(
+                "-allow-leases",
+                "-workers",
+                1,
+                "-data-dir",
+                cluster.dir / str(number),
+                "-admin",
+                cluster.dir / f"{number}.sock",
+                join=registries[0] if number else None,
+                host=cluster.host(),
+            )
+        )
+    until(
+        lambda: all(registry.info()["registries_connected"] == count for registry in registries),
+        "all have their streams",
+    )
     return registries
 
 
@@ -37,7 +51,7 @@ def test_short_split_stops_routing(cluster):
 
 @pytest.mark.realtime
 def test_a_single_registry_is_current_for_each_group_whose_members_are_back(cluster):
-    registry, = grow(cluster, 1)
+    (registry,) = grow(cluster, 1)
     for name in "ab":
         put(registry, name, ttl=600)
     registry.request("PUT", "/v1/groups/other/members/c", {"addr": "h:1", "ttl": 600})
@@ -66,8 +80,13 @@ def test_alone_registry_misroutes(cluster):
 @pytest.mark.realtime
 def test_force_leave_of_a_registry_lowers_the_size(cluster):
     def await_all(size, tolerance):
-        until(lambda: all((info := each.info())["cluster_size"] == size and info["failure_tolerance"] == tolerance
-                          for each in registries), f"the size is {size}, and {tolerance} may fail")
+        until(
+            lambda: all(
+                (info := each.info())["cluster_size"] == size and info["failure_tolerance"] == tolerance
+                for each in registries
+            ),
+            f"the size is {size}, and {tolerance} may fail",
+        )
 
     def force_leave(name, *options):
         cluster.regfast("force-leave", "-admin", cluster.dir / "0.sock", *options, name)

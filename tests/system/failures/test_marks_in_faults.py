@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Weight marks and pins, while registries restart and are cut off."""
+
 import concurrent.futures
 import json
 
@@ -19,7 +20,10 @@ def three(cluster):
 
 
 def owners(registry, keys):
-    return [owner["id"] for owner in json.loads(registry.request("POST", "/v1/match/web", {"keys": keys}).body).get("owners", [])]
+    return [
+        owner["id"]
+        for owner in json.loads(registry.request("POST", "/v1/match/web", {"keys": keys}).body).get("owners", [])
+    ]
 
 
 def weights(registry):
@@ -47,10 +51,17 @@ def test_marks_outlast_a_power_failure_of_all(cluster, three):
         registry.kill()
     three[:] = [registry.again() for registry in three]
     await_current(three, NAMES)
-    until(lambda: all((registry.get("/v1/marks"), weights(registry), set(owners(registry, keys))) == (before, [5, 1000, 1000], {"c"})
-                      for registry in three))
+    until(
+        lambda: all(
+            (registry.get("/v1/marks"), weights(registry), set(owners(registry, keys)))
+            == (before, [5, 1000, 1000], {"c"})
+            for registry in three
+        )
+    )
     three[0].regfast("unweight", "web", "a")
-    until(lambda: all(weights(registry) == [1000] * 3 for registry in three), "the saved members have their own weights")
+    until(
+        lambda: all(weights(registry) == [1000] * 3 for registry in three), "the saved members have their own weights"
+    )
 
 
 def test_both_sides_of_a_partition_converge_on_the_latest_marks(cluster, three):
@@ -60,12 +71,21 @@ def test_both_sides_of_a_partition_converge_on_the_latest_marks(cluster, three):
         until(lambda: state(alone, "registry-group") != "current")
         assert "hears no majority" in alone.regfast("pin", "web", "alice", "a", code=4).stderr
         three[0].regfast("pin", "web", "alice", "a")
-        for command in ("pin", "web", "alice", "b", "-force"), ("weight", "web", "a", "7", "-force"), ("unpin", "web", "bob"):
+        for command in (
+            ("pin", "web", "alice", "b", "-force"),
+            ("weight", "web", "a", "7", "-force"),
+            ("unpin", "web", "bob"),
+        ):
             assert "no majority of the registries has confirmed this" in alone.regfast(*command, code=4).stderr
         three[0].regfast("weight", "web", "a", "9")
     await_current(three, NAMES)
-    until(lambda: all((owners(registry, ["alice"]), weights(registry), len(registry.get("/v1/marks")["marks"])) == (["b"], [9, 1000, 1000], 2)
-                      for registry in three))
+    until(
+        lambda: all(
+            (owners(registry, ["alice"]), weights(registry), len(registry.get("/v1/marks")["marks"]))
+            == (["b"], [9, 1000, 1000], 2)
+            for registry in three
+        )
+    )
 
 
 @pytest.mark.full
@@ -73,9 +93,15 @@ def test_the_sides_of_a_partition_can_together_exceed_the_limit_of_pins(cluster,
     def agree(active_count):
         marks = three[0].get("/v1/marks")["marks"]
         active = {mark["key"]: mark["id"] for mark in marks if mark["state"] == "active"}
-        return len(active) == active_count and len({registry.get("/v1/groups/web")["digest"] for registry in three}) == 1 and all(
-            sum(len(member.get("pins", ())) for member in registry.members("web").values()) == active_count and
-            owners(registry, list(active)) == list(active.values()) for registry in three)
+        return (
+            len(active) == active_count
+            and len({registry.get("/v1/groups/web")["digest"] for registry in three}) == 1
+            and all(
+                sum(len(member.get("pins", ())) for member in registry.members("web").values()) == active_count
+                and owners(registry, list(active)) == list(active.values())
+                for registry in three
+            )
+        )
 
     with cluster.partition(three[2].host):
         until(lambda: state(three[2], "registry-group") != "current")

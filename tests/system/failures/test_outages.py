@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Missing renewals move no keys if the members have only lost their way to a registry."""
+
 import itertools
 import json
 import time
@@ -50,7 +51,9 @@ def test_members_that_are_all_cut_off_stay_listed(cluster, restart):
         assert ring(registries[0]) == set(members)
         assert state(registries[2]) != "current" or ring(registries[2]) == set(members)
     await_current(registries, members)
-    assert all(time_since <= since[name] for registry in registries for name, time_since in times_since(registry).items())
+    assert all(
+        time_since <= since[name] for registry in registries for name, time_since in times_since(registry).items()
+    )
     registries[0].wait_for("lease_hold_ended")
 
 

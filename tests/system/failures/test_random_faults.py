@@ -10,6 +10,7 @@ discounts the time for which the test itself was stalled. The seed fixes the fau
 
 pytest tests/system/failures/test_random_faults.py -s -k long --soak seconds=1800,seed=7
 """
+
 import bisect
 import collections
 import concurrent.futures
@@ -35,7 +36,11 @@ OPEN_PORT, CLOSED_PORT = 80, 81  # of a member's address: the crash of a holding
 SHARED_FAULTS = ("drop", "reject", "one_way", "crash", "pause", "restart", "restart_all", "restart_all_apart", "revoke")
 SCENARIOS = ("check", "handover", "move", "drain")
 INTRUDER = "10.66.0.1:80"  # the address that a token writes before it is revoked
-MEMBER_FAULTS = [*itertools.product(MEMBERS, ("crash", "pause", "delete")), ("holding", "replace"), ("renewing", "replace")]
+MEMBER_FAULTS = [
+    *itertools.product(MEMBERS, ("crash", "pause", "delete")),
+    ("holding", "replace"),
+    ("renewing", "replace"),
+]
 BOUNDS = {
     "missing": 3,  # after a 200, at a current registry
     "dead": 2 * TTL + 3,  # after the last renewal, at a registry that is not stale
@@ -56,12 +61,17 @@ BOUNDS = {
 }
 # A registry needs 5 s to notice that etcd is away, and a change waits up to 1 s for its seal. After a fault, it needs up
 # to 7 s to find etcd again, and only then can members renew.
-ETCD_BOUNDS = BOUNDS | dict.fromkeys(("missing", "spreading", "disagreeing", "draining", "revoking"), 6) | {
-    name: BOUNDS[name] + 7 for name in ("failing over", "failing", "passing", "handing over", "moving", "returning")}
+ETCD_BOUNDS = (
+    BOUNDS
+    | dict.fromkeys(("missing", "spreading", "disagreeing", "draining", "revoking"), 6)
+    | {name: BOUNDS[name] + 7 for name in ("failing over", "failing", "passing", "handing over", "moving", "returning")}
+)
 
 Sample = collections.namedtuple("Sample", "before after views")  # views: {registry: View}
 Write = collections.namedtuple("Write", "before after status registry")  # status None: no answer
-Step = collections.namedtuple("Step", "bound name addrs begin end")  # the member must have one of `addrs`; None: no keys
+Step = collections.namedtuple(
+    "Step", "bound name addrs begin end"
+)  # the member must have one of `addrs`; None: no keys
 
 
 def listen(host, port):
@@ -90,11 +100,25 @@ class Member:
             return
         port = PORT if kind == "holding" else GOSSIP_PORT
         seeds = ",".join(f"{host.ip}:{port}" for host in world.member_random.sample(world.registry_hosts, 3))
-        lease = ("-lease", "-ttl", f"{TTL}s", "-group", "leased") if kind == "holding" else \
-            ("-bind", f"{host.ip}:0", "-group", world.gossip_group, "-keyring-file", world.secure.keyring)
-        self.process = world.cluster.start(world.cluster.build.regfast, "register", *lease, "-id", name, "-addr", self.addr,
-                                           "-registries", seeds, name=name, host=host,
-                                           env=world.secure.variables() if kind == "holding" else None)
+        lease = (
+            ("-lease", "-ttl", f"{TTL}s", "-group", "leased")
+            if kind == "holding"
+            else ("-bind", f"{host.ip}:0", "-group", world.gossip_group, "-keyring-file", world.secure.keyring)
+        )
+        self.process = world.cluster.start(
+            world.cluster.build.regfast,
+            "register",
+            *lease,
+            "-id",
+            name,
+            "-addr",
+            self.addr,
+            "-registries",
+            seeds,
+            name=name,
+            host=host,
+            env=world.secure.variables() if kind == "holding" else None,
+        )
 
     def send(self, first, method, body=None):
         """Tries the registries until one confirms, within half a TTL. Returns the one to start with next time."""
@@ -102,11 +126,16 @@ class Member:
             before, registry = now(), self.world.registries[index]
             if body and self.sequence:
                 body["sequence"] = next(self.sequence)
-            response = request(self.host, registry, method, f"/v1/groups/leased/members/{self.name}?instance={self.instance}", body)
+            response = request(
+                self.host, registry, method, f"/v1/groups/leased/members/{self.name}?instance={self.instance}", body
+            )
             status = response and response.status
             if status == 408 and now() - before > 10:  # this thread got no CPU in the middle of its request
                 status = None
-            assert status in (None, 200, 202, 409, 503) or (self.kind, status) == ("staged", 410), (self.name, response.json)
+            assert status in (None, 200, 202, 409, 503) or (self.kind, status) == ("staged", 410), (
+                self.name,
+                response.json,
+            )
             if body:
                 self.writes.append(Write(before, now(), status, registry))
             if status in (200, 409):
@@ -118,7 +147,9 @@ class Member:
         while not self.stop.wait(max(0.05, due - now())):
             if not self.is_paused:
                 due = now() + TTL / 3
-                index = self.send(index, "PUT", {"addr": self.addr, "ttl": TTL, "instance": self.instance, **self.fields})
+                index = self.send(
+                    index, "PUT", {"addr": self.addr, "ttl": TTL, "instance": self.instance, **self.fields}
+                )
         if self.deletes:
             self.ending = now()
             self.send(index, "DELETE")
@@ -159,7 +190,9 @@ class Scenarios:
     def member(self, name=None, is_checked=False):
         """Nothing listens at its address until the caller uses its `listen`."""
         host, port = self.random.choice(self.world.member_hosts), next(self.ports)
-        member = Member(self.world, "staged", name or f"staged-{port}", host, port, **{"check": "tcp"} if is_checked else {})
+        member = Member(
+            self.world, "staged", name or f"staged-{port}", host, port, **{"check": "tcp"} if is_checked else {}
+        )
         member.listen = lambda: listen(host, port)
         self.world.history.append(member)
         try:
@@ -169,10 +202,12 @@ class Scenarios:
 
     def step(self, bound, member, *addrs, action=lambda: None, seconds=10):
         """Lasts a random time, and then until all registries are current and agree. Repeats `action` meanwhile."""
+
         def is_shown():
             sample = world.samples[-1]
-            return sample.before > begin and 3 == sum(view.state == "current" and view.addrs.get(member.name) in addrs
-                                                      for view in sample.views.values())
+            return sample.before > begin and 3 == sum(
+                view.state == "current" and view.addrs.get(member.name) in addrs for view in sample.views.values()
+            )
 
         world, begin = self.world, now()
         world.note(f"{bound}: {member.name} must have {addrs}")
@@ -233,14 +268,22 @@ class Scenarios:
 
     def revoke(self):
         """A token changes one member, replaces another and deletes a third. All registries run meanwhile."""
+
         def reload():
             for registry in world.registries:
                 registry.reload()
 
         def write(method, member, instance):
-            body = {"addr": INTRUDER, "ttl": TTL, "instance": instance, "sequence": 1 << 30} if method == "PUT" else None
+            body = (
+                {"addr": INTRUDER, "ttl": TTL, "instance": instance, "sequence": 1 << 30} if method == "PUT" else None
+            )
             path = f"/v1/groups/leased/members/{member.name}?instance={instance}"
-            until(lambda: self.random.choice(world.registries).request(method, path, body, world.secure.header(token)).status == 200)
+            until(
+                lambda: (
+                    self.random.choice(world.registries).request(method, path, body, world.secure.header(token)).status
+                    == 200
+                )
+            )
 
         world, token = self.world, f"intruder-{next(self.ports)}"
         world.secure.add(token, "register:leased")
@@ -294,18 +337,30 @@ class World(Faults):
             before, views = now(), {}
             for registry in list(self.registries):
                 if registry not in self.paused and (view := view_of(registry, "leased")):
-                    views[registry] = last[registry] = last[registry] if last.get(registry) == view else view  # saves memory
+                    views[registry] = last[registry] = (
+                        last[registry] if last.get(registry) == view else view
+                    )  # saves memory
             self.samples.append(Sample(before, now(), views))
 
     def note_memory(self):
-        sizes = [int(re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{registry.pid}/status").read_text())[1]) for registry in self.registries]
-        self.memory.append(f"memory after {now() - self.began:4.0f} s: " + ", ".join(f"{size / 1024:.1f}" for size in sizes) + " MiB")
+        sizes = [
+            int(re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{registry.pid}/status").read_text())[1])
+            for registry in self.registries
+        ]
+        self.memory.append(
+            f"memory after {now() - self.began:4.0f} s: " + ", ".join(f"{size / 1024:.1f}" for size in sizes) + " MiB"
+        )
 
     # ---- members ----
 
     def start_member(self, kind, name=None):
-        member = Member(self, kind, name or f"{kind}-{next(self.names)}", self.member_random.choice(self.member_hosts),
-                        self.member_random.choice((OPEN_PORT, CLOSED_PORT)))
+        member = Member(
+            self,
+            kind,
+            name or f"{kind}-{next(self.names)}",
+            self.member_random.choice(self.member_hosts),
+            self.member_random.choice((OPEN_PORT, CLOSED_PORT)),
+        )
         self.history.append(member)
         return member
 
@@ -331,7 +386,9 @@ class World(Faults):
             member = self.idle[kind].pop(choose.randrange(len(self.idle[kind])))
             self.counts[f"{fault} of a {kind} member"] += 1
             self.note(f"{fault} {member.name} at {member.host.ip}")
-            tasks.append(self.pool.submit(self.disturb_member, member, fault, choose.uniform(1, 25), choose.random() < 0.4))
+            tasks.append(
+                self.pool.submit(self.disturb_member, member, fault, choose.uniform(1, 25), choose.random() < 0.4)
+            )
         for task in tasks:
             task.result()
 
@@ -367,20 +424,32 @@ class World(Faults):
             sides = choose.sample(choose.choice(((0, 0, 1), (0, 0, 1), (0, 1, 2))), 3)
             with self.cut(fault, sides, (*sides, None)):
                 sleep(seconds / 2)
-                choose.choice((lambda: self.pause([index], seconds / 2), lambda: self.restart("crash", [index], seconds / 2),
-                               lambda: sleep(seconds / 2), lambda: sleep(seconds / 2)))()
+                choose.choice(
+                    (
+                        lambda: self.pause([index], seconds / 2),
+                        lambda: self.restart("crash", [index], seconds / 2),
+                        lambda: sleep(seconds / 2),
+                        lambda: sleep(seconds / 2),
+                    )
+                )()
 
     def settle(self):
         """Waits until all are current and list the gossiping members. Returns the seconds, and the same test for leases."""
+
         def differences(group, *kinds):
             for task in self.tasks:
                 if task.done():
                     task.result()  # a member whose thread has failed would only seem to be missing
             running = {member.name for kind in kinds for member in self.idle[kind]}
-            views = {registry.id: view_of(registry, group, "gossiping" in kinds) or View("silent", {}, {}, None)
-                     for registry in self.registries}
-            return {name: (view.state, running ^ set(view.members)) for name, view in views.items()
-                    if view.state != "current" or running != set(view.members)}
+            views = {
+                registry.id: view_of(registry, group, "gossiping" in kinds) or View("silent", {}, {}, None)
+                for registry in self.registries
+            }
+            return {
+                name: (view.state, running ^ set(view.members))
+                for name, view in views.items()
+                if view.state != "current" or running != set(view.members)
+            }
 
         begin, seconds = now(), 0
         while (elapsed := self.stalls.since(begin), wrong := differences(self.gossip_group, "gossiping"))[1]:
@@ -484,7 +553,9 @@ class Oracle:
         """The test does not see the answers that it gets, so it can only expect it to be listed in calm times."""
         for sample, healed, registry, view in self.views(member.started, min(member.ending, self.times[-1])):
             if view.state == "current" and member.name not in view.members:
-                resumed = max((span.end for span in member.paused if span.begin <= sample.after), default=member.started)
+                resumed = max(
+                    (span.end for span in member.paused if span.begin <= sample.after), default=member.started
+                )
                 self.observe("failing over", max(healed, resumed), sample, f"{member.name} at {registry.id}")
         for pause in member.paused:
             for sample, healed, registry, view in self.views(pause.begin, pause.end):
@@ -503,11 +574,14 @@ class Oracle:
         rings = {}
         for _, _, _, view in self.views(0, math.inf):
             if view.token and rings.setdefault(view.token, view.addrs) != view.addrs:
-                self.broken[view.token] = f"the fencing token {view.token} has two rings: {rings[view.token].items() ^ view.addrs.items()}"
+                self.broken[view.token] = (
+                    f"the fencing token {view.token} has two rings: {rings[view.token].items() ^ view.addrs.items()}"
+                )
         self.counts["fencing tokens"] = len(rings)
 
     def last_renewal(self, member):
         """The latest time at which a registry can have renewed it."""
+
         def reached(when):
             # A paused registry reads a request when it resumes, and cannot drop it if the client's close was lost.
             # A renewal that a registry has passed on to etcd can arrive when any fault ends.
@@ -517,7 +591,10 @@ class Oracle:
 
         if member.kind == "holding" or member.ended == math.inf:
             return reached(member.ended)
-        return max((write.after if write.status else reached(write.after) for write in member.writes[-9:]), default=member.started)
+        return max(
+            (write.after if write.status else reached(write.after) for write in member.writes[-9:]),
+            default=member.started,
+        )
 
     def check_dead(self):
         renewed = {member: self.last_renewal(member) for member in self.world.history if member.kind != "gossiping"}
@@ -527,17 +604,23 @@ class Oracle:
             for name, instance in view.members.items() if view.state in ("current", "alone") else ():
                 runs = [member for member in self.runs[name] if member.instance <= instance]
                 # A slow process may choose its number after its successor was started.
-                since = max(renewed[member] for member in runs[-2 if runs[-1].kind == "holding" else -1:])
+                since = max(renewed[member] for member in runs[-2 if runs[-1].kind == "holding" else -1 :])
                 if since < sample.before:
                     self.observe("dead", since, sample, f"{name} at {registry.id} ({view.state})")
 
     def check_agreement(self):
         first = {}  # of each difference, the end of the first sample that has shown it without a break
         for sample, healed in zip(self.world.samples, self.healed):
-            views = [(registry.id, view.members) for registry, view in sample.views.items() if view.state in ("current", "alone")]
-            differences = {(name, a, ours.get(name), b, theirs.get(name))
-                           for (a, ours), (b, theirs) in itertools.combinations(views, 2)
-                           for name, _ in ours.items() ^ theirs.items()}
+            views = [
+                (registry.id, view.members)
+                for registry, view in sample.views.items()
+                if view.state in ("current", "alone")
+            ]
+            differences = {
+                (name, a, ours.get(name), b, theirs.get(name))
+                for (a, ours), (b, theirs) in itertools.combinations(views, 2)
+                for name, _ in ours.items() ^ theirs.items()
+            }
             first = {difference: first.get(difference, sample.after) for difference in differences}
             self.counts["compared samples"] += len(views) == 3 and healed < math.inf
             for difference, since in first.items():
@@ -550,7 +633,9 @@ def check(cluster, stalls, settings, is_long=False):
     world.run(settings.seconds)
     seconds = now() - world.began
     oracle = Oracle(world)
-    print(f"seed {settings.seed}: {seconds:.0f} s, of which {stalls.between(world.began, world.began + seconds):.1f} s stalled")
+    print(
+        f"seed {settings.seed}: {seconds:.0f} s, of which {stalls.between(world.began, world.began + seconds):.1f} s stalled"
+    )
     print(", ".join(f"{name}: {count}" for name, count in sorted(oracle.counts.items())))
     if world.services:
         print("services:", dict(world.services.outcomes))
@@ -559,12 +644,22 @@ def check(cluster, stalls, settings, is_long=False):
         print(f"{bound:12} {worst:5.2f} s <= {world.bounds[bound]:2} s  {what}")
     assert not oracle.broken, f"seed {settings.seed}:\n" + "\n".join(oracle.broken.values())
 
-    enough = {"current samples": 3 * settings.seconds, "compared samples": settings.seconds / 2, "stale samples": 10,
-              "status 200": 4 * settings.seconds, "fencing tokens" if world.etcd else "status 202": 10, "dead leased members": 10,
-              "start with data": 4, "start without data": 1, **dict.fromkeys(world.faults, 1),
-              **{f"scenario {name}": 1 for name in SCENARIOS},
-              **{f"{fault} of a {kind} member": 1 for kind, fault in MEMBER_FAULTS}}
-    assert not {name: oracle.counts[name] for name in enough if oracle.counts[name] < enough[name]}, "it has seen too little"
+    enough = {
+        "current samples": 3 * settings.seconds,
+        "compared samples": settings.seconds / 2,
+        "stale samples": 10,
+        "status 200": 4 * settings.seconds,
+        "fencing tokens" if world.etcd else "status 202": 10,
+        "dead leased members": 10,
+        "start with data": 4,
+        "start without data": 1,
+        **dict.fromkeys(world.faults, 1),
+        **{f"scenario {name}": 1 for name in SCENARIOS},
+        **{f"{fault} of a {kind} member": 1 for kind, fault in MEMBER_FAULTS},
+    }
+    assert not {name: oracle.counts[name] for name in enough if oracle.counts[name] < enough[name]}, (
+        "it has seen too little"
+    )
 
 
 @pytest.mark.full_with("etcd")

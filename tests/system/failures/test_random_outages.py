@@ -6,6 +6,7 @@ docs/guarantees.md lists the cases that are left out. The seed fixes the faults,
 
 pytest tests/system/failures/test_random_outages.py -s -k long --soak seconds=1200,seed=7
 """
+
 import concurrent.futures
 import threading
 from time import monotonic as now
@@ -16,8 +17,13 @@ from faults import TTL, Faults, view_of
 from harness import until
 from services import GROUP
 
-pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.both_backends, pytest.mark.also_probing,
-              pytest.mark.usefixtures("regfast")]
+pytestmark = [
+    pytest.mark.unsanitized,
+    pytest.mark.extended,
+    pytest.mark.both_backends,
+    pytest.mark.also_probing,
+    pytest.mark.usefixtures("regfast"),
+]
 
 LONGEST_CUT_S = 300
 
@@ -43,7 +49,11 @@ class Outages(Faults):
         """Clients without a local copy believe every ring that is not marked stale."""
         for registry in set(self.registries) - self.paused:
             view = view_of(registry, GROUP)
-            if view and view.state in ("current", "alone") and (missing := self.services.services.keys() - view.members):
+            if (
+                view
+                and view.state in ("current", "alone")
+                and (missing := self.services.services.keys() - view.members)
+            ):
                 self.services.judge("partial rings", f"{registry.id} is {view.state}, and lacks {sorted(missing)}")
 
     # ---- faults ----
@@ -93,9 +103,11 @@ class Outages(Faults):
 
     def long_cut_and_fail(self):
         """Some registry must remember the members, since they cannot register again."""
+
         def crash():
             indexes = self.some()
             self.restart("crash", indexes, self.seconds(), keeps_data=len(indexes) > 1)
+
         self.long_cut(during=self.random.choice((crash, self.freeze)))
 
     def longest_cut(self):
@@ -115,7 +127,9 @@ class Outages(Faults):
             task.result()
         outcomes = self.services.outcomes
         print(f"{now() - self.began:.0f} s:", dict(self.counts), dict(outcomes))
-        assert set(outcomes) == {"requests served"} and outcomes["requests served"] > 50 * (now() - self.began), outcomes
+        assert set(outcomes) == {"requests served"} and outcomes["requests served"] > 50 * (now() - self.began), (
+            outcomes
+        )
         until(self.are_current, "all registries are current")
 
 
@@ -131,8 +145,17 @@ def test_short(cluster):
 @pytest.mark.long
 def test_long(cluster, settings):
     def faults():
-        kinds = [outages.crash, outages.crash_all, outages.freeze, outages.rolling_restart, outages.split,
-                 outages.split_and_fail, outages.short_cut, outages.long_cut, outages.long_cut_and_fail]
+        kinds = [
+            outages.crash,
+            outages.crash_all,
+            outages.freeze,
+            outages.rolling_restart,
+            outages.split,
+            outages.split_and_fail,
+            outages.short_cut,
+            outages.long_cut,
+            outages.long_cut_and_fail,
+        ]
         yield from outages.random.sample(kinds, len(kinds))
         if values.seconds >= 4 * LONGEST_CUT_S:
             yield outages.longest_cut

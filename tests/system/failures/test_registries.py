@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What a registry knows and says when it, its peers or its network fail."""
+
 import re
 import signal
 import statistics
@@ -24,6 +25,7 @@ def is_ready(registry):
 
 
 # ---- isolation ----
+
 
 @pytest.mark.realtime
 @each_verdict
@@ -95,6 +97,7 @@ def test_reject_empties_the_ring(cluster, victim):
 
 # ---- restarts ----
 
+
 @pytest.mark.parametrize("verdict, ending", [("drop", signal.SIGTERM), ("reject", signal.SIGKILL)])
 def test_partial_list_before_join(cluster, verdict, ending):
     """A registry restarts with -data-dir and reaches nobody. It held the lease of one of six members."""
@@ -143,11 +146,13 @@ def test_registries_that_start_apart_agree_soon_after_healing(cluster, stalls, v
 
 # ---- crash detection by gossip ----
 
+
 @pytest.mark.realtime
 @pytest.mark.unsanitized
 @pytest.mark.parametrize("count, has_go_registry", [(1, False), (3, False), (1, True)])
 def test_gossip_detects_crashes_as_fast_as_without_isolation_checks(cluster, stalls, count, has_go_registry):
     """Typically in 2 s if the host refuses, and in 6 s if it is silent. An unconfirmed suspicion would take 24 s."""
+
     def seconds_until_failed(name):
         return measure(stalls, lambda: all(registry.states("web")[name] == "failed" for registry in registries))
 
@@ -175,6 +180,7 @@ def test_gossip_detects_crashes_as_fast_as_without_isolation_checks(cluster, sta
 
 # ---- who counts as a registry ----
 
+
 def size(registry):
     return registry.info()["cluster_size"]
 
@@ -194,8 +200,17 @@ def test_a_name_with_several_addresses_counts_each(cluster, port):
     def start_on(host):
         if host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts", code=None).returncode != 0:
             pytest.skip("this user cannot mount over /etc/hosts")
-        return cluster.registry("-allow-leases", "-addr", f"{host.ip}:9800", "-bind", f"{host.ip}:7370",
-                                "-registries", f"registries.test{port}", host=host, env={"RESOLV_MULTI": "on"})
+        return cluster.registry(
+            "-allow-leases",
+            "-addr",
+            f"{host.ip}:9800",
+            "-bind",
+            f"{host.ip}:7370",
+            "-registries",
+            f"registries.test{port}",
+            host=host,
+            env={"RESOLV_MULTI": "on"},
+        )
 
     hosts = [cluster.host() for _ in range(3)]
     (cluster.dir / "hosts").write_text("".join(f"{host.ip} registries.test\n" for host in hosts))
@@ -212,6 +227,7 @@ def test_a_name_with_several_addresses_counts_each(cluster, port):
 
 def test_a_reused_address_opens_no_peer_stream(cluster):
     """A registry crashes, and a registry of another cluster gets its address."""
+
     def accepted():
         names, values = re.findall(r"^Tcp: (.*)", Path(f"/proc/{host.pid}/net/snmp").read_text(), re.MULTILINE)
         return int(values.split()[names.split().index("PassiveOpens")])

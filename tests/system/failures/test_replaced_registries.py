@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Our own clients, while registries are restarted, replaced or unreachable."""
+
 import queue
 import re
 import select
@@ -27,8 +28,21 @@ def start(cluster, *options, **more):
 
 
 def register(cluster, addrs, name, *options, addr=NOBODY, **more):
-    return cluster.start(cluster.build.regfast, "register", "-lease", "-registries", ",".join(addrs), "-group", "web", "-id", name,
-                         "-addr", addr, *options, **more)
+    return cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-lease",
+        "-registries",
+        ",".join(addrs),
+        "-group",
+        "web",
+        "-id",
+        name,
+        "-addr",
+        addr,
+        *options,
+        **more,
+    )
 
 
 def listen(cluster, backlog=128):
@@ -38,8 +52,12 @@ def listen(cluster, backlog=128):
 
 
 def await_current(registry):
-    until(lambda: (reply := registry.request("GET", "/v1/groups/web")).status == 200 and not reply.getheader("regfast-stale"),
-          f"{registry.id} is current")
+    until(
+        lambda: (
+            (reply := registry.request("GET", "/v1/groups/web")).status == 200 and not reply.getheader("regfast-stale")
+        ),
+        f"{registry.id} is current",
+    )
 
 
 def read_frame(connection):
@@ -58,13 +76,24 @@ def test_no_key_moves_while_every_registry_is_replaced_three_times(cluster, regf
     registries += [start(cluster, *secure.options, join=registries[0]) for _ in range(2)]
     given = [registry.addr for registry in registries]
     addr = listen(cluster)[1]
-    services = {name: register(cluster, given, name, "-ttl", "6s", addr=addr, env=secure.variables("member")) for name in "abc"}
+    services = {
+        name: register(cluster, given, name, "-ttl", "6s", addr=addr, env=secure.variables("member")) for name in "abc"
+    }
     for registry in registries:
         registry.await_alive(*services, group="web")
         await_current(registry)
-    blocking, watching, idle = (cluster.enter(regfast.Client(",".join(given), ca_file=secure.ca, token=secure.token("reader"),
-                                                             call_timeout=TIMEOUT_S, background=background))
-                                for background in (False, True, True))
+    blocking, watching, idle = (
+        cluster.enter(
+            regfast.Client(
+                ",".join(given),
+                ca_file=secure.ca,
+                token=secure.token("reader"),
+                call_timeout=TIMEOUT_S,
+                background=background,
+            )
+        )
+        for background in (False, True, True)
+    )
     watch = watching.watch("web")
     watch.wait(timeout=TIMEOUT_S)
     command = cluster.start(cluster.build.regfast, "-s", given[0], "watch", "web", env=secure.variables("reader"))
@@ -74,7 +103,11 @@ def test_no_key_moves_while_every_registry_is_replaced_three_times(cluster, regf
 
     def look_up():
         while not ended.wait(0.005):
-            assert [owner.id for owner in blocking.match_many("web", KEYS)] == [watch.match(key).id for key in KEYS] == owners
+            assert (
+                [owner.id for owner in blocking.match_many("web", KEYS)]
+                == [watch.match(key).id for key in KEYS]
+                == owners
+            )
 
     with ThreadPoolExecutor(1) as pool:
         load = pool.submit(look_up)
@@ -100,7 +133,9 @@ def test_no_key_moves_while_every_registry_is_replaced_three_times(cluster, regf
 
 def test_the_list_follows_the_cluster_and_has_no_go_registry(cluster):
     first = start(cluster)
-    cluster.serf("go", "-tag", "group=registry-group", "-tag", f"addr={NOBODY}", "-tag", "replicas=10000", "-join", first.gossip)
+    cluster.serf(
+        "go", "-tag", "group=registry-group", "-tag", f"addr={NOBODY}", "-tag", "replicas=10000", "-join", first.gossip
+    )
     first.await_alive(first.id, "go")
     connection = cluster.enter(first.connect())
     connection.sendall(b"\xabRFB\1\0\0\0" + struct.pack("<IB3xI", 0, REGISTRIES, 7))
@@ -118,15 +153,27 @@ def test_a_learned_address_gets_the_token_only_with_the_certificate_of_a_given_h
     first = start(cluster, *secure.options, "-plaintext", "allow", "-addr", "127.0.0.2:0")
     first.ip = "127.0.0.2"
     other = secure if given == "a name of both" else cluster.secure(name="other")
-    second = cluster.registry(*OPTIONS, "-tls-cert", other.registry_dir / "cert.pem", "-tls-key", other.registry_dir / "key.pem",
-                              "-keyring-file", secure.keyring, "-plaintext", "allow", "-allow-leases", join=first)
+    second = cluster.registry(
+        *OPTIONS,
+        "-tls-cert",
+        other.registry_dir / "cert.pem",
+        "-tls-key",
+        other.registry_dir / "key.pem",
+        "-keyring-file",
+        secure.keyring,
+        "-plaintext",
+        "allow",
+        "-allow-leases",
+        join=first,
+    )
     second.secure = other
     first.await_alive(first.id, second.id)
     authorities = cluster.dir / "system.pem"
     authorities.write_text(secure.ca.read_text() + other.ca.read_text())
     tls = {} if given == "no TLS" else {"REGFAST_CA": "system", "SSL_CERT_FILE": authorities}
-    service = register(cluster, [f"{first.ip}:{first.port}"], "it", "-ttl", "1s",
-                       env=tls | {"REGFAST_TOKEN_FILE": secure.token_file()})
+    service = register(
+        cluster, [f"{first.ip}:{first.port}"], "it", "-ttl", "1s", env=tls | {"REGFAST_TOKEN_FILE": secure.token_file()}
+    )
     service.wait_for("joined group")
     first.stop()
     if given == "a name of both":
@@ -160,8 +207,18 @@ def test_a_member_says_that_it_has_lost_its_lease(cluster, regfast, caplog):
     registry = start(cluster)
     service = register(cluster, [registry.addr], "command", "-ttl", "2s")
     states = queue.SimpleQueue()
-    member = cluster.enter(regfast.register(id="library", group="web", addr=NOBODY, registries=registry.addr, lease=True, ttl=2,
-                                            on_state=states.put, drain=0))
+    member = cluster.enter(
+        regfast.register(
+            id="library",
+            group="web",
+            addr=NOBODY,
+            registries=registry.addr,
+            lease=True,
+            ttl=2,
+            on_state=states.put,
+            drain=0,
+        )
+    )
     member.wait(TIMEOUT_S)
     service.wait_for("joined group")
     registry.send_signal(signal.SIGSTOP)
@@ -188,7 +245,10 @@ def test_a_crash_is_known_at_once_after_a_rolling_restart(cluster):
     confirmed = rb'protocol="binary",method="register",code="ok"} [1-9]'
     until(lambda: re.search(confirmed, lease_holder(service, registries).request("GET", "/metrics").body))
     service.kill()
-    until(lambda: all(registry.members("web")["it"]["reason"] == "crashed" for registry in registries), "all know of the crash")
+    until(
+        lambda: all(registry.members("web")["it"]["reason"] == "crashed" for registry in registries),
+        "all know of the crash",
+    )
 
 
 @pytest.mark.both_backends
@@ -241,9 +301,13 @@ def test_a_fast_clock_does_not_bring_back_an_old_health(cluster):
     options = *OPTIONS, "-allow-leases", "-cluster-size", "3"
     fast = cluster.registry(*options, host=cluster.host(), env=shifted_clock("+30"))
     others = [cluster.registry(*options, host=cluster.host(), join=fast) for _ in range(2)]
-    until(lambda: all(leasing.put(registry, "base", ttl=600) == 200 for registry in (fast, *others)), "all confirm writes")
+    until(
+        lambda: all(leasing.put(registry, "base", ttl=600) == 200 for registry in (fast, *others)), "all confirm writes"
+    )
     flag, host = cluster.dir / "broken", cluster.host()
-    register(cluster, [fast.addr], "it", "-ttl", "600s", "-check", f"test ! -e {flag}", "-check-interval", "200ms", host=host)
+    register(
+        cluster, [fast.addr], "it", "-ttl", "600s", "-check", f"test ! -e {flag}", "-check-interval", "200ms", host=host
+    )
     others[0].await_state("web", "it", "alive")
     with cluster.cut(lambda *ends: fast.host in ends and host not in ends):
         flag.touch()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The advice of docs/operations/sites.md, with a round trip of 150 ms between the sites."""
+
 import pytest
 from harness import assert_in_time, until
 from leasing import await_current, during, measure, put, register, ring, start, state
@@ -14,8 +15,10 @@ def three_sites(cluster):
     """Returns the hosts of each site, its registry, and {id: process} of one member in each of the sites a and b."""
     sites = cluster.sites(2, 2, 1, round_trip=0.15)
     registries = start(cluster, hosts=[hosts[0] for hosts in sites], options=WAN)
-    members = {zone: register(cluster, hosts[1], [registry], zone, "-meta", f"zone={zone}", ttl=TTL)
-               for zone, hosts, registry in zip("ab", sites, registries)}
+    members = {
+        zone: register(cluster, hosts[1], [registry], zone, "-meta", f"zone={zone}", ttl=TTL)
+        for zone, hosts, registry in zip("ab", sites, registries)
+    }
     await_current(registries, members)
     return sites, registries, members
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The speed of the Java library: see "Java" in docs/internals/benchmarks.md."""
+
 import json
 import operator
 import statistics
@@ -20,19 +21,43 @@ def java(tmp_path_factory):
 def test_a_local_match(cluster, java, members):
     registry, results = cluster.registry("-allow-leases"), cluster.dir / "results.json"
     for number in range(members):
-        assert registry.write("PUT", f"/v1/groups/of-{members}/members/web-{number}", {"addr": "h:80", "ttl": 3600}).status == 200
+        assert (
+            registry.write("PUT", f"/v1/groups/of-{members}/members/web-{number}", {"addr": "h:80", "ttl": 3600}).status
+            == 200
+        )
 
     def jmh(benchmark, *options):
-        run(*java, "org.openjdk.jmh.Main", f"MatchBenchmark.{benchmark}", "-p", f"registries={registry.addr}",
-            "-p", f"members={members}", "-f", 1, "-wi", 40, "-w", "200ms", "-rf", "json", "-rff", results, *options, timeout=600)
+        run(
+            *java,
+            "org.openjdk.jmh.Main",
+            f"MatchBenchmark.{benchmark}",
+            "-p",
+            f"registries={registry.addr}",
+            "-p",
+            f"members={members}",
+            "-f",
+            1,
+            "-wi",
+            40,
+            "-w",
+            "200ms",
+            "-rf",
+            "json",
+            "-rff",
+            results,
+            *options,
+            timeout=600,
+        )
         return json.loads(results.read_text())[0]
 
     times = jmh("inTurns", "-i", 200, "-r", "50ms")["primaryMetric"]["rawData"][0]
     ours, theirs = times[0::2], times[1::2]
     ratio = statistics.median(map(operator.truediv, ours, theirs))
     allocated = jmh("regfast", "-i", 3, "-r", "1s", "-prof", "gc")["secondaryMetrics"]["gc.alloc.rate.norm"]["score"]
-    print(f"\n{members} members: {statistics.median(ours):.0f} ns, TreeMap {statistics.median(theirs):.0f} ns, "
-          f"ratio {ratio:.2f}; {allocated:.3f} bytes for each match")
+    print(
+        f"\n{members} members: {statistics.median(ours):.0f} ns, TreeMap {statistics.median(theirs):.0f} ns, "
+        f"ratio {ratio:.2f}; {allocated:.3f} bytes for each match"
+    )
     assert ratio <= 0.5 and allocated < 0.1  # the heartbeats and JMH itself allocate a little
 
 
@@ -45,7 +70,15 @@ def test_grpc_calls(cluster, java):
 
 def test_a_leave(build, java):
     for store in ["scan", "map"] * 3:
-        result = run(*java, "-Xms2g", "-Xmx2g", "regfast.bench.Leave", store, 1_000_000,
-                     env={"REGFAST_TEST_REGISTRY": build.registry}, timeout=600)
+        result = run(
+            *java,
+            "-Xms2g",
+            "-Xmx2g",
+            "regfast.bench.Leave",
+            store,
+            1_000_000,
+            env={"REGFAST_TEST_REGISTRY": build.registry},
+            timeout=600,
+        )
         print(f"{store}: {result.stdout}", end="")
         assert result.stdout.endswith("lost 0\n")

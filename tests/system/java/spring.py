@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Builds and starts the Spring Boot applications in client/java/examples."""
+
 import collections
 import contextlib
 import fcntl
@@ -74,7 +75,9 @@ class Application(Process):
     def ready(self):
         """Waits until it serves."""
         self.wait_for("ReadinessState changed to ACCEPTING_TRAFFIC", START_S)
-        ports = re.findall(r"started on port (\d+)", self.output()) or re.findall(r"Server started.*\]:(\d+)", self.output())
+        ports = re.findall(r"started on port (\d+)", self.output()) or re.findall(
+            r"Server started.*\]:(\d+)", self.output()
+        )
         self.port = int(ports[0])
         return self
 
@@ -99,11 +102,17 @@ class Application(Process):
 
 def start(cluster, boot, example, settings, jars=lambda jars: jars, jvm=JVM, **options):
     """Starts an example on free ports, without waiting. `settings` are properties, and `jars` changes its class path."""
-    defaults = {"server.port": 0, "spring.grpc.server.port": 0, "spring.main.banner-mode": "off",
-                "logging.level.org.springframework.boot.availability": "debug"}
+    defaults = {
+        "server.port": 0,
+        "spring.grpc.server.port": 0,
+        "spring.main.banner-mode": "off",
+        "logging.level.org.springframework.boot.availability": "debug",
+    }
     path = os.pathsep.join(jars(class_path(cluster.build, boot, example)))
     arguments = [f"--{name}={value}" for name, value in (defaults | settings).items()]
-    return cluster.start(*jvm, "-cp", path, "example.Application", *arguments, name=example, kind=Application, **options)
+    return cluster.start(
+        *jvm, "-cp", path, "example.Application", *arguments, name=example, kind=Application, **options
+    )
 
 
 def await_member(registry, group, name, application):
@@ -114,6 +123,7 @@ def await_member(registry, group, name, application):
         assert application.running()
         member = registry.members(group).get(name, {})
         return member.get("in_ring") and member["addr"].endswith(f":{application.port}")
+
     until(is_listed, f"{name} is in the ring")
     return application
 
@@ -176,8 +186,10 @@ class Load:
 
     def await_reply_from(self, application):
         first = len(self.replies)
-        until(lambda: self.failures or any(text.split()[0] == str(application.pid) for _, text in self.replies[first:]),
-              f"{application.name} gets requests")
+        until(
+            lambda: self.failures or any(text.split()[0] == str(application.pid) for _, text in self.replies[first:]),
+            f"{application.name} gets requests",
+        )
         assert not self.failures, collections.Counter(self.failures)
 
 

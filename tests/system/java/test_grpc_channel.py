@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The gRPC channels of the Java library, with real members and registries."""
+
 import shutil
 
 import pytest
@@ -19,6 +20,7 @@ def start(cluster):
     def start_driver(*registries, ttl=600, **options):
         program = java_program(DRIVER, f"-Dttl={ttl}", module="regfast-grpc")
         return cluster.start(*program, ",".join(registry.addr for registry in registries), kind=Driver, **options)
+
     return start_driver
 
 
@@ -64,10 +66,11 @@ def check_routing_and_retries(driver, registry):
         driver.do("dial", "regfast:///web", executor)
         driver.reaches("READY", "state")
         for refusals, command, expected in (
-                (2, ("call", "text", key), "a"),
-                (1, ("call", "once", key), "UNAVAILABLE: refused"),
-                (2, ("upload", key, 100, 1000), "a 100"),
-                (1, ("upload", key, 300, 1000), "UNAVAILABLE: refused")):  # too large to be repeated
+            (2, ("call", "text", key), "a"),
+            (1, ("call", "once", key), "UNAVAILABLE: refused"),
+            (2, ("upload", key, 100, 1000), "a 100"),
+            (1, ("upload", key, 300, 1000), "UNAVAILABLE: refused"),
+        ):  # too large to be repeated
             driver.do("refuse", "a", refusals)
             assert (driver.ask(*command), driver.ask("refusals", "a")) == (expected, "0")
     assert driver.ask("call", "strict", "executed") == "UNAVAILABLE: 1"  # a negative pushback forbids a second attempt
@@ -93,7 +96,9 @@ def test_the_oldest_grpc(cluster, registry, tmp_path):
     maven("test-compile", f"-Dgrpc.version={OLDEST_GRPC}", cwd=copy)
     jars = (copy / "regfast-grpc/target/classpath.txt").read_text()
     assert f"grpc-core-{OLDEST_GRPC}.jar" in jars
-    check_routing_and_retries(cluster.start(*JVM, "-cp", ":".join([*ours, jars]), DRIVER, registry.addr, kind=Driver), registry)
+    check_routing_and_retries(
+        cluster.start(*JVM, "-cp", ":".join([*ours, jars]), DRIVER, registry.addr, kind=Driver), registry
+    )
 
 
 def test_tls_a_foreign_placement_and_no_registry(cluster, start, registry):
@@ -102,7 +107,10 @@ def test_tls_a_foreign_placement_and_no_registry(cluster, start, registry):
     serve(driver, registry, "a", "b", placement="nginx")
     serve(driver, registry, "c", group="other")
     driver.do("dial", "regfast:///other", "plain")
-    until(lambda: "the owner 'c' at 127.0.0.1" in driver.ask("call", "once", "k"), "the certificate of another group is refused")
+    until(
+        lambda: "the owner 'c' at 127.0.0.1" in driver.ask("call", "once", "k"),
+        "the certificate of another group is refused",
+    )
     driver.do("dial", "regfast:///web", "plain")
     reaches_owners(driver, registry)
     registry.kill()

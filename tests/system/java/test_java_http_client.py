@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """When the Java library's HTTP client repeats a request, and when it ends one. The tests play the members."""
+
 import concurrent.futures
 import http.server
 import threading
@@ -66,8 +67,13 @@ def registry(cluster):
 @pytest.fixture
 def start(cluster, registry):
     return lambda stale_after_ms=1000 * TIMEOUT_S, redirects="NEVER": cluster.start(
-        *java_program("regfast.programs.HttpCalls", f"-Dredirects={redirects}"), registry.addr, "web", stale_after_ms,
-        name="client", kind=Driver)
+        *java_program("regfast.programs.HttpCalls", f"-Dredirects={redirects}"),
+        registry.addr,
+        "web",
+        stale_after_ms,
+        name="client",
+        kind=Driver,
+    )
 
 
 @pytest.fixture
@@ -115,9 +121,15 @@ def test_the_caller_gets_a_lasting_refusal_and_the_421_of_an_application(cluster
     assert 4 <= len(a.requests) < 20
 
 
-@pytest.mark.parametrize("behavior, words, expected", [
-    ("hang", ["GET"], "200 b"), ("hang", ["POST", "Idempotency-Key"], "200 b"),
-    ("hang", ["POST"], "error MEMBER_FAILED"), ("stall", ["GET"], "error MEMBER_FAILED")])
+@pytest.mark.parametrize(
+    "behavior, words, expected",
+    [
+        ("hang", ["GET"], "200 b"),
+        ("hang", ["POST", "Idempotency-Key"], "200 b"),
+        ("hang", ["POST"], "error MEMBER_FAILED"),
+        ("stall", ["GET"], "error MEMBER_FAILED"),
+    ],
+)
 def test_a_request_ends_when_its_member_fails(cluster, registry, start, pool, behavior, words, expected):
     a, b = Member(cluster, registry, "a", behavior), Member(cluster, registry, "b")
     client = start()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What the Java library does with the requests of an HTTP or gRPC server when their keys move."""
+
 import concurrent.futures
 import contextlib
 import http.client
@@ -24,22 +25,32 @@ def registry(cluster):
 @pytest.fixture
 def start(cluster, registry):
     """start(ID, VARIABLE=...) returns a member of tests/system/sharding/counters.py once it is in the ring."""
+
     def start_member(name, **env):
         port = cluster.reserve_port(cluster.ip)
-        member = cluster.start(*counters_program(), name, f"{cluster.ip}:{port}", registry.addr, name=name,
-                               env={"HANDOVER_SECRET": SECRET, "DRAIN_DELAY": "1ms"} | env)
+        member = cluster.start(
+            *counters_program(),
+            name,
+            f"{cluster.ip}:{port}",
+            registry.addr,
+            name=name,
+            env={"HANDOVER_SECRET": SECRET, "DRAIN_DELAY": "1ms"} | env,
+        )
         member.addr, member.endpoint = f"{cluster.ip}:{port}", (cluster.ip, port)
         until(lambda: registry.members(GROUP).get(name, {}).get("in_ring"), f"{name} is in the ring")
         return member
+
     return start_member
 
 
 def add(member, key, prefix=""):
     """Returns the new count, once the member serves the key."""
+
     def attempt():
         response = post(member.addr, f"{prefix}/{key}")
         assert response.status in (200, 421)
         return response.status == 200 and int(response.text.split()[1])
+
     return until(attempt, f"{member.name} serves {key}")
 
 
@@ -53,7 +64,9 @@ def begin(cluster, member, key, query, header):
 def ask(cluster, member, method, key, query, prefix=""):
     """Returns the connection of a request whose handler has begun. Its Accept header must decide nothing."""
     connection = cluster.enter(contextlib.closing(http.client.HTTPConnection(*member.endpoint, timeout=TIMEOUT_S)))
-    connection.request(method, f"{prefix}/{key}?{query}", headers={"Accept": "text/event-stream" if method == "POST" else "*/*"})
+    connection.request(
+        method, f"{prefix}/{key}?{query}", headers={"Accept": "text/event-stream" if method == "POST" else "*/*"}
+    )
     member.wait_for(f"began {key}\n")
     return connection
 
@@ -105,6 +118,7 @@ def test_the_key_of_a_canceled_grpc_call_waits_for_its_thread(cluster, registry,
 
     def count(member):
         return until(lambda: (reply := call(member, "Add")).exception() is None and reply.result()[2:], "it serves")
+
     a = start("a", GRPC=1, LIMIT="60s")
     assert count(a) == b"a 1\n"
     abandoned = call(a, "Later")
@@ -140,7 +154,10 @@ def test_waiting_requests_leave_a_thread_for_their_transfer(cluster, registry, s
     key = transfer.entries[0][0]
 
     def message(kind, *entries):
-        return send(member.addr, Message(kind, transfer.receiver, transfer.sender, 1, transfer.ranges, list(entries)).encode())
+        return send(
+            member.addr, Message(kind, transfer.receiver, transfer.sender, 1, transfer.ranges, list(entries)).encode()
+        )
+
     peer.register(weight=0)
     until(lambda: message("offer") == "ok", "the offer is accepted")
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
@@ -171,7 +188,9 @@ def test_a_silent_sender_keeps_no_thread(cluster, start):
 
 @pytest.mark.full
 @pytest.mark.parametrize("not_exclusive", [None, 1])
-@pytest.mark.parametrize("accept, zone, serves_all", [("SPREAD", "east", True), ("ZONE", "west", True), ("ZONE", "east", False)])
+@pytest.mark.parametrize(
+    "accept, zone, serves_all", [("SPREAD", "east", True), ("ZONE", "west", True), ("ZONE", "east", False)]
+)
 def test_a_member_accepts_keys_of_its_zone_or_all(registry, start, not_exclusive, accept, zone, serves_all):
     start("a", NOT_EXCLUSIVE=not_exclusive, ZONE="east")
     b = start("b", NOT_EXCLUSIVE=not_exclusive, ZONE=zone, ACCEPT=accept if not_exclusive else None)
@@ -185,8 +204,13 @@ def test_a_token_without_the_grant_to_read_is_reported(cluster):
     secure = cluster.secure()
     secure.add("member", f"register:{GROUP}")
     registry = cluster.registry(*secure.options)
-    member = cluster.start(*counters_program(), "a", f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}", registry.addr,
-                           env={"HANDOVER_SECRET": SECRET, "REGFAST_CA": secure.ca, "REGFAST_TOKEN_FILE": secure.token_file("member")})
+    member = cluster.start(
+        *counters_program(),
+        "a",
+        f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}",
+        registry.addr,
+        env={"HANDOVER_SECRET": SECRET, "REGFAST_CA": secure.ca, "REGFAST_TOKEN_FILE": secure.token_file("member")},
+    )
     member.wait_for("registered: .*the exclusive handover must read the group")
     member.stop()
 
@@ -195,9 +219,13 @@ def test_the_examples_of_the_guide_compile(tmp_path):
     page = (TOP / "docs/guides/java.md").read_text()
     titles = "Route HTTP requests|Check the owner in a gRPC server|Move state with its keys|Run one task for each key|Test your service"
     sections = re.findall(rf"(?ms)^## (?:{titles})\n(.*?)(?=^## |\Z)", page)
-    client, server, state, registration, test, task, grpc_server = re.findall(r"(?ms)^```java\n(.*?)^```", "".join(sections))
+    client, server, state, registration, test, task, grpc_server = re.findall(
+        r"(?ms)^```java\n(.*?)^```", "".join(sections)
+    )
     packages = "regfast regfast.http regfast.grpc java.io java.net java.net.http java.util java.util.concurrent com.sun.net.httpserver io.grpc"
-    (tmp_path / "Examples.java").write_text("".join(f"import {package}.*;" for package in packages.split()) + f"""
+    (tmp_path / "Examples.java").write_text(
+        "".join(f"import {package}.*;" for package in packages.split())
+        + f"""
         import java.net.http.HttpResponse.BodyHandlers;
         import static java.nio.charset.StandardCharsets.UTF_8;
         import regfast.testing.TestRegistry;
@@ -211,14 +239,30 @@ def test_the_examples_of_the_guide_compile(tmp_path):
             abstract void fetch(String feed);
             abstract void startServer(Registration member);
             abstract byte[] keyOf(Object request);
-        }}""")
-    run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", class_path("regfast-grpc"), tmp_path / "Examples.java", timeout=120)
+        }}"""
+    )
+    run(
+        "javac",
+        "-J-XX:TieredStopAtLevel=1",
+        "-proc:none",
+        "-cp",
+        class_path("regfast-grpc"),
+        tmp_path / "Examples.java",
+        timeout=120,
+    )
 
 
 def test_a_member_with_a_token_needs_a_secret(cluster, tmp_path):
     (tmp_path / "token").write_text("rft_x")
-    refuses(1, "the secret is empty", *counters_program(), "a", f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}", cluster.ip,
-            env={"REGFAST_TOKEN_FILE": tmp_path / "token"})
+    refuses(
+        1,
+        "the secret is empty",
+        *counters_program(),
+        "a",
+        f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}",
+        cluster.ip,
+        env={"REGFAST_TOKEN_FILE": tmp_path / "token"},
+    )
 
 
 @pytest.mark.parametrize("is_exclusive", [True, False])
@@ -235,13 +279,17 @@ def test_a_grpc_stream_ends_when_its_key_moves(cluster, registry, start, is_excl
             except grpc.RpcError as error:
                 assert error.code() == grpc.StatusCode.UNAVAILABLE
                 return error.details(), dict(error.trailing_metadata()).get("grpc-retry-pushback-ms")
+
     a = start("a", **env)
     until(lambda: call(a, "Add") == "a 1\n", "a serves")
     assert call(a, "Fail") == ("a 2\n", "-1" if is_exclusive else None)
     channel = cluster.enter(grpc.insecure_channel(a.addr, [("grpc.enable_http_proxy", 0)]))
     if is_exclusive:
         long_key = b"\n\xf1\xfd\x03" + b"k" * 65265
-        assert channel.unary_unary("/Counters/Add").future(long_key, timeout=TIMEOUT_S).code() == grpc.StatusCode.INVALID_ARGUMENT
+        assert (
+            channel.unary_unary("/Counters/Add").future(long_key, timeout=TIMEOUT_S).code()
+            == grpc.StatusCode.INVALID_ARGUMENT
+        )
     stream = channel.unary_stream("/Counters/Follow")(request, timeout=TIMEOUT_S)
     assert next(stream)[2:] == b"a 3\n"
 
@@ -251,5 +299,10 @@ def test_a_grpc_stream_ends_when_its_key_moves(cluster, registry, start, is_excl
         next(stream)
     assert (stream.code(), stream.details()) == (grpc.StatusCode.UNAVAILABLE, "the key is moving to another member")
     a.wait_for("canceled key-0")
-    assert until(lambda: isinstance(reply := call(b, "Add"), str) and reply, "b serves") == ("b 4\n" if is_exclusive else "b 1\n")
-    until(lambda: (reply := call(a, "Add"))[1] is None and "retry" in reply[0], "a refuses the key, so that clients repeat the call")
+    assert until(lambda: isinstance(reply := call(b, "Add"), str) and reply, "b serves") == (
+        "b 4\n" if is_exclusive else "b 1\n"
+    )
+    until(
+        lambda: (reply := call(a, "Add"))[1] is None and "retry" in reply[0],
+        "a refuses the key, so that clients repeat the call",
+    )

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What the conformance suite does not show of the Java library. Its unit tests run in tools/test, before these."""
+
 import contextlib
 import os
 import re
@@ -15,8 +16,11 @@ pytestmark = pytest.mark.unsanitized  # once is enough
 
 CLOSED = "127.0.0.1:1"
 OPTIONS = "-allow-leases", "-workers", 1
-FUZZ_TARGETS = [f"{path.stem}#{name}" for path in sorted(ROOT.glob("*/src/test/**/*.java"))
-                for name in re.findall(r"void (fuzz\w+)\(", path.read_text(encoding="utf-8"))]
+FUZZ_TARGETS = [
+    f"{path.stem}#{name}"
+    for path in sorted(ROOT.glob("*/src/test/**/*.java"))
+    for name in re.findall(r"void (fuzz\w+)\(", path.read_text(encoding="utf-8"))
+]
 
 
 @pytest.fixture
@@ -29,8 +33,14 @@ def scenario(registry, name, *jvm_options):
 
 
 def member(cluster, registries, name, ttl, host=None):
-    driver = cluster.start(*driver_command(cluster.build, "java"), ",".join(registry.addr for registry in registries), "web",
-                           name=name, kind=Driver, host=host)
+    driver = cluster.start(
+        *driver_command(cluster.build, "java"),
+        ",".join(registry.addr for registry in registries),
+        "web",
+        name=name,
+        kind=Driver,
+        host=host,
+    )
     driver.do("register", name, CLOSED, ttl, 0, 0)
     driver.reaches("joined", "state")
     return driver
@@ -45,7 +55,10 @@ def test_scenario(registry, name):
 @pytest.mark.extended
 @pytest.mark.parametrize("placement", ["v2", "crc32"])
 def test_the_map_and_tasks(build, placement):
-    env = {"REGFAST_TEST_REGISTRY": build.registry, "REGFAST_LOG_LEVEL": "error"}  # the registry must not inherit the level
+    env = {
+        "REGFAST_TEST_REGISTRY": build.registry,
+        "REGFAST_LOG_LEVEL": "error",
+    }  # the registry must not inherit the level
     run(*java_program("regfast.programs.MapScenarios"), placement, env=env, timeout=240)
 
 
@@ -130,6 +143,7 @@ def test_a_killed_jvm_is_out_within_a_second(cluster):
 @pytest.mark.parametrize("is_partitioned", [False, True], ids=["frozen", "frozen_in_a_partition"])
 def test_a_frozen_jvm_is_back_only_when_it_runs(cluster, is_partitioned):
     """Java cannot set TCP_USER_TIMEOUT, so the kernel delivers the last renewal when the partition ends."""
+
     def unacknowledged():
         return re.findall(r"(?m)^ESTAB +\d+ +[1-9]", host.run("ss", "-tnH").stdout)
 
@@ -153,6 +167,7 @@ def test_a_frozen_jvm_is_back_only_when_it_runs(cluster, is_partitioned):
 @pytest.mark.realtime  # the member drains for only two seconds
 def test_the_programs_of_the_guide(cluster, registry):
     """They run on the module path, with only the library and hash4j."""
+
     def source(name, text):
         (cluster.dir / name).write_text(text.replace("127.0.0.1:9800", registry.addr))
         return cluster.dir / name
@@ -163,13 +178,19 @@ def test_the_programs_of_the_guide(cluster, registry):
     registry.service("web", "web-1", "127.0.0.1:8081")
     assert run(*command, source("Lookup.java", lookup), timeout=120).stdout == "web-1 is at 127.0.0.1:8081\n"
 
-    service = cluster.start(*command, source("Carts.java", f"""import regfast.*;
+    service = cluster.start(
+        *command,
+        source(
+            "Carts.java",
+            f"""import regfast.*;
         class Carts {{ public static void main(String[] arguments) throws Exception {{
             Client client = Client.builder("127.0.0.1:9800").build();
             {registration}
             System.err.println("registered");
             Thread.sleep(Long.MAX_VALUE);
-        }} }}"""))
+        }} }}""",
+        ),
+    )
     service.wait_for("registered")
     service.terminate()
     for state in "draining", "left":
@@ -182,6 +203,13 @@ def test_the_programs_of_the_guide(cluster, registry):
 def test_fuzz(tmp_path, target):
     copy = shutil.copytree(ROOT, tmp_path / "java", ignore=shutil.ignore_patterns("target"))
     seconds = os.environ.get("RF_FUZZ_SECONDS", "30")
-    result = maven("test", f"-Dtest={target}", "-Dsurefire.failIfNoSpecifiedTests=false", f"-Djazzer.max_duration={seconds}s",
-                   f"-Dregfast.root={TOP}", cwd=copy, env={"JAZZER_FUZZ": 1})
+    result = maven(
+        "test",
+        f"-Dtest={target}",
+        "-Dsurefire.failIfNoSpecifiedTests=false",
+        f"-Djazzer.max_duration={seconds}s",
+        f"-Dregfast.root={TOP}",
+        cwd=copy,
+        env={"JAZZER_FUZZ": 1},
+    )
     print(re.search(r"Done \d+ runs in \d+ second", result.stdout + result.stderr)[0])

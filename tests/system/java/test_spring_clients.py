@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Each of Spring's clients and gateways reaches the owner of a key. The applications are slow to start, so steps share them."""
+
 import contextlib
 import http.server
 import itertools
@@ -74,25 +75,43 @@ class Scene:
         spring.built(cluster.build)
         self.registry = cluster.registry("-allow-leases")
         self.relay = Relay(cluster, self.registry)
-        member = {"regfast.registries": self.registry.addr, "regfast.member.group": GROUP, "regfast.member.metadata.zone": "a"}
-        self.members = {name: spring.start(cluster, boot, "counter", member | {"regfast.member.id": name}) for name in "ab"}
-        caller = {"regfast.registries": self.relay.addr, "regfast.discovery": "false", "regfast.aliases.counter": GROUP,
-                  "regfast.aliases.EDGE": "edge"}
-        retries = {"spring.cloud.loadbalancer.retry.enabled": "true",
-                   "spring.cloud.loadbalancer.retry.retryable-status-codes": 503}
+        member = {
+            "regfast.registries": self.registry.addr,
+            "regfast.member.group": GROUP,
+            "regfast.member.metadata.zone": "a",
+        }
+        self.members = {
+            name: spring.start(cluster, boot, "counter", member | {"regfast.member.id": name}) for name in "ab"
+        }
+        caller = {
+            "regfast.registries": self.relay.addr,
+            "regfast.discovery": "false",
+            "regfast.aliases.counter": GROUP,
+            "regfast.aliases.EDGE": "edge",
+        }
+        retries = {
+            "spring.cloud.loadbalancer.retry.enabled": "true",
+            "spring.cloud.loadbalancer.retry.retryable-status-codes": 503,
+        }
         self.plain = spring.start(cluster, boot, "clients", caller, spring.without("spring-retry"))
         self.retrying = spring.start(cluster, boot, "clients", caller | retries)
         # This gateway is a member too, of a group in which it owns almost no keys.
-        self.registry.write("PUT", "/v1/groups/edge/members/other", {"addr": "[::1]:1", "ttl": 3600, "meta": {"secure": "true"}})
+        self.registry.write(
+            "PUT", "/v1/groups/edge/members/other", {"addr": "[::1]:1", "ttl": 3600, "meta": {"secure": "true"}}
+        )
         edge = {"regfast.member.enabled": "true", "regfast.member.group": "edge", "regfast.member.weight": 1}
-        self.gateways = {name: spring.start(cluster, boot, name, caller | own)
-                         for name, own in (("gateway-webflux", {}), ("gateway-webmvc", edge))}
+        self.gateways = {
+            name: spring.start(cluster, boot, name, caller | own)
+            for name, own in (("gateway-webflux", {}), ("gateway-webmvc", edge))
+        }
         self.callers = {name: (gateway.ready(), "") for name, gateway in self.gateways.items()}
         self.callers |= {kind: (self.plain.ready(), f"/{kind}") for kind in KINDS}
         self.callers |= {f"{kind} with retries": (self.retrying.ready(), f"/{kind}") for kind in KINDS}
         if boot == 4:
             groups = "blocking", "reactive"
-            interfaces = spring.start(cluster, boot, "http-interfaces", caller | {f"regfast.aliases.{name}": GROUP for name in groups})
+            interfaces = spring.start(
+                cluster, boot, "http-interfaces", caller | {f"regfast.aliases.{name}": GROUP for name in groups}
+            )
             self.callers |= {f"{name} interface": (interfaces.ready(), f"/{name}") for name in groups}
         for name, application in self.members.items():
             spring.await_member(self.registry, GROUP, name, application)
@@ -115,11 +134,14 @@ class Scene:
     def await_serving(self, name, key):
         """Waits until the members and all callers agree that this member owns the key."""
         for other, member in self.members.items():
-            until(lambda: member.request("GET", "/echo", key).status == (200 if other == name else 421), f"{other} knows")
+            until(
+                lambda: member.request("GET", "/echo", key).status == (200 if other == name else 421), f"{other} knows"
+            )
 
         def is_direct(caller):
             before = self.refusals()
             return self.call(caller, key) == self.answer(name) and self.refusals() == before
+
         for caller in self.callers:
             until(lambda: is_direct(caller), f"{caller} knows")
 
@@ -198,7 +220,7 @@ def redirector(scene):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         path, addr = f"/v1/groups/{GROUP}/members/c", f"127.0.0.1:{server.server_port}"
         scene.registry.write("PUT", path, {"addr": addr, "ttl": 3600})
-        key, = spring.keys_of(scene.registry, GROUP, "c")
+        (key,) = spring.keys_of(scene.registry, GROUP, "c")
         for member in scene.members.values():
             until(lambda: member.request("GET", "/echo", key).status == 421, "the others refuse the key")
         yield key, server.paths
@@ -228,16 +250,23 @@ def a_gateway_blocks_the_endpoint_of_the_handover(scene):
 def discovery_lists_the_ring(scene):
     def listed(*names):
         addrs = {name: scene.registry.members(GROUP)[name]["addr"] for name in names}
-        return [[f"counter {name} http://{addr} {addr.replace(':', ' ')} {{zone=a}}" for name, addr in addrs.items()]] * 2
+        return [
+            [f"counter {name} http://{addr} {addr.replace(':', ' ')} {{zone=a}}" for name, addr in addrs.items()]
+        ] * 2
 
     def discovered():
         """The library's pair for the largest key comes and goes with the load."""
-        return [[re.sub(r"(, )?largest-key-percent=\d+(, )?", "", instance) for instance in instances]
-                for instances in scene.plain.get("/services/counter")]
+        return [
+            [re.sub(r"(, )?largest-key-percent=\d+(, )?", "", instance) for instance in instances]
+            for instances in scene.plain.get("/services/counter")
+        ]
 
     assert scene.plain.get("/services") == [["EDGE", "counter"]] * 2  # the other callers have not registered
     assert discovered() == listed("a", "b")
-    assert all("EDGE other https://[::1]:1 [::1] 1 {secure=true}" in instances for instances in scene.plain.get("/services/EDGE"))
+    assert all(
+        "EDGE other https://[::1]:1 [::1] 1 {secure=true}" in instances
+        for instances in scene.plain.get("/services/EDGE")
+    )
     until(lambda: scene.plain.get("/services/unknown") == [[], []], "the registry knows that there is no such group")
     assert scene.plain.metric("regfast.group.members", f"group:{GROUP}") == 2
     scene.registry.write("PUT", f"/v1/groups/{GROUP}/members/a/drain")
@@ -285,13 +314,20 @@ def test_a_named_grpc_channel(cluster, boot):
     registry = cluster.registry("-allow-leases")
     settings = {"regfast.registries": registry.addr}
     target = "spring.grpc.client." + ("channels.orderService.address" if boot == 3 else "channel.orderService.target")
-    members = {name: spring.start(cluster, boot, "grpc-service", settings | {"regfast.member.id": name}) for name in "ab"}
-    caller = spring.start(cluster, boot, "grpc-caller", settings | {"orders": "orderService", target: "regfast:///orders"}).ready()
+    members = {
+        name: spring.start(cluster, boot, "grpc-service", settings | {"regfast.member.id": name}) for name in "ab"
+    }
+    caller = spring.start(
+        cluster, boot, "grpc-caller", settings | {"orders": "orderService", target: "regfast:///orders"}
+    ).ready()
     for name, member in members.items():
         spring.await_member(registry, "orders", name, member)
     for name, member in members.items():
         keys = spring.keys_of(registry, "orders", name, 10)
-        until(lambda: {caller.request("POST", f"/carts/{key}").text for key in keys} == {str(member.pid)}, f"{name} answers")
+        until(
+            lambda: {caller.request("POST", f"/carts/{key}").text for key in keys} == {str(member.pid)},
+            f"{name} answers",
+        )
 
 
 @spring.both_boots
@@ -300,12 +336,23 @@ def test_fixed_instances_and_a_service_that_is_newer_than_the_gateway(cluster, b
     registry = cluster.registry("-allow-leases")
     port = cluster.reserve_port()
     settings = {"regfast.registries": registry.addr}
-    fixed = spring.start(cluster, boot, "counter", settings | {"server.port": port, "spring.cloud.discovery.enabled": "false"})
-    gateway = spring.start(cluster, boot, "gateway-webflux", settings | {
-        "spring.cloud.discovery.client.simple.instances.counter[0].uri": f"http://127.0.0.1:{port}",
-        "spring.cloud.gateway.server.webflux.discovery.locator.enabled": "true",
-        **{f"spring.cloud.gateway.server.webflux.routes[0].{name}": value
-           for name, value in {"id": "fixed", "uri": "lb://counter", "predicates[0]": "Path=/echo"}.items()}}).ready()
+    fixed = spring.start(
+        cluster, boot, "counter", settings | {"server.port": port, "spring.cloud.discovery.enabled": "false"}
+    )
+    gateway = spring.start(
+        cluster,
+        boot,
+        "gateway-webflux",
+        settings
+        | {
+            "spring.cloud.discovery.client.simple.instances.counter[0].uri": f"http://127.0.0.1:{port}",
+            "spring.cloud.gateway.server.webflux.discovery.locator.enabled": "true",
+            **{
+                f"spring.cloud.gateway.server.webflux.routes[0].{name}": value
+                for name, value in {"id": "fixed", "uri": "lb://counter", "predicates[0]": "Path=/echo"}.items()
+            },
+        },
+    ).ready()
     answer = f"{fixed.ready().pid} "
     with registry.paused():
         assert [gateway.request("GET", "/echo", key).text for key in (None, "key")] == [answer] * 2
@@ -321,16 +368,49 @@ def test_fixed_instances_and_a_service_that_is_newer_than_the_gateway(cluster, b
 def test_an_application_that_is_built_with_aot_registers_and_routes(cluster, boot):
     path = os.pathsep.join(spring.class_path(cluster.build, boot, "clients"))
     sources, classes = cluster.dir / "sources", cluster.dir / "classes"
-    settings = {"spring.cloud.refresh.enabled": "false", "spring.cloud.loadbalancer.eager-load.clients": "counter",
-                "regfast.member.enabled": "true", "regfast.member.check-ownership": "false", "spring.application.name": "clients"}
-    run(*spring.JVM, "-cp", path, "org.springframework.boot.SpringApplicationAotProcessor", "example.Application", sources, classes, classes,
-        "example", "clients", *(f"--{name}={value}" for name, value in settings.items()), timeout=spring.START_S)
-    run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{classes}:{path}", "-d", classes, *sources.rglob("*.java"),
-        timeout=spring.START_S)
+    settings = {
+        "spring.cloud.refresh.enabled": "false",
+        "spring.cloud.loadbalancer.eager-load.clients": "counter",
+        "regfast.member.enabled": "true",
+        "regfast.member.check-ownership": "false",
+        "spring.application.name": "clients",
+    }
+    run(
+        *spring.JVM,
+        "-cp",
+        path,
+        "org.springframework.boot.SpringApplicationAotProcessor",
+        "example.Application",
+        sources,
+        classes,
+        classes,
+        "example",
+        "clients",
+        *(f"--{name}={value}" for name, value in settings.items()),
+        timeout=spring.START_S,
+    )
+    run(
+        "javac",
+        "-J-XX:TieredStopAtLevel=1",
+        "-proc:none",
+        "-cp",
+        f"{classes}:{path}",
+        "-d",
+        classes,
+        *sources.rglob("*.java"),
+        timeout=spring.START_S,
+    )
     registry = cluster.registry("-allow-leases")
     own = {"regfast.registries": registry.addr, "regfast.member.id": "a"}
     member = spring.start(cluster, boot, "counter", own)
-    caller = spring.start(cluster, boot, "clients", settings | own, lambda jars: [str(classes), *jars], (*spring.JVM, "-Dspring.aot.enabled=true"))
+    caller = spring.start(
+        cluster,
+        boot,
+        "clients",
+        settings | own,
+        lambda jars: [str(classes), *jars],
+        (*spring.JVM, "-Dspring.aot.enabled=true"),
+    )
     registry.write("PUT", "/v1/groups/counter/members/closed", {"addr": "127.0.0.1:1", "ttl": 3600})
     spring.await_member(registry, "counter", "a", member)
     spring.await_member(registry, "clients", "a", caller)

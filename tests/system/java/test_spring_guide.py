@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The pages about Spring agree with the starter, and the guide's migration from Eureka fails no request."""
+
 import json
 import re
 import shutil
@@ -24,15 +25,17 @@ def test_a_service_and_its_caller_need_no_code():
     for example, expected in ("service", []), ("grpc-service", []), ("caller", ['.header("Regfast-Key", user)']):
         sources = "".join(path.read_text() for path in (EXAMPLES / example / "src/main/java").rglob("*.java"))
         assert [line.strip() for line in sources.splitlines() if "regfast" in line.lower()] == expected
-        assert len(spring.properties((EXAMPLES / example / "src/main/resources/application.properties").read_text())) <= 3
+        assert (
+            len(spring.properties((EXAMPLES / example / "src/main/resources/application.properties").read_text())) <= 3
+        )
 
 
 def test_the_guide_shows_the_examples():
-    dependency, = spring.guide_blocks("xml")
-    call, = spring.guide_blocks("java", "Route by key")
+    (dependency,) = spring.guide_blocks("xml")
+    (call,) = spring.guide_blocks("java", "Route by key")
     assert all(words(dependency) in words((EXAMPLES / name / "pom.xml").read_text()) for name in ("service", "caller"))
     assert words(call) in words((EXAMPLES / "caller/src/main/java/example/Application.java").read_text())
-    counts, = spring.guide_blocks("java", "Move state with its keys")
+    (counts,) = spring.guide_blocks("java", "Move state with its keys")
     assert counts in (EXAMPLES / "counter/src/main/java/example/Counts.java").read_text()
 
 
@@ -78,11 +81,18 @@ def test_the_reference_has_all_properties_and_metrics(build):
 
 def test_the_new_application_builds_outside_this_project(cluster):
     project, version = cluster.dir / "orders", cluster.build.cache["CMAKE_PROJECT_VERSION"]
-    for language, name in ("xml", "pom.xml"), ("java", "src/main/java/example/Orders.java"), ("properties", "src/main/resources/application.properties"):
+    for language, name in (
+        ("xml", "pom.xml"),
+        ("java", "src/main/java/example/Orders.java"),
+        ("properties", "src/main/resources/application.properties"),
+    ):
         (project / name).parent.mkdir(parents=True, exist_ok=True)
         (project / name).write_text(spring.guide_blocks(language, "Start a new application")[0])
     for module, artifact in (".", "regfast-parent"), ("regfast", "regfast"), (STARTER, STARTER):
-        source, target = spring.built(cluster.build) / module, project / "third_party/maven" / GROUP.replace(".", "/") / artifact / version
+        source, target = (
+            spring.built(cluster.build) / module,
+            project / "third_party/maven" / GROUP.replace(".", "/") / artifact / version,
+        )
         target.mkdir(parents=True)
         shutil.copy(source / "pom.xml", target / f"{artifact}-{version}.pom")
         for jar in source.glob(f"target/{artifact}-{version}.jar"):
@@ -98,9 +108,18 @@ def test_the_new_application_builds_outside_this_project(cluster):
     def build_and_start():
         shutil.rmtree(project / "target", ignore_errors=True)
         maven(f"-Dmaven.repo.local={local}", "package", cwd=project)
-        return cluster.start(*JVM, "-jar", project / "target/orders-1.0.jar", f"--regfast.registries={registry.addr}", "--server.port=0",
-                             "--regfast.member.id=a", "--logging.level.org.springframework.boot.availability=debug",
-                             name="orders", kind=spring.Application)
+        return cluster.start(
+            *JVM,
+            "-jar",
+            project / "target/orders-1.0.jar",
+            f"--regfast.registries={registry.addr}",
+            "--server.port=0",
+            "--regfast.member.id=a",
+            "--logging.level.org.springframework.boot.availability=debug",
+            name="orders",
+            kind=spring.Application,
+        )
+
     member = spring.await_member(registry, "orders", "a", build_and_start())
     until(lambda: member.request("POST", "/cart", "alice").text == "the cart of alice\n", "it serves")
     member.stop()
@@ -118,24 +137,40 @@ class Migration:
         self.cluster, self.boot = cluster, boot
         spring.built(cluster.build)
         self.registry = cluster.registry("-allow-leases")
-        self.eureka = spring.start(cluster, 4, "eureka-server", {
-            "eureka.server.response-cache-update-interval-ms": 500, "eureka.server.wait-time-in-ms-when-sync-empty": 0}).ready()
+        self.eureka = spring.start(
+            cluster,
+            4,
+            "eureka-server",
+            {
+                "eureka.server.response-cache-update-interval-ms": 500,
+                "eureka.server.wait-time-in-ms-when-sync-empty": 0,
+            },
+        ).ready()
         self.count = 0
 
     def start(self, example, stage):
         self.count += 1
         name = f"{example}-{self.count}"
-        first, second = (spring.properties(block.replace("10.0.0.1,10.0.0.2,10.0.0.3", self.registry.addr))
-                         for block in spring.guide_blocks("properties"))
+        first, second = (
+            spring.properties(block.replace("10.0.0.1,10.0.0.2,10.0.0.3", self.registry.addr))
+            for block in spring.guide_blocks("properties")
+        )
         settings = {"server.port": self.cluster.reserve_port()} | ({}, first, second, second)[stage]
         if stage < 3:  # Eureka's periods are shortened; they add up to 95 seconds by default.
-            settings |= {"eureka.client.service-url.defaultZone": f"http://127.0.0.1:{self.eureka.port}/eureka/",
-                         "eureka.instance.hostname": "127.0.0.1", "eureka.instance.instance-id": name,
-                         "eureka.client.registry-fetch-interval-seconds": 1, "spring.cloud.loadbalancer.cache.ttl": "1s"}
+            settings |= {
+                "eureka.client.service-url.defaultZone": f"http://127.0.0.1:{self.eureka.port}/eureka/",
+                "eureka.instance.hostname": "127.0.0.1",
+                "eureka.instance.instance-id": name,
+                "eureka.client.registry-fetch-interval-seconds": 1,
+                "spring.cloud.loadbalancer.cache.ttl": "1s",
+            }
 
         def jars(own):
             eureka = spring.class_path(self.cluster.build, self.boot, "eureka-client")[1:] if stage < 3 else []
-            return list(dict.fromkeys(jar for jar in own + eureka if stage > 0 or not Path(jar).name.startswith("regfast")))
+            return list(
+                dict.fromkeys(jar for jar in own + eureka if stage > 0 or not Path(jar).name.startswith("regfast"))
+            )
+
         application = spring.start(self.cluster, self.boot, example, settings, jars)
         application.instance = name
         return application
@@ -149,9 +184,13 @@ class Migration:
         return caller
 
     def take_out_of_eureka(self, service):
-        command, = spring.guide_blocks("sh")
-        run("sh", "-c", command, env={"EUREKA": f"http://127.0.0.1:{self.eureka.port}", "INSTANCE": service.instance,
-                                      "no_proxy": "*"})
+        (command,) = spring.guide_blocks("sh")
+        run(
+            "sh",
+            "-c",
+            command,
+            env={"EUREKA": f"http://127.0.0.1:{self.eureka.port}", "INSTANCE": service.instance, "no_proxy": "*"},
+        )
 
 
 def replace_caller(load, caller):
@@ -164,7 +203,10 @@ def await_only(load, services):
     """Waits until so many requests in a row have reached these services that no cache can have others."""
     pids = {str(service.pid) for service in services}
     load.await_more(100)
-    until(lambda: load.failures or {text for _, text in load.replies[-100:]} == pids, "only the new instances get requests")
+    until(
+        lambda: load.failures or {text for _, text in load.replies[-100:]} == pids,
+        "only the new instances get requests",
+    )
 
 
 @spring.both_boots

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A Spring application as a member: health, the servlet filter, the exclusive handover, and bad properties."""
+
 import collections
 import contextlib
 import http.client
@@ -26,9 +27,19 @@ def test_health_ownership_and_the_end(cluster, boot):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     disk = cluster.dir / "disk"  # Actuator's indicator for disk space is DOWN while this is missing
-    member = start_counter(cluster, boot, registry, "a", {
-        "management.health.diskspace.path": disk, "regfast.member.health-interval": "100ms", "regfast.member.weight": 700,
-        "regfast.member.ttl": "5s", "regfast.member.drain-delay": "10s"}).ready()
+    member = start_counter(
+        cluster,
+        boot,
+        registry,
+        "a",
+        {
+            "management.health.diskspace.path": disk,
+            "regfast.member.health-interval": "100ms",
+            "regfast.member.weight": 700,
+            "regfast.member.ttl": "5s",
+            "regfast.member.drain-delay": "10s",
+        },
+    ).ready()
     registry.write("PUT", "/v1/groups/counter/members/b", {"addr": "127.0.0.1:1", "ttl": 3600})
 
     def await_output(text):
@@ -87,11 +98,19 @@ def test_child_contexts_and_late_registries(cluster, boot):
     port, registry = cluster.reserve_port(), cluster.registry("-allow-leases")
     registry.stop()
     secure = cluster.secure()
-    member = spring.start(cluster, boot, "counter", {
-        "regfast.registries": registry.addr, "server.port": port, "management.server.port": 0,
-        "server.ssl.certificate": secure.registry_dir / "cert.pem",
-        "server.ssl.certificate-private-key": secure.registry_dir / "key.pem",
-        "spring.main.lazy-initialization": "true"}).ready()
+    member = spring.start(
+        cluster,
+        boot,
+        "counter",
+        {
+            "regfast.registries": registry.addr,
+            "server.port": port,
+            "management.server.port": 0,
+            "server.ssl.certificate": secure.registry_dir / "cert.pem",
+            "server.ssl.certificate-private-key": secure.registry_dir / "key.pem",
+            "spring.main.lazy-initialization": "true",
+        },
+    ).ready()
     member.wait_for("Still trying to register")
     member.port = port
     with contextlib.closing(member.connect()) as connection:
@@ -116,13 +135,15 @@ def test_the_exclusive_handover_loses_no_write(cluster, boot):
     gateway = spring.start(cluster, boot, "gateway-webflux", {"regfast.registries": registry.addr})
     first = start("a")
     until(lambda: gateway.ready().request("GET", "/echo", "any").status == 200, "the group is founded")
-    with spring.Load(gateway, lambda n: ("/count-later" if n % 3 else "/count", f"user-{n % 50}"), per_second=100) as load:
+    with spring.Load(
+        gateway, lambda n: ("/count-later" if n % 3 else "/count", f"user-{n % 50}"), per_second=100
+    ) as load:
         load.await_more(200)
         second = start("b")
         load.await_reply_from(second)
         load.await_more(200)
         with contextlib.closing(first.connect()) as connection:
-            key, = spring.keys_of(registry, "counter", "a")
+            (key,) = spring.keys_of(registry, "counter", "a")
             connection.request("GET", "/events", headers={"Regfast-Key": key, "Accept": "text/event-stream"})
             events = connection.getresponse()
             assert str(first.pid) in events.readline().decode()
@@ -143,15 +164,21 @@ def test_the_exclusive_handover_loses_no_write(cluster, boot):
 def test_only_the_readiness_probe_fails_until_a_member_has_its_keys(cluster, boot):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
-    settings = {"spring.profiles.active": "exclusive", "regfast.member.health-group": "readiness",
-                "management.endpoint.health.probes.add-additional-paths": "true"}
+    settings = {
+        "spring.profiles.active": "exclusive",
+        "regfast.member.health-group": "readiness",
+        "management.endpoint.health.probes.add-additional-paths": "true",
+    }
 
     def statuses(member):
         paths = "/actuator/health/readiness", "/readyz", "/actuator/health/liveness", "/actuator/health"
         return [member.request("GET", path).status for path in paths]
+
     first = start_counter(cluster, boot, registry, "a", settings).ready()
     until(lambda: statuses(first) == [200] * 4, "the founder is ready")
-    canary = start_counter(cluster, boot, registry, "b", settings | {"handover.secret": "the secret of another group"}).ready()
+    canary = start_counter(
+        cluster, boot, registry, "b", settings | {"handover.secret": "the secret of another group"}
+    ).ready()
     canary.wait_for("has a problem: denied: ")
     assert statuses(canary) == [503, 503, 200, 200]
     assert first.metric("regfast.handover.events", "event:refused") > 0
@@ -161,15 +188,26 @@ def test_only_the_readiness_probe_fails_until_a_member_has_its_keys(cluster, boo
 @spring.both_boots
 def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_server(cluster, boot):
     spring.built(cluster.build)
-    member = start_counter(cluster, boot, cluster.registry("-allow-leases"), "a", {
-        "spring.profiles.active": "exclusive", "regfast.member.refuse-version1": "true", "server.tomcat.connection-timeout": "1h",
-        "server.tomcat.threads.max": 2, "server.tomcat.threads.min-spare": 2}).ready()
+    member = start_counter(
+        cluster,
+        boot,
+        cluster.registry("-allow-leases"),
+        "a",
+        {
+            "spring.profiles.active": "exclusive",
+            "regfast.member.refuse-version1": "true",
+            "server.tomcat.connection-timeout": "1h",
+            "server.tomcat.threads.max": 2,
+            "server.tomcat.threads.min-spare": 2,
+        },
+    ).ready()
     until(lambda: member.request("POST", "/count", "key").status == 200, "the group is founded")
 
     def begin(start):
         connection = cluster.enter(socket.create_connection(("127.0.0.1", member.port), TIMEOUT_S))
         connection.sendall(b"POST /.regfast/handover HTTP/1.1\r\nHost: web\r\nContent-Length: 100\r\n\r\n" + start)
         return connection
+
     assert begin(b"\x10\0\0\0").makefile("rb").read().endswith(b"invalid")  # version 1
     connections = [begin(b"RFH2") for _ in range(20)]
     until(lambda: len(select.select(connections, [], [], 0)[0]) == 4, "all but 16 messages are evicted")
@@ -179,15 +217,23 @@ def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_ser
 
 @spring.both_boots
 def test_the_example_moves_its_state_in_its_own_test(build, boot):
-    run(*JVM, "-cp", ":".join(spring.class_path(build, boot, "counter")), ROOT / "examples/counter/src/test/java/example/MoveTest.java",
-        env={"REGFAST_TEST_REGISTRY": build.registry}, timeout=2 * spring.START_S)
+    run(
+        *JVM,
+        "-cp",
+        ":".join(spring.class_path(build, boot, "counter")),
+        ROOT / "examples/counter/src/test/java/example/MoveTest.java",
+        env={"REGFAST_TEST_REGISTRY": build.registry},
+        timeout=2 * spring.START_S,
+    )
 
 
 @spring.both_boots
 def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
-    member = start_counter(cluster, boot, registry, "a", {"spring.profiles.active": "exclusive", "regfast.member.refuse-version1": "false"}).ready()
+    member = start_counter(
+        cluster, boot, registry, "a", {"spring.profiles.active": "exclusive", "regfast.member.refuse-version1": "false"}
+    ).ready()
     until(lambda: member.request("POST", "/count", "key").status == 200, "the group is founded")
     entries = [(b"key", bytes(1 << 20))] * 24
     receiver = "a", registry.members("counter")["a"]["instance"]
@@ -196,17 +242,26 @@ def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
 
     def chunks():
         for start in range(0, len(message), 100_000):
-            yield message[start:start + 100_000]
+            yield message[start : start + 100_000]
             time.sleep(0.05)
+
     assert send(f"127.0.0.1:{member.port}", chunks()) == "ok"
 
 
 @spring.both_boots
 def test_the_filter_guards_the_path_the_size_of_keys_and_the_header_of_refusals(cluster, boot):
     spring.built(cluster.build)
-    member = start_counter(cluster, boot, cluster.registry("-allow-leases"), "a", {
-        "spring.profiles.active": "exclusive", "server.max-http-request-header-size": "100KB",
-        "server.servlet.context-path": "/app"}).ready()
+    member = start_counter(
+        cluster,
+        boot,
+        cluster.registry("-allow-leases"),
+        "a",
+        {
+            "spring.profiles.active": "exclusive",
+            "server.max-http-request-header-size": "100KB",
+            "server.servlet.context-path": "/app",
+        },
+    ).ready()
     until(lambda: member.request("POST", "/app/count", "k" * 65264).status == 200, "the group is founded")
     assert member.request("POST", "/app/count", "k" * 65265).status == 400
     assert member.request("POST", "/app/.regfast/handover").status != 404
@@ -252,8 +307,14 @@ def test_a_host_with_a_preferred_network_and_a_name_that_does_not_resolve(cluste
     host.run("ip", "address", "add", "198.51.100.1/24", "dev", "eth0")
     hosts = cluster.dir / "hosts"
     hosts.write_text("192.0.2.1 other\n")
-    settings = {"regfast.registries": registry.addr, "server.port": 8080, "spring.cloud.inetutils.preferred-networks": "198.51."}
-    member = spring.start(cluster, boot, "service", settings, jvm=(*spring.JVM, f"-Djdk.net.hosts.file={hosts}"), host=host)
+    settings = {
+        "regfast.registries": registry.addr,
+        "server.port": 8080,
+        "spring.cloud.inetutils.preferred-networks": "198.51.",
+    }
+    member = spring.start(
+        cluster, boot, "service", settings, jvm=(*spring.JVM, f"-Djdk.net.hosts.file={hosts}"), host=host
+    )
     name = f"{socket.gethostname()}-8080"
     spring.await_member(registry, "orders", name, member)
     assert registry.members("orders")[name]["addr"] == "198.51.100.1:8080"

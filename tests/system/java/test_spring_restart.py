@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A rolling restart of five Spring members and three secured registries fails no request."""
+
 import pytest
 import spring
 from harness import until
@@ -46,7 +47,9 @@ def test_a_rolling_restart(cluster, boot, prefix):
         registries[index].stop()
         others = [registry for registry in registries if registry is not registries[index]]
         registries[index] = registries[index].again("-registries", ",".join(other.gossip for other in others))
-        until(lambda: registries[index].request("GET", "/readyz?require=current").status == 200, "the registry is ready")
+        until(
+            lambda: registries[index].request("GET", "/readyz?require=current").status == 200, "the registry is ready"
+        )
 
     def assert_owners_answer():
         for key in (f"user-{number}" for number in range(50)):
@@ -66,7 +69,9 @@ def test_a_rolling_restart(cluster, boot, prefix):
             if number % 2 == 0:
                 restart_registry(number // 2)
         load.await_total(CALLS)
-    print(f"rolling restart: {len(load.replies)} calls, {len(load.failures)} failed, the slowest took {load.slowest:.2f} s")
+    print(
+        f"rolling restart: {len(load.replies)} calls, {len(load.failures)} failed, the slowest took {load.slowest:.2f} s"
+    )
     assert not load.failures
     assert len({text for _, text in load.replies}) == 2 * len(NAMES)
     assert_owners_answer()

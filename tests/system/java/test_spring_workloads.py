@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """No kind of work in a Spring member loses a write, however its server is set up and its registration is controlled."""
+
 import base64
 import contextlib
 import http.client
@@ -25,12 +26,23 @@ class Member:
 
     def __init__(self, cluster, boot, registry, name, paths=("", ""), certificate=None, settings=None, **options):
         self.cluster, self.registry, self.name, self.prefix, self.tls = cluster, registry, name, "".join(paths), None
-        own = {"regfast.registries": registry.addr, "regfast.member.id": name, "regfast.member.drain-delay": "1ms",
-               "server.port": cluster.reserve_port(), "server.tomcat.connection-timeout": "1h", "spring.security.user.password": "password",
-               "server.servlet.context-path": paths[0], "spring.mvc.servlet.path": paths[1] or "/"}
+        own = {
+            "regfast.registries": registry.addr,
+            "regfast.member.id": name,
+            "regfast.member.drain-delay": "1ms",
+            "server.port": cluster.reserve_port(),
+            "server.tomcat.connection-timeout": "1h",
+            "spring.security.user.password": "password",
+            "server.servlet.context-path": paths[0],
+            "spring.mvc.servlet.path": paths[1] or "/",
+        }
         if certificate:
-            own |= {"server.ssl.certificate": certificate.cert, "server.ssl.certificate-private-key": certificate.key,
-                    "server.ssl.trust-certificate": certificate.cert, "server.ssl.client-auth": "need"}
+            own |= {
+                "server.ssl.certificate": certificate.cert,
+                "server.ssl.certificate-private-key": certificate.key,
+                "server.ssl.trust-certificate": certificate.cert,
+                "server.ssl.client-auth": "need",
+            }
             self.tls = ssl.create_default_context(cafile=certificate.cert)
             self.tls.load_cert_chain(certificate.cert, certificate.key)
             self.tls.check_hostname = False
@@ -53,7 +65,10 @@ class Member:
 
     def write(self, key):
         """Returns the number of writes to the key, once this member serves it."""
-        return until(lambda: (reply := self.request("POST", "/write", key)).status == 200 and int(reply.text), f"{self.name} serves {key}")
+        return until(
+            lambda: (reply := self.request("POST", "/write", key)).status == 200 and int(reply.text),
+            f"{self.name} serves {key}",
+        )
 
     def send(self, key, headers):
         """Starts the request that the key names, as in GET/poll, and returns its connection."""
@@ -69,8 +84,15 @@ class Member:
 
     def open_websocket(self, key, message):
         """Sends one message, and returns a file with the frames of the server."""
-        connection = self.send(key, {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
-                                     "Sec-WebSocket-Key": base64.b64encode(bytes(16))})
+        connection = self.send(
+            key,
+            {
+                "Connection": "Upgrade",
+                "Upgrade": "websocket",
+                "Sec-WebSocket-Version": "13",
+                "Sec-WebSocket-Key": base64.b64encode(bytes(16)),
+            },
+        )
         frames = self.cluster.enter(connection.sock.makefile("rb"))
         assert b" 101" in frames.readline()
         http.client.parse_headers(frames)
@@ -93,7 +115,14 @@ def test_a_key_moves_only_after_its_work_has_ended(cluster, boot):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     a = Member(cluster, boot, registry, "a")
-    b = Member(cluster, boot, registry, "b", ("", "/api"), settings={"spring.cloud.service-registry.auto-registration.enabled": "false"})
+    b = Member(
+        cluster,
+        boot,
+        registry,
+        "b",
+        ("", "/api"),
+        settings={"spring.cloud.service-registry.auto-registration.enabled": "false"},
+    )
     b.process.ready()
     a.joined()
     canceled = "GET/poll", "GET/sleep", "GET/callable", "POST/poll", "POST/future"
@@ -145,12 +174,21 @@ def test_state_follows_the_registration_over_https_and_below_paths(cluster, boot
 
     def write_in_ring(*names):
         nonlocal total
-        until(lambda: {name for name, member in registry.members(GROUP).items() if member["in_ring"]} == set(names), f"the ring is {names}")
+        until(
+            lambda: {name for name, member in registry.members(GROUP).items() if member["in_ring"]} == set(names),
+            f"the ring is {names}",
+        )
         total += 1
         assert [members[spring.owner(registry, GROUP, key)].write(key) for key in KEYS] == [total] * len(KEYS)
+
     write_in_ring("a", "b")
     for status, ring in ("OUT_OF_SERVICE", "b"), ("UP", "ab"):
-        a.request("POST", "/actuator/serviceregistry", body=json.dumps({"status": status}), headers=LOGIN | {"Content-Type": "application/json"})
+        a.request(
+            "POST",
+            "/actuator/serviceregistry",
+            body=json.dumps({"status": status}),
+            headers=LOGIN | {"Content-Type": "application/json"},
+        )
         write_in_ring(*ring)
         assert status in a.request("GET", "/actuator/serviceregistry").text
     a.request("POST", "/pause")
@@ -173,8 +211,18 @@ def test_jetty_hands_over_the_keys_of_canceled_requests(cluster, boot):
     without_tomcat = spring.without(("tomcat-embed-core", "tomcat-embed-websocket", "spring-boot-tomcat"))
     registry = cluster.registry("-allow-leases")
     settings = {"spring.cloud.service-registry.enabled": "false"}
-    a, b = (Member(cluster, boot, registry, name, ("/app", ""), settings=own, jars=lambda jars: without_tomcat(dict.fromkeys(jars + jetty)))
-            for name, own in (("a", {}), ("b", settings)))
+    a, b = (
+        Member(
+            cluster,
+            boot,
+            registry,
+            name,
+            ("/app", ""),
+            settings=own,
+            jars=lambda jars: without_tomcat(dict.fromkeys(jars + jetty)),
+        )
+        for name, own in (("a", {}), ("b", settings))
+    )
     keys = "GET/poll", "GET/feed"
     b.process.ready()
     assert [a.joined().write(key) for key in keys] == [1, 1]

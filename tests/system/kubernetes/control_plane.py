@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A real API server and controller manager, on a host of their own. There are no containers: a thread acts as kubelet."""
+
 import base64
 import collections
 import contextlib
@@ -16,7 +17,9 @@ from harness import TIMEOUT_S, need, run, until
 
 PODS = "/api/v1/namespaces/default/pods"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
-CONTROLLERS = "endpointslice,endpointslicemirroring,deployment,replicaset,statefulset,serviceaccount,garbagecollector,disruption"
+CONTROLLERS = (
+    "endpointslice,endpointslicemirroring,deployment,replicaset,statefulset,serviceaccount,garbagecollector,disruption"
+)
 
 
 class Stream(threading.Thread):
@@ -60,26 +63,52 @@ class ControlPlane:
         (cluster.dir / "admin.csv").write_text("test-token,admin,admin,system:masters\n")
         self.variables = {"KUBECONFIG": cluster.dir / "kubeconfig", "HOME": cluster.dir}
         self.variables["KUBECONFIG"].touch(0o600)
-        for words in (f"set-cluster test --server={self.url} --certificate-authority={self.ca}",
-                      "set-credentials admin --token=test-token", "set-context test --cluster=test --user=admin", "use-context test"):
+        for words in (
+            f"set-cluster test --server={self.url} --certificate-authority={self.ca}",
+            "set-credentials admin --token=test-token",
+            "set-context test --cluster=test --user=admin",
+            "use-context test",
+        ):
             self.kubectl(f"config {words}")
         self.etcd = cluster.start("etcd", "--data-dir", cluster.dir / "etcd", host=self.host)
         self.start_api_server()
-        cluster.start("kube-controller-manager", f"--kubeconfig={self.variables['KUBECONFIG']}", "--leader-elect=false",
-                      f"--controllers={CONTROLLERS}", "--secure-port=0", *controller_options, host=self.host)
-        self.call("POST", "/api/v1/nodes", {"metadata": {"name": "node-1", "labels": {"topology.kubernetes.io/zone": "a"}}})
+        cluster.start(
+            "kube-controller-manager",
+            f"--kubeconfig={self.variables['KUBECONFIG']}",
+            "--leader-elect=false",
+            f"--controllers={CONTROLLERS}",
+            "--secure-port=0",
+            *controller_options,
+            host=self.host,
+        )
+        self.call(
+            "POST", "/api/v1/nodes", {"metadata": {"name": "node-1", "labels": {"topology.kubernetes.io/zone": "a"}}}
+        )
         until(lambda: self.call("GET", "/api/v1/namespaces/default/serviceaccounts")["items"], "the controllers run")
         self.version = self.call("GET", "/version")["gitVersion"]
 
     def start_api_server(self):
         files = self._secure.registry_dir
         self.api_server = self.cluster.start(
-            "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=::", f"--advertise-address={self.host.ip}",
-            f"--tls-cert-file={files}/cert.pem", f"--tls-private-key-file={files}/key.pem", "--authorization-mode=RBAC",
-            f"--token-auth-file={self.cluster.dir}/admin.csv", "--service-cluster-ip-range=10.202.0.0/24",
-            "--service-account-issuer=test", f"--service-account-key-file={self._key}",
-            f"--service-account-signing-key-file={self._key}", host=self.host)
-        until(lambda: self.kubectl("get --raw /readyz", code=None) == "ok" or time.sleep(0.5), "the API server is ready", 180)
+            "kube-apiserver",
+            "--etcd-servers=http://127.0.0.1:2379",
+            "--bind-address=::",
+            f"--advertise-address={self.host.ip}",
+            f"--tls-cert-file={files}/cert.pem",
+            f"--tls-private-key-file={files}/key.pem",
+            "--authorization-mode=RBAC",
+            f"--token-auth-file={self.cluster.dir}/admin.csv",
+            "--service-cluster-ip-range=10.202.0.0/24",
+            "--service-account-issuer=test",
+            f"--service-account-key-file={self._key}",
+            f"--service-account-signing-key-file={self._key}",
+            host=self.host,
+        )
+        until(
+            lambda: self.kubectl("get --raw /readyz", code=None) == "ok" or time.sleep(0.5),
+            "the API server is ready",
+            180,
+        )
 
     def kubectl(self, words, **options):
         __tracebackhide__ = True
@@ -105,6 +134,7 @@ class ControlPlane:
 
     def watch(self, path, take):
         """Calls take(TYPE, OBJECT, time.monotonic()) for the existing objects, and then for each event. Close the result."""
+
         def take_line(line):
             now, event = time.monotonic(), json.loads(line)
             if event["type"] != "ERROR":  # the stream then ends
@@ -114,6 +144,7 @@ class ControlPlane:
 
     def start_kubelet(self):
         """Makes each pod ready at once, and ends a deleted one after half a second."""
+
         def act():
             while not ended.is_set():  # the server ends a watch whose client is slow
                 with contextlib.suppress(OSError, http.client.HTTPException, AssertionError):
@@ -127,8 +158,10 @@ class ControlPlane:
 
     def _run_pods(self, ended):
         events, deletions = queue.SimpleQueue(), collections.deque()
-        with contextlib.closing(self._connect()) as connection, \
-                contextlib.closing(self.watch(PODS, lambda *event: events.put(event))) as stream:
+        with (
+            contextlib.closing(self._connect()) as connection,
+            contextlib.closing(self.watch(PODS, lambda *event: events.put(event))) as stream,
+        ):
             while stream.is_alive() and not ended.is_set():
                 if deletions and deletions[0][0] < time.monotonic():
                     self.call("DELETE", deletions.popleft()[1], {"gracePeriodSeconds": 0}, connection, allowed=(404,))
@@ -137,8 +170,11 @@ class ControlPlane:
                     kind, pod, now = events.get(timeout=0.05)
                     path = f"{PODS}/{pod['metadata']['name']}"
                     if kind == "ADDED" and "podIP" not in pod["status"]:
-                        status = {"phase": "Running", "podIP": "10.201.{}.{}".format(*divmod(next(self._addresses), 256)),
-                                  "conditions": [{"type": "Ready", "status": "True"}]}
+                        status = {
+                            "phase": "Running",
+                            "podIP": "10.201.{}.{}".format(*divmod(next(self._addresses), 256)),
+                            "conditions": [{"type": "Ready", "status": "True"}],
+                        }
                         self.call("PATCH", f"{path}/status", {"status": status}, connection, allowed=(404,))
                     if kind != "DELETED" and pod["metadata"].get("deletionGracePeriodSeconds"):
                         deletions.append((now + 0.5, path))
@@ -146,16 +182,33 @@ class ControlPlane:
     def create_group(self, name, replicas):
         """A Deployment, and a labelled Service with the port http."""
         labels = {"app": name}
-        self.call("POST", "/api/v1/namespaces/default/services", {
-            "metadata": {"name": name, "labels": {"regfast/group": name, "regfast/port": "http"}},
-            "spec": {"selector": labels, "ports": [{"name": "http", "port": 8080}]}})
-        self.call("POST", "/apis/apps/v1/namespaces/default/deployments", {
-            "metadata": {"name": name},
-            "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": {
-                "metadata": {"labels": labels}, "spec": {"nodeName": "node-1", "containers": [{"name": "main", "image": "first"}]}}}})
+        self.call(
+            "POST",
+            "/api/v1/namespaces/default/services",
+            {
+                "metadata": {"name": name, "labels": {"regfast/group": name, "regfast/port": "http"}},
+                "spec": {"selector": labels, "ports": [{"name": "http", "port": 8080}]},
+            },
+        )
+        self.call(
+            "POST",
+            "/apis/apps/v1/namespaces/default/deployments",
+            {
+                "metadata": {"name": name},
+                "spec": {
+                    "replicas": replicas,
+                    "selector": {"matchLabels": labels},
+                    "template": {
+                        "metadata": {"labels": labels},
+                        "spec": {"nodeName": "node-1", "containers": [{"name": "main", "image": "first"}]},
+                    },
+                },
+            },
+        )
 
     def token(self, account, namespace="default", expires_in_s=None):
         """A token of a service account. The server issues none for under ten minutes, so a shorter one is signed here."""
+
         def encode(data):
             return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """An API server for EndpointSlices that a test controls, for answers that a real one does not give on request."""
+
 import contextlib
 import http.server
 import json
@@ -13,10 +14,25 @@ from harness import until
 
 
 def endpoint_slice(group, *pods, namespace="default", name=None, labels=None, **conditions):
-    return {"metadata": {"name": name or f"{group}-1", "namespace": namespace, "labels": {"regfast/group": group} | (labels or {})},
-            "addressType": "IPv4", "ports": [{"name": "http", "port": 8080}],
-            "endpoints": [{"addresses": [f"10.0.{number // 250}.{number % 250 + 1}"], "targetRef": {"name": pod}, "zone": "a",
-                           "nodeName": "node-1", "conditions": {"serving": True} | conditions} for number, pod in enumerate(pods)]}
+    return {
+        "metadata": {
+            "name": name or f"{group}-1",
+            "namespace": namespace,
+            "labels": {"regfast/group": group} | (labels or {}),
+        },
+        "addressType": "IPv4",
+        "ports": [{"name": "http", "port": 8080}],
+        "endpoints": [
+            {
+                "addresses": [f"10.0.{number // 250}.{number % 250 + 1}"],
+                "targetRef": {"name": pod},
+                "zone": "a",
+                "nodeName": "node-1",
+                "conditions": {"serving": True} | conditions,
+            }
+            for number, pod in enumerate(pods)
+        ],
+    }
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -45,8 +61,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
             server.closed.wait(int(query["timeoutSeconds"]) / 2)
             self.reply(200, b"")
         elif is_empty:
-            self.reply(200, json.dumps({"kind": "ServiceList" if is_services else "EndpointSliceList",
-                                        "metadata": {"resourceVersion": str(server.version)}, "items": []}).encode())
+            self.reply(
+                200,
+                json.dumps(
+                    {
+                        "kind": "ServiceList" if is_services else "EndpointSliceList",
+                        "metadata": {"resourceVersion": str(server.version)},
+                        "items": [],
+                    }
+                ).encode(),
+            )
         elif "watch" in query:
             self.watch(namespace, int(query["resourceVersion"]))
         else:
@@ -104,8 +128,13 @@ class ReplayServer(http.server.ThreadingHTTPServer):
         with self.lock:
             items = [item for (its, _), item in sorted(self.slices.items()) if namespace in ("", its)]
             more = {"continue": str(start + limit)} if start + limit < len(items) else {}
-            return json.dumps({"kind": "EndpointSliceList", "metadata": {"resourceVersion": str(self.version)} | more,
-                               "items": items[start:start + limit]}).encode()
+            return json.dumps(
+                {
+                    "kind": "EndpointSliceList",
+                    "metadata": {"resourceVersion": str(self.version)} | more,
+                    "items": items[start : start + limit],
+                }
+            ).encode()
 
     def put(self, item, kind="MODIFIED", is_announced=True):
         with self.lock:

@@ -3,6 +3,7 @@
 
 Run it with -s to see the figures. The tests share the control plane.
 """
+
 import collections
 import contextlib
 import http.client
@@ -37,8 +38,16 @@ def plane(module_cluster):
 @pytest.fixture
 def registries(cluster, plane):
     """They do not know each other, so they can agree only through Kubernetes."""
-    options = ("-kubernetes", plane.url, "-kubernetes-ca-file", plane.ca, "-kubernetes-token-file", plane.token_file,
-               "-kubernetes-namespaces", "default")
+    options = (
+        "-kubernetes",
+        plane.url,
+        "-kubernetes-ca-file",
+        plane.ca,
+        "-kubernetes-token-file",
+        plane.token_file,
+        "-kubernetes-namespaces",
+        "default",
+    )
     registries = [cluster.registry(*options, host=plane.host) for _ in range(2)]
     await_settled(plane, registries)
     return registries
@@ -79,7 +88,9 @@ def ring_changes(registry):
             now, event, is_first = time.monotonic(), json.loads(line[5:]), not ring
             after = dict.fromkeys(ring if event["snapshot"] else event["removed"], False)
             after |= {member["id"]: bool(member.get("in_ring")) for member in event["members"]}
-            changes.extend((pod, is_in, now) for pod, is_in in after.items() if is_in != ring.get(pod, False) and not is_first)
+            changes.extend(
+                (pod, is_in, now) for pod, is_in in after.items() if is_in != ring.get(pod, False) and not is_first
+            )
             ring.update(after)
 
     with contextlib.closing(Stream(connect(registry), f"/v1/groups/{GROUP}", {"Accept": "text/event-stream"}, take)):
@@ -130,7 +141,9 @@ def test_a_rolling_update(plane, registries):
     new = set(registries[0].members(GROUP))
     assert collections.Counter(change[:2] for change in changes) == {(pod, pod in new): 1 for pod in old | new}
     delays = [at - slices.terminating[pod] for pod, is_in, at in changes if not is_in]
-    print(f"\n{plane.version}: {len(changes)} changes of the ring; from a direct watch to a registry's: {summary(delays)}")
+    print(
+        f"\n{plane.version}: {len(changes)} changes of the ring; from a direct watch to a registry's: {summary(delays)}"
+    )
 
 
 @pytest.mark.realtime
@@ -157,7 +170,9 @@ def test_a_terminating_pod_loses_its_keys_within_100_ms(plane, registries, stall
             after_deletion.append(moved - deleted)
             assert_in_time(moved - event - max(waited, stalls.between(event, moved)), 0.1)
             until(lambda: pod not in registries[0].members(GROUP))
-    print(f"\nuntil a lookup gives another pod: from the event {summary(after_event)}; from DELETE {summary(after_deletion)}")
+    print(
+        f"\nuntil a lookup gives another pod: from the event {summary(after_event)}; from DELETE {summary(after_deletion)}"
+    )
 
 
 @pytest.mark.realtime

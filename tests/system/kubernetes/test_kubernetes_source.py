@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The registry as a client of the Kubernetes API. The server replays what Kubernetes 1.34.3 was seen to do."""
+
 import json
 import socket
 
@@ -47,7 +48,11 @@ def test_a_labelled_service_is_a_group(cluster, server):
     registry = start(cluster, server, env={"http_proxy": "http://127.0.0.1:1", "all_proxy": "http://127.0.0.1:1"})
     until(lambda: len(registry.members("many.default")) == 70 and is_ready(registry))
     member = registry.members(WEB)["web-0"]
-    assert (member["addr"], member["source"], member["meta"]) == ("10.0.0.1:8080", "kubernetes", {"node": "node-1", "zone": "a"})
+    assert (member["addr"], member["source"], member["meta"]) == (
+        "10.0.0.1:8080",
+        "kubernetes",
+        {"node": "node-1", "zone": "a"},
+    )
     server.put(endpoint_slice("web", "web-0", labels={"regfast/weight": "3", "regfast/placement": "ketama-fnv1a_64"}))
     until(lambda: registry.members(WEB)["web-0"]["weight"] == 3)
     assert registry.get(f"/v1/groups/{WEB}")["placement"] == "ketama:fnv1a_64"
@@ -67,6 +72,7 @@ def test_a_watch_of_the_library_drops_pods_that_vanish_without_terminating(clust
 
     def changes():
         return [json.loads(line)["change"] for line in watch.output().split("\n")[:-1]]
+
     until(lambda: "present" in changes())
     server.put(endpoint_slice("web"), kind)
     until(lambda: {"removed", "refused"} & set(changes()))
@@ -133,8 +139,16 @@ def test_after_an_error_in_the_watch_it_lists_and_applies_only_the_difference(cl
         registry.wait_for(text)
 
 
-@pytest.mark.parametrize(("answer", "text"), [
-    (401, "status 401"), (403, "grant list and watch"), (302, "status 302"), (429, "status 429"), (b"{}", "the response is not")])
+@pytest.mark.parametrize(
+    ("answer", "text"),
+    [
+        (401, "status 401"),
+        (403, "grant list and watch"),
+        (302, "status 302"),
+        (429, "status 429"),
+        (b"{}", "the response is not"),
+    ],
+)
 def test_a_failure_keeps_the_members_and_is_logged_once(cluster, server, answer, text):
     """Kubernetes 1.34.3 briefly answers 403 after a restart."""
     registry = start(cluster, server)
@@ -211,12 +225,17 @@ def test_a_failing_namespace_empties_nothing_and_delays_no_other(cluster, server
             registry = registry.again()
         fresh = cluster.registry(*server.options, "-kubernetes-namespaces", "shop,default")
         fresh.await_alive("web-2", group=WEB)
-        until(lambda: is_ready(fresh) and match(fresh) == match(registry) == (200, False), "the other namespace is current")
+        until(
+            lambda: is_ready(fresh) and match(fresh) == match(registry) == (200, False),
+            "the other namespace is current",
+        )
         assert match(fresh, "web.shop")[0] == 503 and match(registry, "web.shop") == (200, True)
         registry.stop()
         server.put(endpoint_slice("web"), "DELETED")
         registry = registry.again()
-        until(lambda: match(fresh)[0] == match(registry)[0] == 404, "a deleted group is not found, even if it was saved")
+        until(
+            lambda: match(fresh)[0] == match(registry)[0] == 404, "a deleted group is not found, even if it was saved"
+        )
     until(lambda: match(fresh, "web.shop") == match(registry, "web.shop") == (200, False))
 
 
@@ -227,7 +246,10 @@ def test_one_namespace_stops_all(cluster, server):
     registry = start(cluster, server, "-kubernetes-namespaces", "shop,default")
     until(lambda: match(registry, "web.shop") == (200, False))
     with server.answering(403, "shop"):
-        until(lambda: match(registry, "web.shop") == (200, True) and match(registry) == (200, False), seconds=30 + TIMEOUT_S)
+        until(
+            lambda: match(registry, "web.shop") == (200, True) and match(registry) == (200, False),
+            seconds=30 + TIMEOUT_S,
+        )
 
 
 def test_pods_have_weight_marks_and_pins(cluster, server):
@@ -309,9 +331,18 @@ def test_in_cluster_with_ipv6(cluster):
     six["endpoints"][0]["addresses"] = ["fd00::7"]
     server.put(six)
     server.put(endpoint_slice("web", "web-0"))
-    options = "-kubernetes", "in-cluster", "-kubernetes-ca-file", secure.ca, "-kubernetes-token-file", secure.token_file()
+    options = (
+        "-kubernetes",
+        "in-cluster",
+        "-kubernetes-ca-file",
+        secure.ca,
+        "-kubernetes-token-file",
+        secure.token_file(),
+    )
     for family, addr in (((), "[fd00::7]:8080"), (("-kubernetes-family", "ipv4"), "10.0.0.1:8080")):
-        registry = cluster.registry(*options, *family, env={"KUBERNETES_SERVICE_HOST": "::1", "KUBERNETES_SERVICE_PORT": server.port})
+        registry = cluster.registry(
+            *options, *family, env={"KUBERNETES_SERVICE_HOST": "::1", "KUBERNETES_SERVICE_PORT": server.port}
+        )
         assert until(lambda: registry.members(WEB))["web-0"]["addr"] == addr
 
 
@@ -330,7 +361,13 @@ def test_options(build, tmp_path):
         return build.registry, "-check-config", *options
 
     (tmp_path / "words").write_text("two\nwords\n")
-    for url in ("https://api.example", "https://[fd00::1]:6443/prefix/", "http://127.0.0.1:8001", "http://localhost", "http://[::1]:1"):
+    for url in (
+        "https://api.example",
+        "https://[fd00::1]:6443/prefix/",
+        "http://127.0.0.1:8001",
+        "http://localhost",
+        "http://[::1]:1",
+    ):
         run(*check("-kubernetes", url, "-kubernetes-namespaces", "a,b-1"))
     for url in ("http://10.0.0.1", "http://127.0.0.1.example", "http://localhost.example:8001"):
         refuses(2, "plain HTTP is allowed only on loopback", *check("-kubernetes", url))
@@ -339,10 +376,14 @@ def test_options(build, tmp_path):
     assert "secret" not in refuses(2, "user name", *check("-kubernetes", "https://me:secret@a"))
     refuses(2, "has no TLS", *check("-kubernetes", "http://localhost", "-kubernetes-ca-file", "x"))
     refuses(2, "-kubernetes-namespaces needs -kubernetes", *check("-kubernetes-namespaces", "a"))
-    for option, value, text in (("namespaces", "a/b", "'a/b'"), ("namespaces", "*", "omit the option"),
-                                ("namespaces", ",".join(f"n{number}" for number in range(65)), "64"),
-                                ("token-file", tmp_path / "none", "No such file"), ("token-file", tmp_path / "words", "one line"),
-                                ("ca-file", tmp_path / "words", "PEM")):
+    for option, value, text in (
+        ("namespaces", "a/b", "'a/b'"),
+        ("namespaces", "*", "omit the option"),
+        ("namespaces", ",".join(f"n{number}" for number in range(65)), "64"),
+        ("token-file", tmp_path / "none", "No such file"),
+        ("token-file", tmp_path / "words", "one line"),
+        ("ca-file", tmp_path / "words", "PEM"),
+    ):
         for command in (check(), (build.registry,)):
             refuses(2, text, *command, "-kubernetes", "https://a", f"-kubernetes-{option}", value)
     refuses(2, "KUBERNETES_SERVICE_HOST", *check("-kubernetes", "in-cluster"), env={"KUBERNETES_SERVICE_HOST": None})

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Unusual Services, with the real API server and controller manager of Kubernetes 1.34.3. The tests act as the kubelet."""
+
 import json
 
 import pytest
@@ -19,23 +20,58 @@ def plane(module_cluster):
 
 def start(cluster, plane, token="test-token"):
     (cluster.dir / "token").write_text(token)
-    return cluster.registry("-kubernetes", plane.url, "-kubernetes-ca-file", plane.ca, "-kubernetes-token-file", cluster.dir / "token",
-                            "-data-dir", cluster.dir / "data", host=plane.host)
+    return cluster.registry(
+        "-kubernetes",
+        plane.url,
+        "-kubernetes-ca-file",
+        plane.ca,
+        "-kubernetes-token-file",
+        cluster.dir / "token",
+        "-data-dir",
+        cluster.dir / "data",
+        host=plane.host,
+    )
 
 
 def add_service(plane, name, labels=None, **spec):
-    plane.call("POST", SERVICES, {"metadata": {"name": name, "labels": {"regfast/group": name} | (labels or {})}, "spec": {"ports": PORT} | spec})
+    plane.call(
+        "POST",
+        SERVICES,
+        {
+            "metadata": {"name": name, "labels": {"regfast/group": name} | (labels or {})},
+            "spec": {"ports": PORT} | spec,
+        },
+    )
 
 
 def add_slice(plane, name, service, address, ports=PORT, family="IPv4"):
-    plane.call("POST", SLICES, {"metadata": {"name": name, "labels": {"kubernetes.io/service-name": service}},
-                                "addressType": family, "ports": ports, "endpoints": [{"addresses": [address]}]})
+    plane.call(
+        "POST",
+        SLICES,
+        {
+            "metadata": {"name": name, "labels": {"kubernetes.io/service-name": service}},
+            "addressType": family,
+            "ports": ports,
+            "endpoints": [{"addresses": [address]}],
+        },
+    )
 
 
 def set_pod(plane, name, app, ip, is_ready):
-    plane.call("POST", PODS, {"metadata": {"name": name, "labels": {"app": app}},
-                              "spec": {"nodeName": "node-1", "containers": [{"name": "main", "image": "any"}]}}, allowed=(409,))
-    plane.call("PATCH", f"{PODS}/{name}/status", {"status": {"phase": "Running", "podIP": ip, "conditions": [{"type": "Ready", "status": str(is_ready)}]}})
+    plane.call(
+        "POST",
+        PODS,
+        {
+            "metadata": {"name": name, "labels": {"app": app}},
+            "spec": {"nodeName": "node-1", "containers": [{"name": "main", "image": "any"}]},
+        },
+        allowed=(409,),
+    )
+    plane.call(
+        "PATCH",
+        f"{PODS}/{name}/status",
+        {"status": {"phase": "Running", "podIP": ip, "conditions": [{"type": "Ready", "status": str(is_ready)}]}},
+    )
 
 
 def skipped(registry):
@@ -45,6 +81,7 @@ def skipped(registry):
 
 def test_the_last_pod_terminates(cluster, plane):
     """https://github.com/kubernetes/kubernetes/issues/85643"""
+
     def await_states(owner, **states):
         until(lambda: registry.states("web.default") == states, f"the states are {states}")
         assert json.loads(registry.request("GET", "/v1/match/web.default/key").body).get("id") == owner
@@ -72,7 +109,11 @@ def test_a_service_without_a_selector(cluster, plane):
     registry.await_alive("10.2.0.1:80", group="db.default")
     add_slice(plane, "db-b", "db", "10.2.0.1", [{"port": 81}])
     add_slice(plane, "db-c", "db", "db.example", family="FQDN")
-    plane.call("POST", "/api/v1/namespaces/default/endpoints", {"metadata": {"name": "db"}, "subsets": [{"addresses": [{"ip": "10.2.0.2"}], "ports": PORT}]})
+    plane.call(
+        "POST",
+        "/api/v1/namespaces/default/endpoints",
+        {"metadata": {"name": "db"}, "subsets": [{"addresses": [{"ip": "10.2.0.2"}], "ports": PORT}]},
+    )
     members = "10.2.0.1:80", "10.2.0.1:81", "db.example:80", "10.2.0.2:80"
     registry.await_alive(*members, group="db.default")
     registry.stop()
@@ -102,8 +143,12 @@ def test_a_service_without_members_is_reported_until_it_is_corrected(cluster, pl
     add_service(plane, "nameless", {"regfast/group": ""}, selector=selector)
     add_slice(plane, "six", "six", "fd00::1", family="IPv6")
     add_service(plane, "six")
-    reasons = {"bare": "it has no selector and no EndpointSlice", "alias": "a Service of the type ExternalName", "six": "it has no IPv4",
-               "nameless": "the label regfast/group needs a name"} | dict.fromkeys(("ports", "portless", "target"), "its pods lack the port")
+    reasons = {
+        "bare": "it has no selector and no EndpointSlice",
+        "alias": "a Service of the type ExternalName",
+        "six": "it has no IPv4",
+        "nameless": "the label regfast/group needs a name",
+    } | dict.fromkeys(("ports", "portless", "target"), "its pods lack the port")
     for name, reason in reasons.items():
         registry.wait_for(f"object_skipped .*Service default/{name}: {reason}")
     plane.kubectl("annotate service --all touched=yes")

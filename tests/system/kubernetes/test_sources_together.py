@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Kubernetes, etcd, leases and gossip at one registry: who gets a group, and what operators see."""
+
 import http.client
 import json
 import re

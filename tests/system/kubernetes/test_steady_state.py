@@ -5,6 +5,7 @@ There are two secured clusters, because leases are either embedded or in etcd. B
 Members and groups get new names all the time, as they do in deployments. The samples are written to samples.tsv in the
 test's directory. Before a release, run it with `-s --soak seconds=7200`.
 """
+
 import collections
 import contextlib
 import http.client
@@ -31,10 +32,20 @@ pytestmark = [pytest.mark.long, pytest.mark.unsanitized]
 
 PLACEMENTS = "v2", "crc32", "nginx", "ketama", "ring_hash", "haproxy"
 RETENTION = "tombstone-timeout=2m,reconnect-timeout=2m"  # by default, departed members accumulate for a day
-LOOKUPS = ("/v1/match/{group}/{key}", "/v1/match/{group}/hot?spread=true&zone=a", "/v1/match/{group}/{key}?next_owner=true",
-           "/v1/match/{group}/{key}?without=c", "/v1/owners/{group}/{key}?across=zones", "/v1/explain/{group}/{key}",
-           "/v1/route/{group}?cookie=room&missing=any", "/v1/groups/{group}", "/v1/groups/{group}/history",
-           "/v1/groups/{group}/hot", "/v1/sd/traefik?group={group}", "/match?group={group}&key={key}")
+LOOKUPS = (
+    "/v1/match/{group}/{key}",
+    "/v1/match/{group}/hot?spread=true&zone=a",
+    "/v1/match/{group}/{key}?next_owner=true",
+    "/v1/match/{group}/{key}?without=c",
+    "/v1/owners/{group}/{key}?across=zones",
+    "/v1/explain/{group}/{key}",
+    "/v1/route/{group}?cookie=room&missing=any",
+    "/v1/groups/{group}",
+    "/v1/groups/{group}/history",
+    "/v1/groups/{group}/hot",
+    "/v1/sd/traefik?group={group}",
+    "/match?group={group}&key={key}",
+)
 
 Sample = collections.namedtuple("Sample", "time rounds memory_kib descriptors cpu_s")
 
@@ -48,25 +59,44 @@ class Site:
         self.secure.add("dns", "read:*")
         self.registries = []
         for number in range(3):
-            self.registries.append(cluster.registry(
-                *options, *self.secure.options, "-data-dir", cluster.dir / f"{name}-{number}", "-dns", f"127.0.0.{number + 1}:53",
-                "-hot-key-text", "-gossip-option", RETENTION, name=f"{name}-{number}", host=self.host,
-                join=self.registries[0] if self.registries else None))
+            self.registries.append(
+                cluster.registry(
+                    *options,
+                    *self.secure.options,
+                    "-data-dir",
+                    cluster.dir / f"{name}-{number}",
+                    "-dns",
+                    f"127.0.0.{number + 1}:53",
+                    "-hot-key-text",
+                    "-gossip-option",
+                    RETENTION,
+                    name=f"{name}-{number}",
+                    host=self.host,
+                    join=self.registries[0] if self.registries else None,
+                )
+            )
         self.seeds = ",".join(registry.addr for registry in self.registries)
         self.addr = self.registries[1].addr  # for members without a server, so that their checks pass
         self.ports = itertools.count(10000)
         self.rounds, self.counts, self.services, self.stopping = 0, collections.Counter(), [], []
         self.registries[0].write("PUT", "/v1/groups/web/members/first", {"addr": self.addr})
-        self.drivers = {library: self.start(*command, self.seeds, "web", name=library, kind=Driver)
-                        for library, command in drivers.items()}
+        self.drivers = {
+            library: self.start(*command, self.seeds, "web", name=library, kind=Driver)
+            for library, command in drivers.items()
+        }
         for library, driver in self.drivers.items():
             driver.do("watch")
             driver.do("register", library, self.addr, 10, 2, 0)
             driver.reaches("joined", "state")
             driver.do("track", library)
-        self.measured = {"registry 1": self.registries[1], "registry 2": self.registries[2], **self.drivers,
-                         "run by gossip": self.run_service("steady", "gossip"), "run by lease": self.run_service("steady", "lease"),
-                         "watch": self.start(cluster.build.regfast, "-s", self.seeds, "watch", "pods.default")}
+        self.measured = {
+            "registry 1": self.registries[1],
+            "registry 2": self.registries[2],
+            **self.drivers,
+            "run by gossip": self.run_service("steady", "gossip"),
+            "run by lease": self.run_service("steady", "lease"),
+            "watch": self.start(cluster.build.regfast, "-s", self.seeds, "watch", "pods.default"),
+        }
         self.samples = collections.defaultdict(list)
 
     def start(self, *command, **options):
@@ -74,9 +104,30 @@ class Site:
 
     def run_service(self, name, way):
         port = next(self.ports)
-        options = ("-lease",) if way == "lease" else ("-keyring-file", self.secure.keyring, "-bind", f"{self.host.ip}:0")
-        return self.start(self.cluster.build.regfast, "-s", self.seeds, "run", "-group", way, "-id", f"{way}-{name}",
-                          "-port", port, "-slow-start", "10s", *options, "--", "busybox", "httpd", "-f", "-p", port)
+        options = (
+            ("-lease",) if way == "lease" else ("-keyring-file", self.secure.keyring, "-bind", f"{self.host.ip}:0")
+        )
+        return self.start(
+            self.cluster.build.regfast,
+            "-s",
+            self.seeds,
+            "run",
+            "-group",
+            way,
+            "-id",
+            f"{way}-{name}",
+            "-port",
+            port,
+            "-slow-start",
+            "10s",
+            *options,
+            "--",
+            "busybox",
+            "httpd",
+            "-f",
+            "-p",
+            port,
+        )
 
     def request(self, method, path, body=None):
         self.connection.request(method, path, body and json.dumps(body), self.secure.header())
@@ -91,40 +142,67 @@ class Site:
         """The history grows until it has 16 MiB, which the other steps need hours to reach. Long names fill it early."""
         for number in range(30 if self.rounds <= 300 else 0):
             name = f"{self.rounds}-{number}".ljust(250, "x")
-            self.request("PUT", f"/v1/groups/{self.rounds // 5:x<250}/members/{name}",
-                         {"addr": self.addr, "ttl": 5, "meta": {"zone": name}})
+            self.request(
+                "PUT",
+                f"/v1/groups/{self.rounds // 5:x<250}/members/{name}",
+                {"addr": self.addr, "ttl": 5, "meta": {"zone": name}},
+            )
 
     def replace_leases(self):
         """Of every three members, one is deleted, one expires, and one loses its connection. Every fourth fails its check."""
         batch = self.rounds // 30
         for group, placement in ("web", "v2"), (f"job-{batch}", PLACEMENTS[batch % len(PLACEMENTS)]):
             path = f"/v1/groups/{group}/members/{group}-"
-            self.request("PUT", f"{path}{self.rounds}", {
-                "addr": self.addr if self.rounds % 4 else f"{self.host.ip}:1", "ttl": 10, "instance": 1, "check": "tcp",
-                "hold": self.rounds % 3 == 1, "placement": placement, "hash_key": f"host-{self.rounds}:80",
-                "sequence": 1, "meta": {"zone": self.random.choice("ab")}})
+            self.request(
+                "PUT",
+                f"{path}{self.rounds}",
+                {
+                    "addr": self.addr if self.rounds % 4 else f"{self.host.ip}:1",
+                    "ttl": 10,
+                    "instance": 1,
+                    "check": "tcp",
+                    "hold": self.rounds % 3 == 1,
+                    "placement": placement,
+                    "hash_key": f"host-{self.rounds}:80",
+                    "sequence": 1,
+                    "meta": {"zone": self.random.choice("ab")},
+                },
+            )
             if self.rounds % 3 == 0:
                 self.request("DELETE", f"{path}{self.rounds - 3}?instance=1")
 
     def replace_etcd_keys(self):
         if self.etcd:
             for prefix in "regfast/members/direct", "services/imported":
-                self.etcd.put_all({f"{prefix}/key-{self.rounds}": {"Addr": self.addr}, f"{prefix}/key-{self.rounds - 5}": None})
+                self.etcd.put_all(
+                    {f"{prefix}/key-{self.rounds}": {"Addr": self.addr}, f"{prefix}/key-{self.rounds - 5}": None}
+                )
 
     def look_up(self):
-        groups = ["web", "gossip", "lease", "pods.default", f"job-{self.rounds // 30}"] + ["direct", "imported"] * bool(self.etcd)
+        groups = ["web", "gossip", "lease", "pods.default", f"job-{self.rounds // 30}"] + ["direct", "imported"] * bool(
+            self.etcd
+        )
         for path in LOOKUPS:
             self.request("GET", path.format(group=self.random.choice(groups), key=self.rounds))
         with self.host.socket(kind=socket.SOCK_DGRAM) as dns:
             dns.settimeout(60)
-            dns.sendto(b"id\0\0\0\1" + bytes(6) + b"\3web\7regfast\0\0\1\0\1", (f"127.0.0.{self.random.randint(1, 3)}", 53))
+            dns.sendto(
+                b"id\0\0\0\1" + bytes(6) + b"\3web\7regfast\0\0\1\0\1", (f"127.0.0.{self.random.randint(1, 3)}", 53)
+            )
             self.counts["DNS", dns.recv(512)[3] == 0] += 1
 
     def use_libraries(self):
         key = self.random.randbytes(8)
         for library, driver in self.drivers.items():
-            for command in (("remote", 2, key), ("local", 2, key), ("across", "local", 2, key), ("owns", library, key), ("moves",),
-                            ("choose", "local", 1, "a", b"hot"), ("choose", "remote", 1, "", b"hot")):
+            for command in (
+                ("remote", 2, key),
+                ("local", 2, key),
+                ("across", "local", 2, key),
+                ("owns", library, key),
+                ("moves",),
+                ("choose", "local", 1, "a", b"hot"),
+                ("choose", "remote", 1, "", b"hot"),
+            ):
                 self.counts[library, not driver.ask(*command).startswith("error")] += 1
 
     def abandon_stream(self):
@@ -132,7 +210,9 @@ class Site:
         self.connection.getresponse().close()
 
     def replace_services(self):
-        self.stopping = [service for service in self.stopping if service.running()] + self.services  # this reaps the others
+        self.stopping = [
+            service for service in self.stopping if service.running()
+        ] + self.services  # this reaps the others
         for service in self.services:
             self.counts["service", service.running()] += 1
             service.send_signal(self.random.choice((signal.SIGTERM, signal.SIGKILL)))
@@ -148,9 +228,23 @@ class Site:
         self.request(method, "/v1/groups/web/members/c/drain", body)
         self.request("GET", "/metrics?shares=true")
         self.registries[1].regfast("doctor", "-wait", "0", code=None)
-        reply = self.host.run("curl", "-si", "--http2", "--cacert", self.secure.ca, "--connect-to", f"::{self.addr}",
-                              "--oauth2-bearer", self.secure.token(), "-H", "content-type: application/grpc", "--data-binary", "@-",
-                              "https://registry-group.regfast/regfast.v1.Registry/Members", input="\0\0\0\0\5\n\3web")
+        reply = self.host.run(
+            "curl",
+            "-si",
+            "--http2",
+            "--cacert",
+            self.secure.ca,
+            "--connect-to",
+            f"::{self.addr}",
+            "--oauth2-bearer",
+            self.secure.token(),
+            "-H",
+            "content-type: application/grpc",
+            "--data-binary",
+            "@-",
+            "https://registry-group.regfast/regfast.v1.Registry/Members",
+            input="\0\0\0\0\5\n\3web",
+        )
         self.counts["gRPC", "grpc-status: 0" in reply.stdout] += 1
 
     def disturb_registries(self):
@@ -168,17 +262,32 @@ class Site:
             proc = Path(f"/proc/{process.pid}")
             memory = sum(map(int, re.findall(r"(?:RssAnon|VmSwap):\s*(\d+)", (proc / "status").read_text())))
             ticks = sum(map(int, (proc / "stat").read_text().rpartition(")")[2].split()[11:13]))
-            sample = Sample(round(time.monotonic() - self.began), self.rounds, memory, len(os.listdir(proc / "fd")),
-                            ticks / os.sysconf("SC_CLK_TCK"))
+            sample = Sample(
+                round(time.monotonic() - self.began),
+                self.rounds,
+                memory,
+                len(os.listdir(proc / "fd")),
+                ticks / os.sysconf("SC_CLK_TCK"),
+            )
             self.samples[f"{self.name}: {name}"].append(sample)
             with (self.cluster.dir / "samples.tsv").open("a") as file:
                 print(self.name, name, *sample, sep="\t", file=file)
 
     def churn(self, ended):
         """Runs about one round per second, each on a new connection."""
-        periods = {self.fill_history: 1, self.replace_leases: 1, self.replace_etcd_keys: 1, self.look_up: 1,
-                   self.use_libraries: 1, self.sample: 10, self.operate: 20, self.replace_services: 20, self.hand_over: 20,
-                   self.abandon_stream: 1, self.disturb_registries: 60}
+        periods = {
+            self.fill_history: 1,
+            self.replace_leases: 1,
+            self.replace_etcd_keys: 1,
+            self.look_up: 1,
+            self.use_libraries: 1,
+            self.sample: 10,
+            self.operate: 20,
+            self.replace_services: 20,
+            self.hand_over: 20,
+            self.abandon_stream: 1,
+            self.disturb_registries: 60,
+        }
         self.began = time.monotonic()
         while not ended.is_set():
             now = time.monotonic()
@@ -195,16 +304,22 @@ class Site:
 def levels(samples):
     """The median memory and descriptors, and the milliseconds of CPU time per round."""
     first, last = samples[0], samples[-1]
-    return (statistics.median(sample.memory_kib for sample in samples), statistics.median(sample.descriptors for sample in samples),
-            1000 * (last.cpu_s - first.cpu_s) / (last.rounds - first.rounds))
+    return (
+        statistics.median(sample.memory_kib for sample in samples),
+        statistics.median(sample.descriptors for sample in samples),
+        1000 * (last.cpu_s - first.cpu_s) / (last.rounds - first.rounds),
+    )
 
 
 def is_flat(name, samples, seconds):
     """Compares the first and the last third of the run's second half. CPU time varies with the host's other load."""
     early = levels([sample for sample in samples if 3 / 6 <= sample.time / seconds <= 4 / 6])
     late = levels([sample for sample in samples if 5 / 6 <= sample.time / seconds])
-    print("{:24} {:6.0f} -> {:6.0f} KiB  {:3.0f} -> {:3.0f} descriptors  {:5.1f} -> {:5.1f} ms of CPU".format(
-        name, *itertools.chain(*zip(early, late))))
+    print(
+        "{:24} {:6.0f} -> {:6.0f} KiB  {:3.0f} -> {:3.0f} descriptors  {:5.1f} -> {:5.1f} ms of CPU".format(
+            name, *itertools.chain(*zip(early, late))
+        )
+    )
     return late[0] <= early[0] * 1.05 + 256 and late[1] <= early[1] + 8 and late[2] <= early[2] * 1.3 + 0.5
 
 
@@ -219,8 +334,17 @@ def test_resources_level_off(cluster, regfast, settings):
     (cluster.dir / "token").write_text("test-token")
     ca = shutil.copy(plane.ca, cluster.dir)  # or the harness would expect the registries' certificates from this CA
     kubernetes = "-kubernetes", plane.url, "-kubernetes-ca-file", ca, "-kubernetes-token-file", cluster.dir / "token"
-    sites = [Site(cluster, "embedded", kubernetes, drivers, soak.seed),
-             Site(cluster, "etcd", (*kubernetes, "-etcd", etcd.urls, "-etcd-import", "grpc:services"), drivers, soak.seed, etcd)]
+    sites = [
+        Site(cluster, "embedded", kubernetes, drivers, soak.seed),
+        Site(
+            cluster,
+            "etcd",
+            (*kubernetes, "-etcd", etcd.urls, "-etcd-import", "grpc:services"),
+            drivers,
+            soak.seed,
+            etcd,
+        ),
+    ]
     ended, deadline = threading.Event(), time.monotonic() + soak.seconds
     with ThreadPoolExecutor() as pool, contextlib.ExitStack() as at_end:
         at_end.callback(ended.set)
@@ -232,9 +356,13 @@ def test_resources_level_off(cluster, regfast, settings):
     for run in runs:
         run.result()
 
-    growing = [name for site in sites for name, samples in site.samples.items() if not is_flat(name, samples, soak.seconds)]
+    growing = [
+        name for site in sites for name, samples in site.samples.items() if not is_flat(name, samples, soak.seconds)
+    ]
     for site in sites:
         totals = {kind: (site.counts[kind, True], site.counts[kind, False]) for kind, _ in site.counts}
         print(f"{site.name}: {site.rounds} rounds; successes and failures: {totals}")
-        assert all(successes > 4 * failures for successes, failures in totals.values()), "the features were not exercised"
+        assert all(successes > 4 * failures for successes, failures in totals.values()), (
+            "the features were not exercised"
+        )
     assert not growing

@@ -5,6 +5,7 @@
 
 Run it with a release build, and uhashring installed (Debian: python3-uhashring).
 """
+
 import statistics
 import time
 

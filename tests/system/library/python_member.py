@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """An exclusive member with uvicorn, in the process of a test."""
+
 import asyncio
 import collections
 import threading
@@ -14,12 +15,24 @@ KEYS = [b"key-%d" % number for number in range(200)]
 class Member:
     """Keeps a list of values for each key, behind the middleware. A request for /KEY?hang does not end by itself."""
 
-    def __init__(self, regfast, cluster, registry, name, certificate=None, limit=TIMEOUT_S, register=None, app=None,
-                 **options):
-        self.regfast, self.entries, self.resets, self.hanging = regfast, collections.defaultdict(list), [], threading.Event()
+    def __init__(
+        self, regfast, cluster, registry, name, certificate=None, limit=TIMEOUT_S, register=None, app=None, **options
+    ):
+        self.regfast, self.entries, self.resets, self.hanging = (
+            regfast,
+            collections.defaultdict(list),
+            [],
+            threading.Event(),
+        )
         self.port = cluster.reserve_port(cluster.ip)
         self.addr = f"{cluster.ip}:{self.port}"
-        defaults = {"pack": self.pack, "install": self.install, "drop": self.drop, "reset": self.reset, "secret": SECRET}
+        defaults = {
+            "pack": self.pack,
+            "install": self.install,
+            "drop": self.drop,
+            "reset": self.reset,
+            "secret": SECRET,
+        }
         if "map" in options:
             self.map, defaults = options["map"], {"secret": SECRET}
         self.state = regfast.Exclusive(**defaults | options)
@@ -28,15 +41,27 @@ class Member:
             self.app = app(self)
         files = {"ssl_certfile": certificate.cert, "ssl_keyfile": certificate.key} if certificate else {}
         uvicorn = pytest.importorskip("uvicorn")
-        server = uvicorn.Server(uvicorn.Config(self.app, host=cluster.ip, port=self.port, lifespan="on" if app else "off",
-                                               log_config=None, **files))
+        server = uvicorn.Server(
+            uvicorn.Config(
+                self.app, host=cluster.ip, port=self.port, lifespan="on" if app else "off", log_config=None, **files
+            )
+        )
         thread = threading.Thread(target=server.run, daemon=True)
         thread.start()
         cluster.defer(thread.join)
         cluster.defer(setattr, server, "should_exit", True)
         until(lambda: server.started, "the server listens")  # messages arrive as soon as the member is in the ring
-        self.registration = regfast.register(GROUP, id=name, addr=self.addr, registries=registry.addr, lease=True, drain=0,
-                                             exclusive=self.state, handover_timeout=limit, **register or {})
+        self.registration = regfast.register(
+            GROUP,
+            id=name,
+            addr=self.addr,
+            registries=registry.addr,
+            lease=True,
+            drain=0,
+            exclusive=self.state,
+            handover_timeout=limit,
+            **register or {},
+        )
         cluster.defer(self.registration._abandon)
 
     def pack(self, keys):

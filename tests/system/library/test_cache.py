@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The example cache through restarts and crashes. tests/soak/rolling_restart measures the same under load."""
+
 import socket
 
 import pytest

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """TLS and tokens in libregfast, Python and the command line, against real registries."""
+
 import asyncio
 import contextlib
 import itertools
@@ -97,8 +98,20 @@ def example(build, name):
 
 
 def register(cluster, registries, *options, env, group="shop-a"):
-    return cluster.start(cluster.build.regfast, "register", "-s", registries, "-group", group, "-id", "a",
-                         "-addr", "10.0.0.2:80", *options, env=env)
+    return cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-s",
+        registries,
+        "-group",
+        group,
+        "-id",
+        "a",
+        "-addr",
+        "10.0.0.2:80",
+        *options,
+        env=env,
+    )
 
 
 # ---- Access ----
@@ -115,7 +128,9 @@ def test_a_token_that_reads_one_group_is_enough(build, cluster, secure, registry
         assert "shop-1" in cluster.regfast(*options, *command).stdout
     assert registry.addr in cluster.regfast(*options, "ping").stdout
     assert "agrees" in cluster.regfast(*options, "doctor", "-agreement").stdout
-    until(lambda: cluster.regfast("complete", "--", *options, "members", "sh").stdout == "shop\n")  # it waits only 300 ms
+    until(
+        lambda: cluster.regfast("complete", "--", *options, "members", "sh").stdout == "shop\n"
+    )  # it waits only 300 ms
     refuses(5, "monitor", build.regfast, *options, "info")
 
 
@@ -125,9 +140,11 @@ def test_a_refusal_has_its_remedy(build, refused, case):
     """Also when the registry that is tried last is down."""
     (addr, env), remedy = refused[case], REFUSALS[case][1]
     lease = ("-lease", "-group", "shop-a", "-id", "a", "-addr", "10.0.0.2:80")
-    texts = [refuses(5, remedy, build.regfast, "-s", f"{addr},127.0.0.1:1", "-timeout", "1m", "match", "shop", "a", env=env),
-             refuses(5, remedy, build.regfast, "-s", addr, "-timeout", "1m", "watch", "shop", env=env),
-             refuses(5, remedy, build.regfast, "-s", addr, "register", *lease, env=env)]
+    texts = [
+        refuses(5, remedy, build.regfast, "-s", f"{addr},127.0.0.1:1", "-timeout", "1m", "match", "shop", "a", env=env),
+        refuses(5, remedy, build.regfast, "-s", addr, "-timeout", "1m", "watch", "shop", env=env),
+        refuses(5, remedy, build.regfast, "-s", addr, "register", *lease, env=env),
+    ]
     for name in ("match", "event_loop"):
         result = run(example(build, name), addr, "shop", "alice", env=env, code=None)
         texts.append(result.stdout + result.stderr)
@@ -164,7 +181,9 @@ def test_a_refusal_in_python(regfast, refused, case):
 @pytest.mark.both_engines
 def test_python_with_a_token(regfast, secure, registry):
     """Requests and replies of many records, and a forked child."""
-    with regfast.Client(registry.addr, ca_file=secure.ca, token=secure.token("reader"), discover=True, call_timeout=20) as client:
+    with regfast.Client(
+        registry.addr, ca_file=secure.ca, token=secure.token("reader"), discover=True, call_timeout=20
+    ) as client:
         assert {owner.id for owner in client.match_many("shop", KEYS)} == {"shop-1"}
         assert client.match("shop", "k" * 65000).id == "shop-1"
         child = os.fork()
@@ -176,8 +195,16 @@ def test_python_with_a_token(regfast, secure, registry):
             finally:
                 os._exit(1)
         assert os.waitpid(child, 0)[1] == 0 and client.match("shop", "alice").id == "shop-1"
-    with regfast.register("shop-py", id="py", addr=":80", registries=registry.addr, lease=True, drain=0, ca_file=secure.ca,
-                          token_file=secure.token_file("writer")):
+    with regfast.register(
+        "shop-py",
+        id="py",
+        addr=":80",
+        registries=registry.addr,
+        lease=True,
+        drain=0,
+        ca_file=secure.ca,
+        token_file=secure.token_file("writer"),
+    ):
         registry.await_state("shop-py", "py", "alive")
     registry.await_state("shop-py", "py", "left")
 
@@ -218,7 +245,10 @@ def test_a_token_is_sent_in_plaintext_only_to_loopback(cluster, secure, plaintex
         result = cluster.regfast("-s", host.ip, *command, host=host, env=env, code=5)
         assert "in plaintext only to loopback; set the CA file" in result.stderr
         assert cluster.enter(listener.accept()[0]).recv(100) == b""
-    assert "in plaintext only to loopback" in cluster.regfast("-s", host.ip, "history", "shop", host=host, env=env, code=5).stderr
+    assert (
+        "in plaintext only to loopback"
+        in cluster.regfast("-s", host.ip, "history", "shop", host=host, env=env, code=5).stderr
+    )
     cluster.regfast("-s", f"127.0.0.1:1,{plaintext.addr}", "history", "registry-group", env=env)
 
 
@@ -232,8 +262,17 @@ def test_a_handshake_without_an_answer_moves_on(cluster, secure, registry):
 def test_the_only_registry_gets_the_whole_timeout_for_its_handshake(cluster, own):
     secure, registry = own
     with registry.paused():
-        match = cluster.start(cluster.build.regfast, "-s", registry.addr, "-timeout", "1m", "match", "shop", "a",
-                              env=secure.variables("shop"))
+        match = cluster.start(
+            cluster.build.regfast,
+            "-s",
+            registry.addr,
+            "-timeout",
+            "1m",
+            "match",
+            "shop",
+            "a",
+            env=secure.variables("shop"),
+        )
         time.sleep(1.5)  # longer than the connect timeout
     assert match.wait() == 0
 
@@ -246,7 +285,9 @@ def test_empty_and_invalid_secrets(build, secure, tmp_path):
         for variable in ("REGFAST_CA", "REGFAST_TOKEN_FILE", "REGFAST_SERVER_NAME"):
             refuses(2, f"{variable} is set but empty", build.regfast, *command, env=secure.variables() | {variable: ""})
         for variable in ("REGFAST_CA", "REGFAST_TOKEN_FILE"):
-            refuses(2, f"'{empty}': the file is empty", build.regfast, *command, env=secure.variables() | {variable: empty})
+            refuses(
+                2, f"'{empty}': the file is empty", build.regfast, *command, env=secure.variables() | {variable: empty}
+            )
             text = refuses(2, "not a token", build.regfast, *command, env=secure.variables() | {variable: WRONG_TOKEN})
             assert WRONG_TOKEN not in text
     refuses(2, "REGFAST_ENCRYPT is not supported", build.regfast, *service, env={"REGFAST_ENCRYPT": ""})
@@ -263,9 +304,29 @@ def test_run_with_a_token_registers_by_lease(cluster, secure, registry, backend)
     program = "import os, time; print(*sorted(v for v in os.environ if v.startswith('REGFAST_'))); time.sleep(600)"
     listen = "import socket; s = socket.create_server(('127.0.0.1', {})); "
     port = cluster.reserve_port()
-    service = cluster.start(cluster.build.regfast, "run", "-s", registry.addr, "-token-file", secure.token_file("writer"),
-                            "-group", "shop-run", "-id", "r", "-port", port, "-ttl", "60s", "-drain", "0", "--",
-                            sys.executable, "-uc", listen.format(port) + program, env={"REGFAST_CA": secure.ca})
+    service = cluster.start(
+        cluster.build.regfast,
+        "run",
+        "-s",
+        registry.addr,
+        "-token-file",
+        secure.token_file("writer"),
+        "-group",
+        "shop-run",
+        "-id",
+        "r",
+        "-port",
+        port,
+        "-ttl",
+        "60s",
+        "-drain",
+        "0",
+        "--",
+        sys.executable,
+        "-uc",
+        listen.format(port) + program,
+        env={"REGFAST_CA": secure.ca},
+    )
     registry.await_state("shop-run", "r", "alive")
     assert registry.members("shop-run")["r"]["source"] == {"embedded": "lease", "etcd": "etcd"}[backend]
     service.wait_for("REGFAST_CA")
@@ -276,8 +337,9 @@ def test_run_with_a_token_registers_by_lease(cluster, secure, registry, backend)
 
 def test_with_the_gossip_key_a_member_gossips(cluster, secure, registry):
     """It finds the gossip address at the client address, although its token is wrong."""
-    service = cluster.service(registry.addr, "gossiping", "g", "10.0.0.3:80", "-keyring-file", secure.keyring,
-                              env=secure.variables("wrong"))
+    service = cluster.service(
+        registry.addr, "gossiping", "g", "10.0.0.3:80", "-keyring-file", secure.keyring, env=secure.variables("wrong")
+    )
     service.wait_for("joined")
     registry.await_state("gossiping", "g", "alive")
     assert registry.members("gossiping")["g"]["source"] == "gossip"
@@ -341,8 +403,12 @@ def test_a_watch_and_a_lease_follow_new_files(cluster, own):
     secure.add("next", "read:shop", "register:shop-*")
     shutil.copy(secure.token_file("next"), cluster.dir / "next")
     os.replace(cluster.dir / "next", token)  # before the registry knows it
-    until(lambda: re.search(r'(?m)^regfast_requests_total{.*"auth".*"unauthenticated".*} [1-9]',
-                            registry.request("GET", "/metrics").body.decode()))
+    until(
+        lambda: re.search(
+            r'(?m)^regfast_requests_total{.*"auth".*"unauthenticated".*} [1-9]',
+            registry.request("GET", "/metrics").body.decode(),
+        )
+    )
     registry.reload()
     registry.wait_for("lease_written token=next")
     secure.run("revoke", "shop")
@@ -359,7 +425,9 @@ def test_a_watch_and_a_lease_follow_new_files(cluster, own):
     registry = registry.again(*replacement.options)
     registry.await_state("shop-a", "a", "alive")
     # The restarted registry is stale for one TTL.
-    until(lambda: put(registry, "shop", "shop-3", ttl=3) or "shop-3" in watch.output(), "the watch shows the new member")
+    until(
+        lambda: put(registry, "shop", "shop-3", ttl=3) or "shop-3" in watch.output(), "the watch shows the new member"
+    )
     assert "no longer registered" not in service.log()
     service.stop()
 
@@ -432,8 +500,16 @@ def test_a_call_uses_a_new_token_and_survives_an_unreadable_one(regfast, cluster
 def test_requests_wait_for_a_paused_registry(regfast, own):
     """They exceed the socket's buffers, so a record is sent in parts while the output grows and moves."""
     secure, registry = own
-    with regfast.Client(registry.addr, ca_file=secure.ca, token_file=secure.token_file("shop"), background=True,
-                        call_timeout=TIMEOUT_S) as client, ThreadPoolExecutor(200) as pool:
+    with (
+        regfast.Client(
+            registry.addr,
+            ca_file=secure.ca,
+            token_file=secure.token_file("shop"),
+            background=True,
+            call_timeout=TIMEOUT_S,
+        ) as client,
+        ThreadPoolExecutor(200) as pool,
+    ):
         client.ping()
         with registry.paused():
             futures = [pool.submit(client.match, "shop", "k" * 65000) for _ in range(200)]
@@ -447,6 +523,7 @@ def test_requests_wait_for_a_paused_registry(regfast, own):
 @pytest.fixture(scope="module")
 def mixed(module_cluster, secure, refused):
     """Registries that refuse the token `shop` in every way, and last one that accepts it."""
+
     def with_line(name, line):
         registry = start(module_cluster, secure, directory=name)
         path = secure.dir / name / "tokens"
@@ -455,8 +532,13 @@ def mixed(module_cluster, secure, refused):
         registry.await_alive(registry.id)
         return registry.addr
 
-    return [with_line("unknown", ""), with_line("ungranted", r"\1 monitor"), refused["plaintext registry"][0],
-            refused["expired"][0], "127.0.0.1:1"]
+    return [
+        with_line("unknown", ""),
+        with_line("ungranted", r"\1 monitor"),
+        refused["plaintext registry"][0],
+        refused["expired"][0],
+        "127.0.0.1:1",
+    ]
 
 
 @several_registries
@@ -489,9 +571,19 @@ def test_a_refusal_leads_to_the_next_address_of_a_name(cluster):
         secure.add(f"from-{address}", "read:shop")
         cluster.registry("-addr", f"{address}:9800", *secure.options, host=host)
     for address in addresses:
-        until(lambda: cluster.regfast("-s", address, "ping", env=secure.variables(), host=host, code=None).returncode == 0)
-    cluster.regfast("-s", "registries", "-timeout", "1m", "members", "registry-group", host=host,
-                    env=secure.variables("from-127.0.0.3"))
+        until(
+            lambda: cluster.regfast("-s", address, "ping", env=secure.variables(), host=host, code=None).returncode == 0
+        )
+    cluster.regfast(
+        "-s",
+        "registries",
+        "-timeout",
+        "1m",
+        "members",
+        "registry-group",
+        host=host,
+        env=secure.variables("from-127.0.0.3"),
+    )
 
 
 class Counter:
@@ -525,8 +617,16 @@ def test_refused_calls_and_watches_cause_few_connections(regfast, cluster, secur
     """A busy machine only lowers the rate."""
     proxies = [Counter(cluster, registry.addr) for _ in range(2)]
     began = time.monotonic()
-    with regfast.Client(",".join(proxy.addr for proxy in proxies), ca_file=secure.ca, token_file=secure.token_file(token),
-                        background=True, call_timeout=20) as client, client.watch("shop", timeout=0):
+    with (
+        regfast.Client(
+            ",".join(proxy.addr for proxy in proxies),
+            ca_file=secure.ca,
+            token_file=secure.token_file(token),
+            background=True,
+            call_timeout=20,
+        ) as client,
+        client.watch("shop", timeout=0),
+    ):
         for number in itertools.takewhile(lambda _: time.monotonic() < began + 1.5, itertools.count()):
             with pytest.raises(regfast.RefusedError):
                 client.match(f"shop-{number}", "alice")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The programs of client/examples, against a registry."""
+
 import contextlib
 import http.client
 import re
@@ -17,8 +18,12 @@ def test_the_examples_find_a_service_that_answers_http(build, cluster):
         return run(build.dir / "examples" / name, registry.addr, *arguments).stdout
 
     registry = cluster.registry()
-    services = {name: cluster.start(build.dir / "examples/service", "web", name, "127.0.0.1:0", registry.gossip, f"{cluster.ip}:0")
-                for name in ("web-1", "web-2")}
+    services = {
+        name: cluster.start(
+            build.dir / "examples/service", "web", name, "127.0.0.1:0", registry.gossip, f"{cluster.ip}:0"
+        )
+        for name in ("web-1", "web-2")
+    }
     addresses = {name: service.wait_for(r"serves on (\S+)\n")[1] for name, service in services.items()}
     registry.await_alive(*services, group="web")
     assert len(re.findall("web-.* alive", example("list"))) == 2
@@ -35,7 +40,9 @@ def test_the_examples_find_a_service_that_answers_http(build, cluster):
     copies = r": web-[12] at .* a copy on web-[12] at .*\n"
     assert re.fullmatch(f"alice{copies}bob{copies}", example("owners", "web", "alice", "bob"))
     assert "4 threads got 1000000 answers each" in example("local", "web").splitlines()
-    assert re.fullmatch(r"(web-[12] owner\n){11}(?=(.*\n)*.* copy)(web-[12] \w+\n){29}", example("spread", "web", "alice"))
+    assert re.fullmatch(
+        r"(web-[12] owner\n){11}(?=(.*\n)*.* copy)(web-[12] \w+\n){29}", example("spread", "web", "alice")
+    )
     watch = cluster.start(build.dir / "examples/watch", registry.addr, "web", 600)
     watch.wait_for("(?m)^127.*: web-1 alive web-2 alive$")
     info = example("info")
@@ -58,16 +65,31 @@ def registry(module_cluster):
     return module_cluster.registry()
 
 
-@pytest.mark.parametrize("command, code, text", [
-    ("match {addr} nobody alice", 1, "no such group"),
-    ("match 127.0.0.1:99999 web alice", 1, "127.0.0.1:99999"),
-    ("event_loop 127.0.0.1:1 web alice", 1, "cannot connect"),
-    ("watch 127.0.0.1:1 web 1", 1, "cannot connect"),
-    ("service web web-1 nowhere {gossip}", 1, "HOST:PORT"),
-    *((command, 2, "usage") for command in ("match {addr} web", "owners {addr} web", "list", "event_loop {addr} web",
-                                            "watch {addr} web", "local {addr}", "ownership {addr} web",
-                                            "spread {addr} web", "info", "service web")),
-])
+@pytest.mark.parametrize(
+    "command, code, text",
+    [
+        ("match {addr} nobody alice", 1, "no such group"),
+        ("match 127.0.0.1:99999 web alice", 1, "127.0.0.1:99999"),
+        ("event_loop 127.0.0.1:1 web alice", 1, "cannot connect"),
+        ("watch 127.0.0.1:1 web 1", 1, "cannot connect"),
+        ("service web web-1 nowhere {gossip}", 1, "HOST:PORT"),
+        *(
+            (command, 2, "usage")
+            for command in (
+                "match {addr} web",
+                "owners {addr} web",
+                "list",
+                "event_loop {addr} web",
+                "watch {addr} web",
+                "local {addr}",
+                "ownership {addr} web",
+                "spread {addr} web",
+                "info",
+                "service web",
+            )
+        ),
+    ],
+)
 def test_an_example_says_what_is_wrong(build, registry, command, code, text):
     name, *arguments = command.format(addr=registry.addr, gossip=registry.gossip).split()
     refuses(code, text, build.dir / "examples" / name, *arguments)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The modules in client/go: their own tests, which start real registries, the Go tools, and the guide."""
+
 import os
 import re
 import shutil
@@ -24,8 +25,13 @@ def blocks(page, language):
     return re.findall(rf"(?ms)^```{language}\n(.*?)^```", page)
 
 
-@pytest.mark.parametrize("selection", [pytest.param(f"-skip={TIMED}", id="untimed", marks=[pytest.mark.ci, pytest.mark.realtime]),
-                                       pytest.param(f"-run={TIMED}", id="timed", marks=pytest.mark.extended)])
+@pytest.mark.parametrize(
+    "selection",
+    [
+        pytest.param(f"-skip={TIMED}", id="untimed", marks=[pytest.mark.ci, pytest.mark.realtime]),
+        pytest.param(f"-run={TIMED}", id="timed", marks=pytest.mark.extended),
+    ],
+)
 @pytest.mark.parametrize("module", [MODULE, GRPC], ids=["core", "grpc"])
 def test_with_the_race_detector(build, module, selection):
     go_test("-race", "-vet=off", "-parallel=8", selection, "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
@@ -39,13 +45,28 @@ def test_format_and_vet():
 
 @pytest.mark.extended
 def test_staticcheck(build):
-    go("tool", "staticcheck", f"{MODULE_PATH}/...", cwd=BENCH, env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache"})
+    go(
+        "tool",
+        "staticcheck",
+        f"{MODULE_PATH}/...",
+        cwd=BENCH,
+        env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache"},
+    )
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("package, target", [(".", "FuzzWatchStream"), ("./internal/exclusive", "FuzzMessage")])
 def test_fuzz(package, target):
-    go("test", "-vet=off", "-run=^$", f"-fuzz={target}", "-fuzztime=10000x", "-fuzzminimizetime=10x", "-parallel=1", package)
+    go(
+        "test",
+        "-vet=off",
+        "-run=^$",
+        f"-fuzz={target}",
+        "-fuzztime=10000x",
+        "-fuzzminimizetime=10x",
+        "-parallel=1",
+        package,
+    )
 
 
 @pytest.mark.parametrize("seeds", [10, pytest.param(500, marks=pytest.mark.full)])
@@ -55,7 +76,12 @@ def test_histories_of_the_exclusive_handover(seeds):
 
 def test_the_core_module_needs_only_xxh3_and_a_btree_and_no_cgo():
     listed = go("list", "-deps", "-f", "{{if .Module}}{{.Module.Path}} {{.CgoFiles}}{{end}}").stdout
-    assert set(listed.splitlines()) <= {f"{MODULE_PATH} []", "github.com/zeebo/xxh3 []", "github.com/tidwall/btree []", "golang.org/x/sys []"}
+    assert set(listed.splitlines()) <= {
+        f"{MODULE_PATH} []",
+        "github.com/zeebo/xxh3 []",
+        "github.com/tidwall/btree []",
+        "golang.org/x/sys []",
+    }
 
 
 @pytest.mark.full
@@ -66,7 +92,9 @@ def test_it_builds_for_other_systems(system, architecture):
 
 @pytest.mark.full
 def test_the_benchmarks_run(build):
-    assert go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 10
+    assert (
+        go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 10
+    )
 
 
 @pytest.mark.full
@@ -109,7 +137,9 @@ def test_the_page_of_recipes_shows_their_files():
 def test_the_pages_show_code_that_is_run():
     files = "example_test.go", "examples/worker/worker.go", "examples/worker/worker_test.go"
     tested = COUNTER + "".join((MODULE / name).read_text() for name in files)
-    migrated = [block for block in blocks((TOP / "docs/guides/migration.md").read_text(), "go") if "// Before" not in block]
+    migrated = [
+        block for block in blocks((TOP / "docs/guides/migration.md").read_text(), "go") if "// Before" not in block
+    ]
     for block in blocks(GUIDE, "go")[1:] + migrated:
         for paragraph in block.split("\n\n"):
             assert paragraph in tested or textwrap.indent(paragraph, "\t") in tested, paragraph
@@ -124,7 +154,9 @@ def test_the_first_program_of_the_guide(cluster, tmp_path):
     (project / "third_party/regfast").symlink_to(MODULE)
     (project / "main.go").write_text(blocks(GUIDE, "go")[0].replace("127.0.0.1:9800", registry.addr))
     shutil.copy(MODULE / "go.sum", project)  # so that no checksum database is needed
-    outputs = [go(*command.split(), cwd=project).stdout for command in re.findall(r"(?m)^\$ go ((?:mod|run) .*)", GUIDE)]
+    outputs = [
+        go(*command.split(), cwd=project).stdout for command in re.findall(r"(?m)^\$ go ((?:mod|run) .*)", GUIDE)
+    ]
     assert "".join(outputs) == "web-1 is at 127.0.0.1:8081\n"
 
 

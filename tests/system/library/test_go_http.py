@@ -3,6 +3,7 @@
 
 TestRollingRestartAndDeadHost in client/go checks the same rules without a clock.
 """
+
 import collections
 import datetime
 import time
@@ -46,8 +47,10 @@ def test_a_rolling_restart_and_a_dead_host(cluster, tmp_path):
     with cluster.partition(hosts["web-3"]):
         for registry in registries:
             registry.await_state("web", "web-3", "failed")
-        listed = min(datetime.datetime.fromisoformat(registry.members("web")["web-3"]["since"]).timestamp()
-                     for registry in registries)
+        listed = min(
+            datetime.datetime.fromisoformat(registry.members("web")["web-3"]["since"]).timestamp()
+            for registry in registries
+        )
         await_requests(client.output().count("\n") + 2000)
         client.stop()
 
@@ -57,11 +60,18 @@ def test_a_rolling_restart_and_a_dead_host(cluster, tmp_path):
     waiting = [request for request in requests if request.start < listed <= request.end]
     failed = [request for request in requests if request.result not in hosts]
     longest = max(request.end - max(request.start, listed) for request in requests if request.end >= listed)
-    print(f"rolling restart: {len(rolling)} requests, {len(set(rolling) & set(failed))} failed, "
-          f"the slowest took {max(request.end - request.start for request in rolling):.3f} s")
-    print(f"dead host: listed after {listed - cut:.1f} s; {len(waiting)} requests were waiting, {len(failed)} failed; "
-          f"the longest wait after that was {longest:.3f} s")
+    print(
+        f"rolling restart: {len(rolling)} requests, {len(set(rolling) & set(failed))} failed, "
+        f"the slowest took {max(request.end - request.start for request in rolling):.3f} s"
+    )
+    print(
+        f"dead host: listed after {listed - cut:.1f} s; {len(waiting)} requests were waiting, {len(failed)} failed; "
+        f"the longest wait after that was {longest:.3f} s"
+    )
     assert len(rolling) >= REQUESTS and {request.result for request in rolling} == set(hosts)
     assert waiting and longest <= 1
     # Only a POST that the dead member may have received must fail.
-    assert all(request in waiting and request.method == "POST" and "the member has failed" in request.result for request in failed)
+    assert all(
+        request in waiting and request.method == "POST" and "the member has failed" in request.result
+        for request in failed
+    )

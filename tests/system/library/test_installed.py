@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """libregfast as installed: its symbols, pkg-config and CMake packages for C and C++, documents, and manual."""
+
 import re
 import shlex
 import shutil
@@ -25,8 +26,16 @@ class Installation:
         self.cxx = "clang++" if "clang" in Path(self.cc).name else "g++"
         self.flags = [*WARNINGS, *([f"-fsanitize={build.sanitizers}"] if build.sanitizers else [])]
         for component in ("library", "development"):
-            run(self.cmake, "--install", build.dir, "--prefix", directory / "prefix", "--component", component,
-                env={"DESTDIR": None})
+            run(
+                self.cmake,
+                "--install",
+                build.dir,
+                "--prefix",
+                directory / "prefix",
+                "--component",
+                component,
+                env={"DESTDIR": None},
+            )
         self.prefix = (directory / "prefix").rename(directory / "moved here")
         self.libdir = self.find("libregfast.so").parent
         self.version = self.pkg_config("--modversion")[0]
@@ -36,7 +45,9 @@ class Installation:
         return path
 
     def pkg_config(self, *options):
-        return shlex.split(run("pkg-config", *options, "regfast", env={"PKG_CONFIG_PATH": self.find("regfast.pc").parent}).stdout)
+        return shlex.split(
+            run("pkg-config", *options, "regfast", env={"PKG_CONFIG_PATH": self.find("regfast.pc").parent}).stdout
+        )
 
     def assert_works(self, program):
         assert run(program).stdout.strip() == self.version
@@ -59,7 +70,9 @@ def test_header_version_script_and_libraries_have_the_same_functions(build):
     assert sorted(name.split("@")[0] for name in exported) == DECLARED
     assert [name for name in exported if not re.search(r"@@REGFAST_\d+\.\d+$", name)] == []
     assert symbols("-g", "libregfast.a") == DECLARED
-    assert re.findall(r"SONAME.*\[(.*)\]", run("readelf", "-d", build.dir / "client/libregfast.so").stdout) == ["libregfast.so.0"]
+    assert re.findall(r"SONAME.*\[(.*)\]", run("readelf", "-d", build.dir / "client/libregfast.so").stdout) == [
+        "libregfast.so.0"
+    ]
 
 
 @pytest.mark.parametrize("static", [False, True], ids=["shared", "static"])
@@ -82,9 +95,23 @@ def test_pkg_config(build, installed, tmp_path, static):
 
 def test_cmake_package(installed, tmp_path):
     consumer, flags = tmp_path / "consumer", " ".join(installed.flags)
-    configure = (installed.cmake, "-G", "Ninja", "-S", HERE / "consumer", "-B", consumer, f"-DCMAKE_PREFIX_PATH={installed.prefix}")
-    run(*configure, f"-DCMAKE_C_COMPILER={installed.cc}", f"-DCMAKE_CXX_COMPILER={installed.cxx}",
-        f"-DCMAKE_C_FLAGS={flags}", f"-DCMAKE_CXX_FLAGS={flags}")
+    configure = (
+        installed.cmake,
+        "-G",
+        "Ninja",
+        "-S",
+        HERE / "consumer",
+        "-B",
+        consumer,
+        f"-DCMAKE_PREFIX_PATH={installed.prefix}",
+    )
+    run(
+        *configure,
+        f"-DCMAKE_C_COMPILER={installed.cc}",
+        f"-DCMAKE_CXX_COMPILER={installed.cxx}",
+        f"-DCMAKE_C_FLAGS={flags}",
+        f"-DCMAKE_CXX_FLAGS={flags}",
+    )
     run(installed.cmake, "--build", consumer)
     for program in ("c_shared", "cxx_shared", "c_static", "cxx_static"):
         installed.assert_works(consumer / program)
@@ -118,23 +145,50 @@ def test_manual_pages_are_well_formed_and_their_examples_compile(installed):
     for page in man3.glob("*.3"):
         if re.search(r"(?m)^\.so ", page.read_text()):
             continue
-        shown = run("man", "--warnings", "-E", "UTF-8", "-l", page, env={"LC_ALL": "C.UTF-8", "MANWIDTH": 200, "MANPAGER": "cat"})
+        shown = run(
+            "man",
+            "--warnings",
+            "-E",
+            "UTF-8",
+            "-l",
+            page,
+            env={"LC_ALL": "C.UTF-8", "MANWIDTH": 200, "MANPAGER": "cat"},
+        )
         assert shown.stderr == "", page
         if shutil.which("mandoc"):  # the pages have no date, to be reproducible
             warnings = run("mandoc", "-Tlint", "-Wwarning", page, code=None).stdout.splitlines()
             assert [line for line in warnings if "missing date" not in line] == []
         sections = dict(re.findall(r"(?m)^([A-Z].*)\n((?:(?![A-Z]).*\n)*)", shown.stdout))
-        assert set(sections) >= {"NAME", "LIBRARY", "SYNOPSIS", "DESCRIPTION", "RETURN VALUE", "ERRORS", "EXAMPLE", "SEE ALSO"}, page
+        assert set(sections) >= {
+            "NAME",
+            "LIBRARY",
+            "SYNOPSIS",
+            "DESCRIPTION",
+            "RETURN VALUE",
+            "ERRORS",
+            "EXAMPLE",
+            "SEE ALSO",
+        }, page
         assert sections["EXAMPLE"].strip(), page
-        run(installed.cc, "-std=gnu17", *WARNINGS, "-fsyntax-only", f"-I{installed.prefix}/include", "-xc", "-",
-            input=re.sub("(?m)^ {7}", "", sections["EXAMPLE"]))
+        run(
+            installed.cc,
+            "-std=gnu17",
+            *WARNINGS,
+            "-fsyntax-only",
+            f"-I{installed.prefix}/include",
+            "-xc",
+            "-",
+            input=re.sub("(?m)^ {7}", "", sections["EXAMPLE"]),
+        )
         for name in re.findall(r"\b(regfast\w*)\(3\)", shown.stdout):
             assert (man3 / f"{name}.3").exists(), f"{page} refers to {name}"
 
 
 def generate_pages(version, header, directory, code=0):
     directory.mkdir()
-    return run(sys.executable, "-B", TOP / "tools/api/pages", version, header, TOP / "client/examples", directory, code=code)
+    return run(
+        sys.executable, "-B", TOP / "tools/api/pages", version, header, TOP / "client/examples", directory, code=code
+    )
 
 
 def test_the_manual_is_reproducible(installed, tmp_path):
@@ -142,12 +196,15 @@ def test_the_manual_is_reproducible(installed, tmp_path):
     run("diff", "-r", installed.find("man3"), tmp_path / "again")
 
 
-@pytest.mark.parametrize("pattern, replacement, error", [
-    ("---- regfast_match:.*----", "---- asking ----", 'a part begins with "---- PAGE: what it is ----"'),
-    ("(?m)^REGFAST_API const char", "const char", "neither a struct"),
-    ("---- regfast_match:", "---- regfast_asking:", "no page"),
-    ("-EINVAL an address is not HOST:PORT", r"-EIO; \g<0>", "the condition is not documented"),
-])
+@pytest.mark.parametrize(
+    "pattern, replacement, error",
+    [
+        ("---- regfast_match:.*----", "---- asking ----", 'a part begins with "---- PAGE: what it is ----"'),
+        ("(?m)^REGFAST_API const char", "const char", "neither a struct"),
+        ("---- regfast_match:", "---- regfast_asking:", "no page"),
+        ("-EINVAL an address is not HOST:PORT", r"-EIO; \g<0>", "the condition is not documented"),
+    ],
+)
 def test_the_generator_of_the_manual_refuses_a_malformed_header(tmp_path, pattern, replacement, error):
     (tmp_path / "regfast").mkdir()
     for header in HEADERS:

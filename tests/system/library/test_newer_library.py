@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Today's programs work with a later library, whose structs are larger, and a later registry, whose records are longer."""
+
 import contextlib
 import re
 import shutil
@@ -39,10 +40,28 @@ def build_newer_library(build, directory):
         header.write_text(re.sub(r"(?ms)^struct (\w+) \{(.*?)^\};", add_field, header.read_text()))
     sources = list(TOP.glob("client/c/**/*.c"))
     library = directory / "libregfast.so.0"
-    run(build.cache["CMAKE_C_COMPILER"], "-shared", "-fPIC", "-fvisibility=hidden", "-D_GNU_SOURCE", '-DRF_VERSION="9.0.0"',
-        "-I", directory, "-I", TOP, "-o", library, *sources, build.dir / "gossip/librf_gossip.a", build.dir / "core/librf_core.a",
-        *run("pkg-config", "--cflags", "--libs", "ck", "libxxhash", "openssl", "zlib").stdout.split(), "-lm", "-pthread",
-        f"-Wl,-z,defs,-soname,{library.name},--version-script={TOP}/client/c/regfast.map", timeout=600)
+    run(
+        build.cache["CMAKE_C_COMPILER"],
+        "-shared",
+        "-fPIC",
+        "-fvisibility=hidden",
+        "-D_GNU_SOURCE",
+        '-DRF_VERSION="9.0.0"',
+        "-I",
+        directory,
+        "-I",
+        TOP,
+        "-o",
+        library,
+        *sources,
+        build.dir / "gossip/librf_gossip.a",
+        build.dir / "core/librf_core.a",
+        *run("pkg-config", "--cflags", "--libs", "ck", "libxxhash", "openssl", "zlib").stdout.split(),
+        "-lm",
+        "-pthread",
+        f"-Wl,-z,defs,-soname,{library.name},--version-script={TOP}/client/c/regfast.map",
+        timeout=600,
+    )
     return library
 
 
@@ -58,10 +77,10 @@ def extend_records(operation, payload):
             extended, at = extended + payload[at:end], end
             if is_removal:
                 continue
-        size, = struct.unpack_from("<H", payload, at)
-        record = bytearray(payload[at + 2:at + 2 + size]) + bytes(OPTIONAL_FIELDS_SIZE) + b"\x05later"
+        (size,) = struct.unpack_from("<H", payload, at)
+        record = bytearray(payload[at + 2 : at + 2 + size]) + bytes(OPTIONAL_FIELDS_SIZE) + b"\x05later"
         status = 2 + record[0] + record[1 + record[0]] + 2  # after the id, the address and the weight
-        record[status] |= 0x88 if record[status] & 0x0f == 4 else 0x80
+        record[status] |= 0x88 if record[status] & 0x0F == 4 else 0x80
         extended, at = extended + struct.pack("<H", len(record)) + record, at + 2 + size
     return extended
 
@@ -76,7 +95,11 @@ class NewerRegistry(socketserver.BaseRequestHandler):
             upstream.shutdown(socket.SHUT_RDWR)
 
     def handle(self):
-        with contextlib.suppress(OSError), self.server.registry.connect() as upstream, upstream.makefile("rb") as replies:
+        with (
+            contextlib.suppress(OSError),
+            self.server.registry.connect() as upstream,
+            upstream.makefile("rb") as replies,
+        ):
             threading.Thread(target=self.send_requests, args=(upstream,), daemon=True).start()
             while header := replies.read(12):
                 size, operation, status = struct.unpack("<IBB6x", header)
@@ -107,6 +130,8 @@ def test_the_program_works_with_a_newer_library_and_a_newer_registry(build, clus
     cluster.defer(relay.shutdown)
 
     program, env = build.dir / "tests/whole_api", {"LD_PRELOAD": library}
-    assert re.findall(r"/\S*libregfast\S*", run(program, env=env | {"LD_TRACE_LOADED_OBJECTS": 1}).stdout) == [str(library)]
+    assert re.findall(r"/\S*libregfast\S*", run(program, env=env | {"LD_TRACE_LOADED_OBJECTS": 1}).stdout) == [
+        str(library)
+    ]
     run(program, f"{cluster.ip}:{relay.server_address[1]}", registry.gossip, f"{cluster.ip}:0", env=env)
     assert relay.extended == {MEMBERS, WATCH}

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A member knows what it owns: regfast_local_ownership(3) and its Python binding, on good and bad days."""
+
 import asyncio
 import contextlib
 import copy
@@ -15,7 +16,9 @@ python = pytest.mark.unsanitized
 
 
 def put(registry, name, weight=1000):
-    reply = registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": f"{name}:80", "weight": weight, "ttl": 3600})
+    reply = registry.request(
+        "PUT", f"/v1/groups/web/members/{name}", {"addr": f"{name}:80", "weight": weight, "ttl": 3600}
+    )
     assert reply.status in (200, 201, 202), reply.body
 
 
@@ -41,7 +44,12 @@ def test_keys_that_go_and_come_back(regfast, registry, watch):
     assert watch.ownership("b", "k") == regfast.Ownership(False, True, watch.match("k"))
     tracker = watch.track("a")
     moves = tracker.wait(TIMEOUT_S)
-    assert (moves.lost, moves.gained, moves.is_current, moves.was_stale) == ((), (regfast.Move(None, None, 1.0),), True, False)
+    assert (moves.lost, moves.gained, moves.is_current, moves.was_stale) == (
+        (),
+        (regfast.Move(None, None, 1.0),),
+        True,
+        False,
+    )
     assert tracker.wait(0.01) is None and not select.select([tracker], [], [], 0)[0]
 
     put(registry, "b")
@@ -53,7 +61,9 @@ def test_keys_that_go_and_come_back(regfast, registry, watch):
     moves = tracker.wait(0)
     watch.close()  # a result outlives its tracker
     assert moves.lost == moves.gained and [(move.id, move.addr) for move in moves.lost] == [("b", "b:80")]
-    assert away and {key for key in KEYS if moves.lost_to(key)} == away == {key for key in KEYS if moves.gained_from(key)}
+    assert away and {key for key in KEYS if moves.lost_to(key)} == away == {
+        key for key in KEYS if moves.gained_from(key)
+    }
     with pytest.raises(TypeError):
         copy.copy(moves)
     with pytest.raises(ValueError, match="closed"):

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The Python module, against a registry with services that come and go."""
+
 import asyncio
 import collections
 import contextlib
@@ -57,8 +58,14 @@ def ids(owners):
 
 
 def test_a_member_with_a_key_joins_a_cluster_without_one_in_the_first_step(regfast, registry, cluster):
-    options = {"id": "a", "group": "web", "addr": "a:80", "registries": registry.gossip, "bind": f"{cluster.ip}:0",
-               "encrypt": "A" * 22 + "=="}
+    options = {
+        "id": "a",
+        "group": "web",
+        "addr": "a:80",
+        "registries": registry.gossip,
+        "bind": f"{cluster.ip}:0",
+        "encrypt": "A" * 22 + "==",
+    }
     with pytest.raises(regfast.Error, match="expected accept, send or require"):
         regfast.register(**options, gossip_encryption="yes", drain=0)
     with regfast.register(**options, gossip_encryption="accept", drain=0):
@@ -87,6 +94,7 @@ def in_child(body):
 
 
 # ---- Lookups ----
+
 
 @quick
 def test_all_calls(regfast, registry, services, client):
@@ -134,9 +142,13 @@ def test_tries_the_next_registry(regfast, registry):
 
 # ---- Watches ----
 
+
 def test_watch_in_the_background(regfast, registry, services):
     keys = KEYS[:1000]
-    with regfast.Client(registry.addr, call_timeout=20, background=True, heartbeat=1) as client, client.watch("web") as watch:
+    with (
+        regfast.Client(registry.addr, call_timeout=20, background=True, heartbeat=1) as client,
+        client.watch("web") as watch,
+    ):
         status = watch.wait(timeout=TIMEOUT_S)
         until(lambda: watch.status.state is regfast.WatchState.LIVE)
         assert (status.members_count, status.in_ring_count, status.registry) == (3, 3, registry.addr)
@@ -198,10 +210,12 @@ def test_watch_driven_by_calls(regfast, client):
 
 # ---- Registration ----
 
+
 @pytest.fixture
 def registration(regfast, cluster):
     return lambda registries, name="py-1": regfast.register(
-        id=name, group="web", addr="10.0.0.1:80", registries=registries, bind=f"{cluster.ip}:0", drain=0, timeout=0)
+        id=name, group="web", addr="10.0.0.1:80", registries=registries, bind=f"{cluster.ip}:0", drain=0, timeout=0
+    )
 
 
 @pytest.mark.parametrize("seed", ["addr", "gossip"])
@@ -236,8 +250,11 @@ def test_metadata_and_a_failed_check_reach_lists_and_watches(regfast, registry):
     options = {"id": "a", "group": "web", "addr": "10.0.0.1:80", "registries": registry.gossip}
     with pytest.raises(regfast.Error, match="key 'a=b'"):
         regfast.register(**options, meta={"a=b": ""}, drain=0)
-    with regfast.register(**options, meta={"zone": "é", "a": ""}, drain=0) as member, \
-            regfast.Client(registry.addr, background=True) as client, client.watch("web") as watch:
+    with (
+        regfast.register(**options, meta={"zone": "é", "a": ""}, drain=0) as member,
+        regfast.Client(registry.addr, background=True) as client,
+        client.watch("web") as watch,
+    ):
         assert client.last_cluster_state is regfast.ClusterState.UNAVAILABLE
         member.wait(timeout=TIMEOUT_S)
         member.set_healthy(False, "disk full")
@@ -264,6 +281,7 @@ def test_says_why_it_has_not_joined(regfast, registration):
 
 # ---- regfast.register and regfast.watch ----
 
+
 def has_threads():
     return any(thread.name.startswith("regfast.") for thread in threading.enumerate())
 
@@ -273,13 +291,19 @@ def in_event_loop(test):
     def run_test(**fixtures):
         asyncio.run(asyncio.wait_for(test(**fixtures), 2 * TIMEOUT_S))
         until(lambda: not has_threads())
+
     return run_test
 
 
 @pytest.fixture
 def register(regfast, cluster, registry):
     return lambda name, **options: regfast.register(
-        "web", id=name, addr=f"{name}:80", bind=f"{cluster.ip}:0", **{"registries": registry.gossip, "drain": 0} | options)
+        "web",
+        id=name,
+        addr=f"{name}:80",
+        bind=f"{cluster.ip}:0",
+        **{"registries": registry.gossip, "drain": 0} | options,
+    )
 
 
 @pytest.fixture
@@ -304,7 +328,9 @@ async def test_a_cancelled_member_drains_while_the_loop_runs(regfast, register, 
 
     async with watch_web() as web:
         has_joined, task = asyncio.Event(), asyncio.create_task(serve())
-        assert (await next_change(web)).joined == (regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE, regfast.Health.HEALTHY, True),)
+        assert (await next_change(web)).joined == (
+            regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE, regfast.Health.HEALTHY, True),
+        )
         await has_joined.wait()
         task.cancel()
         assert (await next_change(web)).changed[0].state is regfast.MemberState.DRAINING
@@ -327,7 +353,7 @@ async def test_a_slow_consumer_gets_one_difference_after_a_cancelled_wait(regfas
             for is_healthy, health in ((False, "UNHEALTHY"), (True, "HEALTHY")):
                 registration.set_healthy(is_healthy)
                 change = await next_change(web)
-                member, = change.changed
+                (member,) = change.changed
                 assert (member.state.name, member.health.name, member.in_ring) == ("ALIVE", health, True)
                 assert change.members.panic == (not is_healthy)
             raise KeyError
@@ -372,7 +398,9 @@ def test_a_lease_follows_its_registration_and_ends_with_its_process(regfast, clu
 @pytest.mark.both_backends
 def test_a_lease_sends_each_new_output_of_an_unhealthy_member(regfast, cluster):
     registry = cluster.registry("-allow-leases")
-    with regfast.register("web", id="a", addr=NOBODY, registries=registry.addr, lease=True, ttl=600, drain=0) as registration:
+    with regfast.register(
+        "web", id="a", addr=NOBODY, registries=registry.addr, lease=True, ttl=600, drain=0
+    ) as registration:
         for outputs in ["disk full"], ["no database"], [""], [f"error {number}" for number in range(100)]:
             for output in outputs:
                 registration.set_healthy(False, output)
@@ -384,12 +412,16 @@ def test_changes_in_quick_succession_keep_the_connection_of_a_lease(regfast, clu
     """A closed connection is taken for a crash, because the member's address refuses connections."""
     registry = cluster.registry("-allow-leases")
     until(lambda: registry.request("DELETE", "/v1/groups/web/members/none").status == 200, "it confirms writes")
-    with regfast.register("web", id="a", addr=NOBODY, registries=registry.addr, lease=True, ttl=600, drain=0) as registration:
+    with regfast.register(
+        "web", id="a", addr=NOBODY, registries=registry.addr, lease=True, ttl=600, drain=0
+    ) as registration:
         for number in range(30):
             registration.set_healthy(True)
             time.sleep(number % 3 / 10_000)  # so that the first change is sometimes in flight
             registration.set_healthy(False, f"error {number}")
-            until(lambda: registry.members("web")["a"].get("output") == f"error {number}", "the second change is listed")
+            until(
+                lambda: registry.members("web")["a"].get("output") == f"error {number}", "the second change is listed"
+            )
         registration.set_healthy(True)
     assert registry.members("web")["a"]["reason"] == "stopped"
     assert "member_crashed" not in registry.log()
@@ -401,8 +433,16 @@ def test_leases_with_the_same_list_start_at_different_registries(regfast, cluste
         until(lambda: registry.request("DELETE", "/v1/groups/web/members/none").status == 200, "it confirms writes")
     with contextlib.ExitStack() as stack:
         for number in range(30):
-            stack.enter_context(regfast.register("web", id=f"m{number}", addr=NOBODY, lease=True, drain=0,
-                                                 registries=",".join(registry.addr for registry in registries)))
+            stack.enter_context(
+                regfast.register(
+                    "web",
+                    id=f"m{number}",
+                    addr=NOBODY,
+                    lease=True,
+                    drain=0,
+                    registries=",".join(registry.addr for registry in registries),
+                )
+            )
         until(lambda: all(registry.members("web") for registry in registries), "both hold leases")
 
 
@@ -448,7 +488,9 @@ async def test_blocks_without_a_registry(regfast, register):
 
 
 @quick
-@pytest.mark.parametrize("name, value", [("placement", "nowhere"), ("hash_key", "p" * 999)], ids=["placement", "hash_key"])
+@pytest.mark.parametrize(
+    "name, value", [("placement", "nowhere"), ("hash_key", "p" * 999)], ids=["placement", "hash_key"]
+)
 def test_options_reach_the_library(regfast, register, name, value):
     with pytest.raises(regfast.Error, match=name), register("a", **{name: value}):
         pytest.fail("entered")
@@ -457,10 +499,14 @@ def test_options_reach_the_library(regfast, register, name, value):
 
 def test_the_programs_of_the_readme(regfast, cluster):
     def start(program):
-        return cluster.start(sys.executable, "-Buc", program.replace("127.0.0.1:9800", registry.addr), env={"PYTHONPATH": MODULE})
+        return cluster.start(
+            sys.executable, "-Buc", program.replace("127.0.0.1:9800", registry.addr), env={"PYTHONPATH": MODULE}
+        )
 
     registry = cluster.registry("-allow-leases")
-    serve, ask_copy, ask, follow, ask_async, own = re.findall(r"(?s)```python\n(?!#)(.*?)```", (TOP / "docs/guides/python.md").read_text())
+    serve, ask_copy, ask, follow, ask_async, own = re.findall(
+        r"(?s)```python\n(?!#)(.*?)```", (TOP / "docs/guides/python.md").read_text()
+    )
     member, follower = start(serve), start(follow)
     member.wait_for("serving at")
     follower.wait_for(r"joined web-1 \S+ 2000")
@@ -476,13 +522,13 @@ def test_the_programs_of_the_readme(regfast, cluster):
 @quick
 def test_a_member_starts_unhealthy_and_its_values_print_as_in_http(regfast, registry, register, watch_web):
     with watch_web() as web, register("a", starts_unhealthy=True) as registration:
-        member, = next(change.joined for change in web if change.joined)
+        (member,) = next(change.joined for change in web if change.joined)
         assert not member.health and not member.in_ring and member.failure is regfast.Failure.NEVER_PASSED
         listed = registry.members("web")["a"]
         for name in "state", "health", "source", "reason", "failure":
             assert str(getattr(member, name)) == listed[name]
         registration.set_healthy(True)
-        member, = next(change.changed for change in web if change.changed)
+        (member,) = next(change.changed for change in web if change.changed)
         assert member.health and member.failure is None
     assert list(web) == [] and registration.state is regfast.RegistrationState.LEFT
 
@@ -563,7 +609,10 @@ async def test_asynchronous_lookups_need_no_thread_and_get_their_own_answers(reg
         assert await asyncio.gather(*tasks[1::2]) == client.match_many("web", keys[1::2])
         for name, argument in ("match_with", "k"), ("match_many", KEYS[:1024]), ("match_many", []), ("match", b""):
             assert await getattr(asynchronous, name)("web", argument) == getattr(client, name)("web", argument)
-        assert (asynchronous.last_registry, asynchronous.last_cluster_state) == (registry.addr, client.last_cluster_state)
+        assert (asynchronous.last_registry, asynchronous.last_cluster_state) == (
+            registry.addr,
+            client.last_cluster_state,
+        )
         with pytest.raises(regfast.Error, match="group"):
             await asynchronous.match("", "k")
         assert set(threading.enumerate()) <= threads
@@ -647,8 +696,10 @@ async def test_a_loop_that_is_blocked_during_a_handshake_fails_no_lookup(regfast
 def test_all_asynchronous_calls_fail_over_to_a_discovered_registry(regfast, cluster, first):
     given, *_ = cluster.registries(3)
     asynchronous = regfast.AsyncClient(given.addr, call_timeout=TIMEOUT_S)
-    calls = {"match": lambda: asyncio.run(asynchronous.match("registry-group", "k")),
-             "owners": lambda: asyncio.run(asynchronous.owners("registry-group", "k", 1))}
+    calls = {
+        "match": lambda: asyncio.run(asynchronous.match("registry-group", "k")),
+        "owners": lambda: asyncio.run(asynchronous.owners("registry-group", "k", 1)),
+    }
     calls[first]()
     calls[first]()  # its reply follows the list of registries
     until(lambda: asynchronous._client.last_registry)
@@ -660,6 +711,7 @@ def test_all_asynchronous_calls_fail_over_to_a_discovered_registry(regfast, clus
 
 
 # ---- Types ----
+
 
 def test_mypy_accepts_the_module_and_finds_wrong_arguments(tmp_path):
     pytest.importorskip("mypy")
@@ -675,8 +727,20 @@ regfast.watch("g", heartbaet=1)  # wrong
 regfast.AsyncClient(call_timeout="1")  # wrong
 """
     (tmp_path / "program.py").write_text(program)
-    found = run(sys.executable, "-m", "mypy", "--strict", "--cache-dir", os.devnull, "program.py", MODULE / "regfast",
-                cwd=tmp_path, env={"PYTHONPATH": None}, code=1, timeout=600).stdout
+    found = run(
+        sys.executable,
+        "-m",
+        "mypy",
+        "--strict",
+        "--cache-dir",
+        os.devnull,
+        "program.py",
+        MODULE / "regfast",
+        cwd=tmp_path,
+        env={"PYTHONPATH": None},
+        code=1,
+        timeout=600,
+    ).stdout
     wrong = [f"program.py:{number}" for number, line in enumerate(program.splitlines(), 1) if "# wrong" in line]
     assert re.findall(r"(\S+): error", found) == wrong, found
 
@@ -684,13 +748,17 @@ regfast.AsyncClient(call_timeout="1")  # wrong
 @quick
 def test_each_way_to_connect_has_the_options_of_the_client(regfast):
     def options(function):
-        return {str(parameter) for name, parameter in inspect.signature(function).parameters.items()
-                if name not in ("background", "group", "timeout")}
+        return {
+            str(parameter)
+            for name, parameter in inspect.signature(function).parameters.items()
+            if name not in ("background", "group", "timeout")
+        }
 
     assert options(regfast.Client) == options(regfast.AsyncClient) == options(regfast.watch)
 
 
 # ---- Errors ----
+
 
 @quick
 def test_nobody_answers(regfast):
@@ -764,12 +832,18 @@ def test_a_closed_client(regfast):
 
 @quick
 def test_without_the_library():
-    result = run(sys.executable, "-Bc", "import regfast", code=1,
-                 env={"PYTHONPATH": MODULE, "REGFAST_LIBRARY": "/nowhere/libregfast.so.0"})
+    result = run(
+        sys.executable,
+        "-Bc",
+        "import regfast",
+        code=1,
+        env={"PYTHONPATH": MODULE, "REGFAST_LIBRARY": "/nowhere/libregfast.so.0"},
+    )
     assert "ImportError: cannot load libregfast" in result.stderr
 
 
 # ---- Signals and fork ----
+
 
 @contextlib.contextmanager
 def interrupted_by(handler):
@@ -902,8 +976,12 @@ def test_an_interrupted_call_frees_what_it_got(regfast, registry, client, monkey
         original = getattr(regfast._library.lib, name)
         monkeypatch.setattr(regfast._library.lib, name, counted)
 
-    for made, freed in (("members", "member_list_free"), ("groups", "group_list_free"), ("info", "info_list_free"),
-                        ("watch", "watch_close")):
+    for made, freed in (
+        ("members", "member_list_free"),
+        ("groups", "group_list_free"),
+        ("info", "info_list_free"),
+        ("watch", "watch_close"),
+    ):
         count(f"regfast_{made}", made, 1)
         count(f"regfast_{freed}", made, -1)
     count("regfast_watch_members", "members", 1)
@@ -986,7 +1064,9 @@ def test_a_watch_starts_again_in_a_child(regfast, cluster, monkeypatch, kind):
     watch = cluster.enter((own if kind == "own client" else client.watch)("web", timeout=0))
 
     def put(name, weight):
-        registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "a:1", "ttl": 600, "weight": weight, "instance": 1})
+        registry.write(
+            "PUT", f"/v1/groups/web/members/{name}", {"addr": "a:1", "ttl": 600, "weight": weight, "instance": 1}
+        )
         registry.await_state("web", name, "alive" if weight else "draining")
 
     def await_both():
@@ -1005,10 +1085,16 @@ def test_a_watch_starts_again_in_a_child(regfast, cluster, monkeypatch, kind):
         return watch.owners("k", 2)
 
     put("a", 1000)
-    for use in (lambda: map(watch.match, KEYS), lambda: watch.match_many(KEYS), lambda: watch.owners("k", 2),
-                lambda: map(watch.next_owner, KEYS[:50]), lambda: [watch.ownership("a", key).owner for key in KEYS[:50]],
-                lambda: [member for member in watch.members() if member.in_ring], after_a_wait,
-                lambda: itertools.chain(*in_threads(lambda: list(map(watch.match, KEYS))))):
+    for use in (
+        lambda: map(watch.match, KEYS),
+        lambda: watch.match_many(KEYS),
+        lambda: watch.owners("k", 2),
+        lambda: map(watch.next_owner, KEYS[:50]),
+        lambda: [watch.ownership("a", key).owner for key in KEYS[:50]],
+        lambda: [member for member in watch.members() if member.in_ring],
+        after_a_wait,
+        lambda: itertools.chain(*in_threads(lambda: list(map(watch.match, KEYS)))),
+    ):
         await_both()
         updates = watch.status.updates
         assert in_child(lambda: check(use)) == 0
@@ -1027,9 +1113,16 @@ def test_a_child_without_a_registry_answers_from_the_copy_of_its_parent(regfast,
 
     registry = cluster.registry("-allow-leases")
     for name, weight in ("a", 1000), ("b", 3000), ("c", 0):
-        registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "a:1", "ttl": 600, "weight": weight, "meta": {"zone": name}})
+        registry.write(
+            "PUT",
+            f"/v1/groups/web/members/{name}",
+            {"addr": "a:1", "ttl": 600, "weight": weight, "meta": {"zone": name}},
+        )
     registry.await_state("web", "c", "draining")
-    with regfast.Client(registry.addr, background=background, call_timeout=TIMEOUT_S) as client, client.watch("web") as watch:
+    with (
+        regfast.Client(registry.addr, background=background, call_timeout=TIMEOUT_S) as client,
+        client.watch("web") as watch,
+    ):
         owners, members = watch.match_many(KEYS), watch.members()
         with registry.paused():
             assert in_child(use) == 0
@@ -1048,7 +1141,10 @@ def test_a_child_of_a_parent_without_a_copy_raises_until_it_has_one(regfast, reg
             next(tracker)
         assert watch.track(registry.id).wait(0).gained
 
-    with registry.paused(), regfast.watch("registry-group", registries=registry.addr, call_timeout=1, timeout=0) as watch:
+    with (
+        registry.paused(),
+        regfast.watch("registry-group", registries=registry.addr, call_timeout=1, timeout=0) as watch,
+    ):
         with watch.track("a") as tracker:
             assert in_child(use) == 0
 
@@ -1064,8 +1160,12 @@ def test_a_child_keeps_the_credentials_of_its_parent(regfast, cluster, monkeypat
     registry.await_alive(registry.id)
     monkeypatch.chdir(cluster.dir)
     monkeypatch.setenv("REGFAST_CA", os.path.relpath(secure.ca))
-    with regfast.watch("registry-group", registries=registry.addr, call_timeout=TIMEOUT_S,
-                       token_file=os.path.relpath(secure.token_file("root"))) as watch:
+    with regfast.watch(
+        "registry-group",
+        registries=registry.addr,
+        call_timeout=TIMEOUT_S,
+        token_file=os.path.relpath(secure.token_file("root")),
+    ) as watch:
         assert in_child(use) == 0
 
 
@@ -1074,7 +1174,10 @@ def test_a_fork_during_a_handshake_leaves_tls_usable(regfast, cluster):
     secure = cluster.secure()
     registry = cluster.registry(*secure.options)
     registry.await_alive(registry.id)
-    run(sys.executable, "-Bc", f"""if True:
+    run(
+        sys.executable,
+        "-Bc",
+        f"""if True:
         import os, regfast, signal
         for _ in range(40):
             clients = [regfast.Client("{registry.addr}", call_timeout={TIMEOUT_S}) for _ in range(8)]
@@ -1087,13 +1190,23 @@ def test_a_fork_during_a_handshake_leaves_tls_usable(regfast, cluster):
                     os._exit(0)
             assert [os.wait()[1] for _ in range(4)] == [0] * 4
             for client in clients:
-                client.close()""", env={"REGFAST_CA": secure.ca, "REGFAST_TOKEN_FILE": secure.token_file("root")}, timeout=5 * TIMEOUT_S)
+                client.close()""",
+        env={"REGFAST_CA": secure.ca, "REGFAST_TOKEN_FILE": secure.token_file("root")},
+        timeout=5 * TIMEOUT_S,
+    )
 
 
 def test_a_registration_stays_with_the_parent(regfast, registry, registration):
     def use():
-        for call in (member.wait, member.__enter__, lambda: member.state, lambda: member.set_weight(1),
-                     lambda: member.set_healthy(False), lambda: member.handover(1), lambda: member.handover_received("b")):
+        for call in (
+            member.wait,
+            member.__enter__,
+            lambda: member.state,
+            lambda: member.set_weight(1),
+            lambda: member.set_healthy(False),
+            lambda: member.handover(1),
+            lambda: member.handover_received("b"),
+        ):
             with pytest.raises(regfast.ForkedError, match="belongs to the parent"):
                 call()
         member.leave()
@@ -1108,6 +1221,7 @@ def test_a_registration_stays_with_the_parent(regfast, registry, registration):
 
 # ---- Packages ----
 
+
 def test_the_wheel_needs_no_compiler_no_network_and_no_library(build, cluster):
     def python(*arguments):
         return run("env", "-i", "PATH=/nowhere", cluster.dir / "venv/bin/python", *arguments, cwd="/").stdout
@@ -1119,12 +1233,15 @@ def test_the_wheel_needs_no_compiler_no_network_and_no_library(build, cluster):
     pip = max(Path("/usr/share/python-wheels").glob("pip-*.whl")) / "pip"  # installing it is slow
     python(pip, "install", "--no-index", wheel)
     # ssl loads the system's libcrypto, beside the one in the wheel.
-    maps = python("-c", f"""if True:
+    maps = python(
+        "-c",
+        f"""if True:
         import importlib.metadata, ssl, regfast
         assert regfast.version() == importlib.metadata.version("regfast")
         regfast.register(id="a", group="web", addr="a:80", bind="{cluster.ip}:0",
                          registries="{registry.gossip}", encrypt="{key}", drain=0).wait({TIMEOUT_S})
-        print(open("/proc/self/maps").read())""")
+        print(open("/proc/self/maps").read())""",
+    )
     assert "site-packages/regfast/libregfast.so.0" in maps and not re.search("libck|libxxhash", maps)
 
 
@@ -1138,7 +1255,18 @@ def test_pip_installs_the_sources(regfast, tmp_path):
         if run(sys.executable, "-c", f"import {module}", code=None).returncode != 0:
             pytest.skip(f"this Python has no {module}")
     source, target = shutil.copytree(MODULE, tmp_path / "source"), tmp_path / "target"  # a build leaves files in it
-    run(sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-build-isolation", "--target", target, source)
+    run(
+        sys.executable,
+        "-m",
+        "pip",
+        "install",
+        "--quiet",
+        "--no-index",
+        "--no-build-isolation",
+        "--target",
+        target,
+        source,
+    )
     found = run(sys.executable, "-Bc", "import regfast; print(regfast.__file__)", env={"PYTHONPATH": target}).stdout
     assert found == f"{target}/regfast/__init__.py\n"
     assert (target / "regfast/py.typed").exists()
@@ -1147,7 +1275,11 @@ def test_pip_installs_the_sources(regfast, tmp_path):
 @quick
 def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
     library = regfast._library
-    header = re.sub(r"(?s)/\*.*?\*/", "", "".join(map(Path.read_text, [TOP / "client/c/regfast.h", *TOP.glob("client/c/regfast/*.h")])))
+    header = re.sub(
+        r"(?s)/\*.*?\*/",
+        "",
+        "".join(map(Path.read_text, [TOP / "client/c/regfast.h", *TOP.glob("client/c/regfast/*.h")])),
+    )
     facts = []
     for name, struct in library.STRUCTS.items():
         body = re.search(rf"struct {name} {{(.*?)}};", header, re.DOTALL)[1]
@@ -1155,8 +1287,10 @@ def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
         assert [field for field, _ in struct._fields_] == [member[1] or member[2] for member in members]
         facts.append(f"sizeof(struct {name}) == {ctypes.sizeof(struct)}")
         for field, _ in struct._fields_:
-            facts += [f"offsetof(struct {name}, {field}) == {getattr(struct, field).offset}",
-                      f"sizeof(((struct {name} *)0)->{field}) == {getattr(struct, field).size}"]
+            facts += [
+                f"offsetof(struct {name}, {field}) == {getattr(struct, field).offset}",
+                f"sizeof(((struct {name} *)0)->{field}) == {getattr(struct, field).size}",
+            ]
     for name in re.findall(r"(?m)^ +REGFAST_(\w+)(?: = .*|,)", header):
         if hasattr(library, name):
             facts.append(f"REGFAST_{name} == {getattr(library, name)}")
@@ -1167,8 +1301,15 @@ def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
             assert constant.endswith(f"_{kind._of(number).name}")
             facts.append(f"{constant} == {number}")
         assert kind._of(len(constants)) is kind._of(255) is kind.UNKNOWN
-    run(build.cache["CMAKE_C_COMPILER"], "-fsyntax-only", "-include", TOP / "client/c/regfast.h", "-xc", "-",
-        input="".join(f'_Static_assert({fact}, "{fact}");\n' for fact in facts))
+    run(
+        build.cache["CMAKE_C_COMPILER"],
+        "-fsyntax-only",
+        "-include",
+        TOP / "client/c/regfast.h",
+        "-xc",
+        "-",
+        input="".join(f'_Static_assert({fact}, "{fact}");\n' for fact in facts),
+    )
     assert set(library.NAMES.values()) == set(re.findall(r"(REGFAST_\w+) = -\d", header))
     assert set(library.FUNCTIONS) <= set(re.findall(r"REGFAST_API [^(;]*\b(regfast_\w+)\(", header))
 
@@ -1178,6 +1319,7 @@ def test_repeated_calls_keep_no_memory(regfast, cluster):
     registry = cluster.registry("-allow-leases")
     registry.write("PUT", "/v1/groups/web/members/a", {"addr": "h:1", "ttl": 600})
     with regfast.Client(registry.addr, call_timeout=60) as client, client.watch("web") as web:
+
         def first_moves():
             with web.track("a") as tracker:
                 assert tracker.wait(60).gained
@@ -1199,7 +1341,9 @@ def test_a_group_above_the_budget_is_named_with_its_size_and_the_remedy(regfast,
         assert registry.write("PUT", f"/v1/groups/web/members/{name}", body).status == 200
     until(lambda: len(registry.members("web")) == 2)
     with regfast.Client(registry.addr, max_copy_memory=300) as client:
-        with pytest.raises(regfast.Error, match=r"group 'web' is too large: .* \d+ bytes .* allowed 300; .* max_copy_memory"):
+        with pytest.raises(
+            regfast.Error, match=r"group 'web' is too large: .* \d+ bytes .* allowed 300; .* max_copy_memory"
+        ):
             client.watch("web").wait(timeout=3)
         with pytest.raises(regfast.Error, match="allowed 300; raise max_copy_memory"):
             client.members("web")
@@ -1207,5 +1351,7 @@ def test_a_group_above_the_budget_is_named_with_its_size_and_the_remedy(regfast,
         assert watch.match("alice").id in "ab"
         with pytest.raises(regfast.Error, match="limit"):
             watch.next_owner("alice")
-    watcher = cluster.start(cluster.build.regfast, "watch", "web", "-registries", registry.addr, "-max-copy-memory", "1KiB")
+    watcher = cluster.start(
+        cluster.build.regfast, "watch", "web", "-registries", registry.addr, "-max-copy-memory", "1KiB"
+    )
     watcher.wait_for("is too large")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The exclusive handover in the Python module, and through it the edges of libregfast. The rules are tested in ../conformance."""
+
 import asyncio
 import concurrent.futures
 import contextlib
@@ -41,7 +42,11 @@ def start(regfast, cluster, registry):
 
 def test_large_entries_move_in_order_by_tls_after_a_first_copy(cluster, start):
     certificate = Certificate(cluster, "member", host=cluster.ip)
-    options = {"certificate": certificate, "tls": ssl.create_default_context(cafile=certificate.cert), "first_copy": True}
+    options = {
+        "certificate": certificate,
+        "tls": ssl.create_default_context(cafile=certificate.cert),
+        "first_copy": True,
+    }
     values = [b"", b"x" * 100_000, b"last"]
     packs = []
 
@@ -49,10 +54,14 @@ def test_large_entries_move_in_order_by_tls_after_a_first_copy(cluster, start):
         entries = list(a.pack(keys))
         packs.append((keys.is_copy, len(entries)))
         return entries
+
     a = start("a", pack=pack, **options).fill(*values)
     b = start("b", **options).await_keys()
     until(lambda: a.state.status.transfers_sent == 1 and len(a.entries) + len(b.entries) == len(KEYS))
-    assert [each for each in packs if each != (True, 3 * len(KEYS))] == [(True, 3 * len(b.entries)), (False, 0)]  # besides the trial
+    assert [each for each in packs if each != (True, 3 * len(KEYS))] == [
+        (True, 3 * len(b.entries)),
+        (False, 0),
+    ]  # besides the trial
     assert a.entries | b.entries == dict.fromkeys(KEYS, values)
     assert a.entries.keys().isdisjoint(b.entries)
     a.registration.leave()
@@ -67,6 +76,7 @@ def response_of(app, **scope):
 
     async def send(message):
         messages.append(message)
+
     asyncio.run(app({"type": "http", "query_string": b""} | scope, None, send))
     return messages[0]["status"], messages[0].get("headers")
 
@@ -82,13 +92,18 @@ def test_the_middleware_takes_only_the_exact_path_and_keys_that_can_move(regfast
 
 def test_an_admitted_response_is_never_a_refusal(regfast, registry, start):
     async def relay(scope, receive, send):
-        await send({"type": "http.response.start", "status": 421, "headers": [(b"Regfast-Misdirected", b"1"), (b"a", b"b")]})
+        await send(
+            {"type": "http.response.start", "status": 421, "headers": [(b"Regfast-Misdirected", b"1"), (b"a", b"b")]}
+        )
 
     a = start("a").fill()
     with regfast.watch(GROUP, registries=registry.addr) as watch:
         until(lambda: watch.ownership("a", "key").is_mine)
         for options in {"exclusive": a.state}, {"watch": watch, "id": "a"}:
-            assert response_of(regfast.ASGIMiddleware(relay, key=lambda _: "key", **options), path="/") == (421, [(b"a", b"b")])
+            assert response_of(regfast.ASGIMiddleware(relay, key=lambda _: "key", **options), path="/") == (
+                421,
+                [(b"a", b"b")],
+            )
 
 
 def test_a_slow_receiver_slows_the_sender(start):
@@ -99,6 +114,7 @@ def test_a_slow_receiver_slows_the_sender(start):
         for _ in range(0 if keys.is_copy else 100):
             produced.append(None)
             yield key, bytes(1 << 20)
+
     start("a", pack=pack).fill()
     b = start("b", install=lambda *_: may_install.wait(TIMEOUT_S))
     until(lambda: produced)
@@ -123,12 +139,15 @@ def test_a_transfer_is_repeated_after_an_exception(start, caplog, failing):
         if not keys.is_copy:
             is_transferring.set()
         return (fail_once("pack") or entry for entry in a.pack(keys))
+
     a = start("a", pack=pack).fill(b"1")
     members.append(start("b", install=lambda *entry: (fail_once("install"), until(lambda: members)[0].install(*entry))))
     b = members[0].await_keys()
     until(lambda: len(a.entries) + len(b.entries) == len(KEYS), "the sender drops the keys")
     assert a.entries | b.entries == dict.fromkeys(KEYS, [b"1"]) and not b.resets
-    assert "the disk is full" in caplog.text and (a if failing == "pack" else b).state.status.messages_failed >= 1  # late offers count too
+    assert (
+        "the disk is full" in caplog.text and (a if failing == "pack" else b).state.status.messages_failed >= 1
+    )  # late offers count too
 
 
 @pytest.mark.extended
@@ -139,6 +158,7 @@ def test_keys_wait_until_their_reset_succeeds(start, caplog):
         reasons.append(reason)
         if len(reasons) == 1:
             raise OSError("the database is down")
+
     start("a", reset=reset).fill()
     assert reasons == ["new_group"] * 2 and "the database is down" in caplog.text
 
@@ -191,6 +211,7 @@ def test_an_oversized_entry_costs_only_its_key_and_fails_the_leaving(regfast, st
     async def block():
         async with a.registration:
             pass
+
     if way == "leave":
         with a.registration, expected:  # the block does not raise it again
             a.registration.leave()
@@ -213,6 +234,7 @@ def test_leaving_waits_for_a_transfer_that_makes_progress(start):
     def install(key, value):
         time.sleep(delay)
         installed.add(key)
+
     a = start("a", limit=2).fill(b"1")
     b = start("b", limit=2, install=install).await_keys()
     until(lambda: a.state.status.transfers_sent and len(a.entries) < len(KEYS))
@@ -265,7 +287,9 @@ def test_unproven_messages_take_no_thread_and_the_oldest_is_evicted(cluster, reg
 def test_a_stalled_message_ends(cluster, registry, start):
     a = start("a", limit=2, reset=None).fill(b"1")
     offer_all(registry, a)
-    for connection in [begin_message(cluster, a, data) for data in (b"", MAGIC, message_to(registry, "a", "transfer")[:-8])]:
+    for connection in [
+        begin_message(cluster, a, data) for data in (b"", MAGIC, message_to(registry, "a", "transfer")[:-8])
+    ]:
         assert_is_aborted(connection)
     assert a.fill(b"2").entries == dict.fromkeys(KEYS, [b"1", b"2"])
 
@@ -294,10 +318,13 @@ def test_long_requests_and_websockets_end_when_their_key_stops(cluster, registry
 
     async def send(event):
         events.append(event)
+
     with concurrent.futures.ThreadPoolExecutor() as pool:
         request = pool.submit(post, a.addr, "/key-0?hang")
         assert a.hanging.wait(TIMEOUT_S)
-        socket = pool.submit(asyncio.run, a.app({"type": "websocket", "path": "/key-1", "query_string": b"hang"}, None, send))
+        socket = pool.submit(
+            asyncio.run, a.app({"type": "websocket", "path": "/key-1", "query_string": b"hang"}, None, send)
+        )
         until(lambda: events)
         peer = Peer(cluster, registry)
         peer.register()
@@ -326,6 +353,7 @@ def test_a_message_arrives_behind_a_root_path_while_the_threads_of_the_loop_are_
         await a.app(scope, receive, send)
         assert not waiting.done()
         may_return.set()
+
     asyncio.run(main())
     assert events[-1]["body"] == b"denied"
 
@@ -348,6 +376,7 @@ def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
         until(lambda: state.status.held_share == 1)  # the loop is blocked meanwhile
         signal.raise_signal(signal.SIGUSR1)
         await asyncio.wait_for(asyncio.gather(requests, has_signal.wait()), TIMEOUT_S)
+
     asyncio.run(main())
 
 
@@ -387,27 +416,35 @@ def test_a_member_that_leaves_without_a_handover_counts_as_crashed(registry, sta
     assert b.resets == [("crash", set(KEYS) - b.entries.keys())] and registry.members(GROUP)["a"]["state"] == "failed"
 
 
-@pytest.mark.parametrize("options, register, text", [
-    ({"secret": "short"}, {}, "secret of 5 bytes, allowed 16..1024"),
-    ({"secret": None}, {"token": "a" * 32}, "no secret, but this member uses a token or TLS"),
-    ({}, {"placement": "nginx"}, "placement 'nginx', allowed v2, crc32"),
-    ({}, {"slow_start": 10}, "exclusive with slow start"),
-    ({}, {"meta": {"exclusive-handover": "0"}}, "with the exclusive handover"),
-    ({}, {"lease": False}, "exclusive needs lease=True"),
-    ({"install": None}, {}, "pack needs install"),
-    ({"drop": None}, {}, "install needs drop"),
-    ({"map": {}}, {}, "expected a regfast.Map"),
-    ({"pack": asyncio.sleep}, {}, "expected a plain function")])
+@pytest.mark.parametrize(
+    "options, register, text",
+    [
+        ({"secret": "short"}, {}, "secret of 5 bytes, allowed 16..1024"),
+        ({"secret": None}, {"token": "a" * 32}, "no secret, but this member uses a token or TLS"),
+        ({}, {"placement": "nginx"}, "placement 'nginx', allowed v2, crc32"),
+        ({}, {"slow_start": 10}, "exclusive with slow start"),
+        ({}, {"meta": {"exclusive-handover": "0"}}, "with the exclusive handover"),
+        ({}, {"lease": False}, "exclusive needs lease=True"),
+        ({"install": None}, {}, "pack needs install"),
+        ({"drop": None}, {}, "install needs drop"),
+        ({"map": {}}, {}, "expected a regfast.Map"),
+        ({"pack": asyncio.sleep}, {}, "expected a plain function"),
+    ],
+)
 def test_wrong_options_are_named(regfast, options, register, text):
     with pytest.raises((regfast.Error, ValueError, TypeError), match=text):
         state = regfast.Exclusive(**{"pack": list, "install": max, "drop": id, "secret": SECRET} | options)
-        regfast.register(GROUP, id="a", addr="a:1", registries="127.0.0.1:1", exclusive=state, **{"lease": True} | register)
+        regfast.register(
+            GROUP, id="a", addr="a:1", registries="127.0.0.1:1", exclusive=state, **{"lease": True} | register
+        )
 
 
 def test_a_token_without_the_grant_to_read_is_reported(regfast, cluster):
     secure = cluster.secure()
     secure.add("member", f"register:{GROUP}")
     registry = cluster.registry(*secure.options)
-    member = Member(regfast, cluster, registry, "a", register={"ca_file": secure.ca, "token_file": secure.token_file("member")})
+    member = Member(
+        regfast, cluster, registry, "a", register={"ca_file": secure.ca, "token_file": secure.token_file("member")}
+    )
     with pytest.raises(regfast.DeniedError, match="handover needs to watch the group"):
         member.registration.wait(TIMEOUT_S)

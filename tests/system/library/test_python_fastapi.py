@@ -3,6 +3,7 @@
 
 The faults were seen with FastAPI 0.170.1, uvicorn 0.58.0 and anyio 4.16.0. The last test repeats the others with those.
 """
+
 import asyncio
 import contextlib
 import functools
@@ -61,7 +62,17 @@ class Service:
         self.cluster, self.start = cluster, start
         self.begun, self.may_end = set(), threading.Event()
         app = fastapi.FastAPI()
-        for name in "plain", "to_thread", "executor", "background", "plain_background", "poll", "swallow", "events", "download":
+        for name in (
+            "plain",
+            "to_thread",
+            "executor",
+            "background",
+            "plain_background",
+            "poll",
+            "swallow",
+            "events",
+            "download",
+        ):
             app.add_api_route(f"/{name}", getattr(self, name), methods=["GET", "POST"])
         app.add_api_websocket_route("/socket", self.socket)
         if has_inner_middleware:  # it runs the handler in another task
@@ -122,8 +133,12 @@ class Service:
             await self.work_in_loop("socket")
 
     def call(self, key, method="POST", path=None):
-        connection = self.cluster.enter(contextlib.closing(http.client.HTTPConnection(self.member.addr, timeout=TIMEOUT_S)))
-        connection.request(method, path or f"/{key}", headers={"Regfast-Key": key, "Authorization": "x", "Accept": EVENTS})
+        connection = self.cluster.enter(
+            contextlib.closing(http.client.HTTPConnection(self.member.addr, timeout=TIMEOUT_S))
+        )
+        connection.request(
+            method, path or f"/{key}", headers={"Regfast-Key": key, "Authorization": "x", "Accept": EVENTS}
+        )
         until(lambda: key in self.begun, f"{key} has begun")
         return connection
 
@@ -141,7 +156,11 @@ class Service:
 @pytest.mark.parametrize("has_inner_middleware", [False, True])
 def test_overdue_requests_fail_and_keys_wait_for_threads_and_background_tasks(cluster, start, has_inner_middleware):
     service = Service(cluster, start, 0.01, has_inner_middleware)
-    promised, threaded, waiting = ["background", "plain_background", "executor"], ["plain", "to_thread"], ["poll", "swallow"]
+    promised, threaded, waiting = (
+        ["background", "plain_background", "executor"],
+        ["plain", "to_thread"],
+        ["poll", "swallow"],
+    )
     calls = {key: service.call(key) for key in promised + threaded + waiting}
     assert [calls[key].getresponse().read() for key in promised] == [b"null"] * 3
     download = service.call("download").getresponse()
@@ -156,7 +175,9 @@ def test_overdue_requests_fail_and_keys_wait_for_threads_and_background_tasks(cl
 def test_only_websockets_and_a_get_with_an_event_stream_end_at_once(cluster, start):
     websocket = pytest.importorskip("websocket")
     service = Service(cluster, start, 3600)
-    socket = websocket.create_connection(f"ws://{service.member.addr}/socket", TIMEOUT_S, header=["Regfast-Key: socket"])
+    socket = websocket.create_connection(
+        f"ws://{service.member.addr}/socket", TIMEOUT_S, header=["Regfast-Key: socket"]
+    )
     cluster.defer(socket.shutdown)
     stream = service.call("events", "GET").getresponse()
     calls = {"poll": service.call("poll", "GET"), "posted": service.call("posted", path="/events")}
@@ -180,8 +201,11 @@ def test_transfers_reach_a_mounted_application_with_a_login_by_https(cluster, st
 
 def test_a_member_that_transfers_cannot_reach_names_the_remedy(cluster, start):
     a = start("a", secret=None).fill(b"1")
-    setups = {"login": {"app": behind_login}, "mount": {"app": mounted},
-              "https": {"certificate": Certificate(cluster, "member", host=cluster.ip)}}
+    setups = {
+        "login": {"app": behind_login},
+        "mount": {"app": mounted},
+        "https": {"certificate": Certificate(cluster, "member", host=cluster.ip)},
+    }
     members = [start(name, secret=None, **options) for name, options in setups.items()]
     until(lambda: all("ASGIMiddleware(app, exclusive=state)" in member.why_unready() for member in members))
     assert a.state.status.held_share == 1
@@ -197,6 +221,7 @@ async def status_of(regfast, answer=200, keys=(b"key",), **options):
     async def app(_scope, _receive, send):
         await send({"type": "http.response.start", "status": answer})
         await send({"type": "http.response.body"})
+
     scope = {"type": "http", "path": "/key", "headers": [(b"regfast-key", key) for key in keys]}
     await regfast.ASGIMiddleware(app, **{"key": regfast.key_from_header} | options)(scope, None, send)
     return messages[0]["status"]
@@ -205,15 +230,34 @@ async def status_of(regfast, answer=200, keys=(b"key",), **options):
 def test_ambiguous_keys_are_refused_and_visitors_add_no_load(regfast, start):
     state, served = start("a").state, []
     state._meter = types.SimpleNamespace(served=lambda key, cost: served.append(key))
-    cases = [{"keys": [b"a", b"b"]}, {"keys": [b"a", b"b"], "key": regfast.key_from_path}, {"keys": ["é".encode()]},
-             {"answer": 401}, {"answer": 403}, {}]
-    assert [asyncio.run(status_of(regfast, exclusive=state, **case)) for case in cases] == [400, 400, 400, 401, 403, 200]
+    cases = [
+        {"keys": [b"a", b"b"]},
+        {"keys": [b"a", b"b"], "key": regfast.key_from_path},
+        {"keys": ["é".encode()]},
+        {"answer": 401},
+        {"answer": 403},
+        {},
+    ]
+    assert [asyncio.run(status_of(regfast, exclusive=state, **case)) for case in cases] == [
+        400,
+        400,
+        400,
+        401,
+        403,
+        200,
+    ]
     assert served == ["key"]
 
 
 def test_the_key_of_a_path_leaves_out_the_root_path(regfast):
-    for root, path, key in [("", "/a/b", "a/b"), ("/api", "/api/a", "a"), ("/api", "/a", "a"), ("/api", "/apiary", "apiary"),
-                            ("/api", "/api", ""), ("/", "//a", "a")]:
+    for root, path, key in [
+        ("", "/a/b", "a/b"),
+        ("/api", "/api/a", "a"),
+        ("/api", "/a", "a"),
+        ("/api", "/apiary", "apiary"),
+        ("/api", "/api", ""),
+        ("/", "//a", "a"),
+    ]:
         assert regfast.key_from_path({"root_path": root, "path": path}) == key
 
 
@@ -229,6 +273,7 @@ def test_a_request_waits_for_the_first_copy(regfast, cluster, monkeypatch):
             request = asyncio.create_task(status_of(regfast, watch=watch, id="a"))
             await asyncio.sleep(0)
         return await request
+
     assert asyncio.run(main()) == 200
 
 
@@ -236,4 +281,14 @@ def test_a_request_waits_for_the_first_copy(regfast, cluster, monkeypatch):
 def test_with_newer_versions(build, tmp_path):
     run(sys.executable, "-m", "venv", "--system-site-packages", tmp_path)
     run(tmp_path / "bin/pip", "install", *VERSIONS, timeout=600)
-    run(tmp_path / "bin/python", "-B", "-m", "pytest", __file__, f"--build-dir={build.dir}", "-m", "not full", timeout=600)
+    run(
+        tmp_path / "bin/python",
+        "-B",
+        "-m",
+        "pytest",
+        __file__,
+        f"--build-dir={build.dir}",
+        "-m",
+        "not full",
+        timeout=600,
+    )

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Next weights and handover in the Python module."""
+
 import asyncio
 import gc
 import re
@@ -23,11 +24,20 @@ def registry(cluster):
 @pytest.fixture
 def join(regfast, cluster, registry):
     """join(id, handover) returns a Registration. They are in join.members, and are dropped at the end."""
+
     def join(name, handover=None, lease=True, **options):
         if handover:
             options = {"handover": handover, "handover_timeout": TIMEOUT_S * 2} | options
-        join.members[name] = regfast.register(id=name, group="web", addr=f"{name}:80", registries=registry.addr,
-                                              lease=lease, bind=None if lease else f"{cluster.ip}:0", **options, drain=0)
+        join.members[name] = regfast.register(
+            id=name,
+            group="web",
+            addr=f"{name}:80",
+            registries=registry.addr,
+            lease=lease,
+            bind=None if lease else f"{cluster.ip}:0",
+            **options,
+            drain=0,
+        )
         return join.members[name]
 
     join.members = {}
@@ -43,8 +53,17 @@ def watch(regfast, registry):
 
 
 def await_owners(registry, *names):
-    until(lambda: {name for name, member in registry.members("web").items()
-                   if member.get("in_ring") and "next_weight" not in member} == set(names), f"{names} own keys")
+    until(
+        lambda: (
+            {
+                name
+                for name, member in registry.members("web").items()
+                if member.get("in_ring") and "next_weight" not in member
+            }
+            == set(names)
+        ),
+        f"{names} own keys",
+    )
 
 
 def test_the_next_owner_becomes_the_owner(regfast, join, watch):
@@ -95,6 +114,7 @@ def test_entries_follow_their_keys(registry, join, watch, lease):
             entries[transfer.id] |= moving
             until(lambda: transfer.id in join.members)
             join.members[transfer.id].handover_received(name)
+
         return send
 
     def is_in_place():
@@ -216,7 +236,10 @@ def test_the_callback_may_drop_the_last_reference(registry, join):
 def test_the_interpreter_may_exit_during_a_callback(regfast, registry, join):
     join("b")
     await_owners(registry, "b")
-    result = run(sys.executable, "-Bc", f"""if True:
+    result = run(
+        sys.executable,
+        "-Bc",
+        f"""if True:
         import regfast, threading, time
         began = threading.Event()
         def send(transfer):
@@ -232,16 +255,27 @@ def test_the_interpreter_may_exit_during_a_callback(regfast, registry, join):
             while watch.status.in_ring_count < 2:
                 time.sleep(0.01)
         a.set_next_weight(0)
-        began.wait()""")
+        began.wait()""",
+    )
     assert result.stderr == ""
 
 
 @pytest.fixture
 def join_with(regfast, cluster):
     """join_with(token, id) returns a Registration at join_with.registry, which is secured."""
+
     def join_with(token, name, **options):
-        member = regfast.register(id=name, group="web", addr=f"{name}:80", registries=join_with.registry.addr,
-                                  lease=True, ca_file=secure.ca, token_file=secure.token_file(token), **options, drain=0)
+        member = regfast.register(
+            id=name,
+            group="web",
+            addr=f"{name}:80",
+            registries=join_with.registry.addr,
+            lease=True,
+            ca_file=secure.ca,
+            token_file=secure.token_file(token),
+            **options,
+            drain=0,
+        )
         cluster.defer(member._abandon)
         return member
 
@@ -298,7 +332,7 @@ def test_wrong_arguments(regfast, join):
 
 
 def test_the_program_of_the_guide(regfast, cluster, registry):
-    program, = re.findall(r"(?s)```python\n(.*?)```", (TOP / "docs/guides/cache-handover.md").read_text())
+    (program,) = re.findall(r"(?s)```python\n(.*?)```", (TOP / "docs/guides/cache-handover.md").read_text())
     program = program.replace("127.0.0.1:9800", registry.addr)
 
     def start(name, entries):
@@ -316,11 +350,14 @@ def test_the_program_of_the_guide(regfast, cluster, registry):
 
 # ---- where handover meets other features ----
 
+
 def acknowledge(join, name):
     """A callback that has no entries, and reports that to the receiver."""
+
     def send(transfer):
         until(lambda: transfer.id in join.members)
         join.members[transfer.id].handover_received(name)
+
     return send
 
 
@@ -393,7 +430,17 @@ def test_a_member_that_an_operator_drains_waits_for_no_transfer(registry, join):
 
 
 def test_handover_is_off_beside_a_go_registry(regfast, cluster, registry, join):
-    cluster.serf("go", "-tag", "group=registry-group", "-tag", "addr=127.0.0.1:9", "-tag", "replicas=10000", "-join", registry.gossip)
+    cluster.serf(
+        "go",
+        "-tag",
+        "group=registry-group",
+        "-tag",
+        "addr=127.0.0.1:9",
+        "-tag",
+        "replicas=10000",
+        "-join",
+        registry.gossip,
+    )
     registry.await_state("registry-group", "go", "alive")
     transfers = []
     for name in "ab":
@@ -404,4 +451,6 @@ def test_handover_is_off_beside_a_go_registry(regfast, cluster, registry, join):
     join.members["a"].leave()
     await_owners(registry, "b")
     history = registry.get("/v1/groups/web/history")["changes"]
-    assert transfers == [] and not [change for change in history if change.get("after") and change["after"]["state"] == "draining"]
+    assert transfers == [] and not [
+        change for change in history if change.get("after") and change["after"]["state"] == "draining"
+    ]

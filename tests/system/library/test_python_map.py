@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The map, the tasks and the test helper of the Python module."""
+
 import asyncio
 import functools
 import json
@@ -124,13 +125,16 @@ def test_threads_and_coroutines_take_turns(start, new_map):
 
     async def main():
         stuck = [asyncio.create_task(a.map.aupdate("key", lambda _: asyncio.Event().wait())) for _ in range(2)]
-        updates = asyncio.gather(*(a.map.aupdate("key", slow_increment) for _ in range(50)),
-                                 *(asyncio.to_thread(a.map.update, "key", increment) for _ in range(50)))
+        updates = asyncio.gather(
+            *(a.map.aupdate("key", slow_increment) for _ in range(50)),
+            *(asyncio.to_thread(a.map.update, "key", increment) for _ in range(50)),
+        )
         assert await a.map.aupdate("other", slow_increment) == 1 and await a.map.aget("key") is None
         for task in reversed(stuck):
             task.cancel()
         assert sorted(await updates) == list(range(1, 101))
         await a.map.adelete("key")
+
     asyncio.run(main())
     assert len(a.map) == 1 and not a.map._writers._queues and not a.state._gate._users
 
@@ -166,6 +170,7 @@ def test_a_request_admits_accesses_to_its_stopped_key_and_those_keep_it(regfast,
         has_begun.set()
         assert may_end.wait(TIMEOUT_S)
         return count + 1
+
     with ThreadPoolExecutor() as pool:
         with a.state.acquire("key"):
             b = drain(start, a, new_map)
@@ -196,6 +201,7 @@ def test_a_key_waits_for_the_thread_of_its_task(start, new_map):
             await asyncio.to_thread(work)
         finally:
             is_canceled.set()
+
     running = threading.Thread(target=asyncio.run, args=[a.state.run("key", task)], daemon=True)
     running.start()
     assert has_begun.wait(TIMEOUT_S)
@@ -222,6 +228,7 @@ def test_a_task_starts_again_until_it_fails_or_is_canceled(regfast, start, monke
             await a.state.run("k" * 65265, task)
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(a.state.run("key", asyncio.Event().wait), 0.01)
+
     asyncio.run(main())
     assert not a.state._gate._users
 
@@ -246,4 +253,7 @@ def test_the_test_of_the_example(helper, new_map):
 @pytest.mark.full
 @pytest.mark.parametrize("store", ["map", "scan"])
 def test_the_benchmark_loses_nothing(helper, new_map, store):
-    assert "longest wait" in run(sys.executable, "-B", TOP / "bench/scripts/python_leave.py", store, "--entries", 5000).stdout
+    assert (
+        "longest wait"
+        in run(sys.executable, "-B", TOP / "bench/scripts/python_leave.py", store, "--entries", 5000).stdout
+    )

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The recipes of docs/guides/python-servers.md, with the real servers."""
+
 import asyncio
 import collections
 import contextlib
@@ -38,8 +39,15 @@ def write_recipes(cluster):
 
 def test_the_counter_of_the_python_guide_keeps_its_counts(regfast, cluster):
     def start(name):
-        member = cluster.start(sys.executable, "-B", cluster.dir / "counter.py", name, cluster.ip, cluster.reserve_port(cluster.ip),
-                               env={"HANDOVER_SECRET": "a secret of the tests"})
+        member = cluster.start(
+            sys.executable,
+            "-B",
+            cluster.dir / "counter.py",
+            name,
+            cluster.ip,
+            cluster.reserve_port(cluster.ip),
+            env={"HANDOVER_SECRET": "a secret of the tests"},
+        )
         registry.await_state("counters", name, "alive")
         return member
 
@@ -62,8 +70,15 @@ def test_the_middleware_refuses_the_keys_of_others_with_and_without_a_registry(r
     registry.write("PUT", "/v1/groups/web/members/other", {"addr": "other:1", "ttl": 3600})
     watch = cluster.enter(regfast.watch("web", registries=registry.addr, timeout=TIMEOUT_S))
     port = cluster.reserve_port(cluster.ip)
-    cluster.start(sys.executable, "owned.py", "web-1", cluster.ip, port, cwd=cluster.dir,
-                  env={"REGFAST_REGISTRIES": registry.addr, "PYTHONDONTWRITEBYTECODE": 1})
+    cluster.start(
+        sys.executable,
+        "owned.py",
+        "web-1",
+        cluster.ip,
+        port,
+        cwd=cluster.dir,
+        env={"REGFAST_REGISTRIES": registry.addr, "PYTHONDONTWRITEBYTECODE": 1},
+    )
     until(lambda: watch.status.in_ring_count == 2)
 
     def reply(key):
@@ -83,7 +98,11 @@ def test_the_middleware_with_zones_spreading_websockets_and_no_copy(regfast, clu
     monkeypatch.setattr(regfast._asgi, "FIRST_COPY_TIMEOUT_S", 0.1)
     registry = cluster.registry("-allow-leases")
     for name, weight in {"a1": 1000, "a2": 1000, "b1": 1000, "a3": 0}.items():
-        registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:1", "ttl": 3600, "weight": weight, "meta": {"zone": name[0]}})
+        registry.write(
+            "PUT",
+            f"/v1/groups/web/members/{name}",
+            {"addr": "h:1", "ttl": 3600, "weight": weight, "meta": {"zone": name[0]}},
+        )
     watch = cluster.enter(regfast.watch("web", registries=registry.addr, timeout=TIMEOUT_S))
     until(lambda: watch.status.members_count == 4)
 
@@ -108,7 +127,9 @@ def test_the_middleware_with_zones_spreading_websockets_and_no_copy(regfast, clu
     assert first_message("a3", "key", type="websocket") == "websocket.close"
     assert first_message("a3", "key", type="websocket", extensions={"websocket.http.response": {}}) == 421
     assert first_message("a3", "key", type="lifespan") == first_message("a3", None) == "served"
-    empty = cluster.enter(regfast.watch("web", registries=f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}", timeout=0))
+    empty = cluster.enter(
+        regfast.watch("web", registries=f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}", timeout=0)
+    )
     assert first_message("a1", "key", watch=empty) == 503
     with pytest.raises(ValueError, match="expected 'zone'"):
         first_message("a1", "key", "zones")
@@ -126,16 +147,21 @@ def test_the_middleware_reports_the_load_of_a_leased_member(regfast, cluster):
         return registry.members("web")["a"].get("load", 0)
 
     middleware = regfast.ASGIMiddleware(app, watch=watch, id="a", key=lambda scope: scope["key"], cost=lambda _: 10**7)
-    with regfast.register("web", id="a", addr="h:1", registries=registry.addr, lease=True, load_interval=0.05, drain=0) as member:
+    with regfast.register(
+        "web", id="a", addr="h:1", registries=registry.addr, lease=True, load_interval=0.05, drain=0
+    ) as member:
         until(lambda: serve() > 10**6, "the load is reported")
         until(lambda: next(iter(watch.members())).load > 0, "the watch has it")
         with pytest.raises(ValueError, match="cost -1"):
             member.served("k", -1)
     member.served("k")
-    for options, text in (({"rebalance": True}, "need lease=True"), ({"lease": True, "rebalance_hold": 1}, "needs rebalance=True"),
-                          ({"lease": True, "rebalance": True, "weight": 4001}, "allows 1..4000"),
-                          ({"lease": True, "rebalance": True, "placement": "nginx"}, "needs v2"),
-                          ({"lease": True, "load_interval": 0.009}, "allowed 10..")):
+    for options, text in (
+        ({"rebalance": True}, "need lease=True"),
+        ({"lease": True, "rebalance_hold": 1}, "needs rebalance=True"),
+        ({"lease": True, "rebalance": True, "weight": 4001}, "allows 1..4000"),
+        ({"lease": True, "rebalance": True, "placement": "nginx"}, "needs v2"),
+        ({"lease": True, "load_interval": 0.009}, "allowed 10.."),
+    ):
         with pytest.raises((ValueError, regfast.Error), match=text):
             regfast.register("web", id="a", addr="h:1", registries=registry.addr, **options)
 
@@ -151,10 +177,21 @@ def test_a_rolling_restart_fails_no_request(regfast, cluster, server):
     served, ended = collections.Counter(), threading.Event()
 
     def start(name):
-        words = COMMANDS[server].replace("web-1", name).replace("8081", str(ports[name])).replace("127.0.0.1", cluster.ip).split()
+        words = (
+            COMMANDS[server]
+            .replace("web-1", name)
+            .replace("8081", str(ports[name]))
+            .replace("127.0.0.1", cluster.ip)
+            .split()
+        )
         programs = {"python3": sys.executable, "regfast": cluster.build.regfast}
-        return cluster.start("env", *(programs.get(word, word) for word in words), name=name, cwd=cluster.dir,
-                             env={"REGFAST_REGISTRIES": registry.addr, "PYTHONDONTWRITEBYTECODE": 1})
+        return cluster.start(
+            "env",
+            *(programs.get(word, word) for word in words),
+            name=name,
+            cwd=cluster.dir,
+            env={"REGFAST_REGISTRIES": registry.addr, "PYTHONDONTWRITEBYTECODE": 1},
+        )
 
     def call():
         for key in itertools.takewhile(lambda _: not ended.is_set(), map(str, itertools.count())):
@@ -177,7 +214,10 @@ def test_a_rolling_restart_fails_no_request(regfast, cluster, server):
                 members[name].terminate()
                 assert members[name].wait() in (0, -signal.SIGTERM)  # newer versions of uvicorn raise the signal again
                 registry.await_state("web", name, "left")
-                until(lambda: {get(f"{cluster.ip}:{ports[other]}", key) for key in range(40)} == {other}, "the workers follow")
+                until(
+                    lambda: {get(f"{cluster.ip}:{ports[other]}", key) for key in range(40)} == {other},
+                    "the workers follow",
+                )
                 assert "Traceback" not in members[name].log()
                 members[name] = start(name)
                 await_requests(name)

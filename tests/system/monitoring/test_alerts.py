@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The alert rules, the dashboard and the runbook fit one another, and what a real registry exports."""
+
 import json
 import re
 
@@ -43,7 +44,9 @@ def test_a_real_prometheus_runs_the_dashboard_and_the_rules(cluster):
         return query.replace("$job", "regfast").replace("$group", ".*").replace("$__rate_interval", "5m")
 
     dashboard = json.loads((MONITORING / "dashboard.json").read_text(encoding="utf-8"))
-    queries = [expand(target["expr"]) for panel in dashboard["panels"] if panel["type"] != "row" for target in panel["targets"]]
+    queries = [
+        expand(target["expr"]) for panel in dashboard["panels"] if panel["type"] != "row" for target in panel["targets"]
+    ]
     assert len(queries) > 20
     for query in queries:
         until(lambda: prometheus.query(query), query)
@@ -58,8 +61,18 @@ def test_a_real_prometheus_runs_the_dashboard_and_the_rules(cluster):
     # The group's first event, which is also its last member's.
     until(lambda: prometheus.query('regfast_member_exits_total{group="web",reason="expired"} == 0'))
     registry.request("PUT", member, lease | {"ttl": 1})
-    until(lambda: {("RegfastMemberCrashed", "A member of web has expired."),
-                   ("RegfastGroupDown", "No member of web owns keys, so its lookups fail.")}
-          <= {(alert["labels"]["alertname"], alert["annotations"]["summary"])
-              for alert in prometheus.alerts("pending", "firing")})
-    assert [rule for group in prometheus.get("rules")["groups"] for rule in group["rules"] if rule["health"] == "err"] == []
+    until(
+        lambda: (
+            {
+                ("RegfastMemberCrashed", "A member of web has expired."),
+                ("RegfastGroupDown", "No member of web owns keys, so its lookups fail."),
+            }
+            <= {
+                (alert["labels"]["alertname"], alert["annotations"]["summary"])
+                for alert in prometheus.alerts("pending", "firing")
+            }
+        )
+    )
+    assert [
+        rule for group in prometheus.get("rules")["groups"] for rule in group["rules"] if rule["health"] == "err"
+    ] == []

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast doctor names each fault of a real cluster and nothing else, and is content once it is repaired."""
+
 import concurrent.futures
 import contextlib
 import itertools
@@ -41,8 +42,10 @@ def expect(registry, *expected, options=()):
     def matches():
         nonlocal findings
         findings = doctor(registry, *options)
-        return findings is not None and list(expected) == [f"{one['severity']} {one['check']} {one['subject']}".strip()
-                                                           for one in findings]
+        return findings is not None and list(expected) == [
+            f"{one['severity']} {one['check']} {one['subject']}".strip() for one in findings
+        ]
+
     try:
         until(matches)
     except TimeoutError:
@@ -60,16 +63,29 @@ def test_a_registry_that_is_paused_crashes_and_is_replaced(cluster):
     b, c = (cluster.registry(*FAST, join=a) for _ in range(2))
     a.await_alive(a.id, b.id, c.id)
     expect(a)
-    assert a.regfast("doctor", *LONG).stdout == "No problems found. Registries that answer: 3 of 3. Failure tolerance: 1.\n"
+    assert (
+        a.regfast("doctor", *LONG).stdout
+        == "No problems found. Registries that answer: 3 of 3. Failure tolerance: 1.\n"
+    )
     with c.paused():
         expect(a, "critical reachable registry-3", options=("-timeout", "1s"))
-        until(lambda: "'registry-3' does not answer" in cluster.regfast(
-            "doctor", "-s", f"{c.addr},{a.addr}", "-timeout", "1s", "-wait", "0", code=None).stdout)
+        until(
+            lambda: (
+                "'registry-3' does not answer"
+                in cluster.regfast(
+                    "doctor", "-s", f"{c.addr},{a.addr}", "-timeout", "1s", "-wait", "0", code=None
+                ).stdout
+            )
+        )
     expect(a)
     c.kill()
     expect(a, "critical reachable registry-3")
-    until(lambda: "\n          127.0.0.1# systemctl restart regfast\n          Runbook: RegfastRegistryDown\n"
-          in a.regfast("doctor", "-wait", "0", code=None).stdout)
+    until(
+        lambda: (
+            "\n          127.0.0.1# systemctl restart regfast\n          Runbook: RegfastRegistryDown\n"
+            in a.regfast("doctor", "-wait", "0", code=None).stdout
+        )
+    )
     assert "Connection refused" in c.regfast("doctor", code=4).stderr
 
     d = cluster.registry(*FAST, join=b)
@@ -79,7 +95,9 @@ def test_a_registry_that_is_paused_crashes_and_is_replaced(cluster):
     d.stop()
     expect(a, "warning cluster_size")
     b.kill()
-    assert expect(a, "critical reachable registry-2", "critical majority registry-1")[1]["command"].endswith("admin.sock 1")
+    assert expect(a, "critical reachable registry-2", "critical majority registry-1")[1]["command"].endswith(
+        "admin.sock 1"
+    )
 
 
 def test_a_wrong_size_and_separate_clusters(cluster):
@@ -87,21 +105,32 @@ def test_a_wrong_size_and_separate_clusters(cluster):
     expect(b, "critical majority registry-2", "warning cluster_size")
     c = cluster.registry()
     findings = until(lambda: [one for one in doctor(a, "-s", c.addr) or () if one["check"] == "peer_streams"])
-    assert [(one["severity"], one["subject"]) for one in findings] == [("critical", "registry-1"), ("critical", "registry-3")]
+    assert [(one["severity"], one["subject"]) for one in findings] == [
+        ("critical", "registry-1"),
+        ("critical", "registry-3"),
+    ]
     expect(a, f"warning reachable 127.0.0.1:{(port := cluster.reserve_port())}", options=("-s", f"127.0.0.1:{port}"))
 
 
-@pytest.mark.parametrize("rule, expected", [
-    ("tcp dport 9800 reject with tcp reset", ["critical ports registry-3"]),
-    ("meta l4proto udp drop", ["warning udp registry-3"]),
-    ("ip saddr 10.77.0.2 meta l4proto tcp drop", ["warning peer_streams registry-2", "warning peer_streams registry-3"]),
-    ("tcp dport != 9800 drop\nmeta l4proto udp drop", ["critical majority registry-3"]),
-], ids=["client", "udp", "tcp", "partition"])
+@pytest.mark.parametrize(
+    "rule, expected",
+    [
+        ("tcp dport 9800 reject with tcp reset", ["critical ports registry-3"]),
+        ("meta l4proto udp drop", ["warning udp registry-3"]),
+        (
+            "ip saddr 10.77.0.2 meta l4proto tcp drop",
+            ["warning peer_streams registry-2", "warning peer_streams registry-3"],
+        ),
+        ("tcp dport != 9800 drop\nmeta l4proto udp drop", ["critical majority registry-3"]),
+    ],
+    ids=["client", "udp", "tcp", "partition"],
+)
 def test_a_firewall(cluster, rule, expected):
     registries = []
     for host in (cluster.host() for _ in range(3)):
-        registries.append(cluster.registry(*FAST, "-addr", f"{host.ip}:9800", host=host,
-                                           join=registries[0] if registries else None))
+        registries.append(
+            cluster.registry(*FAST, "-addr", f"{host.ip}:9800", host=host, join=registries[0] if registries else None)
+        )
     a, _, c = registries
     expect(a)
     c.host.filter(rule)
@@ -113,7 +142,7 @@ def test_a_firewall(cluster, rule, expected):
 def test_settings_that_differ(cluster):
     a, b = cluster.registries(2, *FAST, "-allow-leases")
     c = cluster.registry(*FAST, "-placement", "crc32", join=a)
-    finding, = expect(a, "critical placement")
+    (finding,) = expect(a, "critical placement")
     assert finding["problem"].endswith("v2 on 'registry-1', v2 on 'registry-2', crc32 on 'registry-3'.")
     until(lambda: [one.info()["registries_differing"] for one in (a, b, c)] == [1, 1, 2])
     c.stop()
@@ -190,9 +219,19 @@ def test_certificates_tokens_and_grants(cluster):
     expired.stop()
 
 
-@pytest.mark.parametrize("days, hours_left, severity", [
-    (6, 144, None), (6, 48, None), (6, 20, "warning"), (6, 3, "critical"), (1, 20, None),
-    (365, 31 * 24, None), (365, 29 * 24, "warning"), (365, 20, "critical")])
+@pytest.mark.parametrize(
+    "days, hours_left, severity",
+    [
+        (6, 144, None),
+        (6, 48, None),
+        (6, 20, "warning"),
+        (6, 3, "critical"),
+        (1, 20, None),
+        (365, 31 * 24, None),
+        (365, 29 * 24, "warning"),
+        (365, 20, "critical"),
+    ],
+)
 def test_expiry_is_relative_to_the_lifetime(cluster, days, hours_left, severity):
     certificate = Certificate(cluster, "leaf", days=days, age_hours=days * 24 - hours_left)
     registry = cluster.registry(*FAST, *certificate.options, "-plaintext", "allow")
@@ -207,15 +246,29 @@ def test_a_certificate_for_each_host(cluster, trust):
     """The first registry has a certificate only for its name, and advertises its IP address."""
     ca, hosts, registries = Certificate(cluster, "ca"), ("localhost", "127.0.0.2", "127.0.0.3"), []
     for host in hosts:
-        registries.append(cluster.registry(*FAST, *Certificate(cluster, "leaf", ca, host).options,
-                                           "-addr", f"127.0.0.{len(registries) + 1}:0", join=registries[0] if registries else None))
+        registries.append(
+            cluster.registry(
+                *FAST,
+                *Certificate(cluster, "leaf", ca, host).options,
+                "-addr",
+                f"127.0.0.{len(registries) + 1}:0",
+                join=registries[0] if registries else None,
+            )
+        )
     addrs = [f"{host}:{registry.port}" for host, registry in zip(hosts, registries)]
     env = {"REGFAST_CA": ca.cert} if trust == "file" else {"REGFAST_CA": "system", "SSL_CERT_FILE": ca.cert}
-    until(lambda: cluster.regfast("doctor", "-s", ",".join(addrs), env=env, code=None).stdout.startswith(
-        "No problems found. Registries that answer: 3 of 3."))
+    until(
+        lambda: cluster.regfast("doctor", "-s", ",".join(addrs), env=env, code=None).stdout.startswith(
+            "No problems found. Registries that answer: 3 of 3."
+        )
+    )
     for addr in addrs[:2]:
-        until(lambda addr=addr: "list all registries by those names" in cluster.regfast(
-            "doctor", "-s", addr, "-wait", "0", env=env, code=None).stdout)
+        until(
+            lambda addr=addr: (
+                "list all registries by those names"
+                in cluster.regfast("doctor", "-s", addr, "-wait", "0", env=env, code=None).stdout
+            )
+        )
     for addr in addrs:  # this command uses libcurl
         cluster.regfast("history", "registry-group", "-s", addr, "-ca", ca.cert, "-timeout", "20s")
     cluster.regfast("history", "registry-group", "-s", registries[0].addr, "-ca", ca.cert, "-timeout", "20s", code=5)
@@ -225,13 +278,16 @@ def test_a_certificate_for_each_host(cluster, trust):
 @pytest.mark.parametrize("command", ["doctor -wait 0", "doctor -agreement -wait 0", "hot registry-group"])
 def test_a_host_that_was_only_learned_gets_no_request(cluster, trust, command):
     """Its certificate is from the same CA, but only for its own address."""
+
     def listen():
         while True:
             connection, _ = listener.accept()
             with connection, contextlib.suppress(OSError):
                 first = connection.recv(1, socket.MSG_PEEK)
                 attempts.append(first)
-                received.append((context.wrap_socket(connection, server_side=True) if first == b"\x16" else connection).recv(4096))
+                received.append(
+                    (context.wrap_socket(connection, server_side=True) if first == b"\x16" else connection).recv(4096)
+                )
 
     ca, attempts, received = Certificate(cluster, "ca"), [], []
     other = Certificate(cluster, "other", ca, "127.0.0.2")
@@ -242,7 +298,11 @@ def test_a_host_that_was_only_learned_gets_no_request(cluster, trust, command):
         options = Certificate(cluster, "leaf", ca, "localhost").options
         registry = cluster.registry(*FAST, *options, "-advertise", f"127.0.0.2:{listener.getsockname()[1]}")
         env = {"REGFAST_CA": ca.cert} if trust == "file" else {"REGFAST_CA": "system", "SSL_CERT_FILE": ca.cert}
-        until(lambda: cluster.regfast(*command.split(), "-s", f"localhost:{registry.port}", env=env, code=None) and attempts)
+        until(
+            lambda: (
+                cluster.regfast(*command.split(), "-s", f"localhost:{registry.port}", env=env, code=None) and attempts
+            )
+        )
     assert set(attempts) == {b"\x16"} and not any(received)
 
 
@@ -300,19 +360,37 @@ def test_a_replacement_whose_seeds_are_all_lost(cluster, running, has_member):
     lost = ",".join(f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}" for _ in range(3))
     new = cluster.registry(*FAST, "-allow-leases", "-registries", lost)
     if has_member:
-        cluster.start(cluster.build.regfast, "register", "-s", new.addr, "-lease", "-ttl", "3s",
-                      "-group", "web", "-id", "a", "-addr", "h:80")
+        cluster.start(
+            cluster.build.regfast,
+            "register",
+            "-s",
+            new.addr,
+            "-lease",
+            "-ttl",
+            "3s",
+            "-group",
+            "web",
+            "-id",
+            "a",
+            "-addr",
+            "h:80",
+        )
         until(lambda: new.info()["cluster_state"] == "alone")
     options = [word for other in others for word in ("-s", other.addr)]
-    until(lambda: (findings := doctor(new, *options)) and findings[0]["problem"] ==
-          f"Registry '{new.id}' has not joined the cluster: no address in its -registries answers.")
+    until(
+        lambda: (
+            (findings := doctor(new, *options))
+            and findings[0]["problem"]
+            == f"Registry '{new.id}' has not joined the cluster: no address in its -registries answers."
+        )
+    )
 
 
 def test_a_fourth_registry_is_lost(cluster):
     a, *_, fourth = cluster.registries(4, *FAST)
     until(lambda: a.info()["cluster_size"] == 4)
     fourth.kill()
-    finding, = expect(a, "critical reachable registry-4")
+    (finding,) = expect(a, "critical reachable registry-4")
     assert "No further failure is tolerated" in finding["problem"] and "cluster-size 3" in finding["advice"]
 
 
@@ -321,7 +399,12 @@ def test_a_new_cluster_says_that_its_stale_answers_will_pass(cluster):
     seeds = [f"{cluster.ip}:{port}" for port in (7371, 7372, 7373)]
     a, *_ = [cluster.registry(*FAST, "-allow-leases", "-bind", seed, "-registries", ",".join(seeds)) for seed in seeds]
     put(a, "web", "a")
-    until(lambda: "if the cluster is new or has just restarted, this passes" in a.regfast("match", "web", "alice", code=None).stderr)
+    until(
+        lambda: (
+            "if the cluster is new or has just restarted, this passes"
+            in a.regfast("match", "web", "alice", code=None).stderr
+        )
+    )
 
 
 def test_a_loopback_member_matters_once_there_are_two_hosts(cluster):
@@ -339,7 +422,9 @@ def test_a_loopback_member_matters_once_there_are_two_hosts(cluster):
     expect(first)
     release = first.regfast("-version").stdout.split()[1]
     until(lambda: first.regfast("doctor", "-agreement", code=None).stdout.count(release) == 3)
-    assert {one["release"] for one in json.loads(first.regfast("doctor", "-agreement", "-json").stdout)["registries"]} == {release}
+    assert {
+        one["release"] for one in json.loads(first.regfast("doctor", "-agreement", "-json").stdout)["registries"]
+    } == {release}
 
 
 def test_a_forgotten_drain(cluster):
@@ -347,7 +432,7 @@ def test_a_forgotten_drain(cluster):
     for name in "ab":
         put(registry, "web", name)
     registry.regfast("drain", "web", "a", "-reason", "new disk")
-    finding, = expect(registry, "warning drained_members web")
+    (finding,) = expect(registry, "warning drained_members web")
     assert "new disk" in finding["problem"]
     registry.regfast(*finding["command"].split()[1:])
     expect(registry)
@@ -373,11 +458,23 @@ def test_groups_worst_first(cluster):
         registry.await_state(group, f"{group}-1", "alive")
     flag.unlink()
     registry.service("some", "gone", "10.0.0.1:80").kill()
-    findings = expect(registry, f"critical group_down {odd}", "critical panic all", "warning failed_members some",
-                      "warning unhealthy_members some", "warning shares heavy", "warning shares light", "warning shares twins",
-                      "notice empty_group stopped")
-    run("sh", "-c", findings[0]["command"], env={
-        "PATH": f"{cluster.build.regfast.parent}:/bin", "REGFAST_REGISTRIES": registry.addr})
+    findings = expect(
+        registry,
+        f"critical group_down {odd}",
+        "critical panic all",
+        "warning failed_members some",
+        "warning unhealthy_members some",
+        "warning shares heavy",
+        "warning shares light",
+        "warning shares twins",
+        "notice empty_group stopped",
+    )
+    run(
+        "sh",
+        "-c",
+        findings[0]["command"],
+        env={"PATH": f"{cluster.build.regfast.parent}:/bin", "REGFAST_REGISTRIES": registry.addr},
+    )
     registry.await_state(odd, "-a", "alive")
 
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast doctor -connect names the members that own keys and accept no connection."""
+
 import json
 import re
 import socket
@@ -61,8 +62,13 @@ def test_a_member_that_listens_within_the_wait_is_not_named(cluster, registry):
 def test_ipv6_addresses_and_names(cluster):
     host = cluster.host()
     registry = cluster.registry(*FAST, "-allow-leases", "-addr", ":0", host=host)
-    for name, addr in {"ipv6": f"[::1]:{registry.port}", "name": f"localhost:{registry.port}",
-                       "closed-ipv6": "[::1]:1", "closed-name": "localhost:1", "unknown": "member.invalid:80"}.items():
+    for name, addr in {
+        "ipv6": f"[::1]:{registry.port}",
+        "name": f"localhost:{registry.port}",
+        "closed-ipv6": "[::1]:1",
+        "closed-name": "localhost:1",
+        "unknown": "member.invalid:80",
+    }.items():
         put(registry, "web", name, addr=addr)
     assert {name for _, name in unreachable(doctor(registry, *PATIENT))} == {"closed-ipv6", "closed-name", "unknown"}
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The log and the metrics of every registry tell why a member went out of service, and in which group."""
+
 import re
 import resource
 import signal
@@ -19,7 +20,11 @@ def exits(registry, group):
 
 
 def put(registry, group, ttl):
-    until(lambda: registry.request("PUT", f"/v1/groups/{group}/members/m", {"addr": "10.0.0.1:80", "ttl": ttl}).status == 200)
+    until(
+        lambda: (
+            registry.request("PUT", f"/v1/groups/{group}/members/m", {"addr": "10.0.0.1:80", "ttl": ttl}).status == 200
+        )
+    )
 
 
 def test_each_way_out_has_its_own_reason_and_level(cluster):
@@ -31,9 +36,13 @@ def test_each_way_out_has_its_own_reason_and_level(cluster):
     first.service("checked", "checked-1", "10.0.0.1:80", "-check", f"test -e {flag}")
     for group in "expired", "deleted":
         put(first, group, 600)
-    expected = {"killed": ("crashed", "warn member_crashed", 1), "expired": ("expired", "warn member_expired", 1),
-                "checked": ("check_failed", "warn member_unhealthy", 0), "stopped": ("stopped", "info member_stopped", 0),
-                "deleted": ("stopped", "info member_stopped", 0)}
+    expected = {
+        "killed": ("crashed", "warn member_crashed", 1),
+        "expired": ("expired", "warn member_expired", 1),
+        "checked": ("check_failed", "warn member_unhealthy", 0),
+        "stopped": ("stopped", "info member_stopped", 0),
+        "deleted": ("stopped", "info member_stopped", 0),
+    }
     for registry in registries:
         for group in expected:
             until(lambda: registry.alive(group), f"{registry.id} lists {group}")
@@ -125,18 +134,28 @@ def test_a_rolling_restart_counts_as_no_failure(cluster):
     options = ("-allow-leases", "-workers", 1)
     registries = []
     for name in "abc":
-        registries.append(cluster.registry(*options, "-data-dir", cluster.dir / name, join=registries[0] if registries else None))
+        registries.append(
+            cluster.registry(*options, "-data-dir", cluster.dir / name, join=registries[0] if registries else None)
+        )
     registries[0].service("gossips", "gossips-1", "10.0.0.1:80")
     put(registries[0], "leased", 600)
     put(registries[0], "ends", 600)
     for number in range(3):
         for registry in registries:
             registry.await_alive("registry-1", "registry-2", "registry-3")
-            until(lambda: registry.info()["registries_connected"] == 3 and registry.alive("leased") and registry.alive("gossips"))
+            until(
+                lambda: (
+                    registry.info()["registries_connected"] == 3
+                    and registry.alive("leased")
+                    and registry.alive("gossips")
+                )
+            )
         put(registries[number], "leased", 600)
         registries[number].stop()
         registries[number - 1].request("DELETE", "/v1/groups/ends/members/m")
         registries[number] = registries[number].again()
     until(lambda: registries[2].regfast("doctor", code=None).returncode == 0)
     for log in cluster.dir.glob("*registry.log"):
-        assert not re.search("member_(crashed|expired|unhealthy) .* group='(leased|gossips|ends)'", log.read_text()), log
+        assert not re.search("member_(crashed|expired|unhealthy) .* group='(leased|gossips|ends)'", log.read_text()), (
+            log
+        )

@@ -3,6 +3,7 @@
 
 The rules have their real durations, so all clusters run at once. With -s, it prints a table of the outcomes.
 """
+
 import concurrent.futures
 import time
 
@@ -15,6 +16,7 @@ RUNBOOK = (TOP / "docs/operations/runbook.md").read_text(encoding="utf-8")
 
 def play(lab, incident):
     """Returns the cells of a row."""
+
     def has_fired():
         for name in lab.firing():
             fired.setdefault(name, time.monotonic() - begin)
@@ -30,11 +32,16 @@ def play(lab, incident):
         lab.on(ip, command.replace(" :: ", "; "))
     begin = time.monotonic()
     until(lambda: not lab.doctor() and incident.alert not in lab.firing(), "the incident ends", 120)
-    return (incident.cause, ", ".join(f"{name} {seconds:.0f} s" for name, seconds in fired.items()),
-            "<br>".join(f"{finding['severity']}: {finding['problem']}" for finding in findings),
-            "<br>".join(f"`{'$' if ip == OPERATOR else ip + '#'} {command.replace(' :: ', '; ')}`"
-                        for ip, command in incident.remedy),
-            f"{time.monotonic() - begin:.0f} s")
+    return (
+        incident.cause,
+        ", ".join(f"{name} {seconds:.0f} s" for name, seconds in fired.items()),
+        "<br>".join(f"{finding['severity']}: {finding['problem']}" for finding in findings),
+        "<br>".join(
+            f"`{'$' if ip == OPERATOR else ip + '#'} {command.replace(' :: ', '; ')}`"
+            for ip, command in incident.remedy
+        ),
+        f"{time.monotonic() - begin:.0f} s",
+    )
 
 
 def test_the_remedies_are_those_of_the_runbook():

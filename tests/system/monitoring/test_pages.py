@@ -3,6 +3,7 @@
 
 tests/packaging/test_debian.py runs those that need a booted system, and tests/repo the first steps of the README.
 """
+
 import re
 
 import pytest
@@ -22,13 +23,18 @@ def test_a_cluster_is_set_up_and_its_credentials_are_changed(cluster):
 
     create, configure, variables, restart = map(local, blocks("cluster", "sh"))
     add_token, distribute, curl, revoke, renew = map(local, blocks("security", "sh"))
-    register = re.findall(r"(?m)^\$ (.*\n)", local((TOP / "docs/guides/registration.md").read_text(encoding="utf-8")))[:2]
+    register = re.findall(r"(?m)^\$ (.*\n)", local((TOP / "docs/guides/registration.md").read_text(encoding="utf-8")))[
+        :2
+    ]
     lab = Hosts(cluster)
     for ip in REGISTRIES:
         lab.install_package(ip)
     (lab.home / "registry.conf").write_text(local(blocks("cluster", "ini")[0]) + "workers = 1\n")
     # These hosts share their name, which is the default id.
-    operate(create + configure.replace("    ssh", '    ssh $host "echo id = $host >>/etc/regfast/registry.conf"\n    ssh', 1))
+    operate(
+        create
+        + configure.replace("    ssh", '    ssh $host "echo id = $host >>/etc/regfast/registry.conf"\n    ssh', 1)
+    )
     cluster.start(lab.shell, "-ec", "cd cluster\n" + "".join(register), name="service")
     for ip in REGISTRIES:
         until(lambda: "web-1" in operate(f"regfast -s {ip} match web alice", None), "the service has registered")
@@ -44,8 +50,10 @@ def test_a_cluster_is_set_up_and_its_credentials_are_changed(cluster):
 
 def test_the_commands_of_the_runbook(cluster):
     lab = Lab(cluster, has_prometheus=False)
-    defaults = (f"HOST={R1} GOOD={R2} NETWORK=10.77.0.0/24 GROUP=cache ID=cache-1 COUNT=500 PORT=8080 "
-                f"CHECK_URL=http://{SERVICES}:8080/ ")
+    defaults = (
+        f"HOST={R1} GOOD={R2} NETWORK=10.77.0.0/24 GROUP=cache ID=cache-1 COUNT=500 PORT=8080 "
+        f"CHECK_URL=http://{SERVICES}:8080/ "
+    )
 
     def reload_tokens():
         for ip in REGISTRIES:
@@ -60,8 +68,13 @@ def test_the_commands_of_the_runbook(cluster):
                 continue
             if command.startswith("regfast doctor"):
                 until(lambda: not lab.doctor(), "the cluster has recovered from the last section")
-            allowance = " || test ${PIPESTATUS[0]}$? = 01" if "| grep" in command else ""  # the log may have no such line
-            lab.on(OPERATOR if prompt == "$" else R1, f"{defaults}{variables}; {command.replace('$GRANTS', grants)}{allowance}")
+            allowance = (
+                " || test ${PIPESTATUS[0]}$? = 01" if "| grep" in command else ""
+            )  # the log may have no such line
+            lab.on(
+                OPERATOR if prompt == "$" else R1,
+                f"{defaults}{variables}; {command.replace('$GRANTS', grants)}{allowance}",
+            )
             if command.startswith("systemctl restart"):
                 until(lambda: lab.on(R1, "curl -fs localhost:9800/readyz", code=None), "it is ready")
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Which address the programs advertise if they were given none. Two hosts, each a network namespace."""
+
 import re
 import socket
 import sys
@@ -32,8 +33,21 @@ def start_both(cluster, hosts, seed, *options):
 
 
 def register(cluster, host, name, seed):
-    return cluster.start(cluster.build.regfast, "register", "-group", "web", "-id", name, "-addr", ":80",
-                         "-profile", "local", "-registries", seed, host=host)
+    return cluster.start(
+        cluster.build.regfast,
+        "register",
+        "-group",
+        "web",
+        "-id",
+        name,
+        "-addr",
+        ":80",
+        "-profile",
+        "local",
+        "-registries",
+        seed,
+        host=host,
+    )
 
 
 def sees(registry, name, addr, group="web"):
@@ -47,8 +61,13 @@ def see_each_other(a, b, a_ip=A, b_ip=B):
 
 def test_a_container_bridge_is_not_advertised(cluster, hosts):
     for host in hosts:  # both have the same docker0
-        host.run("ip", "-batch", "-", input="link add name docker0 type veth peer name container\nlink set container up\n"
-                                            "link set docker0 up\naddr add 172.17.0.1/16 dev docker0\n")
+        host.run(
+            "ip",
+            "-batch",
+            "-",
+            input="link add name docker0 type veth peer name container\nlink set container up\n"
+            "link set docker0 up\naddr add 172.17.0.1/16 dev docker0\n",
+        )
     plug(hosts, "198.18.0.1", "198.18.0.2")
     hosts[0].run("ip", "route", "add", "default", "via", "198.18.0.2")
     a, b = start_both(cluster, hosts, "198.18.0.1")
@@ -93,16 +112,39 @@ def test_a_gossiping_member_follows_its_server(cluster, hosts, ip, expected):
     until(lambda: sees(registry, "web-1", f"{expected}:80"))
 
 
-@pytest.mark.parametrize("seed, listener, expected", [("[fd00::1]", "('', 80)", A), ("127.0.0.1", "('', 80)", A),
-                                                      ("127.0.0.1", "('::', 80), family=socket.AF_INET6", "[fd00::1]")])
+@pytest.mark.parametrize(
+    "seed, listener, expected",
+    [
+        ("[fd00::1]", "('', 80)", A),
+        ("127.0.0.1", "('', 80)", A),
+        ("127.0.0.1", "('::', 80), family=socket.AF_INET6", "[fd00::1]"),
+    ],
+)
 def test_run_registers_an_address_of_its_program(cluster, hosts, seed, listener, expected):
     plug(hosts, A, B)
     plug(hosts, "fd00::1", "fd00::2")
     until(lambda: "state UP" in hosts[0].run("ip", "link", "show", "eth0").stdout)
     registry = start(cluster, hosts[0], "a", "-allow-leases")
-    cluster.start(cluster.build.regfast, "run", "-lease", "-registries", seed, "-group", "web", "-id", "web-1", "-port", 80,
-                  "-drain", "10ms", "--", sys.executable, "-Sc",
-                  f"import socket\nserver = socket.create_server({listener})\nwhile True: server.accept()[0].close()", host=hosts[0])
+    cluster.start(
+        cluster.build.regfast,
+        "run",
+        "-lease",
+        "-registries",
+        seed,
+        "-group",
+        "web",
+        "-id",
+        "web-1",
+        "-port",
+        80,
+        "-drain",
+        "10ms",
+        "--",
+        sys.executable,
+        "-Sc",
+        f"import socket\nserver = socket.create_server({listener})\nwhile True: server.accept()[0].close()",
+        host=hosts[0],
+    )
     assert until(lambda: registry.members("web").get("web-1"))["addr"] == f"{expected}:80"
 
 
@@ -124,8 +166,20 @@ def test_a_serf_agent_that_advertises_a_wildcard_is_reached_at_its_source_addres
     a = start(cluster, hosts[0], "a", *IPV6)
     c = start(cluster, hosts[0], "c", "-bind", "[::]:7371", "-addr", "[::]:9801", "-registries", "[fd00::1]:7370")
     c.wait_for(" joined ")  # it learns of the agent by gossip first
-    cluster.serf("s", "-profile", "local", "-bind", "[::]:7946", "-join", "[fd00::1]:7370", "-tag", "group=web",
-                 "-tag", "addr=[fd00::2]:80", host=hosts[1])
+    cluster.serf(
+        "s",
+        "-profile",
+        "local",
+        "-bind",
+        "[::]:7946",
+        "-join",
+        "[fd00::1]:7370",
+        "-tag",
+        "group=web",
+        "-tag",
+        "addr=[fd00::2]:80",
+        host=hosts[1],
+    )
     until(lambda: sees(a, "s", "[fd00::2]:80"))
     time.sleep(8)  # an unreachable member would have failed by then
     assert sees(a, "s", "[fd00::2]:80")
@@ -151,7 +205,9 @@ def test_a_changed_address_is_followed(cluster, hosts):
     until(lambda: see_each_other(a, b))
     register(cluster, hosts[1], "web-1", A)
     until(lambda: sees(a, "web-1", f"{B}:80"))
-    hosts[1].run("ip", "-batch", "-", input=f"addr del {B}/24 dev eth0\naddr add {new}/24 dev eth0\n")  # a new DHCP lease
+    hosts[1].run(
+        "ip", "-batch", "-", input=f"addr del {B}/24 dev eth0\naddr add {new}/24 dev eth0\n"
+    )  # a new DHCP lease
     until(lambda: see_each_other(a, b, A, new), seconds=10)
     until(lambda: sees(a, "web-1", f"{new}:80"), seconds=5)
     assert f"{new}:80" in a.regfast("match", "web", "alice").stdout

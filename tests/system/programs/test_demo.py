@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """tools/demo, which checks its own steps."""
+
 import re
 
 import pytest

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Encrypted clusters: regfast keyring, SIGHUP, options, regfast register."""
+
 import json
 import re
 import resource
@@ -126,12 +127,14 @@ def test_a_failure_on_one_node_is_reported_and_can_be_retried(cluster, pair):
 def test_wrong_usage_ends_with_2_and_a_missing_socket_with_4(build, cluster):
     a = encrypted(cluster, "a", [A])
     command = (build.regfast, "-admin", "a.sock", "keyring")
-    for arguments, text in (("", "keyring"),
-                            ("install", "install, use or remove and a KEY"),
-                            (f"list {A}", "install, use or remove and a KEY"),
-                            (f"burn {A}", "allowed list, install, use, remove"),
-                            *((f"{step} {B}", "- with the key on standard input") for step in ("install", "use", "remove")),
-                            ("list -relay-factor 6", "0..5")):
+    for arguments, text in (
+        ("", "keyring"),
+        ("install", "install, use or remove and a KEY"),
+        (f"list {A}", "install, use or remove and a KEY"),
+        (f"burn {A}", "allowed list, install, use, remove"),
+        *((f"{step} {B}", "- with the key on standard input") for step in ("install", "use", "remove")),
+        ("list -relay-factor 6", "0..5"),
+    ):
         assert B not in refuses(2, text, *command, *arguments.split())
     for key in "short", "Zm9vYmFy":
         refuses(2, "base64 of 16, 24 or 32 bytes", *command, "install", "-", input=key)
@@ -167,11 +170,13 @@ def test_sighup_reloads_the_file(pair):
 
 def test_the_keys_stay_if_sighup_finds_a_bad_file(cluster):
     a = encrypted(cluster, "a", [B, A])
-    for spoil, reason in ((lambda: write(a.keyring, f'["{C}"'), "line 1: entry 1: unexpected end of file after the key"),
-                          (lambda: write(a.keyring, f'["{C}",\n "not a key"]'), "line 2: entry 2: key of 9 characters"),
-                          (lambda: write(a.keyring, []), "line 1: the array is empty"),
-                          (lambda: write(a.keyring, [C], 0o644), "mode 0644"),
-                          (a.keyring.unlink, "No such file")):
+    for spoil, reason in (
+        (lambda: write(a.keyring, f'["{C}"'), "line 1: entry 1: unexpected end of file after the key"),
+        (lambda: write(a.keyring, f'["{C}",\n "not a key"]'), "line 2: entry 2: key of 9 characters"),
+        (lambda: write(a.keyring, []), "line 1: the array is empty"),
+        (lambda: write(a.keyring, [C], 0o644), "mode 0644"),
+        (a.keyring.unlink, "No such file"),
+    ):
         spoil()
         reload(a, f"the keyring is unchanged: keyring file '{a.keyring}': {reason}")
         assert listed(a) == [(A, 1, 0), (B, 1, 1)]
@@ -182,7 +187,9 @@ def test_the_keys_stay_if_sighup_finds_a_bad_file(cluster):
 
 def test_unencrypted_gossip_on_an_open_address_is_warned_of(cluster):
     log = cluster.registry("-bind", "0.0.0.0:0").log()
-    assert re.search(r"insecure_ports .*-bind 0.0.0.0:\d+ can join, read and change the cluster; use regfast secure init", log)
+    assert re.search(
+        r"insecure_ports .*-bind 0.0.0.0:\d+ can join, read and change the cluster; use regfast secure init", log
+    )
     for options in cluster.keyring(A), ("-bind", "127.0.0.1:0"):
         assert "insecure" not in cluster.registry("-bind", "0.0.0.0:0", *options).log()
 
@@ -193,25 +200,36 @@ def test_one_warning_names_each_open_port_and_what_it_allows(cluster):
         assert log.count("insecure_ports") <= 1
         return dict(re.findall(r"reaches -(\w+) 0.0.0.0:\d+ can ([^;]+);", log))
 
-    assert exposures() == {"addr": "read all groups", "bind": "join, read and change the cluster", "dns": "resolve all groups"}
+    assert exposures() == {
+        "addr": "read all groups",
+        "bind": "join, read and change the cluster",
+        "dns": "resolve all groups",
+    }
     assert exposures(*cluster.keyring(A), "-allow-leases") == {
-        "addr": "read all groups, and add, change and remove leased members", "dns": "resolve all groups"}
+        "addr": "read all groups, and add, change and remove leased members",
+        "dns": "resolve all groups",
+    }
     secure = cluster.secure()
     assert exposures(*secure.options) == {}
     secure.add("anonymous", "read:web")
-    assert exposures(*secure.options) == {"addr": "use the grants of anonymous", "dns": "resolve the groups that DNS may read"}
+    assert exposures(*secure.options) == {
+        "addr": "use the grants of anonymous",
+        "dns": "resolve the groups that DNS may read",
+    }
 
 
 def test_bad_keys_and_labels_are_refused_at_the_start(cluster):
     keyring = write(Path("a.keys"), [A])
     refuses(1, "label of 256 bytes, allowed 0..255", *cluster.registry_command("-label", "l" * 256))
-    for spoil, text in ((lambda: keyring.chmod(0o640), "mode 0640 lets other users read it, expected 0600"),
-                        (lambda: write(keyring, ["Zm9vYmFy"]), "line 1: entry 1: key of 8 characters"),
-                        (lambda: write(keyring, ["!not base64 !!!!"]), "key of 16 characters that is not base64"),
-                        (lambda: write(keyring, {"keys": []}), "expected a JSON array of keys"),
-                        (lambda: write(keyring, ""), "the file is empty"),
-                        (keyring.unlink, "create it, mode 0600"),
-                        (keyring.mkdir, "not a regular file")):
+    for spoil, text in (
+        (lambda: keyring.chmod(0o640), "mode 0640 lets other users read it, expected 0600"),
+        (lambda: write(keyring, ["Zm9vYmFy"]), "line 1: entry 1: key of 8 characters"),
+        (lambda: write(keyring, ["!not base64 !!!!"]), "key of 16 characters that is not base64"),
+        (lambda: write(keyring, {"keys": []}), "expected a JSON array of keys"),
+        (lambda: write(keyring, ""), "the file is empty"),
+        (keyring.unlink, "create it, mode 0600"),
+        (keyring.mkdir, "not a regular file"),
+    ):
         spoil()
         assert f"keyring file '{keyring}'" in refuses(1, text, *cluster.registry_command("-keyring-file", keyring))
 
@@ -222,19 +240,42 @@ def test_key_and_label_admit_a_service_or_keep_it_out(cluster):
 
     a, plain = encrypted(cluster, "a", [A, B], "-label", "blue"), cluster.registry()
     keyring = write(Path("service.keys"), [A, C])
-    admitted = {"by-key": register(a, "by-key", *cluster.keyring(A), "-label", "blue"),
-                "by-file": register(a, "by-file", "-keyring-file", keyring, "-label", "blue")}
-    silent = ("the peer closed the connection without a reply: check that the labels match"
-              " (is the port right? by default a registry has 7370 for gossip and 9800 for clients)")
-    kept_out = [(register(registry, name, *options), f"register '{name}': not joined yet: {registry.gossip}: {why}; still trying")
-                for registry, name, options, why in (
-        (a, "wrong-key", (*cluster.keyring(C), "-label", "blue"), "the peer encrypts with another key: give both the cluster's key"),
-        (a, "no-key", ("-label", "blue"),
-         "the peer encrypts, and this node has no key: give it the cluster's key; a service of a secured cluster needs only a token"),
-        (a, "wrong-label", (*cluster.keyring(A), "-label", "red"), silent),
-        (a, "no-label", cluster.keyring(A), silent),
-        (plain, "needless-key", cluster.keyring(A),
-         "the peer does not encrypt, and this node has keys: give the peer the cluster's key"))]
+    admitted = {
+        "by-key": register(a, "by-key", *cluster.keyring(A), "-label", "blue"),
+        "by-file": register(a, "by-file", "-keyring-file", keyring, "-label", "blue"),
+    }
+    silent = (
+        "the peer closed the connection without a reply: check that the labels match"
+        " (is the port right? by default a registry has 7370 for gossip and 9800 for clients)"
+    )
+    kept_out = [
+        (
+            register(registry, name, *options),
+            f"register '{name}': not joined yet: {registry.gossip}: {why}; still trying",
+        )
+        for registry, name, options, why in (
+            (
+                a,
+                "wrong-key",
+                (*cluster.keyring(C), "-label", "blue"),
+                "the peer encrypts with another key: give both the cluster's key",
+            ),
+            (
+                a,
+                "no-key",
+                ("-label", "blue"),
+                "the peer encrypts, and this node has no key: give it the cluster's key; a service of a secured cluster needs only a token",
+            ),
+            (a, "wrong-label", (*cluster.keyring(A), "-label", "red"), silent),
+            (a, "no-label", cluster.keyring(A), silent),
+            (
+                plain,
+                "needless-key",
+                cluster.keyring(A),
+                "the peer does not encrypt, and this node has keys: give the peer the cluster's key",
+            ),
+        )
+    ]
     for name, service in admitted.items():
         service.wait_for(f"(?m)^joined group 'web' as '{name}'")
     for service, message in kept_out:
@@ -247,8 +288,11 @@ def test_key_and_label_admit_a_service_or_keep_it_out(cluster):
 
 def test_a_key_in_an_argument_or_a_variable_is_refused_and_not_shown(build, cluster):
     member = "-group", "web", "-id", "a", "-addr", "127.0.0.1:80"
-    for command, end in ((cluster.registry_command(), ()), ((build.regfast, "register", *member), ()),
-                         ((build.regfast, "run", *member), ("--", "true"))):
+    for command, end in (
+        (cluster.registry_command(), ()),
+        ((build.regfast, "register", *member), ()),
+        ((build.regfast, "run", *member), ("--", "true")),
+    ):
         for options, variables in (f"-encrypt {A}", {}), (f"--encrypt={A}", {}), ("", {"REGFAST_ENCRYPT": A}):
             assert A[:8] not in refuses(2, "use -keyring-file", *command, *options.split(), *end, env=variables)
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Peer streams between registries, the cluster size, and the file registry.snapshot."""
+
 import contextlib
 import json
 import socket
@@ -85,8 +86,11 @@ def test_streams_are_encrypted_whenever_gossip_is(cluster, key):
     options = cluster.keyring(key) if key else ()
     registries, taps = [], [Tap(cluster), Tap(cluster)]
     for tap in taps:
-        registries.append(cluster.registry("-allow-leases", "-bind-advertise", tap.addr, *options,
-                                           join=registries[0] if registries else None))
+        registries.append(
+            cluster.registry(
+                "-allow-leases", "-bind-advertise", tap.addr, *options, join=registries[0] if registries else None
+            )
+        )
         host, port = registries[-1].gossip.rsplit(":", 1)
         tap.target = host, int(port)
     until(lambda: put(registries[0], "visible-name") and "visible-name" in registries[1].members("web"), "the copy")
@@ -97,8 +101,15 @@ def test_streams_are_encrypted_whenever_gossip_is(cluster, key):
 def test_a_recorded_stream_is_rejected_also_after_a_restart(cluster):
     registries, taps = [], [Tap(cluster), Tap(cluster)]
     for tap in taps:
-        registries.append(cluster.registry("-allow-leases", "-bind-advertise", tap.addr, *cluster.keyring(OLD),
-                                           join=registries[0] if registries else None))
+        registries.append(
+            cluster.registry(
+                "-allow-leases",
+                "-bind-advertise",
+                tap.addr,
+                *cluster.keyring(OLD),
+                join=registries[0] if registries else None,
+            )
+        )
         host, port = registries[-1].gossip.rsplit(":", 1)
         tap.target = host, int(port)
     until(lambda: put(registries[0]) and "a" in registries[1].members("web"), "the copy")
@@ -113,7 +124,10 @@ def test_a_recorded_stream_is_rejected_also_after_a_restart(cluster):
                 connection.sendall(stream)
                 while connection.recv(65536):
                     pass
-        until(lambda: registry.info()["peer_streams_rejected"] >= before["peer_streams_rejected"] + len(recorded), "all are rejected")
+        until(
+            lambda: registry.info()["peer_streams_rejected"] >= before["peer_streams_rejected"] + len(recorded),
+            "all are rejected",
+        )
         assert registry.info()["peer_streams_opened"] == before["peer_streams_opened"]
 
     replay(registries[1])

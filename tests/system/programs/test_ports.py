@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A host without a port, and the wrong one of a registry's two ports, in the programs and the libraries."""
+
 import re
 import socket
 import sys
@@ -18,9 +19,19 @@ signal.pause()
 
 @pytest.mark.unsanitized
 @pytest.mark.parametrize("is_secured", [False, True], ids=["plain", "secured"])
-@pytest.mark.parametrize("ports, suffix", [
-    ((7370, 9800), ""), ((7370, 9800), ":7370"), ((7370, 9800), ":9800"),
-    ((7371, 9800), ""), ((7370, 9801), ""), ((9800, 7370), ":7370"), ((9800, 7370), ":9800")], ids=str)
+@pytest.mark.parametrize(
+    "ports, suffix",
+    [
+        ((7370, 9800), ""),
+        ((7370, 9800), ":7370"),
+        ((7370, 9800), ":9800"),
+        ((7371, 9800), ""),
+        ((7370, 9801), ""),
+        ((9800, 7370), ":7370"),
+        ((9800, 7370), ":9800"),
+    ],
+    ids=str,
+)
 def test_whatever_gossips_joins_by_the_host_or_either_port(cluster, regfast, is_secured, ports, suffix):
     host = cluster.host()
     secure = cluster.secure() if is_secured else None
@@ -38,8 +49,10 @@ def test_whatever_gossips_joins_by_the_host_or_either_port(cluster, regfast, is_
 
 def test_a_host_with_neither_default_port_gets_the_remedy(cluster):
     host = cluster.host()
-    for node in (cluster.registry(*QUICK, "-registries", host.ip, host=host),
-                 cluster.service(host.ip, "web", "a", "h:1", host=host)):
+    for node in (
+        cluster.registry(*QUICK, "-registries", host.ip, host=host),
+        cluster.service(host.ip, "web", "a", "h:1", host=host),
+    ):
         node.wait_for("by default a registry has 7370 for gossip and 9800 for clients")
 
 
@@ -48,7 +61,12 @@ def test_a_host_with_neither_default_port_gets_the_remedy(cluster):
 @pytest.mark.parametrize("kind", ["plain", "encrypted", "labelled", "secured"])
 def test_a_client_that_gets_the_gossip_port_names_the_client_port(cluster, regfast, monkeypatch, kind):
     secure = cluster.secure()
-    options = {"plain": (), "encrypted": cluster.keyring(KEY), "labelled": ("-label", "blue"), "secured": secure.options}
+    options = {
+        "plain": (),
+        "encrypted": cluster.keyring(KEY),
+        "labelled": ("-label", "blue"),
+        "secured": secure.options,
+    }
     gossip = cluster.registry(*QUICK, *options[kind]).gossip
     for name, value in secure.variables().items() if kind == "secured" else ():
         monkeypatch.setenv(name, value)
@@ -77,6 +95,13 @@ def test_the_command_line_of_the_go_registry(cluster):
 
     host = cluster.host()
     start("-id=app_registry_1 -bind=:7370 -bind-advertise= -registries= -addr=:9800 -advertise=").wait_for("started")
-    start(f"-id app_registry_2 -bind :7371 -bind-advertise {host.ip}:7371 -registries {host.ip}:7370,, "
-          f"-addr :9801 -advertise {host.ip}:9801")
-    until(lambda: f"app_registry_2\t{host.ip}:9801" in cluster.regfast("members", "registry-group", host=host, code=None).stdout)
+    start(
+        f"-id app_registry_2 -bind :7371 -bind-advertise {host.ip}:7371 -registries {host.ip}:7370,, "
+        f"-addr :9801 -advertise {host.ip}:9801"
+    )
+    until(
+        lambda: (
+            f"app_registry_2\t{host.ip}:9801"
+            in cluster.regfast("members", "registry-group", host=host, code=None).stdout
+        )
+    )

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The program `regfast` against real registries: what it reports, and what then happens."""
+
 import collections
 import json
 import re
@@ -57,10 +58,14 @@ def test_explain_fails_if_the_registry_disagrees_with_its_ring(build, cluster):
         if result.returncode == 0:
             assert "\nowner    one " in result.stdout
         else:
-            assert result.stderr == (f"regfast: {addr} assigns key '{key}' to 'one' at 10.0.0.1:80, "
-                                     "but its member list assigns it to 'two' at 10.0.0.2:80\n")
+            assert result.stderr == (
+                f"regfast: {addr} assigns key '{key}' to 'one' at 10.0.0.1:80, "
+                "but its member list assigns it to 'two' at 10.0.0.2:80\n"
+            )
     assert codes == {0, 1}
-    assert "agrees" in json.loads(cluster.regfast("-s", addr, "explain", "web", 1, "-json", code=None).stdout)["registry"]
+    assert (
+        "agrees" in json.loads(cluster.regfast("-s", addr, "explain", "web", 1, "-json", code=None).stdout)["registry"]
+    )
 
 
 def start_pair(cluster, *options_of_b):
@@ -88,12 +93,22 @@ def test_agreement_succeeds_if_all_agree(cluster):
 def test_agreement_asks_a_named_registry_that_the_others_do_not_list(cluster):
     a, _ = start_pair(cluster)
     apart = cluster.registry(*LOCAL, name="c")
-    until(lambda: re.search("(?m)^c .* differs$", cluster.regfast("-s", f"{a.addr},{apart.addr}", "doctor", "-agreement", "-wait", 0, code=1).stdout))
+    until(
+        lambda: re.search(
+            "(?m)^c .* differs$",
+            cluster.regfast("-s", f"{a.addr},{apart.addr}", "doctor", "-agreement", "-wait", 0, code=1).stdout,
+        )
+    )
 
 
 def test_agreement_names_a_registry_that_does_not_answer(cluster):
     def unavailable(*options):  # while updates are in flight, the exit code may be another one
-        return until(lambda: (result := a.regfast("doctor", "-agreement", "-wait", 0, *options, code=None)).returncode == 4 and result)
+        return until(
+            lambda: (
+                (result := a.regfast("doctor", "-agreement", "-wait", 0, *options, code=None)).returncode == 4
+                and result
+            )
+        )
 
     a, b = start_pair(cluster)
     c = cluster.registry(*LOCAL, "-addr", f"{cluster.ip}:0", name="c", join=b)
@@ -128,15 +143,19 @@ def test_agreement_names_the_group_that_differs(cluster):
     assert report["differ"] == 1 and [row["verdict"] for row in report["registries"]] == ["agrees", "agrees", "differs"]
     assert [(row["registry"], row["group"]) for row in report["differences"]] == [("c", "registry-group"), ("c", "web")]
     assert report["differences"][0]["digest"] != report["differences"][0]["majority_digest"]
-    assert re.search("(?m)^c +web +[0-9a-f]{16}  [0-9a-f]{16}$", b.regfast("doctor", "-agreement", "-wait", 0, code=1).stdout)
+    assert re.search(
+        "(?m)^c +web +[0-9a-f]{16}  [0-9a-f]{16}$", b.regfast("doctor", "-agreement", "-wait", 0, code=1).stdout
+    )
 
 
 @pytest.mark.parametrize("key", [None, "pUqJrVyVRj5jsiYEkM/tFQ=="], ids=["plain", "encrypted"])
 def test_recognizes_a_gossip_address(cluster, key):
     options = cluster.keyring(key) if key else ()
     gossip = cluster.registry(*options).gossip
-    assert cluster.regfast("-s", gossip, "members", "web", code=4).stderr == \
-        f"regfast: {gossip} is a gossip address; clients use port 9800, or the port of the registry's -addr\n"
+    assert (
+        cluster.regfast("-s", gossip, "members", "web", code=4).stderr
+        == f"regfast: {gossip} is a gossip address; clients use port 9800, or the port of the registry's -addr\n"
+    )
 
 
 def watch(cluster, addr, *options):
@@ -146,7 +165,9 @@ def watch(cluster, addr, *options):
 def await_line(watcher, change, number, weight, state):
     health = r"healthy\tyes" if state == "alive" else r"-\tno"
     reason = {"alive": "registered", "left": "stopped", "failed": "crashed"}[state]
-    watcher.wait_for(rf"(?m)^\S+\t({change})\tweb-{number}\t10.0.0.{number}:80\t{weight}\t{state}\t{health}\t{reason}\t-$")
+    watcher.wait_for(
+        rf"(?m)^\S+\t({change})\tweb-{number}\t10.0.0.{number}:80\t{weight}\t{state}\t{health}\t{reason}\t-$"
+    )
 
 
 @pytest.mark.threads
@@ -263,8 +284,17 @@ def test_terminal_controls_in_names_are_escaped(cluster):
     registry = cluster.registry(*LOCAL)
     service = registry.service(name, "a", f"{name}:80")
     assert r"web\xc2\x9b2J\xe2\x80\xaegnp" in registry.regfast("groups").stdout
-    for command in ("groups", f"members {name}", f"match {name} k", f"match nope{name} k", f"explain {name} k",
-                    f"explain {name} k -verbose", f"what-if {name} -remove a", f"owners {name} k 1", "doctor -agreement"):
+    for command in (
+        "groups",
+        f"members {name}",
+        f"match {name} k",
+        f"match nope{name} k",
+        f"explain {name} k",
+        f"explain {name} k -verbose",
+        f"what-if {name} -remove a",
+        f"owners {name} k 1",
+        "doctor -agreement",
+    ):
         for form in ((), ("-json",)):
             result = registry.regfast(*command.split(" "), *form, code=None)
             assert (result.stdout + result.stderr).isascii(), result

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The program `registry` from outside: command line, errors, limits, signals."""
+
 import contextlib
 import os
 import re
@@ -22,8 +23,16 @@ def options_in(help_text):
 
 def test_help_and_version(build):
     short = run(build.registry, "--help").stdout
-    assert set(options_in(short)) == {"id", "bind", "bind-advertise", "addr", "advertise", "registries", "data-dir",
-                                      "secure-dir"}
+    assert set(options_in(short)) == {
+        "id",
+        "bind",
+        "bind-advertise",
+        "addr",
+        "advertise",
+        "registries",
+        "data-dir",
+        "secure-dir",
+    }
     for form in ("help", "-help", "-h", "--h"):
         assert run(build.registry, form).stdout == short
     assert not re.search(".{81}", short + run(build.registry, "--help-all").stdout)
@@ -84,32 +93,35 @@ def test_fails_if_its_output_cannot_be_written(build, option):
     assert result.stderr == "registry: cannot write to standard output: No space left on device\n"
 
 
-@pytest.mark.parametrize("arguments, text", [
-    ("-gossip-option probe-timeout=1s", "probe-timeout=1s must be less than probe-interval=1s"),
-    ("-gossip-option reconnect-timeout=1s", "reconnect-interval=30s"),
-    ("-gossip-option gossip-interval=9ms", "-gossip-option gossip-interval '9ms': allowed 10ms..1m"),
-    ("-gossip-option gossip-interval=90", "needs a unit, as in 90ms or 90s"),
-    ("-gossip-option gossip-interval", "expected NAME=VALUE"),
-    ("-gossip-option workers=1", "perhaps -workers"),
-    ("-gossip-option gossip-nodes=1 -gossip-option gossip-nodes=2", "-gossip-option gossip-nodes is given twice"),
-    ("-probe-interval 1s", "perhaps -gossip-option probe-interval=VALUE"),
-    ("-gossip-option leave-propagate=2m", "allowed 0..1m"),
-    ("-id a -id b", "option -id is given twice"),
-    ("-profile moon", "moon"),
-    ("-bogus", "bogus"),
-    ("-bogus", "--help"),
-    ("-bind 127.0.0.1:99999", "99999"),
-    ("-io=kqueue", "kqueue"),
-    ("--log-level loud", "loud"),
-    ("--placement=crc16", "crc16"),
-    ("-id a\udcffb -addr 127.0.0.1:0 -bind 127.0.0.1:0", "printable"),
-    ("serve", "unexpected argument 'serve'; see registry --help"),
-    ("bind=:7370", "unexpected argument 'bind=:7370' (did you mean -bind?)"),
-    ("–bind :7370", "unexpected argument '–bind' (did you mean -bind?)"),
-    ("-registries 10.0.0.1 10.0.0.2", "of -registries with commas"),
-    ("-bind :9800", "-bind and -addr both have port 9800"),
-    ("-addr", "addr"),
-])
+@pytest.mark.parametrize(
+    "arguments, text",
+    [
+        ("-gossip-option probe-timeout=1s", "probe-timeout=1s must be less than probe-interval=1s"),
+        ("-gossip-option reconnect-timeout=1s", "reconnect-interval=30s"),
+        ("-gossip-option gossip-interval=9ms", "-gossip-option gossip-interval '9ms': allowed 10ms..1m"),
+        ("-gossip-option gossip-interval=90", "needs a unit, as in 90ms or 90s"),
+        ("-gossip-option gossip-interval", "expected NAME=VALUE"),
+        ("-gossip-option workers=1", "perhaps -workers"),
+        ("-gossip-option gossip-nodes=1 -gossip-option gossip-nodes=2", "-gossip-option gossip-nodes is given twice"),
+        ("-probe-interval 1s", "perhaps -gossip-option probe-interval=VALUE"),
+        ("-gossip-option leave-propagate=2m", "allowed 0..1m"),
+        ("-id a -id b", "option -id is given twice"),
+        ("-profile moon", "moon"),
+        ("-bogus", "bogus"),
+        ("-bogus", "--help"),
+        ("-bind 127.0.0.1:99999", "99999"),
+        ("-io=kqueue", "kqueue"),
+        ("--log-level loud", "loud"),
+        ("--placement=crc16", "crc16"),
+        ("-id a\udcffb -addr 127.0.0.1:0 -bind 127.0.0.1:0", "printable"),
+        ("serve", "unexpected argument 'serve'; see registry --help"),
+        ("bind=:7370", "unexpected argument 'bind=:7370' (did you mean -bind?)"),
+        ("–bind :7370", "unexpected argument '–bind' (did you mean -bind?)"),
+        ("-registries 10.0.0.1 10.0.0.2", "of -registries with commas"),
+        ("-bind :9800", "-bind and -addr both have port 9800"),
+        ("-addr", "addr"),
+    ],
+)
 def test_wrong_usage_ends_with_2(build, arguments, text):
     refuses(2, text, build.registry, *arguments.split())
 
@@ -159,8 +171,13 @@ def test_logs_which_address_it_advertises_for_an_empty_host(cluster):
 
 def test_logs_nowhere_if_standard_error_is_closed(cluster):
     """The lock file must not get descriptor 2, and with it the log."""
-    registry = cluster.start("sh", "-c", 'exec "$@" >&- 2>&-', "sh",
-                             *cluster.registry_command("-addr", cluster.ip, "-data-dir", cluster.dir / "data"))
+    registry = cluster.start(
+        "sh",
+        "-c",
+        'exec "$@" >&- 2>&-',
+        "sh",
+        *cluster.registry_command("-addr", cluster.ip, "-data-dir", cluster.dir / "data"),
+    )
     until(lambda: cluster.regfast("-s", cluster.ip, "ping", code=None).returncode == 0)
     assert (cluster.dir / "data/lock").read_text().strip() == str(registry.pid)
     registry.stop()
@@ -192,7 +209,11 @@ def test_starts_without_the_default_admin_socket_if_that_is_impossible(cluster):
 
     (cluster.dir / "taken/admin.sock").mkdir(parents=True)
     assert "no_admin_socket" in cluster.registry("-data-dir", cluster.dir / "taken").log()
-    refuses(1, "allowed are 107", *cluster.registry_command("-data-dir", cluster.dir / "data", "-admin", long / "admin.sock"))
+    refuses(
+        1,
+        "allowed are 107",
+        *cluster.registry_command("-data-dir", cluster.dir / "data", "-admin", long / "admin.sock"),
+    )
 
 
 def test_without_io_uring_auto_takes_epoll(build, cluster):
@@ -238,8 +259,10 @@ def test_serves_until_sigterm(cluster, engine):
     assert (info["engine"], info["placement"], info["gossip"]) == (engine, "v2", registry.gossip)
     assert re.fullmatch("[0-9a-f]{16}", info["digest"])
     registry.await_alive("a")
-    assert re.fullmatch(rf"a\t{registry.addr}\t\d+\talive\thealthy\tyes\tregistered\t\S+\tgossip\t-\n",
-                        registry.regfast("members", "registry-group").stdout)
+    assert re.fullmatch(
+        rf"a\t{registry.addr}\t\d+\talive\thealthy\tyes\tregistered\t\S+\tgossip\t-\n",
+        registry.regfast("members", "registry-group").stdout,
+    )
     with registry.connect():  # a silent connection does not delay the end
         registry.stop()
     assert "leaving" in registry.log() and "stopped" in registry.log()
@@ -281,10 +304,13 @@ def test_exits_at_once_on_a_second_signal(cluster):
 @pytest.mark.threads
 def test_serves_gossips_and_ends_while_nobody_reads_its_log(cluster):
     def lists(state):
-        return re.search(rf"(?m)^web-1\t.*{state}", cluster.regfast("-s", cluster.ip, "members", "web", code=None).stdout)
+        return re.search(
+            rf"(?m)^web-1\t.*{state}", cluster.regfast("-s", cluster.ip, "members", "web", code=None).stdout
+        )
 
-    registry = cluster.start(*cluster.registry_command("-addr", cluster.ip, "-bind", cluster.ip, *LOCAL),
-                             stderr=cluster.full_pipe())
+    registry = cluster.start(
+        *cluster.registry_command("-addr", cluster.ip, "-bind", cluster.ip, *LOCAL), stderr=cluster.full_pipe()
+    )
     service = cluster.service(cluster.ip, "web", "web-1", "10.0.0.1:80", *LOCAL)
     service.wait_for("(?m)^joined")
     until(lambda: lists("alive"))
@@ -325,7 +351,9 @@ def test_notifies_a_watcher_of_draining_and_leaving(build, cluster):
 
     endless.send_signal(signal.SIGTERM)
     watcher.wait_for("(?m)^web-2 4$")
-    assert "\nweb-2\t10.0.0.2:80\t0\tdraining\thealthy\tno\tdraining\t" in "\n" + registry.regfast("members", "web").stdout
+    assert (
+        "\nweb-2\t10.0.0.2:80\t0\tdraining\thealthy\tno\tdraining\t" in "\n" + registry.regfast("members", "web").stdout
+    )
     time.sleep(0.2)  # two signals within 100 ms count as one
     endless.send_signal(signal.SIGTERM)
     assert endless.wait() in (-signal.SIGTERM, 128 + signal.SIGTERM)

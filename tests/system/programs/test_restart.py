@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Registries that are killed, stopped and started again with -data-dir."""
+
 import itertools
 import os
 import random

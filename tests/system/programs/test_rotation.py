@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Turning on gossip encryption, and rotating its key, in a cluster that answers lookups."""
+
 import concurrent.futures
 import contextlib
 import json
@@ -35,7 +36,10 @@ def keyring(registry, *arguments, code=0):
 
 def nodes(registry):
     """{name: (how it keeps its keys, their fingerprints)}"""
-    return {node["name"]: (node["keyring"], node["keys"]) for node in json.loads(keyring(registry, "list", "-json").stdout)["nodes"]}
+    return {
+        node["name"]: (node["keyring"], node["keys"])
+        for node in json.loads(keyring(registry, "list", "-json").stdout)["nodes"]
+    }
 
 
 def stored(path):
@@ -84,13 +88,17 @@ class Lookups:
             self.serving.remove(registry)
         registry.stop()
         registry = registry.again(*options)
-        until(lambda: self.answers(registry) and registry.info()["registries_connected"] == len(self.serving) + 1, "it is back")
+        until(
+            lambda: self.answers(registry) and registry.info()["registries_connected"] == len(self.serving) + 1,
+            "it is back",
+        )
         with self.lock:
             self.serving.append(registry)
         return registry
 
 
 # ---- turning on encryption ----
+
 
 @pytest.mark.threads
 def test_three_rolling_steps_turn_on_encryption(cluster):
@@ -109,10 +117,16 @@ def test_three_rolling_steps_turn_on_encryption(cluster):
         """A lease crosses the peer stream in each direction, and each registry gets gossip."""
         for writer, reader in (a, b), (b, a):
             path = f"/v1/groups/leased/members/{(name := next(numbers))}"
-            until(lambda: writer.request("PUT", path, {"addr": "10.0.0.2:80", "ttl": 600}).status == 200, "it is confirmed")
+            until(
+                lambda: writer.request("PUT", path, {"addr": "10.0.0.2:80", "ttl": 600}).status == 200,
+                "it is confirmed",
+            )
             reader.await_state("leased", str(name), "alive")
             before = metrics(reader, 'gossip_messages_received_total{layer="swim",type="ack"')
-            until(lambda: metrics(reader, 'gossip_messages_received_total{layer="swim",type="ack"') > before, "an ack arrives")
+            until(
+                lambda: metrics(reader, 'gossip_messages_received_total{layer="swim",type="ack"') > before,
+                "an ack arrives",
+            )
 
     def replace_member(step):
         members.append(b.service("web", step, "10.0.0.1:80", "-keyring-file", keys, "-gossip-encryption", step))
@@ -153,8 +167,22 @@ def test_a_step_needs_a_key_and_excludes_tokens(build, cluster):
     for step in "accept", "send":
         refuses(2, f"-gossip-encryption {step} needs a key", *cluster.registry_command("-gossip-encryption", step))
         refuses(2, "despite the tokens", *cluster.registry_command("-gossip-encryption", step, *secure.options))
-        refuses(2, f"encryption '{step}' needs a key", build.regfast, "register", "-group", "web", "-id", "a", "-addr", "10.0.0.1:80",
-                "-registries", "127.0.0.1:1", "-gossip-encryption", step)
+        refuses(
+            2,
+            f"encryption '{step}' needs a key",
+            build.regfast,
+            "register",
+            "-group",
+            "web",
+            "-id",
+            "a",
+            "-addr",
+            "10.0.0.1:80",
+            "-registries",
+            "127.0.0.1:1",
+            "-gossip-encryption",
+            step,
+        )
     Path("r.conf").write_text("gossip-encryption = require\n")
     registry = start(cluster, "a", "-config", "r.conf", *secure.options)
     Path("r.conf").write_text("gossip-encryption = send\n")
@@ -166,8 +194,16 @@ def test_a_key_query_in_plaintext_is_neither_obeyed_nor_passed_on(cluster):
     b = start(cluster, "b", "-keyring-file", write_keyring(Path("b.keys"), [OLD]), join=a)
     a.await_alive("a", "b")
     host, port = a.gossip.split(":")
-    query = {"LTime": 100, "ID": 1, "Addr": socket.inet_aton(host), "Port": 1, "SourceNode": "x", "Flags": 0,
-             "Name": "_serf_install-key", "Payload": b"\x07" + pack({"Key": b"0123456789abcdef"})}
+    query = {
+        "LTime": 100,
+        "ID": 1,
+        "Addr": socket.inet_aton(host),
+        "Port": 1,
+        "SourceNode": "x",
+        "Flags": 0,
+        "Name": "_serf_install-key",
+        "Payload": b"\x07" + pack({"Key": b"0123456789abcdef"}),
+    }
     cluster.enter(socket.socket(type=socket.SOCK_DGRAM)).sendto(b"\x08\x04" + pack(query), (host, int(port)))
     until(lambda: metrics(a, 'gossip_events_total{event="query"') == [1], "the query has arrived")
     for _ in range(2):
@@ -176,6 +212,7 @@ def test_a_key_query_in_plaintext_is_neither_obeyed_nor_passed_on(cluster):
 
 
 # ---- rotation by gossip ----
+
 
 @pytest.mark.threads
 def test_rotate_replaces_the_key_of_nodes_that_share_a_file(cluster):
@@ -221,8 +258,17 @@ def test_nothing_changes_if_a_node_cannot_keep_the_key(cluster):
 @pytest.mark.unsanitized
 def test_only_force_changes_a_key_that_a_library_has_in_memory(cluster, regfast):
     a = start(cluster, "a", "-keyring-file", write_keyring(Path("a.keys"), [OLD]))
-    cluster.enter(regfast.register(group="web", id="library", addr="10.0.0.1:80", registries=a.gossip,
-                                   bind=f"{cluster.ip}:0", encrypt=OLD, drain=0))
+    cluster.enter(
+        regfast.register(
+            group="web",
+            id="library",
+            addr="10.0.0.1:80",
+            registries=a.gossip,
+            bind=f"{cluster.ip}:0",
+            encrypt=OLD,
+            drain=0,
+        )
+    )
     a.await_alive("library", group="web")
     for arguments in ["rotate"], ["rotate", "a.keys"], ["install", OTHER]:
         assert "node 'library' has its key only in memory" in keyring(a, *arguments, code=1).stderr
@@ -251,6 +297,7 @@ def test_nothing_changes_while_a_member_is_paused(cluster):
 
 # ---- rotation by file ----
 
+
 def start_secure(cluster, secure, name, join=None):
     """With its own copy of the keyring, as on another host."""
     write_keyring(Path(f"{name}.keys"), stored(secure.keyring))
@@ -265,7 +312,10 @@ def test_a_secure_cluster_rotates_by_file(cluster):
     a = start_secure(cluster, secure, "a")
     b = start_secure(cluster, secure, "b", a)
     a.await_alive("a", "b")
-    until(lambda: a.request("PUT", "/v1/groups/web/members/a", {"addr": "10.0.0.1:80", "ttl": 600}).status == 200, "a lease")
+    until(
+        lambda: a.request("PUT", "/v1/groups/web/members/a", {"addr": "10.0.0.1:80", "ttl": 600}).status == 200,
+        "a lease",
+    )
     for arguments in ["rotate"], ["install", OTHER], ["use", old], ["remove", OTHER]:
         assert "regfast keyring rotate FILE" in keyring(a, *arguments, "-force", code=1).stderr
     files, output = [], ""
@@ -294,15 +344,24 @@ def test_a_secure_registry_refuses_the_key_queries_of_a_key_holder(cluster):
     write_keyring(Path("a.keys"), [old, OTHER])
     reload(a)
     rpc = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
-    cluster.serf("agent", "-keyring-file", write_keyring(Path("agent.keys"), [old]), "-join", a.gossip, "-rpc-addr", rpc)
-    until(lambda: "agent" in nodes(a) and run("serf", "members", "-rpc-addr", rpc, code=None).returncode == 0, "it has joined")
+    cluster.serf(
+        "agent", "-keyring-file", write_keyring(Path("agent.keys"), [old]), "-join", a.gossip, "-rpc-addr", rpc
+    )
+    until(
+        lambda: "agent" in nodes(a) and run("serf", "members", "-rpc-addr", rpc, code=None).returncode == 0,
+        "it has joined",
+    )
     for query in "-list", f"-use={OTHER}", f"-remove={OTHER}", f"-install={OLD}":
         done = run("serf", "keys", "-rpc-addr", rpc, query, code=1)
-        assert "takes keys only from its keyring file" in done.stdout + done.stderr and OTHER not in done.stdout + done.stderr
+        assert (
+            "takes keys only from its keyring file" in done.stdout + done.stderr
+            and OTHER not in done.stdout + done.stderr
+        )
     assert nodes(a)["a"] == ("locked", [fingerprint(old), fingerprint(OTHER)]) and stored("a.keys") == [old, OTHER]
 
 
 # ---- recorded traffic ----
+
 
 def test_recorded_key_changes_do_nothing_after_a_restart(cluster):
     host = cluster.host()
@@ -310,7 +369,9 @@ def test_recorded_key_changes_do_nothing_after_a_restart(cluster):
     capture.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
     capture.bind(("lo", 0x0800))
     capture.setblocking(False)
-    a = cluster.registry("-admin", "a.sock", *QUICK, "-keyring-file", write_keyring(Path("a.keys"), [OLD]), name="a", host=host)
+    a = cluster.registry(
+        "-admin", "a.sock", *QUICK, "-keyring-file", write_keyring(Path("a.keys"), [OLD]), name="a", host=host
+    )
     b = cluster.registry(*QUICK, "-keyring-file", write_keyring(Path("b.keys"), [OLD]), name="b", host=host, join=a)
     a.await_alive("a", "b")
     keyring(a, "install", OTHER)
@@ -320,8 +381,13 @@ def test_recorded_key_changes_do_nothing_after_a_restart(cluster):
             if packet[9] == socket.IPPROTO_UDP and struct.unpack_from(">H", packet, 22)[0] == port:
                 recorded.append(packet[28:])
     keyring(a, "remove", OTHER)
-    until(lambda: metrics(a, 'gossip_events_total{event="query"') == [4] and metrics(a, 'gossip_queue_messages{queue="query"') == [0],
-          "the queries are no longer gossiped")
+    until(
+        lambda: (
+            metrics(a, 'gossip_events_total{event="query"') == [4]
+            and metrics(a, 'gossip_queue_messages{queue="query"') == [0]
+        ),
+        "the queries are no longer gossiped",
+    )
     b.kill()
     b = b.again()
     b.await_alive("a", "b")

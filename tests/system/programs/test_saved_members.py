@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The file registry.snapshot: after a crash, damage or a full disk, it restores members that once were listed."""
+
 import contextlib
 import http.client
 import random
@@ -18,7 +19,9 @@ def put(registry, name, **fields):
 
 
 def numbers(registry):
-    return {name: member["meta"]["number"] for name, member in registry.members("web").items() if member["state"] == "alive"}
+    return {
+        name: member["meta"]["number"] for name, member in registry.members("web").items() if member["state"] == "alive"
+    }
 
 
 class Writer:
@@ -65,8 +68,13 @@ class Writer:
         return self.states.index(members)
 
 
-@pytest.mark.parametrize("rounds", [pytest.param(3, marks=pytest.mark.threads),
-                                    pytest.param(60, marks=[pytest.mark.full, pytest.mark.realtime, pytest.mark.timeout(900)])])
+@pytest.mark.parametrize(
+    "rounds",
+    [
+        pytest.param(3, marks=pytest.mark.threads),
+        pytest.param(60, marks=[pytest.mark.full, pytest.mark.realtime, pytest.mark.timeout(900)]),
+    ],
+)
 def test_a_kill_at_any_moment_leaves_a_true_state(cluster, rounds):
     is_full = rounds > 3
     for i in range(rounds):
@@ -98,7 +106,7 @@ def test_a_cut_or_damaged_file_gives_an_earlier_state(cluster, rounds):
     data = writer.path.read_bytes()
     for i in range(rounds):
         at = random.randrange(start, len(data))
-        writer.path.write_bytes(data[:at] + (bytes([data[at] ^ 1]) + data[at + 1:] if i % 2 else b""))
+        writer.path.write_bytes(data[:at] + (bytes([data[at] ^ 1]) + data[at + 1 :] if i % 2 else b""))
         newest = max(writer.states[writer.restore()].values(), key=lambda number: int(number[1:-1]))
         assert newest.encode() in data[:at], "a change behind the damage is used"
 
@@ -147,12 +155,16 @@ def test_a_stop_leaves_one_batch_with_every_member(cluster):
     assert writer.restore() == len(writer.states) - 1
 
 
-@pytest.mark.parametrize("change", [
-    lambda data: data[:-1],
-    lambda data: data[:-17],  # the size of the last entry
-    lambda data: b"",
-    lambda data: data[:4] + b"\2" + data[5:],
-], ids=["truncated", "truncated between entries", "empty", "newer"])
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda data: data[:-1],
+        lambda data: data[:-17],  # the size of the last entry
+        lambda data: b"",
+        lambda data: data[:4] + b"\2" + data[5:],
+    ],
+    ids=["truncated", "truncated between entries", "empty", "newer"],
+)
 def test_a_file_without_a_complete_batch_is_ignored_with_a_warning(cluster, change):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
     put(registry, "a")

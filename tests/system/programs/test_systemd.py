@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The registry under a service manager: a notify socket that stores descriptors as systemd does."""
+
 import ctypes
 import fcntl
 import http.client
@@ -56,10 +57,24 @@ class Manager:
         store = dict(reversed(self.store.items()))
         moves = " ".join(f"{3 + index}<&{fd}-" for index, fd in enumerate(store.values()))
         script = f'JOURNAL_STREAM=$(stat -Lc %d:%i /proc/$$/fd/2) LISTEN_PID=$$ WATCHDOG_PID=$$ exec "$@" {moves}'
-        variables = {"NOTIFY_SOCKET": self.path, "LISTEN_FDS": len(store), "LISTEN_FDNAMES": ":".join(store),
-                     "WATCHDOG_USEC": 5000000}
-        registry = cluster.registry("-busy-poll", "0", "-gossip-option", "leave-propagate=200ms", *options, name="registry-1",
-                                    wrapper=["bash", "-c", script, "-"], pass_fds=list(store.values()), env=variables, host=host)
+        variables = {
+            "NOTIFY_SOCKET": self.path,
+            "LISTEN_FDS": len(store),
+            "LISTEN_FDNAMES": ":".join(store),
+            "WATCHDOG_USEC": 5000000,
+        }
+        registry = cluster.registry(
+            "-busy-poll",
+            "0",
+            "-gossip-option",
+            "leave-propagate=200ms",
+            *options,
+            name="registry-1",
+            wrapper=["bash", "-c", script, "-"],
+            pass_fds=list(store.values()),
+            env=variables,
+            host=host,
+        )
         self.wait_for("READY=1")
         registry.dns_port = int(registry.wait_for(r"dns addr=\S+:(\d+)")[1])
         return registry
@@ -73,11 +88,22 @@ class TestSystemd:
     def start_up(self, cluster):
         self.cluster = cluster
         self.directory = self.cluster.dir
-        self.manager = Manager(self.cluster.defer, ("@" if self.cluster.engine == "epoll" else "") + f"{self.directory}/notify")
+        self.manager = Manager(
+            self.cluster.defer, ("@" if self.cluster.engine == "epoll" else "") + f"{self.directory}/notify"
+        )
 
     def start(self, *options, workers=2, host=None):
-        return self.manager.start(self.cluster, "-dns", "127.0.0.1:0", "-data-dir", self.directory, "-workers", str(workers), *options,
-                                  host=host)
+        return self.manager.start(
+            self.cluster,
+            "-dns",
+            "127.0.0.1:0",
+            "-data-dir",
+            self.directory,
+            "-workers",
+            str(workers),
+            *options,
+            host=host,
+        )
 
     def connect(self, addr):
         connection = http.client.HTTPConnection(addr, timeout=60)
@@ -151,7 +177,9 @@ class TestSystemd:
 
     def test_another_address_replaces_the_stored_sockets(self):
         host = self.cluster.host()  # elsewhere, another test may have the same port on another address
-        self.manager = Manager(self.cluster.defer, f"{self.directory}/notify-host")  # an abstract socket is not visible there
+        self.manager = Manager(
+            self.cluster.defer, f"{self.directory}/notify-host"
+        )  # an abstract socket is not visible there
         first = self.start(host=host)
         first.kill()
         wider = self.start("-addr", f":{first.port}", "-dns", f":{first.dns_port}", host=host)
@@ -168,9 +196,12 @@ class TestSystemd:
     @pytest.mark.realtime
     def test_one_stuck_thread_starves_the_watchdog(self):
         registry = self.start("-allow-leases")
-        threads = {(task / "comm").read_text().strip(): int(task.name)
-                   for task in Path(f"/proc/{registry.pid}/task").iterdir()}
-        for name in ("worker", "reconciler", "peers") if self.cluster.engine == "uring" else ("dns", "gossip", "checks"):
+        threads = {
+            (task / "comm").read_text().strip(): int(task.name) for task in Path(f"/proc/{registry.pid}/task").iterdir()
+        }
+        for name in (
+            ("worker", "reconciler", "peers") if self.cluster.engine == "uring" else ("dns", "gossip", "checks")
+        ):
             self.manager.wait_for("WATCHDOG=1", self.manager.messages.count("WATCHDOG=1") + 1)
             thread, earlier = threads[f"rf-{name}"], len(registry.log())
             self.ptrace(PTRACE_SEIZE, thread)

@@ -5,6 +5,7 @@
 
 It needs nginx and wrk. The two take turns before the same members, which another nginx plays.
 """
+
 import re
 import statistics
 from pathlib import Path
@@ -57,9 +58,16 @@ def test_cpu_for_a_small_request(cluster, tmp_path_factory, connections):
     while router.metric("go_gc_duration_seconds_count") < WARM_COLLECTIONS:
         microseconds(f"127.0.0.1:{router.port}", router)
     microseconds(f"{cluster.ip}:8000", nginx)
-    rounds = [(microseconds(f"127.0.0.1:{router.port}", router, registry), microseconds(f"{cluster.ip}:8000", nginx, registry))
-              for _ in range(ROUNDS)]
+    rounds = [
+        (
+            microseconds(f"127.0.0.1:{router.port}", router, registry),
+            microseconds(f"{cluster.ip}:8000", nginx, registry),
+        )
+        for _ in range(ROUNDS)
+    ]
     ours, theirs = map(statistics.median, zip(*rounds))
     ratios = [first / second for first, second in rounds]
-    print(f"\n{connections} connections: router {ours:.0f} us, recipe {theirs:.0f} us, "
-          f"ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
+    print(
+        f"\n{connections} connections: router {ours:.0f} us, recipe {theirs:.0f} us, "
+        f"ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+    )

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The group rooms, its registries, and the shipped configurations in real proxies."""
+
 import contextlib
 import http.client
 import json
@@ -42,8 +43,17 @@ class Site:
         options = self.secure.options if secure else ("-allow-leases",)
         self.registries = []
         for i in range(3):  # with new data directories they do not wait for members of an earlier run
-            self.registries.append(cluster.registry("-workers", "1", "-data-dir", cluster.dir / f"data{i}", *options,
-                                                    join=self.registries[0] if i else None, host=cluster.host()))
+            self.registries.append(
+                cluster.registry(
+                    "-workers",
+                    "1",
+                    "-data-dir",
+                    cluster.dir / f"data{i}",
+                    *options,
+                    join=self.registries[0] if i else None,
+                    host=cluster.host(),
+                )
+            )
         for registry in self.registries:
             registry.await_alive(*(each.id for each in self.registries))
         self.host = cluster.host()
@@ -52,13 +62,33 @@ class Site:
     def start_member(self, name, port, *options, hub=None, leased=False):
         """Runs echo.js, or the script `hub`, under `regfast run`, and waits until it has keys."""
         scheme = "https" if self.secure else "http"
-        program = (hub, "rooms", name, port, *(f"{scheme}://{each.addr}" for each in self.registries)) if hub else (ECHO, name, port)
+        program = (
+            (hub, "rooms", name, port, *(f"{scheme}://{each.addr}" for each in self.registries))
+            if hub
+            else (ECHO, name, port)
+        )
         seeds = ",".join(each.addr if self.secure or leased else each.gossip for each in self.registries)
         options += ("-lease",) * leased
         env = NODE_ENV | (self.secure.variables() if self.secure else {})
         self.members[name] = self.cluster.start(
-            self.cluster.build.regfast, "run", "-group", "rooms", "-id", name, "-port", port, "-registries", seeds, *options,
-            "--", "node", *program, name=name, host=self.host, env=env)
+            self.cluster.build.regfast,
+            "run",
+            "-group",
+            "rooms",
+            "-id",
+            name,
+            "-port",
+            port,
+            "-registries",
+            seeds,
+            *options,
+            "--",
+            "node",
+            *program,
+            name=name,
+            host=self.host,
+            env=env,
+        )
         self.await_ring(name, True)
 
     def start_members(self, count=4, **options):
@@ -73,11 +103,19 @@ class Site:
 
     def await_ring(self, name, is_in_ring):
         for registry in self.registries:
-            until(lambda: registry.members("rooms").get(name, {}).get("in_ring", False) == is_in_ring, f"{name} in the ring")
+            until(
+                lambda: registry.members("rooms").get(name, {}).get("in_ring", False) == is_in_ring,
+                f"{name} in the ring",
+            )
 
     def put(self, name, addr):
         for registry in self.registries:
-            assert registry.request("PUT", "/v1/groups/rooms/members/" + quote(name, safe=""), {"addr": addr, "ttl": 600}).status == 200
+            assert (
+                registry.request(
+                    "PUT", "/v1/groups/rooms/members/" + quote(name, safe=""), {"addr": addr, "ttl": 600}
+                ).status
+                == 200
+            )
 
     def owners(self, keys=ROOMS):
         """{key: id}, as the last registry says."""
@@ -100,20 +138,26 @@ class Site:
         enabled += ("secure",) * bool(self.secure)
         if kind == "traefik":
             enabled += ("certificate",)
-            run(*re.search(r"(?m)^openssl .*", (TOP / "docs/reference/proxies.md").read_text())[0].split(), cwd=directory)
+            run(
+                *re.search(r"(?m)^openssl .*", (TOP / "docs/reference/proxies.md").read_text())[0].split(),
+                cwd=directory,
+            )
         for path in directory.iterdir():
             if (SHIPPED / path.name).exists():
                 path.write_text(edit(self._adapt(path.read_text(), directory, enabled, key)))
         token = self.secure and self.secure.token(token)
         (directory / "nginx-token.conf").write_text(f'set $regfast_authorization "Bearer {token}";\n')
         (directory / "main.conf").write_text(NGINX)
-        arguments = {"nginx": ("-e", "stderr", "-p", directory, "-c", "main.conf"),
-                     "haproxy": ("-db", "-f", directory / "haproxy.cfg"),
-                     "caddy": ("run", "--config", directory / "Caddyfile"),
-                     "traefik": (f"--configFile={directory}/traefik.yml",),
-                     "envoy": ("--disable-hot-restart", "--concurrency", 2, "-l", "warn", "-c", directory / "envoy.yaml"),
-                     }[kind.removesuffix("-newest")]
-        self.proxy = self.cluster.start(kind, *arguments, host=self.host, env={"REGFAST_TOKEN": token, "HOME": directory})
+        arguments = {
+            "nginx": ("-e", "stderr", "-p", directory, "-c", "main.conf"),
+            "haproxy": ("-db", "-f", directory / "haproxy.cfg"),
+            "caddy": ("run", "--config", directory / "Caddyfile"),
+            "traefik": (f"--configFile={directory}/traefik.yml",),
+            "envoy": ("--disable-hot-restart", "--concurrency", 2, "-l", "warn", "-c", directory / "envoy.yaml"),
+        }[kind.removesuffix("-newest")]
+        self.proxy = self.cluster.start(
+            kind, *arguments, host=self.host, env={"REGFAST_TOKEN": token, "HOME": directory}
+        )
         until(lambda: not self.proxy.running() or self._is_proxy_up(), f"{kind} answers")
         assert self.proxy.running(), self.proxy.log() + self.proxy.output()
 
@@ -131,10 +175,15 @@ class Site:
         for word in enabled:
             text = text.replace(f"#{word} ", "")
         if self.secure:
-            text = text.replace("url: http://10.", "url: https://10.").replace("/etc/regfast/ca.pem", str(self.secure.ca))
+            text = text.replace("url: http://10.", "url: https://10.").replace(
+                "/etc/regfast/ca.pem", str(self.secure.ca)
+            )
         text = text.replace("query=room", key)
-        text = re.sub(r"10\.0\.0\.(\d)(:|, port_value: )9800",
-                      lambda found: self.registries[int(found[1]) - 1].addr.replace(":", found[2]), text)
+        text = re.sub(
+            r"10\.0\.0\.(\d)(:|, port_value: )9800",
+            lambda found: self.registries[int(found[1]) - 1].addr.replace(":", found[2]),
+            text,
+        )
         return re.sub("/etc/regfast|/etc/traefik|/usr/share/regfast/proxies", str(directory), text)
 
     def _is_proxy_up(self):
@@ -198,7 +247,9 @@ class Visitors:
     def _visit(self, room):
         while not self._ended.is_set():
             with contextlib.suppress(OSError, self._websocket.WebSocketException), self._connect(room) as connection:
-                self.sockets[room] = self._websocket.create_connection("ws://rooms.example.com" + path_of(room), socket=connection)
+                self.sockets[room] = self._websocket.create_connection(
+                    "ws://rooms.example.com" + path_of(room), socket=connection
+                )
                 self._listen(room, self.sockets[room])
             self.hubs.pop(room, None)
             time.sleep(0.1)

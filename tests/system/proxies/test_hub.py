@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """client/examples/hub.js without a proxy. test_proxies.py restarts it behind each."""
+
 import contextlib
 import json
 import socket
@@ -51,10 +52,12 @@ class Hubs:
 
     def verdict(self, name, path):
         """The hub's first message, or its close code. A busy machine can make the hub's own lookup time out."""
+
         def attempt():
             data = self.open(name, path).recv_data()[1]
             verdict = json.loads(data) if data.startswith(b"{") else int.from_bytes(data, "big")
             return verdict != TRY_LATER and verdict
+
         return until(attempt)
 
 
@@ -128,7 +131,9 @@ def test_a_hub_outlasts_one_frozen_registry_and_keeps_its_rooms_without_any(clus
         assert len(visitors.hubs) == len(ROOMS) and TRY_LATER not in visitors.codes
         assert json.loads(hubs.open(hub, path_of(room)).recv_data()[1]) == {"hub": hub}
         assert hubs.open("a", "/?room=unknown").recv_data()[1] == TRY_LATER.to_bytes(2, "big")
-    until(lambda: len(visitors.hubs) == len(ROOMS) and visitors.hubs == hubs.owners(), "the sockets are at their owners")
+    until(
+        lambda: len(visitors.hubs) == len(ROOMS) and visitors.hubs == hubs.owners(), "the sockets are at their owners"
+    )
 
 
 def test_the_example_is_short():

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The shipped configurations in nginx, HAProxy, Caddy, Traefik and Envoy."""
+
 import collections
 import contextlib
 import http.client
@@ -20,10 +21,38 @@ from rooms import CLIENT_IP, ECHO, HUB, NEWEST, PROXIES, ROOMS, Site, Visitors, 
 pytestmark = pytest.mark.full
 each_proxy = pytest.mark.parametrize("kind", PROXIES + NEWEST)
 
-ODD_KEYS = ["Alice", "alice", "a b", "a+b", "a&b=c", "a;b", "100%", "%41", "a/b", "..", "é😀", '"a"', "{a}", "$a", "k" * 2000]
-ROUTING_HEADERS = ("Regfast-Id", "Regfast-Addr", "Regfast-Next", "Regfast-Zone", "Regfast-Is-Owner", "Forwarded", "X-Real-IP",
-                   "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "X-Forwarded-Proto",
-                   "X-Forwarded-Uri")
+ODD_KEYS = [
+    "Alice",
+    "alice",
+    "a b",
+    "a+b",
+    "a&b=c",
+    "a;b",
+    "100%",
+    "%41",
+    "a/b",
+    "..",
+    "é😀",
+    '"a"',
+    "{a}",
+    "$a",
+    "k" * 2000,
+]
+ROUTING_HEADERS = (
+    "Regfast-Id",
+    "Regfast-Addr",
+    "Regfast-Next",
+    "Regfast-Zone",
+    "Regfast-Is-Owner",
+    "Forwarded",
+    "X-Real-IP",
+    "X-Forwarded-For",
+    "X-Forwarded-Host",
+    "X-Forwarded-Port",
+    "X-Forwarded-Prefix",
+    "X-Forwarded-Proto",
+    "X-Forwarded-Uri",
+)
 TOLERANCE_S = 0.05
 
 
@@ -56,9 +85,16 @@ def test_requests_reach_the_owner_unchanged(site, kind):
     # All of these are meant for the member, or claim to come from the proxy.
     room, owner = next((room, owner) for room, owner in site.owners().items() if owner != "m1")
     other = next(room for room, owner in site.owners().items() if owner == "m1")
-    for headers in ({"Authorization": "Bearer mine"}, {"Content-Type": "application/grpc"}, {"Content-Type": "application/proto"},
-                    {"If-None-Match": "*"}, {"Origin": "https://example.com"}, {"Expect": "100-continue"},
-                    {"Regfast-Id": "m1", "Regfast-Addr": f"{site.host.ip}:8081"}, {"X-Forwarded-Uri": path_of(other)}):
+    for headers in (
+        {"Authorization": "Bearer mine"},
+        {"Content-Type": "application/grpc"},
+        {"Content-Type": "application/proto"},
+        {"If-None-Match": "*"},
+        {"Origin": "https://example.com"},
+        {"Expect": "100-continue"},
+        {"Regfast-Id": "m1", "Regfast-Addr": f"{site.host.ip}:8081"},
+        {"X-Forwarded-Uri": path_of(other)},
+    ):
         for method, size in ("GET", 0), ("POST", 200_000), ("PUT", 5), ("DELETE", 0), ("OPTIONS", 0):
             reply = site.request(path_of(room), method, b"x" * size or None, headers)
             assert (reply.status, reply.member) == (200, owner), (method, headers, reply.body)
@@ -77,6 +113,7 @@ def test_lookups_reuse_their_connections(site, kind):
     def count():
         texts = (registry.request("GET", "/metrics").body.decode() for registry in site.registries)
         return sum(int(re.search(r"(?m)^regfast_connections_accepted_total (\d+)", text)[1]) for text in texts)
+
     start_proxy(site, kind)
     before = count()
     with Load(site, rate=500) as load:
@@ -87,23 +124,38 @@ def test_lookups_reuse_their_connections(site, kind):
 @each_proxy
 def test_a_key_in_a_header_a_cookie_or_the_path(site, kind):
     owners = site.owners([f"Key+{i}%41" for i in range(30)])
-    for place, request in {"header=X-Room": lambda key: site.request("/", headers={"x-room": key}),
-                           "header=session_id": lambda key: site.request("/", headers={"session_id": key}),
-                           "cookie=room": lambda key: site.request("/", headers={"Cookie": f'a=1; room="{key}"; b=2'}),
-                           "segment=2": lambda key: site.request(f"/rooms/{quote(key, safe='+')}/log?a=1")}.items():
+    for place, request in {
+        "header=X-Room": lambda key: site.request("/", headers={"x-room": key}),
+        "header=session_id": lambda key: site.request("/", headers={"session_id": key}),
+        "cookie=room": lambda key: site.request("/", headers={"Cookie": f'a=1; room="{key}"; b=2'}),
+        "segment=2": lambda key: site.request(f"/rooms/{quote(key, safe='+')}/log?a=1"),
+    }.items():
         start_proxy(site, kind, key=place)
         assert {key: request(key).member for key in owners} == owners, place
         site.stop_proxy()
 
 
 @each_proxy
-@pytest.mark.parametrize("key, passed", [("query=room", set()), ("header=X-Room", {"x-room"}), ("cookie=room", {"cookie"})])
+@pytest.mark.parametrize(
+    "key, passed", [("query=room", set()), ("header=X-Room", {"x-room"}), ("cookie=room", {"cookie"})]
+)
 def test_a_lookup_uses_http_1_and_gets_only_the_header_of_the_key(cluster, kind, key, passed):
     site = Site(cluster, secure=True)
-    server = cluster.start("node", Path(__file__).with_name("print_lookups.js"), site.secure.registry_dir, 8090, host=site.host)
-    site.start_proxy(kind, key=key, edit=lambda text: re.sub("|".join(each.addr.replace(":", "(:|, port_value: )") for each in site.registries),
-                                                               lambda found: f"127.0.0.1{found[found.lastindex]}8090", text))
-    headers = dict.fromkeys(("X-Room", "X-Other", "Accept-Language", "User-Agent", "Authorization", "Origin", "Content-Type"), "visitor")
+    server = cluster.start(
+        "node", Path(__file__).with_name("print_lookups.js"), site.secure.registry_dir, 8090, host=site.host
+    )
+    site.start_proxy(
+        kind,
+        key=key,
+        edit=lambda text: re.sub(
+            "|".join(each.addr.replace(":", "(:|, port_value: )") for each in site.registries),
+            lambda found: f"127.0.0.1{found[found.lastindex]}8090",
+            text,
+        ),
+    )
+    headers = dict.fromkeys(
+        ("X-Room", "X-Other", "Accept-Language", "User-Agent", "Authorization", "Origin", "Content-Type"), "visitor"
+    )
 
     def has_lookup():
         site.request("/?room=a", headers=headers | {"Cookie": "room=visitor"})
@@ -133,7 +185,11 @@ def assert_has_only_the_proxys_headers(site, path, more=()):
     reply = site.request(path, headers=dict.fromkeys(ROUTING_HEADERS, "192.0.2.1") | dict(more))
     assert reply.status == 200 and b"192.0.2.1" not in reply.body, reply.body
     seen = json.loads(reply.body)["headers"]
-    assert [seen["x-forwarded-" + name].split(",")[0] for name in ("for", "host", "proto")] == [CLIENT_IP, "rooms.example.com", "http"]
+    assert [seen["x-forwarded-" + name].split(",")[0] for name in ("for", "host", "proto")] == [
+        CLIENT_IP,
+        "rooms.example.com",
+        "http",
+    ]
     return reply.member
 
 
@@ -147,7 +203,9 @@ def test_a_clients_routing_headers_reach_neither_the_registry_nor_the_member(sit
         site.stop_proxy()
         site.start_proxy(kind, key="header=" + name)
         until(lambda: site.request("/").status == 200, "the proxy reaches a registry")
-        assert {site.request("/", headers={name: f"192.0.2.{i}"}).member for i in range(20)} == {site.owners([key])[key]}, name
+        assert {site.request("/", headers={name: f"192.0.2.{i}"}).member for i in range(20)} == {
+            site.owners([key])[key]
+        }, name
 
 
 @each_proxy
@@ -155,17 +213,24 @@ def test_a_client_cannot_add_or_change_a_setting(cluster, kind):
     """A registry replies 400 to each of these settings, so none may arrive as one."""
     settings = "query=a&cookie=a&allow=x&missing=x&spread=x&cost=x&zone=&unknown=x"
     paths = ["/", f"/&{settings}", f"/{settings}/uri/", f"/%3F{settings}", f"/v1/route/carts/{settings}/uri/"]
-    headers = dict.fromkeys(("X-Forwarded-Uri", "X-Original-Uri", "X-Envoy-Original-Path"), f"/v1/route/carts?{settings}")
+    headers = dict.fromkeys(
+        ("X-Forwarded-Uri", "X-Original-Uri", "X-Envoy-Original-Path"), f"/v1/route/carts?{settings}"
+    )
 
     def statuses(query):
         return {site.request(f"{path}?{query}", headers=headers).status for path in paths}
+
     site = Site(cluster)
     start_proxy(site, kind)
     assert statuses(f"room=a&{settings}") == {503}  # the group is empty, so the proxy also asks with allow=stale
     site.start_members(1)
     assert statuses(f"room=a&{settings}") == statuses(f"{settings}&room=a%26unknown=x") == {200}
     assert statuses("missing=any") == statuses("query=a&a=1") == {400}
-    for path in "/../../query=room&missing=any/uri/", "/%2e%2e/%2e%2e/query=room&missing=any/uri/", "/_regfast/stale?missing=any":
+    for path in (
+        "/../../query=room&missing=any/uri/",
+        "/%2e%2e/%2e%2e/query=room&missing=any/uri/",
+        "/_regfast/stale?missing=any",
+    ):
         assert site.request(path).status in (400, 404), path
 
 
@@ -184,7 +249,7 @@ def test_an_empty_group_and_then_odd_members(cluster, kind):
     start_proxy(site, kind)
     assert set(site.routes(ROOMS[:10]).values()) == {503}
     assert site.request("/?room=a", headers={"Regfast-Addr": site.registries[0].addr}).status == 503
-    names = ["a", "A", "a.b@file", "`a` \"b\" \\ {{c}}", "é" * 127, "é" * 126 + "e"]
+    names = ["a", "A", "a.b@file", '`a` "b" \\ {{c}}', "é" * 127, "é" * 126 + "e"]
     for port, name in enumerate(names, 8081):
         cluster.start("node", ECHO, quote(name), port, host=site.host)
         until(lambda: f":{port} " in site.host.run("ss", "-Hltn").stdout, "the member listens")
@@ -218,7 +283,9 @@ def test_nginx_can_fail_over_to_the_successor(site):
     start_proxy(site, "nginx", "failover")
     assert "dead" in site.owners().values()
     routes = site.routes()
-    assert_has_only_the_proxys_headers(site, path_of(next(room for room, owner in site.owners().items() if owner == "dead")))
+    assert_has_only_the_proxys_headers(
+        site, path_of(next(room for room, owner in site.owners().items() if owner == "dead"))
+    )
     for registry in site.registries:
         registry.request("DELETE", "/v1/groups/rooms/members/dead")
     assert routes == site.owners()
@@ -227,6 +294,7 @@ def test_nginx_can_fail_over_to_the_successor(site):
 @pytest.mark.parametrize("middlewares", ["[pause, reply-510]", "[reply-510]"], ids=["shipped", "without-pause"])
 def test_traefik_confirms_no_request_that_has_reached_no_member(cluster, middlewares):
     """Traefik stalls again and again, as on a busy host. Without the pause, refusals also overtake the requests' bodies."""
+
     def edit(text):  # no router ever comes
         return text.replace("?group=rooms", "?group=other").replace("[pause, reply-510]", middlewares)
 
@@ -247,7 +315,10 @@ def test_traefik_does_not_delay_a_stream_from_a_new_member(cluster):
 
     def stream_from_a_new_address():
         """Returns whether the request had to wait for a poll."""
-        with site.host.socket() as listener, contextlib.closing(http.client.HTTPConnection("rooms.example.com")) as visitor:
+        with (
+            site.host.socket() as listener,
+            contextlib.closing(http.client.HTTPConnection("rooms.example.com")) as visitor,
+        ):
             listener.settimeout(TIMEOUT_S)
             listener.bind((site.host.ip, 0))
             listener.listen()
@@ -268,10 +339,20 @@ def test_traefik_serves_two_groups(site):
     for registry in site.registries:
         registry.request("PUT", "/v1/groups/carts/members/m1", {"addr": f"{site.host.ip}:8099"})
     router = "    carts: {entryPoints: [web], rule: 'PathPrefix(`/carts`)', middlewares: [carts-owner]}\n"
-    middleware = "    carts-owner:\n      forwardAuth: {address: 'http://127.0.0.1:9797/v1/route/carts?segment=2', " \
-                 "authResponseHeaders: [Regfast-Addr]}\n"
-    start_proxy(site, "traefik", edit=lambda text: text.replace("?group=rooms", "").replace("[rooms, ", "[rooms, carts, ")
-                .replace("\n  routers:\n", "\n  routers:\n" + router).replace("\n  middlewares:\n", "\n  middlewares:\n" + middleware))
+    middleware = (
+        "    carts-owner:\n      forwardAuth: {address: 'http://127.0.0.1:9797/v1/route/carts?segment=2', "
+        "authResponseHeaders: [Regfast-Addr]}\n"
+    )
+    start_proxy(
+        site,
+        "traefik",
+        edit=lambda text: (
+            text.replace("?group=rooms", "")
+            .replace("[rooms, ", "[rooms, carts, ")
+            .replace("\n  routers:\n", "\n  routers:\n" + router)
+            .replace("\n  middlewares:\n", "\n  middlewares:\n" + middleware)
+        ),
+    )
     until(lambda: site.request("/carts/1").member == "cart")
     assert site.routes() == site.owners()
 
@@ -316,7 +397,9 @@ class Load:
             for room in itertools.cycle(rooms):
                 connection.sock = connection.sock or site.connect()
                 sent = time.monotonic()
-                connection.request("POST" if len(self.done) % 2 else "GET", path_of(room), b"x" if len(self.done) % 4 == 1 else None)
+                connection.request(
+                    "POST" if len(self.done) % 2 else "GET", path_of(room), b"x" if len(self.done) % 4 == 1 else None
+                )
                 reply = connection.getresponse()
                 reply.read()
                 self.done.append(self.Done(room, sent, time.monotonic(), reply.status, reply.headers["Member"]))
@@ -370,9 +453,15 @@ class Timeline:
         margins = [TOLERANCE_S + stalled(change - 0.5, change + 0.5) for change in changes]
         begins = [-math.inf, *(change - margin for change, margin in zip(changes, margins))]
         ends = [*(change + margin for change, margin in zip(changes, margins)), math.inf]
-        return [each for each in requests if each.status == 200 and not any(
-            owners[each.room] == each.member and begin <= each.received and each.sent <= end
-            for owners, begin, end in zip(self._owners, begins, ends))]
+        return [
+            each
+            for each in requests
+            if each.status == 200
+            and not any(
+                owners[each.room] == each.member and begin <= each.received and each.sent <= end
+                for owners, begin, end in zip(self._owners, begins, ends)
+            )
+        ]
 
 
 def restart_under_load(site, stalls):
@@ -383,8 +472,10 @@ def restart_under_load(site, stalls):
         site.rolling_restart(lambda: (timeline.record_owners(), load.await_more(350)))
         load.await_more(5000 - len(load.done))
     misrouted = timeline.misrouted(load.done, stalls.between)
-    print(f"{len(load.done)} requests: {load.failures().total()} failed, {len(misrouted)} at a non-owner "
-          f"({len(timeline.misrouted(load.done))} if stalls of the test are not discounted)")
+    print(
+        f"{len(load.done)} requests: {load.failures().total()} failed, {len(misrouted)} at a non-owner "
+        f"({len(timeline.misrouted(load.done))} if stalls of the test are not discounted)"
+    )
     assert len(load.done) >= 5000
     return load.failures(), misrouted
 
@@ -396,9 +487,16 @@ def test_a_rolling_restart_fails_and_misroutes_no_request(site, stalls, kind):
 
 
 def test_control_a_proxy_that_caches_lookups_misroutes(site, stalls):
-    cache = "proxy_cache owners; proxy_cache_key $request_uri; proxy_cache_valid 1s; proxy_ignore_headers Cache-Control;"
-    start_proxy(site, "nginx", edit=lambda text: text.replace("internal;", "internal;" + cache).replace(
-        "upstream regfast {", "proxy_cache_path owners keys_zone=owners:1m; upstream regfast {"))
+    cache = (
+        "proxy_cache owners; proxy_cache_key $request_uri; proxy_cache_valid 1s; proxy_ignore_headers Cache-Control;"
+    )
+    start_proxy(
+        site,
+        "nginx",
+        edit=lambda text: text.replace("internal;", "internal;" + cache).replace(
+            "upstream regfast {", "proxy_cache_path owners keys_zone=owners:1m; upstream regfast {"
+        ),
+    )
     assert restart_under_load(site, stalls)[1]
 
 
@@ -450,6 +548,7 @@ def test_a_registry_that_is_alone_is_used_only_if_no_other_is_left(site, kind):
     def has_only_its_own_member():
         alone.request("PUT", "/v1/groups/rooms/members/only", {"addr": f"{site.host.ip}:8081", "ttl": 600})
         return [name for name, member in alone.members("rooms").items() if member["in_ring"]] == ["only"]
+
     # Without replies, a registry probes only one node every 8 s, in random order. The last one can take over 2 minutes.
     until(has_only_its_own_member, "the registry gives up the members that it cannot hear", seconds=240)
     assert alone.request("GET", "/readyz").status == 200
@@ -499,7 +598,10 @@ def restart_hubs(cluster, kind, hub):
     owners = site.owners()
     time.sleep(1)
     count = len(visitors.misplaced(owners))
-    print(f"{count} of {len(visitors.hubs)} sockets at a non-owner; close codes:", dict(collections.Counter(visitors.codes)))
+    print(
+        f"{count} of {len(visitors.hubs)} sockets at a non-owner; close codes:",
+        dict(collections.Counter(visitors.codes)),
+    )
     return visitors, owners, count
 
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What the shipped configurations do with a member's refusal, and with the endpoint of the handover."""
+
 import contextlib
 import http.client
 import http.server
@@ -94,7 +95,12 @@ def test_only_a_refusal_is_repeated_and_no_visitor_sees_one(cluster, kind):
 def test_an_upload_follows_a_key_that_moves_meanwhile(cluster, kind):
     def lookups():
         texts = (registry.request("GET", "/metrics").body.decode() for registry in site.registries)
-        return [line for text in texts for line in text.splitlines() if line.startswith("regfast_requests_total") and "route" in line]
+        return [
+            line
+            for text in texts
+            for line in text.splitlines()
+            if line.startswith("regfast_requests_total") and "route" in line
+        ]
 
     scene = Scene(cluster, kind)
     site, body = scene.site, bytes(range(256)) * 1000

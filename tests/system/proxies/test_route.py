@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """/v1/route and /v1/sd/traefik as a proxy uses them, over HTTP/1.1 and HTTP/2."""
+
 import json
 import re
 from urllib.parse import quote, unquote
@@ -25,8 +26,18 @@ KEYS = [
     ("query=room", [URI + "/%?a=%&%=1&b=;&r%6Fom=x"], b"x"),
     ("query=a%5B%5D", [URI + "/?a[]=x"], b"x"),
     ("query=room", [URI + "/?room=" + LONG], LONG.encode()),
-    ("query=room", [URI + "/?room=x&without=m1&wait=1m", "If-None-Match: *", "Regfast-Id: m1", "Regfast-Addr: a:1",
-                    "Authorization: Basic YTpi", "Accept: text/event-stream"], b"x"),
+    (
+        "query=room",
+        [
+            URI + "/?room=x&without=m1&wait=1m",
+            "If-None-Match: *",
+            "Regfast-Id: m1",
+            "Regfast-Addr: a:1",
+            "Authorization: Basic YTpi",
+            "Accept: text/event-stream",
+        ],
+        b"x",
+    ),
     ("query=room", [URI + "/query=a/uri/?room=x&query=a&a=y&cookie=a&allow=x&missing=x&spread=x&cost=x&zone=%"], b"x"),
     ("query=room&missing=any", [URI + "/?room=x"], b"x"),
     ("segment=1", [URI + "/a?b/c"], b"a"),
@@ -49,7 +60,10 @@ REFUSALS = [
     ("query=room&cookie=room", [URI + "/?room=a"], ONE_PLACE),
     ("query=room&query=a", [URI + "/?room=a"], "the parameter 'query' is repeated"),
     ("query=room&allow=&%61llow=stale", [URI + "/?room=a"], "the parameter 'allow' is repeated"),
-    *((f"query=room&{name}=secret", [URI + "/?room=a"], f"the parameter '{name}' is unknown") for name in ("room", "wait", "Allow", "")),
+    *(
+        (f"query=room&{name}=secret", [URI + "/?room=a"], f"the parameter '{name}' is unknown")
+        for name in ("room", "wait", "Allow", "")
+    ),
     ("query=room&missing=all", [URI + "/?room=a"], "expected any"),
     ("query=room&missing=any", [URI + "/?room=secret&room=b"], "'room' is repeated"),
     ("query=room&missing=any", [], "X-Forwarded-Uri is missing"),
@@ -62,17 +76,36 @@ REFUSALS = [
     ("query=room", [], "X-Forwarded-Uri is missing"),
     ("segment=1", [URI + "http://a/secret"], "does not begin with /"),
     ("query=room", [URI + "/?room=secret"] * 2, "the header 'X-Forwarded-Uri' is repeated"),
-    *(("query=room", [URI + uri], "the query parameter 'room' is missing or empty") for uri in ("/", "/?room", "/?room=&a=secret")),
-    *(("query=room", [URI + "/?" + query], "'room' is repeated") for query in ("room=secret&room=b", "room&r%6fom=secret")),
+    *(
+        ("query=room", [URI + uri], "the query parameter 'room' is missing or empty")
+        for uri in ("/", "/?room", "/?room=&a=secret")
+    ),
+    *(
+        ("query=room", [URI + "/?" + query], "'room' is repeated")
+        for query in ("room=secret&room=b", "room&r%6fom=secret")
+    ),
     *(("query=room", [URI + "/?room=secret" + end], "is not percent-encoded") for end in ("%", "%4", "%4g", ";a=1")),
     ("segment=1", [URI + "/secret%"], "is not percent-encoded"),
-    *((place, [URI + uri], "write # as %23") for place in ("query=room", "segment=1") for uri in ("/a?room=secret#b", "/a#?room=secret")),
-    *(("segment=2", [URI + uri], "send it normalized") for uri in ("/./secret", "/a/..", "/a/secret/../b", "/a/secret/%2E%2e/b")),
-    *(("segment=2", [URI + uri], "the segment '2' is missing or empty") for uri in ("/a", "/a/", "/a//secret", "/a?/secret")),
+    *(
+        (place, [URI + uri], "write # as %23")
+        for place in ("query=room", "segment=1")
+        for uri in ("/a?room=secret#b", "/a#?room=secret")
+    ),
+    *(
+        ("segment=2", [URI + uri], "send it normalized")
+        for uri in ("/./secret", "/a/..", "/a/secret/../b", "/a/secret/%2E%2e/b")
+    ),
+    *(
+        ("segment=2", [URI + uri], "the segment '2' is missing or empty")
+        for uri in ("/a", "/a/", "/a//secret", "/a?/secret")
+    ),
     (f"segment={2**64 - 1}", [URI + "/a"], "is missing or empty"),
     ("header=X-Room", ["X-Room;"], "the header 'X-Room' is missing or empty"),
     ("header=X-Room", ["X-Room: secret", "X-Room: b"], "the header 'X-Room' is repeated"),
-    *(("cookie=room", ["Cookie: " + cookies], "the cookie 'room' is missing or empty") for cookies in ("a=secret", 'room=""; room=a')),
+    *(
+        ("cookie=room", ["Cookie: " + cookies], "the cookie 'room' is missing or empty")
+        for cookies in ("a=secret", 'room=""; room=a')
+    ),
 ]
 
 
@@ -81,12 +114,23 @@ def route(registry, target, headers=("a: key",), *options):
     need("curl")
 
     def attempt():
-        output = run("curl", "-qsSgi", "--noproxy", "*", *(word for header in headers for word in ("-H", header)), *options,
-                     f"{registry.addr}/v1/route/{target}").stdout
+        output = run(
+            "curl",
+            "-qsSgi",
+            "--noproxy",
+            "*",
+            *(word for header in headers for word in ("-H", header)),
+            *options,
+            f"{registry.addr}/v1/route/{target}",
+        ).stdout
         head, _, body = output.partition("\n\n")
-        status, fields = int(head.split()[1]), {name.lower(): value for name, value in re.findall(r"(?m)^(\S+): (.*)$", head)}
+        status, fields = (
+            int(head.split()[1]),
+            {name.lower(): value for name, value in re.findall(r"(?m)^(\S+): (.*)$", head)},
+        )
         is_stale = fields.pop("regfast-stale", None) is not None
         return not (is_stale and status == 503) and (status, fields, body)
+
     return until(attempt, "the registry is current", STALE_S)
 
 
@@ -116,9 +160,22 @@ def registry(module_cluster):
 def test_the_key_is_found(registry, version):
     for query, headers, key in KEYS:
         owner, successor = registry.get("/v1/owners/rooms/" + quote(key, safe=""))["owners"]
-        assert route(registry, "rooms?" + query, headers, version) == route_like_envoy(registry, query, headers, version) == (200, {
-            "regfast-id": owner["id"], "regfast-addr": owner["addr"], "regfast-next": successor["addr"],
-            "content-type": "text/plain", "content-length": "0", "cache-control": "no-store"}, ""), (query, headers)
+        assert (
+            route(registry, "rooms?" + query, headers, version)
+            == route_like_envoy(registry, query, headers, version)
+            == (
+                200,
+                {
+                    "regfast-id": owner["id"],
+                    "regfast-addr": owner["addr"],
+                    "regfast-next": successor["addr"],
+                    "content-type": "text/plain",
+                    "content-length": "0",
+                    "cache-control": "no-store",
+                },
+                "",
+            )
+        ), (query, headers)
 
 
 @each_version
@@ -141,44 +198,63 @@ def test_no_appended_text_changes_the_settings(registry):
 
 @pytest.mark.parametrize("placement", ["v2", "nginx"])
 def test_a_request_without_its_key_can_go_to_any_member_in_the_ring(registry, placement):
-    for port, (name, fields) in enumerate({"a": {}, "b": {}, "c": {}, "idle": {"weight": 0}, "failing": {"healthy": False}}.items(), 1):
+    for port, (name, fields) in enumerate(
+        {"a": {}, "b": {}, "c": {}, "idle": {"weight": 0}, "failing": {"healthy": False}}.items(), 1
+    ):
         put(registry, placement, name, f"10.0.0.1:{port}", placement=placement, **fields)
     for place in "query=room", "header=room", "cookie=room", "segment=1":
         path = f"/v1/route/{placement}?{place}&missing=any&allow=stale"
-        assert {registry.request("GET", path, headers={"X-Forwarded-Uri": "/"}).headers["Regfast-Id"] for _ in range(100)} == set("abc")
+        assert {
+            registry.request("GET", path, headers={"X-Forwarded-Uri": "/"}).headers["Regfast-Id"] for _ in range(100)
+        } == set("abc")
     assert route(registry, "idle?cookie=room&missing=any")[0] == 503
 
 
 @each_version
 def test_methods(registry, version):
-    assert route(registry, "rooms?header=a", ["a: key"], version, "-I") == route(registry, "rooms?header=a", ["a: key"], version)
+    assert route(registry, "rooms?header=a", ["a: key"], version, "-I") == route(
+        registry, "rooms?header=a", ["a: key"], version
+    )
     for method in "POST", "OPTIONS":
         status, fields, _ = route(registry, "rooms?header=a", ["a: key"], version, "-X", method)
         assert (status, fields["allow"]) == (405, "GET, HEAD")
     for method in "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "PROPFIND":
-        assert route_like_envoy(registry, "header=a", ["a: key"], version, "-X", method) == route(registry, "rooms?header=a")
+        assert route_like_envoy(registry, "header=a", ["a: key"], version, "-X", method) == route(
+            registry, "rooms?header=a"
+        )
 
 
 def test_without_an_owner_the_status_is_503(registry):
     for group in "idle", "unknown":
         status, fields, body = route(registry, group + "?header=a")
-        assert status == 503 and f"the group '{group}' has no member in its ring" in body and "regfast-addr" not in fields
+        assert (
+            status == 503 and f"the group '{group}' has no member in its ring" in body and "regfast-addr" not in fields
+        )
     assert route(registry, "?header=a")[0] == 400
 
 
 @each_version
 def test_ids_are_escaped_and_a_sole_member_is_its_own_successor(registry, version):
-    for number, (name, addr) in enumerate([(" a/b+%\"`", "[2001:db8::1]:80"), (LONGEST_ID, LONGEST_ADDR), ("Az09-._~", "a_b.:1")]):
+    for number, (name, addr) in enumerate(
+        [(' a/b+%"`', "[2001:db8::1]:80"), (LONGEST_ID, LONGEST_ADDR), ("Az09-._~", "a_b.:1")]
+    ):
         put(registry, f"sole{number}", name, addr)
         status, fields, _ = route(registry, f"sole{number}?header=a", ["a: key"], version)
-        assert (status, fields["regfast-id"], fields["regfast-addr"], fields["regfast-next"]) == (200, quote(name, safe=""), addr, addr)
+        assert (status, fields["regfast-id"], fields["regfast-addr"], fields["regfast-next"]) == (
+            200,
+            quote(name, safe=""),
+            addr,
+            addr,
+        )
 
 
 def test_a_proxy_gets_no_address_but_host_and_port(cluster):
     registry = cluster.registry()
     registry.service("rooms", "good", "10.0.0.1:80")
-    agents = [cluster.serf(f"odd{i}", "-join", registry.gossip, "-tag", "group=rooms", "-tag", f"addr={addr}")
-              for i, addr in enumerate(("http://a/", "a", "a`b:80", ":80"))]
+    agents = [
+        cluster.serf(f"odd{i}", "-join", registry.gossip, "-tag", "group=rooms", "-tag", f"addr={addr}")
+        for i, addr in enumerate(("http://a/", "a", "a`b:80", ":80"))
+    ]
     until(lambda: len(registry.alive("rooms")) == 1 + len(agents), "the agents have joined")
     keys = {registry.get(f"/v1/match/rooms/{key}")["id"]: key for key in range(100)}
     assert len(keys) == 1 + len(agents)
@@ -196,6 +272,7 @@ def test_lookups_are_counted(registry):
         text = registry.request("GET", "/metrics").body.decode()
         found = dict(re.findall(r'"http",method="route",code="(\w+)"\} (\d+)', text))
         return [int(found.get(code, 0)) for code in ("ok", "invalid_argument", "unavailable")]
+
     before = counts()
     for target in "rooms?header=a", "rooms?header=b", "idle?header=a":
         route(registry, target)
@@ -205,12 +282,19 @@ def test_lookups_are_counted(registry):
 def test_traefik_gets_a_router_also_for_a_member_without_keys(registry):
     assert registry.request("GET", "/v1/sd/traefik?group=idle").body.decode() == (
         '{"http":{"routers":{"idle:a":{"rule":"Header(`Regfast-Addr`,`[2001:db8::1]:80`)","service":"idle:a",'
-        '"parentRefs":["regfast@file"]}},"services":{"idle:a":{"loadBalancer":{"servers":[{"url":"http://[2001:db8::1]:80"}]}}}}}\n')
+        '"parentRefs":["regfast@file"]}},"services":{"idle:a":{"loadBalancer":{"servers":[{"url":"http://[2001:db8::1]:80"}]}}}}}\n'
+    )
     until(lambda: registry.get("/v1/sd/traefik?group=unknown") == {}, seconds=STALE_S)
 
 
 def test_traefik_gets_a_distinct_and_plain_name_for_each_member(registry):
-    members = [("a:b", "c"), ("a", "b:c"), ("a", "b@file"), (LONGEST_ID, LONGEST_ID), (LONGEST_ID, LONGEST_ID[:-1] + "x")]
+    members = [
+        ("a:b", "c"),
+        ("a", "b:c"),
+        ("a", "b@file"),
+        (LONGEST_ID, LONGEST_ID),
+        (LONGEST_ID, LONGEST_ID[:-1] + "x"),
+    ]
     for group, name in members:
         put(registry, group, name, LONGEST_ADDR)
     config = until(lambda: registry.get("/v1/sd/traefik").get("http"), seconds=STALE_S)

@@ -4,6 +4,7 @@
 Each of its processes prints "pid N". SIGUSR1 switches between status 200 and 503. SIGTERM and SIGINT end it with code 7.
 SIGHUP upgrades it in place: it starts a successor, and exits with 0. SIGWINCH ends it with code 0.
 """
+
 import os
 import signal
 import socket

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The commands of `regfast`, against a server with the standard catalog of tests/support/served.h."""
+
 import json
 import re
 import signal
@@ -11,7 +12,9 @@ from pathlib import Path
 import pytest
 from harness import TOP, assert_in_time, run
 
-COMMANDS = "match owners members groups info ping explain what-if import watch doctor run register force-leave keyring".split()
+COMMANDS = (
+    "match owners members groups info ping explain what-if import watch doctor run register force-leave keyring".split()
+)
 NO_GROUP = "{addr} has no group 'nowhere'; its groups are 'gone' and 'web'"
 EMPTY_RING = "group 'gone' has no member in its ring; regfast members gone shows their states"
 
@@ -19,10 +22,12 @@ EMPTY_RING = "group 'gone' has no member in its ring; regfast members gone shows
 @pytest.fixture
 def say(build):
     """The output of a command that succeeds and reports no error."""
+
     def say(*arguments, **options):
         result = run(build.regfast, *arguments, **options)
         assert result.stderr == ""
         return result.stdout
+
     return say
 
 
@@ -44,13 +49,26 @@ DETAILS_TEXT = "\tregistered\t1970-01-01T00:00:00.000Z\tgossip\t-\n"
 
 
 def test_members(ask):
-    assert ask("members", "web") == "".join(line + DETAILS_TEXT for line in (
-        "web-4\t10.0.0.4:80\t100\tfailed\t-\tno", "web-1\t10.0.0.1:80\t100\talive\thealthy\tyes",
-        "web-2\t10.0.0.2:80\t100\talive\thealthy\tyes", "web-3\t10.0.0.3:80\t300\tleaving\thealthy\tyes"))
+    assert ask("members", "web") == "".join(
+        line + DETAILS_TEXT
+        for line in (
+            "web-4\t10.0.0.4:80\t100\tfailed\t-\tno",
+            "web-1\t10.0.0.1:80\t100\talive\thealthy\tyes",
+            "web-2\t10.0.0.2:80\t100\talive\thealthy\tyes",
+            "web-3\t10.0.0.3:80\t300\tleaving\thealthy\tyes",
+        )
+    )
     group = json.loads(ask("members", "web", "--json"))
     assert group["group"] == "web" and len(group["digest"]) == 16 and group["version"] > 0
-    assert group["members"][2] == {"id": "web-3", "addr": "10.0.0.3:80", "weight": 300, "state": "leaving",
-                                   "health": "healthy", "in_ring": True, **DETAILS}
+    assert group["members"][2] == {
+        "id": "web-3",
+        "addr": "10.0.0.3:80",
+        "weight": 300,
+        "state": "leaving",
+        "health": "healthy",
+        "in_ring": True,
+        **DETAILS,
+    }
     assert ask("members", "gone") == "gone-1\t10.0.1.1:80\t1000\tleft\t-\tno" + DETAILS_TEXT
 
 
@@ -120,12 +138,23 @@ def test_explain_agrees_with_the_registry(ask):
     assert answer["registry"] == {"agrees": True, "owner": answer["owners"][0]}
     assert sum(int(share["positions"], 16) for share in answer["shares"]) == 1 << 64
     assert answer["hash"] == key_hash <= answer["point"]["hash"]  # the next point, without wrapping around
-    assert (int(answer["point"]["hash"], 16) >> 54) - (int(key_hash, 16) >> 54) in (0, 1)  # a full layer has a point in each sector
+    assert (int(answer["point"]["hash"], 16) >> 54) - (int(key_hash, 16) >> 54) in (
+        0,
+        1,
+    )  # a full layer has a point in each sector
 
 
-@pytest.mark.parametrize("changes", ["-remove web-3", "-add web-9:250", "-weight web-1=700", "-add web-4",
-                                     "--remove web-1 --remove web-2 --weight=web-3=1 --add a:b:7 --add web-9",
-                                     "-remove web-1 -remove web-2 -remove web-3"])
+@pytest.mark.parametrize(
+    "changes",
+    [
+        "-remove web-3",
+        "-add web-9:250",
+        "-weight web-1=700",
+        "-add web-4",
+        "--remove web-1 --remove web-2 --weight=web-3=1 --add a:b:7 --add web-9",
+        "-remove web-1 -remove web-2 -remove web-3",
+    ],
+)
 def test_what_if_balances_gains_and_losses(ask, changes):
     def positions(*parts):
         return sum(int(part["positions"], 16) for part in parts if part)
@@ -153,64 +182,111 @@ def test_what_if_at_the_extremes(ask):
     assert ask("what-if", "web", "--weight", "web-1=100").startswith("0.0 % of the keys of 'web' move.\n")
 
 
-@pytest.mark.parametrize("command, code, error", [
-    ("mebmers web", 2, "unknown command 'mebmers'; did you mean 'members'?"),
-    ("status", 2, "unknown command 'status'; regfast doctor checks the cluster, and regfast groups lists its groups"),
-    ("version", 2, "unknown command 'version'; regfast -version prints the release"),
-    ("frobnicate", 2, "unknown command 'frobnicate'; regfast help lists them"),
-    ("help mach", 2, "unknown command 'mach'; did you mean 'match'?"),
-    ("-group web", 2, "option -group needs a command; see regfast help"),
-    ("match web", 2, "match: 1 argument, expected GROUP KEY...; see regfast match --help"),
-    ("ping now", 2, "ping: 1 argument, expected none; see regfast ping --help"),
-    ("-s 127.0.0.1:99999 ping", 2, "port '99999' in -registries: allowed 1..65535"),
-    ("ping --nope", 2, "unknown option '--nope'"),
-    ("ping -s", 2, "option -registries needs a value: HOST:PORT,..."),
-    ("ping -group web", 2, "option -group does not apply to 'ping'; see regfast ping --help"),
-    ("register -group web -id a", 2, "register: -addr is missing; see regfast register --help"),
-    ("register -group a -group b", 2, "option -group is given twice; remove one of the two"),
-    ("register -group web -weight 1 -weight 2", 2, "option -weight is given twice; remove one of the two"),
-    ("register -drain 30", 2, "-drain '30': a duration needs a unit, as in 30ms or 30s"),
-    ("register -check-interval 5ms", 2, "-check-interval '5ms': allowed 10ms..1h"),
-    ("register -group web -id a -addr h:1 -registries x:1 -weight 70000", 2, "-weight '70000': allowed 1..65535"),
-    ("register -group web -id a\udcffb -addr h:1 -registries 127.0.0.1:1", 2,
-     r"id: node name 'a\xffb': only printable characters are allowed"),
-    ("-s {addr} match  k", 2, "group name of 0 bytes: allowed 1..255 bytes"),
-    ("-s {addr} watch ", 2, "watch: group name of 0 bytes: allowed 1..255 bytes"),
-    ("-s {addr} members {long}", 2, "group name is too long: allowed 1..255 bytes"),
-    ("-s {addr} members web -remove web-1", 2, "option -remove does not apply to 'members'; see regfast members --help"),
-    ("-s {addr} owners web alice 0", 2, "owners: N '0': allowed 1..1024"),
-
-    ("-s {addr} match nowhere k", 3, NO_GROUP),
-    ("-s {addr} members nowhere", 3, NO_GROUP),
-    ("-s {addr} match wbe k", 3, "{addr} has no group 'wbe'; did you mean 'web'?"),
-    ("-s {addr} match gone k", 3, EMPTY_RING),
-    ("-s 127.0.0.1:1 ping", 4, "127.0.0.1:1: cannot connect: Connection refused; is a registry running there? "
-                               "'registry' starts one, -registries selects another"),
-
-    ("-s {addr} explain gone k", 3, EMPTY_RING),
-    ("-s {addr} explain nowhere k", 3, NO_GROUP),
-    ("-s {addr} explain web", 2, "explain: 1 argument, expected GROUP KEY; see regfast explain --help"),
-
-    ("-s {addr} what-if web", 2, "what-if: no change given, and no member of 'web' has a next weight; use -remove ID, -add ID[:WEIGHT], -weight ID=N or -pin KEY=ID"),
-    ("-s {addr} what-if web -add web-9:0", 2, "what-if: weight of -add '0': allowed 1..65535"),
-    ("-s {addr} what-if web -add :5", 2, "what-if: -add ':5': expected an ID of 1 to 255 bytes"),
-    ("-s {addr} what-if web -weight web-1", 2, "what-if: -weight 'web-1': expected ID=N"),
-    ("-s {addr} what-if web -weight web-1=many", 2, "what-if: weight of -weight 'many': not a number, allowed 1..65535"),
-    ("-s {addr} what-if web -remove web-1 -weight web-1=3", 2, "what-if: -weight 'web-1=3': this member is named twice"),
-    ("-s {addr} what-if web -remove web-4", 3, "group 'web': member 'web-4' is failed and not in the ring"),
-    ("-s {addr} what-if web -weight web-9=3", 3, "group 'web': no member 'web-9'"),
-    ("-s {addr} what-if web -add web-1", 1, "group 'web': member 'web-1' is already in the ring; -weight web-1=N changes its weight"),
-    ("-s {addr} what-if nowhere -add a", 3, NO_GROUP),
-
-    ("force-leave web-1", 2, "this command needs a registry's admin socket: give -admin PATH, or set REGFAST_ADMIN; "
-                        "the socket is admin.sock in the registry's -data-dir"),
-    ("-admin /none force-leave a", 4, "admin socket '/none': no registry serves it (No such file or directory); "
-                                 "it is admin.sock in the registry's -data-dir, or its -admin PATH"),
-    ("-admin /none force-leave", 2, "force-leave: 0 arguments, expected NAME; see regfast force-leave --help"),
-    ("-admin /none force-leave a b c", 2, "force-leave: 3 arguments, expected NAME; see regfast force-leave --help"),
-    ("-admin /none keyring -prune list", 2, "option -prune does not apply to 'keyring'; see regfast keyring --help"),
-    ("-s {addr} match -admin /none web a", 2, "option -admin does not apply to 'match'; see regfast match --help"),
-], ids=lambda value: str(value)[:60])
+@pytest.mark.parametrize(
+    "command, code, error",
+    [
+        ("mebmers web", 2, "unknown command 'mebmers'; did you mean 'members'?"),
+        (
+            "status",
+            2,
+            "unknown command 'status'; regfast doctor checks the cluster, and regfast groups lists its groups",
+        ),
+        ("version", 2, "unknown command 'version'; regfast -version prints the release"),
+        ("frobnicate", 2, "unknown command 'frobnicate'; regfast help lists them"),
+        ("help mach", 2, "unknown command 'mach'; did you mean 'match'?"),
+        ("-group web", 2, "option -group needs a command; see regfast help"),
+        ("match web", 2, "match: 1 argument, expected GROUP KEY...; see regfast match --help"),
+        ("ping now", 2, "ping: 1 argument, expected none; see regfast ping --help"),
+        ("-s 127.0.0.1:99999 ping", 2, "port '99999' in -registries: allowed 1..65535"),
+        ("ping --nope", 2, "unknown option '--nope'"),
+        ("ping -s", 2, "option -registries needs a value: HOST:PORT,..."),
+        ("ping -group web", 2, "option -group does not apply to 'ping'; see regfast ping --help"),
+        ("register -group web -id a", 2, "register: -addr is missing; see regfast register --help"),
+        ("register -group a -group b", 2, "option -group is given twice; remove one of the two"),
+        ("register -group web -weight 1 -weight 2", 2, "option -weight is given twice; remove one of the two"),
+        ("register -drain 30", 2, "-drain '30': a duration needs a unit, as in 30ms or 30s"),
+        ("register -check-interval 5ms", 2, "-check-interval '5ms': allowed 10ms..1h"),
+        ("register -group web -id a -addr h:1 -registries x:1 -weight 70000", 2, "-weight '70000': allowed 1..65535"),
+        (
+            "register -group web -id a\udcffb -addr h:1 -registries 127.0.0.1:1",
+            2,
+            r"id: node name 'a\xffb': only printable characters are allowed",
+        ),
+        ("-s {addr} match  k", 2, "group name of 0 bytes: allowed 1..255 bytes"),
+        ("-s {addr} watch ", 2, "watch: group name of 0 bytes: allowed 1..255 bytes"),
+        ("-s {addr} members {long}", 2, "group name is too long: allowed 1..255 bytes"),
+        (
+            "-s {addr} members web -remove web-1",
+            2,
+            "option -remove does not apply to 'members'; see regfast members --help",
+        ),
+        ("-s {addr} owners web alice 0", 2, "owners: N '0': allowed 1..1024"),
+        ("-s {addr} match nowhere k", 3, NO_GROUP),
+        ("-s {addr} members nowhere", 3, NO_GROUP),
+        ("-s {addr} match wbe k", 3, "{addr} has no group 'wbe'; did you mean 'web'?"),
+        ("-s {addr} match gone k", 3, EMPTY_RING),
+        (
+            "-s 127.0.0.1:1 ping",
+            4,
+            "127.0.0.1:1: cannot connect: Connection refused; is a registry running there? "
+            "'registry' starts one, -registries selects another",
+        ),
+        ("-s {addr} explain gone k", 3, EMPTY_RING),
+        ("-s {addr} explain nowhere k", 3, NO_GROUP),
+        ("-s {addr} explain web", 2, "explain: 1 argument, expected GROUP KEY; see regfast explain --help"),
+        (
+            "-s {addr} what-if web",
+            2,
+            "what-if: no change given, and no member of 'web' has a next weight; use -remove ID, -add ID[:WEIGHT], -weight ID=N or -pin KEY=ID",
+        ),
+        ("-s {addr} what-if web -add web-9:0", 2, "what-if: weight of -add '0': allowed 1..65535"),
+        ("-s {addr} what-if web -add :5", 2, "what-if: -add ':5': expected an ID of 1 to 255 bytes"),
+        ("-s {addr} what-if web -weight web-1", 2, "what-if: -weight 'web-1': expected ID=N"),
+        (
+            "-s {addr} what-if web -weight web-1=many",
+            2,
+            "what-if: weight of -weight 'many': not a number, allowed 1..65535",
+        ),
+        (
+            "-s {addr} what-if web -remove web-1 -weight web-1=3",
+            2,
+            "what-if: -weight 'web-1=3': this member is named twice",
+        ),
+        ("-s {addr} what-if web -remove web-4", 3, "group 'web': member 'web-4' is failed and not in the ring"),
+        ("-s {addr} what-if web -weight web-9=3", 3, "group 'web': no member 'web-9'"),
+        (
+            "-s {addr} what-if web -add web-1",
+            1,
+            "group 'web': member 'web-1' is already in the ring; -weight web-1=N changes its weight",
+        ),
+        ("-s {addr} what-if nowhere -add a", 3, NO_GROUP),
+        (
+            "force-leave web-1",
+            2,
+            "this command needs a registry's admin socket: give -admin PATH, or set REGFAST_ADMIN; "
+            "the socket is admin.sock in the registry's -data-dir",
+        ),
+        (
+            "-admin /none force-leave a",
+            4,
+            "admin socket '/none': no registry serves it (No such file or directory); "
+            "it is admin.sock in the registry's -data-dir, or its -admin PATH",
+        ),
+        ("-admin /none force-leave", 2, "force-leave: 0 arguments, expected NAME; see regfast force-leave --help"),
+        (
+            "-admin /none force-leave a b c",
+            2,
+            "force-leave: 3 arguments, expected NAME; see regfast force-leave --help",
+        ),
+        (
+            "-admin /none keyring -prune list",
+            2,
+            "option -prune does not apply to 'keyring'; see regfast keyring --help",
+        ),
+        ("-s {addr} match -admin /none web a", 2, "option -admin does not apply to 'match'; see regfast match --help"),
+    ],
+    ids=lambda value: str(value)[:60],
+)
 def test_an_error_is_one_line(build, addr, command, code, error):
     result = run(build.regfast, *command.format(addr=addr, long="x" * 256).split(" "), code=code)
     assert (result.stdout, result.stderr) == ("", f"regfast: {error.format(addr=addr)}\n")
@@ -236,8 +312,19 @@ def test_the_variable_names_the_registries_unless_the_option_does(build, say, ad
 def test_a_bare_host_means_the_client_port_also_for_register(build, cluster):
     registry = cluster.registry("-addr", f"{cluster.ip}:9800")  # gossip is on a random port
     env = {"REGFAST_REGISTRIES": cluster.ip}
-    cluster.start(build.regfast, "register", "-group", "web", "-id", "a", "-addr", "10.0.0.1:80", "-bind", f"{cluster.ip}:0",
-                  env=env)
+    cluster.start(
+        build.regfast,
+        "register",
+        "-group",
+        "web",
+        "-id",
+        "a",
+        "-addr",
+        "10.0.0.1:80",
+        "-bind",
+        f"{cluster.ip}:0",
+        env=env,
+    )
     registry.await_alive("a", group="web")
     assert cluster.regfast("members", "web", env=env).stdout.startswith("a\t")
 
@@ -273,13 +360,27 @@ def test_the_manual_has_every_command_and_option(say):
 
 
 def test_without_a_command_it_lists_all_members(ask, addr):
-    assert ask() == "".join(line + "\tregistered\t1970-01-01T00:00:00.000Z\n" for line in (
-        "web\tweb-4\t10.0.0.4:80\tfailed\t-", "web\tweb-1\t10.0.0.1:80\talive\thealthy", "web\tweb-2\t10.0.0.2:80\talive\thealthy",
-        "web\tweb-3\t10.0.0.3:80\tleaving\thealthy", "gone\tgone-1\t10.0.1.1:80\tleft\t-"))
+    assert ask() == "".join(
+        line + "\tregistered\t1970-01-01T00:00:00.000Z\n"
+        for line in (
+            "web\tweb-4\t10.0.0.4:80\tfailed\t-",
+            "web\tweb-1\t10.0.0.1:80\talive\thealthy",
+            "web\tweb-2\t10.0.0.2:80\talive\thealthy",
+            "web\tweb-3\t10.0.0.3:80\tleaving\thealthy",
+            "gone\tgone-1\t10.0.1.1:80\tleft\t-",
+        )
+    )
     answer = json.loads(ask("-json"))
     assert answer["server"] == addr and [group["name"] for group in answer["groups"]] == ["gone", "web"]
-    assert answer["groups"][1]["members"][3] == {"id": "web-4", "addr": "10.0.0.4:80", "weight": 100, "state": "failed",
-                                                 "health": "healthy", "in_ring": False, **DETAILS}
+    assert answer["groups"][1]["members"][3] == {
+        "id": "web-4",
+        "addr": "10.0.0.4:80",
+        "weight": 100,
+        "state": "failed",
+        "health": "healthy",
+        "in_ring": False,
+        **DETAILS,
+    }
 
 
 def test_without_a_command_and_a_registry_it_shows_the_help(build, say):
@@ -301,7 +402,9 @@ def test_without_a_command_it_waits_one_second_for_a_silent_server(build):
 
 
 def register(cluster, name, port, seed_port, *options):
-    return cluster.service(f"{cluster.ip}:{seed_port}", "web", name, "10.0.0.1:80", "-bind", f"{cluster.ip}:{port}", *options)
+    return cluster.service(
+        f"{cluster.ip}:{seed_port}", "web", name, "10.0.0.1:80", "-bind", f"{cluster.ip}:{port}", *options
+    )
 
 
 def test_register_joins_says_so_and_leaves_on_a_signal(cluster):
@@ -323,7 +426,10 @@ def test_register_says_once_why_it_has_not_joined(cluster):
     a = register(cluster, "a", 0, 1)
     a.wait_for("still trying")
     a.stop()
-    assert a.output() + a.log() == f"regfast: register 'a': not joined yet: {cluster.ip}:1: Connection refused; still trying\n"
+    assert (
+        a.output() + a.log()
+        == f"regfast: register 'a': not joined yet: {cluster.ip}:1: Connection refused; still trying\n"
+    )
 
 
 def test_register_reports_an_unacknowledged_leave(cluster):
@@ -334,7 +440,9 @@ def test_register_reports_an_unacknowledged_leave(cluster):
         time.sleep(3.5)  # until the last contact no longer counts as recent
         a.send_signal(signal.SIGTERM)
         assert a.wait() == 1
-    assert "regfast: left, but the leave may not have reached all members: no other member answers" in a.log().splitlines()
+    assert (
+        "regfast: left, but the leave may not have reached all members: no other member answers" in a.log().splitlines()
+    )
 
 
 def test_watch_ends_with_its_reader(build, cluster, addr):
@@ -344,12 +452,15 @@ def test_watch_ends_with_its_reader(build, cluster, addr):
     assert (watch.wait(), watch.log()) == (0, "")
 
 
-@pytest.mark.parametrize("script, error", [
-    ('"$@" members web >/dev/full', "cannot write to standard output: No space left on device"),
-    ('yes 2>&- | "$@" match web - >/dev/full', "cannot write to standard output: No space left on device"),
-    ('"$@" watch web >&-', "cannot write to standard output: Bad file descriptor"),
-    ('"$@" match web - <&-', "cannot read standard input: Bad file descriptor"),
-])
+@pytest.mark.parametrize(
+    "script, error",
+    [
+        ('"$@" members web >/dev/full', "cannot write to standard output: No space left on device"),
+        ('yes 2>&- | "$@" match web - >/dev/full', "cannot write to standard output: No space left on device"),
+        ('"$@" watch web >&-', "cannot write to standard output: Bad file descriptor"),
+        ('"$@" match web - <&-', "cannot read standard input: Bad file descriptor"),
+    ],
+)
 def test_fails_if_a_standard_stream_does(build, cluster, addr, script, error):
     shell = cluster.start("sh", "-c", script, "sh", build.regfast, "-s", addr)
     assert (shell.wait(), shell.output(), shell.log()) == (1, "", f"regfast: {error}\n")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What drain, members and doctor say about a failing exclusive handover. The tests write the members' leases."""
+
 import json
 import time
 
@@ -22,7 +23,10 @@ def registry(cluster):
 
 def publish(registry, status, instance=INSTANCE, **more):
     meta = {f"exclusive-{name}": value for name, value in ({"handover": status} | more).items()}
-    assert registry.write("PUT", PATH, {"addr": "holder.test:80", "ttl": 3600, "instance": instance, "meta": meta}).status == 200
+    assert (
+        registry.write("PUT", PATH, {"addr": "holder.test:80", "ttl": 3600, "instance": instance, "meta": meta}).status
+        == 200
+    )
 
 
 def delete(registry, query=""):
@@ -36,10 +40,15 @@ def start_drain(cluster, registry):
     return waiting
 
 
-@pytest.mark.parametrize("end, text", [
-    (lambda registry: publish(registry, "empty", problem=LOST), LOST),
-    (lambda registry: delete(registry, "&reason=crashed"), "has failed"),
-    (delete, "has left before")], ids=["lost", "crashed", "deleted"])
+@pytest.mark.parametrize(
+    "end, text",
+    [
+        (lambda registry: publish(registry, "empty", problem=LOST), LOST),
+        (lambda registry: delete(registry, "&reason=crashed"), "has failed"),
+        (delete, "has left before"),
+    ],
+    ids=["lost", "crashed", "deleted"],
+)
 def test_a_drain_fails_at_once_after_a_loss_and_when_it_is_repeated(cluster, registry, end, text):
     waiting = start_drain(cluster, registry)
     end(registry)
@@ -85,14 +94,18 @@ def test_doctor_names_the_cause_and_the_way_out(registry):
         output = until(lambda: registry.regfast("doctor", "-json", "-wait", wait, code=None).stdout)
         return [finding for finding in json.loads(output)["findings"] if finding["subject"] == "web"]
 
-    for status, meta, check, way_out in (("0.5", {"problem": STUCK}, "stuck_move", "undrain"),
-                                         ("joining", {"problem": "novel: a new cause"}, "cannot_receive", "stop this member"),
-                                         ("empty", {"problem": LOST}, "keys_lost", "restore"),
-                                         ("0", {"secret": "none"}, "handover_secret", "the same secret")):
+    for status, meta, check, way_out in (
+        ("0.5", {"problem": STUCK}, "stuck_move", "undrain"),
+        ("joining", {"problem": "novel: a new cause"}, "cannot_receive", "stop this member"),
+        ("empty", {"problem": LOST}, "keys_lost", "restore"),
+        ("0", {"secret": "none"}, "handover_secret", "the same secret"),
+    ):
         publish(registry, status, **meta)
-        finding, = findings("100ms")  # it must last through a second round
+        (finding,) = findings("100ms")  # it must last through a second round
         assert finding["check"] == check and way_out in finding["advice"]
-        assert "'holder'" in finding["problem"] and meta.get("problem", "without a handover secret") in finding["problem"]
+        assert (
+            "'holder'" in finding["problem"] and meta.get("problem", "without a handover secret") in finding["problem"]
+        )
     publish(registry, "0")
     assert not findings("0")
     publish(registry, "0.5", problem=STUCK, secret="none")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast match -servers and regfast import, against recorded answers and against the running programs."""
+
 import json
 import os
 import random
@@ -37,11 +38,15 @@ class Case:
     def differences(self, rule, servers, keys, owners):
         run = self.regfast("match", "-placement", rule, "-servers", ",".join(servers), "-", text="\n".join(keys))
         assert (run.returncode, run.stderr) == (0, "")
-        return sum(line != f"{key}\t{owner}" for line, key, owner in zip(run.stdout.splitlines(), keys, owners, strict=True))
+        return sum(
+            line != f"{key}\t{owner}" for line, key, owner in zip(run.stdout.splitlines(), keys, owners, strict=True)
+        )
 
     def sample(self, placement, servers, keys=PATHS):
         """The lines that a proxy with this placement would log."""
-        return self.cluster.regfast("match", "-placement", placement, "-servers", servers, "-", input="\n".join(keys)).stdout
+        return self.cluster.regfast(
+            "match", "-placement", placement, "-servers", servers, "-", input="\n".join(keys)
+        ).stdout
 
     def measure(self, servers, text, *options, code=0):
         """The report of import, with its standard error as "causes"."""
@@ -59,7 +64,9 @@ class Case:
             self.cluster.start("sh", "-c", f"exec {self.cluster.build.regfast} {command} -registries {registry.gossip}")
         for _, _, _, _, name, *_ in map(shlex.split, commands):
             registry.await_state(group, name, "alive")
-        keys, owners = zip(*(line.split("\t") for line in path.read_text().splitlines() if "\t" in line and line[0] != "#"))
+        keys, owners = zip(
+            *(line.split("\t") for line in path.read_text().splitlines() if "\t" in line and line[0] != "#")
+        )
         lines = registry.regfast("match", group, "-", input="\n".join(keys)).stdout.splitlines()
         assert [line.split("\t")[1] for line in lines] == list(owners)
         return registry, re.search(r"Best placement: (\S+)\. ", text)[1]
@@ -67,9 +74,16 @@ class Case:
 
 class TestLists(Case):
     RULES = {
-        "hash $http_x_key consistent": "nginx", "ring_hash {}": "ring_hash", "hash-type consistent": "haproxy",
-        "hashring": "ketama:npm", "memcached": "ketama:npm", "hash md5": "ketama", "hash fnv1a_64": "ketama:fnv1a_64",
-        "MEMCACHED_BEHAVIOR_KETAMA_WEIGHTED": "ketama", "MEMCACHED_BEHAVIOR_KETAMA": "ketama_plain", "{}": "uhashring",
+        "hash $http_x_key consistent": "nginx",
+        "ring_hash {}": "ring_hash",
+        "hash-type consistent": "haproxy",
+        "hashring": "ketama:npm",
+        "memcached": "ketama:npm",
+        "hash md5": "ketama",
+        "hash fnv1a_64": "ketama:fnv1a_64",
+        "MEMCACHED_BEHAVIOR_KETAMA_WEIGHTED": "ketama",
+        "MEMCACHED_BEHAVIOR_KETAMA": "ketama_plain",
+        "{}": "uhashring",
     }
 
     @staticmethod
@@ -96,12 +110,17 @@ class TestLists(Case):
 
     def test_mistakes_are_named(self):
         for arguments, text in [
-            ("-servers a", "needs -placement"), ("-placement nginx web", "needs -servers"),
-            ("-placement ketama:sha1 -servers a", "fnv1a_64"), ("-placement nginx -servers a,a", "'a' is listed twice"),
-            ("-placement nginx -servers a=410", "0..409"), ("-placement v2 -servers a=0", "all weights are 0"),
+            ("-servers a", "needs -placement"),
+            ("-placement nginx web", "needs -servers"),
+            ("-placement ketama:sha1 -servers a", "fnv1a_64"),
+            ("-placement nginx -servers a,a", "'a' is listed twice"),
+            ("-placement nginx -servers a=410", "0..409"),
+            ("-placement v2 -servers a=0", "all weights are 0"),
             ("-placement ketama_plain -servers a=656", "0..655"),
-            ("-placement nginx -servers =2", "1..255"), ("-placement haproxy -servers a@1,b@1", "has the hash key '1'"),
-            ("-placement ketama -servers a@b=2", "=WEIGHT before @HASH_KEY"), ("-placement nginx -servers ,", "-servers"),
+            ("-placement nginx -servers =2", "1..255"),
+            ("-placement haproxy -servers a@1,b@1", "has the hash key '1'"),
+            ("-placement ketama -servers a@b=2", "=WEIGHT before @HASH_KEY"),
+            ("-placement nginx -servers ,", "-servers"),
         ]:
             run = self.regfast("match", *arguments.split(), "key")
             assert (run.returncode, run.stdout) == (2, ""), arguments
@@ -113,12 +132,31 @@ class TestSamples(Case):
 
     def test_the_example_of_the_help_is_true(self):
         self.write("keys.log", self.sample("nginx", "a:80,b:80=2") * 3)
-        command, printed = re.search(r"(?s)\$ regfast (import .*?) keys.log\n(.*-weight 2)", self.regfast("help", "import").stdout).groups()
+        command, printed = re.search(
+            r"(?s)\$ regfast (import .*?) keys.log\n(.*-weight 2)", self.regfast("help", "import").stdout
+        ).groups()
         assert self.regfast(*command.split(), self.directory / "keys.log").stdout.split() == printed.split()
 
-    @pytest.mark.parametrize("placement", [
-        "v2", "crc32", "nginx", "ketama", "ketama:one_at_a_time", "ketama:fnv1a_64:tag={}", "ketama:npm", "ketama_plain",
-        "ring_hash", "uhashring", "haproxy", "haproxy:djb2", "haproxy_3.0:wt6:avalanche", "haproxy_addr", "haproxy_addr_port:crc32"])
+    @pytest.mark.parametrize(
+        "placement",
+        [
+            "v2",
+            "crc32",
+            "nginx",
+            "ketama",
+            "ketama:one_at_a_time",
+            "ketama:fnv1a_64:tag={}",
+            "ketama:npm",
+            "ketama_plain",
+            "ring_hash",
+            "uhashring",
+            "haproxy",
+            "haproxy:djb2",
+            "haproxy_3.0:wt6:avalanche",
+            "haproxy_addr",
+            "haproxy_addr_port:crc32",
+        ],
+    )
     def test_each_placement_is_found(self, placement):
         servers = ",".join(f"10.0.0.{i}:80" for i in range(1, 8))  # npm rounds differently for seven
         keys = [f"{path}{{{i * 7919}}}{path}" for i, path in enumerate(PATHS * 8)]
@@ -133,8 +171,13 @@ class TestSamples(Case):
 
     def test_a_wrong_list_does_not_agree(self):
         text = self.sample("haproxy", self.THREE)
-        for servers, cause in [("a:80,b:80,c:80", "weight"), ("c:80,b:80=2,a:80", "order"), ("a:80,b:80=2", "'c:80' of line"),
-                               (self.THREE + ",d:80", "'d:80' has 0 keys"), ("a:80,b:80=500,c:80", "nginx was not tried")]:
+        for servers, cause in [
+            ("a:80,b:80,c:80", "weight"),
+            ("c:80,b:80=2,a:80", "order"),
+            ("a:80,b:80=2", "'c:80' of line"),
+            (self.THREE + ",d:80", "'d:80' has 0 keys"),
+            ("a:80,b:80=500,c:80", "nginx was not tried"),
+        ]:
             report = self.measure(servers, text, code=1)
             assert report["agree"] < report["keys"] == 300 and cause in report["causes"], servers
 
@@ -145,8 +188,11 @@ class TestSamples(Case):
         assert "'/x' went to both 'a:80' and 'b:80'" in report["causes"]
 
     def test_too_few_keys_prove_nothing(self):
-        for servers, keys, cause in [(self.THREE, PATHS[:49] * 9, "49 distinct keys"), ("a:80,b:80=0", PATHS, "Only one server"),
-                                     ("a:80=400,b:80", PATHS, "each needs at least 5")]:
+        for servers, keys, cause in [
+            (self.THREE, PATHS[:49] * 9, "49 distinct keys"),
+            ("a:80,b:80=0", PATHS, "Only one server"),
+            ("a:80=400,b:80", PATHS, "each needs at least 5"),
+        ]:
             report = self.measure(servers, self.sample("nginx", servers, keys), code=1)
             assert report["agree"] == report["keys"] and cause in report["causes"]
         report = self.measure(self.THREE, "/x a:80\n", code=1)
@@ -154,7 +200,9 @@ class TestSamples(Case):
 
     def test_retries_count_for_the_first_server_and_lines_without_one_are_skipped(self):
         text = self.sample("nginx", self.THREE).replace("a:80\n", "a:80, c:80\n").replace("b:80\n", "b:80\r\n")
-        report = self.measure(self.THREE, "# key\tserver\n/a\t-\n/b\t\n/c\t-:-\n/d\t<NOSRV>\n-\ta:80\n\ta:80\nStarted.\n" + text.strip())
+        report = self.measure(
+            self.THREE, "# key\tserver\n/a\t-\n/b\t\n/c\t-:-\n/d\t<NOSRV>\n-\ta:80\n\ta:80\nStarted.\n" + text.strip()
+        )
         assert (report["lines"], report["skipped"], report["agree"]) == (308, 8, 300)
 
     def test_only_the_beginning_of_a_huge_file_is_read_and_claimed(self):
@@ -164,8 +212,12 @@ class TestSamples(Case):
 
     def test_mistakes_are_named(self):
         for arguments, code, text in [
-            ("-servers a /gone", 1, "No such file"), ("-servers a /", 1, "Is a directory"), ("-servers a /dev/zero", 1, "KEY<TAB>SERVER"),
-            ("/dev/null", 2, "-servers is missing"), ("-servers a,a /dev/null", 2, "twice"), ("-servers a -placement x -", 2, "nginx"),
+            ("-servers a /gone", 1, "No such file"),
+            ("-servers a /", 1, "Is a directory"),
+            ("-servers a /dev/zero", 1, "KEY<TAB>SERVER"),
+            ("/dev/null", 2, "-servers is missing"),
+            ("-servers a,a /dev/null", 2, "twice"),
+            ("-servers a -placement x -", 2, "nginx"),
             (f"-servers a -group {'g' * 256} -", 2, "255"),
         ]:
             run = self.regfast("import", *arguments.split())
@@ -176,7 +228,10 @@ class TestSamples(Case):
 class TestCommands(Case):
     FOUR = "s1,s2,s3,s4"
     RECORDED = {  # the list that describes the configuration, the placement, and what the proxy cuts from a key
-        "addr-port": ("s1@10.0.0.1:80,s2=3@10.0.0.1:81,s3=2@[2001:db8::3]:80,s4@[2001:DB8:0::3]:81", "haproxy_addr_port:djb2:avalanche"),
+        "addr-port": (
+            "s1@10.0.0.1:80,s2=3@10.0.0.1:81,s3=2@[2001:db8::3]:80,s4@[2001:DB8:0::3]:81",
+            "haproxy_addr_port:djb2:avalanche",
+        ),
         "binary-address": ("10.0.0.1:80,10.0.0.2:80,10.0.0.3:80", "nginx:binary_addr"),
         "domain-only": (FOUR, "haproxy", r"www\.|\.example"),
         "haproxy-3.0": (FOUR, "haproxy_3.0"),
@@ -202,9 +257,14 @@ class TestCommands(Case):
     def test_names_are_quoted_and_only_servers_with_a_weight_are_registered(self):
         servers = "10.0.0.1:1=2@it's;*,[::1]:2,$(x) `y`,down:1=0"
         keys = [f"{path}{{{i * 7919}}}" for i, path in enumerate(PATHS)]
-        registry, placement = self.check_commands(servers, self.write("log", self.sample("ketama:murmur:tag={}", servers, keys)), "a;b")
+        registry, placement = self.check_commands(
+            servers, self.write("log", self.sample("ketama:murmur:tag={}", servers, keys)), "a;b"
+        )
         assert {(name, m["addr"], m["hash_key"], m["weight"]) for name, m in registry.members("a;b").items()} == {
-            ("10.0.0.1:1", "10.0.0.1:1", "it's;*", 2), ("[::1]:2", "[::1]:2", "[::1]:2", 1), ("$(x) `y`", "10.9.9.9:1", "$(x) `y`", 1)}
+            ("10.0.0.1:1", "10.0.0.1:1", "it's;*", 2),
+            ("[::1]:2", "[::1]:2", "[::1]:2", 1),
+            ("$(x) `y`", "10.9.9.9:1", "$(x) `y`", 1),
+        }
         assert placement == "ketama:murmur:tag={}"
 
 
@@ -213,7 +273,9 @@ class Cache(socketserver.StreamRequestHandler):
 
     def handle(self):
         for line in self.rfile:
-            self.wfile.write(b"VALUE %s 0 %d\r\n%s\r\nEND\r\n" % (line.split()[1], len(self.server.addr), self.server.addr))
+            self.wfile.write(
+                b"VALUE %s 0 %d\r\n%s\r\nEND\r\n" % (line.split()[1], len(self.server.addr), self.server.addr)
+            )
 
 
 @pytest.mark.full
@@ -227,8 +289,10 @@ class TestPrograms(Case):
     def ask(self, pool, request, end, pattern, keys=KEYS):
         """Sends a request for each key to the pool's socket, and returns what `pattern` finds in the replies."""
         with socket.socket(socket.AF_UNIX) as peer, peer.makefile("rb") as replies:
-            until(lambda: peer.connect_ex(f"{self.directory}/{pool}") == 0 or not self.program.running(),
-                  "the program listens")
+            until(
+                lambda: peer.connect_ex(f"{self.directory}/{pool}") == 0 or not self.program.running(),
+                "the program listens",
+            )
             assert self.program.running(), self.program.log()
             peer.settimeout(60)
             lines = []
@@ -256,12 +320,17 @@ class TestPrograms(Case):
         return re.findall(rf"(?s)```{language}\n(.*?)```", GUIDE)
 
     def nginx(self, http):
-        paths = " ".join(f"{kind}_temp_path {self.directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        path = self.write("file", f"""
+        paths = " ".join(
+            f"{kind}_temp_path {self.directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+        )
+        path = self.write(
+            "file",
+            f"""
             daemon off; master_process off; pid {self.directory}/pid; events {{}}
             http {{
                 keepalive_requests 1000000; {paths} {http}
-            }}""")
+            }}""",
+        )
         self.start("nginx", "-e", "stderr", "-g", "error_log stderr emerg;", "-c", path)
 
     def test_nginx(self):
@@ -280,28 +349,37 @@ class TestPrograms(Case):
                 listen unix:{self.directory}/pool;
                 location / {{ proxy_pass http://pool; proxy_next_upstream off; add_header owner $upstream_addr always; }}
             }}""")
-        self.check("nginx", "127.0.0.1:1=2,127.0.0.2:80=3@127.0.0.2,127.0.0.3:1=0,unix:/nonexistent:1", self.ask_http("pool"))
+        self.check(
+            "nginx", "127.0.0.1:1=2,127.0.0.2:80=3@127.0.0.2,127.0.0.3:1=0,unix:/nonexistent:1", self.ask_http("pool")
+        )
 
     def test_nginx_with_the_log_format_of_the_guide(self):
         log = self.directory / "keys.log"
-        self.nginx(self.recipe("nginx")[0].replace("/var/log/nginx/keys.log", str(log)) + f"""
+        self.nginx(
+            self.recipe("nginx")[0].replace("/var/log/nginx/keys.log", str(log))
+            + f"""
             upstream pool {{  # no server answers, so nginx tries and logs them all
                 hash $request_uri consistent;
                 server 127.0.0.1:1 max_fails=0; server 127.0.0.2:1 max_fails=0 weight=2; server [::1]:1 max_fails=0;
                 server 127.0.0.3:1 down;
             }}
-            server {{ listen unix:{self.directory}/pool; location / {{ proxy_pass http://pool; }} }}""")
+            server {{ listen unix:{self.directory}/pool; location / {{ proxy_pass http://pool; }} }}"""
+        )
         self.request_paths("pool", '?q="é\\')
         until(lambda: log.read_text().count("\n") == len(PATHS), "all requests are logged")
         servers = "127.0.0.1:1,127.0.0.2:1=2,[::1]:1,127.0.0.3:1=0"
-        assert log.read_text().count(", ") == 2 * len(PATHS) and self.measure(servers, log.read_text())["agree"] == len(PATHS)
+        assert log.read_text().count(", ") == 2 * len(PATHS) and self.measure(servers, log.read_text())["agree"] == len(
+            PATHS
+        )
         assert self.check_commands(servers, self.write("first", re.sub(", .*", "", log.read_text())))[1] == "nginx"
 
     @pytest.mark.parametrize("balance, key", [("uri", "%HP"), ("uri whole", "%HU"), ("hdr(Key)", "%[var(txn.key)]")])
     def test_haproxy_with_the_log_format_of_the_guide(self, balance, key):
         assert key in GUIDE
         log = self.directory / "keys.log"
-        path = self.write("file", f"""
+        path = self.write(
+            "file",
+            f"""
             global
                 maxconn 100
             listen pool
@@ -316,7 +394,8 @@ class TestPrograms(Case):
                 server b 127.0.0.2:1 backup
                 server c 127.0.0.3:1 weight 2 id 7
                 server d 127.0.0.4:1 disabled
-                server e 127.0.0.5:1\n""")
+                server e 127.0.0.5:1\n""",
+        )
         need("haproxy")
         self.start("sh", "-c", f"exec haproxy -db -f {path} > {log}")
         for name in PATHS:  # no server answers, so HAProxy closes each connection
@@ -327,7 +406,9 @@ class TestPrograms(Case):
     def test_haproxy_with_each_hash(self):
         hashes = ["", *(name + more for name in ("sdbm", "djb2", "wt6", "crc32") for more in ("", " avalanche"))]
         end = self.directory / "end"
-        path = self.write("file", f"""
+        path = self.write(
+            "file",
+            f"""
             global
                 maxconn 100
             defaults
@@ -336,7 +417,9 @@ class TestPrograms(Case):
                 default-server weight 2
             frontend end
                 bind {end}
-                http-request return status 204\n""" + "".join(f"""
+                http-request return status 204\n"""
+            + "".join(
+                f"""
             listen pool{i}
                 bind {self.directory}/pool{i}
                 hash-type consistent {name}
@@ -347,7 +430,10 @@ class TestPrograms(Case):
                 server c {end} id 3 weight 5
                 server d {end} disabled
                 server e {end} id 2000000000
-                server f {end}\n""" for i, name in enumerate(hashes)))
+                server f {end}\n"""
+                for i, name in enumerate(hashes)
+            ),
+        )
         self.start("haproxy", "-db", "-f", path)
         version = re.search(r"version (\S+)", subprocess.getoutput("haproxy -v"))[1]
         is_3_0 = (3, 0) <= tuple(map(int, re.findall(r"\d+", version)[:3])) < (3, 2, 7)
@@ -356,8 +442,11 @@ class TestPrograms(Case):
             self.check(placement, "a=2,b=0,t2,t3,t4,c=5@3,d=0,e=2@2000000000,f=2", self.ask_http(f"pool{i}"))
 
     def cache(self, path=None):
-        server = (socketserver.ThreadingUnixStreamServer(path, Cache) if path else
-                  socketserver.ThreadingTCPServer(("127.0.0.1", 0), Cache))
+        server = (
+            socketserver.ThreadingUnixStreamServer(path, Cache)
+            if path
+            else socketserver.ThreadingTCPServer(("127.0.0.1", 0), Cache)
+        )
         server.addr = (path or "%s:%d" % server.server_address).encode()
         threading.Thread(target=self.cluster.enter(server).serve_forever, args=[0.05]).start()
         self.cluster.defer(server.shutdown)
@@ -368,25 +457,51 @@ class TestPrograms(Case):
         settings = [f"hash: {name}" for name in hashes] + ['hash_tag: "{}"', 'hash_tag: "::"']
         a, b, c, d, unix = *(self.cache() for _ in range(4)), self.cache(f"{self.directory}/cache")
         servers = [f"{a}:1", f"{b}:3 named", f"{c}:2 old:11211", f"{d}:1 /odd", f"{unix}:2"]
-        path = self.write("file", "".join(f"pool{i}:\n  listen: {self.directory}/pool{i}\n  {setting}\n  servers:\n" +
-                                          "".join(f"   - {server}\n" for server in servers) for i, setting in enumerate(settings)))
+        path = self.write(
+            "file",
+            "".join(
+                f"pool{i}:\n  listen: {self.directory}/pool{i}\n  {setting}\n  servers:\n"
+                + "".join(f"   - {server}\n" for server in servers)
+                for i, setting in enumerate(settings)
+            ),
+        )
         # Its statistics need a port. A cache holds this one on 127.0.0.1, so it is free on another address.
         self.start("nutcracker", "-c", path, "-a", "127.0.9.9", "-s", servers[0].split(":")[1])
-        placements = [f"ketama:{name}".removesuffix(":md5") for name in hashes] + ["ketama:fnv1a_64:tag={}", "ketama:fnv1a_64:tag=::"]
+        placements = [f"ketama:{name}".removesuffix(":md5") for name in hashes] + [
+            "ketama:fnv1a_64:tag={}",
+            "ketama:fnv1a_64:tag=::",
+        ]
         for i, placement in enumerate(placements):
-            self.check(placement, f"{a},{b}=3@named,{c}=2@old:11211:11211,{d}@/odd:11211,{unix}=2@{unix}:",
-                       self.ask(f"pool{i}", "get %s\r\n", b"END\r\n", "^VALUE .*\n(.*)"))
+            self.check(
+                placement,
+                f"{a},{b}=3@named,{c}=2@old:11211:11211,{d}@/odd:11211,{unix}=2@{unix}:",
+                self.ask(f"pool{i}", "get %s\r\n", b"END\r\n", "^VALUE .*\n(.*)"),
+            )
 
     def test_twemproxy_with_the_key_lists_of_the_guide(self):
         need("redis-server")
         port = self.cache().split(":")[1]  # held on 127.0.0.1, so it is free on other addresses
         a, b = (f"127.0.9.{i}:{port}" for i in (1, 2))
         for server in a, b:
-            self.cluster.start("redis-server", "--bind", server.split(":")[0], "--port", port, "--save", "", "--dir", self.directory)
-            until(lambda server=server: subprocess.getoutput(f"redis-cli -u redis://{server} ping") == "PONG", "Redis answers")
-        path = self.write("file", f"pool:\n  listen: {self.directory}/pool\n  redis: true\n  servers:\n   - {a}:1\n   - {b}:2 cache1\n")
+            self.cluster.start(
+                "redis-server", "--bind", server.split(":")[0], "--port", port, "--save", "", "--dir", self.directory
+            )
+            until(
+                lambda server=server: subprocess.getoutput(f"redis-cli -u redis://{server} ping") == "PONG",
+                "Redis answers",
+            )
+        path = self.write(
+            "file",
+            f"pool:\n  listen: {self.directory}/pool\n  redis: true\n  servers:\n   - {a}:1\n   - {b}:2 cache1\n",
+        )
         self.start("nutcracker", "-c", path, "-a", "127.0.9.9", "-s", port)
-        self.ask("pool", "*3\r\n$3\r\nSET\r\n$8\r\n%s\r\n$1\r\nv\r\n", b"+OK\r\n", "", [f"{CHANCE.getrandbits(32):08x}" for _ in PATHS])
+        self.ask(
+            "pool",
+            "*3\r\n$3\r\nSET\r\n$8\r\n%s\r\n$1\r\nv\r\n",
+            b"+OK\r\n",
+            "",
+            [f"{CHANCE.getrandbits(32):08x}" for _ in PATHS],
+        )
         script = self.recipe("sh")[1].replace("10.0.0.11:6379", a).replace("10.0.0.12:6379", b)
         subprocess.run(["sh", "-ec", script], cwd=self.directory, check=True)
         assert self.check_commands(f"{a},{b}=2@cache1", self.directory / "keys.log")[1] == "ketama:fnv1a_64"

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast run and regfast register -check, with real services. The times are printed, not asserted."""
+
 import os
 import re
 import signal
@@ -53,15 +54,38 @@ class TestServices:
         assert self.registry.running()
 
     def regfast(self, *arguments, before=(), **more):
-        return self.cluster.start(*before, self.cluster.build.regfast, *arguments, kind=Run, stderr=subprocess.STDOUT,
-                                  start_new_session=not before, **more)  # setsid would fork
+        return self.cluster.start(
+            *before,
+            self.cluster.build.regfast,
+            *arguments,
+            kind=Run,
+            stderr=subprocess.STDOUT,
+            start_new_session=not before,
+            **more,
+        )  # setsid would fork
 
     def service(self, *habits):
         return [sys.executable, "-S", Path(__file__).with_name("service.py"), str(self.port), *habits]
 
     def start(self, program, *options, **more):
-        defaults = ("-group", "web", "-id", "it", "-port", self.port, "-bind", "127.0.0.1:0", "-registries", self.registry.addr,
-                    "-check-interval", INTERVAL, "-drain", "0", "-grace", FOR_EVER)
+        defaults = (
+            "-group",
+            "web",
+            "-id",
+            "it",
+            "-port",
+            self.port,
+            "-bind",
+            "127.0.0.1:0",
+            "-registries",
+            self.registry.addr,
+            "-check-interval",
+            INTERVAL,
+            "-drain",
+            "0",
+            "-grace",
+            FOR_EVER,
+        )
         return self.regfast("run", *override(defaults, options), "--", *program, **more)
 
     def joined(self, program, *options, **more):
@@ -98,19 +122,26 @@ class TestServices:
         self.other()
         run = self.joined(self.service("public"), "-check", self.url, "-check-timeout", "1s")
         before = until(lambda: "it" in (owners := self.owners()) and owners, "it has keys")
-        for pid, harm, cure, reason in ((run.pids()[0], signal.SIGSTOP, signal.SIGCONT, "no response within"),
-                                        (run.pid, signal.SIGUSR1, signal.SIGUSR1, "status 503")):
+        for pid, harm, cure, reason in (
+            (run.pids()[0], signal.SIGSTOP, signal.SIGCONT, "no response within"),
+            (run.pid, signal.SIGUSR1, signal.SIGUSR1, "status 503"),
+        ):
             self.loses_keys(pid, harm, "unhealthy")
             run.says("unhealthy after 3 failed checks: " + reason)
             os.kill(pid, cure)
-            until(lambda: self.registry.states("web")["it"] == "alive" and self.owners() == before, "it has its keys back")
+            until(
+                lambda: self.registry.states("web")["it"] == "alive" and self.owners() == before, "it has its keys back"
+            )
 
     @pytest.mark.parametrize("way", [(), ("-lease",)], ids=["gossip", "lease"])
     def test_every_registry_tells_a_crash_from_a_stop(self, way):
         """The workers keep the port open, so no registry could find out by itself."""
         self.other()
         second = self.cluster.registry(join=self.registry)
-        for number, code, state, reason in (signal.SIGKILL, 137, "failed", "crashed"), (signal.SIGWINCH, 0, "left", "stopped"):
+        for number, code, state, reason in (
+            (signal.SIGKILL, 137, "failed", "crashed"),
+            (signal.SIGWINCH, 0, "left", "stopped"),
+        ):
             run = self.joined(self.service("forks"), *way, "-check-interval", FOR_EVER)
             second.await_state("web", "it", "alive")
             pids = run.pids(3)
@@ -125,7 +156,9 @@ class TestServices:
             assert run.wait() == code
             assert self.registry.states("web")["it"] == state
 
-    @pytest.mark.parametrize("given, sent", [("SIGWINCH", signal.SIGWINCH), ("winch", signal.SIGTERM), ("28", signal.SIGWINCH)])
+    @pytest.mark.parametrize(
+        "given, sent", [("SIGWINCH", signal.SIGWINCH), ("winch", signal.SIGTERM), ("28", signal.SIGWINCH)]
+    )
     def test_a_stop_signal_drains_and_ends_despite_restart(self, given, sent):
         self.other()
         run = self.joined(self.service(), "-stop-signal", given, "-restart", "-drain", FOR_EVER)
@@ -161,10 +194,14 @@ class TestServices:
         manager.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
         manager.settimeout(60)
         listener = self.cluster.enter(socket.create_server(("127.0.0.1", self.port), reuse_port=True))
-        start = (f"exec 3<&0 </dev/null; export LISTEN_PID=$$ WATCHDOG_PID=$$ LISTEN_FDS=1 LISTEN_FDNAMES=http "
-                 f'NOTIFY_SOCKET=@{manager.getsockname()[1:].decode()}; exec "$@"')
+        start = (
+            f"exec 3<&0 </dev/null; export LISTEN_PID=$$ WATCHDOG_PID=$$ LISTEN_FDS=1 LISTEN_FDNAMES=http "
+            f'NOTIFY_SOCKET=@{manager.getsockname()[1:].decode()}; exec "$@"'
+        )
         check = 'test -z "$LISTEN_FDS$NOTIFY_SOCKET" && ! test -S /proc/self/fd/3'
-        run = self.joined(self.service("activated"), "-restart", "-check", check, before=["sh", "-c", start, "sh"], stdin=listener)
+        run = self.joined(
+            self.service("activated"), "-restart", "-check", check, before=["sh", "-c", start, "sh"], stdin=listener
+        )
         for life in 1, 2:
             text, control, _, _ = manager.recvmsg(100, 100)
             control = {kind: data for _, kind, data in control}
@@ -237,18 +274,19 @@ class TestServices:
 
     def test_exit_codes_and_mistakes(self):
         for program, options, code, text in (
-                (["true"], [], 0, "terminated with exit code 0"),
-                (["sh", "-c", "sleep 600 & exit 42"], [], 42, "exit code 42"),
-                (["/no/such"], ["-restart"], 127, "cannot start '/no/such': No such file"),
-                (["/bin/sleep 1"], [], 127, "do not quote the entire command"),
-                ([], ["sleep", "-x"], 2, "unknown option '-x'; write -- before the program"),
-                (["/"], [], 126, "Permission denied"),
-                (["true"], ["-port", str(self.registry.port)], 125, f"already listens at {self.registry.addr}"),
-                (self.service(), [*self.cluster.keyring("x"), "-restart"], 125, "keyring file"),
-                (["true"], ["-check", "ftp://a/"], 2, "expected tcp, http[s]://"),
-                (["true"], ["-stop-signal", "KILL"], 2, "-stop-signal 'KILL': expected HUP"),
-                (["true"], ["-check-fall", "0"], 2, "allowed 1..100"),
-                ([], ["true"], 2, "write -- before the program 'true'")):
+            (["true"], [], 0, "terminated with exit code 0"),
+            (["sh", "-c", "sleep 600 & exit 42"], [], 42, "exit code 42"),
+            (["/no/such"], ["-restart"], 127, "cannot start '/no/such': No such file"),
+            (["/bin/sleep 1"], [], 127, "do not quote the entire command"),
+            ([], ["sleep", "-x"], 2, "unknown option '-x'; write -- before the program"),
+            (["/"], [], 126, "Permission denied"),
+            (["true"], ["-port", str(self.registry.port)], 125, f"already listens at {self.registry.addr}"),
+            (self.service(), [*self.cluster.keyring("x"), "-restart"], 125, "keyring file"),
+            (["true"], ["-check", "ftp://a/"], 2, "expected tcp, http[s]://"),
+            (["true"], ["-stop-signal", "KILL"], 2, "-stop-signal 'KILL': expected HUP"),
+            (["true"], ["-check-fall", "0"], 2, "allowed 1..100"),
+            ([], ["true"], 2, "write -- before the program 'true'"),
+        ):
             run = self.start(program, *options)
             assert run.wait() == code, run.output()
             assert text in run.output()
@@ -262,11 +300,30 @@ class TestServices:
 
     def test_a_path_as_check_is_a_command_that_is_not_found(self):
         for interval in ("200ms", "1s", "5s"):  # on a busy machine the shell may be too slow
-            run = self.regfast("register", "-group", "web", "-id", interval, "-addr", "10.0.0.2:80",
-                               "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "/health",
-                               "-check-interval", "100ms", "-check-timeout", interval)
+            run = self.regfast(
+                "register",
+                "-group",
+                "web",
+                "-id",
+                interval,
+                "-addr",
+                "10.0.0.2:80",
+                "-bind",
+                "127.0.0.1:0",
+                "-registries",
+                self.registry.addr,
+                "-check",
+                "/health",
+                "-check-interval",
+                "100ms",
+                "-check-timeout",
+                interval,
+            )
             run.says("unhealthy after 3 failed checks")
-            if "timed out after" not in until(lambda: re.search(r"failed checks: .*\n", run.output()), "the line is whole")[0]:
+            if (
+                "timed out after"
+                not in until(lambda: re.search(r"failed checks: .*\n", run.output()), "the line is whole")[0]
+            ):
                 break
         assert "command not found; -check takes" in run.output()
 
@@ -275,8 +332,12 @@ class TestServices:
         self.cluster.defer(os.close, terminal)
         with open(keyboard, "wb", buffering=0) as keys:
             keys.write(b"hello\n")
-            run = self.joined(self.service("reads"), "-drain", FOR_EVER,
-                              before=["sh", "-c", 'exec setsid -c "$@" <>"$0"', os.ttyname(terminal)])
+            run = self.joined(
+                self.service("reads"),
+                "-drain",
+                FOR_EVER,
+                before=["sh", "-c", 'exec setsid -c "$@" <>"$0"', os.ttyname(terminal)],
+            )
             assert "read hello" in run.output()
             keys.write(b"\x1a")
             until(lambda: process_state(run.pids()[0]) == process_state(run.pid) == "T", "Ctrl-Z stops both")
@@ -294,7 +355,9 @@ class TestServices:
             pytest.skip("no namespaces")
         run = self.joined(self.service(), before=container)
         [init] = children(run.pid)
-        subprocess.run(["nsenter", "-t", str(init), "-U", "-p", "--preserve-credentials", "sh", "-c", "sleep 600 &"], check=True)
+        subprocess.run(
+            ["nsenter", "-t", str(init), "-U", "-p", "--preserve-credentials", "sh", "-c", "sleep 600 &"], check=True
+        )
         _, orphan = children(init)
         os.kill(orphan, signal.SIGKILL)
         until(lambda: process_state(orphan) == "gone", "the orphan is reaped")
@@ -308,8 +371,23 @@ class TestServices:
         script.write_text("true")
         other = self.other("-check", f". {script}", "-check-timeout", "1s")  # a shell starts slowly under load
         listener = socket.create_server(("127.0.0.1", self.port), reuse_port=True)
-        self.regfast("register", "-group", "web", "-id", "it", "-addr", f"localhost:{self.port}",
-                     "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "tcp", "-check-interval", INTERVAL)
+        self.regfast(
+            "register",
+            "-group",
+            "web",
+            "-id",
+            "it",
+            "-addr",
+            f"localhost:{self.port}",
+            "-bind",
+            "127.0.0.1:0",
+            "-registries",
+            self.registry.addr,
+            "-check",
+            "tcp",
+            "-check-interval",
+            INTERVAL,
+        )
         with listener:
             self.becomes("alive")
         self.becomes("unhealthy")

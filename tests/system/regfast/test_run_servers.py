@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast run with real servers, each upgraded and stopped as its own manual or image does it."""
+
 import os
 import signal
 import socket
@@ -24,9 +25,29 @@ class Service:
         self.addr = f"{cluster.ip}:{self.port}"
 
     def start(self, program, *options, before=(), **more):
-        self.run = self.cluster.start(*before, self.cluster.build.regfast, "run", "-group", "web", "-id", "it", "-addr", self.addr,
-                                      "-bind", f"{self.cluster.ip}:0", "-registries", self.registry.gossip, "-grace", "1m",
-                                      "-restart", *options, "--", *program, stderr=subprocess.STDOUT, **more)
+        self.run = self.cluster.start(
+            *before,
+            self.cluster.build.regfast,
+            "run",
+            "-group",
+            "web",
+            "-id",
+            "it",
+            "-addr",
+            self.addr,
+            "-bind",
+            f"{self.cluster.ip}:0",
+            "-registries",
+            self.registry.gossip,
+            "-grace",
+            "1m",
+            "-restart",
+            *options,
+            "--",
+            *program,
+            stderr=subprocess.STDOUT,
+            **more,
+        )
         if not before:
             self.await_join()
 
@@ -41,15 +62,20 @@ class Service:
             except FileNotFoundError:  # a server renames the file during an upgrade
                 return None
             return text and int(text) != other_than and int(text)
+
         path = self.dir / "server.pid"
         return until(read, "the server writes its pid")
 
     def get(self):
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{self.addr}/", timeout=60) as response:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+            f"http://{self.addr}/", timeout=60
+        ) as response:
             return response.read()
 
     def assert_untouched(self):
-        assert self.get() and self.registry.members("web")["it"] == self.member and "terminated" not in self.run.output()
+        assert (
+            self.get() and self.registry.members("web")["it"] == self.member and "terminated" not in self.run.output()
+        )
 
     def stop(self, number):
         self.run.send_signal(number)
@@ -72,7 +98,8 @@ def test_nginx_upgrades_its_binary_twice_and_stops_on_quit(service):
     need("nginx")
     paths = "".join(f"{kind}_temp_path .;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     (service.dir / "nginx.conf").write_text(
-        f"pid server.pid; events {{}} http {{ access_log off; {paths} server {{ listen {service.addr}; return 200 hi; }} }}")
+        f"pid server.pid; events {{}} http {{ access_log off; {paths} server {{ listen {service.addr}; return 200 hi; }} }}"
+    )
     service.start([run("which", "nginx").stdout.strip(), "-p", service.dir, "-c", "nginx.conf", "-e", "stderr"])
     for _ in range(2):
         old = service.pid()
@@ -87,8 +114,10 @@ def test_nginx_upgrades_its_binary_twice_and_stops_on_quit(service):
 def test_haproxy_reloads_and_stops_on_usr1(service):
     need("haproxy")
     config = service.dir / "haproxy.cfg"
-    text = ("global\nmaxconn 100\ndefaults\nmode http\ntimeout client 5s\n"
-            f"frontend web\nbind {service.addr}\nhttp-request return content-type text/plain string %s\n")
+    text = (
+        "global\nmaxconn 100\ndefaults\nmode http\ntimeout client 5s\n"
+        f"frontend web\nbind {service.addr}\nhttp-request return content-type text/plain string %s\n"
+    )
     config.write_text(text % "old")
     service.start(["haproxy", "-W", "-db", "-f", config], "-stop-signal", "USR1")
     config.write_text(text % "new")
@@ -102,7 +131,8 @@ def test_apache_stops_on_winch(service):
     modules = "/usr/lib/apache2/modules"
     (service.dir / "httpd.conf").write_text(
         f"LoadModule mpm_event_module {modules}/mod_mpm_event.so\nLoadModule alias_module {modules}/mod_alias.so\n"
-        f"ServerName web\nListen {service.addr}\nPidFile server.pid\nErrorLog error.log\nRedirect 203 /\n")
+        f"ServerName web\nListen {service.addr}\nPidFile server.pid\nErrorLog error.log\nRedirect 203 /\n"
+    )
     service.start(["apache2", "-d", service.dir, "-f", "httpd.conf", "-DFOREGROUND"], "-stop-signal", "WINCH")
     service.stop(signal.SIGWINCH)
 
@@ -132,8 +162,18 @@ def test_gunicorn_takes_the_socket_of_systemd_and_reports_that_it_is_ready(servi
     manager = cluster.enter(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
     manager.bind("")
     manager.settimeout(60)
-    service.start(gunicorn(service), before=["systemd-socket-activate", "-l", service.addr, "-E", "REGFAST_CONFIG=none",
-                                             "-E", f"NOTIFY_SOCKET=@{manager.getsockname()[1:].decode()}"])
+    service.start(
+        gunicorn(service),
+        before=[
+            "systemd-socket-activate",
+            "-l",
+            service.addr,
+            "-E",
+            "REGFAST_CONFIG=none",
+            "-E",
+            f"NOTIFY_SOCKET=@{manager.getsockname()[1:].decode()}",
+        ],
+    )
     service.run.wait_for("Listening on")
     assert service.get() == b"hi" and manager.recv(100).startswith(b"READY=1")
     service.await_join()
@@ -149,12 +189,35 @@ def test_the_tcp_check_leaves_no_trace_in_mariadb(cluster):
     host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts")
     host.run("mariadb-install-db", "--no-defaults", "--force", "--skip-test-db", f"--datadir={data}")
     registry = cluster.registry("-allow-leases", host=host)
-    server = cluster.start(cluster.build.regfast, "run", "-group", "db", "-id", "it", "-port", "3306", "-registries", registry.addr,
-                           "-check-interval", "20ms", "-grace", "1m", "--", "mariadbd", "--no-defaults", "--user=root",
-                           f"--datadir={data}", "--socket=socket", f"--init-file={cluster.dir}/init.sql",
-                           "--max-connect-errors=5", host=host)
+    server = cluster.start(
+        cluster.build.regfast,
+        "run",
+        "-group",
+        "db",
+        "-id",
+        "it",
+        "-port",
+        "3306",
+        "-registries",
+        registry.addr,
+        "-check-interval",
+        "20ms",
+        "-grace",
+        "1m",
+        "--",
+        "mariadbd",
+        "--no-defaults",
+        "--user=root",
+        f"--datadir={data}",
+        "--socket=socket",
+        f"--init-file={cluster.dir}/init.sql",
+        "--max-connect-errors=5",
+        host=host,
+    )
     server.wait_for("ready for connections")
-    registry.request("PUT", "/v1/groups/db/members/leased", {"addr": f"{host.ip}:3306", "check": "tcp", "check_interval_ms": 500})
+    registry.request(
+        "PUT", "/v1/groups/db/members/leased", {"addr": f"{host.ip}:3306", "check": "tcp", "check_interval_ms": 500}
+    )
     registry.await_alive("it", "leased", group="db")
     time.sleep(6)  # 300 checks, and 12 by the registry
     assert host.run("mariadb", "--no-defaults", "-h", host.ip, "-u", "app", "-Ne", "select 1").stdout == "1\n"

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast secure, and the options of the registry that use its files."""
+
 import concurrent.futures
 import datetime
 import hashlib
@@ -35,11 +36,22 @@ def names(secure):
 
 def test_init_creates_a_valid_certificate_and_private_secrets(secure):
     assert "prime256v1" in describe(secure)
-    assert {"DNS:registry-group.regfast", "DNS:localhost", "IP Address:127.0.0.1", "IP Address:10.0.0.1",
-            "IP Address:2001:DB8:0:0:0:0:0:1", "DNS:registry.example"} < set(names(secure))
+    assert {
+        "DNS:registry-group.regfast",
+        "DNS:localhost",
+        "IP Address:127.0.0.1",
+        "IP Address:10.0.0.1",
+        "IP Address:2001:DB8:0:0:0:0:0:1",
+        "DNS:registry.example",
+    } < set(names(secure))
     modes = {name: stat.S_IMODE((secure.dir / name).stat().st_mode) for name in contents(secure.dir)}
-    assert {name for name, mode in modes.items() if mode == 0o600} >= \
-        {"ca.key", "root.token", "registry/key.pem", "registry/keyring.json", "registry/tokens"}
+    assert {name for name, mode in modes.items() if mode == 0o600} >= {
+        "ca.key",
+        "root.token",
+        "registry/key.pem",
+        "registry/keyring.json",
+        "registry/tokens",
+    }
     assert (secure.registry_dir / "ca.pem").read_text() == secure.ca.read_text()
 
 
@@ -113,18 +125,21 @@ def test_concurrent_commands_lose_no_token(secure):
     assert secure.tokens.read_text().count("\nt") == 8
 
 
-@pytest.mark.parametrize("arguments, code, words", [
-    (("token", "root", "monitor"), 1, "has the token 'root' in line 3"),
-    (("token", "shop"), 2, "expected DIR NAME GRANT..."),
-    (("token", "../shop", "monitor"), 2, "a name has 1..64 letters"),
-    (("token", "shop", "write:web"), 2, "unknown grant 'write:web'; allowed are read:PATTERN"),
-    (("token", "shop", "read:*-api"), 2, "the pattern of read:"),
-    (("token", "shop", "read:a monitor"), 2, "expected one word"),
-    (("token", "shop", "members=0"), 2, "members=: allowed 1.."),
-    (("token", "shop", "monitor", "-days", "3"), 2, "-hosts and -days are for init and renew"),
-    (("revoke", "shop"), 3, "has no token of that name"),
-    (("remove", "root"), 2, "allowed are init, token, revoke, renew"),
-])
+@pytest.mark.parametrize(
+    "arguments, code, words",
+    [
+        (("token", "root", "monitor"), 1, "has the token 'root' in line 3"),
+        (("token", "shop"), 2, "expected DIR NAME GRANT..."),
+        (("token", "../shop", "monitor"), 2, "a name has 1..64 letters"),
+        (("token", "shop", "write:web"), 2, "unknown grant 'write:web'; allowed are read:PATTERN"),
+        (("token", "shop", "read:*-api"), 2, "the pattern of read:"),
+        (("token", "shop", "read:a monitor"), 2, "expected one word"),
+        (("token", "shop", "members=0"), 2, "members=: allowed 1.."),
+        (("token", "shop", "monitor", "-days", "3"), 2, "-hosts and -days are for init and renew"),
+        (("revoke", "shop"), 3, "has no token of that name"),
+        (("remove", "root"), 2, "allowed are init, token, revoke, renew"),
+    ],
+)
 def test_a_wrong_command_changes_nothing(secure, arguments, code, words):
     before = contents(secure.dir)
     assert words in secure.run(*arguments, code=code).stderr
@@ -132,7 +147,10 @@ def test_a_wrong_command_changes_nothing(secure, arguments, code, words):
 
 
 def test_a_registry_with_tokens_needs_a_gossip_key(cluster, secure):
-    assert "-tokens-file needs a gossip key" in run(*cluster.registry_command("-tokens-file", secure.tokens), code=2).stderr
+    assert (
+        "-tokens-file needs a gossip key"
+        in run(*cluster.registry_command("-tokens-file", secure.tokens), code=2).stderr
+    )
 
 
 @pytest.mark.parametrize("name", ["cert.pem", "key.pem", "tokens", "keyring.json"])
@@ -145,18 +163,33 @@ def test_a_registry_does_not_start_with_an_empty_or_missing_file(cluster, secure
             assert result.returncode != 0 and name.split(".")[0] in result.stderr
 
 
-@pytest.mark.parametrize("mistake, words", [
-    (shutil.rmtree, "No such file or directory; expected a copy of DIR/registry"),
-    (lambda path: (path / "keyring.json").unlink(), "keyring.json: No such file or directory; expected a copy of DIR/registry"),
-    (lambda path: shutil.copytree(path, path / "registry"), "it contains the directory 'registry'; name that one, or move"),
-    (lambda path: (path / "key.pem").chmod(0o644), "key.pem: mode 0644 lets other users read it, expected 0600"),
-    (lambda path: (path / "tokens").chmod(0o666), "tokens: mode 0666 lets every user change it: run chmod o-w"),
-    (lambda path: (path / "keyring.json").chmod(0o644), "keyring.json: mode 0644 lets other users read it, expected 0600"),
-], ids=["no directory", "no file", "copied twice", "readable key", "writable tokens", "readable keyring"])
+@pytest.mark.parametrize(
+    "mistake, words",
+    [
+        (shutil.rmtree, "No such file or directory; expected a copy of DIR/registry"),
+        (
+            lambda path: (path / "keyring.json").unlink(),
+            "keyring.json: No such file or directory; expected a copy of DIR/registry",
+        ),
+        (
+            lambda path: shutil.copytree(path, path / "registry"),
+            "it contains the directory 'registry'; name that one, or move",
+        ),
+        (lambda path: (path / "key.pem").chmod(0o644), "key.pem: mode 0644 lets other users read it, expected 0600"),
+        (lambda path: (path / "tokens").chmod(0o666), "tokens: mode 0666 lets every user change it: run chmod o-w"),
+        (
+            lambda path: (path / "keyring.json").chmod(0o644),
+            "keyring.json: mode 0644 lets other users read it, expected 0600",
+        ),
+    ],
+    ids=["no directory", "no file", "copied twice", "readable key", "writable tokens", "readable keyring"],
+)
 def test_a_badly_copied_directory_is_refused_at_a_start_check_and_reload(cluster, secure, mistake, words):
     registry = cluster.registry(*secure.options)
     mistake(secure.registry_dir)
-    messages = [run(*cluster.registry_command(*secure.options, *check), code=2).stderr for check in ((), ("-check-config",))]
+    messages = [
+        run(*cluster.registry_command(*secure.options, *check), code=2).stderr for check in ((), ("-check-config",))
+    ]
     for message in (*messages, registry.reload()):
         assert "-secure-dir '" in message and words in message
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast in interactive use: lists on a terminal, and completion in shells."""
+
 import os
 import re
 
@@ -13,8 +14,9 @@ COMPLETION = TOP / "tools/regfast/completion"
 @pytest.fixture
 def shown(cluster, addr):
     """What a command prints on a terminal."""
-    return lambda *arguments, columns=80, env=None: \
-        Terminal(cluster, cluster.build.regfast, "-s", addr, *arguments, columns=columns, env=env).finish()
+    return lambda *arguments, columns=80, env=None: Terminal(
+        cluster, cluster.build.regfast, "-s", addr, *arguments, columns=columns, env=env
+    ).finish()
 
 
 def test_lists_have_a_header_and_colours(shown):
@@ -32,14 +34,22 @@ def test_lists_have_a_header_and_colours(shown):
 
 def test_lists_fit_the_terminal(shown):
     key = "k" * 100 + "-the-end"
-    lists = (["match", "web", key], ["members", "web"], ["owners", "web", key, "3"], ["groups"], [],
-             ["explain", "web", "alice"], ["what-if", "web", "-remove", "web-1"], ["ping"], ["info"])
+    lists = (
+        ["match", "web", key],
+        ["members", "web"],
+        ["owners", "web", key, "3"],
+        ["groups"],
+        [],
+        ["explain", "web", "alice"],
+        ["what-if", "web", "-remove", "web-1"],
+        ["ping"],
+        ["info"],
+    )
     for columns in (50, 80, 200):
         for arguments in lists if columns >= 80 else lists[:-1]:  # names of counters are not cut
             lines = plain(shown(*arguments, columns=columns)).split("\n")
             assert len(max(lines, key=len)) <= columns
-    match = [plain(shown("match", "web", key, columns=columns)).split("\n")[1]
-             for columns in (80, 200)]
+    match = [plain(shown("match", "web", key, columns=columns)).split("\n")[1] for columns in (80, 200)]
     assert re.fullmatch(r"k{20,}…k*-the-end  web-[1-3]   10\.0\.0\.[1-3]:80", match[0])
     assert len(match[0]) == 80 and match[1].startswith(key + "  web-")
 
@@ -54,10 +64,16 @@ def ageless(text):
 
 
 def test_lists_of_groups_omit_those_whose_members_have_left(shown):
-    lines = ["GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT  REASON         AGE",
-             "web          3          0       1  v2         registered     AGE"]
+    lines = [
+        "GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT  REASON         AGE",
+        "web          3          0       1  v2         registered     AGE",
+    ]
     assert ageless(shown("groups")) == [*lines, "", "-all shows 1 more whose members have all left.", ""]
-    assert ageless(shown("groups", "-all")) == [*lines, "gone         0          0       0  v2         -                -", ""]
+    assert ageless(shown("groups", "-all")) == [
+        *lines,
+        "gone         0          0       0  v2         -                -",
+        "",
+    ]
 
 
 def test_lists_of_all_groups_name_their_members(shown):
@@ -66,8 +82,12 @@ def test_lists_of_all_groups_name_their_members(shown):
         "web    web-4   10.0.0.4:80  failed   -        registered     AGE",
         "       web-1   10.0.0.1:80  alive    healthy  registered     AGE",
         "       web-2   10.0.0.2:80  alive    healthy  registered     AGE",
-        "       web-3   10.0.0.3:80  leaving  healthy  registered     AGE", "",
-        "In total: 1 failed, 3 alive, 1 left.", "Not shown: 1 left; -all shows them.", ""]
+        "       web-3   10.0.0.3:80  leaving  healthy  registered     AGE",
+        "",
+        "In total: 1 failed, 3 alive, 1 left.",
+        "Not shown: 1 left; -all shows them.",
+        "",
+    ]
 
 
 def test_lists_of_changes_have_one_header(cluster, addr):
@@ -97,14 +117,26 @@ def cases(addr):
 
 @pytest.fixture
 def shell_env(build, tmp_path):
-    return {"PATH": f"{build.regfast.parent}:{os.environ['PATH']}", "HOME": tmp_path, "ZDOTDIR": tmp_path, "PS1": "ready$ "}
+    return {
+        "PATH": f"{build.regfast.parent}:{os.environ['PATH']}",
+        "HOME": tmp_path,
+        "ZDOTDIR": tmp_path,
+        "PS1": "ready$ ",
+    }
 
 
-@pytest.mark.parametrize("shell, setup", [
-    pytest.param(["bash", "--norc", "--noprofile", "-i"], f". {COMPLETION}/regfast.bash", id="bash"),
-    pytest.param(["zsh", "-f", "-i"], f"fpath=({COMPLETION} $fpath); autoload -Uz compinit; compinit -u -D", id="zsh",
-                 marks=pytest.mark.full),
-])
+@pytest.mark.parametrize(
+    "shell, setup",
+    [
+        pytest.param(["bash", "--norc", "--noprofile", "-i"], f". {COMPLETION}/regfast.bash", id="bash"),
+        pytest.param(
+            ["zsh", "-f", "-i"],
+            f"fpath=({COMPLETION} $fpath); autoload -Uz compinit; compinit -u -D",
+            id="zsh",
+            marks=pytest.mark.full,
+        ),
+    ],
+)
 def test_completion_in_a_shell(cluster, cases, shell_env, shell, setup):
     need(shell[0])
     terminal = Terminal(cluster, *shell, env=shell_env)
@@ -123,12 +155,15 @@ def test_completion_in_a_shell(cluster, cases, shell_env, shell, setup):
 def test_completion_in_fish(cases, shell_env):
     need("fish")
     for typed, expected in cases:
-        output = run("fish", "--no-config", "-c", f"source {COMPLETION}/regfast.fish; complete -C '{typed}'", env=shell_env).stdout
+        output = run(
+            "fish", "--no-config", "-c", f"source {COMPLETION}/regfast.fish; complete -C '{typed}'", env=shell_env
+        ).stdout
         assert expected.split()[-1] in [line.split("\t")[0] for line in output.splitlines()], typed
 
 
 def test_completion_knows_what_help_says(build, addr):
     """Each command and option of --help is offered, and nothing else."""
+
     def output(*arguments):
         return run(build.regfast, *arguments).stdout
 
@@ -140,8 +175,13 @@ def test_completion_knows_what_help_says(build, addr):
     assert len(commands) > 10
     assert offered("") == sorted(commands)
     for command in commands:
-        options = re.findall(r"(?:^  |, )-([a-z-]+)", "\n".join(re.findall(
-            r"^  -[a-z-]+(?:, -[a-z])?", output(command, "--help").partition("Options:")[2], re.M)), re.M)
+        options = re.findall(
+            r"(?:^  |, )-([a-z-]+)",
+            "\n".join(
+                re.findall(r"^  -[a-z-]+(?:, -[a-z])?", output(command, "--help").partition("Options:")[2], re.M)
+            ),
+            re.M,
+        )
         assert offered(command, "--") == sorted("--" + name for name in options), command
         assert offered(command, "-") == offered(command, "--"), command
         assert offered(command, "x", "-je") == [], command

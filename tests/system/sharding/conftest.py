@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Fixtures for the groups of counters.py."""
+
 import sys
 import tempfile
 
@@ -25,19 +26,34 @@ class Commands(dict):
 def commands(build, regfast, tmp_path_factory):
     program = tmp_path_factory.mktemp("go") / "counters"
     go("build", "-o", program, "./internal/testprog/counters", cwd=MODULE / "regfastgrpc")
-    return Commands(go=[program], c=[build.dir / "examples/counter"], python=[sys.executable, TOP / "client/examples/counter.py"])
+    return Commands(
+        go=[program], c=[build.dir / "examples/counter"], python=[sys.executable, TOP / "client/examples/counter.py"]
+    )
 
 
 @pytest.fixture
 def new_group(cluster, commands):
     """new_group(...) starts registries, and returns Counters with a short time limit and a client that sends few requests."""
+
     def start(registries=1, has_hosts=False, **options):
         started = []
         for _ in range(registries):
-            started.append(cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", tempfile.mkdtemp(dir=cluster.dir),
-                                            join=started[0] if started else None, host=cluster.host() if has_hosts else None))
+            started.append(
+                cluster.registry(
+                    "-allow-leases",
+                    "-workers",
+                    1,
+                    "-busy-poll",
+                    0,
+                    "-data-dir",
+                    tempfile.mkdtemp(dir=cluster.dir),
+                    join=started[0] if started else None,
+                    host=cluster.host() if has_hosts else None,
+                )
+            )
         for registry in started:
             registry.await_alive(*(other.id for other in started))
         defaults = {"LIMIT": f"{LIMIT}s", "ACTIVE_KEYS": len(ACTIVE_KEYS)}
         return Counters(cluster, commands, started, has_hosts=has_hosts, **defaults | options)
+
     return start

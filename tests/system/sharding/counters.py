@@ -29,6 +29,7 @@ The program in Go follows ACCEPT too, and these:
     PACK_TIME, RESET_TIME              the time for one call
     PERIOD                             the client's pause between two requests for a key
 """
+
 import collections
 import contextlib
 import http.client
@@ -94,20 +95,35 @@ class Counters:
         return members
 
     def await_progress(self, member, value):
-        until(lambda: self.listing(member).get("meta", {}).get("exclusive-handover") == value, f"{member.name} shows {value}")
+        until(
+            lambda: self.listing(member).get("meta", {}).get("exclusive-handover") == value,
+            f"{member.name} shows {value}",
+        )
 
     def await_failed(self, *members):
-        until(lambda: all(self.listing(member).get("state") == "failed" for member in members), "the members are listed as failed")
+        until(
+            lambda: all(self.listing(member).get("state") == "failed" for member in members),
+            "the members are listed as failed",
+        )
 
     def await_rest(self, *members):
         """Waits until a current ring has exactly these members, and none of them has had keys to hand over for a while."""
+
         def is_at_rest():
             time.sleep(0.6)  # a member publishes its progress once a second
             response = self.registries[0].request("GET", f"/v1/groups/{GROUP}")
-            ring = {listed["addr"]: listed["meta"]["exclusive-handover"]
-                    for listed in json.loads(response.body).get("members", []) if listed.get("in_ring")}
+            ring = {
+                listed["addr"]: listed["meta"]["exclusive-handover"]
+                for listed in json.loads(response.body).get("members", [])
+                if listed.get("in_ring")
+            }
             return not response.getheader("Regfast-Stale") and ring == {member.addr: "0" for member in members}
-        until(lambda: all(is_at_rest() for _ in range(3)), f"{[member.name for member in members]} are at rest", 2 * TIMEOUT_S)
+
+        until(
+            lambda: all(is_at_rest() for _ in range(3)),
+            f"{[member.name for member in members]} are at rest",
+            2 * TIMEOUT_S,
+        )
 
     def start_under_load(self, count, **env):
         """Starts members, and then a client. Returns the members when each key has a count."""
@@ -127,7 +143,9 @@ class Counters:
 
     def cut_between(self, side, others):
         """As Cluster.cut, between two lists of hosts."""
-        return self.cluster.cut(lambda source, target: source in side and target in others or source in others and target in side)
+        return self.cluster.cut(
+            lambda source, target: source in side and target in others or source in others and target in side
+        )
 
     @contextlib.contextmanager
     def outage(self):
@@ -137,7 +155,10 @@ class Counters:
         yield
         peers = ",".join(registry.gossip for registry in self.registries)
         self.registries = [registry.again("-registries", peers) for registry in self.registries]
-        until(lambda: all(registry.request("GET", "/readyz").status == 200 for registry in self.registries), "the registries are ready")
+        until(
+            lambda: all(registry.request("GET", "/readyz").status == 200 for registry in self.registries),
+            "the registries are ready",
+        )
 
     @staticmethod
     def stop(*members):
@@ -157,15 +178,22 @@ class Counters:
     def await_replies(self, member):
         """Waits until a member has served a request from now on."""
         start = time.time()
-        until(lambda: any(request.member == member.id and request.start > start for request in self.requests(self.clients[0], 20_000)),
-              f"{member.name} serves")
+        until(
+            lambda: any(
+                request.member == member.id and request.start > start
+                for request in self.requests(self.clients[0], 20_000)
+            ),
+            f"{member.name} serves",
+        )
 
     @staticmethod
     def requests(client, tail=0):
         """The requests of a client, or those in the last bytes of its output."""
         lines = re.findall(r"(?m)^(key-\d+) (\S+) (\S+) (\S+) (.*)\n", client.output()[-tail:])
-        return [Request(key, float(start), float(end), member, count if member == "error" else int(count))
-                for key, start, end, member, count in lines]
+        return [
+            Request(key, float(start), float(end), member, count if member == "error" else int(count))
+            for key, start, end, member, count in lines
+        ]
 
     def finish(self):
         """Stops the clients, the first one last. Each makes a last request for every key. Returns all requests."""
@@ -175,8 +203,11 @@ class Counters:
 
     def resets(self):
         """What the members in Go and Java have been told."""
-        return [Reset(float(at), reason, set(keys.split())) for member in self.members
-                for at, reason, keys in re.findall(r"(?m)^reset (\S+) (\S+) (.*)\n", member.output())]
+        return [
+            Reset(float(at), reason, set(keys.split()))
+            for member in self.members
+            for at, reason, keys in re.findall(r"(?m)^reset (\S+) (\S+) (.*)\n", member.output())
+        ]
 
 
 def language_id(value):
@@ -199,7 +230,10 @@ def connect(member):
 
 def status(member, method, path):
     """The status of a member's response, or None if the connection fails."""
-    with contextlib.closing(http.client.HTTPConnection(member.addr)) as connection, contextlib.suppress(ConnectionError):
+    with (
+        contextlib.closing(http.client.HTTPConnection(member.addr)) as connection,
+        contextlib.suppress(ConnectionError),
+    ):
         connection.sock = connect(member)
         connection.request(method, path)
         return connection.getresponse().status
@@ -231,8 +265,11 @@ def assert_each_write_counts(requests):
 
 def keys_with_losses(requests):
     """The keys whose count did not rise with each acknowledgment. It may skip numbers, since a failed request may have run."""
-    return {key for key, writes in acknowledged(requests).items()
-            if any(later.count <= earlier.count for earlier, later in itertools.pairwise(writes))}
+    return {
+        key
+        for key, writes in acknowledged(requests).items()
+        if any(later.count <= earlier.count for earlier, later in itertools.pairwise(writes))
+    }
 
 
 def assert_no_loss(requests, excused=()):
@@ -248,8 +285,11 @@ def assert_no_loss(requests, excused=()):
 def unreported_losses(requests, resets):
     """The keys whose last count lacks a write that began after their last reset."""
     told = {key: reset.time for reset in sorted(resets, key=lambda reset: reset.time) for key in reset.keys}
-    return {key for key, writes in acknowledged(requests).items()
-            if writes[-1].count < sum(write.start > told.get(key, 0) for write in writes)}
+    return {
+        key
+        for key, writes in acknowledged(requests).items()
+        if writes[-1].count < sum(write.start > told.get(key, 0) for write in writes)
+    }
 
 
 def stats(member):

@@ -4,6 +4,7 @@
 Each update adds a random 40-bit amount, and is confirmed with the sum. So it names its predecessor, and the updates that
 count form one chain from the final value back to 0.
 """
+
 import collections
 import itertools
 from typing import NamedTuple
@@ -60,8 +61,11 @@ def check_key(operations, final):
         if first_end < update.began:
             yield "out of order", update
         first_end = min(first_end, update.ended)
-    yield from (("never stored", read) for read in operations
-                if read.amount is None and read.result is not None and read.result not in values)
+    yield from (
+        ("never stored", read)
+        for read in operations
+        if read.amount is None and read.result is not None and read.result not in values
+    )
 
 
 def check(operations, finals):

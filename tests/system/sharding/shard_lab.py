@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Runs client/examples/shard with a real Redis."""
+
 import contextlib
 import re
 import secrets
@@ -54,8 +55,24 @@ class Store:
 
     def start(self, *options):
         self.process = self.cluster.start(
-            "redis-server", "--bind", self.ip, "--port", self.port, "--protected-mode", "no", "--dir", self.cluster.dir,
-            "--save", "", "--appendonly", "yes", "--appendfsync", "always", *options, host=self.host)
+            "redis-server",
+            "--bind",
+            self.ip,
+            "--port",
+            self.port,
+            "--protected-mode",
+            "no",
+            "--dir",
+            self.cluster.dir,
+            "--save",
+            "",
+            "--appendonly",
+            "yes",
+            "--appendfsync",
+            "always",
+            *options,
+            host=self.host,
+        )
         self.process.wait_for("Ready to accept connections")
 
     def cli(self, *arguments, **options):
@@ -77,8 +94,16 @@ class Store:
 class Router:
     def __init__(self, cluster, language, registries, host=None):
         command, options = program(cluster, language)
-        self.process = cluster.start(*command, registries, name="router", host=host, **options,
-                                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        self.process = cluster.start(
+            *command,
+            registries,
+            name="router",
+            host=host,
+            **options,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+        )
         self.host = host
         cluster.enter(self.process.popen.stdin)
         cluster.enter(self.process.popen.stdout)
@@ -105,7 +130,9 @@ class Router:
 
 def start_worker(cluster, language, registries, name, store, host=None):
     command, options = program(cluster, language)
-    return cluster.start(*command, registries, name, host.ip if host else cluster.ip, store, name=name, host=host, **options)
+    return cluster.start(
+        *command, registries, name, host.ip if host else cluster.ip, store, name=name, host=host, **options
+    )
 
 
 def await_ring(registry, *names):
@@ -115,4 +142,5 @@ def await_ring(registry, *names):
     def has_settled():
         group = registry.get("/v1/groups/shard")
         return group.get("fencing_token") and {m["id"] for m in group["members"] if m.get("in_ring")} == set(names)
+
     until(has_settled, f"{registry.id} has a token for {names}")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The member that test_tasks.py describes."""
+
 import asyncio
 import functools
 import logging
@@ -33,8 +34,16 @@ async def work(key):
 
 class Server(uvicorn.Server):
     async def main_loop(self):
-        member = regfast.register("tasks", id=member_id, addr=addr, registries=registries, lease=True, exclusive=state,
-                                  ttl=int(os.environ["TTL_MS"]) // 1000, drain=0.1)
+        member = regfast.register(
+            "tasks",
+            id=member_id,
+            addr=addr,
+            registries=registries,
+            lease=True,
+            exclusive=state,
+            ttl=int(os.environ["TTL_MS"]) // 1000,
+            drain=0.1,
+        )
         async with asyncio.TaskGroup() as runs, member:
             for number in range(int(os.environ["TASKS"])):
                 key = f"task-{number}"

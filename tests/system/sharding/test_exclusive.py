@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The exclusive handover with real processes. `-m "full or not full" --soak runs=10 -s` repeats each test, and prints its figures."""
+
 import concurrent.futures
 import contextlib
 import itertools
@@ -16,11 +17,18 @@ pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout
 full, serial = pytest.mark.full, pytest.mark.serial
 
 # The languages of the members, and their environment.
-GROUPS = {"http": (["go"], {}), "grpc": (["go"], {"GRPC": 1}), "copies": (["go"], {"FIRST_COPY": 1}),
-          "mixed": (["c", "python", "go"], {})}
+GROUPS = {
+    "http": (["go"], {}),
+    "grpc": (["go"], {"GRPC": 1}),
+    "copies": (["go"], {"FIRST_COPY": 1}),
+    "mixed": (["c", "python", "go"], {}),
+}
 # A JVM that has just started is too slow for the limits on the time of a request.
-JAVA_GROUPS = {"java_mixed": (["python", "java", "go", "java"], {}), "java_grpc": (["java", "go"], {"GRPC": 1}),
-               "java_copies": (["java", "go"], {"FIRST_COPY": 1})}
+JAVA_GROUPS = {
+    "java_mixed": (["python", "java", "go", "java"], {}),
+    "java_grpc": (["java", "go"], {"GRPC": 1}),
+    "java_copies": (["java", "go"], {"FIRST_COPY": 1}),
+}
 ALL_GROUPS = GROUPS | JAVA_GROUPS
 
 
@@ -36,6 +44,7 @@ def repeat(build, engine, commands, settings, tmp_path):
             started = cluster.registries(registries, "-allow-leases", hosts=has_hosts)
             with Counters(cluster, commands, started, has_hosts=has_hosts, **options) as counters:
                 return scenario(counters)
+
     return lambda scenario, **options: [run(scenario, **options) for _ in range(runs)]
 
 
@@ -43,8 +52,10 @@ def assert_nothing_is_lost(counters):
     """Returns the requests."""
     requests = counters.finish()
     failed = [request for request in requests if request.member == "error"]
-    print(f"result: {len(requests)} requests, {len(failed)} failed, {sum(lost_writes(requests).values())} writes lost, "
-          f"the longest took {max(request.end - request.start for request in requests) * 1000:.0f} ms")
+    print(
+        f"result: {len(requests)} requests, {len(failed)} failed, {sum(lost_writes(requests).values())} writes lost, "
+        f"the longest took {max(request.end - request.start for request in requests) * 1000:.0f} ms"
+    )
     assert_each_write_counts(requests)
     assert {reset.reason for reset in counters.resets()} <= {"new_group"}
     return requests
@@ -80,7 +91,7 @@ def ten_replace_ten(counters, members):
 
 def restart_under_the_same_id(counters, members):
     for member in members:
-        successor, = counters.start(member.id)
+        (successor,) = counters.start(member.id)
         counters.stop(member)
         counters.await_replies(successor)
 
@@ -89,7 +100,9 @@ CHANGES = [rolling_restart, drain_and_undrain, ten_start_then_stop, ten_replace_
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("group", [*GROUPS, "java_mixed", pytest.param("java_grpc", marks=full), pytest.param("java_copies", marks=full)])
+@pytest.mark.parametrize(
+    "group", [*GROUPS, "java_mixed", pytest.param("java_grpc", marks=full), pytest.param("java_copies", marks=full)]
+)
 def test_each_kind_of_move_once(repeat, group):
     def scenario(counters):
         a, b = counters.start("a", "b")
@@ -97,6 +110,7 @@ def test_each_kind_of_move_once(repeat, group):
         for change, member in (rolling_restart, a), (drain_and_undrain, b), (restart_under_the_same_id, b):
             change(counters, [member])
         assert_nothing_is_lost(counters)
+
     languages, env = ALL_GROUPS[group]
     repeat(scenario, languages=languages, LIMIT=LONG_LIMIT, **env)
 
@@ -113,6 +127,7 @@ def restarting_in_turn(registries):
             registries[-1].stop()
             registries[-1] = registries[-1].again("-registries", ",".join(registry.gossip for registry in registries))
             until(lambda: registries[-1].request("GET", "/readyz").status == 200, "the registry is ready")
+
     with concurrent.futures.ThreadPoolExecutor() as pool:
         restarts = pool.submit(restart)
         try:
@@ -133,6 +148,7 @@ def test_planned_moves_lose_nothing(repeat, change, registries, group):
         with restarting_in_turn(counters.registries) if registries == "restarting" else contextlib.nullcontext():
             change(counters, members)
         assert_nothing_is_lost(counters)
+
     languages, env = ALL_GROUPS[group]
     repeat(scenario, registries=3, languages=languages, **env)
 
@@ -150,9 +166,12 @@ def test_time_of_a_rolling_restart(repeat, group):
     def scenario(counters):
         members = counters.start("a", "b", "c")
         return longest_request(counters, lambda: rolling_restart(counters, members))
+
     languages, env = GROUPS[group]
     times = repeat(scenario, registries=3, languages=languages, **env)
-    print(f"result: the longest request took {max(times) * 1000:.0f} ms; median of the runs {statistics.median(times) * 1000:.0f} ms")
+    print(
+        f"result: the longest request took {max(times) * 1000:.0f} ms; median of the runs {statistics.median(times) * 1000:.0f} ms"
+    )
     assert_in_time(max(times), 0.1)
 
 
@@ -162,8 +181,11 @@ def test_time_of_50_megabytes(repeat, group):
     def scenario(counters):
         counters.start("a", BALLAST=100_000_000)
         return longest_request(counters, lambda: counters.await_replies(*counters.start("b")))
+
     plain, copied = (statistics.median(repeat(scenario, FIRST_COPY=option, **GROUPS[group][1])) for option in (None, 1))
-    print(f"result: the longest request took {plain * 1000:.0f} ms, and {copied * 1000:.0f} ms with a first copy: {copied / plain:.2f}")
+    print(
+        f"result: the longest request took {plain * 1000:.0f} ms, and {copied * 1000:.0f} ms with a first copy: {copied / plain:.2f}"
+    )
     assert copied <= 0.25 * plain
 
 
@@ -187,12 +209,18 @@ def partition(counters, victim):
         outlast_the_lease(counters, victim)
 
 
-@pytest.mark.parametrize("fault, role, group, language", [
-    pytest.param(*case, marks=() if case == (kill, "sender", "http", "go") else full)
-    for case in itertools.product([kill, freeze, partition], ["sender", "receiver"], ["http", "grpc"], ["go", "java"])])
+@pytest.mark.parametrize(
+    "fault, role, group, language",
+    [
+        pytest.param(*case, marks=() if case == (kill, "sender", "http", "go") else full)
+        for case in itertools.product(
+            [kill, freeze, partition], ["sender", "receiver"], ["http", "grpc"], ["go", "java"]
+        )
+    ],
+)
 def test_a_fault_during_a_transfer_is_reported(repeat, fault, role, group, language):
     def scenario(counters):
-        sender, = counters.start("a", PACK_DELAY="4ms", BALLAST=1_000_000)
+        (sender,) = counters.start("a", PACK_DELAY="4ms", BALLAST=1_000_000)
         counters.send()
         if fault is partition:  # it keeps writing on the sender's side
             counters.send(host=sender.host)
@@ -207,18 +235,40 @@ def test_a_fault_during_a_transfer_is_reported(repeat, fault, role, group, langu
             """For three seconds, each key has been served by its owner, and nothing has been reset."""
             start = time.time()
             time.sleep(3)
-            recent = {(request.key, request.member) for request in counters.requests(counters.clients[0]) if request.start > start}
-            owners = {key: counters.registries[0].get(f"/v1/match/{GROUP}/{key}").get("id") for key, _ in sorted(recent)[:20]}
-            return (len(recent) == len(dict(recent)) == KEYS and owners.items() <= recent and "error" not in dict(recent).values()
-                    and all(counters.listing(member)["meta"]["exclusive-handover"] == "0" for member in alive)
-                    and all(reset.time < start for reset in counters.resets()))
+            recent = {
+                (request.key, request.member)
+                for request in counters.requests(counters.clients[0])
+                if request.start > start
+            }
+            owners = {
+                key: counters.registries[0].get(f"/v1/match/{GROUP}/{key}").get("id") for key, _ in sorted(recent)[:20]
+            }
+            return (
+                len(recent) == len(dict(recent)) == KEYS
+                and owners.items() <= recent
+                and "error" not in dict(recent).values()
+                and all(counters.listing(member)["meta"]["exclusive-handover"] == "0" for member in alive)
+                and all(reset.time < start for reset in counters.resets())
+            )
+
         until(has_settled, "the group settles")
         requests, resets = counters.finish(), [reset for reset in counters.resets() if reset.reason != "new_group"]
         lost, unreported = lost_writes(requests), unreported_losses(requests, resets)
-        print(f"result: {len(lost)} keys lost writes, {len(set().union(*(reset.keys for reset in resets)))} were reset "
-              f"({' '.join(sorted({reset.reason for reset in resets}))}), {len(unreported)} losses were not reported")
+        print(
+            f"result: {len(lost)} keys lost writes, {len(set().union(*(reset.keys for reset in resets)))} were reset "
+            f"({' '.join(sorted({reset.reason for reset in resets}))}), {len(unreported)} losses were not reported"
+        )
         assert bool(lost) == (role == "sender") and not unreported
-    repeat(scenario, has_hosts=fault is partition, languages=[language], TTL="3s", LIMIT="6s", TIMEOUT="1s", **GROUPS[group][1])
+
+    repeat(
+        scenario,
+        has_hosts=fault is partition,
+        languages=[language],
+        TTL="3s",
+        LIMIT="6s",
+        TIMEOUT="1s",
+        **GROUPS[group][1],
+    )
 
 
 @pytest.mark.parametrize("group", ["http", "grpc"])
@@ -227,15 +277,18 @@ def test_tls_and_a_change_of_the_secret(repeat, languages, group):
     def scenario(counters):
         certificate = Certificate(counters.cluster, "members", host=GROUP)
         counters.env |= {"TLS_CERT": certificate.cert, "TLS_KEY": certificate.key}
-        old, = counters.start("a", SECOND_SECRET=SECRET.upper())
+        (old,) = counters.start("a", SECOND_SECRET=SECRET.upper())
         counters.send(language=languages[-1] if group == "http" else "go")
-        new, = counters.start("b", HANDOVER_SECRET=SECRET.upper(), SECOND_SECRET=SECRET)
+        (new,) = counters.start("b", HANDOVER_SECRET=SECRET.upper(), SECOND_SECRET=SECRET)
         counters.await_replies(new)
         counters.stop(new)
         assert_nothing_is_lost(counters)
         counters.stop(old)
         assert stats(old)["Sent"] == stats(new)["Received"] > 0 and stats(new)["Sent"] == stats(old)["Received"] > 0
-        assert not any(stats(member)[name] for member in (old, new) for name in ("Failed", "Resets", "Refused", "Conflicts"))
+        assert not any(
+            stats(member)[name] for member in (old, new) for name in ("Failed", "Resets", "Refused", "Conflicts")
+        )
+
     repeat(scenario, languages=languages, LIMIT=LONG_LIMIT, **GROUPS[group][1])
 
 
@@ -243,7 +296,7 @@ def test_tls_and_a_change_of_the_secret(repeat, languages, group):
 @pytest.mark.parametrize("language", ["go", pytest.param("java", marks=full)])
 def test_members_with_different_secrets_take_nothing_from_each_other(repeat, language, group, secret):
     def scenario(counters):
-        a, = counters.start("a", LIMIT="2s")
+        (a,) = counters.start("a", LIMIT="2s")
         b = counters.launch("b", HANDOVER_SECRET=secret)
         b.wait_for("denied: a does not accept")
         a.wait_for("refused.* no proof of the group's secret")
@@ -253,20 +306,29 @@ def test_members_with_different_secrets_take_nothing_from_each_other(repeat, lan
         counters.stop(b)
         assert stats(a)["Refused"] > 0 and stats(a)["Failed"] == 1
         assert (stats(a)["Resets"], stats(a)["Received"], stats(b)["Received"]) == (0, 0, 0)
+
     repeat(scenario, languages=[language], DRAIN_DELAY="100ms", **GROUPS[group][1])
 
 
 def test_a_member_with_a_token_needs_a_secret(cluster, commands, tmp_path):
     (tmp_path / "token").write_text("rft_x")
-    refuses(1, "Secret is empty", *commands["go"], "a", f"{cluster.ip}:8080", cluster.ip, env={"REGFAST_TOKEN_FILE": tmp_path / "token"})
+    refuses(
+        1,
+        "Secret is empty",
+        *commands["go"],
+        "a",
+        f"{cluster.ip}:8080",
+        cluster.ip,
+        env={"REGFAST_TOKEN_FILE": tmp_path / "token"},
+    )
 
 
 @pytest.mark.parametrize("language", ["go", pytest.param("java", marks=full)])
 def test_keys_that_visit_a_member_without_the_handover_are_reset(repeat, language):
     def scenario(counters):
-        a, = counters.start("a")
+        (a,) = counters.start("a")
         counters.send()
-        plain, = counters.start("plain", NOT_EXCLUSIVE=1)
+        (plain,) = counters.start("plain", NOT_EXCLUSIVE=1)
         counters.await_replies(plain)
         a.wait_for("it has no exclusive handover")
         counters.stop(plain)
@@ -274,4 +336,5 @@ def test_keys_that_visit_a_member_without_the_handover_are_reset(repeat, languag
         _, reset = counters.resets()
         assert reset.reason == "not_exclusive" and set(lost_writes(requests)) == reset.keys
         assert 0 < len(reset.keys) < KEYS and all(request.member != "error" for request in requests)
+
     repeat(scenario, languages=[language])

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A newcomer that cannot receive keys, or receives them slowly, costs the group nothing."""
+
 import contextlib
 import time
 
@@ -11,14 +12,18 @@ pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.timeout
 full = pytest.mark.full
 
 # The languages of the holders and of the newcomer. One side is in Go, because that program has the faults.
-PAIRS = [pytest.param("go", "go", id="lang_go"),
-         *(pytest.param(language, "go", id=f"lang_{language}-holder", marks=full) for language in LANGUAGES[1:]),
-         *(pytest.param("go", language, id=f"lang_{language}-newcomer", marks=full) for language in LANGUAGES[1:])]
+PAIRS = [
+    pytest.param("go", "go", id="lang_go"),
+    *(pytest.param(language, "go", id=f"lang_{language}-holder", marks=full) for language in LANGUAGES[1:]),
+    *(pytest.param("go", language, id=f"lang_{language}-newcomer", marks=full) for language in LANGUAGES[1:]),
+]
 # The environment of the side in Go, and the causes that the canary may name.
-FAULTS = {"format": ({"FORMAT": "#"}, {"install"}),
-          "secret": ({"HANDOVER_SECRET": "another secret, as long"}, {"denied"}),
-          "path": ({"NO_ENDPOINT": 1}, {"unanswered", "unreachable"}),
-          "firewall": ({}, {"unanswered", "unreachable"})}
+FAULTS = {
+    "format": ({"FORMAT": "#"}, {"install"}),
+    "secret": ({"HANDOVER_SECRET": "another secret, as long"}, {"denied"}),
+    "path": ({"NO_ENDPOINT": 1}, {"unanswered", "unreachable"}),
+    "firewall": ({}, {"unanswered", "unreachable"}),
+}
 
 
 def readiness_during(seconds, *members):
@@ -49,7 +54,9 @@ def assert_canary_is_harmless(counters, holders, canary, causes):
     assert any(holder.id in sentence or holder.addr in sentence for holder in holders), sentence
 
 
-@pytest.mark.parametrize("fault", ["format", "secret", pytest.param("path", marks=full), pytest.param("firewall", marks=full)])
+@pytest.mark.parametrize(
+    "fault", ["format", "secret", pytest.param("path", marks=full), pytest.param("firewall", marks=full)]
+)
 @pytest.mark.parametrize("old, new", PAIRS)
 def test_a_bad_canary(new_group, old, new, fault):
     env, causes = FAULTS[fault]
@@ -57,7 +64,11 @@ def test_a_bad_canary(new_group, old, new, fault):
     counters = new_group(has_hosts=True)
     holders = counters.start_under_load(1 if "NO_ENDPOINT" in old_env else 2, language=old, **old_env)
     host = counters.cluster.host()
-    with counters.cut_between([host], [holder.host for holder in holders]) if fault == "firewall" else contextlib.nullcontext():
+    with (
+        counters.cut_between([host], [holder.host for holder in holders])
+        if fault == "firewall"
+        else contextlib.nullcontext()
+    ):
         assert_canary_is_harmless(counters, holders, counters.launch("canary", new, host, **new_env), causes)
 
 
@@ -94,13 +105,13 @@ def test_the_repair_of_a_firewall(new_group, language):
 
 
 def join_over_a_slow_link(counters, old, new):
-    founder, = counters.start("founder", EXTRA_COUNTERS=120_000)  # a third of their 8 MB needs 11 s on the link
+    (founder,) = counters.start("founder", EXTRA_COUNTERS=120_000)  # a third of their 8 MB needs 11 s on the link
     holders = counters.start("a", "b", language=old)
     counters.await_rest(founder, *holders)
     counters.stop(founder)
     counters.send()
     host = counters.cluster.slow_host("2mbit")
-    slow, = counters.start("slow", language=new, host=host)
+    (slow,) = counters.start("slow", language=new, host=host)
     counters.await_rest(*holders, slow)
     assert_no_loss(counters.finish())
     await_ready(slow)

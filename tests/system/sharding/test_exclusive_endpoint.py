@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Unfinished messages without the secret cost a member no more than unfinished ordinary requests."""
+
 import contextlib
 import re
 import resource
@@ -16,9 +17,15 @@ from harness.handover import LONG_LIMIT, PATH, Message
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
 
 COUNT = 1000
-SPARE_MIB, SPARE_THREADS = 16, 32  # for the fixed budget of unproven messages, and for garbage that is not collected yet
+SPARE_MIB, SPARE_THREADS = (
+    16,
+    32,
+)  # for the fixed budget of unproven messages, and for garbage that is not collected yet
 # Each message ends before its proof.
-BEGINNINGS = {"version_1": struct.pack("<IB", 1 << 20, 1) + bytes(48_000), "version_2": b"RFH2" + struct.pack("<I", 2048) + bytes(2000)}
+BEGINNINGS = {
+    "version_1": struct.pack("<IB", 1 << 20, 1) + bytes(48_000),
+    "version_2": b"RFH2" + struct.pack("<I", 2048) + bytes(2000),
+}
 
 
 def http_request(body, is_message):
@@ -28,17 +35,25 @@ def http_request(body, is_message):
 
 def grpc_request(body, is_message):
     """A message lacks its further chunks, and an ordinary call lacks its only argument."""
+
     def frame(kind, flags, stream, payload):
         return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
+
     data, headers, settings, end_headers = 0, 1, 4, 4
-    fields = {b":method": b"POST", b":scheme": b"http", b":path": b"/regfast.v1.Handover/Transfer" if is_message else b"/Counters/Add",
-              b":authority": GROUP.encode(), b"content-type": b"application/grpc", b"te": b"trailers"}
+    fields = {
+        b":method": b"POST",
+        b":scheme": b"http",
+        b":path": b"/regfast.v1.Handover/Transfer" if is_message else b"/Counters/Add",
+        b":authority": GROUP.encode(),
+        b"content-type": b"application/grpc",
+        b"te": b"trailers",
+    }
     block = b"".join(bytes([0, len(name), *name, len(value), *value]) for name, value in fields.items())
     request = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(settings, 0, 0, b"") + frame(headers, end_headers, 1, block)
     if not is_message:
         return request
     for start in range(0, len(body), 16_000):
-        chunk = body[start:start + 16_000]
+        chunk = body[start : start + 16_000]
         value = bytes([0x0A, 0x80 | len(chunk) & 0x7F, len(chunk) >> 7]) + chunk  # a BytesValue
         request += frame(data, 0, 1, struct.pack(">BI", 0, len(value)) + value)
     return request
@@ -52,7 +67,9 @@ def usage(member):
 
 def is_idle(member):
     try:
-        return not any("State:\tR" in status.read_text() for status in Path(f"/proc/{member.pid}/task").glob("*/status"))
+        return not any(
+            "State:\tR" in status.read_text() for status in Path(f"/proc/{member.pid}/task").glob("*/status")
+        )
     except OSError:  # a thread has just ended
         return False
 
@@ -72,27 +89,37 @@ def cost_of(request, member, cluster):
 
 
 @pytest.mark.parametrize("version", BEGINNINGS)
-@pytest.mark.parametrize("language, protocol", [*((language, "http") for language in LANGUAGES), ("go", "grpc"), ("java", "grpc")],
-                         ids=language_id)
+@pytest.mark.parametrize(
+    "language, protocol",
+    [*((language, "http") for language in LANGUAGES), ("go", "grpc"), ("java", "grpc")],
+    ids=language_id,
+)
 def test_unfinished_messages(cluster, new_group, language, protocol, version):
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(limits[0], 3 * COUNT), limits[1]))
     cluster.defer(resource.setrlimit, resource.RLIMIT_NOFILE, limits)
     encode = grpc_request if protocol == "grpc" else http_request
     # No timer ends the messages, and a small young generation keeps a JVM's garbage out of the measurement.
-    env = {"REFUSE_VERSION_1": 1, "GRPC": 1 if protocol == "grpc" else None, "LIMIT": LONG_LIMIT, "JAVA_TOOL_OPTIONS": "-Xmn8m"}
+    env = {
+        "REFUSE_VERSION_1": 1,
+        "GRPC": 1 if protocol == "grpc" else None,
+        "LIMIT": LONG_LIMIT,
+        "JAVA_TOOL_OPTIONS": "-Xmn8m",
+    }
 
-    control, = new_group(ACTIVE_KEYS=0, **env).start_under_load(1, language=language)
+    (control,) = new_group(ACTIVE_KEYS=0, **env).start_under_load(1, language=language)
     ordinary_mib, ordinary_threads = cost_of(encode(BEGINNINGS[version], is_message=False), control, cluster)
     control.kill()
 
     counters = new_group(**env)
-    member, = counters.start_under_load(1, language=language)
+    (member,) = counters.start_under_load(1, language=language)
     mib, threads = cost_of(encode(BEGINNINGS[version], is_message=True), member, cluster)
-    print(f"result: messages took {mib} MiB and {threads} threads, and ordinary requests {ordinary_mib} MiB and {ordinary_threads}")
+    print(
+        f"result: messages took {mib} MiB and {threads} threads, and ordinary requests {ordinary_mib} MiB and {ordinary_threads}"
+    )
     assert mib <= ordinary_mib + SPARE_MIB and threads <= ordinary_threads + SPARE_THREADS
 
-    peer, = counters.start("peer")
+    (peer,) = counters.start("peer")
     counters.await_replies(peer)
     counters.stop(peer)
     assert_each_write_counts(counters.finish())
@@ -100,7 +127,7 @@ def test_unfinished_messages(cluster, new_group, language, protocol, version):
 
 @pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
 def test_a_recorded_header_stays_in_the_budget(cluster, new_group, language):
-    member, = new_group(REFUSE_VERSION_1=1, LIMIT=LONG_LIMIT).start("a", language=language)
+    (member,) = new_group(REFUSE_VERSION_1=1, LIMIT=LONG_LIMIT).start("a", language=language)
     recorded = Message("copy", ("b", 1), ("c", 1), 1, version=2).encode()[:-1]
     connections = [cluster.enter(connect(member)) for _ in range(100)]
     for connection in connections:

@@ -1,10 +1,23 @@
 # SPDX-License-Identifier: MIT
 """Moves that are late, stuck or without registries never delete the only copy of a key."""
+
 import time
 
 import pytest
-from counters import (ACTIVE_KEYS, GROUP, IDLE_KEYS, LANGUAGES, LIMIT, Counters, assert_each_write_counts, assert_no_loss, connect,
-                      language_id, status, unreported_losses)
+from counters import (
+    ACTIVE_KEYS,
+    GROUP,
+    IDLE_KEYS,
+    LANGUAGES,
+    LIMIT,
+    Counters,
+    assert_each_write_counts,
+    assert_no_loss,
+    connect,
+    language_id,
+    status,
+    unreported_losses,
+)
 from harness import assert_in_time, until
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.timeout(3600)]
@@ -43,7 +56,7 @@ def test_an_oversized_value_stays_and_fails_the_drain(new_group):
     counters = new_group(OVERSIZED_KEY=IDLE_KEYS[0])
     members = counters.start_under_load(2)
     holder, registry = counters.owner(IDLE_KEYS[0]), counters.registries[0]
-    other, = set(members) - {holder}
+    (other,) = set(members) - {holder}
     drain = registry.regfast("drain", GROUP, holder.id, "-wait", f"{2 * LIMIT}s", code=None)
     time.sleep(2 * LIMIT)
     listing = counters.listing(holder)
@@ -77,7 +90,7 @@ def test_a_request_calls_another_moving_key(new_group):
 def test_forty_receivers_wait_for_their_turn(new_group):
     counters = new_group()
     others = counters.start_under_load(40)
-    leaver, = counters.start("leaver", PACK_TIME=f"{0.6 * LIMIT}s")
+    (leaver,) = counters.start("leaver", PACK_TIME=f"{0.6 * LIMIT}s")
     counters.registries[0].regfast("weight", GROUP, leaver.id, 20_000)  # so that it has counts for each receiver
     counters.await_rest(leaver, *others)
     assert_leaving_loses_nothing(counters, leaver, others)
@@ -170,8 +183,8 @@ def test_a_restart_during_an_outage(new_group, language):
 @each_language
 def test_a_rollback_to_the_standby_of_the_only_member(new_group, language):
     counters = new_group(languages=[language])
-    standby, = counters.start_under_load(1)
-    successor, = counters.start(standby.id)
+    (standby,) = counters.start_under_load(1)
+    (successor,) = counters.start(standby.id)
     counters.await_rest(successor)
     counters.await_replies(successor)
     assert_leaving_loses_nothing(counters, successor, [standby])
@@ -187,7 +200,9 @@ def test_accepting_the_keys_of_a_zone_is_refused(new_group, language):
 @serial
 @each_language
 def test_time_after_a_crash_among_forty(new_group, language):
-    languages = [language] if language in ("go", "c") else [language, *["go"] * 7]  # the others need much CPU time to start
+    languages = (
+        [language] if language in ("go", "c") else [language, *["go"] * 7]
+    )  # the others need much CPU time to start
     counters = new_group(languages=languages, LIMIT=None)
     victim, *others = counters.start_under_load(40)
     keys = counters.keys_of(victim)
@@ -202,6 +217,7 @@ def test_time_after_a_crash_among_forty(new_group, language):
             return True
         last_seen_running = now
         return False
+
     until(has_failed, "the crash is listed")
     for key in keys:
         until(lambda key=key: status(counters.owner(key), "POST", f"/{key}") == 200, f"{key} is served")

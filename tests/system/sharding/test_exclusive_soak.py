@@ -4,6 +4,7 @@
 No holder crashes, loses its lease, or is stopped or replaced while it is cut off. `--soak seconds=300,java=0 -s` runs for
 five minutes without Java, and prints each step.
 """
+
 import contextlib
 import random
 import time
@@ -15,8 +16,12 @@ from harness import until
 pytestmark = [pytest.mark.unsanitized, pytest.mark.long, pytest.mark.timeout(0)]
 
 MIN_MEMBERS, MAX_MEMBERS = 4, 6
-CANARIES = [{"HANDOVER_SECRET": "another secret, as long"}, {"language": "go", "FORMAT": "#"},
-            {"language": "go", "NO_ENDPOINT": 1}, {"language": "go", "INSTALL_CRASH": "panic"}]
+CANARIES = [
+    {"HANDOVER_SECRET": "another secret, as long"},
+    {"language": "go", "FORMAT": "#"},
+    {"language": "go", "NO_ENDPOINT": 1},
+    {"language": "go", "INSTALL_CRASH": "panic"},
+]
 
 
 class Soak:
@@ -29,9 +34,14 @@ class Soak:
         self.hosts += [counters.cluster.host() for _ in range(MAX_MEMBERS + 1 - MIN_MEMBERS)]
 
     def launch(self, name=None, **options):
-        host = self.random.choice([host for host in self.hosts if all(member.host is not host for member in self.members)])
+        host = self.random.choice(
+            [host for host in self.hosts if all(member.host is not host for member in self.members)]
+        )
         member = self.counters.launch(name or f"member-{len(self.counters.members)}", host=host, **options)
-        until(lambda: self.counters.listing(member).get("state") not in (None, "left", "failed"), f"{member.name} is listed")
+        until(
+            lambda: self.counters.listing(member).get("state") not in (None, "left", "failed"),
+            f"{member.name} is listed",
+        )
         return member
 
     def operate(self, command, member, *arguments):
@@ -83,13 +93,16 @@ class Soak:
         if len(self.members) > MIN_MEMBERS:
             moves.append(self.leave)
         move, (member, other) = self.random.choice(moves), self.random.sample(self.members, 2)
-        fault, = self.random.choices(["none", "cut", "outage"], [5, 4, 1])
+        (fault,) = self.random.choices(["none", "cut", "outage"], [5, 4, 1])
         seconds = self.random.uniform(0, 2 if fault == "none" and move != self.canary else 25)
         needs_registry = move not in (self.leave, self.restart)
         is_fault_first = self.random.random() < 0.5 and not (fault == "outage" and needs_registry)
         cut_off = self.random.choice([member, other]) if move in (self.drain, self.reweigh) else other
-        print(time.strftime("%X"), f"move={move.__name__} member={member.name} {fault=} {is_fault_first=} {seconds=:.0f}",
-              f"cut_off={cut_off.name}" if fault == "cut" else "")
+        print(
+            time.strftime("%X"),
+            f"move={move.__name__} member={member.name} {fault=} {is_fault_first=} {seconds=:.0f}",
+            f"cut_off={cut_off.name}" if fault == "cut" else "",
+        )
 
         faults = {"none": contextlib.nullcontext, "cut": lambda: self.cut(cut_off), "outage": self.counters.outage}
         phases = move(member)
@@ -115,5 +128,7 @@ def test_random_moves_and_faults(new_group, settings):
         steps += 1
         assert not keys_with_losses(counters.requests(counters.clients[0]))
     requests = counters.finish()
-    print(f"result: {steps} steps, {len(requests)} requests, {sum(request.member == 'error' for request in requests)} failed")
+    print(
+        f"result: {steps} steps, {len(requests)} requests, {sum(request.member == 'error' for request in requests)} failed"
+    )
     assert_no_loss(requests)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The upgrade from release 0.2.0, whose libraries have version 1 of the handover, and the downgrade to it."""
+
 import sys
 
 import pytest
@@ -23,8 +24,14 @@ def old_command(language, directory):
     build = release_tree("0.2.0", "example_counter") / "build/release"
     if language == "c":
         return [build / "examples/counter"]
-    return ["env", f"PYTHONPATH={tree}/client/python", f"REGFAST_LIBRARY={build}/client/libregfast.so.0",
-            sys.executable, "-B", tree / "client/examples/counter.py"]
+    return [
+        "env",
+        f"PYTHONPATH={tree}/client/python",
+        f"REGFAST_LIBRARY={build}/client/libregfast.so.0",
+        sys.executable,
+        "-B",
+        tree / "client/examples/counter.py",
+    ]
 
 
 def handover_versions(counters, members):
@@ -32,10 +39,14 @@ def handover_versions(counters, members):
 
 
 @pytest.mark.parametrize("order", ["stop_first", "start_first"])
-@pytest.mark.parametrize("languages, env", [
-    *(pytest.param([language] * 3, {}, id=f"lang_{language}") for language in LANGUAGES),
-    *(pytest.param([language] * 3, {"GRPC": 1}, id=f"lang_{language}-grpc") for language in ("go", "java")),
-    pytest.param(LANGUAGES, {}, id="lang_all")])
+@pytest.mark.parametrize(
+    "languages, env",
+    [
+        *(pytest.param([language] * 3, {}, id=f"lang_{language}") for language in LANGUAGES),
+        *(pytest.param([language] * 3, {"GRPC": 1}, id=f"lang_{language}-grpc") for language in ("go", "java")),
+        pytest.param(LANGUAGES, {}, id="lang_all"),
+    ],
+)
 def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, env, order):
     old = {language: old_command(language, tmp_path) for language in set(languages)}
     new = {language: commands[language] for language in languages}
@@ -50,7 +61,7 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
         for index, member in enumerate(members):
             if order == "stop_first":
                 counters.stop(member)
-            members[index], = counters.start(member.id)
+            (members[index],) = counters.start(member.id)
             if order == "start_first":
                 counters.stop(member)
             counters.await_replies(members[index])
@@ -62,6 +73,7 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
 @pytest.mark.both_backends
 def test_secured_registries_and_members_follow_the_manual(cluster, commands, tmp_path):
     """The steps are those of docs/compatibility.md."""
+
     def replace_registries(build, probes_hosts=False):
         cluster.probes_hosts = probes_hosts
         for number in range(3):
@@ -74,7 +86,7 @@ def test_secured_registries_and_members_follow_the_manual(cluster, commands, tmp
         counters.commands = release
         for index, language in enumerate(LANGUAGES):
             counters.stop(members[index])
-            members[index], = counters.start(language, language=language, **env)
+            (members[index],) = counters.start(language, language=language, **env)
             if release is commands:
                 until(lambda: status(members[index], "GET", "/ready") == 200, f"{language} is ready")
             else:

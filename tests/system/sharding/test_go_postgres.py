@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """client/go/examples/postgres, with real registries and a real PostgreSQL."""
+
 import collections
 import concurrent.futures
 import contextlib
@@ -47,8 +48,9 @@ class Postgres:
         return "unshare", "--map-user=nobody", self._programs / name, "-D", self._directory
 
     def start(self):
-        self.process = self._cluster.start(*self._command("postgres"), "-k", self._directory, "-h", "", "--log_statement=all",
-                                           name="postgres")
+        self.process = self._cluster.start(
+            *self._command("postgres"), "-k", self._directory, "-h", "", "--log_statement=all", name="postgres"
+        )
         self._cluster.defer(self.crash)
         self.process.wait_for("ready to accept connections")
 
@@ -121,15 +123,23 @@ class Load:
 
     def lost_items(self):
         """Call it after read_all."""
-        return [entry["text"] for key, entries in self.history.items() if key not in DELETED_KEYS for entry in entries
-                if entry["method"] == "POST" and entry["end"] != NEVER and entry["text"] not in entries[-1]["text"].split()]
+        return [
+            entry["text"]
+            for key, entries in self.history.items()
+            if key not in DELETED_KEYS
+            for entry in entries
+            if entry["method"] == "POST" and entry["end"] != NEVER and entry["text"] not in entries[-1]["text"].split()
+        ]
 
 
 def not_linearizable(programs, history):
     """Omits unacknowledged items that nobody has read. They constrain nothing, and each would double the search."""
+
     def relevant(entries):
         seen = {item for entry in entries if entry["method"] == "GET" for item in entry["text"].split()}
-        return [entry for entry in entries if entry["method"] != "POST" or entry["end"] != NEVER or entry["text"] in seen]
+        return [
+            entry for entry in entries if entry["method"] != "POST" or entry["end"] != NEVER or entry["text"] in seen
+        ]
 
     text = json.dumps({key: relevant(entries) for key, entries in history.items()})
     return run(programs / "linearizable", input=text, timeout=600).stdout.splitlines()
@@ -151,8 +161,16 @@ class Service:
 
     def start(self, number):
         host, registries = self.hosts[number], ",".join(registry.addr for registry in self.registries)
-        self.members[number] = self.cluster.start(self.program, registries, "serve", f"c{number}", f"{host.ip}:{PORT}", host=host,
-                                                  name=f"c{number}", env=self.database.env | {"HANDOVER_SECRET": SECRET})
+        self.members[number] = self.cluster.start(
+            self.program,
+            registries,
+            "serve",
+            f"c{number}",
+            f"{host.ip}:{PORT}",
+            host=host,
+            name=f"c{number}",
+            env=self.database.env | {"HANDOVER_SECRET": SECRET},
+        )
         until(lambda: request(host, "GET", "/ready")[0] == 200, f"c{number} is ready")
 
     def rolling_restart(self):
@@ -196,7 +214,9 @@ def programs(tmp_path_factory):
 
 @pytest.mark.realtime
 def test_its_own_tests(build, cluster):
-    go_test("-race", "-vet=all", ".", cwd=EXAMPLE, env=Postgres(cluster).env | {"REGFAST_TEST_REGISTRY": build.registry})
+    go_test(
+        "-race", "-vet=all", ".", cwd=EXAMPLE, env=Postgres(cluster).env | {"REGFAST_TEST_REGISTRY": build.registry}
+    )
 
 
 @pytest.mark.realtime
@@ -204,7 +224,9 @@ def test_the_commands_of_the_guide(cluster, programs):
     registry, database = cluster.registry("-allow-leases"), Postgres(cluster)
     members = {}
     for name in "c1", "c2":
-        members[name] = cluster.start(programs / "postgres", registry.addr, "serve", name, f"{cluster.ip}:0", env=database.env)
+        members[name] = cluster.start(
+            programs / "postgres", registry.addr, "serve", name, f"{cluster.ip}:0", env=database.env
+        )
         registry.await_state("carts", name, "alive")
     steps = re.findall(r"(?m)^\$ (kill -9|\./carts) \S+ (.*)\n([^$`]*)", (TOP / "docs/guides/fencing.md").read_text())
     assert len(steps) == 5
@@ -219,12 +241,21 @@ def test_the_commands_of_the_guide(cluster, programs):
 def test_the_checker_finds_an_outdated_read(programs):
     write = {"method": "POST", "text": "book", "begin": 1, "end": 2}
     read = {"method": "GET", "text": "", "begin": 3, "end": 4}
-    assert not_linearizable(programs, {"late": [write, read], "concurrent": [write, read | {"begin": 0}]}) == ["late Illegal"]
+    assert not_linearizable(programs, {"late": [write, read], "concurrent": [write, read | {"begin": 0}]}) == [
+        "late Illegal"
+    ]
 
 
 @pytest.mark.realtime
-@pytest.mark.parametrize("fault", ["rolling_restart", "kill", "partition",
-                                   *(pytest.param(name, marks=pytest.mark.full) for name in ("freeze", "registry_outage", "database_crash"))])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        "rolling_restart",
+        "kill",
+        "partition",
+        *(pytest.param(name, marks=pytest.mark.full) for name in ("freeze", "registry_outage", "database_crash")),
+    ],
+)
 def test_no_write_is_lost_and_no_read_is_outdated(cluster, programs, fault):
     service = Service(cluster, programs)
     load = service.load

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast-proxy before a small server that fails on request. test_go_proxy_servers.py has real servers."""
+
 import contextlib
 import hashlib
 import json
@@ -29,7 +30,9 @@ UPGRADE = "Connection: Upgrade\r\nUpgrade: websocket\r\n"
 @pytest.fixture
 def program(request, tmp_path_factory):
     """The first stage of CI saves the time for a build with the race detector."""
-    return build_proxy(tmp_path_factory.getbasetemp(), *(["-race"] if request.node.get_closest_marker("extended") else []))
+    return build_proxy(
+        tmp_path_factory.getbasetemp(), *(["-race"] if request.node.get_closest_marker("extended") else [])
+    )
 
 
 @pytest.fixture
@@ -52,9 +55,11 @@ def unload(sidecar, key):
 
 def append(proxy, text, keys=KEYS):
     """Returns the set of the keys' texts afterwards. It first waits until a request without effects succeeds."""
+
     def append_to(key):
         until(lambda: proxy.request("GET", f"/?room={quote(key)}")[0] == 200, f"{key} is served")
         return proxy.request("POST", f"/notes?room={quote(key)}", text)[1]
+
     return set(map(append_to, keys))
 
 
@@ -83,7 +88,10 @@ def await_death(pid):
 
 
 def await_problem(group, name, word):
-    until(lambda: f'"exclusive-problem": "{word}:' in json.dumps(group.registry.members("rooms").get(name)), f"{name} reports {word}")
+    until(
+        lambda: f'"exclusive-problem": "{word}:' in json.dumps(group.registry.members("rooms").get(name)),
+        f"{name} reports {word}",
+    )
 
 
 def start_pair(group, *options):
@@ -96,7 +104,10 @@ def start_pair(group, *options):
 
 # ---- the module and its pages ----
 
-@pytest.mark.parametrize("flags", [pytest.param([], id="plain"), pytest.param(["-race"], id="race", marks=pytest.mark.realtime)])
+
+@pytest.mark.parametrize(
+    "flags", [pytest.param([], id="plain"), pytest.param(["-race"], id="race", marks=pytest.mark.realtime)]
+)
 def test_the_module(build, flags):
     go_test("-vet=off", *flags, ".", cwd=SOURCE, env={"RF_BUILD_DIR": build.dir})
 
@@ -106,7 +117,12 @@ def test_vet_and_staticcheck(build):
     go("vet", cwd=SOURCE)
     staticcheck = build.dir / "staticcheck"
     go("build", "-o", staticcheck, "honnef.co/go/tools/cmd/staticcheck", cwd=MODULE / "bench")
-    run(staticcheck, cwd=SOURCE, env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache", "GOFLAGS": "-buildvcs=false"}, timeout=1800)
+    run(
+        staticcheck,
+        cwd=SOURCE,
+        env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache", "GOFLAGS": "-buildvcs=false"},
+        timeout=1800,
+    )
 
 
 def test_it_uses_only_the_public_api():
@@ -115,21 +131,33 @@ def test_it_uses_only_the_public_api():
 
 def test_the_pages_have_all_options_and_metrics(group):
     options = set(re.findall(r"(?m)^  (-[\w-]+)", run(group.program, "sidecar", "-help").stdout))
-    manual, reference = (SOURCE / "regfast-proxy.1.scd").read_text(), (TOP / "docs/reference/regfast-proxy.md").read_text()
+    manual, reference = (
+        (SOURCE / "regfast-proxy.1.scd").read_text(),
+        (TOP / "docs/reference/regfast-proxy.md").read_text(),
+    )
     assert set(re.findall(r"\*(-[\w-]+)\*", manual)) == options | {"-help", "-version"}
     assert set(re.findall(r"`(-[a-z][\w-]*)", reference)) == options
     sidecar = group.sidecar("a")
     assert sidecar.request("GET", "/?room=a")[0] == 421
-    assert set(re.findall(r"TYPE (regfast_\w+)", sidecar.status("/metrics"))) == set(re.findall(r"`(regfast_proxy_\w+)", reference))
+    assert set(re.findall(r"TYPE (regfast_\w+)", sidecar.status("/metrics"))) == set(
+        re.findall(r"`(regfast_proxy_\w+)", reference)
+    )
 
 
 def test_a_request_reaches_the_server(group):
     sidecar, router = group.join("a", *MOVE, "-ttl", "10m", server=NOTES), group.router()
     assert append(router, "1", ["a/b"]) == {"1"}
-    forged = dict.fromkeys(("X-Forwarded-For", "X-Forwarded-Proto", "Regfast-Proxy-Key"), "forged") | {"Host": "example.org"}
+    forged = dict.fromkeys(("X-Forwarded-For", "X-Forwarded-Proto", "Regfast-Proxy-Key"), "forged") | {
+        "Host": "example.org"
+    }
     assert json.loads(router.request("GET", "/?room=a/b", None, forged)[1])["headers"] == {
-        "Host": "example.org", "Accept-Encoding": "identity", "Regfast-Proxy-Key": "a%2Fb",
-        "X-Forwarded-For": "127.0.0.1", "X-Forwarded-Host": "example.org", "X-Forwarded-Proto": "http"}
+        "Host": "example.org",
+        "Accept-Encoding": "identity",
+        "Regfast-Proxy-Key": "a%2Fb",
+        "X-Forwarded-For": "127.0.0.1",
+        "X-Forwarded-Host": "example.org",
+        "X-Forwarded-Proto": "http",
+    }
     for proxy in router, sidecar:
         assert proxy.request("GET", "/metrics") == (400, "regfast-proxy: the key (query=room) is missing\n")
         assert proxy.request("GET", "/.regfast/keys?room=a")[0] == 404
@@ -147,6 +175,7 @@ def test_wrong_starts(group):
 
 # ---- moves ----
 
+
 @pytest.mark.realtime
 def test_state_is_carried_and_its_end_is_no_success(group):
     first, router = group.join("a", *CARRY, "-stop-signal", "USR1", server=NOTES), group.router()
@@ -161,7 +190,9 @@ def test_state_is_carried_and_its_end_is_no_success(group):
 
 
 @pytest.mark.realtime
-@pytest.mark.parametrize("side, fault", [(0, "list=garbage"), (0, "GET=error"), (1, "PUT=garbage"), (1, "PUT=hang"), (1, "list=error")])
+@pytest.mark.parametrize(
+    "side, fault", [(0, "list=garbage"), (0, "GET=error"), (1, "PUT=garbage"), (1, "PUT=hang"), (1, "list=error")]
+)
 def test_a_failed_hook_deletes_no_state(group, side, fault):
     *sidecars, router = start_pair(group, *CARRY, *SHORT_LIMIT)
     before = ask_server(sidecars[0])["notes"]
@@ -270,10 +301,12 @@ def test_websocket_messages_count_as_load(group):
         socket.sendall(b"hello\n")
         read_until(socket, b"hello")
         return group.registry.members("rooms")["a"].get("load", 0)
+
     until(lambda: load() > 30, "the load exceeds that of one request")
 
 
 # ---- starts, deaths and outages ----
+
 
 @pytest.mark.realtime
 def test_it_registers_only_when_the_server_is_healthy(group):
@@ -373,6 +406,7 @@ def test_a_refused_registration_ends_the_sidecar(cluster, program):
 
 # ---- the public port ----
 
+
 @pytest.mark.realtime
 def test_large_uploads_take_little_memory(group, tmp_path_factory):
     group.program = build_proxy(tmp_path_factory.getbasetemp())  # the race detector takes much memory
@@ -388,11 +422,23 @@ def test_large_uploads_take_little_memory(group, tmp_path_factory):
 @pytest.mark.realtime
 def test_the_refusal_of_a_large_upload_reaches_its_client(group):
     need("curl")
-    group.registry.hold("rooms", "a", addr=f"127.0.0.1:{group.sidecar('a').port}")  # without a server, it refuses all keys
+    group.registry.hold(
+        "rooms", "a", addr=f"127.0.0.1:{group.sidecar('a').port}"
+    )  # without a server, it refuses all keys
     router = group.router().await_ready()
     for _ in range(10):
-        reply = run("curl", "-si", "--noproxy", "*", "-T", "/dev/zero", "-H", "Transfer-Encoding: chunked",
-                    f"127.0.0.1:{router.port}/file?room=a", code=None).stdout
+        reply = run(
+            "curl",
+            "-si",
+            "--noproxy",
+            "*",
+            "-T",
+            "/dev/zero",
+            "-H",
+            "Transfer-Encoding: chunked",
+            f"127.0.0.1:{router.port}/file?room=a",
+            code=None,
+        ).stdout
         assert "HTTP/1.1 503 " in reply and "Retry-After" in reply
 
 
@@ -417,13 +463,19 @@ def test_stalled_visitors_and_servers_are_dropped(group):
     socket = begin(group, router, "GET /socket?room=a", UPGRADE)
     read_until(socket, b"\r\n\r\n")
     read_until(begin(group, router, "GET /flood?room=a"), b" 200 ")
-    silent, late = group.cluster.enter(connect(router.port)), begin(group, router, "POST /?room=a&sleep=100", "Content-Length: 1\r\n")
+    silent, late = (
+        group.cluster.enter(connect(router.port)),
+        begin(group, router, "POST /?room=a&sleep=100", "Content-Length: 1\r\n"),
+    )
     late.sendall(b"x")
     for upload in [begin(group, router, "POST /?room=a", f"Content-Length: {size}\r\n") for size in (10, 1000)]:
         read_until(upload, b" 408 ")
     read_until(late, b" 504 ")
     await_close(silent)
-    until(lambda: router.metric("open_requests") == sidecar.metric("open_requests") == 1, "only the idle WebSocket remains")
+    until(
+        lambda: router.metric("open_requests") == sidecar.metric("open_requests") == 1,
+        "only the idle WebSocket remains",
+    )
     socket.sendall(b"hello\n")
     read_until(socket, b"hello")
 
@@ -451,13 +503,30 @@ def test_tls_on_both_hops_and_a_renewed_certificate(group, cluster):
         group.join(name, *inner.options, "-member-ca", inner.cert, server=NOTES)
     router = group.router(*volume.options, "-member-ca", inner.cert, "-body-buffer", 1000).await_ready()
     for body in "x", "x" * 100_000:
-        output = run("curl", "-s", "--noproxy", "*", "--cacert", old.cert, "--data-binary", "@-", "-w", "\n%{http_version}",
-                     f"https://127.0.0.1:{router.port}/?room=a", input=body).stdout
-        assert hashlib.sha256(body.encode()).hexdigest() in output and '"X-Forwarded-Proto": "https"' in output and output.endswith("\n2")
+        output = run(
+            "curl",
+            "-s",
+            "--noproxy",
+            "*",
+            "--cacert",
+            old.cert,
+            "--data-binary",
+            "@-",
+            "-w",
+            "\n%{http_version}",
+            f"https://127.0.0.1:{router.port}/?room=a",
+            input=body,
+        ).stdout
+        assert (
+            hashlib.sha256(body.encode()).hexdigest() in output
+            and '"X-Forwarded-Proto": "https"' in output
+            and output.endswith("\n2")
+        )
     assert group.router("-member-ca", old.cert).await_ready().request("GET", "/?room=a")[0] == 502
 
     def served():
         return ssl.get_server_certificate(("127.0.0.1", router.port))
+
     volume.swap(cert=new.pem)
     until(lambda: served() == old.pem and "previous certificate stays" in router.log())
     volume.swap(**new.files)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """regfast-proxy before Hocuspocus and Socket.IO, with their real clients. `pytest -s` shows the counts."""
+
 import collections
 import contextlib
 import fcntl
@@ -146,13 +147,38 @@ def test_socket_io_in_a_secured_cluster_and_without_registries(cluster, program)
     secure.add("sidecar", "read:rooms", "register:rooms")
     secret.write_text(os.urandom(16).hex())
     public, inner = Certificate(cluster, "routers", host="127.0.0.1"), Certificate(cluster, "sidecars", host="rooms")
-    group = Proxies(cluster, program, cluster.registries(3, *secure.options, "-busy-poll", 0), "-ca", secure.ca, "-member-ca", inner.cert)
-    servers = Servers(group, ["games.mjs"], "-mode", "carry", "-token-file", secure.token_file("sidecar"), "-secret-file", secret, *inner.options)
-    routers = [group.router("-token-file", secure.token_file("router"), *public.options).await_ready() for _ in range(2)]
+    group = Proxies(
+        cluster,
+        program,
+        cluster.registries(3, *secure.options, "-busy-poll", 0),
+        "-ca",
+        secure.ca,
+        "-member-ca",
+        inner.cert,
+    )
+    servers = Servers(
+        group,
+        ["games.mjs"],
+        "-mode",
+        "carry",
+        "-token-file",
+        secure.token_file("sidecar"),
+        "-secret-file",
+        secret,
+        *inner.options,
+    )
+    routers = [
+        group.router("-token-file", secure.token_file("router"), *public.options).await_ready() for _ in range(2)
+    ]
 
     def players():
-        return no_write_is_lost(cluster, "players.mjs", *(f"https://127.0.0.1:{router.port}" for router in routers),
-                                env={"NODE_EXTRA_CA_CERTS": public.cert})
+        return no_write_is_lost(
+            cluster,
+            "players.mjs",
+            *(f"https://127.0.0.1:{router.port}" for router in routers),
+            env={"NODE_EXTRA_CA_CERTS": public.cert},
+        )
+
     with players() as counts:
         servers.change_as_planned()
     assert counts["refused"] == 0

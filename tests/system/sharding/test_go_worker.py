@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """client/go/examples/worker, with real registries."""
+
 import contextlib
 import http.client
 import http.server
@@ -32,11 +33,18 @@ def program(tmp_path_factory):
 def start(cluster, program):
     def start(name, *registries):
         addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
-        worker = cluster.start(program, name, addr, ",".join(registry.addr for registry in registries), name=name,
-                               env={"HANDOVER_SECRET": SECRET})
+        worker = cluster.start(
+            program,
+            name,
+            addr,
+            ",".join(registry.addr for registry in registries),
+            name=name,
+            env={"HANDOVER_SECRET": SECRET},
+        )
         worker.addr = addr
         registries[0].await_state("workers", name, "alive")
         return worker
+
     return start
 
 
@@ -63,6 +71,7 @@ def keeps_counting(worker, is_noticed):
     def add():
         assert get(worker, "alice") == (200, f"w1 {(number := next(counts))}")
         return number
+
     until(lambda: add() and is_noticed(), "the outage is noticed")
     time.sleep(1)
     return add()
@@ -126,8 +135,14 @@ def test_it_passes_its_probe_with_the_arguments_and_variables_of_the_manifest(cl
     secure = cluster.secure()
     secure.add("workers", "register:workers", "read:workers")
     registry, port = cluster.registry(*secure.options), cluster.reserve_port(cluster.ip)
-    values = {"$(POD_NAME)": "w1", "$(POD_IP)": cluster.ip, "8080": port, "regfast.default:9800": registry.addr,
-              "/etc/regfast/ca.pem": secure.ca, "/etc/regfast/token": secure.token_file("workers")}
+    values = {
+        "$(POD_NAME)": "w1",
+        "$(POD_IP)": cluster.ip,
+        "8080": port,
+        "regfast.default:9800": registry.addr,
+        "/etc/regfast/ca.pem": secure.ca,
+        "/etc/regfast/token": secure.token_file("workers"),
+    }
     manifest = SOURCE.with_name("kubernetes.yaml").read_text()
     manifest = re.sub("|".join(map(re.escape, values)), lambda found: str(values[found[0]]), manifest)
     env = dict(re.findall(r"{name: (\w+), value: (.*)}", manifest))
@@ -150,7 +165,9 @@ def test_workers_that_disagree_forward_once(cluster, start):
     registries = [cluster.registry("-allow-leases") for _ in range(2)]
     workers = [start(name, registry) for name, registry in zip(("w1", "w2"), registries)]
     for registry, name, other in zip(registries, ("w1", "w2"), reversed(workers)):
-        assert registry.request("PUT", "/v1/groups/workers/members/other", {"addr": other.addr, "ttl": 600}).status == 200
+        assert (
+            registry.request("PUT", "/v1/groups/workers/members/other", {"addr": other.addr, "ttl": 600}).status == 200
+        )
         assert registry.request("PUT", f"/v1/groups/workers/members/{name}/drain").status == 200
         registry.await_alive("other", group="workers")
     until(lambda: get(workers[0], "alice") == (503, REFUSAL[1]), "the second worker refuses")
@@ -158,7 +175,9 @@ def test_workers_that_disagree_forward_once(cluster, start):
 
 @pytest.mark.realtime  # the pause must end before the lease in etcd does
 def test_it_fails_over_and_keeps_counting_while_it_is_cut_off(cluster, start, shared_etcd):
-    first, second = (cluster.registry("-allow-leases", "-etcd", shared_etcd.urls, "-etcd-prefix", cluster.ip) for _ in range(2))
+    first, second = (
+        cluster.registry("-allow-leases", "-etcd", shared_etcd.urls, "-etcd-prefix", cluster.ip) for _ in range(2)
+    )
     worker = start("w1", first, second)
     count(worker, "alice")
     second.await_state("workers", "w1", "alive")

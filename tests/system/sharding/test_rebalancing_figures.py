@@ -5,6 +5,7 @@ Each member makes up its own requests, 1000 in each second of the unshortened ti
 after each change of the ring. `-m full -s` prints the figures, which are means of `--soak seeds=5`. With `--soak plot=1`,
 test_tenants also draws docs/images/rebalancing.svg.
 """
+
 import collections
 import re
 import signal
@@ -24,7 +25,16 @@ Ring = collections.namedtuple("Ring", "time moved shares")
 class Group:
     def __init__(self, cluster, program, size, *options):
         self.cluster, self.registry, self.size = cluster, cluster.registry("-allow-leases"), size
-        self.command = program, "-registry", self.registry.addr, "-requests", 10_000 * size, "-gate", cluster.dir / "gate", *options
+        self.command = (
+            program,
+            "-registry",
+            self.registry.addr,
+            "-requests",
+            10_000 * size,
+            "-gate",
+            cluster.dir / "gate",
+            *options,
+        )
         self.observer = cluster.start(*self.command[:3], *options[:6], name="observer")
         self.members = {f"m{number}": self.start(f"m{number}") for number in range(size)}
         self.departed = []
@@ -39,13 +49,18 @@ class Group:
     def await_rest(self):
         def is_at_rest():
             members = self.registry.members("tenants").values()
-            return [member.get("in_ring") and member["meta"]["exclusive-handover"] for member in members] == ["0"] * self.size
+            return [member.get("in_ring") and member["meta"]["exclusive-handover"] for member in members] == [
+                "0"
+            ] * self.size
+
         until(is_at_rest, "all members are in the ring, and have handed over")
 
     def rings(self):
         lines = (line.split() for line in self.observer.output().split("\n")[1:-1])
-        return [Ring(float(at), float(moved), {name: float(share) for name, share in (pair.split("=") for pair in pairs)})
-                for at, moved, *pairs in lines]
+        return [
+            Ring(float(at), float(moved), {name: float(share) for name, share in (pair.split("=") for pair in pairs)})
+            for at, moved, *pairs in lines
+        ]
 
     def loads(self, at=None):
         """Of each member, over the mean."""
@@ -80,7 +95,9 @@ class Group:
         time.sleep(2)  # the metadata is up to a second late
         self.await_rest()
         self.signal(signal.SIGUSR2)
-        assert made > 0 and not any(re.search("without their state.* reason=(?!new_group)", member.log()) for member in self.members.values())
+        assert made > 0 and not any(
+            re.search("without their state.* reason=(?!new_group)", member.log()) for member in self.members.values()
+        )
         return made - sum(int(member.wait_for(r"has (\d+)\n")[1]) for member in self.members.values())
 
 
@@ -97,19 +114,33 @@ def capacity(loads):
 def plot(group, minutes):
     def y(load):
         return round(250 - 110 * load)
+
     rings = [ring for ring in group.rings() if ring.time < group.started + minutes * MINUTE]
-    rings = rings[sum(ring.time <= group.started for ring in rings) - 1:]
-    parts = [f'<path d="M40 {y(n / 2)}H710" stroke="#ddd"/><text x="12" y="{y(n / 2) + 4}">{n / 2}</text>' for n in range(5)]
+    rings = rings[sum(ring.time <= group.started for ring in rings) - 1 :]
+    parts = [
+        f'<path d="M40 {y(n / 2)}H710" stroke="#ddd"/><text x="12" y="{y(n / 2) + 4}">{n / 2}</text>' for n in range(5)
+    ]
     parts += [f'<text x="{36 + 670 * n // minutes}" y="268">{n} min</text>' for n in range(0, minutes, 10)]
     for name in group.members:
-        steps = "".join(f"H{round(40 + 670 * (ring.time - group.started) / MINUTE / minutes)}V{y(ring.shares[name] * group.size)}"
-                        for before, ring in zip(rings, rings[1:]) if ring.shares[name] != before.shares[name])
-        parts.append(f'<path d="M40 {y(rings[0].shares[name] * group.size)}{steps}H710" fill="none" stroke="#3b7ddd" stroke-opacity=".55"/>')
-    (TOP / "docs/images/rebalancing.svg").write_text("\n".join([
-        '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 720 280" font-family="sans-serif" font-size="13">',
-        '<rect width="720" height="280" fill="#fff"/>',
-        '<text x="12" y="20">Load of each of 20 members over the mean, with 2000 tenants of unequal size, from the start of rebalancing.</text>',
-        *parts, "</svg>\n"]))
+        steps = "".join(
+            f"H{round(40 + 670 * (ring.time - group.started) / MINUTE / minutes)}V{y(ring.shares[name] * group.size)}"
+            for before, ring in zip(rings, rings[1:])
+            if ring.shares[name] != before.shares[name]
+        )
+        parts.append(
+            f'<path d="M40 {y(rings[0].shares[name] * group.size)}{steps}H710" fill="none" stroke="#3b7ddd" stroke-opacity=".55"/>'
+        )
+    (TOP / "docs/images/rebalancing.svg").write_text(
+        "\n".join(
+            [
+                '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 720 280" font-family="sans-serif" font-size="13">',
+                '<rect width="720" height="280" fill="#fff"/>',
+                '<text x="12" y="20">Load of each of 20 members over the mean, with 2000 tenants of unequal size, from the start of rebalancing.</text>',
+                *parts,
+                "</svg>\n",
+            ]
+        )
+    )
 
 
 @pytest.fixture
@@ -127,7 +158,9 @@ def measure(build, engine, options, tmp_path):
         for seed in range(1, options.seeds + 1):
             (tmp_path / str(seed)).mkdir()
             with Cluster(build, engine, tmp_path / str(seed)) as cluster:
-                group = Group(cluster, tmp_path / "tenants", size, "-seed", seed, "-tenants", tenants, "-sigma", sigma, *arguments)
+                group = Group(
+                    cluster, tmp_path / "tenants", size, "-seed", seed, "-tenants", tenants, "-sigma", sigma, *arguments
+                )
                 group.seed = seed
                 results.append(scenario(group))
                 assert group.lost_writes() == 0
@@ -135,6 +168,7 @@ def measure(build, engine, options, tmp_path):
         for name, mean in means.items():
             print(f"result: {name} {mean:.3f}, the mean of", *(f"{result[name]:.3f}" for result in results))
         return means
+
     return measure
 
 
@@ -142,7 +176,12 @@ def test_tenants(measure, options):
     def scenario(group):
         group.run(60)
         before, after = group.loads(group.started), group.loads()
-        figures = {"ring alone": max(before), "unscaled": max(after), "busiest": group.busiest(), "capacity": capacity(after) / capacity(before)}
+        figures = {
+            "ring alone": max(before),
+            "unscaled": max(after),
+            "busiest": group.busiest(),
+            "capacity": capacity(after) / capacity(before),
+        }
         if options.plot and group.seed == 1:
             plot(group, 60)
         figures["moved by a surge"] = 0
@@ -153,13 +192,24 @@ def test_tenants(measure, options):
             group.restart(name)
         group.await_rest()
         return figures | {"after restarts": group.busiest()}
+
     means = measure(scenario, 20, 2000, 1.5)
-    assert means["busiest"] <= 1.15 and means["capacity"] >= 1.25 and means["moved by a surge"] <= 0.03 and means["after restarts"] <= 1.2
+    assert (
+        means["busiest"] <= 1.15
+        and means["capacity"] >= 1.25
+        and means["moved by a surge"] <= 0.03
+        and means["after restarts"] <= 1.2
+    )
 
 
 def test_late_reports_and_cold_keys(measure):
     def scenario(group):
-        return {"moved in the first hour": group.run(60), "moved in the second hour": group.run(60), "busiest": group.busiest()}
+        return {
+            "moved in the first hour": group.run(60),
+            "moved in the second hour": group.run(60),
+            "busiest": group.busiest(),
+        }
+
     means = measure(scenario, 20, 2000, 1.5, "-late", 2, "-cold", 30)
     assert means["moved in the second hour"] <= 0.03 < means["moved in the first hour"]
 
@@ -167,9 +217,15 @@ def test_late_reports_and_cold_keys(measure):
 def test_equal_shards(measure):
     def scenario(group):
         group.run(60)
-        return {"ring alone": round(max(group.loads(group.started)) * 128 / 30), "most shards": round(max(group.loads()) * 128 / 30)}
+        return {
+            "ring alone": round(max(group.loads(group.started)) * 128 / 30),
+            "most shards": round(max(group.loads()) * 128 / 30),
+        }
+
     assert measure(scenario, 30, 128, 0)["most shards"] == 5
 
 
 def test_uniform_keys(measure):
-    assert measure(lambda group: {"ring alone": max(group.loads()), "moved": group.run(15)}, 20, 200_000, 0)["moved"] == 0
+    assert (
+        measure(lambda group: {"ring alone": max(group.loads()), "moved": group.run(15)}, 20, 200_000, 0)["moved"] == 0
+    )

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """client/examples/shard: each way to lose an update, or to apply it twice, staged once."""
+
 import contextlib
 import itertools
 import queue
@@ -65,17 +66,23 @@ class Lab:
     def __init__(self, cluster, language, etcd):
         self.cluster, self.language, self.store = cluster, language, Store(cluster)
         self.network = Network(cluster, self.store)
-        self.registry = cluster.registry("-allow-leases", *(("-etcd", etcd.urls, "-etcd-prefix", cluster.ip) if etcd else ()))
+        self.registry = cluster.registry(
+            "-allow-leases", *(("-etcd", etcd.urls, "-etcd-prefix", cluster.ip) if etcd else ())
+        )
         self.w1 = self.start("w1")
         for name in "w1", "w2":
-            assert self.registry.request("PUT", f"/v1/groups/model/members/{name}", {"addr": "10.0.0.1:1"}).status == 200
+            assert (
+                self.registry.request("PUT", f"/v1/groups/model/members/{name}", {"addr": "10.0.0.1:1"}).status == 200
+            )
         self.registry.await_alive("w1", "w2", group="model")
         self.key = next(f"k{n}" for n in itertools.count() if self.registry.get(f"/v1/match/model/k{n}")["id"] == "w2")
 
     def start(self, name, language=None):
         """Returns a Process with an `addr`, once it is listed."""
+
         def addr():
             return self.registry.members("shard").get(name, {}).get("addr")
+
         before = self.registry.states("shard").get(name) == "alive" and addr()
         worker = start_worker(self.cluster, language or self.language, self.registry.addr, name, self.network.addr)
         until(lambda: self.registry.states("shard").get(name) == "alive" and addr() != before, f"{name} is listed")
@@ -107,8 +114,14 @@ def lab(cluster, language, shared_etcd):
     return Lab(cluster, language, shared_etcd)
 
 
-@pytest.mark.parametrize("languages", [("c", "c"), *(pytest.param(pair, marks=pytest.mark.unsanitized)
-                                                     for pair in itertools.permutations(("c", "python")))], ids="-".join)
+@pytest.mark.parametrize(
+    "languages",
+    [
+        ("c", "c"),
+        *(pytest.param(pair, marks=pytest.mark.unsanitized) for pair in itertools.permutations(("c", "python"))),
+    ],
+    ids="-".join,
+)
 def test_a_counter_follows_its_key_and_comes_back(cluster, shared_etcd, languages):
     lab = Lab(cluster, languages[0], shared_etcd)
     router, key = Router(cluster, languages[1], lab.registry.addr), lab.key
@@ -142,7 +155,9 @@ def test_a_copy_is_not_used_after_a_change_that_left_the_owner_the_same(lab):
     """That is all that a worker sees of a key that left and came back while it was paused."""
     assert confirm(lab.w1, lab.adding(5)) == 5
     lab.store.cli("hset", f"counter:{lab.key}", "value", 6)
-    assert lab.registry.request("PUT", "/v1/groups/shard/members/idle", {"addr": "10.0.0.1:1", "weight": 0}).status == 200
+    assert (
+        lab.registry.request("PUT", "/v1/groups/shard/members/idle", {"addr": "10.0.0.1:1", "weight": 0}).status == 200
+    )
     until(lambda: ask(lab.w1.addr, f"GET {lab.key}") == "OK 6", "w1 reads the store again")
 
 
@@ -157,6 +172,7 @@ def test_a_late_write_of_the_former_owner(lab, without, violations):
     def confirmed(worker, request):
         began = time.monotonic()
         return Operation(lab.key, int(request.split()[2]), confirm(worker, request), began, time.monotonic())
+
     lab.store.load(without)
     history = [confirmed(lab.w1, lab.adding(1))]
     request = lab.adding(10)
@@ -249,7 +265,9 @@ def test_only_one_side_of_a_partition_confirms(cluster, language):
     etcd, store = cluster.etcd(hosts=True), Store(cluster, cluster.host())
     registry = cluster.registry("-allow-leases", "-etcd", etcd.urls, host=cluster.host())
     hosts = {name: cluster.host() for name in ("w1", "w2", "w3")}
-    workers = {name: start_worker(cluster, language, registry.addr, name, store.addr, host) for name, host in hosts.items()}
+    workers = {
+        name: start_worker(cluster, language, registry.addr, name, store.addr, host) for name, host in hosts.items()
+    }
     await_ring(registry, *workers)
     owner, successor, other = registry.get("/v1/owners/shard/alice?n=3")["owners"]
     inside, outside = (Router(cluster, language, registry.addr, hosts[member["id"]]) for member in (successor, other))
@@ -257,7 +275,9 @@ def test_only_one_side_of_a_partition_confirms(cluster, language):
     side = hosts[owner["id"]], inside.host
     with cluster.cut(lambda *ends: store.host not in ends and (ends[0] in side) != (ends[1] in side)):
         await_ring(registry, other["id"])
-        assert ask(owner["addr"], f"ADD alice 1000 {request_id()}", inside.host) == "OK 1001"  # nobody else has claimed it
+        assert (
+            ask(owner["addr"], f"ADD alice 1000 {request_id()}", inside.host) == "OK 1001"
+        )  # nobody else has claimed it
         assert outside.ask("alice 100") == f"alice 1101 {other['id']}"
         until(lambda: "FENCED" in ask(owner["addr"], "GET alice", inside.host), "it does not answer from its copy")
         assert "FENCED" in ask(owner["addr"], f"ADD alice 10 {request_id()}", inside.host)
@@ -274,16 +294,30 @@ def update(amount, result, began=0, ended=9):
     return Operation("k", amount, result, began, ended)
 
 
-@pytest.mark.parametrize("history, final, violations", [
-    ([update(1, 1), update(10, None), update(100, None), update(1000, 1111), update(10000, None), update(None, 101)], 1111, []),
-    ([update(1, 1), update(10, 11), update(100, 101)], 101, ["lost"]),
-    ([update(1, 1), update(10, 11)], 1, ["lost"]),
-    ([update(1, 1), update(10, 21)], 21, ["applied twice"]),
-    ([update(1, 1), update(10, 11)], 21, ["applied twice"]),
-    ([update(10, None), update(1, 11)], 21, ["applied twice"]),
-    ([update(1, 1), update(10, None)], 21, ["unexplained"]),
-    ([update(1, 1, 2, 3), update(10, 11, 0, 1)], 11, ["out of order"]),
-    ([update(1, 1), update(10, None), update(None, 11)], 1, ["never stored"]),
-])
+@pytest.mark.parametrize(
+    "history, final, violations",
+    [
+        (
+            [
+                update(1, 1),
+                update(10, None),
+                update(100, None),
+                update(1000, 1111),
+                update(10000, None),
+                update(None, 101),
+            ],
+            1111,
+            [],
+        ),
+        ([update(1, 1), update(10, 11), update(100, 101)], 101, ["lost"]),
+        ([update(1, 1), update(10, 11)], 1, ["lost"]),
+        ([update(1, 1), update(10, 21)], 21, ["applied twice"]),
+        ([update(1, 1), update(10, 11)], 21, ["applied twice"]),
+        ([update(10, None), update(1, 11)], 21, ["applied twice"]),
+        ([update(1, 1), update(10, None)], 21, ["unexplained"]),
+        ([update(1, 1, 2, 3), update(10, 11, 0, 1)], 11, ["out of order"]),
+        ([update(1, 1), update(10, None), update(None, 11)], 1, ["never stored"]),
+    ],
+)
 def test_the_checker(history, final, violations):
     assert list(check(history, {"k": final})) == violations

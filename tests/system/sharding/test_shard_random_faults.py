@@ -3,6 +3,7 @@
 
 pytest tests/system/sharding/test_shard_random_faults.py -s --soak seconds=600,seed=7
 """
+
 import collections
 import contextlib
 import http.client
@@ -46,12 +47,26 @@ class Run:
         self.etcd, self.store = cluster.etcd(3, hosts=True), Store(cluster, cluster.host())
         self.registries = []
         for number in range(3):
-            self.registries.append(cluster.registry(
-                "-allow-leases", "-workers", 1, "-etcd", self.etcd.urls, "-data-dir", cluster.dir / f"r{number}",
-                host=cluster.host(), join=self.registries[0] if self.registries else None))
-        self.parts = [Part("store", self.store.host, lambda: self.store.start() or self.store.process, self.store.process)]
-        self.parts += [Part("etcd", node.host, lambda node=node: node.start() or node.process, node.process)
-                       for node in self.etcd.nodes]
+            self.registries.append(
+                cluster.registry(
+                    "-allow-leases",
+                    "-workers",
+                    1,
+                    "-etcd",
+                    self.etcd.urls,
+                    "-data-dir",
+                    cluster.dir / f"r{number}",
+                    host=cluster.host(),
+                    join=self.registries[0] if self.registries else None,
+                )
+            )
+        self.parts = [
+            Part("store", self.store.host, lambda: self.store.start() or self.store.process, self.store.process)
+        ]
+        self.parts += [
+            Part("etcd", node.host, lambda node=node: node.start() or node.process, node.process)
+            for node in self.etcd.nodes
+        ]
         self.parts += [Part("registry", registry.host, registry.again, registry) for registry in self.registries]
         self.parts += [self.worker(name) for name in WORKERS]
         await_ring(self.registries[0], *WORKERS)
@@ -61,13 +76,16 @@ class Run:
 
     def worker(self, name):
         host, language = self.cluster.host(), next(self.languages)
-        return Part("worker", host, lambda: start_worker(self.cluster, language, self.addrs(), name, self.store.addr, host))
+        return Part(
+            "worker", host, lambda: start_worker(self.cluster, language, self.addrs(), name, self.store.addr, host)
+        )
 
     def router(self, host):
         def start():
             router = Router(self.cluster, language, self.addrs(), host)
             router.process.router = router
             return router.process
+
         language = next(self.languages)
         self.parts.append(Part("router", host, start))
         return self.parts[-1]
@@ -83,7 +101,9 @@ class Run:
 
     def set_drain(self, method, name):
         with contextlib.suppress(OSError, http.client.HTTPException):
-            return random.choice(self.registries).request(method, f"/v1/groups/shard/members/{name}/drain").status == 200
+            return (
+                random.choice(self.registries).request(method, f"/v1/groups/shard/members/{name}/drain").status == 200
+            )
         return False
 
     def move_keys(self, rng):
@@ -119,6 +139,7 @@ class Run:
     def disturb_network(self, rng):
         def some(kind, count):
             return set(rng.sample(list(dict.fromkeys(part.host for part in self.of(kind))), count))
+
         while not self.ended.wait(rng.uniform(1, 5)):
             store = self.store.host
             side = some("worker", rng.randint(1, 3)) | some("router", 1)
@@ -133,6 +154,7 @@ class Run:
                     return source is store and target in side
                 # The fence matters most if both sides reach the store.
                 return (source in side) != (target in side) and (fault == "any" or store not in (source, target))
+
             self.faults[f"partition, {fault}"] += 1
             with self.cluster.cut(is_cut, rng.choice(["drop", "drop", "reject"])):
                 self.ended.wait(rng.choice([3, 3, 6, 6, 15, 25]))
@@ -141,8 +163,12 @@ class Run:
         """Returns the violations."""
         hosts = [self.cluster.host() for _ in range(3)]
         jobs = [(self.load, self.router(host), key) for key in KEYS for host in hosts] + [
-            (self.move_keys,), (self.disturb_network,), (self.disturb_processes, ["worker"]),
-            (self.disturb_processes, ["worker"]), (self.disturb_processes, ["store", "etcd", "registry", "router"])]
+            (self.move_keys,),
+            (self.disturb_network,),
+            (self.disturb_processes, ["worker"]),
+            (self.disturb_processes, ["worker"]),
+            (self.disturb_processes, ["store", "etcd", "registry", "router"]),
+        ]
         with ThreadPoolExecutor(len(jobs)) as pool, contextlib.ExitStack() as stack:
             stack.callback(self.ended.set)
             futures = [pool.submit(*job, random.Random(f"{self.seed} {number}")) for number, job in enumerate(jobs)]
@@ -163,10 +189,14 @@ class Run:
         for part in self.of("worker"):
             part.process.kill()
         violations = check(self.history, {key: self.store.value(key) for key in KEYS})
-        counts = collections.Counter(("unknown " if operation.result is None else "confirmed ") +
-                                     ("updates" if operation.amount else "reads") for operation in self.history)
-        print(f"faults: {sum(self.faults.values())}, {dict(sorted(self.faults.items()))}\noperations: {dict(counts)}\n"
-              f"violations: { {kind: len(found) for kind, found in violations.items()} }")
+        counts = collections.Counter(
+            ("unknown " if operation.result is None else "confirmed ") + ("updates" if operation.amount else "reads")
+            for operation in self.history
+        )
+        print(
+            f"faults: {sum(self.faults.values())}, {dict(sorted(self.faults.items()))}\noperations: {dict(counts)}\n"
+            f"violations: { {kind: len(found) for kind, found in violations.items()} }"
+        )
         return violations
 
     def confirmed(self):
@@ -182,9 +212,11 @@ def test_no_confirmed_update_is_lost_or_applied_twice(cluster, settings):
 
 def test_without_the_fence_updates_are_lost(cluster, settings):
     """Ends as soon as two updates have the same predecessor, unless `whole` is set."""
+
     def has_fork():
         predecessors = [(update.key, update.result - update.amount) for update in run.confirmed()]
         return not options.whole and len(set(predecessors)) < len(predecessors)
+
     options = settings(seconds=1200, whole=0)
     run = Run(cluster, options.seed)
     run.store.load(without=FENCE)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What the clients of a group see when a host goes silent, and the registries have -host-probe-port."""
+
 import concurrent.futures
 import random
 import statistics
@@ -22,8 +23,14 @@ def host_probes():
 
 
 def start_group(new_group, count, is_exclusive):
-    group = new_group(3, has_hosts=True, TTL="30s", ACTIVE_KEYS=ACTIVE_COUNT, PERIOD="100ms",
-                      **({} if is_exclusive else {"NOT_EXCLUSIVE": 1}))
+    group = new_group(
+        3,
+        has_hosts=True,
+        TTL="30s",
+        ACTIVE_KEYS=ACTIVE_COUNT,
+        PERIOD="100ms",
+        **({} if is_exclusive else {"NOT_EXCLUSIVE": 1}),
+    )
     members = group.start(*(f"member-{number}" for number in range(count)))
     if is_exclusive:
         group.await_rest(*members)
@@ -34,9 +41,16 @@ def start_group(new_group, count, is_exclusive):
 
 def silence(group):
     """Cuts off the owner of a key until another member serves it, and returns how many seconds that took."""
+
     def served_elsewhere():
-        return next((request.end for request in group.requests(group.clients[0], 200_000)
-                     if request.key == "key-0" and request.end > begin and request.member not in ("error", owner.id)), None)
+        return next(
+            (
+                request.end
+                for request in group.requests(group.clients[0], 200_000)
+                if request.key == "key-0" and request.end > begin and request.member not in ("error", owner.id)
+            ),
+            None,
+        )
 
     owner = group.owner("key-0")
     with group.cluster.unplugged(owner.host):

@@ -13,6 +13,7 @@ If WITH_MAP is 1, the member has a map with numbers in decimal digits. COUNT is 
 task adds 1 to it just before it prints "stop". It only logs a failure of that update. Otherwise the member has no state, and
 COUNT is 0.
 """
+
 import collections
 import itertools
 import math
@@ -25,7 +26,11 @@ from harness.go import go
 from harness.handover import SECRET
 from harness.java import java_program
 
-pytestmark = [pytest.mark.extended, pytest.mark.realtime, pytest.mark.unsanitized]  # a member without CPU loses its lease
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.realtime,
+    pytest.mark.unsanitized,
+]  # a member without CPU loses its lease
 
 KEYS = [f"task-{number}" for number in range(200)]
 
@@ -59,7 +64,13 @@ class Workers:
     def __init__(self, cluster, programs, **env):
         self.cluster, self.programs = cluster, itertools.cycle(programs)
         self.registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0)
-        self.env = {"HANDOVER_SECRET": SECRET, "TASKS": len(KEYS), "TTL_MS": 30_000, "SLOW_STOP_MS": 100, "WITH_MAP": 0} | env
+        self.env = {
+            "HANDOVER_SECRET": SECRET,
+            "TASKS": len(KEYS),
+            "TTL_MS": 30_000,
+            "SLOW_STOP_MS": 100,
+            "WITH_MAP": 0,
+        } | env
         self.members = []
 
     def start(self, name, **env):
@@ -83,12 +94,15 @@ class Workers:
 
     def await_rest(self, *members):
         """Waits until these members are the ring, and each key has one task among them, at its owner."""
+
         def ring():
             return {listed["addr"] for listed in self.registry.members("tasks").values() if listed["in_ring"]}
 
         def running():
-            return {key: [run.member.addr for run in runs if run.stop == math.inf and run.member in members]
-                    for key, runs in self.runs().items()}
+            return {
+                key: [run.member.addr for run in runs if run.stop == math.inf and run.member in members]
+                for key, runs in self.runs().items()
+            }
 
         until(lambda: ring() == {member.addr for member in members}, "the ring has changed")
         owners = {key: [self.registry.get(f"/v1/match/tasks/{key}")["addr"]] for key in KEYS}
@@ -96,7 +110,11 @@ class Workers:
 
     def overlaps(self):
         """The keys that have had two tasks at once."""
-        return [key for key, runs in self.runs().items() if any(second.start < first.stop for first, second in zip(runs, runs[1:]))]
+        return [
+            key
+            for key, runs in self.runs().items()
+            if any(second.start < first.stop for first, second in zip(runs, runs[1:]))
+        ]
 
     def count_starts(self):
         return sum(map(len, self.runs().values()))

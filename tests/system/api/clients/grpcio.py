@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """One channel of grpcio. ../channels.py describes the input and the output."""
+
 import json
 import os
 import sys
@@ -24,7 +25,9 @@ def dial(settings):
     options = [("grpc.lb_policy_name", settings["policy"]), ("grpc.enable_http_proxy", 0)]
     if settings.get("ca_file"):
         options.append(("grpc.ssl_target_name_override", settings["name"]))
-        return grpc.secure_channel(target, grpc.ssl_channel_credentials(Path(settings["ca_file"]).read_bytes()), options)
+        return grpc.secure_channel(
+            target, grpc.ssl_channel_credentials(Path(settings["ca_file"]).read_bytes()), options
+        )
     if settings.get("tls"):
         return grpc.secure_channel(target, grpc.ssl_channel_credentials(), options)
     return grpc.insecure_channel(target, options)
@@ -42,8 +45,12 @@ def run(channel, metadata, call):
             write(id=call["id"], reply=b64encode(reply).decode())
     except grpc.RpcError as error:
         result = error
-    write(id=call["id"], code=result.code().value[0], text=result.details() or "",
-          stale="regfast-stale" in dict(result.initial_metadata() or ()))
+    write(
+        id=call["id"],
+        code=result.code().value[0],
+        text=result.details() or "",
+        stale="regfast-stale" in dict(result.initial_metadata() or ()),
+    )
 
 
 def main():
@@ -53,7 +60,9 @@ def main():
     metadata = token_file and [("authorization", "Bearer " + Path(token_file).read_text().strip())]
     pool = ThreadPoolExecutor(CALLS_MAX)
     for line in sys.stdin:
-        pool.submit(run, channel, metadata, json.loads(line)).add_done_callback(lambda done: done.result())  # prints a bug
+        pool.submit(run, channel, metadata, json.loads(line)).add_done_callback(
+            lambda done: done.result()
+        )  # prints a bug
     os._exit(0)  # open streams would keep their threads alive
 
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """callers.py threads|tasks REGISTRIES TIMEOUT_S OWNER... - see test_concurrent_lookups.py."""
+
 import asyncio
 import contextlib
 import os

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The Python package in the conformance suite: see docs/internals/conformance.md."""
+
 import errno
 import os
 import sys
@@ -9,8 +10,13 @@ import time
 import regfast
 
 SAMPLE = [bytes([number]) for number in range(100)]
-ERRORS = {regfast.NotFoundError: "not_found", regfast.UnavailableError: "unavailable", regfast.DeniedError: "denied",
-          regfast.UnauthenticatedError: "unauthenticated", regfast.TLSError: "tls"}
+ERRORS = {
+    regfast.NotFoundError: "not_found",
+    regfast.UnavailableError: "unavailable",
+    regfast.DeniedError: "denied",
+    regfast.UnauthenticatedError: "unauthenticated",
+    regfast.TLSError: "tls",
+}
 DISCOVER = "RF_NO_DISCOVERY" not in os.environ
 
 
@@ -27,15 +33,21 @@ class Driver:
 
     def __init__(self, registries, group):
         self.registries, self.group = registries, group
-        self.client = regfast.Client(registries, in_order=True, discover=DISCOVER,
-                                     max_copy_memory=int(os.environ.get("RF_MAX_COPY_MEMORY", 0)) or None,
-                                     heartbeat=int(os.environ.get("RF_HEARTBEAT_MS", 500)) / 1000)
+        self.client = regfast.Client(
+            registries,
+            in_order=True,
+            discover=DISCOVER,
+            max_copy_memory=int(os.environ.get("RF_MAX_COPY_MEMORY", 0)) or None,
+            heartbeat=int(os.environ.get("RF_HEARTBEAT_MS", 500)) / 1000,
+        )
         self.gaps_count = 0
         self.load_options, self.traffic = {}, None
 
     def remote(self, count, key):
         key = bytes.fromhex(key)
-        owners = [self.client.match(self.group, key)] if count == "1" else self.client.owners(self.group, key, int(count))
+        owners = (
+            [self.client.match(self.group, key)] if count == "1" else self.client.owners(self.group, key, int(count))
+        )
         return [self.client.last_cluster_state, *describe(owners)]
 
     def watch(self):
@@ -52,7 +64,9 @@ class Driver:
         return getattr(self.client, method)(self.group, *arguments, **options)
 
     def choose(self, place, cost, zone, key):
-        choice = self._at(place, "match_with", bytes.fromhex(key), zone=zone, spread=cost != "0", cost=int(cost) or None)
+        choice = self._at(
+            place, "match_with", bytes.fromhex(key), zone=zone, spread=cost != "0", cost=int(cost) or None
+        )
         return [0, f"{choice.id}={choice.addr}", "owner" if choice.is_owner else "copy", choice.zone]
 
     def across(self, place, count, key):
@@ -74,8 +88,12 @@ class Driver:
     def moves(self):
         moves = self.tracker.wait(0)
         self.gaps_count += bool(moves and moves.was_stale)
-        return moves and [sign + key.hex() for sign, find in (("-", moves.lost_to), ("+", moves.gained_from))
-                          for key in SAMPLE if find(key)]
+        return moves and [
+            sign + key.hex()
+            for sign, find in (("-", moves.lost_to), ("+", moves.gained_from))
+            for key in SAMPLE
+            if find(key)
+        ]
 
     def gaps(self):
         return [self.gaps_count]
@@ -83,12 +101,27 @@ class Driver:
     def register(self, member, addr, ttl, limit, slow_start):
         handover = {"handover": send, "handover_timeout": int(limit)} if limit != "0" else {}
         self.id = member
-        self.registration = regfast.register(self.group, id=member, addr=addr, registries=self.registries, lease=True,
-                                             ttl=int(ttl), drain=0.1, slow_start=int(slow_start), meta={"zone": "home"},
-                                             discover=DISCOVER, **handover, **self.load_options)
+        self.registration = regfast.register(
+            self.group,
+            id=member,
+            addr=addr,
+            registries=self.registries,
+            lease=True,
+            ttl=int(ttl),
+            drain=0.1,
+            slow_start=int(slow_start),
+            meta={"zone": "home"},
+            discover=DISCOVER,
+            **handover,
+            **self.load_options,
+        )
 
     def rebalance(self, interval_ms, hold_ms):
-        self.load_options = {"load_interval": int(interval_ms) / 1000, "rebalance": hold_ms != "0", "rebalance_hold": int(hold_ms) / 1000 or None}
+        self.load_options = {
+            "load_interval": int(interval_ms) / 1000,
+            "rebalance": hold_ms != "0",
+            "rebalance_hold": int(hold_ms) / 1000 or None,
+        }
 
     def serve(self, rate, *keys):
         self.traffic = traffic = [bytes.fromhex(key) for key in keys]
@@ -102,6 +135,7 @@ class Driver:
                         if self.copy.ownership(self.id, key).is_mine:
                             self.registration.served(key)
                 time.sleep(0.005)
+
         threading.Thread(target=run).start()
 
     def state(self):

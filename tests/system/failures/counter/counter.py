@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: MIT
 """The stateful service of services.py in Python, written as the manual advises."""
+
 import collections
 import sys
 
 import regfast
 
 registries, name, addr, ttl = sys.argv[1:]
-registration = regfast.register("counters", id=name, addr=addr, registries=registries, lease=True, ttl=int(ttl), drain=0)
+registration = regfast.register(
+    "counters", id=name, addr=addr, registries=registries, lease=True, ttl=int(ttl), drain=0
+)
 watch = regfast.Client(registries).watch("counters")
 tracker = watch.track(name)
 counts = collections.Counter()

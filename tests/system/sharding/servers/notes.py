@@ -4,6 +4,7 @@
 POST /notes appends to the key's text, and returns it. PUT /fault?WHAT=HOW makes `list`, `GET`, `PUT`, `DELETE` or `health`
 fail by `error`, `garbage` or `hang`. Other paths are in `Handler.serve`.
 """
+
 import contextlib
 import hashlib
 import json
@@ -85,8 +86,17 @@ class Handler(BaseHTTPRequestHandler):
                 self.echo()
             case _:
                 time.sleep(float(query.get("sleep", 0)))
-                self.reply(200, json.dumps({"pid": os.getpid(), "notes": dict(notes), "headers": dict(self.headers),
-                                            "digest": hashlib.sha256(body).hexdigest()}))
+                self.reply(
+                    200,
+                    json.dumps(
+                        {
+                            "pid": os.getpid(),
+                            "notes": dict(notes),
+                            "headers": dict(self.headers),
+                            "digest": hashlib.sha256(body).hexdigest(),
+                        }
+                    ),
+                )
 
     do_GET = do_POST = do_PUT = do_DELETE = serve
 
