@@ -100,7 +100,6 @@ def test_a_registry_and_a_service_with_tls_and_a_token(sandbox, archive, tmp_pat
     run(regfast, "secure", "token", files, "web", "read:*", "register:web")
     run("cp", files / "web.token", tmp_path)
     run("chown", "-R", "65532", files / "registry")
-    keyring = "-keyring-file", "/keyring.json"
     start(
         "registry",
         "-v",

@@ -16,7 +16,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import TIMEOUT_S, need, refuses, run, until
+from harness import TIMEOUT_S, refuses, run, until
 
 several_registries = pytest.mark.realtime  # a handshake then gets only one second
 python = pytest.mark.unsanitized
