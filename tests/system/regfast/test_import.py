@@ -12,7 +12,7 @@ import subprocess
 import threading
 
 import pytest
-from harness import TOP, need, until
+from harness import TOP, need, run, until
 
 CHANCE = random.Random(1)
 VECTORS = TOP / "tests/vectors/import"
@@ -253,6 +253,22 @@ class TestCommands(Case):
     def test_no_commands_are_printed_if_the_key_or_the_servers_are_not_what_they_seem(self, name):
         report = self.measure(self.FOUR, (VECTORS / f"{name}.tsv").read_text(), code=1)
         assert report["agree"] < report["keys"] == 60 and "balance hash src" in report["causes"]
+
+    @pytest.mark.parametrize("weights, count", [([1] * 10, 10000), ([1, 1], 60), ([20, 1, 1], 1000)])
+    def test_a_placement_that_agrees_by_chance_is_not_named(self, build, weights, count):
+        names = [f"10.0.0.{number}:11211" for number in range(1, len(weights) + 1)]
+        servers = ",".join(f"{name}={weight}" for name, weight in zip(names, weights))
+        owners = random.Random(1).choices(names, weights, k=count)
+        log = "".join(f"key-{number}\t{owner}\n" for number, owner in enumerate(owners))
+        report = self.measure(servers, log, code=1)
+        assert (report["placement"], report["ties"]) == (None, [])
+        assert re.search(r"a ring that regfast does not implement.*placements\.md\.$", report["causes"])
+        text = run(build.regfast, "import", "-servers", servers, "-", input=log, code=1).stdout
+        assert "No placement fits" in text and "Best placement" not in text
+
+    def test_a_placement_that_agrees_with_most_keys_is_named(self):
+        log = self.sample("nginx", "a:1,b:1,c:1", PATHS)
+        assert self.measure("a:1,b:1,c:1,down:1", log, code=1)["placement"] == "nginx"
 
     def test_names_are_quoted_and_only_servers_with_a_weight_are_registered(self):
         servers = "10.0.0.1:1=2@it's;*,[::1]:2,$(x) `y`,down:1=0"

@@ -6,6 +6,7 @@
  * servers. Commands are printed only if every key of a large enough sample keeps its server.
  */
 #include <errno.h>
+#include <math.h>
 #include <search.h>
 #include <stdlib.h>
 #include <string.h>
@@ -240,14 +241,32 @@ static json_t *make_commands(const struct cli_options *options, const struct cli
     return commands;
 }
 
+/* Whether the best placement agrees with all keys, or with more than chance explains. An unrelated
+ * placement is expected to agree with at most as many keys as the busiest server has. The margin is
+ * at least four standard deviations of that binomial count. */
+static bool has_best_placement(const struct sample *sample, const struct result *result)
+{
+    if (result->agree_count == sample->count) {
+        return sample->count > 0;
+    }
+    double busiest_count = 0;
+    for (size_t i = 0; i < sample->servers.count; i++) {
+        busiest_count = fmax(busiest_count, (double)sample->server_keys_counts[i]);
+    }
+    return (double)result->agree_count > busiest_count + 2 * sqrt((double)sample->count);
+}
+
 static void print_text(const struct sample *sample, const struct result *result, json_t *commands)
 {
     printf("Lines read: %zu%s. Without a key or a server: %zu. Distinct keys: %zu.\n",
            sample->lines_count, sample->is_truncated ? ", the beginning of the file" : "",
            sample->skipped_count, sample->count);
-    if (sample->count > 0) {
+    if (has_best_placement(sample, result)) {
         printf("Best placement: %s. %zu of %zu keys agree; no others were checked.\n",
                RF_PLACEMENT_SPEC_TEXT(result->best.spec), result->agree_count, sample->count);
+    } else if (sample->count > 0) {
+        printf("No placement fits. At most %zu of %zu keys agree, which chance can explain.\n",
+               result->agree_count, sample->count);
     }
     for (size_t i = 0; json_array_size(commands) > 0 && i < json_array_size(result->ties); i++) {
         printf("The sample cannot tell it from %s.\n",
@@ -268,14 +287,14 @@ static int report(const struct cli_options *options, const struct sample *sample
         agrees && shortage == NULL ? make_commands(options, &result->best) : json_array();
     int status = CLI_OK;
     if (options->json) {
-        const bool has_keys = sample->count > 0; /* otherwise no placement is the best */
+        const bool has_best = has_best_placement(sample, result);
         status = rf_cli_print_json(
             json_pack("{s:I, s:b, s:I, s:I, s:s?, s:I, s:o, s:O}", "lines",
                       (json_int_t)sample->lines_count, "truncated", sample->is_truncated, "skipped",
                       (json_int_t)sample->skipped_count, "keys", (json_int_t)sample->count,
-                      "placement", !has_keys ? NULL : RF_PLACEMENT_SPEC_TEXT(result->best.spec),
+                      "placement", !has_best ? NULL : RF_PLACEMENT_SPEC_TEXT(result->best.spec),
                       "agree", (json_int_t)result->agree_count, "ties",
-                      has_keys ? json_incref(result->ties) : json_array(), "commands", commands));
+                      has_best ? json_incref(result->ties) : json_array(), "commands", commands));
     } else {
         print_text(sample, result, commands);
     }
@@ -288,7 +307,8 @@ static int report(const struct cli_options *options, const struct sample *sample
             "\n- A weight or hash key in -servers is wrong, or for HAProxy their order."
             "\n- A server was down, or sticky sessions or load limits overrode the hash."
             "\n- The proxy uses a hash tag that needs -placement."
-            "\n- The method has no placement: modulo hashing, or HAProxy's balance hash src.",
+            "\n- The program may use a ring that regfast does not implement, modulo hashing, or "
+            "HAProxy's balance hash src. See the list in docs/reference/placements.md.",
             sample->unknown_server, sample->second_server, shortage != NULL ? shortage : "",
             result->untried);
     }
