@@ -19,9 +19,11 @@
   <modules>
     <module>regfast</module>
     <module>regfast-grpc</module>
+    <module>regfast-spring-boot-starter</module>
   </modules>
 
   <properties>
+    <junit.version>5.14.5</junit.version>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- A fixed time makes the jars reproducible. tools/release passes that of the release. -->
@@ -36,14 +38,14 @@
         <!-- Jazzer would otherwise bring older parts of JUnit. -->
         <groupId>org.junit</groupId>
         <artifactId>junit-bom</artifactId>
-        <version>5.14.5</version>
+        <version>${junit.version}</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
       <dependency>
         <groupId>org.junit.jupiter</groupId>
         <artifactId>junit-jupiter</artifactId>
-        <version>5.14.5</version>
+        <version>${junit.version}</version>
         <scope>test</scope>
       </dependency>
       <dependency>
@@ -245,13 +247,6 @@
       </build>
     </profile>
     <profile>
-      <id>spring</id>
-      <modules>
-        <module>regfast-spring-boot-starter</module>
-      </modules>
-    </profile>
-    <profile>
-      <!-- It needs the profile spring too. -->
       <id>examples</id>
       <modules>
         <module>examples</module>

@@ -46,7 +46,7 @@ def built(build):
             (copy / path).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(ROOT / path, copy / path)
         for boot in 3, 4:
-            maven("--quiet", "-Pspring,examples", f"-Dboot={boot}", "-Dmaven.test.skip", "package", cwd=copy)
+            maven("--quiet", "-Pexamples", f"-Dboot={boot}", "-Dmaven.test.skip", "package", cwd=copy)
         stamp.write_text(digest)
     return copy
 

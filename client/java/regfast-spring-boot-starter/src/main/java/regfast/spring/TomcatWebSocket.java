@@ -109,8 +109,7 @@ public final class TomcatWebSocket implements InternalHttpUpgradeHandler {
             return;
         }
         try (work) {
-            Session session =
-                    (Session) new DirectFieldAccessor(handler).getPropertyValue("wsSession");
+            Session session = sessionOf(handler);
             session.close(
                     new CloseReason(
                             CloseReason.CloseCodes.SERVICE_RESTART,
@@ -121,6 +120,11 @@ public final class TomcatWebSocket implements InternalHttpUpgradeHandler {
             socket.close();
             admission.close();
         }
+    }
+
+    /** Tomcat's handler has no getter for its session. */
+    static Session sessionOf(HttpUpgradeHandler handler) {
+        return (Session) new DirectFieldAccessor(handler).getPropertyValue("wsSession");
     }
 
     @Override
