@@ -220,21 +220,17 @@ install_packages()
     stop_daemons "$1" "${missing[@]}"
 }
 
-# client/go needs a newer Go than Debian has. Without micromamba, Debian's Go fetches the official one.
+# client/go needs a newer Go than Debian has. Debian's Go fetches the official one.
 use_new_go()
 {
-    local directory=$PWD/build/go version=1.26.3 module
+    local directory=$PWD/build/go version=1.26.12 module
     export GOPATH=${GOPATH:-$directory/path} GOCACHE=${GOCACHE:-$directory/cache}
     PATH=$directory/root/bin:$PATH
     if ! [[ $(go env GOVERSION) =~ ^go1\.([0-9]+) ]] || ((BASH_REMATCH[1] < 26)); then
         say "installing Go $version into build/go"
-        if command -v micromamba >/dev/null; then
-            micromamba create -q -y -p "$directory/root" -c conda-forge "go-nocgo=$version"
-        else
-            module=golang.org/toolchain@v0.0.1-go$version.linux-$(go env GOARCH)
-            go mod download -modcacherw "$module" && mkdir -p "$directory" &&
-                cp -rT "$(go env GOMODCACHE)/$module" "$directory/root" && chmod -R u+wx "$directory/root"
-        fi || return
+        module=golang.org/toolchain@v0.0.1-go$version.linux-$(go env GOARCH)
+        go mod download -modcacherw "$module" && mkdir -p "$directory" &&
+            cp -rT "$(go env GOMODCACHE)/$module" "$directory/root" && chmod -R u+wx "$directory/root" || return
         unset GOROOT
         hash -r
     fi
