@@ -77,6 +77,16 @@ def test_a_plain_cmake_build_installs_working_programs(tmp_path):
         run(tmp_path / "usr/bin" / program, "-version")
 
 
+def test_the_tree_can_be_checked_out_on_macos_and_windows():
+    need("git")
+    if not (TOP / ".git").exists():
+        pytest.skip("this tree is no git checkout")
+    names = run("git", "ls-files", "-z", cwd=TOP).stdout.lower().split("\0")
+    assert len(set(names)) == len(names), "two names differ only in case"
+    reserved = re.compile(r'[<>:"|?*\\]|[. ](/|$)|(^|/)(aux|con|nul|prn|com\d|lpt\d)([./]|$)')
+    assert list(filter(reserved.search, names)) == []
+
+
 def test_the_library_has_no_allocation_that_aborts():
     """core/lease and core/reconcile are not part of libregfast."""
     for path in (path for top in ("core", "gossip", "client") for path in (TOP / top).rglob("*.[ch]")):
