@@ -2,8 +2,8 @@
 # Everything except the commands, so that tests can link it.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS io/*.c load/*.c report/*.c fixture/*.c)
 add_library(rf_bench STATIC ${sources} ring/baseline.c ring/microbench.c)
-target_link_libraries(rf_bench PUBLIC rf_common rf_client rf_gossip rf_core PkgConfig::JANSSON PkgConfig::SSL Threads::Threads m
-                      PRIVATE PkgConfig::URING PkgConfig::NGHTTP2)
+target_link_libraries(rf_bench PUBLIC rf_common rf_client rf_gossip rf_core PkgConfig::RF_JANSSON PkgConfig::RF_SSL Threads::Threads m
+                      PRIVATE PkgConfig::RF_URING PkgConfig::RF_NGHTTP2)
 
 # For the report: the compiler flags, including hardening and sanitizers, and whether the build is
 # optimized.
@@ -35,7 +35,7 @@ rf_protobuf(rf_etcd_generated scale/etcd.proto)
 
 file(GLOB program_sources CONFIGURE_DEPENDS client/*.c command/*.c local/*.c scale/*.c)
 add_executable(bench ${program_sources} ring/ring.c)
-target_link_libraries(bench PRIVATE rf_bench rf_etcd_generated PkgConfig::NGHTTP2)
+target_link_libraries(bench PRIVATE rf_bench rf_etcd_generated PkgConfig::RF_NGHTTP2)
 target_compile_definitions(bench PRIVATE BENCH_REGISTRY="${bin_from_helpers}/registry"
                            BENCH_REGFAST="${bin_from_helpers}/regfast")
 if(RF_SANITIZE)

@@ -2,7 +2,7 @@
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
 add_library(rf_generated STATIC)
 target_include_directories(rf_generated SYSTEM PUBLIC ${generated})
-target_link_libraries(rf_generated PUBLIC PkgConfig::PROTOBUF_C)
+target_link_libraries(rf_generated PUBLIC PkgConfig::RF_PROTOBUF_C)
 target_compile_options(rf_generated PRIVATE -w)
 
 # The bytes of `file` become `const struct rf_slice NAME`.
@@ -60,17 +60,17 @@ file(GLOB_RECURSE source_sources CONFIGURE_DEPENDS lease/*.c reconcile/*.c sourc
 rf_protobuf(rf_sources_generated source/etcd/etcd.proto store/groups.proto store/history.proto)
 target_link_libraries(rf_sources_generated PUBLIC rf_rules_generated)
 add_library(rf_sources STATIC ${source_sources})
-target_link_libraries(rf_sources PUBLIC rf_net rf_outbound rf_rules rf_gossip rf_sources_generated PkgConfig::JANSSON)
+target_link_libraries(rf_sources PUBLIC rf_net rf_outbound rf_rules rf_gossip rf_sources_generated PkgConfig::RF_JANSSON)
 
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
 list(REMOVE_ITEM sources ${outbound_sources} ${source_sources})
 add_library(rf_net STATIC ${sources})
-target_link_libraries(rf_net PUBLIC rf_core PRIVATE rf_generated PkgConfig::URING PkgConfig::JANSSON
-                      PkgConfig::NGHTTP2 PkgConfig::SSL Threads::Threads)
+target_link_libraries(rf_net PUBLIC rf_core PRIVATE rf_generated PkgConfig::RF_URING PkgConfig::RF_JANSSON
+                      PkgConfig::RF_NGHTTP2 PkgConfig::RF_SSL Threads::Threads)
 
 # libnghttp2 has this since 1.67, but distributions backport such limits.
 include(CheckSymbolExists)
-set(CMAKE_REQUIRED_LIBRARIES PkgConfig::NGHTTP2)
+set(CMAKE_REQUIRED_LIBRARIES PkgConfig::RF_NGHTTP2)
 check_symbol_exists(nghttp2_option_set_glitch_rate_limit nghttp2/nghttp2.h RF_HAVE_NGHTTP2_GLITCH_LIMIT)
 if(RF_HAVE_NGHTTP2_GLITCH_LIMIT)
     set_property(SOURCE protocol/http2/session.c PROPERTY COMPILE_DEFINITIONS RF_HAVE_NGHTTP2_GLITCH_LIMIT)

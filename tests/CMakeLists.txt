@@ -16,8 +16,8 @@ target_compile_definitions(rf_test_support PRIVATE RF_TESTS_DIR="${CMAKE_CURRENT
 
 # What each program with cmocka links.
 add_library(rf_cmocka INTERFACE)
-target_link_libraries(rf_cmocka INTERFACE PkgConfig::CMOCKA)
-if(CMOCKA_VERSION VERSION_LESS 2) # which deprecates the old name
+target_link_libraries(rf_cmocka INTERFACE PkgConfig::RF_CMOCKA)
+if(RF_CMOCKA_VERSION VERSION_LESS 2) # which deprecates the old name
     target_compile_definitions(rf_cmocka INTERFACE assert_uint_in_range=assert_in_range)
 endif()
 if(RF_SANITIZE MATCHES address)
@@ -60,6 +60,7 @@ function(rf_label label regex)
     get_property(tests DIRECTORY PROPERTY TESTS)
     list(FILTER tests INCLUDE REGEX ${regex})
     set_property(TEST ${tests} APPEND PROPERTY LABELS ${label})
+    set_property(GLOBAL APPEND PROPERTY RF_TESTS_LABELED_${label} ${tests})
 endfunction()
 if(NOT RF_SANITIZE)
     add_test(NAME long.core.balance.rebalancer COMMAND test_core_balance_rebalancer 5)
@@ -79,3 +80,14 @@ foreach(area system/server system/library system/conformance system/failures sys
              system/programs soak)
     add_subdirectory(${area})
 endforeach()
+
+# A bare ctest runs only the tests of the plain tools/test, because all tests together take hours. Before
+# CMake 3.28, the labels of another directory's tests cannot be read, so this goes by their names.
+get_property(directories DIRECTORY PROPERTY SUBDIRECTORIES)
+get_property(slow_tests GLOBAL PROPERTY RF_TESTS_LABELED_full)
+foreach(directory ${directories})
+    get_property(tests DIRECTORY ${directory} PROPERTY TESTS)
+    list(FILTER tests EXCLUDE REGEX "^(sim\\.|fuzz\\.replay_)")
+    list(APPEND slow_tests ${tests})
+endforeach()
+configure_file(CTestCustom.cmake.in ${PROJECT_BINARY_DIR}/CTestCustom.cmake @ONLY)

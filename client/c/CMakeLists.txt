@@ -1,19 +1,15 @@
 # SPDX-License-Identifier: MIT
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS replica/*.c connection/*.c member/*.c calls/*.c)
 add_library(rf_client_objects OBJECT ${sources})
-target_link_libraries(rf_client_objects PRIVATE rf_core rf_gossip PkgConfig::SSL)
+target_link_libraries(rf_client_objects PRIVATE rf_core rf_gossip PkgConfig::RF_SSL)
 # Its lookups are leaf functions in which every instruction counts.
 set_source_files_properties(replica/local.c PROPERTIES COMPILE_OPTIONS -momit-leaf-frame-pointer)
-
-# For our own programs, which link core themselves.
-add_library(rf_client STATIC $<TARGET_OBJECTS:rf_client_objects>)
-target_link_libraries(rf_client PUBLIC rf_core PRIVATE rf_gossip PkgConfig::SSL)
 
 # For users: libregfast.so and libregfast.a, which contain core and gossip and export only regfast.h.
 #
 # The number in the soname goes up when a program built before would break.
 add_library(regfast SHARED $<TARGET_OBJECTS:rf_client_objects>)
-target_link_libraries(regfast PRIVATE rf_gossip rf_core PkgConfig::SSL Threads::Threads)
+target_link_libraries(regfast PRIVATE rf_gossip rf_core PkgConfig::RF_SSL Threads::Threads)
 target_link_options(regfast PRIVATE
                     -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/regfast.map -Wl,-z,defs)
 if(RF_SANITIZE)
@@ -31,13 +27,13 @@ add_custom_command(
     COMMAND ${CMAKE_LINKER} -r -o ${combined_object} $<TARGET_OBJECTS:rf_client_objects>
             $<TARGET_FILE:rf_gossip> $<TARGET_FILE:rf_core>
     COMMAND ${CMAKE_OBJCOPY} --localize-hidden ${combined_object}
-    DEPENDS $<TARGET_OBJECTS:rf_client_objects> rf_gossip rf_core
+    DEPENDS rf_client_objects $<TARGET_OBJECTS:rf_client_objects> rf_gossip rf_core
     COMMAND_EXPAND_LISTS VERBATIM)
 add_library(regfast_static STATIC ${combined_object})
 set_target_properties(regfast_static PROPERTIES OUTPUT_NAME regfast LINKER_LANGUAGE C)
 # The dependencies of the archive.
-set(static_needs ${CK_STATIC_LDFLAGS} ${XXHASH_STATIC_LDFLAGS} ${SSL_STATIC_LDFLAGS} ${CRYPTO_STATIC_LDFLAGS}
-    ${ZLIB_STATIC_LDFLAGS} -lm -pthread)
+set(static_needs ${RF_CK_STATIC_LDFLAGS} ${RF_XXHASH_STATIC_LDFLAGS} ${RF_SSL_STATIC_LDFLAGS} ${RF_CRYPTO_STATIC_LDFLAGS}
+    ${RF_ZLIB_STATIC_LDFLAGS} -lm -pthread)
 list(REMOVE_DUPLICATES static_needs)
 foreach(directory ${CMAKE_C_IMPLICIT_LINK_DIRECTORIES}) # searched by default
     list(REMOVE_ITEM static_needs -L${directory})
@@ -52,7 +48,17 @@ endforeach()
 foreach(library regfast regfast_static)
     target_include_directories(${library} INTERFACE
                                $<BUILD_INTERFACE:${CMAKE_CURRENT_BINARY_DIR}/include>)
+    add_library(Regfast::${library} ALIAS ${library})
 endforeach()
+
+if(NOT PROJECT_IS_TOP_LEVEL) # The parent's installed programs need only the shared library.
+    install(TARGETS regfast LIBRARY NAMELINK_SKIP)
+    return()
+endif()
+
+# For our own programs, which link core themselves.
+add_library(rf_client STATIC $<TARGET_OBJECTS:rf_client_objects>)
+target_link_libraries(rf_client PUBLIC rf_core PRIVATE rf_gossip PkgConfig::RF_SSL)
 
 # Rewrites the baseline that tests/system/library/test_abi.py compares with. abidw recognizes public
 # headers by their base name, so a header that defines an opaque struct must have another one.

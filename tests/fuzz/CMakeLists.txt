@@ -34,8 +34,8 @@ if(RF_FUZZ)
     set_target_properties(rf_counting PROPERTIES EXPORT_COMPILE_COMMANDS OFF) # clang-tidy reads each source once
     target_compile_options(rf_counting PUBLIC -fsanitize=fuzzer-no-link)
     target_compile_definitions(rf_counting PRIVATE RF_TESTS_DIR="${PROJECT_SOURCE_DIR}/tests")
-    target_link_libraries(rf_counting PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::SSL PkgConfig::CRYPTO PkgConfig::ZLIB
-                          PkgConfig::URING PkgConfig::JANSSON PkgConfig::NGHTTP2 rf_generated
+    target_link_libraries(rf_counting PUBLIC PkgConfig::RF_CK PkgConfig::RF_XXHASH PkgConfig::RF_SSL PkgConfig::RF_CRYPTO PkgConfig::RF_ZLIB
+                          PkgConfig::RF_URING PkgConfig::RF_JANSSON PkgConfig::RF_NGHTTP2 rf_generated
                           rf_rules_generated rf_sources_generated Threads::Threads m resolv)
 endif()
 
@@ -50,7 +50,7 @@ pkg_check_modules(LLHTTP QUIET IMPORTED_TARGET libllhttp)
 find_path(LLHTTP_SOURCE_DIR llhttp.c PATHS /usr/share/llhttp)
 find_path(LLHTTP_HEADER_DIR llhttp.h PATHS /usr/share/include/llhttp)
 if(LLHTTP_FOUND)
-    set(http_llhttp_libraries PkgConfig::LLHTTP)
+    set(http_llhttp_libraries PkgConfig::RF_LLHTTP)
 elseif(LLHTTP_SOURCE_DIR AND LLHTTP_HEADER_DIR)
     add_library(rf_llhttp STATIC ${LLHTTP_SOURCE_DIR}/api.c ${LLHTTP_SOURCE_DIR}/http.c ${LLHTTP_SOURCE_DIR}/llhttp.c)
     set_target_properties(rf_llhttp PROPERTIES EXPORT_COMPILE_COMMANDS OFF)

@@ -2,7 +2,7 @@
 # Programs that need real sockets, threads and other programs. Label `driver`: only our own nodes;
 # label `interop`: real serf agents (Debian package serf; without it they are skipped by 77).
 add_library(rf_fixture STATIC nodes.c fixture.c)
-target_link_libraries(rf_fixture PUBLIC rf_gossip rf_core rf_cmocka PkgConfig::JANSSON
+target_link_libraries(rf_fixture PUBLIC rf_gossip rf_core rf_cmocka PkgConfig::RF_JANSSON
                       Threads::Threads)
 
 function(rf_interop_program name)

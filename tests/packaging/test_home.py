@@ -134,13 +134,15 @@ def test_go_fetches_both_modules(build, cluster, copy, tmp_path):
 @pytest.mark.full
 def test_the_other_parts_build(build, copy, tmp_path):
     set_home(copy, *HOME, "--manual", "https://example.org/manual/")
-    maven("package", "-Pspring", "-Dmaven.test.skip", cwd=copy / "client/java")
+    maven("package", "-Dmaven.test.skip", cwd=copy / "client/java")
     [jar] = copy.glob("client/java/regfast-grpc/target/*.jar")
     assert "META-INF/maven/org.example.ada/regfast-grpc/pom.xml" in zipfile.ZipFile(jar).namelist()
 
     run("cmake", "-S", copy, "-B", tmp_path / "build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None")
-    run("cmake", "--build", tmp_path / "build", "--target", "bin/registry", "wheel", timeout=3000)
-    [wheel] = tmp_path.glob("build/**/*.whl")
+    run("cmake", "--build", tmp_path / "build", "--target", "bin/registry", timeout=3000)
+    run("python3", "-m", "venv", tmp_path / "venv")
+    run(tmp_path / "venv/bin/pip", "wheel", "--wheel-dir", tmp_path, copy / "client/python", timeout=3000)
+    [wheel] = tmp_path.glob("*.whl")
     metadata = (
         zipfile.ZipFile(wheel).read(f"regfast-{build.cache['CMAKE_PROJECT_VERSION']}.dist-info/METADATA").decode()
     )

@@ -165,6 +165,16 @@ def test_the_wheel_installs_without_a_compiler_and_asks_a_registry(cluster, pack
     program = f"import regfast; print(regfast.Client('{registry.addr}').match('web', 'alice').id)"
     assert run(tmp_path / "venv/bin/python", "-c", program, env=clean, cwd=tmp_path).stdout == "web-1\n"
 
+    key = "A" * 22 + "=="
+    registry = cluster.registry(*cluster.keyring(key))
+    program = f"""if True:
+        import ssl, regfast
+        regfast.register(id="a", group="web", addr="a:80", bind="{cluster.ip}:0",
+                         registries="{registry.gossip}", encrypt="{key}", drain=0).wait(60)
+        print(open("/proc/self/maps").read())"""
+    maps = run(tmp_path / "venv/bin/python", "-c", program, env=clean, cwd=tmp_path).stdout
+    assert "site-packages/regfast/libregfast.so.0" in maps and "libck" not in maps and "libxxhash" not in maps
+
     secure = cluster.secure()
     registry = cluster.registry(*secure.options)
     program = (

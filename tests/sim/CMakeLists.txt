@@ -2,7 +2,7 @@
 # Clusters of Serf nodes on a virtual clock: a library, the program regsim, and tests.
 file(GLOB sim_sources CONFIGURE_DEPENDS cluster/*.c scenario/*.c)
 add_library(rf_sim STATIC ${sim_sources} plot.c report.c run.c watch.c)
-target_link_libraries(rf_sim PUBLIC rf_test_support rf_bench rf_gossip rf_core PkgConfig::JANSSON m)
+target_link_libraries(rf_sim PUBLIC rf_test_support rf_bench rf_gossip rf_core PkgConfig::RF_JANSSON m)
 target_compile_definitions(rf_sim PUBLIC RF_REPORT_SCRIPT="${PROJECT_SOURCE_DIR}/bench/scripts/report.py")
 # Programs that link it have their allocations counted: cluster/alloc.c.
 target_link_options(rf_sim INTERFACE LINKER:--wrap=malloc LINKER:--wrap=calloc LINKER:--wrap=realloc
@@ -34,7 +34,7 @@ target_link_libraries(test_sim_leases PRIVATE rf_registry rf_cmocka)
 add_test(NAME sim.leases COMMAND test_sim_leases)
 set_tests_properties(sim.leases PROPERTIES TIMEOUT 900 LABELS sim)
 add_test(NAME sim.leases_1000_seeds COMMAND test_sim_leases)
-set_tests_properties(sim.leases_1000_seeds PROPERTIES TIMEOUT 1800 LABELS "sim;full" ENVIRONMENT RF_SIM_SEEDS=1000)
+set_tests_properties(sim.leases_1000_seeds PROPERTIES TIMEOUT 1800 LABELS sim ENVIRONMENT RF_SIM_SEEDS=1000)
 
 add_executable(test_sim_hosts leases/test_hosts.c)
 set_target_properties(test_sim_hosts PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
@@ -51,7 +51,7 @@ target_link_options(test_sim_handover PRIVATE LINKER:--wrap=rf_clock_sleep LINKE
 add_test(NAME sim.handover COMMAND test_sim_handover)
 set_tests_properties(sim.handover PROPERTIES TIMEOUT 900 LABELS sim)
 add_test(NAME sim.handover_500_seeds COMMAND test_sim_handover)
-set_tests_properties(sim.handover_500_seeds PROPERTIES TIMEOUT 1800 LABELS "sim;full" ENVIRONMENT RF_SIM_SEEDS=500)
+set_tests_properties(sim.handover_500_seeds PROPERTIES TIMEOUT 1800 LABELS sim ENVIRONMENT RF_SIM_SEEDS=500)
 
 # Few seeds and small clusters; docs/internals/benchmarks.md has the commands behind the figures.
 function(regsim_test name)
@@ -64,3 +64,4 @@ regsim_test(refused --scenario refused --seeds 20)
 regsim_test(update --scenario update --members 128)
 regsim_test(epidemic --scenario epidemic --members 100 --seeds 30)
 regsim_test(bootstrap --scenario bootstrap --members 128)
+rf_label(full "_[0-9]+_seeds$")

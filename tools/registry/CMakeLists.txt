@@ -3,7 +3,7 @@
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
 list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(rf_registry STATIC ${sources})
-target_link_libraries(rf_registry PUBLIC rf_common rf_client rf_sources PkgConfig::INIH)
+target_link_libraries(rf_registry PUBLIC rf_common rf_client rf_sources PkgConfig::RF_INIH)
 
 add_executable(registry main.c)
 target_link_libraries(registry PRIVATE rf_registry)

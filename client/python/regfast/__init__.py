@@ -17,9 +17,9 @@ For frequent lookups, keep a local copy of the group, which needs no network rou
 
 Use regfast.register to make a server a member of a group, and regfast.AsyncClient with asyncio.
 
-A key is bytes or str; a str is encoded as UTF-8. Failed calls raise regfast.Error. The wheel
-includes libregfast.so.0; other installations use the system's copy. To use a different one, set the
-environment variable REGFAST_LIBRARY to its path.
+A key is bytes or str; a str is encoded as UTF-8. Failed calls raise regfast.Error. pip installs
+libregfast.so.0 inside the package; the Debian package uses the system's copy. To use a different one,
+set the environment variable REGFAST_LIBRARY to its path.
 """
 
 from ._asgi import ASGIMiddleware

@@ -455,7 +455,8 @@ def load() -> ctypes.CDLL:
         return ctypes.CDLL(name)
     except OSError as error:
         raise ImportError(
-            f"cannot load libregfast: {error}; install it, or set REGFAST_LIBRARY to the path of {SONAME}"
+            f"cannot load libregfast: {error}; install this package with pip, which builds the library, "
+            f"or set REGFAST_LIBRARY to the path of {SONAME}"
         ) from None
 
 

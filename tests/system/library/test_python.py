@@ -13,7 +13,6 @@ import itertools
 import os
 import pickle
 import re
-import shutil
 import signal
 import sys
 import threading
@@ -30,7 +29,6 @@ pytestmark = [pytest.mark.unsanitized, pytest.mark.filterwarnings("ignore:.*use 
 quick = pytest.mark.quick
 
 MODULE = TOP / "client/python"
-WHEEL = TOP / "tools/packaging/python/wheel"
 NOBODY = "127.0.0.1:1"
 KEYS = [f"user-{number}" for number in range(3000)]
 
@@ -1220,56 +1218,6 @@ def test_a_registration_stays_with_the_parent(regfast, registry, registration):
 
 
 # ---- Packages ----
-
-
-def test_the_wheel_needs_no_compiler_no_network_and_no_library(build, cluster):
-    def python(*arguments):
-        return run("env", "-i", "PATH=/nowhere", cluster.dir / "venv/bin/python", *arguments, cwd="/").stdout
-
-    key = "A" * 22 + "=="
-    registry = cluster.registry(*cluster.keyring(key))
-    wheel = run(WHEEL, build.dir / "wheel/libregfast.so.0", cluster.dir).stdout.strip()
-    run(sys.executable, "-m", "venv", "--without-pip", cluster.dir / "venv")
-    pip = max(Path("/usr/share/python-wheels").glob("pip-*.whl")) / "pip"  # installing it is slow
-    python(pip, "install", "--no-index", wheel)
-    # ssl loads the system's libcrypto, beside the one in the wheel.
-    maps = python(
-        "-c",
-        f"""if True:
-        import importlib.metadata, ssl, regfast
-        assert regfast.version() == importlib.metadata.version("regfast")
-        regfast.register(id="a", group="web", addr="a:80", bind="{cluster.ip}:0",
-                         registries="{registry.gossip}", encrypt="{key}", drain=0).wait({TIMEOUT_S})
-        print(open("/proc/self/maps").read())""",
-    )
-    assert "site-packages/regfast/libregfast.so.0" in maps and not re.search("libck|libxxhash", maps)
-
-
-@quick
-def test_the_wheel_refuses_a_library_that_needs_others(build):
-    assert "only glibc is allowed" in run(WHEEL, build.dir / "client/libregfast.so.0", "/nowhere", code=1).stderr
-
-
-def test_pip_installs_the_sources(regfast, tmp_path):
-    for module in ("pip", "setuptools", "wheel"):
-        if run(sys.executable, "-c", f"import {module}", code=None).returncode != 0:
-            pytest.skip(f"this Python has no {module}")
-    source, target = shutil.copytree(MODULE, tmp_path / "source"), tmp_path / "target"  # a build leaves files in it
-    run(
-        sys.executable,
-        "-m",
-        "pip",
-        "install",
-        "--quiet",
-        "--no-index",
-        "--no-build-isolation",
-        "--target",
-        target,
-        source,
-    )
-    found = run(sys.executable, "-Bc", "import regfast; print(regfast.__file__)", env={"PYTHONPATH": target}).stdout
-    assert found == f"{target}/regfast/__init__.py\n"
-    assert (target / "regfast/py.typed").exists()
 
 
 @quick

@@ -8,7 +8,7 @@ foreach(source ${server_sources})
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
     target_link_libraries(${name} PRIVATE rf_net rf_core rf_cmocka Threads::Threads)
     if(name MATCHES "_faults$") # these let the kernel's answers fail: faulty_kernel.h
-        target_link_libraries(${name} PRIVATE PkgConfig::URING)
+        target_link_libraries(${name} PRIVATE PkgConfig::RF_URING)
         foreach(call io_uring_submit io_uring_submit_and_wait io_uring_submit_and_wait_timeout
                 io_uring_submit_and_get_events epoll_wait epoll_ctl accept4 recv send read close
                 listen malloc calloc)

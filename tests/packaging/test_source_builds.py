@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: MIT
+"""Builds from the sources as users start them: CMake, FetchContent and pip."""
+
+import json
+import re
+import shutil
+import sys
+
+import pytest
+from harness import TOP, run
+
+pytestmark = pytest.mark.unsanitized  # These tests make builds of their own.
+
+BUILD_S = 3000
+LIBRARY_MODULES = "ck", "libcrypto", "libssl", "libxxhash", "zlib"
+
+
+def only_modules(directory, modules):
+    """The environment in which pkg-config knows only these modules."""
+    for module in modules:
+        shutil.copy(run("pkg-config", "--path", module).stdout.strip(), directory)
+    return {"PKG_CONFIG_LIBDIR": directory, "PKG_CONFIG_PATH": None}
+
+
+def configure(source, build, *options, **run_options):
+    return run("cmake", "-G", "Ninja", "-S", source, "-B", build, *options, timeout=BUILD_S, **run_options)
+
+
+def missing_packages(result):
+    return set(re.search(r"sudo apt install (.*)", result.stderr)[1].split())
+
+
+def test_one_error_names_all_missing_packages(tmp_path):
+    build = tmp_path / "build"
+    env = only_modules(tmp_path, [*LIBRARY_MODULES, "inih", "jansson", "libnghttp2", "libprotobuf-c"])
+    result = configure(TOP, build, "-DCMAKE_DISABLE_FIND_PACKAGE_mimalloc=ON", env=env, code=1)
+    assert missing_packages(result) == {"libcurl4-openssl-dev", "libmimalloc-dev", "liburing-dev"}
+
+    configure(TOP, build, "-DCMAKE_DISABLE_FIND_PACKAGE_mimalloc=OFF")  # The failure is not cached.
+    assert "Run tools/test" in run("ctest", cwd=build, code=8).stderr
+
+
+def test_a_missing_pkg_config_is_named(tmp_path):
+    assert "pkgconf" in missing_packages(configure(TOP, tmp_path, env={"PKG_CONFIG": "/bin/false"}, code=1))
+
+
+def test_fetch_content_builds_only_the_library_and_leaves_the_parent_alone(build, tmp_path):
+    def settings():
+        cache = (binary / "CMakeCache.txt").read_text()
+        ours = r"RF_|regfast_|pkgcfg_lib_RF_|PKG_CONFIG_|FETCHCONTENT_"
+        entries = re.findall(rf"(?m)^(?!{ours})(\w+):(?!INTERNAL)\w+=(.*)", cache)
+        [command] = [entry["command"] for entry in compilations() if entry["file"].endswith("uses.c")]
+        return dict(entries), command.replace(f"-I{binary}/_deps/regfast-build/client/include", "").split()
+
+    def compilations():
+        return json.loads((binary / "compile_commands.json").read_text())
+
+    binary = tmp_path / "build"
+    (tmp_path / "third_party").mkdir()
+    (tmp_path / "third_party/regfast").symlink_to(TOP)
+    shutil.copy(TOP / "tests/system/library/uses.c", tmp_path)
+    parent = "cmake_minimum_required(VERSION 3.25)\nproject(app C)\ninclude(CTest)\nadd_executable(app uses.c)\n"
+    (tmp_path / "CMakeLists.txt").write_text(parent)
+    configure(tmp_path, binary, "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON")
+    before = settings()
+
+    documented = re.search(r"(?s)```cmake\n(.*?)```", (TOP / "docs/install.md").read_text())[1]
+    (tmp_path / "CMakeLists.txt").write_text(parent + documented)
+    configure(tmp_path, binary, env=only_modules(tmp_path, LIBRARY_MODULES))
+    assert settings() == before
+    for entry in compilations():
+        is_library = re.search(r"/regfast/(core|gossip|client/c)/", entry["file"])
+        assert " -O2 " in entry["command"] if is_library else entry["file"].endswith("uses.c")
+
+    version = build.cache["CMAKE_PROJECT_VERSION"]
+    run("cmake", "--build", binary, "--parallel", 2, timeout=BUILD_S)
+    assert run(binary / "app").stdout.strip() == version
+    assert "Total Tests: 0" in run("ctest", "-N", cwd=binary).stdout
+    run("cmake", "--install", binary, "--prefix", tmp_path / "usr", env={"DESTDIR": None})
+    installed = {path.name for path in (tmp_path / "usr").rglob("*") if path.is_file()}
+    assert installed == {"libregfast.so.0", f"libregfast.so.{version}"}
+
+
+def test_pip_builds_the_library_into_the_package(cluster, tmp_path):
+    venv = tmp_path / "venv"
+    env = only_modules(tmp_path, LIBRARY_MODULES) | {"PYTHONPATH": None, "CMAKE_BUILD_PARALLEL_LEVEL": 2}
+    run(sys.executable, "-m", "venv", venv, timeout=BUILD_S)
+    run(venv / "bin/pip", "install", "./client/python[map]", cwd=TOP, env=env, timeout=BUILD_S)
+
+    key = "A" * 22 + "=="
+    registry = cluster.registry(*cluster.keyring(key))
+    program = f"""if True:
+        import importlib.metadata, ssl, regfast
+        assert regfast.version() == importlib.metadata.version("regfast")
+        regfast.Map(encode=str.encode, decode=bytes.decode)
+        regfast.register(id="a", group="web", addr="a:80", bind="{cluster.ip}:0",
+                         registries="{registry.gossip}", encrypt="{key}", drain=0).wait(60)
+        print(open("/proc/self/maps").read())"""
+    maps = run("env", "-i", venv / "bin/python", "-c", program, cwd="/").stdout
+    [library] = venv.glob("lib/**/libregfast*")
+    assert str(library) in maps
+    assert (library.parent / "py.typed").exists()
+
+
+def test_a_copy_of_the_python_package_asks_for_a_complete_clone(tmp_path):
+    source = shutil.copytree(TOP / "client/python", tmp_path / "client/python")
+    assert "complete clone" in " ".join(configure(source, tmp_path / "build", code=1).stderr.split())
