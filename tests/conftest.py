@@ -59,6 +59,22 @@ def pytest_addoption(parser):
     )
 
 
+def is_bare(config):
+    """Whether the command line leaves the choice of tests to us."""
+    if os.environ.get("RF_ALL_TESTS") == "1" or any(map(config.getoption, ("markexpr", "keyword", "library"))):
+        return False
+    return all(Path(argument).resolve() in (TOP, TOP / "tests") for argument in config.args)
+
+
+def pytest_configure(config):
+    if config.getoption("help") or config.getoption("markers") or not is_bare(config):
+        return
+    directory = config.getoption("--build-dir")
+    if not (directory / "tests/regsim").exists():  # tools/demo builds only the programs.
+        raise pytest.UsageError(f"{directory} has no build of the tests; run tools/test first")
+    config.option.markexpr = "quick and not extended"
+
+
 def build_of(config):
     directory = config.getoption("--build-dir")
     if not (directory / "CMakeCache.txt").exists():

@@ -18,6 +18,7 @@ second_try=() # they passed in it
 times=()      # "SECONDS PRESET: NAME"
 
 step_times=build/step-times # "WALL USER SYSTEM NAME" for each step, also from jobs in the background
+export RF_ALL_TESTS=1 # Otherwise ctest and pytest would default to their quick tests.
 pytest_path=tests
 pytest_results=pytest.xml
 declare -A engine_of=() # by preset; the default is auto
@@ -162,7 +163,7 @@ run_again()
         name=${test#*: }
         passed_before=$passed failed_before=$((failed + ${#late[@]}))
         if [[ $name == *::* ]]; then
-            pytest_path=$pytest_path/$name run_pytest "${test%%: *}"
+            pytest_path=$name run_pytest "${test%%: *}"
         else
             run_ctest "${test%%: *}" --tests-regex "^${name//./\\.}\$"
         fi

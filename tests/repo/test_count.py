@@ -34,8 +34,8 @@ def report(tmp_path):
         (tmp_path / "tests/test_p.py").write_text(
             f"import pytest\nfrom pathlib import Path\nfrom harness import *\n{python}"
         )
-        for name in "conftest.py", "pytest.ini":
-            shutil.copy(TOP / "tests" / name, tmp_path / "tests")
+        for name in "tests/conftest.py", ".pytest.ini":
+            shutil.copy(TOP / name, tmp_path / name)
         (tmp_path / "tests/harness").symlink_to(TOP / "tests/harness")
         done = run(
             "bash",
@@ -76,7 +76,7 @@ def test_skips_are_named(report):
     code, lines = report(**SKIPPING, script="run_ctest p; run_pytest p")
     assert (code, lines[-3:]) == (
         0,
-        ["skipped: p: kernel", "skipped: p: test_p.py::test_tool (no tool)", "2 passed, 0 failed, 2 skipped"],
+        ["skipped: p: kernel", "skipped: p: tests/test_p.py::test_tool (no tool)", "2 passed, 0 failed, 2 skipped"],
     )
 
 
@@ -104,7 +104,7 @@ def test_late(name):
         0,
         [
             "passed at the second try: p: late.one",
-            "passed at the second try: p: test_p.py::test_late[a b]",
+            "passed at the second try: p: tests/test_p.py::test_late[a b]",
             "4 passed, 0 failed",
         ],
     )
@@ -162,9 +162,9 @@ def test_unmarked(): run("sh", "-c", "echo >>ran/unmarked"); assert_in_time(2, 1
         "child (a crash)",
         "python (a crash)",
         "unlabelled",
-        "test_p.py::test_foreground (a crash)",
-        "test_p.py::test_background (error)",
-        "test_p.py::test_unmarked",
+        "tests/test_p.py::test_foreground (a crash)",
+        "tests/test_p.py::test_background (error)",
+        "tests/test_p.py::test_unmarked",
     }
     assert {name: count for name, count in starts(tmp_path).items() if count != 1} == {"twice": 2}
 
@@ -245,7 +245,7 @@ def test_go_tests_run_again_only_after_timeouts(report, tmp_path, tests):
         go_test("-race", "-vet=off", "-run={tests}", ".", cwd=".", env=dict(GOWORK=None))""")
     result = report(python=python, script="run_pytest p; run_again")
     assert_verdict(result, tmp_path, is_repeated=tests == "Late")
-    assert ("failed: p: test_p.py::test_it (a data race)" in result[1]) == ("Race" in tests)
+    assert ("failed: p: tests/test_p.py::test_it (a data race)" in result[1]) == ("Race" in tests)
 
 
 C_TESTS = """
@@ -286,7 +286,7 @@ def test_late():
 @pytest.mark.parametrize(
     "rest, failure",
     [
-        ("    pytest.skip()", "failed: p: test_p.py::test_late (failed, then skipped)"),
+        ("    pytest.skip()", "failed: p: tests/test_p.py::test_late (failed, then skipped)"),
         ("def test_next(): raise KeyboardInterrupt", "failed: p: python3, exit code 2"),
     ],
     ids=["skipped", "interrupted"],

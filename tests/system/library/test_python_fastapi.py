@@ -4,6 +4,8 @@
 The faults were seen with FastAPI 0.170.1, uvicorn 0.58.0 and anyio 4.16.0. The last test repeats the others with those.
 """
 
+from __future__ import annotations
+
 import asyncio
 import contextlib
 import functools
@@ -20,9 +22,12 @@ from harness.certificates import Certificate
 from harness.handover import GROUP, PATH, post
 from python_member import KEYS, Member
 
-fastapi = pytest.importorskip("fastapi")
+try:
+    import fastapi
+except ImportError:  # importorskip would report a skip even in runs that select none of these tests.
+    fastapi = None
 
-pytestmark = [pytest.mark.unsanitized, pytest.mark.extended]
+pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.skipif(not fastapi, reason="needs fastapi")]
 
 VERSIONS = "fastapi==0.170.1", "uvicorn==0.58.0", "anyio==4.16.0"
 CLOSE_FRAME = b"\x88\x02" + (1012).to_bytes(2)  # Debian's client does not know this code
@@ -118,8 +123,8 @@ class Service:
         yield "data: 1\n\n"
         await self.work_in_loop(key)
 
-    async def events(self, regfast_key: str = fastapi.Header()):
-        return fastapi.responses.StreamingResponse(self.chunks(regfast_key), media_type=EVENTS)
+    async def events(self, request: fastapi.Request):
+        return fastapi.responses.StreamingResponse(self.chunks(request.headers["regfast-key"]), media_type=EVENTS)
 
     async def download(self):
         return fastapi.responses.StreamingResponse(self.chunks("download"))

@@ -33,9 +33,15 @@ func Path(name string) string {
 }
 
 // Command prepares a program of the build in $RF_BUILD_DIR, by default build/release.
+// If the program has not been built, it ends the tests.
 func Command(program string, args ...string) *exec.Cmd {
 	build := cmp.Or(os.Getenv("RF_BUILD_DIR"), Path("build/release"))
-	cmd := exec.Command(filepath.Join(build, "bin", program), args...)
+	path := filepath.Join(build, "bin", program)
+	if _, err := os.Stat(path); err != nil {
+		fmt.Fprintf(os.Stderr, "These tests need %s. Run %s first, which builds it.\n", path, Path("tools/test"))
+		os.Exit(1)
+	}
+	cmd := exec.Command(path, args...)
 	cmd.Env = append(os.Environ(), "REGFAST_CONFIG=none")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
