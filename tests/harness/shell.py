@@ -8,7 +8,13 @@ import termios
 import time
 import tty
 
+from .cluster import TOP
 from .process import SANITIZER_REPORT, TIMEOUT_S, until
+
+
+def section(page, heading):
+    """The text below a second-level heading of a page."""
+    return (TOP / page).read_text(encoding="utf-8").split(f"\n## {heading}\n")[1].split("\n## ")[0]
 
 
 def commands_of(page):
@@ -27,21 +33,23 @@ def matches(shown, output):
 
 
 class Shell:
-    """One bash on a host of its own, because the pages use fixed ports."""
+    """One bash on a host of its own, because the pages use fixed ports. `wrapper` is a command that starts it."""
 
-    def __init__(self, cluster, build):
+    def __init__(self, cluster, build, host=None, wrapper=()):
         self._status = cluster.dir / "status"
-        directory = cluster.dir / "home"
-        directory.mkdir()
+        self.directory = cluster.dir / "home"
+        self.directory.mkdir()
         environment = {
             "PATH": f"{build.registry.parent}:{os.environ['PATH']}",
             "NO_COLOR": 1,
             "TERM": "xterm",
             "no_proxy": "*",
         }
-        self.bash = cluster.start("bash", name="shell", host=cluster.host(), stdin=subprocess.PIPE, env=environment)
+        self.bash = cluster.start(
+            *wrapper, "bash", name="shell", host=host or cluster.host(), stdin=subprocess.PIPE, env=environment
+        )
         cluster.defer(self.bash.popen.stdin.close)
-        assert self.run(f"cd '{directory}'") == 0
+        assert self.run(f"cd '{self.directory}'") == 0
 
     def run(self, command, meanwhile=lambda: None):
         """Returns the exit status. The output goes to the shell's log."""

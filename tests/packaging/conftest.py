@@ -104,23 +104,14 @@ class Sandbox:
         __tracebackhide__ = True
         return run(*self.prefix, *command, **{"timeout": SLOW_S} | options)
 
+    @property
+    def podman_command(self):
+        options = "--storage-driver=vfs", "--cgroup-manager=cgroupfs", "--events-backend=none", "--runtime=runc"
+        return "podman", f"--root={self.dir}/podman", *options
+
     def podman(self, *arguments, **options):
         __tracebackhide__ = True
-        return self.run(
-            "podman",
-            "--root",
-            self.dir / "podman",
-            "--storage-driver",
-            "vfs",
-            "--cgroup-manager",
-            "cgroupfs",
-            "--events-backend",
-            "none",
-            "--runtime",
-            "runc",
-            *arguments,
-            **options,
-        ).stdout
+        return self.run(*self.podman_command, *arguments, **options).stdout
 
 
 @pytest.fixture

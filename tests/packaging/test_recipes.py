@@ -26,6 +26,19 @@ def test_each_library_of_the_build_is_in_the_recipe():
     assert needed - libraries(recipe("build")) == {"libmimalloc-dev", "libcurl4-openssl-dev"}  # built from source
 
 
+@pytest.mark.parametrize("name", ["README.md", "docs/install.md", "tools/packaging/Dockerfile", "tools/common.sh"])
+def test_each_list_of_packages_has_those_that_cmake_needs(name):
+    cmake = (TOP / "tools/cmake/dependencies.cmake").read_text()
+    needed = set(re.findall(r"(?m)^ *(?:rf_need_\w+\(.*|list\(APPEND missing_packages) ([\w-]+)\)$", cmake))
+    assert needed > {"libck-dev", "libmimalloc-dev", "scdoc"}
+    assert needed - {"libcmocka-dev"} <= set((TOP / name).read_text(encoding="utf-8").split())
+
+
+def test_the_manual_installs_as_the_readme_does():
+    commands = re.search(r"(?s)```sh\n.*?```", (TOP / "README.md").read_text(encoding="utf-8"))[0]
+    assert commands in (TOP / "docs/install.md").read_text(encoding="utf-8")
+
+
 def test_no_program_calls_what_a_static_glibc_cannot_do(build):
     symbols = run("nm", "--dynamic", "--undefined-only", build.registry, build.regfast).stdout
     assert "getaddrinfo" in symbols

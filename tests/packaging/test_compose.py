@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: MIT
+"""The manual's steps for macOS and Windows. Buildah builds the Dockerfile, and Docker Compose drives Podman."""
+
+import json
+import shutil
+
+import pytest
+from harness import TOP, need, run, until
+from harness.debian import SLOW_S, Debian
+from harness.shell import Shell, section
+
+pytestmark = pytest.mark.packages
+
+
+@pytest.fixture
+def services():
+    need("docker-compose")
+    config = run("docker-compose", "config", "--format=json", cwd=TOP / "tools/packaging")
+    return json.loads(config.stdout)["services"]
+
+
+@pytest.fixture
+def image(cluster, services, tmp_path):
+    """An archive of the image. A bare Debian is its base, so that the test needs no image registry."""
+
+    def buildah(*arguments):
+        options = f"--root={storage}/root", f"--runroot={storage}/run", "--storage-driver=vfs"
+        return run("buildah", *options, *arguments, timeout=SLOW_S).stdout.strip()
+
+    need("buildah")
+    storage = tmp_path / "buildah"
+    container = buildah("from", "scratch")
+    cluster.defer(shutil.rmtree, storage)
+    buildah("copy", container, Debian(cluster, "trixie").root, "/")
+    buildah("commit", container, "base")
+
+    name, build = services["registry"]["image"], services["registry"]["build"]
+    options = "--isolation=chroot", "--build-arg=BASE=localhost/base", f"--tag={name}"
+    buildah("build", *options, f"--file={build['context']}/{build['dockerfile']}", build["context"])
+    buildah("push", name, f"docker-archive:{tmp_path}/image.tar:{name}")
+    return tmp_path / "image.tar"
+
+
+@pytest.fixture
+def shell(cluster, build, sandbox, image, tmp_path):
+    """A shell in the clone, with the command `docker compose`."""
+    need("podman", "runc", "curl")
+    socket, config = tmp_path / "podman.sock", tmp_path / "containers.conf"
+    config.write_text(
+        '[containers]\nlog_driver = "k8s-file"\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n'
+        f'[network]\nnetwork_backend = "netavark"\nnetwork_config_dir = "{tmp_path}/networks"\n'
+    )
+    env = {"CONTAINERS_CONF": config}
+    sandbox.podman("load", "-i", image, env=env)
+    cluster.start(*sandbox.podman_command, "system", "service", "--time=0", f"unix://{socket}", host=sandbox, env=env)
+    until(socket.exists)
+    shell = Shell(cluster, build, host=sandbox)
+    shell.run(f'cd "{TOP}"; docker() {{ DOCKER_HOST=unix://{socket} "docker-$1" "${{@:2}}"; }}')
+    yield shell
+    shell.run("docker compose logs")
+
+
+def test_the_ports_are_published_only_on_loopback(services):
+    ports = [port for service in services.values() for port in service.get("ports", [])]
+    assert {port["host_ip"] for port in ports} == {"127.0.0.1"}
+
+
+def test_the_counts_survive_stops_and_restarts(shell, sandbox):
+    def count_all():
+        replies = sandbox.run("curl", "-sSf", "--noproxy", "*", "-X", "POST", "http://127.0.0.1:8000/key-[1-60]")
+        return [int(line.split()[1]) for line in replies.stdout.splitlines()]
+
+    def await_members():
+        until(lambda: shell.capture("docker compose exec registry regfast members counters")[1].count(" alive ") == 3)
+
+    blocks = section("docs/install.md", "macOS and Windows").split("```console")[1:]
+    start, count, end = (f"```console{block}" for block in blocks)
+    shell.follow(start)
+    shell.follow(count, seconds=0)  # A repeated command would hide a lost count.
+
+    assert count_all() == [1] * 60
+    commands = "up -d", "restart --no-deps registry", "up -d --force-recreate --no-deps counter-1"
+    for expected, command in enumerate(commands, 2):
+        assert shell.run(f"docker compose {command}") == 0
+        await_members()
+        assert count_all() == [expected] * 60, command
+    shell.follow(end)
