@@ -71,7 +71,7 @@ def test_the_counts_survive_stops_and_restarts(shell, sandbox):
         return [int(line.split()[1]) for line in replies.stdout.splitlines()]
 
     def await_members():
-        until(lambda: shell.capture("docker compose exec registry regfast members counters")[1].count(" alive ") == 3)
+        until(lambda: shell.capture("docker compose exec -T registry regfast members counters")[1].count("alive") == 3)
 
     blocks = section("docs/install.md", "macOS and Windows").split("```console")[1:]
     start, count, end = (f"```console{block}" for block in blocks)
@@ -79,7 +79,7 @@ def test_the_counts_survive_stops_and_restarts(shell, sandbox):
     shell.follow(count, seconds=0)  # A repeated command would hide a lost count.
 
     assert count_all() == [1] * 60
-    commands = "up -d", "restart --no-deps registry", "up -d --force-recreate --no-deps counter-1"
+    commands = "start counter-3", "restart --no-deps registry", "up -d --force-recreate --no-deps counter-1"
     for expected, command in enumerate(commands, 2):
         assert shell.run(f"docker compose {command}") == 0
         await_members()
