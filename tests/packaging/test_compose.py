@@ -51,6 +51,8 @@ def shell(cluster, build, sandbox, image, tmp_path):
         f'[network]\nnetwork_backend = "netavark"\nnetwork_config_dir = "{tmp_path}/networks"\n'
     )
     env = {"CONTAINERS_CONF": config}
+    # Each container is a full copy of the image, and deleting five of them can take a disk over a minute.
+    sandbox.run("mount", "--mkdir", "-t", "tmpfs", "none", tmp_path / "podman")
     sandbox.podman("load", "-i", image, env=env)
     cluster.start(*sandbox.podman_command, "system", "service", "--time=0", f"unix://{socket}", host=sandbox, env=env)
     until(socket.exists)
