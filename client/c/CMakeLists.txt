@@ -9,7 +9,8 @@ set_source_files_properties(replica/local.c PROPERTIES COMPILE_OPTIONS -momit-le
 #
 # The number in the soname goes up when a program built before would break.
 add_library(regfast SHARED $<TARGET_OBJECTS:rf_client_objects>)
-target_link_libraries(regfast PRIVATE rf_gossip rf_core PkgConfig::RF_SSL Threads::Threads)
+# In the wheel of a release, OpenSSL is static, so libssl must come before the libcrypto that core brings.
+target_link_libraries(regfast PRIVATE PkgConfig::RF_SSL rf_gossip rf_core Threads::Threads)
 target_link_options(regfast PRIVATE
                     -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/regfast.map -Wl,-z,defs)
 if(RF_SANITIZE)
