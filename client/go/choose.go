@@ -132,6 +132,11 @@ func newPoolSet(all *owners, previous *poolSet) *poolSet {
 		owners, _ := newOwners(all.placement, members, old.owners) // a part of a valid ring is valid
 		set.zones[zone] = pool{owners, cmp.Or(old.spreader, new(ring.Spreader))}
 	}
+	for zone, old := range previous.zones {
+		if old.owners != set.zones[zone].owners {
+			old.dropCache()
+		}
+	}
 	return set
 }
 

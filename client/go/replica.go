@@ -138,6 +138,7 @@ func (c *Client) startReplica(group string) *replica {
 	c.tasks.Go(func() {
 		r.run(ctx)
 		r.expiry.Stop()
+		r.published().owners.dropCache()
 		r.change(func(v *view) { *v = view{err: ErrClosed} })
 		close(r.done)
 	})
@@ -348,8 +349,8 @@ func (r *replica) publish(s *subscription) error {
 		}
 	})
 	r.expiry.Reset(time.Until(expiry))
-	if old.owners != nil && old.owners != s.received.owners && old.owners.ring != nil {
-		old.owners.ring.DropCache() // trackers may keep the ring for a long time
+	if old.owners != s.received.owners {
+		old.owners.dropCache() // trackers may keep the ring for a long time
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"regfast/internal/ring"
 )
@@ -33,6 +34,9 @@ type owners struct {
 	placement string
 	members   []*Member
 	ring      *ring.Ring // nil if it is empty, or only a registry can compute the placement
+
+	// next has the last next ring that was derived from this ring, so that its tables can be released.
+	next atomic.Pointer[owners]
 }
 
 // newOwners returns previous if that is equivalent. previous may be nil.
@@ -57,6 +61,25 @@ func newOwners(placement string, members []*Member, previous *owners) (*owners, 
 	return o, err
 }
 
+// dropCache releases the tables of the ring and of its next ring. o may be nil.
+func (o *owners) dropCache() {
+	if o == nil {
+		return
+	}
+	if o.ring != nil {
+		o.ring.DropCache()
+	}
+	o.setNext(nil)
+}
+
+// setNext records the next ring, and releases the tables of the next ring that it replaces.
+func (o *owners) setNext(next *owners) {
+	replaced := o.next.Swap(next)
+	if replaced != o {
+		replaced.dropCache()
+	}
+}
+
 func isSameOwner(a, b *Member) bool {
 	return a == b || a.ID == b.ID && a.Addr == b.Addr && a.Weight == b.Weight &&
 		a.HashKey == b.HashKey && a.Instance == b.Instance && a.zone == b.zone &&
@@ -78,7 +101,9 @@ func (s *Snapshot) prepare(previous *owners) (err error) {
 		if err := s.checkRing(next); err != nil {
 			return nil, err
 		}
-		return newOwners(s.Placement, next, s.owners)
+		nextOwners, err := newOwners(s.Placement, next, s.owners)
+		s.owners.setNext(nextOwners)
+		return nextOwners, err
 	})
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -66,19 +67,19 @@ func compare(b *testing.B, operations int, ours, peer func()) {
 	}
 }
 
-func put(cluster *Cluster, id, body string) {
-	url := "http://" + cluster.Addrs[0] + "/v1/groups/web/members/" + id
+func put(cluster *Cluster, group, id, body string) {
+	url := "http://" + cluster.Addrs[0] + "/v1/groups/" + group + "/members/" + id
 	response := Must(http.DefaultClient.Do(Must(http.NewRequest("PUT", url, strings.NewReader(body)))))
 	Must(io.Copy(io.Discard, response.Body))
 	response.Body.Close()
 }
 
 // watchGroup registers members that need no renewals, and watches them.
-func watchGroup(b *testing.B, cluster *Cluster, ids []string) *regfast.Watch {
+func watchGroup(b *testing.B, cluster *Cluster, group string, ids []string) *regfast.Watch {
 	for _, id := range ids {
-		put(cluster, id, `{"addr": "10.0.0.1:80", "ttl": 3600}`)
+		put(cluster, group, id, `{"addr": "10.0.0.1:80", "ttl": 3600}`)
 	}
-	watch := Must(cluster.Client().Watch("web"))
+	watch := Must(cluster.Client().Watch(group))
 	AwaitRing(b, watch, ids...)
 	return watch
 }
@@ -93,7 +94,7 @@ func BenchmarkMatch(b *testing.B) {
 	for _, count := range []int{10, 100, 1000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			ctx, ids := b.Context(), names("web-%04d", count)
-			watch, peer := watchGroup(b, Start(b, 1), ids), groupcacheRing(ids)
+			watch, peer := watchGroup(b, Start(b, 1), "web", ids), groupcacheRing(ids)
 			ours := func() {
 				for _, key := range keys {
 					if owner, _ := watch.Match(ctx, key); owner.ID == "" {
@@ -113,6 +114,71 @@ func BenchmarkMatch(b *testing.B) {
 	}
 }
 
+// BenchmarkOwners compares finding three owners with finding one.
+func BenchmarkOwners(b *testing.B) {
+	for _, count := range []int{100, 1000} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			ctx, watch := b.Context(), watchGroup(b, Start(b, 1), "web", names("web-%04d", count))
+			compare(b, len(keys), func() {
+				for _, key := range keys {
+					Must(watch.Owners(ctx, key, 3))
+				}
+			}, func() {
+				for _, key := range keys {
+					Must(watch.Match(ctx, key))
+				}
+			})
+		})
+	}
+}
+
+func heapMiB() float64 {
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return float64(stats.HeapAlloc) / (1 << 20)
+}
+
+// BenchmarkManyGroups reports the heap before and after 25 000 lookups in each of 200 groups of 100.
+// A burst is the number of consecutive lookups in one group.
+func BenchmarkManyGroups(b *testing.B) {
+	const groups, lookups = 200, 25_000
+	match := func(watch *regfast.Watch, key string) { Must(watch.Match(context.Background(), key)) }
+	owners := func(watch *regfast.Watch, key string) { Must(watch.Owners(context.Background(), key, 3)) }
+	for _, c := range []struct {
+		name   string
+		burst  int
+		lookUp func(*regfast.Watch, string)
+	}{{"match", 1, match}, {"bursts", lookups, match}, {"owners", 1, owners}} {
+		b.Run(c.name, func(b *testing.B) {
+			cluster := Start(b, 1)
+			var watches []*regfast.Watch
+			for _, group := range names("web-%d", groups) {
+				watches = append(watches, watchGroup(b, cluster, group, names("web-%04d", 100)))
+			}
+			round := func() {
+				for burst := range slices.Chunk(keys[:lookups], c.burst) {
+					for _, watch := range watches {
+						for _, key := range burst {
+							c.lookUp(watch, key)
+						}
+					}
+				}
+			}
+			before := heapMiB()
+			round()
+			after := heapMiB()
+			var total float64
+			for b.Loop() {
+				total += cpuTime(round)
+			}
+			b.ReportMetric(total/float64(b.N*groups*lookups), "ns/op")
+			b.ReportMetric(before, "MiB-before")
+			b.ReportMetric(after, "MiB-after")
+		})
+	}
+}
+
 // BenchmarkExceptions compares a lookup in a group that has 5 % of its points disabled and 100 pins with one in
 // a plain group.
 func BenchmarkExceptions(b *testing.B) {
@@ -121,7 +187,7 @@ func BenchmarkExceptions(b *testing.B) {
 			ctx, cluster, ids := b.Context(), Start(b, 1), names("web-%04d", count)
 			for _, id := range ids {
 				disabled := strings.Repeat("00008", 51) // one point of 20
-				put(cluster, id, `{"addr": "10.0.0.1:80", "ttl": 3600, "disabled_points": "`+disabled+`"}`)
+				put(cluster, "web", id, `{"addr": "10.0.0.1:80", "ttl": 3600, "disabled_points": "`+disabled+`"}`)
 			}
 			for i, key := range keys[:100] {
 				Check(Command("regfast", "-s", cluster.Addrs[0], "pin", "web", key, ids[i%count]).Run())
@@ -140,14 +206,14 @@ func BenchmarkExceptions(b *testing.B) {
 			if m := watch.Snapshot().Members[0]; m.DisabledPoints == "" || m.Pins == nil {
 				b.Fatal("the group has no exceptions")
 			}
-			compare(b, len(keys), lookUp(watch), lookUp(watchGroup(b, Start(b, 1), ids)))
+			compare(b, len(keys), lookUp(watch), lookUp(watchGroup(b, Start(b, 1), "web", ids)))
 		})
 	}
 }
 
 // BenchmarkSpread compares a lookup that spreads with a plain one, for keys with Zipf's exponent 0.9.
 func BenchmarkSpread(b *testing.B) {
-	ctx, watch := b.Context(), watchGroup(b, Start(b, 1), names("web-%04d", 50))
+	ctx, watch := b.Context(), watchGroup(b, Start(b, 1), "web", names("web-%04d", 50))
 	drawn := make([]string, 1<<19)
 	for i := range drawn {
 		low, high := math.Pow(0.5, 0.1), math.Pow(200_000, 0.1)
@@ -217,7 +283,7 @@ func BenchmarkAcquire(b *testing.B) {
 func BenchmarkJoin(b *testing.B) {
 	const changes = 10
 	ctx, cluster, ids := b.Context(), Start(b, 1), names("web-%04d", 1000)
-	watch := watchGroup(b, cluster, ids)
+	watch := watchGroup(b, cluster, "web", ids)
 	member := Must(cluster.Client().Register(regfast.Service{Group: "web", ID: "x", Addr: ":1"}))
 	AwaitRing(b, watch, append(ids, "x")...)
 	for name, keys := range map[string][]string{"first": keys[:1], "busy": keys[:50_000]} {

@@ -3,96 +3,86 @@
 package ring
 
 import (
-	"slices"
 	"sync/atomic"
+	"time"
 )
 
+// "Lookup tables in Go and Java" in docs/internals/client.md explains these numbers.
 const (
-	// A table costs about as much as this many scans of its sector, so it is built after them.
-	scansPerTable = 8
-	// At 12 bytes for each point, this limits the tables of one ring to about 128 MiB.
-	maxCachedPoints = 11 << 20
+	busyPeriod     = time.Second
+	idlePeriod     = 10 * time.Second
+	busyPoints     = 4 << 20
+	maxBusyLookups = 32768
 )
 
-// A table caches the points of one sector. Each point is in or after the slot that its position
-// suggests, and a free slot repeats the next point. So a lookup usually reads one cache line.
-type table struct {
-	scans   atomic.Uint32
-	buckets atomic.Uint32 // for bucketOf; 0 until slots is complete
-	slots   []uint64
+var processStart = time.Now()
+
+// A tableCache gives a ring tables while the ring is busy. The cache does not refer to its ring, so
+// its timer does not keep a replaced ring in memory.
+type tableCache struct {
+	// A ring gets tables after busyLookups in one busyPeriod, and loses them after fewer in one idlePeriod.
+	busyLookups uint32
+
+	tables     atomic.Pointer[sectorTables] // nil unless the ring is busy
+	scans      atomic.Uint32                // the lookups without tables
+	batchStart atomic.Int64                 // when the current batch of busyLookups scans began, since processStart
+
+	// lookups counts the lookups with tables in the current idlePeriod. It stops at busyLookups, so that
+	// the readers of a busy ring rarely write to shared memory.
+	lookups atomic.Uint32
 }
 
-// bucketOf scales a position within its sector to the range from 0 to buckets-1.
-func bucketOf(position uint64, buckets int) int {
-	return int(uint64(uint32(position>>offsetShift)) * uint64(buckets) >> 32)
+func newTableCache(weight int) *tableCache {
+	pointsPerScan := weight/sectors + 1
+	c := &tableCache{busyLookups: uint32(min(busyPoints/pointsPerScan, maxBusyLookups))}
+	c.batchStart.Store(int64(time.Since(processStart)))
+	return c
 }
 
-// cached returns the points from a hash to the end of its sector, or nil if that has no table.
-func (r *Ring) cached(hash uint64) []uint64 {
-	cache := r.cache.Load()
-	if cache == nil {
-		if r.scans.Add(1) == sectors {
-			r.cache.Store(new([sectors]table))
-		}
-		return nil
+// countLookup records a lookup in a ring that has tables.
+func (c *tableCache) countLookup() {
+	if c.lookups.Load() < c.busyLookups {
+		c.lookups.Add(1)
 	}
-	sector := hash >> sectorShift
-	t := &cache[sector]
-	if buckets := t.buckets.Load(); buckets != 0 {
-		return skipTo(t.slots[bucketOf(hash, int(buckets)):], hash)
-	}
-	// Exactly one lookup builds the table. The others keep scanning meanwhile.
-	if r.weight/sectors*int(sector) < maxCachedPoints && t.scans.Add(1) == scansPerTable {
-		t.build(r.sector(sector, new(sorter)))
-	}
-	return nil
 }
 
-// DropCache releases the tables of a ring that is no longer expected to be busy.
-func (r *Ring) DropCache() {
-	r.cache.Store(nil)
-	r.scans.Store(0)
+// countScan records a lookup in a ring that has no tables, and admits the ring if it has become busy.
+func (c *tableCache) countScan() {
+	scans := c.scans.Add(1)
+	if scans%c.busyLookups != 0 {
+		return
+	}
+	now := int64(time.Since(processStart))
+	start := c.batchStart.Swap(now)
+	if time.Duration(now-start) <= busyPeriod {
+		c.admit()
+	}
 }
 
-func (t *table) build(points []uint64) {
-	buckets := len(points) * 3 / 2
-	t.slots = make([]uint64, 0, buckets+8) // the last points may overflow
-	for _, point := range points {
-		t.slots = append(t.slots, point)
-		for len(t.slots) <= bucketOf(point, buckets) {
-			t.slots = append(t.slots, point)
-		}
+func (c *tableCache) admit() {
+	isFirst := c.tables.CompareAndSwap(nil, new(sectorTables))
+	if isFirst {
+		c.startIdlePeriod()
 	}
-	t.buckets.Store(uint32(buckets))
 }
 
-// A sorter sorts the points of one sector. They are evenly spread, so after a counting sort by
-// bucket an insertion sort has little left to do.
-type sorter struct {
-	input, output []uint64
-	starts        []uint32
+func (c *tableCache) startIdlePeriod() {
+	c.lookups.Store(0)
+	time.AfterFunc(idlePeriod, c.dropIfIdle)
 }
 
-func (s *sorter) sort() {
-	n := len(s.input)
-	output := slices.Grow(s.output[:0], n+1)[:n] // with room for the extra point of Ring.sector
-	starts := append(s.starts[:0], make([]uint32, n+1)...)
-	for _, point := range s.input {
-		starts[bucketOf(point, n)+1]++
+func (c *tableCache) dropIfIdle() {
+	if c.lookups.Load() < c.busyLookups {
+		c.drop()
+		return
 	}
-	for i := range n {
-		starts[i+1] += starts[i]
+	c.startIdlePeriod()
+}
+
+// drop releases the tables. Lookups that are reading them can finish.
+func (c *tableCache) drop() {
+	tables := c.tables.Swap(nil)
+	if tables != nil {
+		tables.release()
 	}
-	for _, point := range s.input {
-		next := &starts[bucketOf(point, n)]
-		output[*next] = point
-		*next++
-	}
-	for i, point := range output {
-		for ; i > 0 && output[i-1] > point; i-- {
-			output[i] = output[i-1]
-		}
-		output[i] = point
-	}
-	s.output, s.starts = output, starts
 }

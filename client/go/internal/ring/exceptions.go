@@ -147,7 +147,8 @@ func (r *Ring) PointsOf(member int) []Point {
 	var all []uint64
 	var buffer sorter
 	for sector := range uint64(sectors) {
-		buffer.input = r.appendPoints(buffer.input[:0], sector)
+		start := sector << sectorShift
+		buffer.input = r.appendPoints(buffer.input[:0], start, nextSector(start)-1)
 		buffer.sort()
 		all = append(all, buffer.output...)
 	}

@@ -12,7 +12,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
 )
@@ -22,6 +21,9 @@ const (
 	sectorShift = 54
 	offsetShift = 22
 	memberMask  = 1<<offsetShift - 1
+
+	// windowPoints is the expected number of points in the first window of a walk.
+	windowPoints = 6
 )
 
 // The limits of one ring. A registry's own limits are lower.
@@ -48,9 +50,7 @@ type Ring struct {
 	gapped        []gappedLayer // of v2
 	pins          *pinSet       // nil without any
 	points        []uint64      // of crc32, sorted
-
-	scans atomic.Uint32 // lookups since the ring has been without a cache
-	cache atomic.Pointer[[sectors]table]
+	cache         *tableCache
 }
 
 // Supports reports whether New knows the placement.
@@ -65,6 +65,7 @@ func New(placement string, members []Member, previous *Ring) (*Ring, error) {
 			return nil, errors.New("the ring is larger than a registry allows")
 		}
 	}
+	r.cache = newTableCache(r.weight)
 	if placement == "crc32" {
 		r.points = crcPoints(members, previous)
 	} else {
@@ -132,32 +133,50 @@ func (r *Ring) Walk(hash uint64) iter.Seq[int] {
 	return func(yield func(int) bool) { r.walk(hash, yield) }
 }
 
+// walk reads a sector's table if there is one. Otherwise it scans for the points in a window after the
+// hash, and sorts only those. Each window is twice as wide as the last, so a long walk needs few scans.
 func (r *Ring) walk(hash uint64, yield func(int) bool) {
 	left := len(r.members)
 	seen := make([]uint64, len(r.members)/64+1)
-	if member := r.pins.find(hash, -1); member >= 0 {
+	isSeen := func(point uint64) bool { return seen[point&memberMask/64]&(1<<(point%64)) != 0 }
+	visit := func(member int) (wantsMore bool) {
 		seen[member/64] |= 1 << (member % 64)
-		if left--; !yield(member) || left == 0 {
-			return
-		}
+		left--
+		return yield(member) && left > 0
 	}
-	var buffer sorter
-	for hash &^= memberMask; ; hash = nextSector(hash) {
-		points := r.cached(hash)
+	if member := r.pins.find(hash, -1); member >= 0 && !visit(member) {
+		return
+	}
+	window := make([]uint64, 0, 4*windowPoints)
+	width := (1 << sectorShift) / uint64(r.weight/sectors+1) * windowPoints
+	for first := hash &^ memberMask; ; {
+		last := nextSector(first) - 1
+		points := r.cached(first)
 		if points == nil {
-			points = r.sector(hash>>sectorShift, &buffer)
+			last = (first + min(width, last-first)) | memberMask
+			width = min(2*width, 1<<sectorShift)
+			window = r.appendPoints(window[:0], first, last)
+			points = slices.DeleteFunc(window, isSeen)
+			slices.Sort(points)
 		}
 		for _, point := range points {
-			member := int(point & memberMask)
-			if point < hash || seen[member/64]&(1<<(member%64)) != 0 {
-				continue
-			}
-			seen[member/64] |= 1 << (member % 64)
-			if left--; !yield(member) || left == 0 {
+			if !isSeen(point) && !visit(int(point&memberMask)) {
 				return
 			}
 		}
+		first = last + 1
 	}
+}
+
+// appendPoints appends the points from first to last, which are positions in one sector. Only the
+// points of crc32 are in order.
+func (r *Ring) appendPoints(points []uint64, first, last uint64) []uint64 {
+	if r.points == nil {
+		return r.scanPoints(points, first, last)
+	}
+	low, _ := slices.BinarySearch(r.points, first)
+	high, _ := slices.BinarySearch(r.points, last)
+	return append(points, r.points[low:high]...)
 }
 
 // nextSector returns the first position of the following sector. It wraps around.
@@ -169,12 +188,11 @@ func (r *Ring) sector(sector uint64, buffer *sorter) []uint64 {
 	start := sector << sectorShift
 	next := nextSector(start)
 	if r.points == nil {
-		buffer.input = r.appendPoints(buffer.input[:0], sector)
+		buffer.input = slices.Grow(buffer.input[:0], len(r.full)+len(r.partial)+len(r.gapped))
+		buffer.input = r.appendPoints(buffer.input, start, next-1)
 		buffer.sort()
 	} else {
-		low, _ := slices.BinarySearch(r.points, start)
-		high, _ := slices.BinarySearch(r.points, next-1)
-		buffer.output = append(buffer.output[:0], r.points[low:high]...)
+		buffer.output = r.appendPoints(buffer.output[:0], start, next-1)
 	}
 	return append(buffer.output, (next-1)&^memberMask|uint64(r.search(next)))
 }

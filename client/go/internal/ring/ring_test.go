@@ -36,7 +36,9 @@ func parse(placement string, pairs []string, previous *Ring) *Ring {
 }
 
 // fill makes enough lookups for all tables, from two goroutines.
-func fill(r *Ring) {
+func fill(t *testing.T, r *Ring) {
+	r.cache.admit()
+	t.Cleanup(r.DropCache)
 	var readers sync.WaitGroup
 	for range 2 {
 		readers.Go(func() {
@@ -69,7 +71,7 @@ func TestVectors(t *testing.T) {
 		for _, line := range lines(t, "docs/reference/placements.md") {
 			if f := strings.Fields(line); len(f) > 3 && f[0] == "set" && Supports(f[2]) {
 				if rings[f[1]] = parse(f[2], f[3:], nil); isCached {
-					fill(rings[f[1]])
+					fill(t, rings[f[1]])
 				}
 			} else if len(f) > 4 && f[0] == "owners" && rings[f[1]] != nil {
 				text, repeat, _ := strings.Cut(f[2][1:], `"`)
@@ -99,6 +101,7 @@ func TestVectorsWithExceptions(t *testing.T) {
 		t.Fatal("found no vectors:", err)
 	}
 	plain := parse("v2", []string{"a=1000", "z=7"}, nil)
+	t.Cleanup(plain.DropCache)
 	for _, v := range vectors {
 		var members []Member
 		for _, m := range v.Members {
@@ -122,7 +125,7 @@ func TestVectorsWithExceptions(t *testing.T) {
 					t.Errorf("%s, key %q: got %v, want %v", v.Name, key, got, want)
 				}
 			}
-			fill(r)
+			fill(t, r)
 		}
 		var next uint64
 		for a := range Arcs(plain, r) {
@@ -145,7 +148,7 @@ func TestAllMethodsAgree(t *testing.T) {
 				pairs = append(pairs, fmt.Sprint(id, "=", []int{1, 3, 1000, 1000, 2300}[random.IntN(5)]))
 			}
 			r, fresh := parse(placement, pairs, previous), parse(placement, pairs, nil)
-			fill(r)
+			fill(t, r)
 			var next uint64
 			for a := range Arcs(previous, r) {
 				for _, hash := range []uint64{a.First, a.Last &^ memberMask} {

@@ -4,7 +4,6 @@ package ring
 
 import (
 	"math"
-	"slices"
 
 	"github.com/zeebo/xxh3"
 )
@@ -88,21 +87,23 @@ func (r *Ring) scan(hash uint64) int {
 	}
 }
 
-// appendPoints appends the points of a sector, in no particular order.
-func (r *Ring) appendPoints(points []uint64, sector uint64) []uint64 {
-	points = slices.Grow(points, len(r.full)+len(r.partial)+len(r.gapped))
+// scanPoints is appendPoints for v2.
+func (r *Ring) scanPoints(points []uint64, first, last uint64) []uint64 {
+	sector, from, width := first>>sectorShift, first%(1<<sectorShift), last-first
 	p, q := splitMix(0, sector)
 	for _, l := range r.full {
-		points = append(points, sector<<sectorShift|l.point(p, q))
+		if distance := l.point(p, q) - from; distance <= width {
+			points = append(points, first+distance)
+		}
 	}
 	for _, l := range r.partial {
-		if l.covers(sector) {
-			points = append(points, sector<<sectorShift|l.point(p, q))
+		if distance := l.point(p, q) - from; distance <= width && l.covers(sector) {
+			points = append(points, first+distance)
 		}
 	}
 	for _, l := range r.gapped {
-		if l.covers(sector) {
-			points = append(points, sector<<sectorShift|l.point(p, q))
+		if distance := l.point(p, q) - from; distance <= width && l.covers(sector) {
+			points = append(points, first+distance)
 		}
 	}
 	return points
