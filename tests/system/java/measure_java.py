@@ -17,14 +17,17 @@ def java(tmp_path_factory):
     return bench_jvm(tmp_path_factory.mktemp("bench"))
 
 
-@pytest.mark.parametrize("members", [10, 100, 1000])
-def test_a_local_match(cluster, java, members):
-    registry, results = cluster.registry("-allow-leases"), cluster.dir / "results.json"
+def register(registry, group, members):
     for number in range(members):
-        assert (
-            registry.write("PUT", f"/v1/groups/of-{members}/members/web-{number}", {"addr": "h:80", "ttl": 3600}).status
-            == 200
-        )
+        reply = registry.write("PUT", f"/v1/groups/{group}/members/web-{number}", {"addr": "h:80", "ttl": 3600})
+        assert reply.status == 200
+
+
+@pytest.fixture
+def jmh(cluster, java, members):
+    """Runs a method of MatchBenchmark in a group of `members`, and returns its result."""
+    registry, results = cluster.registry("-allow-leases"), cluster.dir / "results.json"
+    register(registry, f"of-{members}", members)
 
     def jmh(benchmark, *options):
         run(
@@ -50,6 +53,11 @@ def test_a_local_match(cluster, java, members):
         )
         return json.loads(results.read_text())[0]
 
+    return jmh
+
+
+@pytest.mark.parametrize("members", [10, 100, 1000])
+def test_a_local_match(jmh, members):
     times = jmh("inTurns", "-i", 200, "-r", "50ms")["primaryMetric"]["rawData"][0]
     ours, theirs = times[0::2], times[1::2]
     ratio = statistics.median(map(operator.truediv, ours, theirs))
@@ -59,6 +67,23 @@ def test_a_local_match(cluster, java, members):
         f"ratio {ratio:.2f}; {allocated:.3f} bytes for each match"
     )
     assert ratio <= 0.5 and allocated < 0.1  # the heartbeats and JMH itself allocate a little
+
+
+@pytest.mark.parametrize("members", [100, 1000])
+def test_three_owners(jmh, members):
+    times = jmh("threeOwners", "-i", 40, "-r", "50ms")["primaryMetric"]["rawData"][0]
+    print(f"\nthree owners among {members} members: {statistics.median(times):.0f} ns")
+
+
+def test_the_heap_with_many_groups(cluster, java):
+    registry = cluster.registry("-allow-leases")
+    for number in range(200):
+        register(registry, f"web-{number}", 100)
+    for burst in 1, 25_000:
+        output = run(*java, "regfast.bench.ManyGroups", registry.addr, burst, timeout=600).stdout
+        before, after = map(float, output.split())
+        print(f"\n{burst} lookups at a time: {before:.0f} MiB before, {after:.0f} MiB after")
+        assert after <= 2 * before
 
 
 def test_grpc_calls(cluster, java):

@@ -25,7 +25,7 @@ public interface Watch extends AutoCloseable {
 
     /**
      * Returns the owner of a key. It takes no lock, and allocates only to extend the tables of a
-     * new version of the group, or the buffer in which a thread encodes a String.
+     * busy group, or the buffer in which a thread encodes a String.
      *
      * @throws RegfastException with {@code NOT_FOUND} if the ring is empty, or with the reason why
      *     there is no copy

@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.dynatrace.hash4j.hashing.Hasher64;
 import com.dynatrace.hash4j.hashing.Hashing;
+import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
@@ -92,6 +93,11 @@ public class MatchBenchmark {
     @Benchmark
     public Owner regfast() {
         return watch.match(keys[next++ & (KEYS - 1)]);
+    }
+
+    @Benchmark
+    public List<Owner> threeOwners() {
+        return watch.owners(keys[next++ & (KEYS - 1)], 3);
     }
 
     @Benchmark

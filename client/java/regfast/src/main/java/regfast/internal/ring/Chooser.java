@@ -66,6 +66,12 @@ public final class Chooser {
                     Ring ring = Ring.of(all.placement(), members, Member::weight, pool.ring);
                     zones.put(zone, new Pool(ring, pool.spreader));
                 });
+        old.zones.forEach(
+                (zone, pool) -> {
+                    if (!pool.equals(zones.get(zone))) {
+                        pool.ring.dropCache();
+                    }
+                });
         latest = new Pools(new Pool(all, old.all.spreader), zones);
         return latest;
     }

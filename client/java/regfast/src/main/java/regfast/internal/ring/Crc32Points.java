@@ -2,6 +2,7 @@
 package regfast.internal.ring;
 
 import java.util.Arrays;
+import java.util.BitSet;
 import java.util.HashMap;
 import java.util.List;
 import regfast.Member;
@@ -75,8 +76,7 @@ final class Crc32Points implements Points {
     public int search(long position) {
         long from = position & OFFSET_MASK;
         for (int sector = Points.sectorOf(position); ; sector = (sector + 1) % SECTORS) {
-            int found = Arrays.binarySearch(sectors[sector], from);
-            int index = found < 0 ? -found - 1 : found;
+            int index = indexOf(sectors[sector], from);
             if (index < sectors[sector].length) {
                 return Points.memberOf(sectors[sector][index]);
             }
@@ -87,6 +87,18 @@ final class Crc32Points implements Points {
     @Override
     public long[] inSector(int sector) {
         return sectors[sector];
+    }
+
+    @Override
+    public long[] inWindow(long first, long last, BitSet seen) {
+        long[] sorted = sectors[Points.sectorOf(first)];
+        return Arrays.copyOfRange(sorted, indexOf(sorted, first), indexOf(sorted, last));
+    }
+
+    /** Returns the index of the first point at or after a position in the points' sector. */
+    private static int indexOf(long[] sorted, long position) {
+        int found = Arrays.binarySearch(sorted, position & POINT_MASK);
+        return found < 0 ? -found - 1 : found;
     }
 
     @Override

@@ -41,7 +41,7 @@ public final class GroupSnapshot implements Snapshot {
     /** The result for each state and each member of the ring, so that no lookup allocates one. */
     private final Map<ClusterState, Owner[]> owners;
 
-    private Ring nextRing; // guarded by this
+    private volatile Ring nextRing; // is written with the lock of this snapshot
 
     private GroupSnapshot(
             String group,
@@ -94,10 +94,23 @@ public final class GroupSnapshot implements Snapshot {
                         registryInstance,
                         previous,
                         maxRingBytes);
-        if (previous != null && previous.ring != snapshot.ring) {
-            previous.ring.dropCache();
+        if (previous != null) {
+            previous.dropCachesExcept(snapshot.ring);
         }
         return snapshot;
+    }
+
+    /** Releases the tables of the ring and of the next ring. */
+    public void dropCaches() {
+        dropCachesExcept(Ring.EMPTY);
+    }
+
+    private void dropCachesExcept(Ring kept) {
+        for (Ring old : Arrays.asList(ring, nextRing)) {
+            if (old != null && old != kept) {
+                old.dropCache();
+            }
+        }
     }
 
     /** Throws what {@link #of} would throw, without building a ring. */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.ring;
 
+import java.util.BitSet;
+
 /**
  * The points of a ring that is not empty.
  *
@@ -14,12 +16,19 @@ interface Points {
     int OFFSET_SHIFT = 22;
     long MEMBER_MASK = (1L << OFFSET_SHIFT) - 1;
     long OFFSET_MASK = 0xffff_ffffL << OFFSET_SHIFT;
+    long POINT_MASK = OFFSET_MASK | MEMBER_MASK;
 
     /** Returns the member of the first point at or after a position. It does not allocate. */
     int search(long position);
 
     /** Returns the points of a sector in ascending order. The caller must not change them. */
     long[] inSector(int sector);
+
+    /**
+     * Returns the points from first to last, which are positions in one sector, in ascending order.
+     * It may leave out the points of the members that the caller has seen.
+     */
+    long[] inWindow(long first, long last, BitSet seen);
 
     /** Returns the approximate number of bytes that the points take. */
     long bytes();

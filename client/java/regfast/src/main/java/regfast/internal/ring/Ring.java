@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.ring;
 
-import java.util.ArrayList;
+import java.nio.IntBuffer;
 import java.util.Arrays;
 import java.util.BitSet;
 import java.util.List;
@@ -26,12 +26,15 @@ public final class Ring {
 
     private static final int BYTES_PER_MEMBER = 64;
 
+    /** The expected number of points in the first window of a walk. */
+    private static final int WINDOW_POINTS = 6;
+
     private final Placement placement;
     private final List<Member> members;
     private final int[] weights;
     private final long[] weightSums; // up to and including each member
     private final Points points;
-    private final SectorTables tables;
+    private final TableCache cache;
     private final Pins pins;
     private volatile Zones zones;
 
@@ -77,7 +80,7 @@ public final class Ring {
                     new Crc32Points(
                             members, weights, previous instanceof Crc32Points old ? old : null);
         }
-        tables = points == null ? null : new SectorTables(points, total);
+        cache = points == null ? null : new TableCache(total);
     }
 
     /**
@@ -134,7 +137,7 @@ public final class Ring {
 
     /** Returns whether the ring has members, and a placement that this library computes. */
     public boolean isComputed() {
-        return tables != null;
+        return points != null;
     }
 
     /** Returns the first member that matches, or -1. */
@@ -149,36 +152,86 @@ public final class Ring {
 
     /** Returns the member that owns a position. */
     public int owner(long position) {
-        return pins.memberOr(position, tables.search(position));
+        SectorTables tables = cache.use();
+        long[] table = tables == null ? null : tables.tableOf(points, position);
+        int member =
+                table == null
+                        ? points.search(position)
+                        : Points.memberOf(table[tables.slotOf(table, position)]);
+        return pins.memberOr(position, member);
     }
 
     /** Returns the first n owners of a position, or all members if there are fewer. */
     int[] owners(long position, int n) {
-        var owners = new ArrayList<Integer>();
-        walk(position, member -> owners.add(member) && owners.size() < n);
-        return owners.stream().mapToInt(Integer::intValue).toArray();
+        int[] owners = new int[Math.min(n, members.size())];
+        IntBuffer buffer = IntBuffer.wrap(owners);
+        walk(
+                position,
+                member -> {
+                    buffer.put(member);
+                    return buffer.hasRemaining();
+                });
+        return owners;
     }
 
-    /** Visits each member once, in the order of the owners, while the visitor returns true. */
+    /**
+     * Visits each member once, in the order of the owners, while the visitor returns true.
+     *
+     * <p>It reads a sector's table if there is one. Otherwise it scans for the points in a window
+     * after the position, and sorts only those. Each window is twice as wide as the last, so a long
+     * walk needs few scans.
+     */
     void walk(long position, IntPredicate visitor) {
-        var seen = new BitSet(members.size());
-        int first = owner(position);
-        seen.set(first);
-        int left = visitor.test(first) ? members.size() - 1 : 0;
-        long from = position & Points.OFFSET_MASK;
-        for (int step = Points.sectorOf(position); left > 0; step++) {
-            for (long point : points.inSector(step % Points.SECTORS)) {
-                int member = Points.memberOf(point);
-                if (point < from || seen.get(member)) {
-                    continue;
-                }
-                seen.set(member);
-                left--;
-                if (!visitor.test(member)) {
-                    return;
-                }
+        var walk = new Walk(members.size(), visitor);
+        int pinned = pins.memberOr(position, -1);
+        if (pinned >= 0) {
+            walk.visit(pinned);
+        }
+        long weight = weightSums[weightSums.length - 1];
+        long width = Points.POINT_MASK / (weight / Points.SECTORS + 1) * WINDOW_POINTS;
+        long first = position & ~Points.MEMBER_MASK;
+        while (walk.left > 0) {
+            long last = first | Points.POINT_MASK;
+            SectorTables tables = cache.use();
+            long[] table = tables == null ? null : tables.tableOf(points, first);
+            if (table != null) {
+                walk.visitPoints(table, tables.slotOf(table, first));
+            } else {
+                last = (first + Math.min(width, last - first)) | Points.MEMBER_MASK;
+                width = Math.min(2 * width, Points.POINT_MASK);
+                walk.visitPoints(points.inWindow(first, last, walk.seen), 0);
             }
-            from = 0;
+            first = last + 1;
+        }
+    }
+
+    /** Passes each member to a visitor at most once. */
+    private static final class Walk {
+        final IntPredicate visitor;
+        final BitSet seen;
+
+        /** The number of members yet to visit, or 0 once the visitor has returned false. */
+        int left;
+
+        Walk(int members, IntPredicate visitor) {
+            this.visitor = visitor;
+            seen = new BitSet(members);
+            left = members;
+        }
+
+        void visitPoints(long[] points, int start) {
+            for (int i = start; i < points.length && left > 0; i++) {
+                visit(Points.memberOf(points[i]));
+            }
+        }
+
+        void visit(int member) {
+            if (seen.get(member)) {
+                return;
+            }
+            seen.set(member);
+            boolean wantsMore = visitor.test(member);
+            left = wantsMore ? left - 1 : 0;
         }
     }
 
@@ -266,6 +319,10 @@ public final class Ring {
         return points;
     }
 
+    TableCache cache() {
+        return cache;
+    }
+
     Pins pins() {
         return pins;
     }
@@ -277,8 +334,8 @@ public final class Ring {
 
     /** Releases the cache of a ring that is no longer busy, but that a tracker may keep. */
     void dropCache() {
-        if (tables != null) {
-            tables.clear();
+        if (cache != null) {
+            cache.drop();
         }
     }
 }

@@ -3,6 +3,7 @@ package regfast.internal.ring;
 
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.BitSet;
 import java.util.List;
 import regfast.Member;
 import regfast.internal.Names;
@@ -10,6 +11,7 @@ import regfast.internal.Names;
 /** The points of the placement v2, which are computed when they are needed. */
 final class V2Points implements Points {
     private static final int BYTES_PER_LAYER = 36;
+    private static final int INITIAL_CAPACITY = 16;
 
     private final Layer[] layers;
 
@@ -104,13 +106,27 @@ final class V2Points implements Points {
 
     @Override
     public long[] inSector(int sector) {
+        long start = Points.startOf(sector);
+        return inWindow(start, start | POINT_MASK, new BitSet());
+    }
+
+    @Override
+    public long[] inWindow(long first, long last, BitSet seen) {
+        int sector = Points.sectorOf(first);
         long words = wordsOf(sector);
-        long[] points = new long[layers.length];
+        long from = first & POINT_MASK;
+        long width = last - first;
+        long[] points = new long[INITIAL_CAPACITY];
         int count = 0;
         for (Layer layer : layers) {
-            if (layer.covers(sector)) {
-                points[count++] = layer.point(words);
+            long distance = (layer.point(words) - from) & Long.MAX_VALUE;
+            if (distance > width || seen.get(layer.member) || !layer.covers(sector)) {
+                continue;
             }
+            if (count == points.length) {
+                points = Arrays.copyOf(points, Math.min(4 * count, layers.length));
+            }
+            points[count++] = from + distance;
         }
         points = Arrays.copyOf(points, count);
         Arrays.sort(points);

@@ -72,7 +72,11 @@ final class Follower implements Runnable {
     @Override
     public void run() {
         Errors.repeat(this::followOneRegistry);
+        GroupSnapshot last = replica.view().snapshot();
         replica.change(view -> View.CLOSED);
+        if (last != null) {
+            last.dropCaches();
+        }
     }
 
     private boolean followOneRegistry() throws InterruptedException {

@@ -63,6 +63,7 @@ class RingTest {
         GroupSnapshot snapshot = snapshot(placement, null, many(10, 1000));
         String[] keys = {"alice", "café", "ü".repeat(500), "k".repeat(500)};
         byte[] bytes = key(1);
+        snapshot.ring().cache().admit();
         var threads = (ThreadMXBean) ManagementFactory.getThreadMXBean();
         long least = Long.MAX_VALUE;
         for (int round = 0; round < 5; round++) {
@@ -80,6 +81,7 @@ class RingTest {
     @CsvSource({"v2,1,1", "v2,3,100", "v2,20,1300", "crc32,1,1", "crc32,20,1000"})
     void theTablesAndTheArcsAgreeWithTheSearch(String placement, int count, int weight) {
         Ring ring = snapshot(placement, null, many(count, weight)).ring();
+        ring.cache().admit();
         for (int i = 0; i < 60_000; i++) {
             long position = random.nextLong();
             assertEquals(ring.points().search(position), ring.owner(position));

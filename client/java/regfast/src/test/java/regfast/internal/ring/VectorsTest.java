@@ -104,9 +104,12 @@ class VectorsTest {
     private static void check(GroupSnapshot snapshot, String key, int count, List<String> ids) {
         List<Owner> owners = snapshot.owners(key.getBytes(UTF_8), count, false, CURRENT);
         assertEquals(ids, owners.stream().map(Owner::id).toList(), key);
+        snapshot.ring().cache().admit();
         for (int i = 0; i < 20; i++) { // the last lookups use the sector's table
             assertEquals(ids.get(0), snapshot.owner(key, CURRENT).id(), key);
         }
+        assertEquals(owners, snapshot.owners(key.getBytes(UTF_8), count, false, CURRENT), key);
+        snapshot.dropCaches();
     }
 
     private static GroupSnapshot ring(String placement, List<String> weights) {
