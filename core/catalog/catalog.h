@@ -123,6 +123,9 @@ struct rf_catalog {
     size_t kept_count;
     size_t rings_size;     /* bytes in the ring cache */
     size_t rings_size_max; /* its budget; SIZE_MAX if rings are not cached */
+    /* How often a lookup has needed a table soon after its eviction, and the last such time. */
+    uint64_t ring_rebuilds_count;
+    uint64_t ring_rebuild_ns;
     struct rf_catalog_shard *shards[RF_CATALOG_SHARDS]; /* private: name -> group */
     struct rf_journal journal;
     struct rf_exits *exits; /* a reference that the writer may add before publishing, or NULL */

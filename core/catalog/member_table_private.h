@@ -80,6 +80,7 @@ struct rf_member_table_group {
     bool needs_build;  /* only a job can give it a ring, or a better one */
     size_t rings_size; /* bytes, in `current` */
     struct rf_ring_task build_task, without_task;
+    uint64_t evicted_ns; /* when it lost a table that lookups need; 0 once they have asked again */
     uint64_t answered_version; /* the newest from which lookups could get an answer */
 
     char name[];

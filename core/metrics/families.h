@@ -44,6 +44,9 @@
     X(GAUGE, regfast_members_in_ring, "", "Members of all groups that own keys.")                  \
     X(GAUGE, regfast_ring_memory_bytes, "kind",                                                    \
       "Memory of the rings' lookup tables (used), and -max-ring-memory (max).")                    \
+    X(COUNTER, regfast_ring_rebuilds_total, "",                                                    \
+      "Lookup tables that were needed again within a minute of their eviction. If this grows, "    \
+      "raise -max-ring-memory.")                                                                   \
     X(GAUGE, regfast_group_members, "group,state", "Members of a group, by state.")                \
     X(GAUGE, regfast_group_unhealthy_members, "group",                                             \
       "Alive or leaving members of a group whose health check fails, or has not passed yet.")      \

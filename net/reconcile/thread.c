@@ -36,6 +36,7 @@ enum {
     TAKEOVER_INTERVAL_MS = 100,
     TICK_INTERVAL_MS = 1000,
     TRIM_AFTER_MS = 1000,
+    REBUILD_LOG_PAUSE_S = 60,
     /* An improvement of the cluster state, such as from stale to current, waits at most this long
      * for large rings to be built. Without a limit, constant changes could postpone it forever. */
     LARGE_WAIT_MS = 5000,
@@ -97,6 +98,7 @@ struct rf_reconciler_thread {
     struct builder builders[BUILDERS_COUNT];
     uint64_t job_at_ns;  /* earliest retry of a failed job */
     uint64_t trim_at_ns; /* when to return free memory to the kernel; 0: not needed */
+    struct rf_log_limit rebuild_log;
 };
 
 /* ---- sources ---- */
@@ -306,6 +308,21 @@ static void notify_readers(struct rf_reconciler_thread *thread)
     (void)pthread_mutex_unlock(&thread->notify_lock);
 }
 
+static void log_ring_rebuilds(struct rf_reconciler_thread *thread,
+                              const struct rf_catalog_diff *diff)
+{
+    if (diff->after->ring_rebuilds_count == diff->before->ring_rebuilds_count) {
+        return;
+    }
+    if (rf_log_admit(&thread->rebuild_log, rf_clock_ns(), 1, REBUILD_LOG_PAUSE_S)) {
+        rf_log(&thread->reconciler.log, RF_LOG_WARN,
+               "rings_evicted rebuilds=%llu max_bytes=%zu text=\"the lookup tables in use do not "
+               "fit together, so lookups wait while they are rebuilt; raise -max-ring-memory on "
+               "all registries\"",
+               (unsigned long long)diff->after->ring_rebuilds_count, diff->after->rings_size_max);
+    }
+}
+
 /* Publishes a catalog, and passes its differences from the last one to all who follow them. */
 static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *catalog)
 {
@@ -314,6 +331,7 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
     /* Whoever sees a change must find it in the metrics, the log and the history. */
     catalog->exits = rf_transitions_record(thread->transitions, &diff, rf_clock_ns());
     rf_reconciler_log_groups(&thread->reconciler, &diff);
+    log_ring_rebuilds(thread, &diff);
     add_history(thread, &diff);
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;

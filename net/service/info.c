@@ -8,9 +8,9 @@
 #include "core/base/assert.h"
 #include "net/service/status.h"
 
-/* 21 texts and 33 numbers, with names of at most 32 bytes, besides the counters. */
+/* 21 texts and 35 numbers, with names of at most 32 bytes, besides the counters. */
 static_assert(RF_WIRE_HEADER_SIZE + 2 + 21 * (36 + RF_INFO_TEXT_SIZE_MAX) +
-                      (33 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
+                      (35 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
                        RF_INFO_OTHERS_MAX) *
                           (36 + 8) <=
                   RF_INFO_REPLY_SIZE_MAX,
@@ -117,6 +117,16 @@ static void add_counters(struct rows *rows, const struct rf_info_source *source)
     for (size_t i = 0; i < counters.count; i++) {
         add_u64(rows, counters.rows[i]->name, counters.values[i]);
     }
+}
+
+static void add_ring_rebuilds(struct rows *rows, const struct rf_catalog *catalog, uint64_t now_ns)
+{
+    if (catalog->ring_rebuilds_count == 0) {
+        return;
+    }
+    const uint64_t last_ns = catalog->ring_rebuild_ns;
+    add_u64(rows, "ring_rebuilds", catalog->ring_rebuilds_count);
+    add_u64(rows, "ring_rebuild_age_s", now_ns > last_ns ? (now_ns - last_ns) / RF_S : 0);
 }
 
 static void add_shortage(struct rows *rows, const struct rf_info_source *source, uint64_t now_ns)
@@ -271,6 +281,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_requests(&rows, source);
     add_counters(&rows, source);
     add_shortage(&rows, source, now_ns);
+    add_ring_rebuilds(&rows, catalog, now_ns);
     add_latency(&rows, source);
     return rows.code == 0 ? rf_wire_list_end(&rows.list, false) : 0;
 }

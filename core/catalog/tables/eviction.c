@@ -26,6 +26,8 @@ enum {
     REPLACE_FACTOR = 4,
     SHARES_KEPT_MS = 1000, /* outdated shares still answer the requests that have waited for them */
     SWEEP_INTERVAL_MS = 1000,
+    /* If a table is needed this soon after its eviction, the budget is too small. */
+    REBUILD_WINDOW_S = 60,
     OWN_RING = RF_GROUP_WITHOUT_MAX,
 };
 
@@ -119,7 +121,7 @@ static int compare_victims(const void *left, const void *right)
 }
 
 /* Returns false if out of memory. */
-static bool evict(struct rf_member_table *table, const struct victim *victim)
+static bool evict(struct rf_member_table *table, const struct victim *victim, uint64_t now_ns)
 {
     struct rf_member_table_group *group = victim->group;
     if (victim->rank < REQUIRED_RANK) {
@@ -132,6 +134,7 @@ static bool evict(struct rf_member_table *table, const struct victim *victim)
     if (victim->index == OWN_RING) {
         rf_group_block_set_ring(next, NULL, NULL);
         group->wants_ring = group->needs_build = false;
+        group->evicted_ns = now_ns;
     } else {
         rf_group_block_release(next->without[victim->index]);
         next->without[victim->index] = NULL;
@@ -169,7 +172,7 @@ static bool make_room(struct rf_member_table *table, size_t size, uint64_t rank,
             fits = true;
             break;
         }
-        if (!evict(table, victim)) {
+        if (!evict(table, victim, now_ns)) {
             break;
         }
         fits = catalog->rings_size + size <= size_max;
@@ -196,6 +199,16 @@ bool rf_eviction_admit_v2(struct rf_member_table *table, const struct rf_member_
     const size_t size = rf_group_ring_size_bound(points_count, group->current->group.in_ring_count);
     return points_count <= RF_RING_POINTS_MAX &&
            make_room(table, size, v2_rank(group, now_ns) / REPLACE_FACTOR, now_ns);
+}
+
+void rf_eviction_count_rebuild(struct rf_member_table *table, struct rf_member_table_group *group,
+                               uint64_t now_ns)
+{
+    if (group->evicted_ns != 0 && now_ns < group->evicted_ns + REBUILD_WINDOW_S * RF_S) {
+        table->catalog->ring_rebuilds_count++;
+        table->catalog->ring_rebuild_ns = now_ns;
+    }
+    group->evicted_ns = 0;
 }
 
 static void drop_idle(struct rf_member_table *table, uint64_t now_ns)

@@ -93,6 +93,10 @@ bool rf_eviction_make_room(struct rf_member_table *table, const struct rf_member
 bool rf_eviction_admit_v2(struct rf_member_table *table, const struct rf_member_table_group *group,
                           uint64_t now_ns);
 
+/* Counts a request for the group's table in the catalog, if that table was evicted recently. */
+void rf_eviction_count_rebuild(struct rf_member_table *table, struct rf_member_table_group *group,
+                               uint64_t now_ns);
+
 /*
  * Drops idle v2 tables and outdated shares, and evicts until the budget holds again after rings
  * have grown. Returns false if that has to wait.

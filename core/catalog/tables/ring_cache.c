@@ -126,7 +126,8 @@ bool rf_ring_cache_needs_without(const struct rf_member_table *table,
 }
 
 /* Returns whether a request needs no work. */
-static bool take_request(struct rf_member_table *table, struct rf_member_table_group *group)
+static bool take_request(struct rf_member_table *table, struct rf_member_table_group *group,
+                         uint64_t now_ns)
 {
     const struct rf_group_block *block = group->current;
     const bool has_members = block != NULL && block->group.in_ring_count > 0;
@@ -135,6 +136,7 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
     bool is_answered = is_wanted && (!has_members || rf_ring_has_shares(block->group.ring));
     if (!rf_block_is_v2(block) && is_wanted && !is_answered) {
         group->wants_ring = true;
+        rf_eviction_count_rebuild(table, group, now_ns);
         rf_groups_add(table, RF_GROUPS_RING_DUE, group);
     } else if (rf_block_is_v2(block) && has_members && rf_v2_cache_size(block) == 0) {
         group->wants_ring |= is_wanted && !is_answered;
@@ -152,14 +154,14 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
     return is_answered;
 }
 
-static bool take_requests(struct rf_member_table *table)
+static bool take_requests(struct rf_member_table *table, uint64_t now_ns)
 {
     bool is_answered = false;
     for (struct rf_ring_use *next = atomic_exchange(&table->requests.top, NULL); next != NULL;) {
         struct rf_ring_use *use = next;
         next = use->next;
         atomic_store(&use->is_queued, false);
-        is_answered |= use->group == NULL || take_request(table, use->group);
+        is_answered |= use->group == NULL || take_request(table, use->group, now_ns);
         if (use->refs == 0) {
             free(use);
         }
@@ -224,7 +226,7 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
 
 struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *table, uint64_t now_ns)
 {
-    struct rf_ring_progress progress = {.is_answered = take_requests(table)};
+    struct rf_ring_progress progress = {.is_answered = take_requests(table, now_ns)};
     uint64_t points_left = table->job_awaits_room ? 0 : table->large_points;
     struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_RING_DUE, NULL);
     while (next != NULL) {

@@ -172,6 +172,30 @@ def test_the_least_recently_used_ring_is_dropped_and_built_again(cluster):
     assert used(registry) <= metric(registry, 'ring_memory_bytes{kind="max"}') == 1 << 20
 
 
+def test_the_log_a_metric_and_doctor_name_the_option_when_rings_evict_each_other(cluster):
+    registry = start(cluster, "-max-ring-memory", "1MiB")
+    write_all(registry, [put(group, "m", weight=HEAVY) for group in "abc"])
+
+    def findings():
+        report = json.loads(registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout)
+        return [finding for finding in report["findings"] if finding["check"] == "ring_memory"]
+
+    for group in "abc":  # evicting a ring that is not needed again is harmless
+        owners(registry, group)
+    assert not has_ring(registry, "a")
+    assert metric(registry, "ring_rebuilds_total") == 0
+    assert findings() == []
+
+    for group in "abc":
+        owners(registry, group)
+    assert metric(registry, "ring_rebuilds_total") == 3
+    assert re.search(rb"HELP regfast_ring_rebuilds_total .*-max-ring-memory", registry.request("GET", "/metrics").body)
+    registry.wait_for("warn rings_evicted rebuilds=1 max_bytes=1048576 .*raise -max-ring-memory")
+    [finding] = findings()
+    assert (finding["severity"], finding["runbook"]) == ("warning", "RegfastRingsEvicted")
+    assert "-max-ring-memory" in finding["advice"]
+
+
 def test_lookups_succeed_when_their_rings_do_not_fit_together(cluster):
     registry = start(cluster, "-max-ring-memory", "1MiB", "-workers", "2")
     write_all(registry, [put(f"g{i}", "m", weight=65535) for i in range(6)])

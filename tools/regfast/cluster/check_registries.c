@@ -459,6 +459,21 @@ static void check_memory(const struct round *round, const struct cli_registry *r
     }
 }
 
+static void check_ring_memory(const struct round *round, const struct cli_registry *registry)
+{
+    enum { RECENT_S = 300 };
+    const uint64_t count = rf_cli_info_number(registry, "ring_rebuilds");
+    const uint64_t age_s = rf_cli_info_number(registry, "ring_rebuild_age_s");
+    if (count == 0 || age_s >= RECENT_S) {
+        return;
+    }
+    report(round, registry, CLI_WARNING, CLI_CHECK_RING_MEMORY,
+           CLI_TEXT("has too little memory for its lookup tables. A lookup waited for an evicted "
+                    "table %" PRIu64 " s ago. Rebuilds since its start: %" PRIu64,
+                    age_s, count),
+           "Raise -max-ring-memory on all registries, and restart one at a time.", RESTART);
+}
+
 static void check_certificate(const struct round *round, const struct cli_registry *registry)
 {
     const uint64_t end_s = rf_cli_info_number(registry, "certificate_expiry_s");
@@ -647,6 +662,7 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
         check_host_probes(&round, registry);
         check_descriptors(&round, registry);
         check_memory(&round, registry);
+        check_ring_memory(&round, registry);
         check_certificate(&round, registry);
         check_files(&round, registry);
     }

@@ -35,6 +35,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(DATA_DIR, "data_dir", "RegfastDataDirFailing", false)             \
     X(DESCRIPTORS, "descriptors", "RegfastConnectionsNearLimit", false) \
     X(MEMORY, "memory", "RegfastMemoryShortage", false)                 \
+    X(RING_MEMORY, "ring_memory", "RegfastRingsEvicted", false)         \
     X(CLOCK, "clock", "RegfastClockSkew", false)                        \
     X(HOST_PROBES, "host_probes", NULL, false)                          \
     X(UNPROVEN_HOSTS, "unproven_hosts", NULL, true)                     \
