@@ -206,7 +206,8 @@ static const struct rf_option table[] = {
      "each protocol.",
      RF_OPTION_TEXT, .scope = COMPARE, .text = &values.baseline},
     {"protocols", "LIST",
-     "Protocols to measure, separated by commas: binary (compared with redis and memcached), grpc "
+     "Protocols to measure, separated by commas: binary (compared with valkey or redis, and "
+     "memcached), grpc "
      "(grpc-go), http (nginx).",
      RF_OPTION_TEXT, .scope = COMPARE, .default_value = "binary", .text = &values.protocols},
     {"tls", NULL,

@@ -33,6 +33,7 @@ HERE = Path(__file__).resolve().parent
 BENCH = HERE / "bench"
 GO_PATH = "/usr/share/gocode"  # where Debian's packages have the source of Go libraries: nothing is downloaded
 NGINX = shutil.which("nginx") or shutil.which("/usr/sbin/nginx")  # the PATH of most users lacks sbin
+REDIS = "valkey" if shutil.which("valkey-server") else "redis"  # the peer that speaks the Redis protocol
 ID, ADDR = "instance-000", "10.20.30.100:80"  # the answer of every peer: rf_bench_ceiling_member
 CONNECTIONS_MAX = DEPTH_MAX = 65536
 START_S = 30
@@ -50,14 +51,14 @@ PROTOCOLS = {
 # Whether each peer is installed, its Debian packages, and how it is measured.
 PEERS = {
     "redis": (
-        shutil.which("redis-server"),
+        shutil.which(f"{REDIS}-server"),
         "redis-server",
-        "redis-server --save '' --appendonly no: GET of 16-byte keys, RESP2, one thread",
+        f"{REDIS}-server --save '' --appendonly no: GET of 16-byte keys, RESP2, one thread",
     ),
     "memcached": (
         shutil.which("memcached"),
         "memcached",
-        "memcached -t 1 -U 0: meta get, mg KEY v, of 16-byte keys, text protocol, one thread",
+        "memcached -t 1 -U 0 -R 1000: meta get, mg KEY v, of 16-byte keys, text protocol, one thread",
     ),
     "grpc-go": (
         shutil.which("go") and os.path.exists(f"{GO_PATH}/src/google.golang.org/grpc"),
@@ -68,7 +69,7 @@ PEERS = {
 }
 # The rows that each row is compared with, if their load and the generator's engine are the same.
 COMPARED = {
-    "registry": ("ceiling", "baseline", "redis", "memcached"),
+    "registry": ("ceiling", "baseline", "valkey", "redis", "memcached"),
     "registry-grpc": ("baseline-grpc", "grpc-go"),
     "registry-http": ("baseline-http", "nginx"),
     "registry-tls": ("registry", "baseline-tls"),
@@ -93,6 +94,8 @@ class Subject:
 
     @property
     def name(self):
+        if self.protocol == "redis":
+            return REDIS
         return (
             self.protocol.replace("registry", "baseline") if self.is_baseline else self.protocol
         ) + "-tls" * self.is_tls
@@ -299,6 +302,12 @@ def fill_store(subject, connection):
             fail(f"{subject.name}: storing keys: unexpected reply")
 
 
+def version_of(program, option="--version"):
+    done = run(program, option)
+    match = re.search(r"\d+(\.\d+)+", done.stdout + done.stderr)
+    return match[0] if match else "unknown"
+
+
 def start_server(cleanup, subject, directory, connections):
     if subject.protocol.startswith("registry"):
         start_registry(cleanup, subject, directory)
@@ -316,6 +325,7 @@ def start_server(cleanup, subject, directory, connections):
         )
         subject.server = start(cleanup, directory / "grpc_peer", ID, ADDR, cpu=options["server-cpu"], GOMAXPROCS="1")
         subject.port = int(printed(subject.server, "addr").rpartition(":")[2])
+        subject.facts["peer_version"] = printed(subject.server, "version")
         return
     with socket.create_server(("127.0.0.1", 0)) as free:
         subject.port = free.getsockname()[1]
@@ -326,7 +336,7 @@ def start_server(cleanup, subject, directory, connections):
         command = NGINX, "-p", directory, "-c", f"{subject.name}.conf"
     elif subject.protocol == "redis":
         command = (
-            "redis-server",
+            f"{REDIS}-server",
             "--port",
             str(subject.port),
             "--bind",
@@ -339,7 +349,15 @@ def start_server(cleanup, subject, directory, connections):
             most,
         )
     else:
-        command = (*"memcached -l 127.0.0.1 -t 1 -U 0 -m 1024 -u root".split(), "-p", str(subject.port), "-c", most)
+        # By default, memcached interrupts a pipeline after 20 requests. -R raises that limit.
+        command = (
+            *"memcached -l 127.0.0.1 -t 1 -U 0 -R 1000 -m 1024 -u root".split(),
+            "-p",
+            str(subject.port),
+            "-c",
+            most,
+        )
+    subject.facts["peer_version"] = version_of(command[0], "-v" if subject.protocol == "nginx" else "--version")
     subject.server = start(cleanup, *command, cpu=options["server-cpu"])
     with wait_until(subject.server, "its port", lambda: connect(subject.port)) as connection:
         if subject.protocol != "nginx":
@@ -411,9 +429,8 @@ def measure(subject, directory, connections, depth, **overrides):
         show_progress("")
         fail(message, max(done.returncode, 1))
     [result] = json.loads(done.stdout)["results"]
-    return {**result, "name": subject.name, "server_busy_poll": None, **subject.facts}, message if result[
-        "errors"
-    ] else ""
+    result.update({"name": subject.name, "server_busy_poll": None, "peer_version": None, **subject.facts})
+    return result, message if result["errors"] else ""
 
 
 def measure_idle(subject, directory):
@@ -504,6 +521,8 @@ def measure_all(cleanup, grid, protocols):
             measure_idle(subject, directory)
     for subject in servers:
         start_server(cleanup, subject, directory, CONNECTIONS_MAX)
+        if subject.protocol in PEERS:
+            note(f"{subject.name}: version {subject.facts['peer_version']}")
         suspend(subject)
     results, first_error = [], ""
     cleanup.callback(show_progress, "")

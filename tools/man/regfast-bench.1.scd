@@ -61,8 +61,10 @@ The host:
 *compare*
 	Measures ceiling, a registry with each engine, and the peers that are installed. Starts all of
 	them, measures them in turn at each point of a grid, and shows the median of the rounds.
+	It prints the options and the version of each peer to standard error.
 
-	- *-protocols* _LIST_: the protocols to measure. _binary_, the default, has the peers redis-server and memcached.
+	- *-protocols* _LIST_: the protocols to measure. _binary_, the default, has the peers valkey-server and memcached.
+	  If valkey-server is not in *PATH*, redis-server takes its place.
 	  _grpc_ has grpc-go, which needs the packages golang-go and golang-google-grpc-dev. _http_ has nginx.
 	- *-groups* _N_: registers _N_ groups of *-members* leases each, and looks up keys in all of them in random order.
 	- *-idle* _N_: also measures each server's memory with _N_ open connections, after one request on each.
@@ -125,7 +127,7 @@ for a second, every request of that second counts as slow. Use it to measure lat
 	A result has _name_ (such as ceiling, registry, registry-grpc, nginx), _engine_ (uring, epoll or null), _connections_, _depth_, _threads_,
 	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_, _tls_ (the negotiated group and cipher suite, or null) and more.
 	Entry _i_ of _quantiles_us_ is the latency that one in 10^(_i_/12) requests reaches.
-	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _idle_kib_ and _idle_bytes_each_.
+	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _peer_version_, _idle_kib_ and _idle_bytes_each_.
 
 	A result of *client* has _call_, _threads_, _keys_in_flight_, _lookups_per_second_, _lookups_, _checked_, _skipped_,
 	_p50_us_, _p99_us_, _p999_us_ and _max_us_.
@@ -191,7 +193,7 @@ Compare gRPC with grpc-go and HTTP with nginx, in speed and in memory:
 
 	regfast bench compare -protocols grpc,http -grid 64x1,8x32 -idle 10000
 
-Compare lookups among a million members with redis and memcached, which get a million keys:
+Compare lookups among a million members with Valkey and memcached, which get a million keys:
 
 	regfast bench compare -groups 10000 -keys 1000000 -grid 8x32
 

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
-"""regfast bench compare by gRPC and HTTP, with the real grpc-go and nginx. No speed is checked."""
+"""regfast bench compare with the real Valkey, Redis, memcached, grpc-go and nginx. No speed is checked."""
 
 import json
 import os
 import re
+import shutil
+import subprocess
 
 import pytest
 from harness import need
@@ -59,11 +61,26 @@ def test_each_protocol_is_measured_beside_its_peer(cluster):
     }
     for result in report["results"]:
         assert result["server_busy_poll"] == ("0" if result["engine"] else None)
+        assert result["engine"] or re.match(r"\d+\.\d+", result["peer_version"])
         assert result["idle_connections"] == 100
         assert result["idle_kib"] > 0
         if result["name"] == "grpc-go":  # its goroutines alone need more
             assert result["idle_bytes_each"] > 4096
     assert any(ratio["requests_per_cpu_second"] for ratio in report["ratios"])
+
+
+@pytest.mark.parametrize("peer", ["valkey", "redis"])
+def test_valkey_takes_the_place_of_redis_if_it_is_installed(cluster, peer):
+    for program in {f"{peer}-server", "redis-server", "memcached"}:
+        need(program)
+        (cluster.dir / program).symlink_to(shutil.which(program))
+    run = compare(cluster, PATH=cluster.dir)
+    report = report_of(run)
+    assert {ratio["over"] for ratio in report["ratios"]} == {"ceiling", peer, "memcached"}
+    versions = {result["name"]: result["peer_version"] for result in report["results"]}
+    for name, program in (peer, f"{peer}-server"), ("memcached", "memcached"):
+        assert versions[name] in re.split(r"[\s=]", subprocess.check_output([program, "--version"], text=True))
+        assert f"{name}: version {versions[name]}\n" in run.stderr
 
 
 def test_tls_is_measured_beside_plaintext_and_nginx(cluster):

@@ -123,15 +123,17 @@ def test_http(build, registries, rounds):
 
 
 def test_million(build, cluster, rounds):
-    need("redis-server")
+    program = f"{compare.REDIS}-server"
+    need(program)
     registry, port = cluster.registry("-allow-leases"), cluster.reserve_port()
     fill({"regfast": registry}, names(10000), 100)
-    redis = cluster.start("redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "")
+    redis = cluster.start(program, "--port", port, "--bind", "127.0.0.1", "--save", "")
     redis.addr = f"127.0.0.1:{port}"
     compare.options["keys"] = 1000000
     with until(lambda: compare.connect(port)) as connection:
         compare.fill_store(compare.Subject("redis", "epoll"), connection)
-    subjects = {"regfast": (registry, "-groups", 10000), "redis": (redis, "-protocol", "redis")}
+    peer = f"{compare.REDIS} {compare.version_of(program)}"
+    subjects = {"regfast": (registry, "-groups", 10000), peer: (redis, "-protocol", "redis")}
     report(
         "requests per CPU second at 8 x 32, in 10 000 groups of 100",
         rounds,
