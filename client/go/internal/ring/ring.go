@@ -139,30 +139,32 @@ func (r *Ring) walk(hash uint64, yield func(int) bool) {
 	left := len(r.members)
 	seen := make([]uint64, len(r.members)/64+1)
 	isSeen := func(point uint64) bool { return seen[point&memberMask/64]&(1<<(point%64)) != 0 }
-	visit := func(member int) (wantsMore bool) {
-		seen[member/64] |= 1 << (member % 64)
-		left--
-		return yield(member) && left > 0
-	}
-	if member := r.pins.find(hash, -1); member >= 0 && !visit(member) {
-		return
-	}
 	window := make([]uint64, 0, 4*windowPoints)
 	width := (1 << sectorShift) / uint64(r.weight/sectors+1) * windowPoints
+	var points []uint64
+	if member := r.pins.find(hash, -1); member >= 0 {
+		points = []uint64{uint64(member)}
+	}
 	for first := hash &^ memberMask; ; {
+		for _, point := range points {
+			if isSeen(point) {
+				continue
+			}
+			member := point & memberMask
+			seen[member/64] |= 1 << (member % 64)
+			left--
+			if !yield(int(member)) || left == 0 {
+				return
+			}
+		}
 		last := nextSector(first) - 1
-		points := r.cached(first)
+		points = r.cached(first)
 		if points == nil {
 			last = (first + min(width, last-first)) | memberMask
 			width = min(2*width, 1<<sectorShift)
 			window = r.appendPoints(window[:0], first, last)
 			points = slices.DeleteFunc(window, isSeen)
 			slices.Sort(points)
-		}
-		for _, point := range points {
-			if !isSeen(point) && !visit(int(point&memberMask)) {
-				return
-			}
 		}
 		first = last + 1
 	}

@@ -66,11 +66,7 @@ func (r *Ring) scan(hash uint64) int {
 	for ; ; hash = nextSector(hash) {
 		sector, from := hash>>sectorShift, hash%(1<<sectorShift)
 		p, q := splitMix(0, sector)
-		// The distance to a point before the hash wraps around, and so exceeds a sector.
-		nearest := uint64(math.MaxUint64)
-		for _, l := range r.full {
-			nearest = min(nearest, l.point(p, q)-from)
-		}
+		nearest := nearestPoint(r.full, p, q, from)
 		for _, l := range r.partial {
 			if distance := l.point(p, q) - from; distance < nearest && l.covers(sector) {
 				nearest = distance
@@ -85,6 +81,18 @@ func (r *Ring) scan(hash uint64) int {
 			return int(nearest & memberMask)
 		}
 	}
+}
+
+// nearestPoint returns the least distance from an offset to a point of the full layers. The distance to
+// an earlier point wraps around, and so exceeds a sector. If this loop is inlined, it runs out of registers.
+//
+//go:noinline
+func nearestPoint(full []layer, p, q uint32, from uint64) uint64 {
+	nearest := uint64(math.MaxUint64)
+	for _, l := range full {
+		nearest = min(nearest, l.point(p, q)-from)
+	}
+	return nearest
 }
 
 // scanPoints is appendPoints for v2.
