@@ -153,11 +153,7 @@ public final class Ring {
     /** Returns the member that owns a position. */
     public int owner(long position) {
         SectorTables tables = cache.use();
-        long[] table = tables == null ? null : tables.tableOf(points, position);
-        int member =
-                table == null
-                        ? points.search(position)
-                        : Points.memberOf(table[tables.slotOf(table, position)]);
+        int member = tables == null ? points.search(position) : tables.search(points, position);
         return pins.memberOr(position, member);
     }
 

@@ -44,11 +44,20 @@ final class SectorTables {
         buckets = (int) (SLOTS_PER_POINT * weight / Points.SECTORS) + 1;
     }
 
+    /** Is like {@link Points#search}, but reads the sector's table if there is one. */
+    int search(Points points, long position) {
+        long[] table = tableOf(points, position);
+        if (table == null) {
+            return points.search(position);
+        }
+        return Points.memberOf(table[slotOf(table, position)]);
+    }
+
     /** Returns the table of a position's sector, or null if the caller has to scan the points. */
     long[] tableOf(Points points, long position) {
         int sector = Points.sectorOf(position);
         long[] table = tables.getAcquire(sector);
-        if (table == null && hasRoom()) {
+        if (table == null) {
             countScan(points, sector);
         }
         return table;
@@ -68,6 +77,9 @@ final class SectorTables {
     }
 
     private void countScan(Points points, int sector) {
+        if (!hasRoom()) {
+            return;
+        }
         // Exactly one lookup builds the table. The others keep scanning meanwhile.
         int count = scans.incrementAndGet(sector);
         if (count == SCANS_PER_TABLE) {

@@ -7,8 +7,9 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicIntegerFieldUpdater;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.atomic.AtomicReferenceFieldUpdater;
 import java.util.function.LongSupplier;
 
 /**
@@ -25,6 +26,12 @@ final class TableCache {
     private static final Executor TIMER =
             CompletableFuture.delayedExecutor(IDLE_PERIOD.toNanos(), NANOSECONDS, Runnable::run);
 
+    // Every lookup reads these two fields. Atomic objects would each add a dependent load.
+    private static final AtomicReferenceFieldUpdater<TableCache, SectorTables> TABLES =
+            AtomicReferenceFieldUpdater.newUpdater(TableCache.class, SectorTables.class, "tables");
+    private static final AtomicIntegerFieldUpdater<TableCache> LOOKUPS =
+            AtomicIntegerFieldUpdater.newUpdater(TableCache.class, "lookups");
+
     /**
      * A ring gets tables after this many lookups in one busy period, and loses them after fewer in
      * one idle period.
@@ -34,7 +41,7 @@ final class TableCache {
     private final long weight;
     private final LongSupplier clock;
     private final Executor timer;
-    private final AtomicReference<SectorTables> tables = new AtomicReference<>();
+    private volatile SectorTables tables;
 
     /** Counts the lookups without tables. */
     private final AtomicInteger scans = new AtomicInteger();
@@ -46,7 +53,7 @@ final class TableCache {
      * Counts the lookups with tables in the current idle period. It stops at {@link #busyLookups},
      * so that the readers of a busy ring rarely write to shared memory.
      */
-    private final AtomicInteger lookups = new AtomicInteger();
+    private volatile int lookups;
 
     TableCache(long weight) {
         this(weight, System::nanoTime, TIMER);
@@ -64,11 +71,11 @@ final class TableCache {
 
     /** Counts a lookup, and returns the tables, or null unless the ring is busy. */
     SectorTables use() {
-        SectorTables current = tables.get();
+        SectorTables current = tables;
         if (current == null) {
             countScan();
-        } else if (lookups.get() < busyLookups) {
-            lookups.incrementAndGet();
+        } else if (lookups < busyLookups) {
+            LOOKUPS.incrementAndGet(this);
         }
         return current;
     }
@@ -86,19 +93,19 @@ final class TableCache {
     }
 
     void admit() {
-        boolean isFirst = tables.compareAndSet(null, new SectorTables(weight));
+        boolean isFirst = TABLES.compareAndSet(this, null, new SectorTables(weight));
         if (isFirst) {
             startIdlePeriod();
         }
     }
 
     private void startIdlePeriod() {
-        lookups.set(0);
+        lookups = 0;
         timer.execute(this::dropIfIdle);
     }
 
     private void dropIfIdle() {
-        if (lookups.get() < busyLookups) {
+        if (lookups < busyLookups) {
             drop();
             return;
         }
@@ -107,7 +114,7 @@ final class TableCache {
 
     /** Releases the tables. Lookups that are reading them can finish. */
     void drop() {
-        SectorTables dropped = tables.getAndSet(null);
+        SectorTables dropped = TABLES.getAndSet(this, null);
         if (dropped != null) {
             dropped.release();
         }
