@@ -166,7 +166,7 @@ struct walk {
 static void collect(void *user, struct rf_ring_point point)
 {
     struct walk *walk = user;
-    walk->points[walk->ring->layers_count + walk->points_count++] = point;
+    walk->points[walk->ring->layers.count + walk->points_count++] = point;
 }
 
 /* A bucket sort, with as many buckets as points. */
@@ -178,7 +178,7 @@ static void load_sector(struct walk *walk, uint64_t sector)
     walk->points_count = 0;
     (void)rf_ring_scan(ring, first, first | RF_V2_SECTOR_SPAN, collect, walk);
     const size_t count = walk->points_count;
-    struct rf_ring_point *found = &walk->points[ring->layers_count];
+    struct rf_ring_point *found = &walk->points[ring->layers.count];
     uint32_t *ends = memset(&found[count], 0, count * sizeof(ends[0]));
     for (size_t i = 0; i < count; i++) {
         ends[rf_ring_part_of(found[i].hash * RF_V2_SECTORS, count)]++;
@@ -219,7 +219,7 @@ static bool walk_begin(struct walk *walk, const struct rf_ring *ring)
     if (ring->block != NULL) {
         walk->at = rf_ring_cursor_find(ring, 0);
     } else {
-        walk->points = calloc(ring->layers_count, 2 * sizeof(walk->points[0]) + sizeof(uint32_t));
+        walk->points = calloc(ring->layers.count, 2 * sizeof(walk->points[0]) + sizeof(uint32_t));
         if (walk->points == NULL) {
             return false;
         }

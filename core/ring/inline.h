@@ -33,6 +33,42 @@ static inline uint64_t rf_placement_spec_hash_inline(struct rf_placement_spec sp
     return rf_placement_spec_hash(spec, key, key_size);
 }
 
+/*
+ * The same, but only keys of up to 16 bytes are hashed inline, because the code of XXH3 for longer
+ * ones needs too many registers. Callers need the attribute `flatten`.
+ */
+static inline uint64_t rf_placement_spec_hash_short(const struct rf_placement_spec *spec,
+                                                    const void *key, size_t key_size)
+{
+    return RF_LIKELY(key_size <= 16 && spec->placement == RF_PLACEMENT_V2)
+               ? XXH3_64bits(key, key_size)
+               : rf_placement_spec_hash(*spec, key, key_size);
+}
+
+/* rf_ring_has_table, for a ring that is not NULL. */
+static inline bool rf_ring_has_table_inline(const struct rf_ring *ring)
+{
+    return ring->block != NULL;
+}
+
+/* The mean cost of rf_ring_owner, in units of about 5 ns. */
+static inline size_t rf_ring_owner_work(const struct rf_ring *ring)
+{
+    return ring->block != NULL ? 2 : ring->scan_work;
+}
+
+/* Prefetches the layers that a scan reads. In long arrays, the CPU's own prefetcher takes over. */
+static inline void rf_ring_prefetch_layers(const struct rf_ring *ring, bool with_tags)
+{
+    enum { WORDS_MAX = 512, LINE_WORDS = RF_RING_LINE_SIZE / sizeof(uint32_t) };
+    const struct rf_ring_layers *layers = &ring->layers;
+    const size_t count = (with_tags || layers->needs_tags ? 3 : 2) * rf_ring_layers_stride(layers);
+    for (size_t at = 0; at < count && at < WORDS_MAX; at += LINE_WORDS) {
+        __builtin_prefetch(layers->lows + at);
+    }
+    __asm__ volatile(""); /* gcc drops calls to a function that only prefetches */
+}
+
 /* Prefetches `size` bytes at any address. */
 static inline void rf_prefetch(const void *start, size_t size)
 {
@@ -45,15 +81,11 @@ static inline void rf_prefetch(const void *start, size_t size)
 /* Returns whether a lookup is a short scan, and if so prefetches its layers. NULL is allowed. */
 static inline bool rf_ring_prefetch_scan(const struct rf_ring *ring)
 {
-    enum { WORK_MAX = 64, LAYER_SIZE = sizeof(struct rf_v2_words) + sizeof(struct rf_ring_layer) };
-    if (ring == NULL || ring->block != NULL || rf_ring_scan_work(ring) > WORK_MAX) {
+    enum { WORK_MAX = 64 };
+    if (ring == NULL || ring->block != NULL || ring->scan_work > WORK_MAX) {
         return false;
     }
-    for (size_t i = 0, left = ring->members_count; left > 0; i++) { /* assumes one layer each */
-        const size_t count = left < RF_RING_PAGE_SLOTS ? left : RF_RING_PAGE_SLOTS;
-        rf_prefetch(ring->pages[i], sizeof(struct rf_ring_page) + count * LAYER_SIZE);
-        left -= count;
-    }
+    rf_ring_prefetch_layers(ring, false);
     return true;
 }
 
@@ -85,6 +117,14 @@ static inline uint16_t rf_ring_owner_inline(const struct rf_ring *ring, uint64_t
         return rf_ring_owner_exact(ring, hash);
     }
     return line->slots[before_count];
+}
+
+/* rf_ring_owner, for a ring that probably has no table. */
+static inline uint16_t rf_ring_owner_scanning(const struct rf_ring *ring, uint64_t hash)
+{
+    return ring->block == NULL && !rf_ring_may_be_pinned(ring, hash)
+               ? rf_ring_scan_owner(ring, &ring->layers, hash)
+               : rf_ring_owner_inline(ring, hash);
 }
 
 #endif

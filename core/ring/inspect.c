@@ -122,7 +122,7 @@ void rf_ring_check(const struct rf_ring *ring)
 {
     RF_ASSERT(rf_ring_points_sum(ring, NULL, ring->slots_count) == ring->points_count);
     if (ring->block == NULL) {
-        RF_ASSERT(ring->placement == RF_PLACEMENT_V2 && ring->layers_count <= RF_RING_LAYERS_MAX);
+        RF_ASSERT(ring->placement == RF_PLACEMENT_V2 && ring->layers.count <= RF_RING_LAYERS_MAX);
         return;
     }
     RF_ASSERT((uintptr_t)ring->lines % RF_RING_LINE_SIZE == 0);

@@ -11,8 +11,6 @@
 
 #include <string.h>
 
-#include "core/ring/scan.h"
-
 /* ---- one point ---- */
 
 static inline struct rf_ring_entry entry_at(const struct rf_ring *ring, struct rf_ring_row row,
@@ -204,7 +202,7 @@ __attribute__((flatten)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring
         return pinned;
     }
     if (ring->block == NULL) {
-        return rf_ring_scan_next(ring, hash).slot;
+        return rf_ring_scan_owner(ring, &ring->layers, hash);
     }
     uint16_t residue;
     const struct rf_ring_row row = rf_ring_row(ring, rf_ring_line_of(ring, hash, &residue));

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "core/base/assert.h"
@@ -29,6 +30,43 @@ static_assert(RF_RING_PAGE_SLOTS == 64, "a page's slots are the bits of a word")
 static_assert(sizeof(struct rf_ring_block) <= RF_RING_LINE_SIZE, "the lines start there");
 
 static const struct rf_ring_line ambiguous; /* its first residue equals that of every key, 0 */
+
+/* ---- layers ---- */
+
+/* Allocates uninitialized cache lines for at least `size` bytes. Returns NULL if out of memory. */
+static void *allocate_lines(size_t size)
+{
+    return aligned_alloc(RF_RING_LINE_SIZE, roundup(size, RF_RING_LINE_SIZE));
+}
+
+static void set_layer(struct rf_ring_layers *layers, size_t at, struct rf_v2_words words,
+                      uint32_t tag)
+{
+    layers->lows[at] = words.low;
+    rf_ring_highs(layers)[at] = words.high;
+    rf_ring_tags(layers)[at] = tag;
+}
+
+/* Completes `layers`, whose count is set, and writes the padding of its arrays. */
+static void init_layers(struct rf_ring_layers *layers, void *arrays, size_t points_count)
+{
+    layers->lows = arrays;
+    layers->mean_gap = UINT64_MAX / points_count;
+    layers->has_gaps = points_count != (size_t)layers->count * RF_V2_SECTORS;
+    layers->needs_tags = true;
+    for (size_t at = layers->count; at < rf_ring_layers_stride(layers); at++) {
+        set_layer(layers, at, (struct rf_v2_words){0}, 0);
+    }
+}
+
+static void copy_layers(struct rf_ring_layers *to, size_t to_at, const struct rf_ring_layers *from,
+                        size_t from_at, size_t count)
+{
+    const size_t size = count * sizeof(uint32_t);
+    memcpy(to->lows + to_at, from->lows + from_at, size);
+    memcpy(rf_ring_highs(to) + to_at, rf_ring_highs(from) + from_at, size);
+    memcpy(rf_ring_tags(to) + to_at, rf_ring_tags(from) + from_at, size);
+}
 
 /* ---- pages ---- */
 
@@ -55,30 +93,37 @@ static void write_mask(struct rf_ring_mask *mask, const struct rf_ring_slot *slo
     }
 }
 
-static void write_layers(struct rf_ring_page *page, size_t first_slot)
+/* Writes the layers of a new page from the index `first` on, and the page's masks and digest. */
+static void write_layers(struct rf_ring_layers *layers, size_t first, struct rf_ring_page *page,
+                         uint32_t first_slot)
 {
-    size_t at = 0;
-    uint16_t masks_count = 0;
-    for (size_t i = 0; i < page->slots_count; i++) {
-        const uint32_t masked_count = masks_of(&page->slots[i].member);
-        for (uint32_t left = page->slots[i].member.replicas, layer = 0; left > 0; layer++, at++) {
-            const struct rf_v2_words words = rf_v2_words(page->slots[i].seed, layer);
-            const uint16_t count = (uint16_t)(left < RF_V2_SECTORS ? left : RF_V2_SECTORS);
-            page->blocks[at / RF_RING_LANES].lows[at % RF_RING_LANES] = words.low;
-            page->blocks[at / RF_RING_LANES].highs[at % RF_RING_LANES] = words.high;
-            page->layers[at] = (struct rf_ring_layer){(uint16_t)(first_slot + i), count};
+    size_t at = first;
+    uint32_t masks_count = 0;
+    for (uint32_t i = 0; i < page->slots_count; i++) {
+        const struct rf_ring_slot *slot = &page->slots[i];
+        const uint32_t masked_count = masks_of(&slot->member);
+        for (uint32_t layer = 0; layer * RF_V2_SECTORS < slot->member.replicas; layer++) {
+            uint32_t points = MIN(slot->member.replicas - layer * RF_V2_SECTORS, RF_V2_SECTORS);
             if (layer < masked_count) {
-                write_mask(&page->masks[masks_count], &page->slots[i], layer);
-                page->layers[at].points_count = (uint16_t)(RF_RING_FIRST_MASK + masks_count++);
+                write_mask(&page->masks[masks_count], slot, layer);
+                points = RF_RING_FIRST_MASK + masks_count;
+                masks_count++;
             }
-            left -= count;
+            set_layer(layers, at, rf_v2_words(slot->seed, layer),
+                      points << RF_RING_TAG_SHIFT | (first_slot + i));
+            at++;
         }
     }
-    page->digest = XXH3_64bits(page->blocks, (size_t)((char *)page->slots - (char *)page->blocks));
+    const size_t size = page->layers_count * sizeof(uint32_t);
+    const uint64_t digests[] = {XXH3_64bits(layers->lows + first, size),
+                                XXH3_64bits(rf_ring_highs(layers) + first, size),
+                                XXH3_64bits(rf_ring_tags(layers) + first, size),
+                                XXH3_64bits(page->masks, masks_count * sizeof(page->masks[0]))};
+    page->digest = XXH3_64bits(digests, sizeof(digests));
 }
 
 /* Copies members[0..count), whose free slots are zeroed. Returns NULL if out of memory. */
-static struct rf_ring_page *page_new(enum rf_placement placement, size_t number,
+static struct rf_ring_page *page_new(enum rf_placement placement,
                                      const struct rf_ring_member *members, size_t count)
 {
     size_t size = sizeof(struct rf_ring_page) + count * sizeof(struct rf_ring_slot);
@@ -90,21 +135,15 @@ static struct rf_ring_page *page_new(enum rf_placement placement, size_t number,
         masks_count += masks_of(&members[i]);
         layers_count += layers_of(placement, &members[i]);
     }
-    const size_t blocks_count = (layers_count + RF_RING_LANES - 1) / RF_RING_LANES;
-    size += blocks_count *
-            (sizeof(struct rf_ring_words) + RF_RING_LANES * sizeof(struct rf_ring_layer));
     size += masks_count * sizeof(struct rf_ring_mask);
-    struct rf_ring_page *page = NULL;
-    if (posix_memalign((void **)&page, alignof(struct rf_ring_page), size) != 0) {
+    struct rf_ring_page *page = calloc(1, size);
+    if (page == NULL) {
         return NULL;
     }
-    memset(page, 0, size);
     *page = (struct rf_ring_page){.refs = 1,
                                   .size = (uint32_t)size,
                                   .slots_count = (uint16_t)count,
-                                  .blocks_count = blocks_count,
-                                  .layers = (void *)&page->blocks[blocks_count]};
-    page->masks = (void *)&page->layers[blocks_count * RF_RING_LANES];
+                                  .layers_count = layers_count};
     page->slots = (void *)&page->masks[masks_count];
     char *texts = (char *)&page->slots[count];
     for (size_t i = 0; i < count; i++) {
@@ -120,9 +159,6 @@ static struct rf_ring_page *page_new(enum rf_placement placement, size_t number,
             slot->seed = XXH3_64bits(text, strlen(text));
             page->members_count++;
         }
-    }
-    if (placement == RF_PLACEMENT_V2) {
-        write_layers(page, number * RF_RING_PAGE_SLOTS);
     }
     return page;
 }
@@ -171,7 +207,7 @@ static struct rf_ring_page *next_page(struct plan *plan, struct rf_ring_page *ol
         }
         count = members[i].id != NULL ? i + 1 : count;
     }
-    return page_new(plan->placement, number, members, count);
+    return page_new(plan->placement, members, count);
 }
 
 /* ---- versions ---- */
@@ -192,12 +228,12 @@ static int count_points(const struct rf_ring *previous, const struct rf_ring_cha
         placement == RF_PLACEMENT_V2 ? rf_v2_points_count(RF_REPLICAS_MAX) : RF_REPLICAS_MAX;
     next->members_count = members_count;
     next->points_count = previous->points_count;
-    next->layers_count = previous->layers_count;
+    next->layers.count = previous->layers.count;
     for (size_t i = 0; i < change->removed_count; i++) {
         const struct rf_ring_member *member = rf_ring_member(previous, change->removed_slots[i]);
         RF_ASSERT(member != NULL);
         next->points_count -= rf_ring_enabled_count(member);
-        next->layers_count -= layers_of(placement, member);
+        next->layers.count -= layers_of(placement, member);
     }
     for (size_t i = 0; i < change->added_count; i++) {
         const struct rf_ring_member *member = &change->added[i];
@@ -209,11 +245,11 @@ static int count_points(const struct rf_ring *previous, const struct rf_ring_cha
                                 member->id, member->replicas, replicas_max);
         }
         next->points_count += rf_ring_enabled_count(member);
-        next->layers_count += layers_of(placement, member);
+        next->layers.count += layers_of(placement, member);
     }
-    if (next->layers_count > RF_RING_LAYERS_MAX) {
-        return rf_error_set(err, -ERANGE, "ring of %zu layers: allowed are 1..%d",
-                            next->layers_count, RF_RING_LAYERS_MAX);
+    if (next->layers.count > RF_RING_LAYERS_MAX) {
+        return rf_error_set(err, -ERANGE, "ring of %u layers: allowed are 1..%d",
+                            next->layers.count, RF_RING_LAYERS_MAX);
     }
     return 0;
 }
@@ -241,6 +277,29 @@ static bool fill_pages(struct rf_ring *ring, const struct rf_ring *previous,
     return true;
 }
 
+/* Copies the layers of the pages that a v2 ring shares with `previous`, and computes the others. */
+static void fill_layers(struct rf_ring *ring, const struct rf_ring *previous)
+{
+    struct rf_ring_layers *layers = &ring->layers;
+    init_layers(layers, ring + 1, ring->points_count);
+    size_t at = 0;
+    size_t previous_at = 0;
+    for (uint32_t i = 0; i < ring->pages_count; i++) {
+        struct rf_ring_page *page = ring->pages[i];
+        const bool has_previous = i < previous->pages_count;
+        if (has_previous && page == previous->pages[i]) {
+            copy_layers(layers, at, &previous->layers, previous_at, page->layers_count);
+        } else {
+            write_layers(layers, at, page, i * RF_RING_PAGE_SLOTS);
+        }
+        at += page->layers_count;
+        previous_at += has_previous ? previous->pages[i]->layers_count : 0;
+    }
+    layers->needs_tags = layers->has_gaps || layers->count != ring->members_count ||
+                         layers->count != ring->slots_count;
+    ring->scan_work = rf_ring_layers_work(layers, ring->points_count);
+}
+
 int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *change,
                    struct rf_ring **ret_ring, struct rf_error *err)
 {
@@ -257,19 +316,22 @@ int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *chan
         return code;
     }
     RF_ASSERT(head.points_count > 0);
-    head.mean_gap = UINT64_MAX / head.points_count;
     const size_t slots_max =
         head.members_count > ring->slots_count ? head.members_count : ring->slots_count;
     const size_t pages_max = slots_max / RF_RING_PAGE_SLOTS + 1;
-    head.size = sizeof(head) + pages_max * sizeof(void *);
-    struct rf_ring *next = malloc(head.size);
+    const size_t pages_offset = sizeof(head) + rf_ring_layers_size(&head.layers);
+    head.size = pages_offset + pages_max * sizeof(void *);
+    struct rf_ring *next = allocate_lines(head.size);
     if (next != NULL) {
         *next = head;
-        next->pages = (void *)(next + 1);
+        next->pages = (void *)((char *)next + pages_offset);
     }
     if (next == NULL || !fill_pages(next, ring, change) || !rf_ring_add_pins(next)) {
         rf_ring_free(next);
         return rf_ring_fail(head.points_count, err);
+    }
+    if (next->placement == RF_PLACEMENT_V2) {
+        fill_layers(next, ring);
     }
     *ret_ring = next;
     return 0;
@@ -300,6 +362,37 @@ int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *cha
     }
     *ret_ring = ring;
     return 0;
+}
+
+/* ---- subsets ---- */
+
+struct rf_ring_subset *rf_ring_subset_new(const struct rf_ring *ring, struct rf_ring_filter *filter,
+                                          size_t *size)
+{
+    struct rf_ring_layers layers = {0};
+    size_t points_count = 0;
+    for (size_t slot = 0; slot < ring->slots_count; slot++) {
+        const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
+        if (member != NULL && filter->accepts(filter, (uint16_t)slot)) {
+            layers.count += rf_v2_layers_count(member->replicas);
+            points_count += rf_ring_enabled_count(member);
+        }
+    }
+    const size_t subset_size = sizeof(struct rf_ring_subset) + rf_ring_layers_size(&layers);
+    struct rf_ring_subset *subset = points_count > 0 ? allocate_lines(subset_size) : NULL;
+    if (subset == NULL) {
+        return NULL;
+    }
+    init_layers(&layers, subset + 1, points_count);
+    for (size_t from = 0, to = 0; to < layers.count; from++) {
+        if (filter->accepts(filter, (uint16_t)rf_ring_tags(&ring->layers)[from])) {
+            copy_layers(&layers, to, &ring->layers, from, 1);
+            to++;
+        }
+    }
+    *subset = (struct rf_ring_subset){layers, rf_ring_layers_work(&layers, points_count)};
+    *size += subset_size;
+    return subset;
 }
 
 /* ---- blocks ---- */

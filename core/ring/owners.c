@@ -94,7 +94,7 @@ static size_t steps_to_hash_rest(const struct search *search)
         return SIZE_MAX;
     }
     if (ring->placement == RF_PLACEMENT_V2) {
-        return STEPS_PER_LAYER * ring->layers_count;
+        return STEPS_PER_LAYER * ring->layers.count;
     }
     if (search->filter != NULL) {
         return steps_to_hash_wanted(search);
@@ -264,7 +264,7 @@ static void scan(struct search *search)
     size_t steps_left = 0; /* an estimate, at the rate of the last whole sector */
     while (search->found < search->wanted &&
            search->steps + steps_left < steps_to_hash_rest(search)) {
-        const uint64_t last = rf_ring_scan_end(ring, first, count);
+        const uint64_t last = rf_ring_scan_end(&ring->layers, first, count);
         const size_t work = rf_ring_scan(ring, first, last, add_candidate, search);
         search->steps += STEPS_PER_WORK * work;
         if (last - first == RF_V2_SECTOR_SPAN) {

@@ -20,7 +20,7 @@ enum {
     RF_RING_LINE_POINTS = 15,      /* points that fit in a line */
     RF_RING_MEAN_POINTS = 8,       /* mean points per line after a build; the best of 5 to 12 */
     RF_RING_PAGE_SLOTS = 64,       /* members per page: a change copies about 3 KiB */
-    RF_RING_LANES = 8,             /* layers whose words fill a cache line */
+    RF_RING_LANES = 8,             /* layers in the widest vector */
     RF_RING_PIN_FILTER_SHIFT = 48, /* 8 KiB: with 1000 pins, one other key in 66 passes */
 };
 
@@ -85,19 +85,50 @@ struct rf_ring_slot {
     uint64_t seed;                /* for v2: see rf_v2_words */
 };
 
-/* The words of consecutive v2 layers, arranged for vector instructions. */
-struct rf_ring_words {
-    alignas(RF_RING_LINE_SIZE) uint32_t lows[RF_RING_LANES];
-    uint32_t highs[RF_RING_LANES];
+/*
+ * The v2 layers of a ring or of a subset, in the order of their slots. `lows` points to three
+ * consecutive arrays: the low words, the high words and the tags. Each array is aligned for
+ * vectors, and padded with zeros to a multiple of RF_RING_LANES.
+ *
+ * A tag has the layer's slot in its lower half, and its number of points in its upper half. From
+ * RF_RING_FIRST_MASK on, that number instead selects a mask in the page of the slot.
+ */
+struct rf_ring_layers {
+    uint32_t *lows;
+    uint64_t mean_gap; /* positions per point */
+    uint32_t count;
+    bool has_gaps;   /* some layer lacks a point in some sector */
+    bool needs_tags; /* false: there are no gaps, and layer i belongs to slot i */
 };
 
-struct rf_ring_layer {
-    uint16_t slot;
-    /* 0: padding. From RF_RING_FIRST_MASK: it has disabled points, and this selects its mask. */
-    uint16_t points_count;
-};
+enum { RF_RING_TAG_SHIFT = 16, RF_RING_FIRST_MASK = RF_V2_SECTORS + 1 };
 
-enum { RF_RING_FIRST_MASK = RF_V2_SECTORS + 1 };
+/* The length of each array, including its padding. */
+static inline size_t rf_ring_layers_stride(const struct rf_ring_layers *layers)
+{
+    return ((size_t)layers->count + RF_RING_LANES - 1) / RF_RING_LANES * RF_RING_LANES;
+}
+
+static inline uint32_t *rf_ring_highs(const struct rf_ring_layers *layers)
+{
+    return layers->lows + rf_ring_layers_stride(layers);
+}
+
+static inline uint32_t *rf_ring_tags(const struct rf_ring_layers *layers)
+{
+    return layers->lows + 2 * rf_ring_layers_stride(layers);
+}
+
+/* The bytes of all three arrays. */
+static inline size_t rf_ring_layers_size(const struct rf_ring_layers *layers)
+{
+    return 3 * rf_ring_layers_stride(layers) * sizeof(uint32_t);
+}
+
+struct rf_ring_subset {
+    alignas(RF_RING_LINE_SIZE / 2) struct rf_ring_layers layers; /* the arrays follow the struct */
+    size_t scan_work;
+};
 
 /* The sectors in which a layer has a point that is not disabled. */
 struct rf_ring_mask {
@@ -110,13 +141,11 @@ struct rf_ring_page {
     uint32_t size; /* bytes */
     uint16_t slots_count;
     uint16_t members_count;
-    size_t blocks_count;          /* 0 unless the placement is v2 */
-    struct rf_ring_layer *layers; /* RF_RING_LANES for each block */
-    struct rf_ring_mask *masks;
+    size_t layers_count; /* 0 unless the placement is v2 */
     struct rf_ring_slot *slots;
     size_t pins_count;
-    uint64_t digest; /* of `blocks`, `layers` and `masks`; 0 unless the placement is v2 */
-    struct rf_ring_words blocks[];
+    uint64_t digest; /* of its layers and masks; 0 unless the placement is v2 */
+    struct rf_ring_mask masks[];
 };
 
 /* A point during a build or update, or a pin. */
@@ -133,35 +162,41 @@ struct rf_ring_pins {
     struct rf_ring_point list[]; /* ascending */
 };
 
-/* One version of a ring. Its allocation includes `pages`. */
+/*
+ * One version of a ring. The arrays of `layers` and `pages` follow it in the same allocation. A
+ * lookup of one owner usually reads only the first cache line of the struct.
+ */
 struct rf_ring {
     /* The lines of the block. With an overlay or without a table, one line that is always ambiguous
      * and the count 0, so that the fast path needs no test for them. */
-    const struct rf_ring_line *hot_lines;
+    alignas(RF_RING_LINE_SIZE) const struct rf_ring_line *hot_lines;
     uint64_t hot_count;
-    struct rf_ring_pins *pins; /* NULL: none */
+    struct rf_ring_pins *pins;   /* NULL: none */
+    struct rf_ring_block *block; /* NULL: no table */
+    struct rf_ring_layers layers;
     enum rf_ring_form form;
-    enum rf_placement placement;
+    uint32_t scan_work; /* rf_ring_layers_work; 0 unless the placement is v2 */
+
+    uint64_t serial;
+    size_t members_count;
+    size_t slots_count;
+    size_t points_count;
     struct rf_ring_page **pages;
     size_t pages_count;
-    size_t layers_count;
-    size_t points_count;
-    uint64_t mean_gap; /* positions per point */
-
+    enum rf_placement placement;
     unsigned position_bits; /* rf_placement_bits */
+
     uint64_t lines_count;
     struct rf_ring_line *lines; /* these three are in `block` */
     union rf_ring_cold *cold;
     struct rf_ring_entry *overflow;
-    struct rf_ring_block *block;     /* NULL: no table */
     struct rf_ring_overlay *overlay; /* NULL: none */
 
     uint64_t *shares; /* by slot: the positions that it owns, modulo 2^64; NULL: unknown */
-    size_t members_count;
-    size_t slots_count;
-    size_t size; /* of this allocation, the pages, the pins and the shares */
-    uint64_t serial;
+    size_t size;      /* of this allocation, the pages, the pins and the shares */
 };
+
+static_assert(offsetof(struct rf_ring, serial) <= RF_RING_LINE_SIZE, "a lookup reads one line");
 
 /* The number of lines that a build gives a ring. */
 static inline uint64_t rf_ring_lines_for(size_t points_count)
@@ -226,6 +261,15 @@ static inline uint16_t rf_ring_mark(const struct rf_ring *ring, uint64_t hash, u
  * ring's fields in registers.
  */
 __attribute__((pure, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash);
+
+/* ---- scan.c ---- */
+
+/* The slot of the first point of `layers` at or after `hash`. Pins are ignored. */
+uint16_t rf_ring_scan_owner(const struct rf_ring *ring, const struct rf_ring_layers *layers,
+                            uint64_t hash);
+
+/* The mean cost of rf_ring_scan_owner, in units of about 5 ns. */
+uint32_t rf_ring_layers_work(const struct rf_ring_layers *layers, size_t points_count);
 
 /* ---- pins.c ---- */
 

@@ -73,7 +73,7 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
  * Errors: -EAGAIN the ring must be rebuilt, and `err` is not set: more than an eighth of its
  * points change, its placement is haproxy, its spare memory is used up, or rf_ring_can_patch is
  * false. Otherwise as for rf_ring_build. `ret_slots` may have been written.
- * Cost: O(points added and removed), plus copying 8 bytes per slot.
+ * Cost: O(points added and removed), plus copying 8 bytes per slot and 12 per layer.
  */
 RF_NODISCARD int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots,
                                size_t removed_count, const struct rf_ring_member *added,
@@ -93,15 +93,12 @@ struct rf_ring_change {
  * Like rf_ring_patch for any v2 ring, or for NULL as the empty one, but the result has neither a
  * table nor shares. The caller ensures that ids are unique.
  * Errors: -ERANGE too many members or layers, or replicas out of range; -ENOMEM.
- * Cost: O(members changed + slots / 64).
+ * Cost: O(members changed), plus copying 12 bytes per layer.
  */
 RF_NODISCARD int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *change,
                                 struct rf_ring **ret_ring, struct rf_error *err);
 
-/* The mean cost of a lookup by scan in a v2 ring, in units of about 5 ns. */
-size_t rf_ring_scan_work(const struct rf_ring *ring);
-
-/* How many such lookups cost as much as building the table. */
+/* How many lookups by scan cost as much as building the table of a v2 ring. */
 uint64_t rf_ring_break_even(const struct rf_ring *ring);
 
 /* A ring with a table has shares too. Both are false for NULL. */
@@ -159,6 +156,27 @@ struct rf_ring_filter {
  */
 size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
                             struct rf_ring_filter *filter, size_t count, uint16_t *ret_slots);
+
+/* The layers of some members of one version of a v2 ring, which can be scanned on their own. */
+struct rf_ring_subset;
+
+/* Whether a subset of this many members finds an owner faster than rf_ring_owners_where does. */
+bool rf_ring_subset_pays(const struct rf_ring *ring, size_t members_count);
+
+/*
+ * Copies the layers of the members that `filter` accepts, and adds the allocated bytes to *size.
+ * Returns NULL if out of memory, or if these members have no point.
+ * Ownership: free the result with free(). Cost: O(layers of the ring).
+ */
+struct rf_ring_subset *rf_ring_subset_new(const struct rf_ring *ring, struct rf_ring_filter *filter,
+                                          size_t *size);
+
+/*
+ * Returns the slot of the subset's first point at or after `hash`. Pins are ignored. `ring` is the
+ * version from which the subset was made. Adds its cost to *work, in units of about 5 ns.
+ */
+uint16_t rf_ring_subset_owner(const struct rf_ring *ring, const struct rf_ring_subset *subset,
+                              uint64_t hash, size_t *work);
 
 enum rf_placement rf_ring_placement(const struct rf_ring *ring);
 size_t rf_ring_members_count(const struct rf_ring *ring);

@@ -4,9 +4,11 @@
  *
  * Only the selection has vector forms. The window is a few points wide, so partial layers, disabled
  * points and ties are left to scalar code. If a window is empty, the next one is twice as wide.
+ * A lookup of one owner first tries the faster method of minimum.h.
  */
 #include "core/ring/scan.h"
 
+#include "core/ring/minimum.h"
 #include "core/ring/points.h"
 
 #if defined(__x86_64__)
@@ -18,6 +20,8 @@
 enum {
     MASK_BLOCKS = 64 / RF_RING_LANES, /* their selected layers are the bits of one word */
     LAYERS_PER_WORK = 24,             /* selected in about 5 ns, with AVX2 */
+    MINIMUM_LAYERS_PER_WORK = 32,     /* the same for the vector minimum without gaps */
+    WALK_WORK = 16,                   /* the fixed cost of a filtered walk in a table */
     SCAN_WORK = 4,                    /* the fixed cost of a scan */
 };
 
@@ -27,30 +31,43 @@ struct window {
     uint32_t first, span;
 };
 
+/* The layers start..end - 1. A scan extends the range to whole blocks of RF_RING_LANES. */
+struct range {
+    const struct rf_ring_layers *layers;
+    uint32_t start, end;
+};
+
+static struct range all_of(const struct rf_ring_layers *layers)
+{
+    return (struct range){layers, 0, layers->count};
+}
+
 /* ---- the forms: each returns a bit for every layer of the block that is in the window ---- */
 
-typedef unsigned select_fn(const struct rf_ring_words *block, struct window window);
+typedef unsigned select_fn(const uint32_t *lows, const uint32_t *highs, struct window window);
 
 #define IS_IN(window, lows, highs)                                                     \
     (((lows) + (window).salt.low) * ((highs) + (window).salt.high) - (window).first <= \
      (window).span)
 
-static inline unsigned select_scalar(const struct rf_ring_words *block, struct window window)
+static inline unsigned select_scalar(const uint32_t *lows, const uint32_t *highs,
+                                     struct window window)
 {
     unsigned mask = 0;
     for (unsigned i = 0; i < RF_RING_LANES; i++) {
-        mask |= (unsigned)IS_IN(window, block->lows[i], block->highs[i]) << i;
+        mask |= (unsigned)IS_IN(window, lows[i], highs[i]) << i;
     }
     return mask;
 }
 
 /* SSE2 or NEON. */
-static inline unsigned select_128(const struct rf_ring_words *block, struct window window)
+static inline unsigned select_128(const uint32_t *lows, const uint32_t *highs, struct window window)
 {
     typedef uint32_t lanes __attribute__((vector_size(16), may_alias));
-    const lanes *words = (const void *)block;
-    const lanes bits = ((lanes)IS_IN(window, words[0], words[2]) & (lanes){1, 2, 4, 8}) |
-                       ((lanes)IS_IN(window, words[1], words[3]) & (lanes){16, 32, 64, 128});
+    const lanes *low = (const void *)lows;
+    const lanes *high = (const void *)highs;
+    const lanes bits = ((lanes)IS_IN(window, low[0], high[0]) & (lanes){1, 2, 4, 8}) |
+                       ((lanes)IS_IN(window, low[1], high[1]) & (lanes){16, 32, 64, 128});
 #if defined(__aarch64__)
     return vaddvq_u32(bits);
 #else
@@ -58,49 +75,42 @@ static inline unsigned select_128(const struct rf_ring_words *block, struct wind
 #endif
 }
 
-static inline bool has_point(const struct rf_ring_page *page, struct rf_ring_layer layer,
-                             struct rf_v2_words words, uint32_t sector)
+static inline bool has_point(const struct rf_ring *ring, uint32_t tag, struct rf_v2_words words,
+                             uint32_t sector)
 {
-    if (layer.points_count == RF_V2_SECTORS) {
-        return true;
-    }
-    if (layer.points_count < RF_RING_FIRST_MASK) {
-        return rf_v2_rank(words, sector) < layer.points_count;
-    }
-    const struct rf_ring_mask *mask = &page->masks[layer.points_count - RF_RING_FIRST_MASK];
-    return (mask->bits[sector / 64] >> sector % 64 & 1) != 0;
+    const uint32_t points = tag >> RF_RING_TAG_SHIFT;
+    return points < RF_V2_SECTORS ? rf_v2_rank(words, sector) < points
+                                  : !rf_ring_is_masked(ring, tag, sector);
 }
 
-__attribute__((always_inline)) static inline size_t scan_with(select_fn *select,
-                                                              const struct rf_ring *ring,
-                                                              uint64_t first, uint64_t last,
-                                                              rf_ring_visit_fn *visit, void *user)
+__attribute__((always_inline)) static inline size_t
+scan_with(select_fn *select, const struct rf_ring *ring, struct range range, uint64_t first,
+          uint64_t last, rf_ring_visit_fn *visit, void *user)
 {
     const uint32_t sector = (uint32_t)(first >> RF_V2_SECTOR_SHIFT);
     const uint32_t offset = (uint32_t)(first >> RF_V2_OFFSET_SHIFT);
     const struct window window = {rf_v2_words(0, sector), offset,
                                   (uint32_t)(last >> RF_V2_OFFSET_SHIFT) - offset};
-    size_t work = SCAN_WORK + ring->layers_count / LAYERS_PER_WORK;
-    for (size_t p = 0; p < ring->pages_count; p++) {
-        const struct rf_ring_page *page = ring->pages[p];
-        for (size_t start = 0; start < page->blocks_count; start += MASK_BLOCKS) {
-            uint64_t mask = 0;
+    const uint32_t *lows = range.layers->lows;
+    const uint32_t *highs = rf_ring_highs(range.layers);
+    const uint32_t *tags = rf_ring_tags(range.layers);
+    size_t work = SCAN_WORK + (range.end - range.start) / LAYERS_PER_WORK;
+    for (size_t start = range.start - range.start % RF_RING_LANES; start < range.end;
+         start += MASK_BLOCKS * RF_RING_LANES) {
+        uint64_t mask = 0;
 #pragma GCC unroll 8
-            for (size_t i = 0; i < MASK_BLOCKS; i++) {
-                if (start + i < page->blocks_count) {
-                    mask |= (uint64_t)select(&page->blocks[start + i], window) << i * RF_RING_LANES;
-                }
+        for (size_t i = 0; i < MASK_BLOCKS; i++) {
+            const size_t at = start + i * RF_RING_LANES;
+            if (at < range.end) {
+                mask |= (uint64_t)select(lows + at, highs + at, window) << i * RF_RING_LANES;
             }
-            for (; mask != 0; mask &= mask - 1, work++) {
-                const size_t at = start * RF_RING_LANES + (size_t)__builtin_ctzll(mask);
-                const struct rf_ring_words *block = &page->blocks[at / RF_RING_LANES];
-                const struct rf_v2_words words = {block->lows[at % RF_RING_LANES],
-                                                  block->highs[at % RF_RING_LANES]};
-                const struct rf_ring_layer layer = page->layers[at];
-                if (has_point(page, layer, words, sector)) {
-                    visit(user, (struct rf_ring_point){.hash = rf_v2_position(words, sector),
-                                                       .slot = layer.slot});
-                }
+        }
+        for (; mask != 0; mask &= mask - 1, work++) {
+            const size_t at = start + (size_t)__builtin_ctzll(mask);
+            const struct rf_v2_words words = {lows[at], highs[at]};
+            if (has_point(ring, tags[at], words, sector)) {
+                visit(user, (struct rf_ring_point){.hash = rf_v2_position(words, sector),
+                                                   .slot = (uint16_t)tags[at]});
             }
         }
     }
@@ -109,32 +119,40 @@ __attribute__((always_inline)) static inline size_t scan_with(select_fn *select,
 
 #if defined(__x86_64__)
 __attribute__((target("avx2"))) static inline unsigned
-select_avx2(const struct rf_ring_words *block, struct window window)
+select_avx2(const uint32_t *lows, const uint32_t *highs, struct window window)
 {
     typedef uint32_t lanes __attribute__((vector_size(32), may_alias));
-    const lanes *words = (const void *)block;
-    return (unsigned)_mm256_movemask_ps((__m256)IS_IN(window, words[0], words[1]));
+    const lanes *low = (const void *)lows;
+    const lanes *high = (const void *)highs;
+    return (unsigned)_mm256_movemask_ps((__m256)IS_IN(window, *low, *high));
 }
 
 __attribute__((target("avx2"), hot)) static size_t scan_avx2(const struct rf_ring *ring,
-                                                             uint64_t first, uint64_t last,
-                                                             rf_ring_visit_fn *visit, void *user)
+                                                             struct range range, uint64_t first,
+                                                             uint64_t last, rf_ring_visit_fn *visit,
+                                                             void *user)
 {
-    return scan_with(select_avx2, ring, first, last, visit, user);
+    return scan_with(select_avx2, ring, range, first, last, visit, user);
 }
 #endif
+
+static size_t scan_range(const struct rf_ring *ring, struct range range, uint64_t first,
+                         uint64_t last, rf_ring_visit_fn *visit, void *user)
+{
+#if defined(__x86_64__)
+    if (RF_LIKELY(ring->form == RF_RING_AVX2)) {
+        return scan_avx2(ring, range, first, last, visit, user);
+    }
+#endif
+    return ring->form == RF_RING_SCALAR
+               ? 4 * scan_with(select_scalar, ring, range, first, last, visit, user)
+               : 2 * scan_with(select_128, ring, range, first, last, visit, user);
+}
 
 size_t rf_ring_scan(const struct rf_ring *ring, uint64_t first, uint64_t last,
                     rf_ring_visit_fn *visit, void *user)
 {
-#if defined(__x86_64__)
-    if (RF_LIKELY(ring->form == RF_RING_AVX2)) {
-        return scan_avx2(ring, first, last, visit, user);
-    }
-#endif
-    return ring->form == RF_RING_SCALAR
-               ? 4 * scan_with(select_scalar, ring, first, last, visit, user)
-               : 2 * scan_with(select_128, ring, first, last, visit, user);
+    return scan_range(ring, all_of(&ring->layers), first, last, visit, user);
 }
 
 /* ---- the nearest point ---- */
@@ -153,31 +171,74 @@ static void keep_first(void *user, struct rf_ring_point point)
     }
 }
 
-/* `part` is the ring, or a copy with only some of its pages. */
-static inline struct rf_ring_point next_in(const struct rf_ring *ring, const struct rf_ring *part,
-                                           uint64_t hash)
+/* The first point at or after `hash` in some ranges of the same layers, which must have a point. */
+static inline struct rf_ring_point next_in(const struct rf_ring *ring, const struct range *ranges,
+                                           size_t ranges_count, uint64_t hash)
 {
     struct nearest nearest = {.ring = ring};
     for (size_t count = 1; nearest.point.hash == 0; count = rf_ring_scan_widen(ring, count)) {
-        const uint64_t last = rf_ring_scan_end(ring, hash, count);
-        (void)rf_ring_scan(part, hash, last, keep_first, &nearest);
+        const uint64_t last = rf_ring_scan_end(ranges[0].layers, hash, count);
+        for (size_t i = 0; i < ranges_count; i++) {
+            (void)scan_range(ring, ranges[i], hash, last, keep_first, &nearest);
+        }
         hash = last + 1;
     }
     return nearest.point;
 }
 
-__attribute__((hot, noinline)) struct rf_ring_point rf_ring_scan_next(const struct rf_ring *ring,
-                                                                      uint64_t hash)
+__attribute__((noinline)) static struct rf_ring_point
+next_by_windows(const struct rf_ring *ring, const struct rf_ring_layers *layers, uint64_t hash)
 {
-    return next_in(ring, ring, hash);
+    const struct range all = all_of(layers);
+    return next_in(ring, &all, 1, hash);
+}
+
+struct rf_ring_point rf_ring_scan_next(const struct rf_ring *ring, uint64_t hash)
+{
+    return next_by_windows(ring, &ring->layers, hash);
+}
+
+/* Returns a slot, or -1 if windows must decide. */
+static inline int try_minimum(const struct rf_ring *ring, const struct rf_ring_layers *layers,
+                              uint64_t hash)
+{
+    /* The minimum computes the rank of every layer, and a window only those of a few. */
+    if (layers->has_gaps && layers->count > RF_RING_CHUNK_LAYERS) {
+        return -1;
+    }
+#if defined(__x86_64__)
+    if (RF_LIKELY(ring->form == RF_RING_AVX2)) {
+        return rf_ring_minimum_avx2(ring, layers, hash);
+    }
+#endif
+    return ring->form == RF_RING_SCALAR ? -1 : rf_ring_minimum_128(ring, layers, hash);
+}
+
+__attribute__((hot)) uint16_t rf_ring_scan_owner(const struct rf_ring *ring,
+                                                 const struct rf_ring_layers *layers, uint64_t hash)
+{
+    const int slot = try_minimum(ring, layers, hash);
+    return RF_LIKELY(slot >= 0) ? (uint16_t)slot : next_by_windows(ring, layers, hash).slot;
+}
+
+uint16_t rf_ring_subset_owner(const struct rf_ring *ring, const struct rf_ring_subset *subset,
+                              uint64_t hash, size_t *work)
+{
+    *work += subset->scan_work;
+    return rf_ring_scan_owner(ring, &subset->layers, hash);
 }
 
 void rf_ring_confirm_owners(const struct rf_ring *ring, uint64_t digests[RF_RING_PAGES_MAX],
                             const uint64_t *hashes, const uint16_t *slots, bool *is_known,
                             size_t count)
 {
-    struct rf_ring_page *pages[1 + RF_RING_PAGES_MAX]; /* the owner's, then the changed ones */
-    struct rf_ring part = {.form = ring->form, .pages = pages, .pages_count = 1};
+    struct range ranges[1 + RF_RING_PAGES_MAX]; /* the owner's page, then the changed ones */
+    size_t ranges_count = 1;
+    size_t changed_count = 0;                     /* of layers */
+    uint32_t starts[RF_RING_PAGES_MAX + 1] = {0}; /* the first layer of each page */
+    for (size_t p = 0; p < ring->pages_count; p++) {
+        starts[p + 1] = starts[p] + (uint32_t)ring->pages[p]->layers_count;
+    }
     bool is_same[RF_RING_PAGES_MAX];
     const uint64_t pins_digest = ring->pins != NULL ? ring->pins->digest : 0; /* changes all */
     for (size_t p = 0; p < RF_RING_PAGES_MAX; p++) {
@@ -185,17 +246,18 @@ void rf_ring_confirm_owners(const struct rf_ring *ring, uint64_t digests[RF_RING
         is_same[p] = digest != 0 && digest == digests[p];
         digests[p] = digest;
         if (digest != 0 && !is_same[p]) {
-            pages[part.pages_count++] = ring->pages[p];
-            part.layers_count += ring->pages[p]->blocks_count * RF_RING_LANES;
+            ranges[ranges_count++] = (struct range){&ring->layers, starts[p], starts[p + 1]};
+            changed_count += ring->pages[p]->layers_count;
         }
     }
-    const bool is_cheap = part.layers_count <= ring->layers_count / 16;
+    const bool is_cheap = changed_count <= ring->layers.count / 16;
     for (size_t i = 0; i < count; i++) {
         is_known[i] &= is_cheap && is_same[slots[i] / RF_RING_PAGE_SLOTS];
         uint16_t pinned;
         if (is_known[i] && !rf_ring_find_pin(ring, hashes[i], &pinned)) {
-            pages[0] = ring->pages[slots[i] / RF_RING_PAGE_SLOTS];
-            is_known[i] = next_in(ring, &part, hashes[i]).slot == slots[i];
+            const size_t p = slots[i] / RF_RING_PAGE_SLOTS;
+            ranges[0] = (struct range){&ring->layers, starts[p], starts[p + 1]};
+            is_known[i] = next_in(ring, ranges, ranges_count, hashes[i]).slot == slots[i];
         }
     }
 }
@@ -211,7 +273,7 @@ uint64_t rf_ring_scan_previous(const struct rf_ring *ring, uint64_t hash)
     uint64_t position = 0;
     for (size_t count = 1; position == 0; count = rf_ring_scan_widen(ring, count)) {
         const uint64_t last = (hash >> RF_V2_OFFSET_SHIFT << RF_V2_OFFSET_SHIFT) - 1;
-        const uint64_t span = rf_ring_scan_span(ring, count);
+        const uint64_t span = rf_ring_scan_span(&ring->layers, count);
         hash = span < (last & RF_V2_SECTOR_SPAN) ? last - span : last & ~RF_V2_SECTOR_SPAN;
         (void)rf_ring_scan(ring, hash, last, keep_last, &position);
     }
@@ -220,17 +282,33 @@ uint64_t rf_ring_scan_previous(const struct rf_ring *ring, uint64_t hash)
 
 /* ---- costs ---- */
 
-size_t rf_ring_scan_work(const struct rf_ring *ring)
+uint32_t rf_ring_layers_work(const struct rf_ring_layers *layers, size_t points_count)
 {
+    if (!layers->has_gaps) {
+        return SCAN_WORK + layers->count / MINIMUM_LAYERS_PER_WORK;
+    }
     /* Very light members leave sectors empty, and most of their selected layers have no point. */
-    const size_t sectors_count = 1 + (size_t)(ring->mean_gap >> RF_V2_SECTOR_SHIFT);
-    const size_t selected_count = 3 * ring->layers_count * RF_V2_SECTORS / ring->points_count;
-    return sectors_count * (SCAN_WORK + ring->layers_count / LAYERS_PER_WORK) + selected_count;
+    const uint32_t sectors_count = 1 + (uint32_t)(layers->mean_gap >> RF_V2_SECTOR_SHIFT);
+    const uint32_t selected_count = (uint32_t)(3 * layers->count * RF_V2_SECTORS / points_count);
+    return sectors_count * (SCAN_WORK + layers->count / LAYERS_PER_WORK) + selected_count;
+}
+
+bool rf_ring_subset_pays(const struct rf_ring *ring, size_t members_count)
+{
+    if (ring->placement != RF_PLACEMENT_V2) {
+        return false;
+    }
+    if (ring->block == NULL) {
+        return true;
+    }
+    /* A walk passes this many points for each one that belongs to the subset. */
+    const size_t ratio = ring->members_count / members_count;
+    return ring->scan_work / ratio <= WALK_WORK + ratio;
 }
 
 uint64_t rf_ring_break_even(const struct rf_ring *ring)
 {
     enum { BUILD_WORK_PER_POINT = 5, LOOKUPS_MIN = 8192 /* fewer are too few to sample */ };
-    const uint64_t count = BUILD_WORK_PER_POINT * ring->points_count / rf_ring_scan_work(ring);
+    const uint64_t count = BUILD_WORK_PER_POINT * ring->points_count / ring->scan_work;
     return count > LOOKUPS_MIN ? count : LOOKUPS_MIN;
 }

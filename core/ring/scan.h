@@ -21,16 +21,17 @@ struct rf_ring_point rf_ring_scan_next(const struct rf_ring *ring, uint64_t hash
 uint64_t rf_ring_scan_previous(const struct rf_ring *ring, uint64_t hash);
 
 /* The width in which a scan probably finds `count` points. It is at most RF_V2_SECTOR_SPAN. */
-static inline uint64_t rf_ring_scan_span(const struct rf_ring *ring, size_t count)
+static inline uint64_t rf_ring_scan_span(const struct rf_ring_layers *layers, size_t count)
 {
-    const unsigned __int128 span = (unsigned __int128)ring->mean_gap * (count + count / 2 + 2);
+    const unsigned __int128 span = (unsigned __int128)layers->mean_gap * (count + count / 2 + 2);
     return span < RF_V2_SECTOR_SPAN ? (uint64_t)span : RF_V2_SECTOR_SPAN;
 }
 
 /* The last position of a scan from `first` that is meant to find `count` points. */
-static inline uint64_t rf_ring_scan_end(const struct rf_ring *ring, uint64_t first, size_t count)
+static inline uint64_t rf_ring_scan_end(const struct rf_ring_layers *layers, uint64_t first,
+                                        size_t count)
 {
-    const uint64_t span = rf_ring_scan_span(ring, count);
+    const uint64_t span = rf_ring_scan_span(layers, count);
     return span < (~first & RF_V2_SECTOR_SPAN) ? first + span : first | RF_V2_SECTOR_SPAN;
 }
 

@@ -8,6 +8,7 @@
 #ifndef RF_NET_SERVICE_WORK_H
 #define RF_NET_SERVICE_WORK_H
 
+#include "core/ring/inline.h"
 #include "net/service/context.h"
 
 enum {
@@ -28,8 +29,7 @@ static inline size_t rf_work_of_keys(const struct rf_group *group, size_t count,
     if (group->spec.placement != RF_PLACEMENT_V2) {
         return 32 * count + size / 2;
     }
-    return (rf_ring_has_table(group->ring) ? 2 : rf_ring_scan_work(group->ring)) * count +
-           size / 64;
+    return rf_ring_owner_work(group->ring) * count + size / 64;
 }
 
 /* Summing the counters and histograms of all workers. */
