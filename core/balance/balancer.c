@@ -6,7 +6,8 @@
 
 #include "core/base/container.h"
 
-enum { INDEX_WORK = 24 }; /* for each member */
+/* The costs for each member of the group. */
+enum { INDEX_WORK = 24, SUBSET_WORK = 2, METADATA_WORK = 12 };
 
 /* ---- the index ---- */
 
@@ -14,6 +15,7 @@ void rf_balancer_fini(struct rf_balancer *balancer)
 {
     RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
         free(zone->pool.spreader);
+        free(zone->pool.subset);
     }
     rf_map_fini(&balancer->zones);
     free(balancer->all.spreader);
@@ -40,6 +42,8 @@ static void reset_pools(struct rf_balancer *balancer)
     balancer->all.members_count = 0;
     RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
         zone->pool.members_count = 0;
+        free(zone->pool.subset);
+        zone->pool.subset = NULL;
     }
 }
 
@@ -155,12 +159,55 @@ static void find_owners(struct rf_balancer *balancer, const struct rf_pool *pool
         balancer->ring, hash, pool == &balancer->all ? NULL : &zone.filter, count, ret_slots);
 }
 
-uint16_t rf_balancer_zone_owner(struct rf_balancer *balancer, const struct rf_pool *pool,
-                                uint64_t hash)
+uint16_t rf_balancer_zone_owner(struct rf_balancer *balancer, struct rf_pool *pool, uint64_t hash)
 {
+    const struct rf_ring *ring = balancer->ring;
+    if (pool->subset == NULL && rf_ring_subset_pays(ring, pool->members_count)) {
+        struct zone_filter zone = {{.accepts = is_in_zone}, balancer->slots, pool};
+        pool->subset = rf_ring_subset_new(ring, &zone.filter, &balancer->size);
+        balancer->work += SUBSET_WORK * balancer->slots_count;
+    }
+    if (pool->subset != NULL && !rf_ring_may_be_pinned(ring, hash)) {
+        return rf_ring_subset_owner(ring, pool->subset, hash, &balancer->work);
+    }
     uint16_t owner;
     find_owners(balancer, pool, hash, 1, &owner);
     return owner;
+}
+
+struct metadata_filter {
+    struct rf_ring_filter filter;
+    const struct rf_group *group;
+    struct rf_slice zone;
+    size_t work;
+};
+
+static bool has_zone_in_metadata(struct rf_ring_filter *filter, uint16_t slot)
+{
+    struct metadata_filter *self = RF_CONTAINER(filter, struct metadata_filter, filter);
+    const struct rf_member *member = rf_group_slot(self->group, slot);
+    char name[RF_ZONE_SIZE];
+    self->work += METADATA_WORK;
+    return member != NULL && rf_slice_equal_text(self->zone, rf_meta_zone(member->meta, name));
+}
+
+struct rf_choice rf_choose_without_balancer(const struct rf_group *group, uint64_t hash,
+                                            struct rf_slice zone, char ret_zone[RF_ZONE_SIZE],
+                                            size_t *work)
+{
+    struct metadata_filter in_zone = {{.accepts = has_zone_in_metadata}, group, zone, 0};
+    bool has_zone = false;
+    for (size_t i = 0; zone.size > 0 && !has_zone && i < rf_ring_slots_count(group->ring); i++) {
+        has_zone = has_zone_in_metadata(&in_zone.filter, (uint16_t)i);
+    }
+    uint16_t slot;
+    if (has_zone) {
+        *work += rf_ring_owners_where(group->ring, hash, &in_zone.filter, 1, &slot);
+    } else {
+        slot = rf_ring_owner(group->ring, hash);
+    }
+    *work += in_zone.work;
+    return (struct rf_choice){rf_meta_zone(rf_group_slot(group, slot)->meta, ret_zone), slot, true};
 }
 
 /* ---- owners across zones ---- */
@@ -225,6 +272,11 @@ uint16_t rf_balancer_backup(struct rf_balancer *balancer, uint64_t hash, uint16_
 
 /* ---- hot keys ---- */
 
+bool rf_balancer_has_spreader(struct rf_balancer *balancer, struct rf_slice zone)
+{
+    return find_pool(balancer, zone)->spreader != NULL;
+}
+
 /* Creates the pool's spreader, or lets its counts decay. False: out of memory. */
 bool rf_balancer_renew(struct rf_balancer *balancer, struct rf_pool *pool, enum rf_pool_level level,
                        uint64_t now_ns)
@@ -265,5 +317,7 @@ struct rf_choice rf_balancer_choose(struct rf_balancer *balancer, uint64_t hash,
         return rf_balancer_spread(balancer, pool, hash, (float)MAX(options->cost, 1), now_ns);
     }
     const uint16_t owner = rf_balancer_owner(balancer, pool, hash);
-    return (struct rf_choice){balancer->slots[owner].zone->name, owner, true};
+    const struct rf_zone *zone = pool == &balancer->all ? balancer->slots[owner].zone
+                                                        : RF_CONTAINER(pool, struct rf_zone, pool);
+    return (struct rf_choice){zone->name, owner, true};
 }

@@ -19,6 +19,8 @@ struct rf_pool {
     size_t members_count;
     float mean_load;              /* of the members that it had before their last change */
     struct rf_spreader *spreader; /* NULL until a lookup spreads */
+    struct rf_ring_subset
+        *subset; /* of a zone, in the indexed ring; NULL until a lookup needs it */
 };
 
 struct rf_zone {
@@ -61,8 +63,7 @@ void rf_balancer_fini(struct rf_balancer *balancer);
 
 /* The slow paths of the inline functions below. */
 int rf_balancer_index(struct rf_balancer *balancer, const struct rf_group *group);
-uint16_t rf_balancer_zone_owner(struct rf_balancer *balancer, const struct rf_pool *pool,
-                                uint64_t hash);
+uint16_t rf_balancer_zone_owner(struct rf_balancer *balancer, struct rf_pool *pool, uint64_t hash);
 bool rf_balancer_renew(struct rf_balancer *balancer, struct rf_pool *pool, enum rf_pool_level level,
                        uint64_t now_ns);
 struct rf_hot_owners *rf_balancer_cache_owners(struct rf_balancer *balancer, struct rf_pool *pool,
@@ -81,7 +82,7 @@ RF_NODISCARD static inline int rf_balancer_use(struct rf_balancer *balancer,
     return RF_LIKELY(is_indexed) ? 0 : rf_balancer_index(balancer, group);
 }
 
-static inline uint16_t rf_balancer_owner(struct rf_balancer *balancer, const struct rf_pool *pool,
+static inline uint16_t rf_balancer_owner(struct rf_balancer *balancer, struct rf_pool *pool,
                                          uint64_t hash)
 {
     return pool == &balancer->all ? rf_ring_owner_inline(balancer->ring, hash)
@@ -134,6 +135,17 @@ static inline struct rf_choice rf_balancer_spread(struct rf_balancer *balancer,
  */
 struct rf_choice rf_balancer_choose(struct rf_balancer *balancer, uint64_t hash,
                                     const struct rf_match_options *options, uint64_t now_ns);
+
+/* Whether a lookup can spread in this zone, which may be empty, without allocating counters. */
+bool rf_balancer_has_spreader(struct rf_balancer *balancer, struct rf_slice zone);
+
+/*
+ * Chooses the member that a new balancer would, but reads the zones from the members' metadata and
+ * allocates nothing. The result's zone points to `ret_zone`. Adds its cost to *work.
+ */
+struct rf_choice rf_choose_without_balancer(const struct rf_group *group, uint64_t hash,
+                                            struct rf_slice zone, char ret_zone[RF_ZONE_SIZE],
+                                            size_t *work);
 
 /* Like rf_ring_owners for 1..RF_WIRE_OWNERS_MAX members, but it takes one member of every zone
  * before a second one of any. */

@@ -264,15 +264,13 @@ bool rf_service_choose(const struct rf_service_context *context, const struct rf
                        uint64_t hash, const struct rf_match_options *options,
                        struct rf_choice *ret_choice, size_t *work)
 {
-    struct rf_balancer *balancer = rf_balancers_use(context->balancers, group, context->now_ns);
-    if (balancer == NULL) {
+    if (!rf_balancers_choose(context->balancers, group, hash, options, context->now_ns, ret_choice,
+                             work)) {
         return false;
     }
-    *ret_choice = rf_balancer_choose(balancer, hash, options, context->now_ns);
     rf_counter_add(&context->counters->keys_spread, !ret_choice->is_owner);
     rf_counter_add(&context->counters->zone_fallbacks,
                    options->zone.size > 0 && !rf_slice_equal_text(options->zone, ret_choice->zone));
-    *work += balancer->work;
     return true;
 }
 

@@ -259,7 +259,10 @@ static void route_key(const struct rf_request *request, const struct rf_group *g
     } else if (rf_api_choose(call, request->context, group, hash, options, &choice)) {
         struct rf_balancer *balancer =
             rf_balancers_use(request->context->balancers, group, request->context->now_ns);
-        RF_ASSERT(balancer != NULL); /* it has just made the choice */
+        if (balancer == NULL) {
+            rf_rpc_fail_memory(call);
+            return;
+        }
         const uint16_t next =
             rf_balancer_backup(balancer, hash, choice.slot, options->zone, is_across);
         call->work_size += balancer->work;

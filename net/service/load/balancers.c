@@ -3,6 +3,11 @@
 
 #include "core/base/clock.h"
 
+enum {
+    NEARLY_FULL_SIZE = RF_BALANCERS_SIZE_MAX / 8 * 7,
+    LOOKUPS_PER_ADMISSION = 256, /* a new balancer costs as much as 20 to 50 lookups */
+};
+
 struct entry {
     struct rf_map_key key;
     struct rf_list_link link;
@@ -24,10 +29,10 @@ void rf_balancers_fini(struct rf_balancers *balancers)
     *balancers = (struct rf_balancers){0};
 }
 
-struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struct rf_group *group,
-                                     uint64_t now_ns)
+/* `entry` is that of the group, or NULL if it could not be allocated. */
+static struct rf_balancer *use_entry(struct rf_balancers *balancers, struct entry *entry,
+                                     const struct rf_group *group, uint64_t now_ns)
 {
-    struct entry *entry = rf_map_get(&balancers->groups, sizeof(*entry), group->name, NULL);
     if (entry == NULL) {
         return NULL;
     }
@@ -48,4 +53,38 @@ struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struc
     entry->expires_ns = now_ns + RF_BALANCERS_IDLE_S * RF_S;
     entry->balancer.work = 0;
     return rf_balancer_use(&entry->balancer, group) == 0 ? &entry->balancer : NULL;
+}
+
+struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struct rf_group *group,
+                                     uint64_t now_ns)
+{
+    struct entry *entry = rf_map_get(&balancers->groups, sizeof(*entry), group->name, NULL);
+    return use_entry(balancers, entry, group, now_ns);
+}
+
+bool rf_balancers_choose(struct rf_balancers *balancers, const struct rf_group *group,
+                         uint64_t hash, const struct rf_match_options *options, uint64_t now_ns,
+                         struct rf_choice *ret_choice, size_t *work)
+{
+    const bool may_allocate = balancers->size < NEARLY_FULL_SIZE ||
+                              rf_random_below(&balancers->random, LOOKUPS_PER_ADMISSION) == 0;
+    struct entry *entry = rf_map_find(&balancers->groups, group->name, NULL);
+    if (entry == NULL && !may_allocate) {
+        *ret_choice = rf_choose_without_balancer(group, hash, options->zone, balancers->zone, work);
+        return true;
+    }
+    if (entry == NULL) {
+        entry = rf_map_add(&balancers->groups, sizeof(*entry), group->name, NULL);
+    }
+    struct rf_balancer *balancer = use_entry(balancers, entry, group, now_ns);
+    if (balancer == NULL) {
+        return false;
+    }
+    struct rf_match_options allowed = *options;
+    if (allowed.spread && !may_allocate) {
+        allowed.spread = rf_balancer_has_spreader(balancer, options->zone);
+    }
+    *ret_choice = rf_balancer_choose(balancer, hash, &allowed, now_ns);
+    *work += balancer->work;
+    return true;
 }

@@ -20,6 +20,8 @@ struct rf_balancers {
     struct rf_map groups;
     struct rf_list by_use; /* the most recent is last */
     size_t size;           /* bytes of all but the last, which may still grow */
+    struct rf_random random;
+    char zone[RF_ZONE_SIZE]; /* of the last choice that was made without a balancer */
 };
 
 void rf_balancers_fini(struct rf_balancers *balancers);
@@ -28,5 +30,17 @@ void rf_balancers_fini(struct rf_balancers *balancers);
  * from this call. Lifetime: until the next call. */
 struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struct rf_group *group,
                                      uint64_t now_ns);
+
+/*
+ * rf_balancer_choose for a group. While the memory is nearly full, only a random sample of the
+ * lookups may create a balancer or its counters, and the others get the key's owner. Groups thus do
+ * not evict each other with every lookup, and one that has a hot key is soon admitted.
+ *
+ * Adds its cost to *work, in units of about 5 ns. Returns false if out of memory.
+ * Lifetime of the choice's zone: until the next choice, or the use of another group.
+ */
+bool rf_balancers_choose(struct rf_balancers *balancers, const struct rf_group *group,
+                         uint64_t hash, const struct rf_match_options *options, uint64_t now_ns,
+                         struct rf_choice *ret_choice, size_t *work);
 
 #endif

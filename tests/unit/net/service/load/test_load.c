@@ -29,7 +29,9 @@ static int set_up(void **state)
         char group[16];
         (void)snprintf(id, sizeof(id), "m%d", i % MEMBERS);
         (void)snprintf(group, sizeof(group), "g%d", i / MEMBERS);
-        const struct rf_member member = {.id = id, .group = group, .addr = "h:1", .weight = 10};
+        const char *meta = i % MEMBERS == 50 ? "zone=small\n" : "zone=large\n";
+        const struct rf_member member = {
+            .id = id, .group = group, .addr = "h:1", .weight = 10, .meta = meta};
         assert_true(rf_member_table_put(table, &member, NULL) >= 0);
     }
     return rf_member_table_commit(table, &catalog, NULL);
@@ -87,6 +89,65 @@ static void only_the_least_recently_used_groups_lose_their_counts(void **state)
     rf_balancers_fini(&balancers);
 }
 
+static struct rf_choice choose(struct rf_balancers *balancers, size_t group, uint64_t hash,
+                               struct rf_match_options options, size_t *work)
+{
+    struct rf_choice choice;
+    assert_true(rf_balancers_choose(balancers, rf_catalog_group_at(catalog, group), hash, &options,
+                                    0, &choice, work));
+    return choice;
+}
+
+/* The groups take turns, which is the worst case for eviction by the time of the last use. */
+static void a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key(void **state)
+{
+    (void)state;
+    enum { ROUNDS = 200 };
+    static const char *const zones[] = {"", "large"};
+    struct rf_random random = {1};
+    for (size_t zone = 0; zone < 2; zone++) {
+        const struct rf_match_options options = {.zone = rf_slice_text(zones[zone]),
+                                                 .spread = true};
+        struct rf_balancers balancers = {0};
+        size_t work = 0;
+        int away_count = 0;
+        for (int round = 0; round < ROUNDS; round++) {
+            for (size_t group = 0; group < GROUPS; group++) {
+                assert_true(
+                    choose(&balancers, group, rf_random_next(&random), options, &work).is_owner);
+            }
+            for (int i = 0; i < 8; i++) {
+                away_count += !choose(&balancers, GROUPS - 1, 7, options, &work).is_owner;
+            }
+            assert_true(balancers.size <= RF_BALANCERS_SIZE_MAX);
+        }
+        assert_true(away_count > ROUNDS);
+        assert_true(work / (ROUNDS * GROUPS) < 1000); /* A new balancer costs over 3000. */
+        rf_balancers_fini(&balancers);
+    }
+}
+
+static void a_group_without_a_balancer_gives_the_same_choices(void **state)
+{
+    (void)state;
+    static const char *const zones[] = {"", "small", "large", "absent"};
+    struct rf_balancers balancers = {0};
+    struct rf_random random = {1};
+    size_t work = 0;
+    for (size_t i = 0; i < 1000; i++) {
+        const struct rf_match_options options = {.zone = rf_slice_text(zones[i % 4])};
+        const uint64_t hash = rf_random_next(&random);
+        char zone[RF_ZONE_SIZE];
+        const struct rf_choice expected = choose(&balancers, 0, hash, options, &work);
+        const struct rf_choice choice = rf_choose_without_balancer(rf_catalog_group_at(catalog, 0),
+                                                                   hash, options.zone, zone, &work);
+        assert_int_equal(choice.slot, expected.slot);
+        assert_string_equal(choice.zone, expected.zone);
+        assert_true(choice.is_owner);
+    }
+    rf_balancers_fini(&balancers);
+}
+
 static void rates_and_shares_hold_at_any_traffic_and_end_with_it(void **state)
 {
     (void)state;
@@ -117,6 +178,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(unused_groups_are_dropped_before_the_memory_is_full),
         cmocka_unit_test(only_the_least_recently_used_groups_lose_their_counts),
+        cmocka_unit_test(a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key),
+        cmocka_unit_test(a_group_without_a_balancer_gives_the_same_choices),
         cmocka_unit_test(rates_and_shares_hold_at_any_traffic_and_end_with_it),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
