@@ -18,8 +18,9 @@
 #include "core/ring/inline.h"
 
 enum {
-    BATCH = 64,          /* keys per batch: the prefetch distance of rf_ring_owner_batch */
-    KEY_SIZE_SHORT = 16, /* up to this size XXH3 takes only a few instructions */
+    BATCH = 64,            /* keys per batch: the prefetch distance of rf_ring_owner_batch */
+    KEY_SIZE_SHORT = 16,   /* up to this size XXH3 takes only a few instructions */
+    KEY_SIZE_MEDIUM = 128, /* up to this size it has no loop */
 };
 
 struct regfast_reader {
@@ -146,24 +147,21 @@ __attribute__((noinline)) static int match_exact(struct regfast_reader *reader, 
 {
     const struct rf_view *view = rf_view_of(rf_hazard_held(reader->record));
     count_scans(reader, view, 1);
-    copy_owner(view, rf_ring_owner(view->ring, hash), ret_owner);
+    copy_owner(view, rf_ring_owner_scanning(view->ring, hash), ret_owner);
     rf_hazard_leave(reader->record);
     return 0;
 }
 
 /*
- * The fast path: a key of 1 to 16 bytes, unfenced readers, a v2 view with short names, and an
- * unambiguous line. Everything else leaves by a tail call, so this path makes no calls and saves no
- * registers. `flatten` inlines the part of the hash that such keys need.
+ * The fast path: a key of 1 to 128 bytes, unfenced readers, a v2 view with short names, and an
+ * unambiguous line. Everything else leaves by a tail call, so this path makes no calls. Each caller
+ * has the attribute `flatten`, which inlines the part of the hash that its keys need.
  */
-__attribute__((flatten)) int regfast_local_match(struct regfast_reader *reader, const void *key,
-                                                 size_t key_size, struct regfast_owner *ret_owner)
+static inline int match_fast(struct regfast_reader *reader, const void *key, size_t key_size,
+                             struct regfast_owner *ret_owner)
 {
     struct rf_hazard_value *value;
     uint16_t slot;
-    if (RF_UNLIKELY(key_size - 1 >= KEY_SIZE_SHORT)) {
-        return match_any(reader, key, key_size, ret_owner);
-    }
     if (RF_UNLIKELY(reader == NULL || key == NULL || ret_owner == NULL)) {
         return -EINVAL;
     }
@@ -179,6 +177,26 @@ __attribute__((flatten)) int regfast_local_match(struct regfast_reader *reader, 
     copy_short(view, slot, ret_owner);
     rf_hazard_leave(reader->record);
     return 0;
+}
+
+/* This is a function of its own, so that lookups of short keys need not save registers. */
+__attribute__((noinline, flatten)) static int match_medium(struct regfast_reader *reader,
+                                                           const void *key, size_t key_size,
+                                                           struct regfast_owner *ret_owner)
+{
+    if (RF_UNLIKELY(key_size <= KEY_SIZE_SHORT || key_size > KEY_SIZE_MEDIUM)) {
+        return match_any(reader, key, key_size, ret_owner);
+    }
+    return match_fast(reader, key, key_size, ret_owner);
+}
+
+__attribute__((flatten)) int regfast_local_match(struct regfast_reader *reader, const void *key,
+                                                 size_t key_size, struct regfast_owner *ret_owner)
+{
+    if (RF_UNLIKELY(key_size - 1 >= KEY_SIZE_SHORT)) {
+        return match_medium(reader, key, key_size, ret_owner);
+    }
+    return match_fast(reader, key, key_size, ret_owner);
 }
 
 /* Looks up at most BATCH keys. */
@@ -355,7 +373,7 @@ __attribute__((flatten)) int regfast_local_match_with(struct regfast_reader *rea
                                                       const struct regfast_match_options *options,
                                                       struct regfast_choice *ret_choice)
 {
-    if (RF_UNLIKELY(key_size - 1 >= KEY_SIZE_SHORT || reader == NULL || key == NULL ||
+    if (RF_UNLIKELY(key_size - 1 >= KEY_SIZE_MEDIUM || reader == NULL || key == NULL ||
                     ret_choice == NULL || !only_spreads(options))) {
         return choose_any(reader, key, key_size, options, ret_choice);
     }

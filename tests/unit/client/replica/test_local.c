@@ -149,6 +149,28 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
     }
 }
 
+static void the_fast_path_agrees_with_the_general_one_for_keys_of_any_size(void **state)
+{
+    (void)state;
+    const struct regfast_match_options options = {.size = sizeof(options), .spread = 1};
+    for (int i = 0; i < IDS; i++) {
+        put_number(i, 1000, RF_MEMBER_ALIVE);
+    }
+    assert_int_equal(transmit(), 1);
+    uint8_t key[200];
+    for (size_t size = 1; size <= sizeof(key); size++) {
+        key[size - 1] = (uint8_t)size;
+        struct regfast_owner expected;
+        struct regfast_owner owner;
+        struct regfast_choice choice;
+        assert_int_equal(regfast_local_owners(reader, key, size, 1, &expected), 1);
+        assert_int_equal(regfast_local_match(reader, key, size, &owner), 0);
+        assert_int_equal(regfast_local_match_with(reader, key, size, &options, &choice), 0);
+        assert_string_equal(owner.id, expected.id);
+        assert_string_equal(choice.member.id, expected.id);
+    }
+}
+
 static void arguments_that_are_none_are_refused(void **state)
 {
     (void)state;
@@ -467,6 +489,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size, start, tear_down),
+        cmocka_unit_test_setup_teardown(
+            the_fast_path_agrees_with_the_general_one_for_keys_of_any_size, start, tear_down),
         cmocka_unit_test_setup_teardown(arguments_that_are_none_are_refused, start, tear_down),
         cmocka_unit_test_setup_teardown(
             zones_follow_their_definition_in_each_placement_with_any_weights, start, tear_down),
