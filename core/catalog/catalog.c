@@ -114,7 +114,6 @@ void rf_group_block_set_ring(struct rf_group_block *block, struct rf_group_ring 
     group->previous = previous != NULL ? &previous->group : NULL;
     group->ring = ring != NULL ? ring->ring : NULL;
     group->owners = ring != NULL ? ring->owners : NULL;
-    group->entries = ring != NULL ? ring->entries : NULL;
     group->slots = ring != NULL ? ring->slots : NULL;
 }
 
@@ -274,9 +273,8 @@ const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const 
 }
 
 /* Compares only the hash, because reading the name would wait for memory. */
-static const struct rf_group *guess_group(const struct rf_catalog *catalog, struct rf_slice name)
+static const struct rf_group *guess_group(const struct rf_catalog *catalog, uint64_t hash)
 {
-    const uint64_t hash = hash_of_name(catalog, name.data, name.size);
     const struct rf_catalog_shard *shard = catalog->shards[shard_of(hash)];
     for (size_t at = hash; shard != NULL; at++) {
         const struct rf_catalog_slot slot = shard->slots[at & shard->mask];
@@ -287,40 +285,46 @@ static const struct rf_group *guess_group(const struct rf_catalog *catalog, stru
     return NULL;
 }
 
-void rf_catalog_match_ahead(const struct rf_catalog *catalog, struct rf_catalog_match *matches,
-                            size_t count)
+/*
+ * A prefetch that misses the TLB stalls until its page walk ends. The first prefetch of each object
+ * is therefore in a short loop, where the walks overlap.
+ */
+__attribute__((flatten)) void rf_catalog_group_batch(const struct rf_catalog *catalog,
+                                                     const struct rf_slice *names, size_t count,
+                                                     const struct rf_group **ret_groups)
 {
-    struct rf_catalog_match *known[RF_CATALOG_AHEAD_MAX];
-    size_t known_count = 0;
+    uint64_t hashes[RF_CATALOG_BATCH_MAX];
     for (size_t i = 0; i < count; i++) {
-        const struct rf_group *group = matches[i].group = guess_group(catalog, matches[i].name);
+        hashes[i] = hash_of_name(catalog, names[i].data, names[i].size);
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_catalog_shard *shard = catalog->shards[shard_of(hashes[i])];
+        if (shard != NULL) {
+            __builtin_prefetch(&shard->slots[hashes[i] & shard->mask]);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_group *group = guess_group(catalog, hashes[i]);
+        ret_groups[i] = group;
         if (group != NULL) {
-            known[known_count++] = &matches[i];
-            rf_prefetch(group, offsetof(struct rf_group, since));
-            __builtin_prefetch(rf_group_block_of(group) + 1); /* its name */
+            const char *name = (const char *)(rf_group_block_of(group) + 1);
+            __builtin_prefetch(group);
+            __builtin_prefetch(&group->used_ns);
+            __builtin_prefetch(name);
         }
     }
-    for (size_t i = 0; i < known_count; i++) {
-        rf_prefetch(known[i]->group->ring, sizeof(struct rf_ring) + sizeof(void *));
-        __builtin_prefetch(known[i]->group->slots);
-    }
-    size_t scanned_count = 0;
-    for (size_t i = 0; i < known_count; i++) {
-        if (rf_ring_prefetch_scan(known[i]->group->ring)) {
-            known[scanned_count++] = known[i];
+    for (size_t i = 0; i < count; i++) {
+        if (ret_groups[i] != NULL) {
+            __builtin_prefetch(ret_groups[i]->ring);
+            __builtin_prefetch(ret_groups[i]->owners);
         }
     }
-    const struct rf_member *const *places[RF_CATALOG_AHEAD_MAX];
-    for (size_t i = 0; i < scanned_count; i++) {
-        const struct rf_group *group = known[i]->group;
-        const uint16_t slot =
-            rf_ring_owner(group->ring, XXH3_64bits(known[i]->key.data, known[i]->key.size));
-        places[i] = &group->slots[slot / RF_GROUP_PAGE_SLOTS][slot % RF_GROUP_PAGE_SLOTS];
-        __builtin_prefetch(places[i]);
-    }
-    for (size_t i = 0; i < scanned_count; i++) {
-        known[i]->owner = *places[i];
-        rf_prefetch(*places[i], sizeof(struct rf_member) + RF_RING_LINE_SIZE); /* with strings */
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_group *group = ret_groups[i];
+        if (group != NULL &&
+            RF_UNLIKELY(!rf_slice_equal(names[i], rf_slice(group->name, group->name_size)))) {
+            ret_groups[i] = rf_catalog_group(catalog, names[i].data, names[i].size);
+        }
     }
 }
 
@@ -471,7 +475,6 @@ static void check_slots(const struct rf_group *group)
         const struct rf_ring_member *in_ring = rf_ring_member(group->ring, slot);
         const struct rf_member *member = rf_group_slot(group, slot);
         struct rf_wire_owner_short owner = {0};
-        struct rf_wire_owner_short entry = {0};
         RF_ASSERT((in_ring == NULL) == (member == NULL));
         if (member == NULL) {
             continue;
@@ -488,12 +491,10 @@ static void check_slots(const struct rf_group *group)
         RF_ASSERT(rf_member_is_in_ring(member));
         RF_ASSERT(rf_text_is_equal(member->disabled_points, in_ring->disabled_points) &&
                   rf_text_is_equal(member->pins, in_ring->pins));
-        if (rf_ring_has_table(group->ring) || rf_wire_short_at(group->owners, slot)->size > 0) {
+        if (!rf_group_block_of(group)->omits_owners) {
             rf_wire_owner_short_init(&owner, member->id, member->addr);
-            rf_wire_entry_short_init(&entry, member->id, member->addr);
         }
         RF_ASSERT(memcmp(&owner, rf_wire_short_at(group->owners, slot), sizeof(owner)) == 0);
-        RF_ASSERT(memcmp(&entry, rf_wire_short_at(group->entries, slot), sizeof(entry)) == 0);
         used_count++;
     }
     RF_ASSERT(used_count == group->in_ring_count ||

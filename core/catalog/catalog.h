@@ -37,7 +37,7 @@ enum {
     /* Tombstones per group. They all fit one page of the binary protocol. A watcher that has
      * missed more removals gets a snapshot. */
     RF_TOMBSTONES_MAX = 128,
-    RF_GROUP_PAGE_SLOTS = RF_WIRE_SHORT_PAGE_COUNT, /* a change copies one page, of 9 KiB */
+    RF_GROUP_PAGE_SLOTS = RF_WIRE_SHORT_PAGE_COUNT, /* a change copies one page, of 5 KiB */
     RF_GROUP_WITHOUT_MAX = 8,                       /* see rf_group_without */
     RF_CATALOG_SHARDS = 64,                         /* a change copies one shard of the index */
     RF_RING_USE_MS = 100,                           /* see rf_group_touch */
@@ -55,14 +55,14 @@ struct rf_group {
     const char *name; /* first: the key in rf_catalog.groups */
     size_t name_size; /* bytes, without the NUL */
     uint64_t version; /* the catalog version of its last change; local to this node */
+    /* Stands for these members on every registry, and is greater for later ones. 0: none. */
+    uint64_t fencing_token;
     /* NULL: no member is in the ring, or the placement is not v2 and the ring is not built. A ring
      * can be replaced without a new version. */
     const struct rf_ring *ring;
-    /* With a ring: its pre-encoded members, in pages of RF_GROUP_PAGE_SLOTS slots. `owners` are for
-     * MATCH replies, `entries` for list replies. The size is 0 for a member that is too long,
-     * and may be 0 for any member if the ring has no table. */
+    /* With a ring: its pre-encoded members, in pages of RF_GROUP_PAGE_SLOTS slots. The size is 0
+     * for a member that is too long, and for all after rf_member_table_omit_encoded_owners. */
     const struct rf_wire_owner_short *const *owners;
-    _Atomic(uint64_t) *used_ns;    /* see rf_group_touch; NULL if rings are not cached */
     struct rf_placement_spec spec; /* hash keys with this */
     uint8_t wait_s; /* rf_freshness_wait_s of the longest TTL of its running members */
     /* Replaces `wait_s` if the group may resume. It is RF_WAIT_S_MIN if a member has that waiting
@@ -71,7 +71,7 @@ struct rf_group {
     bool has_kept;   /* `kept_count` is not 0; a lookup reads no other cache line for it */
     bool has_leases; /* it lists a member with an embedded lease, in any state */
     uint8_t source;  /* the external rf_member_source that it belongs to, otherwise 0 */
-    const struct rf_wire_owner_short *const *entries;
+    _Atomic(uint64_t) *used_ns; /* see rf_group_touch; NULL if rings are not cached */
     const struct rf_member *const *const *slots; /* see rf_group_slot */
     /* While a large ring is being rebuilt: the last version of the group that has one. In v2: a
      * recent version whose ring has a table or shares, if this one lacks them. */
@@ -79,8 +79,6 @@ struct rf_group {
 
     uint64_t digest;         /* of the members in the ring; equal on all nodes that agree */
     uint64_t owners_version; /* of its last change that was more than load reports */
-    /* Stands for these members on every registry, and is greater for later ones. 0: none. */
-    uint64_t fencing_token;
     /* Items are struct rf_member, including left and failed ones, and their values are the versions
      * in which they last changed. They are records (core/value/record.h), resolved for the
      * placement: `weight` is the effective weight, `hash_key` is the hashed string or NULL for the
@@ -137,20 +135,14 @@ struct rf_catalog {
 const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
                                         size_t name_size);
 
-struct rf_catalog_match {
-    struct rf_slice name, key;
-    const struct rf_group *group;  /* probably the named one: compare it with rf_catalog_group */
-    const struct rf_member *owner; /* in `group`; NULL unless that takes only a short scan */
-};
-
-enum { RF_CATALOG_AHEAD_MAX = 32 }; /* matches per call */
+enum { RF_CATALOG_BATCH_MAX = 64 };
 
 /*
- * Looks up keys in different groups. Set `name` and `key`, and zero the rest. Each lookup follows a
- * chain of pointers, and taking each step for all of them at once overlaps their cache misses.
+ * Like rf_catalog_group for up to RF_CATALOG_BATCH_MAX names, whose cache misses it overlaps. An
+ * empty name gives NULL. It also prefetches the start of each group's ring.
  */
-void rf_catalog_match_ahead(const struct rf_catalog *catalog, struct rf_catalog_match *matches,
-                            size_t count);
+void rf_catalog_group_batch(const struct rf_catalog *catalog, const struct rf_slice *names,
+                            size_t count, const struct rf_group **ret_groups);
 
 /* A group in the order of names; `index` is below groups_count. Cost: O(log groups). */
 static inline const struct rf_group *rf_catalog_group_at(const struct rf_catalog *catalog,

@@ -221,13 +221,15 @@ static bool list_tombstones(const struct rf_member_table_group *group, struct rf
 
 /* ---- groups ---- */
 
-static struct rf_group_block *copy_current(const struct rf_member_table_group *group)
+static struct rf_group_block *copy_current(const struct rf_member_table *table,
+                                           const struct rf_member_table_group *group)
 {
     const struct rf_group_block first = {
         .group = {.name = group->name,
                   .name_size = strlen(group->name),
                   .used_ns = group->use != NULL ? &group->use->used_ns : NULL},
-        .use = group->use};
+        .use = group->use,
+        .omits_owners = table->omits_owners};
     return rf_group_block_copy(group->current != NULL ? group->current : &first);
 }
 
@@ -303,7 +305,7 @@ static int commit_group(struct rf_member_table *table, struct rf_member_table_gr
     struct rf_wait_counts waits = {0};
     if (group->totals.members_count > 0) {
         waits = group->waits;
-        block = copy_current(group);
+        block = copy_current(table, group);
         if (block == NULL || !fill_block(table, group, block, &waits) ||
             rf_ring_cache_follow(table, group, block) < 0) {
             rf_group_block_release(block);

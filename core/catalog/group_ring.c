@@ -9,6 +9,7 @@
 #include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/grow.h"
@@ -26,8 +27,7 @@ struct rf_shared_ring {
     size_t refs;
 };
 
-/* One page of slots. `count` owners follow it, and then as many entries. They are left out
- * of a ring without a table, where they would take most of the memory and save little time. */
+/* One page of slots. `count` pre-encoded owners follow it. */
 struct page {
     alignas(64) const struct rf_member *members[RF_GROUP_PAGE_SLOTS];
     size_t refs;
@@ -41,7 +41,7 @@ static struct page *page_at(const struct rf_group_ring *ring, size_t number)
 
 static size_t page_size(size_t count)
 {
-    return sizeof(struct page) + 2 * count * sizeof(struct rf_wire_owner_short);
+    return sizeof(struct page) + count * sizeof(struct rf_wire_owner_short);
 }
 
 static void set_page(struct rf_group_ring *ring, size_t number, struct page *page)
@@ -49,7 +49,6 @@ static void set_page(struct rf_group_ring *ring, size_t number, struct page *pag
     static struct rf_wire_owner_short absent[RF_GROUP_PAGE_SLOTS]; /* never written */
     ring->slots[number] = page->members;
     ring->owners[number] = page->count > 0 ? (const void *)(page + 1) : absent;
-    ring->entries[number] = ring->owners[number] + page->count;
 }
 
 static void release_page(struct page *page)
@@ -288,9 +287,7 @@ static int make_ring(struct update *update, struct rf_shared_ring **ret_shared)
 static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
 {
     const size_t left = rf_ring_slots_count(ring->ring) - number * RF_GROUP_PAGE_SLOTS;
-    const size_t count = !rf_ring_has_table(ring->ring) ? 0
-                         : left < RF_GROUP_PAGE_SLOTS   ? left
-                                                        : RF_GROUP_PAGE_SLOTS;
+    const size_t count = ring->has_owners ? MIN(left, RF_GROUP_PAGE_SLOTS) : 0;
     struct page *old = page_at(ring, number);
     if (old != NULL && old->refs == 1) {
         return old;
@@ -305,7 +302,6 @@ static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
         const size_t kept_count = old->count < count ? old->count : count;
         memcpy(page->members, old->members, sizeof(page->members));
         memcpy(owners, ring->owners[number], kept_count * sizeof(owners[0]));
-        memcpy(owners + count, ring->entries[number], kept_count * sizeof(owners[0]));
         release_page(old);
     }
     set_page(ring, number, page);
@@ -327,7 +323,6 @@ static bool write_slot(struct rf_group_ring *ring, size_t slot, const struct rf_
     page->members[at] = member;
     if (member != NULL && page->count > 0) {
         rf_wire_owner_short_init(&owners[at], member->id, member->addr);
-        rf_wire_entry_short_init(&owners[page->count + at], member->id, member->addr);
     }
     return true;
 }
@@ -353,24 +348,25 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
 {
     const size_t slots_count = rf_ring_slots_count(shared->ring);
     const size_t count = (slots_count + RF_GROUP_PAGE_SLOTS - 1) / RF_GROUP_PAGE_SLOTS;
-    struct rf_group_ring *ring = calloc(1, sizeof(*ring) + 3 * count * sizeof(void *));
+    struct rf_group_ring *ring = calloc(1, sizeof(*ring) + 2 * count * sizeof(void *));
     if (ring == NULL) {
         release_shared(shared);
         return NULL;
     }
+    const bool has_owners = !rf_group_block_of(update->group)->omits_owners;
     void **pointers = (void *)(ring + 1);
     *ring = (struct rf_group_ring){
         .refs = 1,
         .size = rf_ring_size(shared->ring) + count * page_size(0) +
-                (update->with_table ? slots_count : 0) * 2 * sizeof(struct rf_wire_owner_short) +
+                (has_owners ? slots_count : 0) * sizeof(struct rf_wire_owner_short) +
                 rf_tree_count(update->in_ring) * TREE_ITEM_SIZE,
         .shared = shared,
         .ring = shared->ring,
         .in_ring = update->in_ring,
         .pages_count = count,
         .owners = (void *)pointers,
-        .entries = (void *)(pointers + count),
-        .slots = (void *)(pointers + 2 * count),
+        .slots = (void *)(pointers + count),
+        .has_owners = has_owners,
     };
     update->in_ring = NULL;
     for (size_t i = 0; update->old != NULL && i < count && i < update->old->pages_count; i++) {

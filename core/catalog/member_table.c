@@ -32,6 +32,11 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
     return 0;
 }
 
+void rf_member_table_omit_encoded_owners(struct rf_member_table *table)
+{
+    table->omits_owners = true;
+}
+
 void rf_member_table_free(struct rf_member_table *table)
 {
     if (table == NULL) {

@@ -17,6 +17,12 @@ RF_NODISCARD int rf_member_table_new(struct rf_placement_spec default_spec,
                                      struct rf_member_table **ret_member_table,
                                      struct rf_error *err);
 
+/*
+ * Leaves the pre-encoded owners out of all groups, which saves 64 bytes per member. Only the binary
+ * protocol's server is faster with them. Call it before the first commit.
+ */
+void rf_member_table_omit_encoded_owners(struct rf_member_table *table);
+
 /* Its catalogs stay valid, but no reader may request a ring any more. */
 void rf_member_table_free(struct rf_member_table *table);
 

@@ -99,6 +99,7 @@ struct rf_member_table {
     uint64_t groups_sum;        /* of the digests of its groups */
     struct rf_wait_counts waits;
 
+    bool omits_owners; /* see rf_member_table_omit_encoded_owners */
     bool caches_rings;
     uint64_t large_points;
     struct rf_ring_requests requests;

@@ -69,6 +69,7 @@ struct rf_group_block {
     size_t in_panic_count;
     size_t exceptions_count; /* members in the ring that have exceptions */
     size_t leases_count;     /* members with an embedded lease */
+    bool omits_owners;       /* see rf_member_table_omit_encoded_owners */
     size_t refs;
 };
 
@@ -130,8 +131,8 @@ struct rf_group_ring {
     struct rf_tree *in_ring; /* the members in the ring; a value is the slot + 1 */
     size_t pages_count;
     const struct rf_wire_owner_short **owners; /* as in struct rf_group */
-    const struct rf_wire_owner_short **entries;
     const struct rf_member *const **slots;
+    bool has_owners; /* false: all `owners` have the size 0 */
 };
 
 void rf_group_ring_release(struct rf_group_ring *ring);

@@ -69,26 +69,6 @@ static inline void rf_ring_prefetch_layers(const struct rf_ring *ring, bool with
     __asm__ volatile(""); /* gcc drops calls to a function that only prefetches */
 }
 
-/* Prefetches `size` bytes at any address. */
-static inline void rf_prefetch(const void *start, size_t size)
-{
-    for (size_t at = 0; at < size + (uintptr_t)start % RF_RING_LINE_SIZE; at += RF_RING_LINE_SIZE) {
-        __builtin_prefetch((const void *)((uintptr_t)start + at));
-    }
-    __asm__ volatile(""); /* gcc drops calls to a function that only prefetches */
-}
-
-/* Returns whether a lookup is a short scan, and if so prefetches its layers. NULL is allowed. */
-static inline bool rf_ring_prefetch_scan(const struct rf_ring *ring)
-{
-    enum { WORK_MAX = 64 };
-    if (ring == NULL || ring->block != NULL || ring->scan_work > WORK_MAX) {
-        return false;
-    }
-    rf_ring_prefetch_layers(ring, false);
-    return true;
-}
-
 /* Prefetches the line for `hash`. */
 static inline void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash)
 {

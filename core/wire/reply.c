@@ -37,32 +37,18 @@ int rf_wire_reply_header_check(const struct rf_wire_header *header, struct rf_er
 }
 
 /* Encodes id and addr with one-byte length prefixes; that of addr only if `has_addr_size`. */
-static void encode_short(struct rf_wire_owner_short *owner, const char *id, const char *addr,
-                         bool has_addr_size)
+void rf_wire_owner_short_init(struct rf_wire_owner_short *owner, const char *id, const char *addr)
 {
     size_t id_size = strlen(id);
     size_t addr_size = strlen(addr);
     *owner = (struct rf_wire_owner_short){0};
-    size_t size = 1 + id_size + has_addr_size + addr_size;
+    size_t size = 1 + id_size + addr_size;
     if (size <= sizeof(owner->bytes)) {
         owner->size = (uint16_t)size;
         owner->bytes[0] = (uint8_t)id_size;
         memcpy(owner->bytes + 1, id, id_size);
-        if (has_addr_size) {
-            owner->bytes[1 + id_size] = (uint8_t)addr_size;
-        }
-        memcpy(owner->bytes + size - addr_size, addr, addr_size);
+        memcpy(owner->bytes + 1 + id_size, addr, addr_size);
     }
-}
-
-void rf_wire_owner_short_init(struct rf_wire_owner_short *owner, const char *id, const char *addr)
-{
-    encode_short(owner, id, addr, false);
-}
-
-void rf_wire_entry_short_init(struct rf_wire_owner_short *entry, const char *id, const char *addr)
-{
-    encode_short(entry, id, addr, true);
 }
 
 /* ---- writing lists ---- */

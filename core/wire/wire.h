@@ -462,10 +462,7 @@ static inline size_t rf_wire_match_reply_encode(uint8_t *out, size_t out_size, u
     return RF_WIRE_HEADER_SIZE + payload_size;
 }
 
-/*
- * A pre-encoded owner. For MATCH it holds the id's length, the id and the address. For MATCH_MANY
- * and OWNERS the address has a length prefix too.
- */
+/* An owner that is pre-encoded as in a MATCH reply: the id's length, the id and the address. */
 struct rf_wire_owner_short {
     _Alignas(64) uint16_t size;                  /* 0: the owner is too long */
     uint8_t bytes[RF_WIRE_OWNER_SHORT_SIZE_MAX]; /* zeros from `size` on */
@@ -482,11 +479,15 @@ rf_wire_short_at(const struct rf_wire_owner_short *const *pages, uint16_t slot)
     return &pages[slot / RF_WIRE_SHORT_PAGE_COUNT][slot % RF_WIRE_SHORT_PAGE_COUNT];
 }
 
-/* Pre-encodes an owner for MATCH. `id` and `addr` have 1..RF_NAME_SIZE_MAX bytes. */
+/* Pre-encodes an owner. `id` and `addr` have 1..RF_NAME_SIZE_MAX bytes. */
 void rf_wire_owner_short_init(struct rf_wire_owner_short *owner, const char *id, const char *addr);
 
-/* The same for the lists of MATCH_MANY and OWNERS. */
-void rf_wire_entry_short_init(struct rf_wire_owner_short *entry, const char *id, const char *addr);
+/* The id and the address of an owner whose size is not 0. They point into `owner`. */
+static inline struct rf_wire_owner rf_wire_owner_of_short(const struct rf_wire_owner_short *owner)
+{
+    const struct rf_slice id = rf_slice(owner->bytes + 1, owner->bytes[0]);
+    return (struct rf_wire_owner){id, rf_slice(id.data + id.size, owner->size - 1U - id.size)};
+}
 
 /*
  * Like rf_wire_match_reply_encode, for a pre-encoded owner. `out` must hold
@@ -576,8 +577,21 @@ RF_NODISCARD int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
                                                 const struct rf_member *member);
 RF_NODISCARD int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id);
 
+/* Like memcpy. Three overlapping words cover an IPv4 address with its port, without a call. */
+static inline void rf_wire_copy_addr(uint8_t *to, struct rf_slice addr)
+{
+    if (RF_UNLIKELY(addr.size < 8 || addr.size > 24)) {
+        memcpy(to, addr.data, addr.size);
+        return;
+    }
+    const size_t last = addr.size - 8;
+    memcpy(to, addr.data, 8);
+    memcpy(to + last / 2, addr.data + last / 2, 8);
+    memcpy(to + last, addr.data + last, 8);
+}
+
 /*
- * Appends the pre-encoded entries of slots[0], slots[1], ... to an owners reply, and returns
+ * Appends the pre-encoded owners of slots[0], slots[1], ... to an owners reply, and returns
  * how many were added. It stops at an entry that is too long or might not fit; add that one with
  * rf_wire_owners_reply_add. The fixed-size copies overwrite buffer space after the list.
  */
@@ -589,13 +603,18 @@ static inline size_t rf_wire_owners_reply_add_short(struct rf_wire_list *list,
     uint8_t *at = list->frame + list->size;
     const uint8_t *end = list->frame + list->size_max;
     size_t i = 0;
-    for (; i < count && end - at >= RF_WIRE_OWNER_SHORT_SIZE_MAX; i++) {
+    for (; i < count && end - at > RF_WIRE_OWNER_SHORT_SIZE_MAX; i++) {
         const struct rf_wire_owner_short *entry = rf_wire_short_at(pages, slots[i]);
         if (RF_UNLIKELY(entry->size == 0)) {
             break;
         }
         memcpy(at, entry->bytes, sizeof(entry->bytes));
-        at += entry->size;
+        /* In a list, the address has a length prefix too. */
+        const struct rf_wire_owner owner = rf_wire_owner_of_short(entry);
+        at += 1 + owner.id.size;
+        at[0] = (uint8_t)owner.addr.size;
+        rf_wire_copy_addr(at + 1, owner.addr);
+        at += 1 + owner.addr.size;
     }
     list->size = (size_t)(at - list->frame);
     list->count += (uint32_t)i;

@@ -181,13 +181,22 @@ static int take_placement(struct rf_replica *replica, const struct rf_wire_watch
     return 0;
 }
 
+static int create_table(struct rf_replica *replica, struct rf_error *err)
+{
+    const int code = rf_member_table_new(replica->spec, &replica->table, err);
+    if (code == 0) {
+        rf_member_table_omit_encoded_owners(replica->table); /* Views have their own results. */
+    }
+    return code;
+}
+
 static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_head *head,
                         struct rf_error *err)
 {
     RF_ASSERT(!replica->is_disconnected);
     if (head->is_snapshot) {
         if (replica->table == NULL) {
-            int code = rf_member_table_new(replica->spec, &replica->table, err);
+            int code = create_table(replica, err);
             if (code < 0) {
                 return code;
             }
@@ -634,7 +643,7 @@ int rf_replica_copy_inherited(struct rf_replica *replica, const struct rf_replic
         return 0;
     }
     replica->spec = view->spec;
-    int code = rf_member_table_new(replica->spec, &replica->table, err);
+    int code = create_table(replica, err);
     RF_TREE_EACH(struct rf_member, member, view->group == NULL ? NULL : view->group->members) {
         if (code >= 0) {
             code = rf_member_table_put(replica->table, member, err);

@@ -137,6 +137,7 @@ int rf_without_compute(struct rf_without *without)
     if (code < 0) {
         return code;
     }
+    rf_member_table_omit_encoded_owners(table);
     code = make_result(without, table);
     rf_member_table_free(table);
     return code;

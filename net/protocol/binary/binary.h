@@ -14,9 +14,6 @@ enum {
     RF_BINARY_OUTPUT_MAX = RF_WIRE_REPLY_SIZE_MAX,
     /* Input that always holds a complete request. */
     RF_BINARY_NEED_MAX = RF_WIRE_REQUEST_SIZE_MAX,
-    /* MATCH requests that are parsed, hashed and prefetched as one batch: enough to hide memory
-     * latency, and few enough to stay in the L1 cache. */
-    RF_BINARY_MATCHES_MAX = 64,
     RF_BINARY_OPERATIONS_COUNT = RF_WIRE_OWNERS_ACROSS_ZONES + 1,
 };
 

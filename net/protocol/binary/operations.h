@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * operations.h - what the handlers of the binary protocol share. The lookups are in binary.c, where
- * they can be inlined; the other operations are in operations.c.
+ * operations.h - what the handlers of the binary protocol share. The lookups are in lookups.c, and
+ * the other operations are in operations.c.
  */
 #ifndef RF_NET_PROTOCOL_BINARY_OPERATIONS_H
 #define RF_NET_PROTOCOL_BINARY_OPERATIONS_H
@@ -11,8 +11,13 @@
 #include "net/protocol/protocol.h"
 #include "net/service/authorize.h"
 #include "net/service/lookup.h"
+#include "net/service/work.h"
 
-enum { ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX };
+enum {
+    ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
+    TURN_SIZE = 64 * 1024,  /* of work: 30 000 lookups, or two pages */
+    REQUEST_WORK_SIZE = 32, /* of any request but a successful MATCH */
+};
 
 /* One call of feed. */
 struct run {
@@ -123,6 +128,52 @@ static inline bool admit(struct run *run, const struct request *request, enum rf
     }
     *ret_answer = reply_error(run, &request->header, rf_code_of_error(err.code), err.text);
     return false;
+}
+
+static inline enum answer end_turn(struct run *run)
+{
+    run->is_turn_over = true;
+    return no_space(run, 1);
+}
+
+/* Marks the replies from `offset` on as not current. Patching them keeps this off the fast path. */
+static inline void mark_replies(const struct run *run, size_t offset, enum rf_reply_mark mark)
+{
+    for (uint8_t *frame = run->out + offset; frame < out_at(run);) {
+        const struct rf_wire_header header = rf_wire_header_load(frame);
+        if (header.status == RF_WIRE_OK) {
+            rf_wire_set_status(frame, rf_binary_status_of(mark));
+        } else if (header.status == RF_WIRE_NOT_FOUND) { /* a stale registry does not say that */
+            rf_wire_set_status(frame, RF_WIRE_NOT_FOUND_ALONE);
+        }
+        frame += RF_WIRE_HEADER_SIZE + header.payload_size;
+    }
+}
+
+static inline void count_requests(const struct run *run, enum rf_method method, enum rf_code code,
+                                  size_t count)
+{
+    rf_requests_count(&run->context->counters->requests, RF_VIA_BINARY, method, code, count);
+}
+
+/* Whether a busy worker answers it at once. */
+static inline bool is_light(const struct rf_wire_header *header)
+{
+    const uint8_t op = header->op;
+    return op == RF_WIRE_REGISTER ||
+           (op != RF_WIRE_MEMBERS && op != RF_WIRE_GROUPS && op != RF_WIRE_INFO &&
+            header->payload_size <= RF_LIGHT_KEYS_SIZE_MAX);
+}
+
+/* The work after which the connection's turn ends. */
+static inline size_t turn_size(const struct run *run)
+{
+    return run->context->is_busy ? RF_LIGHT_WORK_SIZE : TURN_SIZE;
+}
+
+static inline bool must_yield(const struct run *run, const struct rf_wire_header *next)
+{
+    return run->work_size >= turn_size(run) || (run->context->is_busy && !is_light(next));
 }
 
 typedef enum answer rf_binary_handler(struct run *run, const struct request *request);

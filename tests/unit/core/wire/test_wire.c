@@ -859,7 +859,9 @@ static void wire_entry_encoded_beforehand_makes_the_same_lists(void **state)
 {
     (void)state;
     char long_text[RF_NAME_SIZE_MAX + 1];
-    memset(long_text, 'a', RF_NAME_SIZE_MAX);
+    for (size_t i = 0; i < RF_NAME_SIZE_MAX; i++) {
+        long_text[i] = (char)('a' + i % 26);
+    }
     long_text[RF_NAME_SIZE_MAX] = '\0';
     const uint16_t slots[] = {1, 0, 1};
     for (size_t id_size = 1; id_size <= 70; id_size++) {
@@ -868,8 +870,8 @@ static void wire_entry_encoded_beforehand_makes_the_same_lists(void **state)
             const char *addr = long_text + RF_NAME_SIZE_MAX - addr_size;
             const struct rf_wire_owner owners[] = {{text("b"), text("cd")}, {text(id), text(addr)}};
             struct rf_wire_owner_short entries[2];
-            rf_wire_entry_short_init(&entries[0], "b", "cd");
-            rf_wire_entry_short_init(&entries[1], id, addr);
+            rf_wire_owner_short_init(&entries[0], "b", "cd");
+            rf_wire_owner_short_init(&entries[1], id, addr);
             uint8_t frame[RF_WIRE_OWNERS_REPLY_SIZE_MAX(3)];
             uint8_t frame_short[RF_WIRE_OWNERS_REPLY_SIZE_MAX(3)];
             struct rf_wire_list list;
@@ -887,7 +889,7 @@ static void wire_entry_encoded_beforehand_makes_the_same_lists(void **state)
                 const struct rf_wire_owner_short *const pages[] = {entries};
                 size_t added = rf_wire_owners_reply_add_short(&list, pages, slots, 3);
                 assert_true(list.size <= capacity && list.count == added);
-                if (2 + id_size + addr_size > RF_WIRE_OWNER_SHORT_SIZE_MAX) {
+                if (1 + id_size + addr_size > RF_WIRE_OWNER_SHORT_SIZE_MAX) {
                     assert_int_equal(added, 0);
                 } else if (capacity == sizeof(frame_short)) {
                     assert_int_equal(added, 3);

@@ -17,6 +17,7 @@
 #include "core/base/random.h"
 #include "net/protocol/binary/binary.h"
 #include "net/protocol/detect.h"
+#include "net/service/pipeline.h"
 #include "tests/support/requests.h"
 #include "tests/support/sample_catalog.h"
 
@@ -404,7 +405,7 @@ static void binary_runs_of_matches_answer_each_from_its_group(void **state)
     stream_start();
     for (size_t i = 0; i < COUNT;) {
         const char *name = groups[rf_random_below(&random, sizeof(groups) / sizeof(groups[0]))];
-        size_t run = 1 + rf_random_below(&random, 2 * RF_BINARY_MATCHES_MAX + 10);
+        size_t run = 1 + rf_random_below(&random, 2 * RF_PIPELINE_MAX + 10);
         for (; run > 0 && i < COUNT; run--, i++) {
             names[i] = name;
             snprintf(keys[i], sizeof(keys[i]), "key-%zu", i);
@@ -879,6 +880,76 @@ static void binary_byte_by_byte_equals_all_at_once(void **state)
     }
 }
 
+static void add_mixed_lookups(size_t count)
+{
+    static const char *const groups[] = {"web", "big", "nobody", "gone"};
+    struct rf_random random = {3};
+    for (size_t i = 0; i < count; i++) {
+        const char *group = groups[rf_random_below(&random, 4)];
+        char key[32];
+        snprintf(key, sizeof(key), "key-%zu", i);
+        const struct rf_wire_match_with_request with = {
+            bytes(group), bytes(key), {.zone = bytes("a")}};
+        if (i % 4 < 2) {
+            add_match(group, key);
+        } else if (i % 4 == 2) {
+            add_owners(group, key, 1 + i % 7);
+        } else {
+            stream_added(rf_wire_match_with_request_encode(stream_at(), stream_room(),
+                                                           stream.requests_count, &with));
+        }
+    }
+}
+
+static void binary_mixed_lookups_are_answered_and_counted_like_single_ones(void **state)
+{
+    (void)state;
+    stream_start();
+    add_mixed_lookups(1000);
+    converse(&replies, stream.data, stream.size, 1, SMALL_ROOM);
+    const uint64_t keys_count = rf_counter_get(&counters.keys_matched);
+    const size_t rooms[] = {1, 600, SMALL_ROOM, REPLIES_SIZE};
+    for (size_t i = 0; i < sizeof(rooms) / sizeof(rooms[0]); i++) {
+        converse(&other_replies, stream.data, stream.size, stream.size, rooms[i]);
+        assert_same_replies();
+        assert_int_equal(rf_counter_get(&counters.keys_matched), keys_count);
+        assert_int_equal(requests_of_method(&counters.requests, RF_METHOD_MATCH), 750);
+        assert_int_equal(requests_of_method(&counters.requests, RF_METHOD_OWNERS), 250);
+    }
+}
+
+/* Feeds the stream to a busy worker, whose turn must end before the stream does. */
+static struct rf_protocol_result take_busy_turn(void)
+{
+    struct rf_service_context context = context_now();
+    struct rf_protocol_result result;
+    context.is_busy = true;
+    hang_up();
+    (void)rf_binary_protocol.feed(&peer, &context, stream.data, stream.size, replies.data,
+                                  REPLIES_SIZE, &result);
+    assert_true(result.is_turn_over);
+    return result;
+}
+
+static void binary_turn_ends_within_a_pipeline(void **state)
+{
+    (void)state;
+    stream_start();
+    for (int i = 0; i < RF_PIPELINE_MAX; i++) {
+        add_match("big", "alice");
+    }
+    const struct rf_protocol_result result = take_busy_turn();
+    assert_uint_in_range(result.answered, 1, RF_PIPELINE_MAX - 1);
+    assert_true(result.work_size - result.work_size / result.answered < RF_LIGHT_WORK_SIZE);
+
+    stream_start();
+    add_match("web", "alice");
+    add_match("nobody", "alice");
+    add_owners("web", "alice", RF_LIGHT_OWNERS_MAX + 1);
+    add_match("web", "alice");
+    assert_int_equal(take_busy_turn().answered, 2);
+}
+
 static void binary_output_in_any_room_equals_all_at_once(void **state)
 {
     (void)state;
@@ -951,6 +1022,7 @@ static int tear_down(void **state)
     (void)state;
     hang_up();
     rf_watches_fini(&watches);
+    rf_balancers_fini(&balancers);
     sample_catalog_free(catalog);
     return 0;
 }
@@ -983,6 +1055,8 @@ int main(void)
         cmocka_unit_test(binary_other_protocol_is_closed_without_a_word),
         cmocka_unit_test(detect_decides_as_soon_as_bytes_allow),
         cmocka_unit_test(binary_byte_by_byte_equals_all_at_once),
+        cmocka_unit_test(binary_mixed_lookups_are_answered_and_counted_like_single_ones),
+        cmocka_unit_test(binary_turn_ends_within_a_pipeline),
         cmocka_unit_test(binary_output_in_any_room_equals_all_at_once),
         cmocka_unit_test(binary_cut_anywhere_answers_what_was_whole),
         cmocka_unit_test(binary_one_wrong_byte_anywhere_does_no_harm),
