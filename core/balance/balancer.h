@@ -17,10 +17,9 @@
 /* The members among which a lookup chooses: those of a zone, or all. */
 struct rf_pool {
     size_t members_count;
-    float mean_load;              /* of the members that it had before their last change */
-    struct rf_spreader *spreader; /* NULL until a lookup spreads */
-    struct rf_ring_subset
-        *subset; /* of a zone, in the indexed ring; NULL until a lookup needs it */
+    float mean_load;               /* of the members that it had before their last change */
+    struct rf_spreader *spreader;  /* NULL until a lookup spreads */
+    struct rf_ring_subset *subset; /* a zone's layers; NULL until a lookup needs them */
 };
 
 struct rf_zone {

@@ -11,14 +11,17 @@
 #include "core/catalog/digest.h"
 #include "core/catalog/private.h"
 #include "core/catalog/totals.h"
-#include "core/ring/inline.h"
+#include "core/placement/v2.h"
 
 static_assert(offsetof(struct rf_catalog, published) == 0, "rf_catalog_of casts");
 static_assert(offsetof(struct rf_group_block, group) == 0, "rf_group_block_of casts");
 static_assert(offsetof(struct rf_group, name) == 0 && offsetof(struct rf_member, id) == 0,
               "the keys of trees");
 
-enum { TABLE_RETRY_MS = 250 }; /* between requests for a table that the budget may refuse */
+enum {
+    TABLE_RETRY_MS = 250,   /* between requests for a table that the budget may refuse */
+    CACHED_GROUPS_MAX = 64, /* so few groups stay in the CPU cache without prefetching */
+};
 
 /* ---- records ---- */
 
@@ -251,14 +254,24 @@ static size_t shard_of(uint64_t hash)
     return (size_t)(hash / (UINT64_MAX / RF_CATALOG_SHARDS + 1));
 }
 
+/* Comparing words is faster than memcmp, which may also read the cache line after the name. */
+static inline bool has_name(const struct rf_group *group, struct rf_slice name)
+{
+    if (group->name_size != name.size) {
+        return false;
+    }
+    return name.size < 8 ? memcmp(group->name, name.data, name.size) == 0
+                         : rf_words_equal((const uint8_t *)group->name, name.data, name.size);
+}
+
 /* The slot with this name, or the free one where it belongs. */
 static inline size_t find_slot(const struct rf_catalog_shard *shard, uint64_t hash,
                                const void *name, size_t name_size)
 {
     for (size_t at = hash & shard->mask;; at = (at + 1) & shard->mask) {
         const struct rf_group *group = shard->slots[at].group;
-        if (group == NULL || (shard->slots[at].hash == hash && group->name_size == name_size &&
-                              memcmp(group->name, name, name_size) == 0)) {
+        if (group == NULL ||
+            (shard->slots[at].hash == hash && has_name(group, rf_slice(name, name_size)))) {
             return at;
         }
     }
@@ -293,6 +306,12 @@ __attribute__((flatten)) void rf_catalog_group_batch(const struct rf_catalog *ca
                                                      const struct rf_slice *names, size_t count,
                                                      const struct rf_group **ret_groups)
 {
+    if (catalog->groups_count <= CACHED_GROUPS_MAX) {
+        for (size_t i = 0; i < count; i++) {
+            ret_groups[i] = rf_catalog_group(catalog, names[i].data, names[i].size);
+        }
+        return;
+    }
     uint64_t hashes[RF_CATALOG_BATCH_MAX];
     for (size_t i = 0; i < count; i++) {
         hashes[i] = hash_of_name(catalog, names[i].data, names[i].size);
@@ -321,8 +340,7 @@ __attribute__((flatten)) void rf_catalog_group_batch(const struct rf_catalog *ca
     }
     for (size_t i = 0; i < count; i++) {
         const struct rf_group *group = ret_groups[i];
-        if (group != NULL &&
-            RF_UNLIKELY(!rf_slice_equal(names[i], rf_slice(group->name, group->name_size)))) {
+        if (group != NULL && RF_UNLIKELY(!has_name(group, names[i]))) {
             ret_groups[i] = rf_catalog_group(catalog, names[i].data, names[i].size);
         }
     }

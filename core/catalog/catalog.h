@@ -139,7 +139,7 @@ enum { RF_CATALOG_BATCH_MAX = 64 };
 
 /*
  * Like rf_catalog_group for up to RF_CATALOG_BATCH_MAX names, whose cache misses it overlaps. An
- * empty name gives NULL. It also prefetches the start of each group's ring.
+ * empty name gives NULL. In a large catalog, it also prefetches the start of each group's ring.
  */
 void rf_catalog_group_batch(const struct rf_catalog *catalog, const struct rf_slice *names,
                             size_t count, const struct rf_group **ret_groups);

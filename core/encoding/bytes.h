@@ -7,6 +7,7 @@
 #define RF_CORE_ENCODING_BYTES_H
 
 #include <endian.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -68,6 +69,16 @@ static inline uint32_t rf_load_be32(const uint8_t *at)
 static inline void rf_store_be32(uint8_t *at, uint32_t value)
 {
     rf_store_le32(at, __builtin_bswap32(value));
+}
+
+/* Compares `size` bytes, at least 8. For short strings it is faster than a call to memcmp. */
+static inline bool rf_words_equal(const uint8_t *a, const uint8_t *b, size_t size)
+{
+    uint64_t differing = rf_load_le64(a + size - 8) ^ rf_load_le64(b + size - 8);
+    for (size_t at = 0; at + 8 < size; at += 8) {
+        differing |= rf_load_le64(a + at) ^ rf_load_le64(b + at);
+    }
+    return differing == 0;
 }
 
 #endif

@@ -69,11 +69,16 @@ static inline void rf_ring_prefetch_layers(const struct rf_ring *ring, bool with
     __asm__ volatile(""); /* gcc drops calls to a function that only prefetches */
 }
 
-/* Prefetches the line for `hash`. */
-static inline void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash)
+/* The cache line that a lookup of `hash` reads first. It exists even without a table. */
+static inline const void *rf_ring_line_address(const struct rf_ring *ring, uint64_t hash)
 {
     uint16_t residue;
-    __builtin_prefetch(rf_ring_hot_line(ring, hash, &residue));
+    return rf_ring_hot_line(ring, hash, &residue);
+}
+
+static inline void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash)
+{
+    __builtin_prefetch(rf_ring_line_address(ring, hash));
 }
 
 /* The fast path of rf_ring_owner. Returns false if the line alone cannot decide. Makes no calls. */

@@ -8,41 +8,55 @@ enum {
     SCANS_AHEAD = 4, /* the prefetch distance; the layers of all rings would not fit the L1 cache */
 };
 
-/* Selects the version of each group that answers, and hashes the keys. */
-__attribute__((flatten)) static void
-hash_keys(struct rf_pipeline *pipeline, const struct rf_service_context *context, size_t work_max)
+/* What hash_keys leaves to be prefetched. */
+struct targets {
+    const void *lines[RF_PIPELINE_MAX]; /* of the rings that have a table */
+    size_t lines_count;
+};
+
+/* Selects the version of each group that answers, and hashes the keys. Returns the new count. */
+__attribute__((flatten, noinline)) static size_t hash_keys(struct rf_pipeline *restrict pipeline,
+                                                           const struct rf_catalog *catalog,
+                                                           size_t work_max,
+                                                           struct targets *restrict targets)
 {
     size_t work = 0;
     for (size_t i = 0; i < pipeline->count; i++) {
         struct rf_lookup *lookup = &pipeline->lookups[i];
         const struct rf_group *group = pipeline->groups[i];
-        pipeline->groups[i] = NULL;
+        lookup->owner = NULL;
         lookup->work = 0;
-        if (RF_UNLIKELY(group == NULL || (group->ring == NULL && group->in_ring_count == 0))) {
+        if (RF_UNLIKELY(group == NULL)) {
             continue;
         }
-        lookup->state = rf_catalog_state(context->catalog, group);
-        if (RF_UNLIKELY(lookup->state == RF_CLUSTER_UNAVAILABLE)) {
+        lookup->state = rf_catalog_state(catalog, group);
+        const bool is_empty = RF_UNLIKELY(group->ring == NULL) && group->in_ring_count == 0;
+        if (RF_UNLIKELY(is_empty || lookup->state == RF_CLUSTER_UNAVAILABLE)) {
+            pipeline->groups[i] = NULL;
             continue;
         }
         group = rf_group_for_lookups(group);
         if (RF_UNLIKELY(group->ring == NULL)) {
-            pipeline->count = i + 1;
-            return;
+            pipeline->groups[i] = NULL;
+            return i + 1;
         }
         pipeline->groups[i] = group;
-        if (group->spec.placement != RF_PLACEMENT_V2) {
+        if (RF_UNLIKELY(group->spec.placement != RF_PLACEMENT_V2)) {
             __builtin_prefetch(group->used_ns);
         }
+        lookup->work = GROUP_WORK + rf_work_of_keys(group, 1, lookup->key.size);
         lookup->hash =
             rf_placement_spec_hash_short(&group->spec, lookup->key.data, lookup->key.size);
-        lookup->work = GROUP_WORK + rf_work_of_keys(group, 1, lookup->key.size);
+        if (rf_ring_has_table_inline(group->ring)) {
+            targets->lines[targets->lines_count] = rf_ring_line_address(group->ring, lookup->hash);
+            targets->lines_count++;
+        }
         work += lookup->work;
         if (RF_UNLIKELY(work >= work_max)) {
-            pipeline->count = i + 1;
-            return;
+            return i + 1;
         }
     }
+    return pipeline->count;
 }
 
 static inline void prefetch_layers(const struct rf_pipeline *pipeline, size_t i)
@@ -57,53 +71,65 @@ static inline void prefetch_layers(const struct rf_pipeline *pipeline, size_t i)
     }
 }
 
-static void find_slots(struct rf_pipeline *pipeline, const struct rf_service_context *context,
-                       size_t work_max)
+__attribute__((noinline)) static void find_several_owners(const struct rf_group *group,
+                                                          struct rf_lookup *lookup)
 {
-    for (size_t i = 0; i < SCANS_AHEAD; i++) {
+    lookup->slots_count = (uint16_t)rf_ring_owners_counted(
+        group->ring, lookup->hash, lookup->slots_count, lookup->slots, &lookup->work);
+    for (size_t i = 1; i < lookup->slots_count; i++) {
+        __builtin_prefetch(rf_wire_short_at(group->owners, lookup->slots[i]));
+    }
+}
+
+/* Returns the new count, which is lower if several owners have cost more than was estimated. */
+static size_t find_owners(struct rf_pipeline *restrict pipeline,
+                          const struct rf_service_context *context, size_t work_max, bool has_scans)
+{
+    for (size_t i = 0; has_scans && i < SCANS_AHEAD; i++) {
         prefetch_layers(pipeline, i);
     }
     size_t work = 0;
-    for (size_t i = 0; i < pipeline->count; i++) {
-        prefetch_layers(pipeline, i + SCANS_AHEAD);
+    size_t i = 0;
+    for (; i < pipeline->count && work < work_max; i++) {
+        if (has_scans) {
+            prefetch_layers(pipeline, i + SCANS_AHEAD);
+        }
         struct rf_lookup *lookup = &pipeline->lookups[i];
         const struct rf_group *group = pipeline->groups[i];
         if (RF_UNLIKELY(group == NULL)) {
             continue;
         }
-        if (group->spec.placement != RF_PLACEMENT_V2) {
+        if (RF_UNLIKELY(group->spec.placement != RF_PLACEMENT_V2)) {
             rf_group_touch(context->catalog, group, context->now_ns);
         }
-        if (lookup->slots_count == 1) {
+        if (RF_LIKELY(lookup->slots_count == 1)) {
             lookup->slots[0] = rf_ring_owner_scanning(group->ring, lookup->hash);
+            lookup->owner = rf_wire_short_at(group->owners, lookup->slots[0]);
         } else if (lookup->slots_count > 1) {
-            lookup->slots_count = (uint16_t)rf_ring_owners_counted(
-                group->ring, lookup->hash, lookup->slots_count, lookup->slots, &lookup->work);
+            find_several_owners(group, lookup);
+            lookup->owner = rf_wire_short_at(group->owners, lookup->slots[0]);
         }
         work += lookup->work;
-        if (RF_UNLIKELY(work >= work_max)) { /* Several owners can cost more than was estimated. */
-            pipeline->count = i + 1;
-            return;
-        }
     }
+    return i;
 }
 
+/* Lines and owners are prefetched in loops of their own, where their page walks overlap. */
 void rf_pipeline_run(struct rf_pipeline *pipeline, const struct rf_service_context *context,
                      size_t work_max)
 {
+    struct targets targets; /* too large to clear */
+    targets.lines_count = 0;
     rf_catalog_group_batch(context->catalog, pipeline->names, pipeline->count, pipeline->groups);
-    hash_keys(pipeline, context, work_max);
-    for (size_t i = 0; i < pipeline->count; i++) {
-        if (pipeline->groups[i] != NULL) {
-            rf_ring_prefetch(pipeline->groups[i]->ring, pipeline->lookups[i].hash);
-        }
+    pipeline->count = hash_keys(pipeline, context->catalog, work_max, &targets);
+    for (size_t i = 0; i < targets.lines_count; i++) {
+        __builtin_prefetch(targets.lines[i]);
     }
-    find_slots(pipeline, context, work_max);
+    const bool has_scans = targets.lines_count < pipeline->count;
+    pipeline->count = find_owners(pipeline, context, work_max, has_scans);
     for (size_t i = 0; i < pipeline->count; i++) {
-        const struct rf_group *group = pipeline->groups[i];
-        const struct rf_lookup *lookup = &pipeline->lookups[i];
-        for (size_t n = 0; group != NULL && n < lookup->slots_count; n++) {
-            __builtin_prefetch(rf_wire_short_at(group->owners, lookup->slots[n]));
+        if (pipeline->lookups[i].owner != NULL) {
+            __builtin_prefetch(pipeline->lookups[i].owner);
         }
     }
 }

@@ -20,9 +20,10 @@ struct rf_lookup {
     uint16_t slots_count;
     bool is_in_zone; /* the caller will search only a zone, so the ring is not prefetched */
 
-    /* The results. Only `work` is set for a lookup without a group. */
+    /* The results. Without a group, `owner` is NULL, `work` is 0, and the others are not set. */
     enum rf_cluster_state state;
     uint16_t slots[RF_PIPELINE_OWNERS_MAX];
+    const struct rf_wire_owner_short *owner; /* of slots[0]; NULL if no slot was wanted */
     uint64_t hash;
     size_t work; /* see work.h */
 };

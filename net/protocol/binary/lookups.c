@@ -15,14 +15,11 @@ enum { KEYS_AT_ONCE = 64 }; /* keys per step of MATCH_MANY; their hashes and slo
 static inline bool is_same(const uint8_t *a, const uint8_t *b, size_t size)
 {
     static_assert(RF_WIRE_HEADER_SIZE >= 8, "8 bytes may be loaded before a name");
-    uint64_t differing = rf_load_le64(a + size - 8) ^ rf_load_le64(b + size - 8);
-    if (size < 8) {
-        return differing >> 8 * (8 - size) == 0;
+    if (size >= 8) {
+        return rf_words_equal(a, b, size);
     }
-    for (size_t at = 0; at + 8 < size; at += 8) {
-        differing |= rf_load_le64(a + at) ^ rf_load_le64(b + at);
-    }
-    return differing == 0;
+    const uint64_t differing = rf_load_le64(a + size - 8) ^ rf_load_le64(b + size - 8);
+    return differing >> 8 * (8 - size) == 0;
 }
 
 static inline bool is_group_of_last(const struct run *run, struct rf_slice name)
@@ -90,15 +87,10 @@ static enum answer reply_no_memory(struct run *run, const struct request *reques
                        "out of memory; retry on another registry");
 }
 
-static inline enum answer reply_owner(struct run *run, uint32_t request_id,
-                                      const struct rf_group *group, uint16_t slot)
+static enum answer reply_owner(struct run *run, uint32_t request_id, const struct rf_group *group,
+                               uint16_t slot)
 {
     const uint64_t version = rf_group_wire_version(group);
-    const struct rf_wire_owner_short *encoded = rf_wire_short_at(group->owners, slot);
-    if (RF_LIKELY(encoded->size > 0 && out_space(run) >= RF_WIRE_MATCH_REPLY_SHORT_CAPACITY)) {
-        run->written += rf_wire_match_reply_short(out_at(run), request_id, version, encoded);
-        return ANSWERED;
-    }
     const struct rf_wire_owner owner = owner_in(group, slot);
     const size_t size =
         rf_wire_match_reply_encode(out_at(run), out_space(run), request_id, version, &owner);
@@ -322,8 +314,9 @@ __attribute__((always_inline)) static inline int decode_lookup(struct lookup_req
  * probably has room and a busy worker answers them. An invalid or forbidden lookup gets an empty
  * name, so nothing of its group is read.
  */
-static void parse_lookups(const struct run *run, struct lookup_request requests[RF_PIPELINE_MAX],
-                          struct rf_pipeline *pipeline)
+__attribute__((noinline)) static void parse_lookups(const struct run *run,
+                                                    struct lookup_request requests[RF_PIPELINE_MAX],
+                                                    struct rf_pipeline *pipeline)
 {
     const uint8_t *at = run->in + run->consumed;
     const uint8_t *end = batch_end(run);
@@ -408,13 +401,13 @@ static enum answer reply_choice(struct run *run, const struct lookup_request *re
 }
 
 /* Answers, counts and consumes a lookup for which the pipeline has found a group. */
-static inline enum answer answer_found(struct run *run, const struct lookup_request *request,
-                                       const struct rf_group *group, const struct rf_lookup *lookup)
+static enum answer answer_found(struct run *run, const struct lookup_request *request,
+                                const struct rf_group *group, const struct rf_lookup *lookup)
 {
     const struct rf_wire_header *header = &request->frame.header;
     const size_t offset = run->written;
     enum answer answer;
-    if (RF_LIKELY(header->op == RF_WIRE_MATCH)) {
+    if (header->op == RF_WIRE_MATCH) {
         answer = reply_owner(run, header->request_id, group, lookup->slots[0]);
         count_requests(run, RF_METHOD_MATCH, RF_CODE_OK, answer == ANSWERED);
     } else {
@@ -432,8 +425,8 @@ static inline enum answer answer_found(struct run *run, const struct lookup_requ
     if (RF_UNLIKELY(lookup->state != RF_CLUSTER_CURRENT)) {
         mark_replies(run, offset, rf_reply_mark_of(lookup->state));
     }
-    if (RF_UNLIKELY(
-            run->peer->watcher.awaits_ring)) { /* The next missing ring starts a new wait. */
+    if (RF_UNLIKELY(run->peer->watcher.awaits_ring)) {
+        /* The next lookup without a ring starts a new wait. */
         run->peer->watcher.awaits_ring = false;
         run->group_name = (struct rf_slice){0};
     }
@@ -441,6 +434,48 @@ static inline enum answer answer_found(struct run *run, const struct lookup_requ
     rf_service_count(run->context, group, 1);
     rf_service_sample(run->context, group, lookup->key);
     return ANSWERED;
+}
+
+/*
+ * Does the work of answer_found for the usual lookups from `first` on, with its state in registers.
+ * Those are MATCH requests in a current group whose owner is pre-encoded. Returns their number.
+ */
+__attribute__((noinline)) static size_t answer_usual(struct run *run,
+                                                     const struct lookup_request *requests,
+                                                     const struct rf_pipeline *pipeline,
+                                                     size_t first)
+{
+    const struct rf_service_context *context = run->context;
+    const size_t end =
+        rf_size_min(pipeline->count, first + out_space(run) / RF_WIRE_MATCH_REPLY_SHORT_CAPACITY);
+    const size_t work_max = turn_size(run);
+    const uint64_t sequence = rf_counter_get(&context->counters->keys_matched) - first + 1;
+    size_t work = run->work_size;
+    uint8_t *out = out_at(run);
+    size_t i = first;
+    for (; i < end && work < work_max; i++) {
+        const struct rf_wire_header *header = &requests[i].frame.header;
+        const struct rf_group *group = pipeline->groups[i];
+        const struct rf_lookup *lookup = &pipeline->lookups[i];
+        if (RF_UNLIKELY(group == NULL || header->op != RF_WIRE_MATCH ||
+                        lookup->state != RF_CLUSTER_CURRENT || lookup->owner->size == 0)) {
+            break;
+        }
+        out += rf_wire_match_reply_short(out, header->request_id, rf_group_wire_version(group),
+                                         lookup->owner);
+        work += lookup->work;
+        rf_group_count_lookups(group, 1, sequence + i, context->now_ns);
+        rf_service_sample(context, group, lookup->key);
+    }
+    if (i > first) {
+        const struct request *last = &requests[i - 1].frame;
+        run->consumed = (size_t)(last->payload + last->header.payload_size - run->in);
+        run->written = (size_t)(out - run->out);
+        run->work_size = work;
+        rf_counter_add(&context->counters->keys_matched, i - first);
+        count_requests(run, RF_METHOD_MATCH, RF_CODE_OK, i - first);
+    }
+    return i - first;
 }
 
 __attribute__((noinline)) static enum answer answer_by_pipeline(struct run *run,
@@ -456,18 +491,27 @@ __attribute__((noinline)) static enum answer answer_by_pipeline(struct run *run,
     rf_pipeline_run(&pipeline, run->context, work_max - run->work_size);
     enum answer answer = ANSWERED;
     size_t found_count = 0;
-    for (size_t i = 0; i < pipeline.count; i++) {
-        const bool may_answer = answer == ANSWERED && run->work_size < work_max;
-        run->work_size += pipeline.lookups[i].work; /* It is spent even without a reply. */
-        if (RF_UNLIKELY(!may_answer)) {
+    size_t i = 0;
+    while (i < pipeline.count && answer == ANSWERED && run->work_size < work_max) {
+        const bool may_be_usual =
+            requests[i].frame.header.op == RF_WIRE_MATCH && !run->peer->watcher.awaits_ring;
+        const size_t usual_count = may_be_usual ? answer_usual(run, requests, &pipeline, i) : 0;
+        if (usual_count > 0) {
+            found_count += usual_count;
+            i += usual_count;
             continue;
         }
+        run->work_size += pipeline.lookups[i].work;
         if (RF_LIKELY(pipeline.groups[i] != NULL)) {
             answer = answer_found(run, &requests[i], pipeline.groups[i], &pipeline.lookups[i]);
             found_count += answer == ANSWERED;
         } else {
             answer = dispatch(run, &requests[i].frame);
         }
+        i++;
+    }
+    for (; i < pipeline.count; i++) { /* These got no reply, but their work has been done. */
+        run->work_size += pipeline.lookups[i].work;
     }
     count_answered(run, found_count);
     return answer;
