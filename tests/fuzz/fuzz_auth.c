@@ -4,13 +4,15 @@
  *
  * The input is a list of steps: one byte for the operation, one for the size, and the payload. The
  * operation 0 swaps the tokens file. A model, which knows the two tokens by their text, says what
- * each request may get.
+ * each request may get. Consecutive lookups are then sent again as one pipeline, and must get the
+ * same statuses.
  */
 #include <stdlib.h>
 
 #include "core/base/assert.h"
 #include "core/wire/member.h"
 #include "net/protocol/binary/binary.h"
+#include "net/protocol/binary/lookups.h"
 #include "tests/support/sample_catalog.h"
 #include "tests/support/sample_writes.h"
 
@@ -18,9 +20,12 @@
 #define A "a sha256:ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb"
 #define B "b sha256:3e23e8160039594a33894f6564e1b1348bbd7a0088d42c4acb73eeaed59c009d"
 
+enum { LOOKUPS_MAX = 150 };
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const char *const files[2] = {A " read:web register:web\n" B " monitor", A " monitor"};
+static const char *const files[2] = {A " read:web read:new register:web\n" B " monitor",
+                                     A " monitor"};
 static struct rf_tokens *tokens[2];
 static struct rf_authorizer authorizer;
 static struct rf_server_counters counters;
@@ -49,10 +54,19 @@ struct model {
     char token; /* 'a', 'b', or 0 for none or an invalid one */
 };
 
+/* The lookups since the last other step, and the status that each got when it was sent alone. */
+static struct {
+    uint8_t frames[LOOKUPS_MAX * (RF_WIRE_HEADER_SIZE + UINT8_MAX)];
+    size_t size;
+    uint8_t statuses[LOOKUPS_MAX];
+    size_t count;
+} pipeline;
+
 static bool is_granted(const struct model *model, uint8_t op, struct rf_slice payload)
 {
     const bool has_web = model->token == 'a' && model->file == 0;
     const bool is_web = payload.size >= 4 && memcmp(payload.data, "\3web", 4) == 0;
+    const bool is_new = payload.size >= 4 && memcmp(payload.data, "\3new", 4) == 0; /* unknown */
     const bool is_registries =
         payload.size >= 15 && memcmp(payload.data, "\16" RF_REGISTRY_GROUP, 15) == 0;
     switch (op) {
@@ -70,7 +84,7 @@ static bool is_granted(const struct model *model, uint8_t op, struct rf_slice pa
     case RF_WIRE_DEREGISTER_CRASHED:
         return has_web && is_web;
     default:
-        return (has_web && is_web) || (model->token != 0 && is_registries);
+        return (has_web && (is_web || is_new)) || (model->token != 0 && is_registries);
     }
 }
 
@@ -102,7 +116,36 @@ static bool ask(struct rf_peer *peer, const struct rf_service_context *context, 
     RF_ASSERT(op != RF_WIRE_AUTH || payload.size < 32 ||
               memmem(out, result.written, payload.data, payload.size) == NULL ||
               memchr(payload.data, ' ', payload.size) != NULL);
+    if (rf_binary_is_lookup(op) && status == RF_PROTOCOL_NEED_INPUT &&
+        pipeline.count < LOOKUPS_MAX) {
+        rf_wire_header_store(frame, op, RF_WIRE_OK, (uint32_t)pipeline.count,
+                             (uint32_t)payload.size);
+        memcpy(pipeline.frames + pipeline.size, frame, size);
+        pipeline.size += size;
+        pipeline.statuses[pipeline.count++] = reply;
+    }
     return status == RF_PROTOCOL_NEED_INPUT;
+}
+
+static void repeat_as_pipeline(struct rf_peer *peer, const struct rf_service_context *context)
+{
+    size_t replies_count = 0;
+    for (size_t consumed = 0; consumed < pipeline.size;) {
+        struct rf_protocol_result result;
+        (void)rf_binary_protocol.feed(peer, context, pipeline.frames + consumed,
+                                      pipeline.size - consumed, out, sizeof(out), &result);
+        RF_ASSERT(result.consumed > 0);
+        consumed += result.consumed;
+        for (size_t at = 0; at < result.written; replies_count++) {
+            const struct rf_wire_header header = rf_wire_header_load(out + at);
+            RF_ASSERT(header.request_id == replies_count);
+            RF_ASSERT(header.status == pipeline.statuses[replies_count]);
+            at += RF_WIRE_HEADER_SIZE + header.payload_size;
+        }
+    }
+    RF_ASSERT(replies_count == pipeline.count);
+    pipeline.size = 0;
+    pipeline.count = 0;
 }
 
 static bool reload(struct rf_peer *peer, const struct rf_service_context *context,
@@ -140,6 +183,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         set_up();
     }
     authorizer.tokens = tokens[0];
+    pipeline.size = 0;
+    pipeline.count = 0;
     struct rf_writes writes = {0};
     struct rf_buffer_pool pool = {.size_max = 8 << 20};
     const struct rf_service_context context = {.catalog = catalog,
@@ -163,8 +208,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const struct rf_slice payload =
             rf_slice(rest.data + 2, rf_size_min(rest.data[1], rest.size - 2));
         rest = rf_slice_after(rest, 2 + payload.size);
+        if (!rf_binary_is_lookup(op)) {
+            repeat_as_pipeline(&peer, &context);
+        }
         is_open =
             op == 0 ? reload(&peer, &context, &model) : ask(&peer, &context, &model, op, payload);
+    }
+    if (is_open) {
+        repeat_as_pipeline(&peer, &context);
     }
     rf_binary_protocol.end(&peer);
     rf_writes_end_held(&peer.watcher, false);

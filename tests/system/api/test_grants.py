@@ -3,9 +3,12 @@
 
 import contextlib
 import json
+import random
 import re
 import struct
+from concurrent.futures import ThreadPoolExecutor
 
+import lists
 import protocols
 import pytest
 import raw
@@ -205,6 +208,50 @@ def test_each_lookup_of_a_pipeline_is_authorized(registry):
         assert [connection.next().code for _ in groups] == [
             "ok" if group in READABLE["reader"] else "denied" for group in groups
         ]
+
+
+@pytest.mark.threads
+def test_a_pipeline_mixes_allowed_forbidden_and_unknown_groups_while_they_change(cluster):
+    registry = start(cluster)
+    not_found = "1"
+    codes = {"shop-a": "ok", "shop-b": "ok", "sho": "denied", "shx": "denied", "shop-unknown": not_found}
+    lookups = [
+        (protocols.MATCH, b""),
+        (protocols.OWNERS, b"\3\0"),
+        (protocols.OWNERS_ACROSS_ZONES, b"\2\0"),
+        (protocols.MATCH_WITH, b"\0\0\2z1"),  # in a zone
+        (protocols.MATCH_WITH, b"\1\0\0"),  # with spreading
+    ]
+    generator = random.Random(1)
+
+    def change_groups():
+        for number in range(120):
+            group = ("shop-a", "shop-b", "sho")[number % 3]
+            body = {
+                "addr": "10.7.7.7:77" if group in HIDDEN else "10.0.0.1:80",
+                "ttl": 3600,
+                "weight": number % 4 * 500,
+                "meta": {"zone": f"z{number % 2}"},
+            }
+            assert registry.request("PUT", f"/v1/groups/{group}/members/n{number % 7}", body).status == 200
+
+    def check_pipeline(connection):
+        groups = generator.choices(list(codes), k=200)
+        frames = [
+            lists.binary(op, protocols.name(group) + options + generator.randbytes(8))
+            for group, (op, options) in zip(groups, generator.choices(lookups, k=len(groups)))
+        ]
+        connection.send(b"".join(frames))
+        replies = [connection.next() for _ in groups]
+        assert [reply.code for reply in replies] == [codes[group] for group in groups]
+        assert not any(b"10.7.7.7" in reply.data for reply in replies)
+
+    with contextlib.closing(client_of(registry, "prefix").start_binary()) as connection, ThreadPoolExecutor() as pool:
+        changes = pool.submit(change_groups)
+        while not changes.done():
+            check_pipeline(connection)
+        changes.result()
+        check_pipeline(connection)
 
 
 def test_a_filtered_list_is_never_answered_from_the_cache_of_another_token(registry):

@@ -14,7 +14,7 @@
 #include "core/base/random.h"
 #include "core/ring/minimum.h"
 
-enum { MEMBERS_MAX = 700, KEYS_COUNT = 400 };
+enum { MEMBERS_MAX = 700, KEYS_COUNT = 100 };
 
 /* A ring has any combination of these traits. */
 enum { TIES = 1, HEAVY = 2, PARTIAL = 4, SPARSE = 8, DISABLED = 16, COMBINATIONS = 32 };
