@@ -6,6 +6,7 @@
 enum {
     NEARLY_FULL_SIZE = RF_BALANCERS_SIZE_MAX / 8 * 7,
     LOOKUPS_PER_ADMISSION = 256, /* a new balancer costs as much as 20 to 50 lookups */
+    SEARCH_WORK_PER_MEMBER = 96, /* four times the cost of indexing a member */
 };
 
 struct entry {
@@ -62,6 +63,15 @@ struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struc
     return use_entry(balancers, entry, group, now_ns);
 }
 
+/* Without an index, the search for a small or absent zone reads the metadata of many members. The
+ * group is therefore admitted with a probability that grows with the cost of that search. */
+static bool admits_after_search(struct rf_balancers *balancers, const struct rf_group *group,
+                                size_t search_work)
+{
+    const size_t bound = SEARCH_WORK_PER_MEMBER * rf_ring_members_count(group->ring);
+    return rf_random_below(&balancers->random, bound) < search_work;
+}
+
 bool rf_balancers_choose(struct rf_balancers *balancers, const struct rf_group *group,
                          uint64_t hash, const struct rf_match_options *options, uint64_t now_ns,
                          struct rf_choice *ret_choice, size_t *work)
@@ -70,8 +80,13 @@ bool rf_balancers_choose(struct rf_balancers *balancers, const struct rf_group *
                               rf_random_below(&balancers->random, LOOKUPS_PER_ADMISSION) == 0;
     struct entry *entry = rf_map_find(&balancers->groups, group->name, NULL);
     if (entry == NULL && !may_allocate) {
-        *ret_choice = rf_choose_without_balancer(group, hash, options->zone, balancers->zone, work);
-        return true;
+        size_t search_work = 0;
+        *ret_choice =
+            rf_choose_without_balancer(group, hash, options->zone, balancers->zone, &search_work);
+        *work += search_work;
+        if (!admits_after_search(balancers, group, search_work)) {
+            return true;
+        }
     }
     if (entry == NULL) {
         entry = rf_map_add(&balancers->groups, sizeof(*entry), group->name, NULL);

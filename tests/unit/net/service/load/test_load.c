@@ -127,6 +127,29 @@ static void a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key(void *
     }
 }
 
+static void a_costly_search_for_a_zone_soon_gets_an_index(void **state)
+{
+    (void)state;
+    enum { SEARCHED_GROUPS = 20, LOOKUPS = 100 };
+    struct rf_balancers balancers = {0};
+    size_t work = 0;
+    for (size_t group = SEARCHED_GROUPS; group < GROUPS; group++) {
+        (void)choose(&balancers, group, 7, (struct rf_match_options){.spread = true}, &work);
+    }
+    assert_null(
+        rf_map_find(&balancers.groups, rf_catalog_group_at(catalog, GROUPS - 1)->name, NULL));
+    for (size_t group = 0; group < SEARCHED_GROUPS; group++) {
+        const struct rf_match_options options = {.zone =
+                                                     rf_slice_text(group % 2 ? "small" : "absent")};
+        for (int i = 0; i < LOOKUPS; i++) {
+            (void)choose(&balancers, group, 7, options, &work);
+        }
+        assert_non_null(
+            rf_map_find(&balancers.groups, rf_catalog_group_at(catalog, group)->name, NULL));
+    }
+    rf_balancers_fini(&balancers);
+}
+
 static void a_group_without_a_balancer_gives_the_same_choices(void **state)
 {
     (void)state;
@@ -179,6 +202,7 @@ int main(void)
         cmocka_unit_test(unused_groups_are_dropped_before_the_memory_is_full),
         cmocka_unit_test(only_the_least_recently_used_groups_lose_their_counts),
         cmocka_unit_test(a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key),
+        cmocka_unit_test(a_costly_search_for_a_zone_soon_gets_an_index),
         cmocka_unit_test(a_group_without_a_balancer_gives_the_same_choices),
         cmocka_unit_test(rates_and_shares_hold_at_any_traffic_and_end_with_it),
     };
