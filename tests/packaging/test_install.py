@@ -34,7 +34,7 @@ def debian(cluster):
 def shell(cluster, build, debian):
     shell = Shell(cluster, build, wrapper=debian.prefix)
     yield shell
-    shell.run("kill $(jobs -p); wait")
+    shell.run("for job in $(jobs -p | tac); do kill $job; wait $job; done")  # The registry stops last.
 
 
 def test_the_readme_leads_from_a_clone_to_a_lookup_in_c(debian, shell, capsys):
