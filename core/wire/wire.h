@@ -577,17 +577,25 @@ RF_NODISCARD int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
                                                 const struct rf_member *member);
 RF_NODISCARD int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id);
 
-/* Like memcpy. Three overlapping words cover an IPv4 address with its port, without a call. */
-static inline void rf_wire_copy_addr(uint8_t *to, struct rf_slice addr)
+/*
+ * Writes an owner as an entry of a list, where the address has a length prefix too, and returns the
+ * entry's size. It may overwrite RF_WIRE_OWNER_SHORT_SIZE_MAX + 1 bytes.
+ */
+static inline size_t rf_wire_put_short_entry(uint8_t *out,
+                                             const struct rf_wire_owner_short *encoded)
 {
-    if (RF_UNLIKELY(addr.size < 8 || addr.size > 24)) {
-        memcpy(to, addr.data, addr.size);
-        return;
+    enum { COPY_SIZE = 32 }; /* Copies of a fixed size need no call. */
+    const struct rf_slice addr = rf_wire_owner_of_short(encoded).addr;
+    const size_t offset = (size_t)(addr.data - encoded->bytes);
+    if (RF_LIKELY(offset + COPY_SIZE <= sizeof(encoded->bytes) && addr.size <= COPY_SIZE)) {
+        memcpy(out, encoded->bytes, COPY_SIZE);
+        memcpy(out + offset + 1, addr.data, COPY_SIZE);
+    } else {
+        memcpy(out, encoded->bytes, sizeof(encoded->bytes));
+        memcpy(out + offset + 1, addr.data, addr.size);
     }
-    const size_t last = addr.size - 8;
-    memcpy(to, addr.data, 8);
-    memcpy(to + last / 2, addr.data + last / 2, 8);
-    memcpy(to + last, addr.data + last, 8);
+    out[offset] = (uint8_t)addr.size;
+    return offset + 1 + addr.size;
 }
 
 /*
@@ -608,13 +616,7 @@ static inline size_t rf_wire_owners_reply_add_short(struct rf_wire_list *list,
         if (RF_UNLIKELY(entry->size == 0)) {
             break;
         }
-        memcpy(at, entry->bytes, sizeof(entry->bytes));
-        /* In a list, the address has a length prefix too. */
-        const struct rf_wire_owner owner = rf_wire_owner_of_short(entry);
-        at += 1 + owner.id.size;
-        at[0] = (uint8_t)owner.addr.size;
-        rf_wire_copy_addr(at + 1, owner.addr);
-        at += 1 + owner.addr.size;
+        at += rf_wire_put_short_entry(at, entry);
     }
     list->size = (size_t)(at - list->frame);
     list->count += (uint32_t)i;
