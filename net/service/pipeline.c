@@ -29,9 +29,9 @@ __attribute__((flatten, noinline)) static size_t hash_keys(struct rf_pipeline *r
         if (RF_UNLIKELY(group == NULL)) {
             continue;
         }
-        lookup->state = rf_catalog_state(catalog, group);
+        const enum rf_cluster_state state = rf_catalog_state(catalog, group);
         const bool is_empty = RF_UNLIKELY(group->ring == NULL) && group->in_ring_count == 0;
-        if (RF_UNLIKELY(is_empty || lookup->state == RF_CLUSTER_UNAVAILABLE)) {
+        if (RF_UNLIKELY(is_empty || state == RF_CLUSTER_UNAVAILABLE)) {
             pipeline->groups[i] = NULL;
             continue;
         }
@@ -40,6 +40,7 @@ __attribute__((flatten, noinline)) static size_t hash_keys(struct rf_pipeline *r
             pipeline->groups[i] = NULL;
             return i + 1;
         }
+        lookup->mark = rf_reply_mark_of(state);
         pipeline->groups[i] = group;
         if (RF_UNLIKELY(group->spec.placement != RF_PLACEMENT_V2)) {
             __builtin_prefetch(group->used_ns);

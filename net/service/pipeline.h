@@ -9,6 +9,7 @@
 #ifndef RF_NET_SERVICE_PIPELINE_H
 #define RF_NET_SERVICE_PIPELINE_H
 
+#include "net/service/reply_mark.h"
 #include "net/service/work.h"
 
 enum { RF_PIPELINE_MAX = RF_CATALOG_BATCH_MAX, RF_PIPELINE_OWNERS_MAX = RF_LIGHT_OWNERS_MAX };
@@ -21,7 +22,7 @@ struct rf_lookup {
     bool is_in_zone; /* the caller will search only a zone, so the ring is not prefetched */
 
     /* The results. Without a group, `owner` is NULL, `work` is 0, and the others are not set. */
-    enum rf_cluster_state state;
+    enum rf_reply_mark mark;
     uint16_t slots[RF_PIPELINE_OWNERS_MAX];
     const struct rf_wire_owner_short *owner; /* of slots[0]; NULL if no slot was wanted */
     uint64_t hash;

@@ -422,8 +422,8 @@ static enum answer answer_found(struct run *run, const struct lookup_request *re
     if (RF_UNLIKELY(answer != ANSWERED)) {
         return answer;
     }
-    if (RF_UNLIKELY(lookup->state != RF_CLUSTER_CURRENT)) {
-        mark_replies(run, offset, rf_reply_mark_of(lookup->state));
+    if (RF_UNLIKELY(lookup->mark != RF_REPLY_MARK_NONE)) {
+        mark_replies(run, offset, lookup->mark);
     }
     if (RF_UNLIKELY(run->peer->watcher.awaits_ring)) {
         /* The next lookup without a ring starts a new wait. */
@@ -458,7 +458,7 @@ __attribute__((noinline)) static size_t answer_usual(struct run *run,
         const struct rf_group *group = pipeline->groups[i];
         const struct rf_lookup *lookup = &pipeline->lookups[i];
         if (RF_UNLIKELY(group == NULL || header->op != RF_WIRE_MATCH ||
-                        lookup->state != RF_CLUSTER_CURRENT || lookup->owner->size == 0)) {
+                        lookup->mark != RF_REPLY_MARK_NONE || lookup->owner->size == 0)) {
             break;
         }
         out += rf_wire_match_reply_short(out, header->request_id, rf_group_wire_version(group),
