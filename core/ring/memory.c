@@ -59,6 +59,19 @@ static void init_layers(struct rf_ring_layers *layers, void *arrays, size_t poin
     }
 }
 
+/* The mean cost of rf_ring_scan_owner, in units of about 5 ns. */
+static uint32_t scan_work_of(const struct rf_ring_layers *layers, size_t points_count)
+{
+    if (!layers->has_gaps) {
+        return RF_RING_SCAN_WORK + layers->count / RF_RING_MINIMUM_LAYERS_PER_WORK;
+    }
+    /* Very light members leave sectors empty, and most of their selected layers have no point. */
+    const uint32_t sectors_count = 1 + (uint32_t)(layers->mean_gap >> RF_V2_SECTOR_SHIFT);
+    const uint32_t selected_count = (uint32_t)(3 * layers->count * RF_V2_SECTORS / points_count);
+    return sectors_count * (RF_RING_SCAN_WORK + layers->count / RF_RING_LAYERS_PER_WORK) +
+           selected_count;
+}
+
 static void copy_layers(struct rf_ring_layers *to, size_t to_at, const struct rf_ring_layers *from,
                         size_t from_at, size_t count)
 {
@@ -297,7 +310,7 @@ static void fill_layers(struct rf_ring *ring, const struct rf_ring *previous)
     }
     layers->needs_tags = layers->has_gaps || layers->count != ring->members_count ||
                          layers->count != ring->slots_count;
-    ring->scan_work = rf_ring_layers_work(layers, ring->points_count);
+    ring->scan_work = scan_work_of(layers, ring->points_count);
 }
 
 int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *change,
@@ -390,7 +403,7 @@ struct rf_ring_subset *rf_ring_subset_new(const struct rf_ring *ring, struct rf_
             to++;
         }
     }
-    *subset = (struct rf_ring_subset){layers, rf_ring_layers_work(&layers, points_count)};
+    *subset = (struct rf_ring_subset){layers, scan_work_of(&layers, points_count)};
     *size += subset_size;
     return subset;
 }

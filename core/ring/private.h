@@ -175,7 +175,7 @@ struct rf_ring {
     struct rf_ring_block *block; /* NULL: no table */
     struct rf_ring_layers layers;
     enum rf_ring_form form;
-    uint32_t scan_work; /* rf_ring_layers_work; 0 unless the placement is v2 */
+    uint32_t scan_work; /* the mean cost of a scan; 0 unless the placement is v2 */
 
     uint64_t serial;
     size_t members_count;
@@ -268,8 +268,12 @@ __attribute__((pure, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *r
 uint16_t rf_ring_scan_owner(const struct rf_ring *ring, const struct rf_ring_layers *layers,
                             uint64_t hash);
 
-/* The mean cost of rf_ring_scan_owner, in units of about 5 ns. */
-uint32_t rf_ring_layers_work(const struct rf_ring_layers *layers, size_t points_count);
+/* The costs of scans with AVX2, in units of about 5 ns. */
+enum {
+    RF_RING_SCAN_WORK = 4,                /* the fixed cost of a scan */
+    RF_RING_LAYERS_PER_WORK = 24,         /* in the scan by windows */
+    RF_RING_MINIMUM_LAYERS_PER_WORK = 32, /* in the vector minimum without gaps */
+};
 
 /* ---- pins.c ---- */
 

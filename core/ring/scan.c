@@ -19,10 +19,7 @@
 
 enum {
     MASK_BLOCKS = 64 / RF_RING_LANES, /* their selected layers are the bits of one word */
-    LAYERS_PER_WORK = 24,             /* selected in about 5 ns, with AVX2 */
-    MINIMUM_LAYERS_PER_WORK = 32,     /* the same for the vector minimum without gaps */
     WALK_WORK = 16,                   /* the fixed cost of a filtered walk in a table */
-    SCAN_WORK = 4,                    /* the fixed cost of a scan */
 };
 
 /* The offsets first..first + span of the sector that has the words `salt`. */
@@ -94,7 +91,7 @@ scan_with(select_fn *select, const struct rf_ring *ring, struct range range, uin
     const uint32_t *lows = range.layers->lows;
     const uint32_t *highs = rf_ring_highs(range.layers);
     const uint32_t *tags = rf_ring_tags(range.layers);
-    size_t work = SCAN_WORK + (range.end - range.start) / LAYERS_PER_WORK;
+    size_t work = RF_RING_SCAN_WORK + (range.end - range.start) / RF_RING_LAYERS_PER_WORK;
     for (size_t start = range.start - range.start % RF_RING_LANES; start < range.end;
          start += MASK_BLOCKS * RF_RING_LANES) {
         uint64_t mask = 0;
@@ -281,17 +278,6 @@ uint64_t rf_ring_scan_previous(const struct rf_ring *ring, uint64_t hash)
 }
 
 /* ---- costs ---- */
-
-uint32_t rf_ring_layers_work(const struct rf_ring_layers *layers, size_t points_count)
-{
-    if (!layers->has_gaps) {
-        return SCAN_WORK + layers->count / MINIMUM_LAYERS_PER_WORK;
-    }
-    /* Very light members leave sectors empty, and most of their selected layers have no point. */
-    const uint32_t sectors_count = 1 + (uint32_t)(layers->mean_gap >> RF_V2_SECTOR_SHIFT);
-    const uint32_t selected_count = (uint32_t)(3 * layers->count * RF_V2_SECTORS / points_count);
-    return sectors_count * (SCAN_WORK + layers->count / LAYERS_PER_WORK) + selected_count;
-}
 
 bool rf_ring_subset_pays(const struct rf_ring *ring, size_t members_count)
 {
