@@ -36,7 +36,6 @@ int rf_wire_reply_header_check(const struct rf_wire_header *header, struct rf_er
     return 0;
 }
 
-/* Encodes id and addr with one-byte length prefixes; that of addr only if `has_addr_size`. */
 void rf_wire_owner_short_init(struct rf_wire_owner_short *owner, const char *id, const char *addr)
 {
     size_t id_size = strlen(id);
