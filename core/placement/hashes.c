@@ -5,6 +5,7 @@
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <openssl/md5.h>
 
+#include "core/encoding/bytes.h"
 #include "core/encoding/crc32.h"
 
 static uint32_t byte_at(const void *key, size_t at)
@@ -40,7 +41,7 @@ void rf_md5(const void *data, size_t size, uint32_t ret_words[4])
     (void)MD5_Update(&context, data, size);
     (void)MD5_Final(digest, &context);
     for (size_t i = 0; i < 4; i++) {
-        ret_words[i] = word_at(digest, sizeof(digest), 4 * i);
+        ret_words[i] = rf_load_le32(digest + 4 * i);
     }
 }
 
