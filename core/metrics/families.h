@@ -44,9 +44,6 @@
     X(GAUGE, regfast_members_in_ring, "", "Members of all groups that own keys.")                  \
     X(GAUGE, regfast_ring_memory_bytes, "kind",                                                    \
       "Memory of the rings' lookup tables (used), and -max-ring-memory (max).")                    \
-    X(COUNTER, regfast_ring_rebuilds_total, "",                                                    \
-      "Lookup tables that were needed again within a minute of their eviction. If this grows, "    \
-      "raise -max-ring-memory.")                                                                   \
     X(GAUGE, regfast_group_members, "group,state", "Members of a group, by state.")                \
     X(GAUGE, regfast_group_unhealthy_members, "group",                                             \
       "Alive or leaving members of a group whose health check fails, or has not passed yet.")      \
@@ -103,7 +100,7 @@
     X(COUNTER, regfast_reply_cache_total, "reply,result",                                          \
       "Replies that reused an encoding (hit) or needed one (miss): a binary watch_page, or the "   \
       "body of a list or update over HTTP and gRPC. A ring miss is a lookup that had to wait for " \
-      "its ring.")                                                                                 \
+      "its ring. If ring misses keep growing, raise -max-ring-memory.")                            \
     X(COUNTER, regfast_watch_bytes_total, "",                                                      \
       "Bytes of watch pages sent over the binary protocol.")                                       \
     X(GAUGE, regfast_connections_open, "", "Client connections currently open.")                   \

@@ -156,7 +156,6 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
                     "regfast_ring_memory_bytes{kind=\"used\"} %zu\n"
                     "regfast_ring_memory_bytes{kind=\"max\"} %zu\n",
                     catalog->rings_size, catalog->rings_size_max);
-    write_metric(out, RF_METRIC_regfast_ring_rebuilds_total, catalog->ring_rebuilds_count);
 }
 
 static void write_series(struct rf_writer *out, const struct rf_counter_info *row, uint64_t value)

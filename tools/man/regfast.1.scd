@@ -144,8 +144,7 @@ In a pipe, lists are tab-separated and have no header.
 	Each line of FILE is KEY<TAB>SERVER, as logged by nginx or HAProxy; see docs/guides/migration.md. The FILE - is standard
 	input. Tries the placements, and prints the best with the number of keys that agree, and then the commands that register
 	the servers. In these, replace GROUP and HOST:PORT if they occur. Nothing is changed. If a key disagrees, or if there
-	are fewer than 50 distinct keys or 5 for each server, it prints likely causes instead and exits with 1. It names no
-	placement that agrees only by chance.
+	are fewer than 50 distinct keys or 5 for each server, it prints likely causes instead and exits with 1.
 
 *info*
 	Prints the registry's version, settings and counters. registry -list-metrics describes the counters. A token needs the

@@ -183,13 +183,15 @@ def test_the_log_a_metric_and_doctor_name_the_option_when_rings_evict_each_other
     for group in "abc":  # evicting a ring that is not needed again is harmless
         owners(registry, group)
     assert not has_ring(registry, "a")
-    assert metric(registry, "ring_rebuilds_total") == 0
+    misses = 'reply_cache_total{reply="ring",result="miss"}'
+    first_misses = metric(registry, misses)
     assert findings() == []
 
     for group in "abc":
         owners(registry, group)
-    assert metric(registry, "ring_rebuilds_total") == 3
-    assert re.search(rb"HELP regfast_ring_rebuilds_total .*-max-ring-memory", registry.request("GET", "/metrics").body)
+    assert metric(registry, misses) >= first_misses + 3
+    assert json.loads(registry.regfast("info", "-json").stdout)["ring_rebuilds"] == 3
+    assert re.search(rb"HELP regfast_reply_cache_total .*-max-ring-memory", registry.request("GET", "/metrics").body)
     registry.wait_for("warn rings_evicted rebuilds=1 max_bytes=1048576 .*raise -max-ring-memory")
     [finding] = findings()
     assert (finding["severity"], finding["runbook"]) == ("warning", "RegfastRingsEvicted")
