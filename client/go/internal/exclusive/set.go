@@ -41,12 +41,16 @@ func (s Set) Contains(position uint64) bool {
 	return i < len(s) && s[i].First <= position
 }
 
-// Share returns the set's fraction of all positions.
-func (s Set) Share() (share float64) {
-	for _, r := range s {
-		share += (float64(r.Last-r.First) + 1) / (1 << 64)
+// Share returns the set's fraction of all positions. It sums integers, so that all libraries round alike.
+func (s Set) Share() float64 {
+	if s.covers(All) {
+		return 1
 	}
-	return min(share, 1)
+	var count uint64
+	for _, r := range s {
+		count += r.Last - r.First + 1
+	}
+	return float64(count) / (1 << 64)
 }
 
 // prefix returns the lowest positions, up to a share of all that is below 1. It returns at least one.
