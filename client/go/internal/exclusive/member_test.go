@@ -5,7 +5,7 @@ package exclusive
 import (
 	"cmp"
 	"fmt"
-	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -20,6 +20,7 @@ type member struct {
 	Name
 	addr        string
 	machine     *Machine
+	rules       *recorder
 	view        View
 	life        *lifecycle.Machine
 	group       lifecycle.Group
@@ -33,8 +34,13 @@ type member struct {
 	isBroken    bool          // it can install nothing
 	isCanary    bool          // it is broken, or isolated from its start
 	wasFailed   bool
+	hasClosed   bool
 	blockedEnd  time.Duration // until then its cleanups hang
 	isolatedEnd time.Duration // until then it reaches only the registries
+
+	// If imaginedOwner is set, this member's ring gives all keys to that one, whatever the registries say.
+	imaginedOwner *member
+	knowsItsSize  bool
 
 	admitted      Keys
 	entries       [keyCount]*write
@@ -56,7 +62,14 @@ func (w *world) start(id string) *member {
 func (w *world) startAs(id string, version Version, addr string) *member {
 	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, lasting: none, isAborted: map[*Message]bool{}}
 	m.version, m.skew = version, w.between(0, time.Hour)
-	m.machine = New(m, Options{Group: "group", Self: m.Name, Limit: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget})
+	m.knowsItsSize = w.IntN(2) == 0
+	options := Options{Group: "group", Self: m.Name, Limit: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget}
+	w.varyOptions(&options)
+	m.rules = newRecorder(m)
+	m.machine = m.rules.New(options)
+	if w.IntN(4) == 0 {
+		m.rules.ExpectReturns()
+	}
 	m.life = lifecycle.New(lifecycle.Options{Weight: in.weight(), Handover: lifecycle.Exclusive, FirstCopy: w.hasCopies, Limit: limit})
 	m.addr, m.onChange, w.members = cmp.Or(addr, fmt.Sprint(id, ":", m.Instance)), m.observe, append(w.members, m)
 	m.observe()
@@ -77,6 +90,7 @@ func (m *member) repair() {
 		m.check(m.machine.Ready() != nil && m.life.Fields().Problem != "", "a canary does not report its fault")
 	}
 	m.isBroken, m.isolatedEnd = false, 0
+	m.pretend(nil)
 	m.write() // a renewal tells a standby that it is listed by now
 }
 
@@ -89,13 +103,16 @@ func (m *member) publish() {
 	if r.next == none {
 		r.next = m.lasting
 	}
+	if m.hasClosed {
+		return
+	}
 	if m.life.Phase() == lifecycle.Left {
 		if r.state = Left; m.life.Outcome() == lifecycle.Crashed {
 			r.state = Failed
 			m.check(m.hasFaults, "a member has left with keys")
 		}
 		hadOnlyCopy, isLast := m.die(), m.machine.isLast()
-		m.check(m.machine.Leave() || !hadOnlyCopy || isLast && m.hasFaults, "leaving has hidden a loss")
+		m.check(m.rules.Leave() || !hadOnlyCopy || isLast && m.hasFaults, "leaving has hidden a loss")
 	}
 	if r != m.record {
 		m.trace(m.addr, "publishes", r.state, f.Weights, f.IsUnhealthy, f.Status, f.Problem)
@@ -163,6 +180,17 @@ func (m *member) suffer(kind string) {
 		m.isolatedEnd = m.endOfFault(m.between(0, 3*limit))
 	case "crash":
 		m.crash([]time.Duration{2 * hop, ttl}[m.IntN(2)])
+	case "close":
+		m.closeAtOnce()
+	case "sick":
+		m.life.SetHealth(lifecycle.Health{IsUnhealthy: true})
+		m.after(m.between(0, limit), nil, func() { m.life.SetHealth(lifecycle.Health{}) })
+	case "block":
+		m.blockedEnd = m.endOfFault(m.between(0, 4*limit))
+	case "busy":
+		for _, key := range numbersOf(m.admitted.Ranges.intersect(m.randomKeys())) {
+			m.serve(key, m.between(0, 4*limit), func() {})
+		}
 	case "hang":
 		m.pauseEnd = m.endOfFault(m.between(limit, 6*limit))
 		m.expire(ttl, m.pauseEnd-m.now)
@@ -186,6 +214,16 @@ func (m *member) replace(isRolledBack bool) {
 	m.until(nil, func() bool { return leaver.isDead }, forever, func() { stayer.isReplacing = false })
 }
 
+// closeAtOnce leaves without a handover. The process still gets events for a while.
+func (m *member) closeAtOnce() {
+	if m.hasClosed {
+		return
+	}
+	m.hasClosed = true
+	m.rules.Leave()
+	m.after(limit/5, nil, func() { m.crash(hop) })
+}
+
 func (m *member) crash(noticedAfter time.Duration) {
 	m.die()
 	m.endOfFault(noticedAfter)
@@ -199,13 +237,10 @@ func (m *member) cutOff(duration time.Duration) {
 	m.expire(ttl, duration)
 }
 
-// pretend shows the member a ring in which one member owns all keys.
+// pretend shows the member a ring in which one member owns all keys, or the true ring if the owner is nil.
 func (m *member) pretend(owner *member) {
-	m.table = maps.Clone(m.table)
-	for key := range keyCount {
-		m.table[pinOf(key)] = record{mark: owner.ID}
-	}
-	m.observe()
+	m.imaginedOwner = owner
+	m.after(0, m.watcher, m.observe)
 }
 
 // expire lists the member as failed from one time until another.
@@ -228,18 +263,34 @@ func (m *member) listing(r record) Member {
 // ring returns old if that is the same.
 func (m *member) ring(isNext bool, old *Ring) *Ring {
 	r := &Ring{}
-	for key := range keyCount {
-		owner := m.owner(m.table, key, isNext)
-		if owner == nil {
-			return nil
-		}
+	if m.table["placement"].mark == "crc32" {
+		r.Placement = CRC32
+	}
+	addArc := func(last uint64, owner *member) {
 		listing := m.listing(record{member: owner, state: Running})
 		if !slices.Contains(r.Members, listing) {
 			r.Members = append(r.Members, listing)
 		}
-		r.Lasts, r.Owners = append(r.Lasts, uint64(key+1)<<61-1), append(r.Owners, int32(slices.Index(r.Members, listing)))
+		r.Lasts = append(r.Lasts, last)
+		r.Owners = append(r.Owners, int32(slices.Index(r.Members, listing)))
 	}
-	if old != nil && slices.Equal(old.Members, r.Members) && slices.Equal(old.Owners, r.Owners) {
+	for key := range keyCount {
+		owner := cmp.Or(m.imaginedOwner, m.owner(m.table, key, isNext))
+		if owner == nil {
+			return nil
+		}
+		if key == keyCount-1 && m.hasArcForEachMember {
+			// These arcs precede the position of the last key, so they have no entries.
+			for i, id := range m.ids {
+				if listed := m.table[id]; listed.state == Running && listed.isHealthy && listed.shape != out {
+					addArc(uint64(key)<<61+uint64(i), listed.member)
+				}
+			}
+		}
+		addArc(uint64(key)<<61+math.MaxUint64/keyCount, owner)
+	}
+	hasSameArcs := old != nil && slices.Equal(old.Lasts, r.Lasts) && slices.Equal(old.Owners, r.Owners)
+	if hasSameArcs && old.Placement == r.Placement && slices.Equal(old.Members, r.Members) {
 		return old
 	}
 	return r
@@ -259,13 +310,16 @@ func (m *member) observe() {
 				InRing: isRunning && !isDrained && r.shape != out, IsDrained: isDrained, NextWeight: r.next.weight()})
 		}
 	}
-	m.machine.Observe(m.now, m.view)
+	if m.strikes(15) {
+		m.falsifyView(&m.view)
+	}
+	m.rules.Observe(m.view)
 	m.step()
 }
 
 func (m *member) step() {
 	before := m.machine.held
-	at := m.machine.Step(m.now)
+	at := m.rules.Step()
 	for key := range keyCount {
 		position := positionOf(key)
 		if m.machine.held.Contains(position) && !before.Contains(position) {
@@ -275,8 +329,8 @@ func (m *member) step() {
 			m.lacksSince[key] = m.now
 		}
 	}
-	at = min(at, m.life.Step(m.now, m.group, m.machine.Transfers(m.record.next != none)))
-	if m.machine.Follow(m.now, m.life.IsHealthy(), m.life.IsHandingOver()) {
+	at = min(at, m.life.Step(m.now, m.group, m.rules.Transfers(m.record.next != none)))
+	if m.rules.Follow(m.life.IsHealthy(), m.life.IsHandingOver()) {
 		at = m.now
 	}
 	if m.publish(); at < m.wakeAt || m.wakeAt <= m.now {
@@ -291,14 +345,19 @@ func (m *member) step() {
 
 func (m *member) holds(key int) bool { return m.admitted.Has(positionOf(key)) }
 
+func (m *member) awaits(key int) bool {
+	return m.machine.Awaits(func(Placement) uint64 { return positionOf(key) })
+}
+
 // serve takes a while, and writes at its end.
 func (m *member) serve(key int, duration time.Duration, then func()) {
 	h := &m.histories[key]
 	m.check(h.isSplit || len(m.holding(key)) == 1, "two members hold a key")
 	m.requests[key]++
+	placement := m.admitted.Placement
 	m.after(duration, nil, then)
 	m.after(duration, m.watcher, func() {
-		next := &write{previous: m.entries[key], at: m.now, member: m}
+		next := &write{previous: m.entries[key], at: m.now, member: m, placement: placement}
 		if next.previous != nil {
 			next.length = next.previous.length + 1
 		}
@@ -315,7 +374,16 @@ func (m *member) serve(key int, duration time.Duration, then func()) {
 
 func pointOf(key int) Set { return Set{{positionOf(key), positionOf(key)}} }
 
-func (m *member) Stored() (Size, bool) { return Size{}, false }
+func (m *member) Stored() (Size, bool) {
+	var size Size
+	for _, last := range m.entries {
+		if last != nil && m.knowsItsSize {
+			size.Entries++
+			size.Bytes += last.size()
+		}
+	}
+	return size, m.knowsItsSize
+}
 
 func (m *member) Awaited() (keys Set) {
 	for key, server := range m.awaitedAt {
@@ -371,7 +439,7 @@ func (m *member) Clear(c *Cleanup) {
 				m.histories[key].reportedAt = m.now
 			}
 		}
-		m.machine.Cleared(c)
+		m.rules.Cleared(c)
 		m.step()
 	})
 }

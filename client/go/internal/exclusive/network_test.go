@@ -5,7 +5,6 @@ package exclusive
 // This file carries the messages of the simulation.
 
 import (
-	"slices"
 	"time"
 )
 
@@ -17,12 +16,13 @@ type stream struct {
 	entries          [keyCount]*write
 	hugeKey          int
 	isPacked         bool
+	hasReply         bool
 	breaksAt         int // the key in whose place it breaks off; the end mark counts as keyCount
 }
 
 func (s *stream) isConnected() bool {
 	from, to := s.sender, s.receiver
-	return !to.isDead && from.now >= max(from.isolatedEnd, to.isolatedEnd, from.links[[2]*member{from, to}])
+	return to != nil && !to.isDead && from.now >= max(from.isolatedEnd, to.isolatedEnd, from.links[[2]*member{from, to}])
 }
 
 func (m *member) Abort(message *Message) { m.isAborted[message] = true }
@@ -31,7 +31,11 @@ func (m *member) Abort(message *Message) { m.isAborted[message] = true }
 func (m *member) Send(message *Message) {
 	m.check(!message.IsAccepted || m.now >= m.machine.receiveAt, "an answer invites a transfer that would be refused")
 	s := &stream{Message: message, sender: m, hugeKey: noKey, breaksAt: keyCount + 1}
-	s.receiver = m.members[slices.IndexFunc(m.members, func(o *member) bool { return o.addr == message.To })]
+	for _, other := range m.members {
+		if other.addr == message.To {
+			s.receiver = other
+		}
+	}
 	if m.hasTrouble() {
 		s.breaksAt = m.IntN(keyCount + 1)
 	}
@@ -68,11 +72,17 @@ func (s *stream) pack() {
 			continue
 		}
 		result.Entries++
+		result.Bytes += last.size()
 		if s.entries[key] = last; key == m.hugeKey {
 			s.hugeKey, result.Oversized = key, pointOf(key)
 		}
 	}
-	if s.isPacked = true; !m.machine.Packed(s.Message, result) {
+	if m.badPackKey != noKey && s.Has(positionOf(m.badPackKey)) {
+		result.HasFailed = true
+	}
+	s.isPacked = true
+	mayEnd := !s.hasReply && m.rules.Packed(s.Message, result)
+	if !mayEnd {
 		s.breaksAt = m.IntN(keyCount + 1)
 	}
 }
@@ -82,8 +92,15 @@ func (s *stream) reply(reply Reply, wait time.Duration) {
 	if m.hasTrouble() {
 		reply = NoReply
 	}
+	if m.strikes(5) {
+		reply = pick(m.world, OK, Retry, Gone, Denied, Invalid)
+	}
 	m.after(wait, m.watcher, func() {
-		m.machine.Replied(m.now, s.Message, reply)
+		if s.hasReply {
+			return
+		}
+		s.hasReply = true
+		m.rules.Replied(s.Message, reply)
 		m.step()
 	})
 }
@@ -94,16 +111,19 @@ func (s *stream) arrive() {
 		s.reply(NoReply, m.delay())
 		return
 	}
-	if ticket.Version == Version1 {
-		ticket.Time, ticket.IsLeaving = 0, false
+	if m.strikes(10) {
+		m.falsifyTicket(&ticket)
 	}
-	a, reply := m.machine.Begin(m.now, &ticket)
+	a, reply := m.rules.Begin(&ticket)
+	if reply == Invalid {
+		m.rules.Refused()
+	}
 	if m.step(); a == nil {
 		s.reply(reply, m.delay())
 		return
 	}
-	m.until(m.watcher, a.IsReady, forever, func() {
-		a.Reading(m.now, true)
+	m.until(m.watcher, func() bool { return m.rules.IsReady(a) }, forever, func() {
+		m.rules.Reading(a, true)
 		m.until(m.watcher, func() bool { return s.isPacked || a.isCanceled }, forever, func() { s.install(a, 0) })
 	})
 }
@@ -116,22 +136,90 @@ func (s *stream) install(a *Arrival, key int) {
 	}
 	isBroken := key == s.breaksAt || s.duration > 0 && (s.sender.isDead || s.sender.isAborted[s.Message])
 	if isBroken || key == keyCount {
-		reply := m.machine.End(m.now, a, !isBroken)
+		reply := m.rules.End(a, !isBroken)
 		if m.step(); reply == OK && s.Copy != 0 {
 			m.copiesUsed++
 		}
 		s.reply(reply, m.delay())
 		return
 	}
-	if position := positionOf(key); key == s.hugeKey {
-		a.Skip(position)
-	} else if s.entries[key] != nil && a.Wants(position) {
-		m.check(m.entries[key] == nil, "an entry is installed beside an old one")
-		isStored := !m.isBroken && key != m.badKey && m.IntN(100) >= m.installErrors
-		if a.Installed(m.now, position, isStored); isStored {
-			m.entries[key] = s.entries[key]
-		}
+	readNext := func() {
+		m.after((s.duration+m.delay())/keyCount, m.watcher, func() { s.install(a, key+1) })
 	}
-	a.Reading(m.now, true)
-	m.after((s.duration+m.delay())/keyCount, m.watcher, func() { s.install(a, key+1) })
+	if s.entries[key] == nil && s.duration == 0 {
+		readNext()
+		return
+	}
+	m.rules.Reading(a, false)
+	s.installEntry(a, key)
+	var installTime time.Duration
+	if m.strikes(2) {
+		installTime = m.between(0, 4*limit)
+	}
+	m.after(installTime, m.watcher, func() {
+		m.rules.Reading(a, true)
+		readNext()
+	})
+}
+
+func (s *stream) installEntry(a *Arrival, key int) {
+	m := s.receiver
+	position := positionOf(key)
+	if key == s.hugeKey {
+		m.rules.Skip(a, position)
+		return
+	}
+	if s.entries[key] == nil || !m.rules.Wants(a, position) {
+		return
+	}
+	m.check(m.entries[key] == nil, "an entry is installed beside an old one")
+	isStored := !m.isBroken && key != m.badKey && m.IntN(100) >= m.installErrors
+	m.rules.Installed(a, position, isStored)
+	if isStored {
+		m.entries[key] = s.entries[key]
+	} else {
+		m.check(!m.rules.Wants(a, position), "a further entry of a failed key is wanted")
+	}
+}
+
+// A visitor is a process that no registry lists. A scenario writes its messages by hand.
+type visitor struct {
+	receiver *member
+	name     Name
+	number   uint64
+}
+
+// visit starts an exchange, by offering keys to the member.
+func (m *member) visit(keys Set) *visitor {
+	v := &visitor{receiver: m, name: Name{"visitor", m.next()}}
+	v.begin(Ticket{Kind: Offer, Keys: Keys{Ranges: keys}, IsForAnyone: true})
+	return v
+}
+
+func (v *visitor) begin(t Ticket) (*Arrival, Reply) {
+	m := v.receiver
+	v.number++
+	t.Version = Version2
+	t.Group = "group"
+	t.Sender = v.name
+	t.Receiver = m.Name
+	t.Addr = "visitor:1"
+	t.Number = v.number
+	if p := m.machine.byName[v.name]; p != nil {
+		t.Echo = p.ownNonce
+	}
+	defer m.step()
+	return m.rules.Begin(&t)
+}
+
+// transfer begins a transfer, calls finish when the receiver is ready for entries, and then ends the exchange.
+func (v *visitor) transfer(labels Labels, finish func(*Arrival)) {
+	m := v.receiver
+	a, _ := v.begin(Ticket{Kind: Transfer, Labels: labels})
+	number := v.number
+	m.until(m.watcher, func() bool { return m.rules.IsReady(a) }, forever, func() {
+		finish(a)
+		v.begin(Ticket{Kind: Offer, Transfer: number, HasEnded: true})
+		v.begin(Ticket{Kind: Offer})
+	})
 }

@@ -12,14 +12,18 @@ import (
 
 // A write extends the entries of a key, which are the chain of its predecessors.
 type write struct {
-	previous *write
-	length   int
-	at       time.Duration
-	member   *member
-	isFinal  bool // the key has it in the end
-	hasDied  bool // with a member
-	isHidden bool // that member was one of two holders, so nobody can report it
+	previous  *write
+	length    int
+	at        time.Duration
+	member    *member
+	placement Placement
+	isFinal   bool // the key has it in the end
+	hasDied   bool // with a member
+	isHidden  bool // that member was one of two holders, so nobody can report it
 }
+
+// size returns the bytes of the entry that ends with this write.
+func (w *write) size() int64 { return int64(w.length % 64) }
 
 func (w *write) includes(other *write) bool {
 	for w != nil && w.length > other.length {
@@ -52,7 +56,7 @@ func numbersOf(keys Set) (numbers []int) {
 }
 
 func (w *world) check(isRight bool, text string) {
-	if !isRight && !w.errors[text] {
+	if !isRight && !w.isChaotic && !w.errors[text] {
 		w.trace("ERROR:", text)
 		w.errors[text] = true
 	}
@@ -153,7 +157,10 @@ func (w *world) judge() {
 
 func (w *world) judgeLoss(h *history, lost *write) {
 	isFork := func(other *write) bool { return !other.includes(lost) && !lost.includes(other) }
-	w.check(w.hasFaults && !w.losesNothing && (lost.hasDied || h.isSplit && slices.ContainsFunc(h.writes, isFork)), "a write is lost")
+	hasOldPlacement := w.middle == "placement" && lost.placement == V2
+	hasLostConflict := h.isSplit && slices.ContainsFunc(h.writes, isFork)
+	isExcused := hasOldPlacement || lost.hasDied || hasLostConflict
+	w.check(w.hasFaults && !w.losesNothing && isExcused, "a write is lost")
 	w.check(h.reportedAt >= lost.at || lost.isHidden, "nothing has reported a lost write")
 	w.check(!w.hasOneVictim || lost.member.wasFailed || lost.includes(h.writes[0]), "a returning member has erased a write of its successor")
 }

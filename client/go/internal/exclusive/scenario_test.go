@@ -5,20 +5,11 @@ package exclusive
 // This file has the scenarios of the simulation.
 
 import (
-	"flag"
-	"maps"
+	"math"
 	"slices"
-	"strings"
-	"testing"
 	"time"
 
 	"regfast/internal/lifecycle"
-)
-
-var (
-	seeds     = flag.Uint64("seeds", 2, "the number of histories of each scenario")
-	firstSeed = flag.Uint64("first-seed", 0, "the seed of the first history")
-	isTraced  = flag.Bool("events", false, "print what the members do")
 )
 
 type scenario struct {
@@ -35,6 +26,11 @@ type scenario struct {
 	hasCopies     bool
 	hasOldMembers bool
 
+	hasArcForEachMember bool // Otherwise the ring has one arc for each key, and so at most eight members.
+	isChaotic           bool // Inputs are falsified, and no oracle applies. It runs with three times the seeds.
+	isCostly            bool // It runs with a twentieth of the seeds.
+	isRecorded          bool
+
 	// These say which oracles apply.
 	hasNoProblems   bool
 	mayFailRequests bool
@@ -50,6 +46,8 @@ var (
 	network = []string{"pause", "link", "link", "isolate", "canary", "join", "drain", "drain", "points", "points", "pin"}
 	returns = []string{"hang", "cut", "partition"}
 	faults  = slices.Concat(marks, marks, network, returns, []string{"crash", "crash", "announce"})
+
+	chaos = slices.Concat(faults, []string{"join", "join", "join", "placement", "stranger", "stranger", "bad key", "close", "close", "sick", "block", "busy", "lag"})
 
 	// An announcement that stays makes copies, which the other events then overtake.
 	copies = append([]string{"announce", "announce", "announce", "drain", "points", "points"}, marks...)
@@ -69,6 +67,21 @@ var (
 		"crashes": {events: append([]string{"crash", "join", "drain"}, planned...), count: 40, gap: limit / 10, trouble: 4, hasFaults: true},
 		"returns": {events: append([]string{"join", "drain", "points", "points"}, returns...), count: 25, gap: limit / 2, trouble: 4, hasFaults: true},
 		"faults":  {events: faults, count: 30, gap: limit / 5, middle: "outage", trouble: 10, installErrors: 5, hasCopies: true, hasFaults: true},
+
+		"placement":   {events: marks, count: 20, middle: "placement", trouble: 2, hasFaults: true},
+		"chaos":       {events: chaos, count: 40, gap: limit / 3, trouble: 5, installErrors: 5, hasCopies: true, hasFaults: true, isChaotic: true},
+		"small chaos": {founders: 1, events: chaos, count: 20, gap: limit, middle: "outage", trouble: 5, hasOldMembers: true, hasFaults: true, isChaotic: true},
+
+		"tour":           {founders: 2, prepare: joinLeaveAndCrash, hasFaults: true},
+		"end":            {founders: 3, prepare: endGroup, lasts: limit, hasFaults: true},
+		"crowd":          {founders: 40, prepare: leaveAndCrash, lasts: limit / 2, hasArcForEachMember: true, hasFaults: true, isCostly: true},
+		"labels":         {founders: 2, prepare: useTooManyKeys, hasFaults: true, isCostly: true},
+		"fragments":      {founders: 1, prepare: receiveTooManyLabels, isCostly: true},
+		"failures":       {founders: 1, prepare: failTooManyKeys, hasFaults: true, losesNothing: true, isCostly: true},
+		"lone placement": {founders: 1, events: []string{"placement"}, count: 2, gap: limit / 5},
+		"unpackable":     {prepare: failToPack, lasts: 8 * limit, mayFailRequests: true},
+		"holder leaves":  {prepare: leaveDuringRound, lasts: 2 * limit},
+		"late answer":    {prepare: answerLate, lasts: 2 * limit},
 
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
 		"cut group":  {prepare: cutGroup, hasFaults: true, losesNothing: true},
@@ -103,7 +116,8 @@ func slowLinks(w *world) { w.transferTime = 2 * limit }
 func stuckKeys(w *world) {
 	w.badKey, w.hugeKey, w.busyKey = 0, 1, 2
 	w.holding(w.busyKey)[0].serve(w.busyKey, 4*limit, func() {})
-	w.mark("drain "+w.holding(w.IntN(3))[0].ID, "on")
+	stuckKey := []int{w.hugeKey, w.badKey, w.busyKey}[w.seed%3]
+	w.mark("drain "+w.holding(stuckKey)[0].ID, "on")
 }
 
 // blockReceiver moves all keys to a member whose application hangs, and then to another one.
@@ -173,10 +187,119 @@ func loseOutcome(w *world) {
 
 // deliverOutdatedTicket begins an abandoned transfer after its keys have come by another way.
 func deliverOutdatedTicket(w *world) {
-	m := w.holding(0)[0].machine
-	p := m.peers[0]
-	a, _ := m.beginTransfer(p, &Ticket{Version: Version2, Kind: Transfer, Number: p.in.begun + 1, Keys: m.keys(m.held)}, m.labels)
-	m.End(w.now, a, false)
+	m := w.holding(0)[0]
+	m.visit(m.machine.held).transfer(m.machine.labels, func(a *Arrival) { m.rules.End(a, false) })
+}
+
+// moveDuringRound lets a member with a wrong ring ask for keys whose holder it cannot reach. Meanwhile the holder
+// passes them to a member that has already answered that it has none. The link stays cut for a time after that.
+func moveDuringRound(w *world, cutTime time.Duration, onMove func(holder *member)) {
+	asker := w.members[0]
+	holder := w.members[1]
+	w.pinAll(holder)
+	w.after(limit/5, nil, func() {
+		asker.pretend(asker)
+		moveIn := limit + limit/20
+		w.cutLink(asker, holder, moveIn+cutTime)
+		w.after(moveIn, nil, func() {
+			w.check(len(asker.machine.asked) > 0, "no round is in progress")
+			w.pinAll(w.members[2])
+			w.after(10*hop, nil, func() { onMove(holder) })
+		})
+	})
+}
+
+// leaveDuringRound ends a round's wait for the previous holder, which leaves without having answered.
+func leaveDuringRound(w *world) { moveDuringRound(w, limit, (*member).leave) }
+
+// answerLate lets the previous holder answer when it no longer claims the keys that it has given away.
+func answerLate(w *world) { moveDuringRound(w, limit*4/10, func(*member) {}) }
+
+// joinLeaveAndCrash has the most usual events in a short history.
+func joinLeaveAndCrash(w *world) {
+	w.start(w.ids[2])
+	w.after(limit/10, nil, func() { leaveAndCrash(w) })
+}
+
+func leaveAndCrash(w *world) {
+	w.holding(0)[0].leave()
+	crash(w)
+}
+
+// endGroup stops all members, which is no failure. The one with the least id has founded the group.
+func endGroup(w *world) {
+	gap := pick(w, hop, limit/3)
+	for i, m := range w.members {
+		w.check(m.machine.isFounder == (m.ID == w.ids[0]), "the wrong member has founded the group")
+		w.after(time.Duration(i)*gap, nil, m.leave)
+		w.after(limit*7/5, nil, func() {
+			w.check(m.record.state == Left && m.machine.Stats().Failed == 0, "a member has not left cleanly")
+		})
+	}
+}
+
+func failToPack(w *world) {
+	w.badPackKey = w.IntN(keyCount)
+	w.mark("drain "+w.holding(w.badPackKey)[0].ID, "on")
+}
+
+// useTooManyKeys checks that a member with too many labels gives up only those of its oldest reset.
+func useTooManyKeys(w *world) {
+	survivor := w.members[0]
+	victim := w.members[1]
+	w.mark(pinOf(0), survivor.ID)
+	w.mark(pinOf(1), victim.ID)
+	w.settle()
+	recent := victim.machine.held
+	victim.crash(2 * hop)
+	w.settle()
+	var used Set
+	for i := range uint64(MaxUsed) {
+		used = used.Add(Range{2 * i, 2 * i})
+	}
+	survivor.used = survivor.used.union(used)
+	w.after(limit/5, nil, func() {
+		hasOnlyRecent := len(survivor.tracked) > 0 && recent.covers(survivor.tracked)
+		w.check(len(survivor.machine.labels) <= 3*keyCount && hasOnlyRecent, "the wrong labels were merged")
+	})
+}
+
+// lastPositions returns the greatest positions, which have no simulated key.
+func lastPositions(count uint64) Set { return Set{{math.MaxUint64 - count + 1, math.MaxUint64}} }
+
+// receiveTooManyLabels checks that a member merges all its labels if it has too many, and all are used.
+func receiveTooManyLabels(w *world) {
+	m := w.members[0]
+	keys := lastPositions(2 * MaxUsed)
+	var labels Labels
+	for i := range uint64(2 * MaxUsed) {
+		position := keys[0].First + i
+		labels = append(labels, Span{Range{position, position}, Label{Born: 1 + i%2, Cut: Infinite, IsHeld: true}})
+	}
+	m.visit(keys).transfer(labels, func(a *Arrival) { m.rules.End(a, true) })
+	w.after(limit*4/10, nil, func() {
+		w.check(len(m.machine.labels) == 1, "the labels were not merged")
+		w.pinAll(w.start(w.ids[1])) // Its transfer shows the merged label in the recording.
+	})
+}
+
+// failTooManyKeys sends a transfer with the greatest allowed number of oversized entries, after one with more.
+func failTooManyKeys(w *world) {
+	m := w.members[0]
+	keys := lastPositions(2 * MaxFailures)
+	labels := labelAll(keys, Label{Born: 1, Cut: Infinite, IsHeld: true})
+	for _, failures := range []uint64{MaxFailures + 1, MaxFailures} {
+		m.visit(keys).transfer(labels, func(a *Arrival) {
+			for i := range failures {
+				m.rules.Skip(a, keys[0].First+i)
+			}
+			isWanted := m.rules.Wants(a, keys[0].Last)
+			m.rules.End(a, true)
+			isTaken := m.machine.held.Contains(keys[0].Last)
+			w.check(isWanted == isTaken && isTaken == (failures <= MaxFailures), "the limit of failed keys is wrong")
+		})
+		w.settle()
+	}
 }
 
 // crash waits until the group is at rest.
@@ -185,37 +308,4 @@ func crash(w *world) { w.after(limit/4, nil, func() { w.holding(0)[0].crash(2 * 
 func crashBesideSilence(w *world) {
 	crash(w)
 	w.members[w.IntN(4)].isolatedEnd = w.now + 3*limit
-}
-
-func (s scenario) run(t *testing.T, count uint64) {
-	failed, copiesUsed := 0, 0
-	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
-		w := simulate(s, seed)
-		if copiesUsed += w.copiesUsed; len(w.errors) > 0 {
-			if failed++; failed <= 3 {
-				t.Logf("seed %d: %s", seed, strings.Join(slices.Sorted(maps.Keys(w.errors)), "; "))
-			}
-		}
-	}
-	if failed > 0 || s.hasCopies && !s.hasFaults && copiesUsed == 0 {
-		t.Errorf("%d of %d histories have failed; %d transfers have built on a copy", failed, count, copiesUsed)
-	}
-}
-
-func TestSimulation(t *testing.T) {
-	for name, s := range scenarios {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s.run(t, *seeds)
-		})
-	}
-}
-
-func TestSimulationOfACrashAmong300(t *testing.T) {
-	if *seeds < 100 {
-		t.Skip("it runs with -seeds=100 or more")
-	}
-	s := scenarios["crash"]
-	s.founders = 300
-	s.run(t, 1)
 }

@@ -12,6 +12,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -107,6 +108,7 @@ func (q *queue) Pop() (e any) {
 type world struct {
 	scenario
 	*rand.Rand
+	seed                      uint64
 	now, outageEnd, busyUntil time.Duration
 	repairAt                  time.Duration // the end of the faults, and of the requests
 	faultsEnd                 time.Duration // of those that end by themselves
@@ -125,6 +127,7 @@ type world struct {
 	links                       map[[2]*member]time.Duration // are cut in one direction until then
 	transferTime, questionDelay time.Duration
 	badKey, hugeKey, busyKey    int
+	badPackKey                  int
 	hasOneVictim                bool
 
 	histories  [keyCount]history
@@ -159,7 +162,11 @@ func (w *world) cutLink(from, to *member, duration time.Duration) {
 
 // after runs a function later, unless its actor is dead by then. It waits while the actor is paused.
 func (w *world) after(wait time.Duration, actor *watcher, run func()) {
-	heap.Push(&w.queue, event{w.now + max(wait, 0), w.next(), actor, run})
+	at := w.now + max(wait, 0)
+	if w.isChaotic {
+		at = (at + chaosTick - 1).Truncate(chaosTick)
+	}
+	heap.Push(&w.queue, event{at, w.next(), actor, run})
 }
 
 // until polls a condition for at most a time.
@@ -298,7 +305,7 @@ func (w *world) request(key int, x *watcher, start time.Duration) {
 	m := w.owner(t, key, false)
 	isAvailable := func() bool { return m != nil && !m.isDead && m.pauseEnd <= w.now }
 	isDecided := func() bool {
-		return !isAvailable() || m.holds(key) || !m.machine.Awaits(func(Placement) uint64 { return positionOf(key) })
+		return !isAvailable() || m.holds(key) || !m.awaits(key)
 	}
 	w.after(w.delay(), nil, func() {
 		w.awaitedAt[key] = m
@@ -319,7 +326,7 @@ func (w *world) isRunning(id string) bool {
 
 func (w *world) happen(kind string) {
 	idle := slices.DeleteFunc(w.living(), func(m *member) bool {
-		keepsRing := m.ID == w.ids[0] && slices.Contains([]string{"leave", "restart", "drain", "crash"}, kind)
+		keepsRing := !w.isChaotic && m.ID == w.ids[0] && slices.Contains([]string{"leave", "restart", "drain", "crash"}, kind)
 		return keepsRing || !m.isServing() || m.isReplacing || max(m.pauseEnd, m.cutEnd) > w.now-hop
 	})
 	switch id := w.ids[w.IntN(len(w.ids))]; {
@@ -334,6 +341,16 @@ func (w *world) happen(kind string) {
 		}
 	case kind == "pin":
 		w.mark(pinOf(w.IntN(keyCount)), w.ids[w.IntN(6)])
+	case kind == "placement":
+		placement := "crc32"
+		if w.tables[0]["placement"].mark == placement {
+			placement = "v2"
+		}
+		w.mark("placement", placement)
+	case kind == "stranger":
+		w.listStranger(id, pick(w, NoHandover, Version1), w.between(0, 4*limit))
+	case kind == "bad key":
+		*pick(w, &w.badKey, &w.hugeKey, &w.badPackKey) = pick(w, noKey, w.IntN(keyCount))
 	case kind == "outage":
 		w.outageEnd = w.endOfFault(w.between(limit, 4*limit))
 		for _, x := range w.watchers {
@@ -383,6 +400,9 @@ func (w *world) runUntil(isDone func() bool) {
 // settle waits until the group has been at rest for a second, so that no change is still on its way.
 func (w *world) settle() {
 	end, unsettledAt := w.now+20*limit, w.now
+	if w.isChaotic { // The group may never come to rest.
+		end = w.now + limit/2
+	}
 	w.runUntil(func() bool {
 		if !w.isSettled() {
 			unsettledAt = w.now
@@ -396,6 +416,9 @@ func (w *world) found() {
 	founders := cmp.Or(w.founders, 4)
 	for i := range founders + spareIDs {
 		w.ids = append(w.ids, fmt.Sprintf("m%03d", i))
+	}
+	if w.isChaotic { // The text of a problem cuts this id within a character.
+		w.ids[1] += "-" + strings.Repeat("é", maxPeerSize/2)
 	}
 	for _, i := range w.Perm(founders) {
 		w.after(w.between(0, 10*hop), nil, func() { w.start(w.ids[i]) })
@@ -414,9 +437,10 @@ func (w *world) found() {
 }
 
 func simulate(s scenario, seed uint64) *world {
-	w := &world{scenario: s, Rand: rand.New(rand.NewPCG(seed, 0)), repairAt: forever, errors: map[string]bool{}}
+	w := &world{scenario: s, seed: seed, Rand: rand.New(rand.NewPCG(seed, 0)), repairAt: forever, errors: map[string]bool{}}
 	w.tables, w.leases, w.links = [3]table{{}, {}, {}}, [3]map[*member]record{{}, {}, {}}, map[[2]*member]time.Duration{}
 	w.badKey, w.hugeKey, w.busyKey, w.batchBudget = noKey, noKey, noKey, []int{0, 2 * entryCost * minBatchDivisor}[seed%2]
+	w.badPackKey = noKey
 	w.found()
 	w.busyUntil = w.now + limit/2
 	if s.prepare != nil {
@@ -429,6 +453,7 @@ func simulate(s scenario, seed uint64) *world {
 	w.runUntil(func() bool { return w.now >= w.repairAt })
 
 	w.badKey, w.hugeKey, w.trouble, w.installErrors, w.transferTime, w.questionDelay = noKey, noKey, 0, 0, 0, 0
+	w.badPackKey = noKey
 	for _, m := range w.living() {
 		m.repair()
 		w.mark("drain "+m.ID, "")
