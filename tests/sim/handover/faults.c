@@ -147,7 +147,8 @@ void member_repair(struct member *member)
 {
     if (member->is_canary && member->world->scenario.downtime_ns != 0) {
         oracle_check(member->world,
-                     rf_machine_ready(&member->machine, NULL) < 0 &&
+                     rf_machine_why_not_ready(&member->machine,
+                                              (char[RF_HANDOVER_PROBLEM_SIZE]){0}) != NULL &&
                          member->life.fields.problem[0] != '\0',
                      "a canary does not report its fault");
     }

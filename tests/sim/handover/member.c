@@ -99,7 +99,8 @@ void member_step(struct member *member)
     member->life.transfers =
         rf_machine_transfers(&member->machine, member->record.next_weight != RF_NO_NEXT_WEIGHT);
     wake_ns = rf_earlier(wake_ns, rf_lifecycle_step(&member->life, world->now_ns));
-    if (rf_machine_follow(&member->machine, world->now_ns, &member->life)) {
+    if (rf_machine_follow(&member->machine, world->now_ns, !member->life.health.is_unhealthy,
+                          rf_lifecycle_is_handing_over(&member->life))) {
         wake_ns = world->now_ns;
     }
     publish(member);

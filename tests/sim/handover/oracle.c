@@ -184,7 +184,10 @@ void oracle_judge(struct world *world)
     }
     LIVING_EACH(member, world) {
         const bool is_listed = world->tables[0]->slots[lease_slot(member->id)]->member == member;
-        oracle_check(world, rf_machine_ready(&member->machine, NULL) == 0 || !is_listed,
+        oracle_check(world,
+                     rf_machine_why_not_ready(&member->machine,
+                                              (char[RF_HANDOVER_PROBLEM_SIZE]){0}) == NULL ||
+                         !is_listed,
                      "a sound member is not ready");
         for (int key = 0; key < KEYS_COUNT; key++) {
             oracle_check(world,

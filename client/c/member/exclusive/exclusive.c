@@ -75,7 +75,9 @@ static bool follow_lifecycle(struct rf_exclusive *exclusive)
     const struct rf_lifecycle *life = rf_runner_lock(exclusive->runner);
     const bool has_left = life->phase == RF_PHASE_LEFT;
     const bool result = is_announcing(life);
-    const bool has_news = !has_left && rf_machine_follow(&exclusive->machine, rf_clock_ns(), life);
+    const bool has_news = !has_left && rf_machine_follow(&exclusive->machine, rf_clock_ns(),
+                                                         !life->health.is_unhealthy,
+                                                         rf_lifecycle_is_handing_over(life));
     rf_runner_unlock(exclusive->runner);
     if (has_left) {
         rf_exclusive_leave(exclusive);
@@ -361,14 +363,25 @@ void rf_exclusive_get_status(struct rf_exclusive *exclusive,
     (void)pthread_mutex_unlock(&exclusive->mutex);
 }
 
+/* The caller holds the mutex. */
+static int check_readiness(const struct rf_exclusive *exclusive, struct rf_error *err)
+{
+    char buffer[RF_HANDOVER_PROBLEM_SIZE];
+    const char *reason = rf_machine_why_not_ready(&exclusive->machine, buffer);
+    if (reason == NULL) {
+        return 0;
+    }
+    if (exclusive->lease_error.code < 0) {
+        return rf_error_set(err, REGFAST_ENOTREADY, "the member is not ready: %s (%s)", reason,
+                            exclusive->lease_error.text);
+    }
+    return rf_error_set(err, REGFAST_ENOTREADY, "the member is not ready: %s", reason);
+}
+
 int rf_exclusive_ready(struct rf_exclusive *exclusive, struct rf_error *err)
 {
     (void)pthread_mutex_lock(&exclusive->mutex);
-    const int code = rf_machine_ready(&exclusive->machine, err);
-    if (code < 0 && exclusive->lease_error.code < 0) {
-        const struct rf_error reason = *err;
-        (void)rf_error_set(err, code, "%s (%s)", reason.text, exclusive->lease_error.text);
-    }
+    const int code = check_readiness(exclusive, err);
     (void)pthread_mutex_unlock(&exclusive->mutex);
     return code;
 }

@@ -98,7 +98,8 @@ static void begin(struct regfast_receiver *receiver)
     struct rf_lifecycle *life = rf_runner_lock(exclusive->runner);
     life->transfers.has_keys = life->transfers.is_trying = true;
     const bool has_left = life->phase == RF_PHASE_LEFT;
-    (void)rf_machine_follow(&exclusive->machine, rf_clock_ns(), life);
+    (void)rf_machine_follow(&exclusive->machine, rf_clock_ns(), !life->health.is_unhealthy,
+                            rf_lifecycle_is_handing_over(life));
     rf_runner_unlock(exclusive->runner);
     if (has_left) {
         rf_exclusive_leave(exclusive);

@@ -234,11 +234,20 @@ void rf_machine_lose(struct rf_machine *machine, const struct rf_set *keys,
     }
 }
 
+static bool is_utf8_continuation(char byte)
+{
+    return ((uint8_t)byte & 0xc0) == 0x80;
+}
+
 struct rf_problem rf_problem_with(enum rf_cause cause, const struct rf_counterpart *peer)
 {
     struct rf_problem problem = {.cause = cause};
     const char *id = peer->member.name.id;
-    memcpy(problem.peer, id, strnlen(id, sizeof(problem.peer) - 1));
+    size_t size = strnlen(id, sizeof(problem.peer) - 1);
+    while (size > 0 && is_utf8_continuation(id[size])) {
+        size--;
+    }
+    memcpy(problem.peer, id, size);
     rf_text_clean(problem.peer); /* metadata must be valid UTF-8 */
     return problem;
 }

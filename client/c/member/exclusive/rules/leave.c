@@ -4,10 +4,9 @@
  */
 #include "client/c/member/exclusive/rules/private.h"
 
-bool rf_machine_follow(struct rf_machine *machine, uint64_t now_ns, const struct rf_lifecycle *life)
+bool rf_machine_follow(struct rf_machine *machine, uint64_t now_ns, bool is_healthy,
+                       bool is_leaving)
 {
-    const bool is_healthy = !life->health.is_unhealthy;
-    const bool is_leaving = rf_lifecycle_is_handing_over(life);
     if (is_healthy == machine->is_healthy && is_leaving == machine->is_leaving) {
         return false;
     }

@@ -36,8 +36,8 @@ void rf_machine_expect_returns(struct rf_machine *machine);
 
 /* Reports whether the application is healthy, and whether the member has given up its weight to
  * leave. Returns whether that is news, for which a step is due. */
-bool rf_machine_follow(struct rf_machine *machine, uint64_t now_ns,
-                       const struct rf_lifecycle *life);
+bool rf_machine_follow(struct rf_machine *machine, uint64_t now_ns, bool is_healthy,
+                       bool is_leaving);
 
 /* Reports the end of a cleanup, and frees it. */
 void rf_machine_cleared(struct rf_machine *machine, struct rf_cleanup *cleanup);
@@ -96,9 +96,10 @@ void rf_machine_refused(struct rf_machine *machine);
 
 /* ---- questions ---- */
 
-/* Returns 0 from when the member has founded its group or has served all its keys, until it has
- * left. Errors: REGFAST_ENOTREADY. */
-int rf_machine_ready(const struct rf_machine *machine, struct rf_error *err);
+/* Returns NULL from when the member has founded its group or has served all its keys, until it has
+ * left. Otherwise it returns the reason, which may be stored in `buffer`. */
+const char *rf_machine_why_not_ready(const struct rf_machine *machine,
+                                     char buffer[RF_HANDOVER_PROBLEM_SIZE]);
 
 /* Answers the member's lifecycle. Checking the copies walks the whole next ring, so that is done
  * only while the member announces a weight. */

@@ -114,6 +114,10 @@ static bool has_base(const struct rf_machine *machine, const struct rf_counterpa
 static struct rf_arrival *begin_transfer(struct rf_machine *machine, struct rf_counterpart *peer,
                                          const struct rf_ticket *ticket)
 {
+    const struct rf_labels *labels = ticket->labels;
+    if (ticket->version == RF_HANDOVER_V1) {
+        labels = rf_label_all(ticket->keys.ranges, rf_machine_new_label(machine));
+    }
     if (ticket->copy != 0 && !has_base(machine, peer, ticket)) {
         return NULL;
     }
@@ -127,13 +131,10 @@ static struct rf_arrival *begin_transfer(struct rf_machine *machine, struct rf_c
         rf_set_union(rf_machine_sending(machine), rf_machine_arriving(machine));
     unavailable = rf_set_union(unavailable, rf_machine_busy_keys(machine, keys));
     rf_machine_note_uses(machine);
-    const struct rf_labels *labels = rf_labels_without(ticket->labels, unavailable);
-    if (ticket->version == RF_HANDOVER_V1) {
-        if (rf_set_overlaps(unavailable, keys)) {
-            return NULL;
-        }
-        labels = rf_label_all(keys, rf_machine_new_label(machine));
+    if (ticket->version == RF_HANDOVER_V1 && rf_set_overlaps(unavailable, keys)) {
+        return NULL;
     }
+    labels = rf_labels_without(labels, unavailable);
     keys = rf_labels_keys(labels);
     peer->in.stopped = rf_set_minus(peer->in.stopped, keys);
 

@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "client/c/member/exclusive/rules/private.h"
-#include "client/c/regfast.h"
 
 static const char *const events[] = {
     [RF_KEYS_NO_EVENT] = "",
@@ -205,24 +204,26 @@ void rf_machine_diagnose(struct rf_machine *machine)
     }
 }
 
-int rf_machine_ready(const struct rf_machine *machine, struct rf_error *err)
+const char *rf_machine_why_not_ready(const struct rf_machine *machine,
+                                     char buffer[RF_HANDOVER_PROBLEM_SIZE])
 {
-    if (machine->is_ready && !machine->has_left) {
-        return 0;
-    }
-    char problem[RF_HANDOVER_PROBLEM_SIZE];
-    const char *reason = "it has not joined its group yet";
     if (machine->has_left) {
-        reason = "it has left its group";
-    } else if (machine->problem.cause != RF_CAUSE_NONE) {
-        reason = rf_problem_format(&machine->problem, problem);
-    } else if (rf_set_overlaps(machine->owned, machine->unconfirmed)) {
-        reason = "its keys have not arrived, and were reset; check its secret and address, and "
-                 "restart it";
-    } else if (machine->has_joined) {
-        reason = "it is waiting for its keys";
+        return "it has left its group";
     }
-    return rf_error_set(err, REGFAST_ENOTREADY, "the member is not ready: %s", reason);
+    if (machine->is_ready) {
+        return NULL;
+    }
+    if (machine->problem.cause != RF_CAUSE_NONE) {
+        return rf_problem_format(&machine->problem, buffer);
+    }
+    if (rf_set_overlaps(machine->owned, machine->unconfirmed)) {
+        return "its keys have not arrived, and were reset; check its secret and address, and "
+               "restart it";
+    }
+    if (machine->has_joined) {
+        return "it is waiting for its keys";
+    }
+    return "it has not joined its group yet";
 }
 
 bool rf_machine_is_settled(const struct rf_machine *machine)
@@ -244,10 +245,16 @@ static void format_status(const struct rf_machine *machine, char status[RF_HANDO
         strcpy(status, RF_HANDOVER_EMPTY);
         return;
     }
-    /* Not %f, which follows the locale. */
-    const unsigned parts = (unsigned)ceil(rf_machine_pending_share(machine) * 10000);
-    (void)snprintf(status, RF_HANDOVER_STATUS_SIZE, parts % 10000 == 0 ? "%u" : "%u.%04u",
-                   parts / 10000, parts % 10000);
+    /* The share is rounded up to four decimals, and has no trailing zeros. The format %g is
+     * avoided because it follows the locale. */
+    unsigned digits = (unsigned)ceil(rf_machine_pending_share(machine) * 10000);
+    int decimals = 4;
+    while (decimals > 0 && digits % 10 == 0) {
+        digits /= 10;
+        decimals--;
+    }
+    (void)snprintf(status, RF_HANDOVER_STATUS_SIZE, "%s%0*u", decimals > 0 ? "0." : "", decimals,
+                   digits);
 }
 
 struct rf_lifecycle_transfers rf_machine_transfers(struct rf_machine *machine, bool is_announcing)
