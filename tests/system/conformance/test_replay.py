@@ -17,7 +17,7 @@ def program(request, build):
     """The command of a program that replays the recording on its standard input."""
     if request.param == "java":
         return java_program("regfast.internal.exclusive.Replay", "-XX:TieredStopAtLevel=4")
-    return [build.dir / "tests/replay_handover"]
+    return [build.dir / "tests/replay_rules"]
 
 
 def replay(program, **options):
