@@ -124,7 +124,8 @@ final class Joining {
         }
         turn++;
         // The random start keeps members that join together from all asking one owner.
-        sampler = owners.get(Math.floorMod(machine.options.firstNonce() + turn, owners.size()));
+        long index = Long.remainderUnsigned(machine.options.firstNonce() + turn, owners.size());
+        sampler = owners.get((int) index);
         sampler.out.offerAt = 0;
         hasSample = false;
         turnEnd = timers.now + timers.window;

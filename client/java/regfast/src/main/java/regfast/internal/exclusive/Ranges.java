@@ -88,20 +88,31 @@ final class Ranges {
         return low < size() && !isBelow(position, first(low));
     }
 
-    /** Returns the fraction of all positions, from 0 to 1. */
+    /** Returns the fraction of all positions. It sums integers, so all libraries round alike. */
     double share() {
-        double positions = 0;
-        for (int i = 0; i < size(); i++) {
-            long width = last(i) - first(i);
-            positions += (width >>> 1) * 2.0 + (width & 1) + 1;
+        if (equals(ALL)) {
+            return 1;
         }
-        return Math.min(positions / 0x1p64, 1);
+        long count = 0;
+        for (int i = 0; i < size(); i++) {
+            count += last(i) - first(i) + 1;
+        }
+        return unsignedToDouble(count) / 0x1p64;
+    }
+
+    /** Both halves are exact as doubles, so the result is rounded only once. */
+    private static double unsignedToDouble(long number) {
+        return (number >>> 32) * 0x1p32 + (double) (number & 0xffffffffL);
+    }
+
+    /** A cast stops at 2^63. All greater doubles are even, so halving them loses nothing. */
+    private static long doubleToUnsigned(double number) {
+        return number < 0x1p63 ? (long) number : (long) (number / 2) << 1;
     }
 
     /** Returns the lowest positions, up to a share of all that is below 1, and at least one. */
     Ranges prefix(double share) {
-        long half = (long) (share * 0x1p63); // a cast cannot give an unsigned number
-        long left = half == 0 ? 1 : 2 * half;
+        long left = doubleToUnsigned(Math.max(share * 0x1p64, 1));
         for (int i = 0; i < size(); i++) {
             long width = last(i) - first(i);
             if (!isBelow(width, left - 1)) {

@@ -38,6 +38,7 @@ class RangesTest {
         assertEquals(0.5, of(7).share());
         assertEquals(of(7), Ranges.ALL.prefix(0.5));
         assertEquals(of(1), Ranges.ALL.prefix(0));
+        assertEquals(Ranges.of(0, 2), Ranges.ALL.prefix(3 / 0x1p64));
         assertEquals(of(22), of(54).prefix(0.5));
     }
 }
