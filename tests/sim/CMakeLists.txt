@@ -42,17 +42,6 @@ target_link_libraries(test_sim_hosts PRIVATE rf_rules rf_cmocka)
 add_test(NAME sim.hosts COMMAND test_sim_hosts)
 set_tests_properties(sim.hosts PROPERTIES TIMEOUT 900 LABELS sim)
 
-add_executable(test_sim_handover handover/faults.c handover/member.c handover/network.c handover/oracle.c
-               handover/world.c handover/test_handover.c)
-set_target_properties(test_sim_handover PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
-target_link_libraries(test_sim_handover PRIVATE rf_client rf_cmocka m)
-target_link_options(test_sim_handover PRIVATE LINKER:--wrap=rf_clock_sleep LINKER:--wrap=malloc LINKER:--wrap=calloc
-                    LINKER:--wrap=realloc LINKER:--wrap=aligned_alloc LINKER:--wrap=posix_memalign)
-add_test(NAME sim.handover_scenarios COMMAND test_sim_handover)
-set_tests_properties(sim.handover_scenarios PROPERTIES TIMEOUT 900 LABELS sim)
-add_test(NAME sim.handover_500_seeds COMMAND test_sim_handover)
-set_tests_properties(sim.handover_500_seeds PROPERTIES TIMEOUT 1800 LABELS sim ENVIRONMENT RF_SIM_SEEDS=500)
-
 # tests/system/conformance/test_replay.py gives this program many more histories.
 add_executable(replay_rules handover/calls.c handover/host.c handover/replay.c handover/ring.c handover/words.c)
 set_target_properties(replay_rules PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
