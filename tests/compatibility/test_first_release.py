@@ -52,14 +52,20 @@ def test_its_library_never_calls_a_wrong_owner_current(cluster, first, exception
     driver.reaches("mine current", "owns", "a", key)
 
 
-@pytest.mark.parametrize("holder", ["older", "newer"])
-def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, first, holder):
+def test_a_lease_at_its_registry_fails_with_the_remedy(cluster, first, regfast):
+    old = cluster.registry("-allow-leases", wrapper=("sh", "-c", f'exec {first.registry} "$@"'))
+    with pytest.raises(regfast.UnavailableError, match="upgrade the registry"):
+        with regfast.register("web", id="a", addr="h:80", registries=old.addr, lease=True, timeout=3):
+            pass
+
+
+def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, first):
     new = cluster.registry("-allow-leases")
     old = cluster.registry("-allow-leases", join=new, wrapper=("sh", "-c", f'exec {first.registry} "$@"'))
     until(lambda: new.info()["registries_connected"] == 2)
     driver = cluster.start(
         *driver_command(cluster.build, "c"),
-        (old if holder == "older" else new).addr,
+        new.addr,
         "web",
         kind=Driver,
         env={"RF_NO_DISCOVERY": 1},

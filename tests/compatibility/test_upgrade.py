@@ -28,7 +28,7 @@ def assert_new_features_are_refused(registries, upgraded):
 
 def test_no_lookup_fails_and_no_key_moves(cluster, first, regfast):
     registries = Registries(cluster, cluster.secure(), first)
-    with undisturbed_services(cluster, registries) as await_members:
+    with undisturbed_services(cluster, registries, new_libraries=()) as await_members:
         for number in range(3):
             registries.replace(number, cluster.build)
             if number < 2:

@@ -58,7 +58,7 @@ class Registries:
         )
 
 
-def libraries(cluster, first, first_tree):
+def libraries(cluster, first, first_tree, new_libraries):
     """The command of each driver, by the id of its member."""
     go("build", "-o", cluster.dir / "old-go", "./internal/conformance", cwd=first_tree / "client/go")
     old_python = (
@@ -70,9 +70,7 @@ def libraries(cluster, first, first_tree):
         first_tree / "tests/system/conformance/drivers/driver.py",
     )
     old = {"old-c": driver_command(first, "c"), "old-python": old_python, "old-go": [cluster.dir / "old-go"]}
-    return old | {
-        f"new-{name}": driver_command(cluster.build, name, race=False) for name in ("c", "python", "go", "java")
-    }
+    return old | {f"new-{name}": driver_command(cluster.build, name, race=False) for name in new_libraries}
 
 
 @contextlib.contextmanager
@@ -103,10 +101,11 @@ def load(drivers, owners):
 
 
 @contextlib.contextmanager
-def undisturbed_services(cluster, registries):
+def undisturbed_services(cluster, registries, new_libraries=("c", "python", "go", "java")):
     """Runs services of 0.1.0 and of this build. During the block, none of their lookups may fail, and none of their keys may move.
 
     It yields a function that waits until each registry lists them all, and a drain. Python needs the fixture `regfast`.
+    `new_libraries` are those of this build, which cannot register at a registry of 0.1.0.
     """
     secure, first_tree = registries.secure, first_release_tree()
     first = Build(first_tree / "build/release")
@@ -142,7 +141,7 @@ def undisturbed_services(cluster, registries):
         )
     drivers = {
         name: cluster.start(*command, registries.addrs, "web", name=name, kind=Driver, env=secure.variables())
-        for name, command in libraries(cluster, first, first_tree).items()
+        for name, command in libraries(cluster, first, first_tree, new_libraries).items()
     }
     for name, driver in drivers.items():
         driver.do("register", name, CLOSED, TTL, 0, 0)

@@ -338,8 +338,7 @@ static int start_threads(struct regfast_registration *registration,
     if (code < 0 || registration->reporter == NULL) {
         return code;
     }
-    return rf_reporter_start(registration->reporter, registration->lease, registration->exclusive,
-                             err);
+    return rf_reporter_start(registration->reporter, registration->exclusive, err);
 }
 
 int regfast_register(const struct regfast_register_options *options,

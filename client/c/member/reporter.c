@@ -47,7 +47,7 @@ struct rf_reporter {
 
     pthread_mutex_t mutex; /* guards the start and the end of the thread */
     pthread_cond_t has_stopped;
-    struct rf_lease_renewer *renewer; /* NULL: not started, or stopped */
+    bool is_running; /* between rf_reporter_start and rf_reporter_stop */
 };
 
 /* ---- the thread ---- */
@@ -103,17 +103,17 @@ static void publish(struct rf_reporter *reporter, const struct rf_rebalancer *re
     rf_runner_unlock(reporter->runner);
 }
 
-/* Returns the renewer at `end_ns`, or NULL as soon as the reporter is stopped. */
-static struct rf_lease_renewer *sleep_until(struct rf_reporter *reporter, uint64_t end_ns)
+/* Returns true at `end_ns`, or false as soon as the reporter is stopped. */
+static bool sleep_until(struct rf_reporter *reporter, uint64_t end_ns)
 {
     const struct timespec end = rf_clock_timespec(end_ns);
     (void)pthread_mutex_lock(&reporter->mutex);
-    while (reporter->renewer != NULL &&
+    while (reporter->is_running &&
            pthread_cond_timedwait(&reporter->has_stopped, &reporter->mutex, &end) == 0) {
     }
-    struct rf_lease_renewer *renewer = reporter->renewer;
+    const bool is_running = reporter->is_running;
     (void)pthread_mutex_unlock(&reporter->mutex);
-    return renewer;
+    return is_running;
 }
 
 static void *run(void *context)
@@ -121,16 +121,13 @@ static void *run(void *context)
     struct rf_reporter *reporter = context;
     (void)pthread_setname_np(pthread_self(), "rf-load"); /* cosmetic */
     uint64_t start_ns = rf_clock_ns();
-    struct rf_lease_renewer *renewer;
-    while ((renewer = sleep_until(reporter, start_ns + reporter->interval_ns)) != NULL) {
+    while (sleep_until(reporter, start_ns + reporter->interval_ns)) {
         struct rounds *rounds = atomic_load(&reporter->rounds);
         const uint64_t now_ns = rf_clock_ns();
         const double minutes = (double)(now_ns - start_ns) / (double)(60 * RF_S);
         run_round(reporter, rounds, minutes);
         start_ns = now_ns;
-        const bool is_sent = rf_lease_renewer_sends_load(renewer);
         publish(reporter, &rounds->rebalancer, minutes);
-        atomic_store(&reporter->status, is_sent ? 0 : REGFAST_EUNSUPPORTED);
     }
     return NULL;
 }
@@ -164,7 +161,7 @@ static int start_on_demand(struct rf_reporter *reporter)
     }
     int code = 0;
     (void)pthread_mutex_lock(&reporter->mutex);
-    if (reporter->renewer == NULL) {
+    if (!reporter->is_running) {
         code = -ESHUTDOWN;
     } else if (atomic_load(&reporter->rounds) == NULL) {
         code = start_thread(reporter);
@@ -296,11 +293,11 @@ int rf_reporter_new(const struct regfast_register_options *options, struct rf_ru
     return 0;
 }
 
-int rf_reporter_start(struct rf_reporter *reporter, struct rf_lease_renewer *renewer,
-                      struct rf_exclusive *exclusive, struct rf_error *err)
+int rf_reporter_start(struct rf_reporter *reporter, struct rf_exclusive *exclusive,
+                      struct rf_error *err)
 {
     (void)pthread_mutex_lock(&reporter->mutex);
-    reporter->renewer = renewer;
+    reporter->is_running = true;
     reporter->exclusive = exclusive;
     const int code = reporter->watch != NULL ? start_thread(reporter) : 0;
     (void)pthread_mutex_unlock(&reporter->mutex);
@@ -314,8 +311,8 @@ void rf_reporter_stop(struct rf_reporter *reporter)
         return;
     }
     (void)pthread_mutex_lock(&reporter->mutex);
-    const struct rounds *rounds = reporter->renewer != NULL ? atomic_load(&reporter->rounds) : NULL;
-    reporter->renewer = NULL;
+    const struct rounds *rounds = reporter->is_running ? atomic_load(&reporter->rounds) : NULL;
+    reporter->is_running = false;
     (void)pthread_cond_signal(&reporter->has_stopped);
     (void)pthread_mutex_unlock(&reporter->mutex);
     if (rounds != NULL) {

@@ -10,7 +10,6 @@
 #define RF_CLIENT_C_MEMBER_REPORTER_H
 
 #include "client/c/member/exclusive/exclusive.h"
-#include "client/c/member/lease/renewer.h"
 
 struct rf_reporter;
 
@@ -24,10 +23,9 @@ RF_NODISCARD int rf_reporter_new(const struct regfast_register_options *options,
                                  struct rf_runner *runner, struct rf_reporter **ret_reporter,
                                  struct rf_error *err);
 
-/* `renewer` and `exclusive`, which may be NULL, must live until rf_reporter_stop. Errors: -EAGAIN,
- * -ENOMEM. */
-RF_NODISCARD int rf_reporter_start(struct rf_reporter *reporter, struct rf_lease_renewer *renewer,
-                                   struct rf_exclusive *exclusive, struct rf_error *err);
+/* `exclusive` may be NULL, and must live until rf_reporter_stop. Errors: -EAGAIN, -ENOMEM. */
+RF_NODISCARD int rf_reporter_start(struct rf_reporter *reporter, struct rf_exclusive *exclusive,
+                                   struct rf_error *err);
 
 /* Implements regfast_served. Threads: any, until rf_reporter_free. */
 int rf_reporter_served(struct rf_reporter *reporter, const void *key, size_t key_size,

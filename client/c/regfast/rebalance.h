@@ -30,9 +30,8 @@
  * The first call starts a thread, unless rebalancing has done so. Later ones never wait. Calls in
  * a forked child have no effect.
  * Threads: any, until regfast_registration_free.
- * Errors: -EINVAL an argument is invalid, or the member gossips; REGFAST_EUNSUPPORTED the lease is
- * at a registry of release 0.1, which takes no reports: the request is counted, but upgrade the
- * registries; -ESHUTDOWN the member has left; -ENOMEM, -EAGAIN the thread could not be started.
+ * Errors: -EINVAL an argument is invalid, or the member gossips; -ESHUTDOWN the member has left;
+ * -ENOMEM, -EAGAIN the thread could not be started.
  */
 REGFAST_API int regfast_served(struct regfast_registration *registration, const void *key,
                                size_t key_size, uint32_t cost);

@@ -27,7 +27,6 @@ class Meter:
         self._guard = Guard("the registration", is_exclusive=False)
         self._client: Client | None = None
         self._watch: Watch | None = None
-        self._has_warned = False
         self._largest_key = b"", 0
         self._largest_key_due = 0.0
 
@@ -51,16 +50,11 @@ class Meter:
             raise ValueError(f"cost {cost}: allowed 0 or more")
         data = key_of(key)
         try:
-            code = self._guard.run(local.regfast_served, self._handle, data, len(data), min(cost, COST_MAX))
+            self._guard.run(local.regfast_served, self._handle, data, len(data), min(cost, COST_MAX))
             if time.monotonic() >= self._largest_key_due:
                 self._log_largest_key()
         except ClosedError:  # it has left
             return
-        if code == _library.EUNSUPPORTED and not self._has_warned:
-            self._has_warned = True
-            logging.getLogger("regfast").warning(
-                "the load of '%s' is not reported: its registry has release 0.1; upgrade the registries", self._id
-            )
 
     def _log_largest_key(self) -> None:
         self._largest_key_due = time.monotonic() + LARGEST_KEY_INTERVAL_S

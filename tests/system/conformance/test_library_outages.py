@@ -321,16 +321,16 @@ def test_a_lease_is_renewed_at_every_registry_while_none_has_a_majority(start, c
     until(lambda: all(len(relay.flags) > 8 for relay in relays), "both get renewals")
 
 
-def test_a_lease_follows_an_upgrade_and_a_downgrade_of_its_registry(start, cluster, registry):
+def test_a_lease_waits_until_a_registry_of_the_first_release_is_upgraded(start, cluster, registry):
     relay = Relay(cluster, registry)
     relay.is_old = True
-    driver = joined(start(relay), addr="h:80", ttl=3)
-    for is_old in True, False, True:
-        relay.is_old = is_old
-        relay.disconnect()
-        relay.flags.clear()
-        expected = HOLD if is_old else HOLD | HOLD_UNCONFIRMED
-        until(lambda: relay.flags[-2:] == [expected] * 2, "it holds and renews its lease")
+    driver = start(relay)
+    driver.do("register", "a", "h:80", 3, 0, 0)
+    until(lambda: len(relay.clients) >= 3, "it tries again")
+    assert not any(flags & HOLD for flags in relay.flags)
+    assert driver.ask("state") == "joining"
+    relay.is_old = False
+    until(lambda: HOLD | HOLD_UNCONFIRMED in relay.flags, "it holds its lease")
     driver.reaches("joined", "state")
 
 

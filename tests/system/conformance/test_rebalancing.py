@@ -5,11 +5,10 @@ import pytest
 from harness import until
 from harness.placements import exceptions
 from test_conformance import CLOSED, OPTIONS, SAMPLE, joined, keys_of, put, watching
-from test_library_outages import OK, STALE, WATCH, Relay, frame, frames, tracking
+from test_library_outages import OK, STALE, WATCH, frame, frames, tracking
 
 INTERVAL_MS, ONLY_REPORTS, LONG_HOLD_MS, SHORT_HOLD_MS = 100, 0, 3_600_000, 300
 RATE = 20  # a second for each key
-LOAD_FLAG = 16
 
 
 @pytest.fixture
@@ -170,23 +169,3 @@ def test_a_restart_keeps_the_disabled_points(start, registry):
     until(lambda: field(registry, "load"), "it reports")
     assert field(registry, "disabled_points") == "2c"
     assert registry.get("/v1/groups/web/history")["changes"][0]["reason"] != "rebalanced"
-
-
-def test_an_older_registry_gets_no_report_and_keeps_the_lease(cluster, start, registry):
-    relay = Relay(cluster, registry)
-    relay.is_old = True
-    put(registry, "b")
-    driver = serving(start(relay), SHORT_HOLD_MS)
-    for rate in 0, RATE:  # each report repeats the request
-        count = len(relay.flags)
-        driver.do("serve", rate, *SAMPLE)
-        until(lambda: len(relay.flags) > count, "the lease is written again")
-    assert not any(flags & LOAD_FLAG for flags in relay.flags)
-    assert (driver.ask("state"), registry.states("web"), field(registry, "load")) == (
-        "joined",
-        {"a": "alive", "b": "alive"},
-        None,
-    )
-    relay.is_old = False
-    relay.disconnect()
-    until(lambda: field(registry, "load"), "the upgraded registry gets the report")

@@ -18,7 +18,7 @@ int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
         code = rf_link_start(&attempt->link, attempt->registry, err);
     }
     attempt->is_pending = attempt->has_reply = attempt->is_up = false;
-    attempt->is_plain = attempt->may_hold = attempt->is_unconfirmed = false;
+    attempt->may_hold = attempt->is_unconfirmed = false;
     attempt->is_due = true;
     attempt->deadline_ns = now_ns + timeout_ns;
     attempt->is_open = attempt->registry->is_in_use = true;
@@ -108,11 +108,7 @@ int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_leas
     attempt->sequence = request->lease.sequence;
     attempt->may_hold = request->is_held;
     struct rf_lease_request sent = *request;
-    sent.holds_unconfirmed = request->is_held && !attempt->is_plain;
-    if (attempt->is_plain) {
-        sent.lease.member.load = 0;
-        sent.lease.member.disabled_points = NULL;
-    }
+    sent.holds_unconfirmed = request->is_held;
     int code = rf_session_lease(&attempt->session, &sent, err);
     if (code == 0) {
         code = rf_link_flush(&attempt->link, &attempt->session, err);
@@ -135,18 +131,6 @@ void rf_lease_attempt_release(struct rf_lease_attempt *attempt,
     if (rf_lease_attempt_send(attempt, &release, &err) < 0) {
         attempt->may_hold = false; /* the connection has ended already */
     }
-}
-
-/* Release 0.1.0 refuses `holds_unconfirmed`, a load and disabled points, and closes the connection.
- * Only the next connection omits them, because the registry may be upgraded before any later one.
- */
-static int reopen_plain(struct rf_lease_attempt *attempt, struct rf_error *err)
-{
-    const uint64_t timeout_ns = attempt->link.connect_timeout_ns;
-    rf_lease_attempt_close(attempt, false);
-    const int code = rf_lease_attempt_open(attempt, timeout_ns, rf_clock_ns(), err);
-    attempt->is_plain = true;
-    return code;
 }
 
 int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt, struct rf_error *err)
@@ -188,8 +172,11 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
     } while (event.type != RF_SESSION_UPDATE);
     attempt->is_pending = false;
     attempt->deadline_ns = UINT64_MAX;
-    if (event.header.status == RF_WIRE_MALFORMED && !attempt->is_plain) {
-        return reopen_plain(attempt, err);
+    if (event.header.status == RF_WIRE_MALFORMED) {
+        const int code = rf_session_read_error(&event.header, event.payload, err);
+        return rf_error_prefix(
+            err, code,
+            "the request was not understood; upgrade the registry if it is older than 0.2");
     }
     if (!rf_wire_is_answer(event.header.status)) {
         return rf_session_read_error(&event.header, event.payload, err);

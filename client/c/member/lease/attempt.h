@@ -18,7 +18,6 @@ struct rf_lease_attempt {
     bool is_pending;           /* a request awaits its reply */
     bool has_reply;            /* on this connection */
     bool is_unconfirmed;       /* by the last reply on this connection */
-    bool is_plain;             /* this connection's requests have only what 0.1.0 knows */
     bool may_hold;             /* the last request had `is_held` */
     uint64_t sequence;         /* of the last request */
     uint64_t sent_ns;          /* of the last request */
@@ -67,8 +66,7 @@ RF_NODISCARD int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt,
                                                struct rf_error *err);
 
 /* Returns 1 and the next reply, whose message is in `err`; or 0 if there is none yet. Call it
- * after each step, until it returns 0. If the registry does not know `holds_unconfirmed`, the
- * attempt connects again, and the request is due once more.
+ * after each step, until it returns 0.
  * Errors: an error reply, or a protocol violation. */
 RF_NODISCARD int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
                                           enum rf_wire_lease_result *ret_result,

@@ -741,14 +741,6 @@ bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer)
     return is_answered;
 }
 
-bool rf_lease_renewer_sends_load(struct rf_lease_renewer *renewer)
-{
-    (void)pthread_mutex_lock(&lock);
-    const bool sends_load = renewer->last_holder == NULL || !renewer->last_holder->is_plain;
-    (void)pthread_mutex_unlock(&lock);
-    return sends_load;
-}
-
 uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer)
 {
     return renewer->request.lease.member.instance;

@@ -9,7 +9,6 @@ import static regfast.internal.Threads.LOG;
 
 import java.io.IOException;
 import java.time.Duration;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import regfast.ClusterState;
 import regfast.RegfastException;
@@ -49,7 +48,6 @@ final class Renewer {
     private final Writes writes;
     private final OwnAddress address;
     private final AtomicLong sequence = new AtomicLong();
-    private final AtomicBoolean hasWarnedOfLoad = new AtomicBoolean();
     private Task task;
 
     /** The connection whose end tells the registry of a crash. It may be null or closed. */
@@ -217,13 +215,8 @@ final class Renewer {
             content = lease.wanted();
             number = sequence.incrementAndGet();
         }
-        boolean isOld = connection.isForOldRegistry();
-        if (isOld && service.rebalance() && !hasWarnedOfLoad.getAndSet(true)) {
-            String registry = "the registry " + connection.target().address();
-            LOG.log(WARNING, name() + " cannot rebalance; upgrade " + registry + " to release 0.2");
-        }
         Deadline sent = Deadline.now();
-        byte[] request = writes.register(content.address(), content.fields(), number, hold, isOld);
+        byte[] request = writes.register(content.address(), content.fields(), number, hold);
         Reply reply = connection.call(Op.REGISTER, request, deadline);
         if (reply.error().orElse(null) instanceof RegfastException refusal
                 && refusal.code() == Code.LIMIT

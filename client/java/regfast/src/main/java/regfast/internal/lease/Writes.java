@@ -36,25 +36,20 @@ record Writes(Service service, long instance) {
 
     record Receipt(Result result, String message) {}
 
-    /** The last argument omits what release 0.1.0 refuses. */
-    byte[] register(
-            String address, Fields fields, long sequence, boolean hold, boolean isForOldRegistry) {
+    byte[] register(String address, Fields fields, long sequence, boolean hold) {
         boolean hasLoad = !fields.load().equals(Fields.Load.UNREPORTED);
-        int flags = hold ? HOLD : 0;
+        int flags = HOLD_UNCONFIRMED;
+        flags |= hold ? HOLD : 0;
         flags |= fields.weights().weight() != Fields.DEFAULT ? HAS_WEIGHT : 0;
         flags |= fields.health().isHealthy() ? 0 : UNHEALTHY;
-        if (!isForOldRegistry) {
-            // This is sent without HOLD too, so that a first request finds an older registry.
-            flags |= HOLD_UNCONFIRMED;
-            flags |= hasLoad ? HAS_LOAD : 0;
-        }
+        flags |= hasLoad ? HAS_LOAD : 0;
         Encoder out = identity().name(address).u64(sequence).u8(flags);
         out.u16(Math.max(fields.weights().weight(), 0));
         out.u16((int) service.ttl().toSeconds()).u16((int) service.closeGrace().toSeconds());
         out.u32(0).u32(0).u8(0).u8(0); // the settings of a check by the registry, which is off
         out.u8(fields.health().failure()).name("");
         out.name(service.placement()).name(service.hashKey()).name(fields.health().output());
-        if ((flags & HAS_LOAD) != 0) {
+        if (hasLoad) {
             byte[] digits = Names.bytes(fields.load().disabledPoints());
             out.u64(fields.load().perMinute()).u16(digits.length).bytes(digits);
         }

@@ -87,8 +87,7 @@ public final class Cluster {
     }
 
     /** Connects to an IP address, and authenticates. An interrupt ends it at once. */
-    Connection connect(Target target, boolean isForOldRegistry, Deadline deadline)
-            throws IOException, InterruptedException {
+    Connection connect(Target target, Deadline deadline) throws IOException, InterruptedException {
         InetAddress ip = target.address().ip().orElseThrow();
         String token = credentials.token();
         boolean isExposed = !token.isEmpty() && !credentials.usesTls();
@@ -109,7 +108,7 @@ public final class Cluster {
             Socket stream =
                     credentials.usesTls() ? credentials.secure(socket, target.givenHost()) : socket;
             socket.setSoTimeout(0);
-            Connection connection = new Connection(target, socket, isForOldRegistry);
+            Connection connection = new Connection(target, socket);
             connection.start(stream, threads);
             if (!token.isEmpty()) {
                 connection.authenticate(token, deadline);

@@ -49,7 +49,6 @@ public final class Connection implements AutoCloseable {
     private final Target target;
     private final Socket socket;
     private final InetAddress localAddress;
-    private final boolean isForOldRegistry;
     private final BlockingQueue<byte[]> requests = new LinkedBlockingQueue<>();
     private final Map<Integer, CompletableFuture<Reply>> calls = new ConcurrentHashMap<>();
     private final Map<Integer, Handler> handlers = new ConcurrentHashMap<>();
@@ -58,11 +57,10 @@ public final class Connection implements AutoCloseable {
     private volatile String token = "";
 
     /** Takes a connected TCP socket. */
-    Connection(Target target, Socket socket, boolean isForOldRegistry) {
+    Connection(Target target, Socket socket) {
         this.target = target;
         this.socket = socket;
         this.localAddress = socket.getLocalAddress();
-        this.isForOldRegistry = isForOldRegistry;
     }
 
     /** Starts the threads. The stream is the socket, or TLS on top of it. */
@@ -79,11 +77,6 @@ public final class Connection implements AutoCloseable {
 
     public InetAddress localAddress() {
         return localAddress;
-    }
-
-    /** Returns whether its requests must lack the flags that release 0.1.0 refuses. */
-    public boolean isForOldRegistry() {
-        return isForOldRegistry;
     }
 
     /** Returns the last token that the registry has accepted. */

@@ -17,7 +17,6 @@ import regfast.internal.Durations;
 import regfast.internal.Errors;
 import regfast.internal.HostPort;
 import regfast.internal.Task;
-import regfast.internal.wire.Reply;
 
 /**
  * Tries the registries in turn until one is current. It hedges: a slow registry does not keep it
@@ -165,13 +164,7 @@ public final class Search<T> {
     private Outcome<T> connectAndSend(Target target) throws IOException, InterruptedException {
         Deadline deadline = Deadline.after(timing.attempt);
         Deadline connected = deadline.orEarlier(Deadline.after(cluster.timeout()));
-        Outcome<T> outcome = send(cluster.connect(target, false, connected), deadline);
-        if (!(outcome.error() instanceof Reply.NotUnderstoodException)) {
-            return outcome;
-        }
-        // Only this connection omits the new flags, because the registry may soon be upgraded.
-        outcome.connection().close();
-        return send(cluster.connect(target, true, connected), deadline);
+        return send(cluster.connect(target, connected), deadline);
     }
 
     /** Makes one attempt on an open connection. An interrupt fails it, and stays set. */

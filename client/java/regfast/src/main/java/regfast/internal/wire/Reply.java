@@ -26,15 +26,6 @@ public final class Reply {
     private static final int UNAUTHENTICATED = 10;
     private static final int DENIED = 11;
 
-    /** The status MALFORMED, with which an older registry also answers a flag that is new to it. */
-    public static final class NotUnderstoodException extends ProtocolException {
-        private static final long serialVersionUID = 1L;
-
-        NotUnderstoodException(String message) {
-            super("the request was not understood: " + message);
-        }
-    }
-
     private final int op;
     private final int status;
     private final int id;
@@ -83,14 +74,16 @@ public final class Reply {
         };
     }
 
-    /** Returns a RegfastException or a NotUnderstoodException, unless the reply has a result. */
+    /** Returns a RegfastException or a ProtocolException, unless the reply has a result. */
     public Optional<Exception> error() {
         if (status == OK || status == ALONE || status == STALE) {
             return Optional.empty();
         }
         String message = Errors.cleanText(Names.string(payload));
         if (status == MALFORMED) {
-            return Optional.of(new NotUnderstoodException(message));
+            String remedy = "upgrade the registry if it is older than 0.2";
+            String text = "the request was not understood; " + remedy + ": " + message;
+            return Optional.of(new ProtocolException(text));
         }
         Code code =
                 switch (status) {
