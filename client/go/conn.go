@@ -28,11 +28,10 @@ const (
 // A conn is a connection to one registry, on which requests are pipelined.
 type conn struct {
 	target
-	socket  *net.TCPConn
-	token   string          // the last one that the registry has accepted
-	ctx     context.Context // ends with the connection, and has the reason as its cause
-	fail    context.CancelCauseFunc
-	isPlain bool // its requests lack the flags that release 0.1.0 refuses
+	socket *net.TCPConn
+	token  string          // the last one that the registry has accepted
+	ctx    context.Context // ends with the connection, and has the reason as its cause
+	fail   context.CancelCauseFunc
 
 	idleCalls sync.Pool
 	resuming  atomic.Int32  // calls that have their replies, and are not released yet
@@ -161,7 +160,8 @@ func (cn *conn) read(stream io.Reader) error {
 			return cmp.Or(err, errMalformed)
 		}
 		if f.op == opWatch && f.status == statusStale && len(f.payload) == 0 {
-			continue // it is meant for release 0.1.0, which knows no exceptions
+			// A registry sends this empty page for old clients that cannot compute a ring with exceptions.
+			continue
 		}
 		arrived = append(arrived, delivery{frame: f})
 	}

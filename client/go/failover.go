@@ -199,15 +199,6 @@ func (s *search[T]) attempt(ctx context.Context, to target, cn *conn) outcome[T]
 	if o.conn != nil {
 		o.value, o.state, o.err = s.try(ctx, o.conn)
 	}
-	// An older registry refuses a flag that it does not know, and closes the connection. Only the next
-	// connection omits the flag, because the registry may be upgraded before any later one.
-	if cn == nil && errors.Is(o.err, errNotUnderstood) {
-		o.conn.close()
-		if o.conn, o.err = s.client.dial(ctx, to); o.err == nil {
-			o.conn.isPlain = true
-			o.value, o.state, o.err = s.try(ctx, o.conn)
-		}
-	}
 	return o
 }
 

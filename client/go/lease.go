@@ -112,14 +112,11 @@ func (r *Registration) putOnce(ctx context.Context, cn *conn, hold bool) (write,
 	w := write{fields: r.fields, sequence: r.sequence, sent: time.Now()}
 	r.mu.Unlock()
 
-	var flags uint8
+	flags := uint8(holdUnconfirmedFlag)
 	if hold {
 		flags |= holdFlag
 	}
-	if !cn.isPlain { // also without hold, so that a connection's first request finds an older registry
-		flags |= holdUnconfirmedFlag
-	}
-	if !cn.isPlain && (w.fields.Load != 0 || w.fields.Disabled != "") {
+	if w.fields.Load != 0 || w.fields.Disabled != "" {
 		flags |= loadFlag
 	}
 	if w.fields.Weight != lifecycle.Default {
@@ -136,8 +133,6 @@ func (r *Registration) putOnce(ctx context.Context, cn *conn, hold bool) (write,
 	b = appendNames(append(b, uint8(w.fields.Failure)), "", s.Placement, s.HashKey, w.fields.Output)
 	if flags&loadFlag != 0 {
 		b = append(le.AppendUint16(le.AppendUint64(b, w.fields.Load), uint16(len(w.fields.Disabled))), w.fields.Disabled...)
-	} else if w.fields.Load != 0 && s.Rebalance && !r.hasWarned.Swap(true) {
-		r.log.Warn("regfast: the member cannot report its load or rebalance; upgrade this registry to release 0.2", "registry", cn.addr)
 	}
 	return w.send(ctx, cn, opRegister, append(b, w.fields.encodeMeta(s.Meta)...))
 }

@@ -161,8 +161,7 @@ type Registration struct {
 	watch     atomic.Pointer[Watch] // is opened on first use, with mu held
 	weighing  chan struct{}         // is held during a change of the weight
 
-	balance   atomic.Pointer[balance.Member] // is created on first use, with mu held
-	hasWarned atomic.Bool                    // of a registry that takes no load reports
+	balance atomic.Pointer[balance.Member] // is created on first use, with mu held
 
 	mu        monitor
 	life      *lifecycle.Machine

@@ -52,7 +52,6 @@ const (
 const (
 	statusOK              = 0
 	statusNotFound        = 1
-	statusMalformed       = 2
 	statusTooLarge        = 4
 	statusStale           = 7
 	statusAlone           = 8
@@ -64,8 +63,6 @@ const (
 var (
 	le           = binary.LittleEndian
 	errMalformed = errors.New("malformed reply")
-
-	errNotUnderstood = fmt.Errorf("%w: the request was not understood", ErrUnavailable)
 )
 
 type frame struct {
@@ -115,8 +112,6 @@ func (f frame) result() (ClusterState, error) {
 		state, kind = Current, ErrNotFound
 	case statusNotFoundAlone:
 		state, kind = Alone, ErrNotFound
-	case statusMalformed:
-		kind = errNotUnderstood
 	case statusTooLarge:
 		kind = ErrLimit
 	case statusUnauthenticated:
