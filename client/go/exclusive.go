@@ -84,10 +84,6 @@ type Exclusive struct {
 	// SecondSecret is accepted too, so that the secret can be changed by rolling restarts.
 	SecondSecret string
 
-	// RefuseVersion1 refuses to exchange keys with members of regfast 0.2, whose protocol does not
-	// authenticate receivers. Set it once the group has no such member.
-	RefuseVersion1 bool
-
 	// TLS, if set, makes the member send its transfers by HTTPS. The default ServerName is the group.
 	TLS *tls.Config
 
@@ -239,7 +235,7 @@ func (r *Registration) startExclusive() {
 	}
 	options := exclusive.Options{
 		Group: s.Group, Self: exclusive.Name{ID: s.ID, Instance: r.instance}, Limit: e.limit, FirstNonce: rand.Uint64(),
-		IsStateless: e.options.Pack == nil, RefusesVersion1: e.options.RefuseVersion1,
+		IsStateless: e.options.Pack == nil,
 	}
 	if e.options.Batches {
 		options.BatchBudget = exclusive.BatchBudget
@@ -425,7 +421,7 @@ func (e *exclusiveMember) clean(c *exclusive.Cleanup) error {
 
 func (e *exclusiveMember) Log(event exclusive.Event, peer exclusive.Member, keys exclusive.Set) {
 	// The logger belongs to the application, so it is not called with mu held.
-	if isRoutine := (event == exclusive.Sent || event == exclusive.Received) && peer.Version == exclusive.Version2; !isRoutine {
+	if event != exclusive.Sent && event != exclusive.Received {
 		e.tasks.Go(func() { e.logEvent(slog.LevelWarn, event, peer, keys.Share()) })
 		return
 	}
@@ -448,7 +444,7 @@ func (e *exclusiveMember) Log(event exclusive.Event, peer exclusive.Member, keys
 func (e *exclusiveMember) logEvent(level slog.Level, event exclusive.Event, peer exclusive.Member, share float64) {
 	args := []any{"share", share}
 	if peer.ID != "" {
-		args = append(args, "peer", peer.ID, "addr", peer.Addr, "handover_version", peer.Version)
+		args = append(args, "peer", peer.ID, "addr", peer.Addr)
 	}
 	e.log.Log(e.ctx, level, "regfast: "+string(event), args...)
 }

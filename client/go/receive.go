@@ -17,17 +17,11 @@ import (
 	"regfast/internal/exclusive"
 )
 
-// Unproven messages share a budget of bytes, and each counts for a 64th at least. A valid MAC may have been
-// recorded, so only the machine proves a message, by accepting its entries.
-const (
-	unprovenBudget  = 16 << 20
-	minUnprovenCost = unprovenBudget / 64
-)
+// maxUnproven bounds the messages that have not proved the secret. A valid MAC may have been recorded, so only
+// the machine proves a message, by accepting its entries.
+const maxUnproven = 64
 
-var (
-	errEvicted  = errors.New("too many messages have not proved the secret")
-	errVersion1 = fmt.Errorf("%w: this member refuses version 1", exclusive.ErrMalformed)
-)
+var errEvicted = errors.New("too many messages have not proved the secret")
 
 type deadliner interface{ SetReadDeadline(time.Time) error }
 
@@ -37,22 +31,14 @@ type budget struct {
 	messages []*incoming
 }
 
-func (b *budget) charge(in *incoming, cost int) {
+func (b *budget) add(in *incoming) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if in.cost == 0 {
-		b.messages = append(b.messages, in)
+	if len(b.messages) == maxUnproven {
+		b.messages[0].setDeadline(time.Now())
+		b.messages = slices.Delete(b.messages, 0, 1)
 	}
-	in.cost = max(cost, minUnprovenCost)
-	total := 0
-	for _, each := range b.messages {
-		total += each.cost
-	}
-	for total > unprovenBudget {
-		oldest := b.messages[0]
-		oldest.setDeadline(time.Now())
-		total, b.messages = total-oldest.cost, slices.Delete(b.messages, 0, 1)
-	}
+	b.messages = append(b.messages, in)
 }
 
 func (b *budget) has(in *incoming) bool {
@@ -71,7 +57,6 @@ func (b *budget) remove(in *incoming) {
 type incoming struct {
 	member  *exclusiveMember
 	source  io.Reader
-	cost    int                // belongs to the budget
 	arrival *exclusive.Arrival // nil unless entries are being installed
 }
 
@@ -79,14 +64,6 @@ func (in *incoming) setDeadline(t time.Time) {
 	if source, ok := in.source.(deadliner); ok {
 		_ = source.SetReadDeadline(t) // without deadlines, the machine still cancels the message
 	}
-}
-
-func (in *incoming) allowVersion1(size int) error {
-	if in.member.options.RefuseVersion1 {
-		return errVersion1
-	}
-	in.member.unproven.charge(in, size)
-	return nil
 }
 
 func (in *incoming) Read(p []byte) (int, error) {
@@ -128,9 +105,9 @@ func (r *Registration) Receive(message io.Reader) (reply string) {
 func (e *exclusiveMember) receive(source io.Reader) (exclusive.Reply, error) {
 	in := &incoming{member: e, source: source}
 	in.setDeadline(time.Now().Add(e.limit))
-	e.unproven.charge(in, 0)
+	e.unproven.add(in)
 	defer e.unproven.remove(in)
-	entries, t, err := exclusive.NewReader(in, in.allowVersion1, e.options.Secret, cmp.Or(e.options.SecondSecret, e.options.Secret))
+	entries, t, err := exclusive.NewReader(in, e.options.Secret, cmp.Or(e.options.SecondSecret, e.options.Secret))
 	if err == nil && !t.Kind.HasEntries() {
 		err = entries.Skip()
 	}
@@ -141,7 +118,7 @@ func (e *exclusiveMember) receive(source io.Reader) (exclusive.Reply, error) {
 	e.report(func() { in.arrival, reply = e.machine.Begin(e.now(), t) })
 	switch {
 	case reply == exclusive.Invalid:
-		err = fmt.Errorf("%w: it has version %d, and comes from %q in the group %q", exclusive.ErrMalformed, t.Version, t.Sender.ID, t.Group)
+		err = fmt.Errorf("%w: it comes from %q in the group %q", exclusive.ErrMalformed, t.Sender.ID, t.Group)
 	case in.arrival != nil:
 		e.unproven.remove(in)
 		in.setDeadline(time.Time{})

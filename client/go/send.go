@@ -145,9 +145,6 @@ func (p *packer) leaveOut(key string, valueSize int) error {
 	if len(p.oversized) < exclusive.MaxFailures {
 		p.oversized[position] = true
 	}
-	if p.message.Version == exclusive.Version1 { // the message gets no end mark
-		return nil
-	}
 	return p.out.MarkOversized(position)
 }
 

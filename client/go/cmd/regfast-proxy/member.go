@@ -172,7 +172,7 @@ func (m *member) checkStart(ctx context.Context) error {
 }
 
 func (m *member) register() (err error) {
-	x := &regfast.Exclusive{Secret: m.secrets[0], SecondSecret: m.secrets[1], TLS: m.memberTLS, RefuseVersion1: true}
+	x := &regfast.Exclusive{Secret: m.secrets[0], SecondSecret: m.secrets[1], TLS: m.memberTLS}
 	if m.mode == modeCarry {
 		x.Pack, x.Install, x.Drop, x.Batches = m.hooks.pack, m.hooks.install, m.hooks.drop, true
 	}

@@ -38,15 +38,12 @@ func (m *Machine) accepts(t *Ticket) bool {
 
 func (m *Machine) takeOffer(p *peer, t *Ticket) Reply {
 	in := &p.in
-	if t.Number <= in.offerNumber || t.Version == Version1 && !m.accepts(t) {
+	if t.Number <= in.offerNumber {
 		return Retry
 	}
 	in.offerNumber, in.offeredAt, in.expected = t.Number, m.now, nil
 	if m.accepts(t) {
 		in.expected = t.Ranges
-	}
-	if t.Version == Version1 {
-		return OK
 	}
 	if len(in.expected) > 0 || t.Transfer != 0 {
 		in.neededUntil = m.now + lingerTime*m.interval

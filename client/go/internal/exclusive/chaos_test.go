@@ -30,7 +30,6 @@ func (w *world) near(number uint64) uint64 {
 
 func (w *world) varyOptions(o *Options) {
 	o.IsStateless = w.strikes(15)
-	o.RefusesVersion1 = w.strikes(30)
 	if w.strikes(30) {
 		o.Limit = pick(w, limit/4, 2*limit)
 	}
@@ -96,7 +95,7 @@ func (m *member) falsifyView(view *View) {
 }
 
 // listStranger lists a process that never sends or answers a message, and ends its lease later.
-func (w *world) listStranger(id string, version Version, duration time.Duration) {
+func (w *world) listStranger(id string, version Version, duration time.Duration) *member {
 	stranger := &member{watcher: &watcher{world: w, isDead: true}, Name: Name{id, w.next()}, addr: "stranger:1", version: version}
 	r := record{stamp: w.next(), member: stranger, state: Running, isHealthy: true, shape: in, next: none}
 	if w.strikes(30) {
@@ -109,4 +108,5 @@ func (w *world) listStranger(id string, version Version, duration time.Duration)
 		r.state = pick(w, Left, Failed)
 		w.store(id, r, nil, nil)
 	})
+	return stranger
 }

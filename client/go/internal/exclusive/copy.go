@@ -76,7 +76,7 @@ func (m *Machine) copyReplied(p *peer, message *Message, reply Reply) {
 	if reply == OK {
 		p.out.failures = 0
 	} else {
-		m.resumeLater(p, m.window)
+		m.resumeLater(p)
 	}
 	switch {
 	case message.Kind == Sample:
@@ -106,7 +106,7 @@ func (m *Machine) hasCopies() bool {
 			lacking = lacking.minus(a.keys)
 		}
 	}
-	return !slices.ContainsFunc(m.view.Ring.split(lacking), func(p part) bool { return p.Version != NoHandover })
+	return !slices.ContainsFunc(m.view.Ring.split(lacking), func(p part) bool { return p.Version == Version2 })
 }
 
 // isCopying reports whether a first copy makes progress. Repetitions do not count, because they may never end.

@@ -7,7 +7,6 @@ package exclusive
 import (
 	"cmp"
 	"slices"
-	"time"
 )
 
 const (
@@ -20,14 +19,12 @@ const (
 
 // A transfer has keys that stay stopped, with their labels, until its outcome is known.
 type transfer struct {
-	number    uint64
-	keys      Set
-	time      uint64        // in its ticket
-	deadline  time.Duration // of the repetitions for a member of version 1
-	isSealed  bool          // it has got its end mark, so the receiver may be serving the keys
-	isInDoubt bool          // a member of version 1 has not refused every attempt since then
-	isEmpty   bool          // the keys have no entries
-	obstacle  Cause         // explains the keys that are not taken
+	number   uint64
+	keys     Set
+	time     uint64 // in its ticket
+	isSealed bool   // it has got its end mark, so the receiver may be serving the keys
+	isEmpty  bool   // the keys have no entries
+	obstacle Cause  // explains the keys that are not taken
 }
 
 func (t *transfer) ranges() Set {
@@ -93,12 +90,8 @@ func (m *Machine) supervise(p *peer) {
 	}
 	switch t := o.transfer; {
 	case t == nil:
-	case p.hasDeparted(), p.Version == Version1 && m.isDue(t.deadline):
+	case p.hasDeparted():
 		m.giveUpTransfer(p)
-	case p.Version == Version1:
-		if o.message == nil && m.isDue(o.resumeAt) {
-			m.sendEntries(p, Ticket{Kind: Transfer, Number: t.number, Keys: m.keys(t.keys)})
-		}
 	case !t.isSealed && !m.isLeaving && !t.keys.overlaps(o.owed): // the move has been undone
 		m.giveUpTransfer(p)
 	case (p.State != Running || m.isLeaving) && m.isDue(o.silentSince+m.limit):
@@ -143,18 +136,12 @@ func (m *Machine) distribute() {
 }
 
 func (m *Machine) assign(p *peer, keys Set) {
-	switch {
-	case p.Version == NoHandover:
+	if p.Version == NoHandover {
 		m.lose(keys, LostToPlainMember, p.Member)
 		m.drop(keys)
-	case p.Version == Version1 && !m.options.RefusesVersion1:
-		spares := keys.minus(m.held)
-		m.lose(spares, LostToVersion1, p.Member)
-		m.drop(spares)
-		p.out.keys, p.out.owed = keys.minus(spares), nil
-	default:
-		p.out.keys = keys
+		return
 	}
+	p.out.keys = keys
 }
 
 // nextBatch returns further keys to stop. Those that the peer has not taken before come last.
@@ -166,7 +153,7 @@ func (m *Machine) nextBatch(p *peer) Set {
 		o.retries = o.retries[1:]
 		return batch
 	}
-	if m.options.BatchBudget == 0 || p.Version == Version1 {
+	if m.options.BatchBudget == 0 {
 		return fresh
 	}
 	return m.takeBatch(o, fresh)
@@ -187,8 +174,7 @@ func (m *Machine) startTransfer(p *peer) {
 	}
 	keys := o.stopped.minus(busy)
 	o.stopped, o.isGathering = busy, false
-	// Only a transfer ends the expectation of a member of version 1.
-	if mustWithdraw := p.Version == Version1 && len(o.keys) == 0; len(keys) > 0 || mustWithdraw {
+	if len(keys) > 0 {
 		m.sendTransfer(p, keys)
 	}
 }
@@ -196,17 +182,14 @@ func (m *Machine) startTransfer(p *peer) {
 func (m *Machine) sendTransfer(p *peer, keys Set) {
 	o := &p.out
 	m.noteUses()
-	t := Ticket{Kind: Transfer, Number: o.offerNumber, Keys: m.keys(keys)}
-	if p.Version == Version2 {
-		t.Number, t.Labels = m.nextNumber(), m.labels.within(keys)
-	}
+	t := Ticket{Kind: Transfer, Number: m.nextNumber(), Keys: m.keys(keys), Labels: m.labels.within(keys)}
 	if o.copy.has(keys) {
 		t.Copy, t.Changed = o.copy.number, m.host.Noted()
 	}
 	o.keys, o.copy.keys = o.keys.minus(keys), o.copy.keys.minus(keys)
 	o.lastTransfer = t.Number
 	m.sendEntries(p, t)
-	o.transfer = &transfer{number: t.Number, keys: keys, time: o.message.Time, deadline: m.now + m.limit, obstacle: Rejected}
+	o.transfer = &transfer{number: t.Number, keys: keys, time: o.message.Time, obstacle: Rejected}
 }
 
 func (m *Machine) sendEntries(p *peer, t Ticket) {
@@ -238,12 +221,6 @@ func (m *Machine) Packed(message *Message, result Packing) bool {
 	case len(result.Oversized) > 0:
 		t.obstacle = Oversized
 	}
-	if t.obstacle == Oversized && p.Version == Version1 { // it knows no marks, so the other keys start again
-		if !t.isSealed {
-			t.keys = t.keys.intersect(result.Oversized)
-		}
-		return false
-	}
 	t.isSealed, t.isEmpty = true, result.Entries == 0 && len(result.Oversized) == 0 && message.Copy == 0
 	p.out.batchShare = m.nextBatchShare(t.keys, result.Size)
 	return true
@@ -265,25 +242,14 @@ func (m *Machine) entriesReplied(p *peer, message *Message, reply Reply) {
 	} else if reply != OK && t.obstacle == Rejected {
 		t.obstacle = Interrupted
 	}
-	switch {
-	case !t.isSealed:
+	// The reply is not authenticated, so the outcome of a sealed transfer comes with an answer.
+	if !t.isSealed {
 		m.conclude(p, nil)
-	case p.Version == Version2: // the reply is not authenticated, so the outcome comes with an answer
-	case reply == OK:
-		m.conclude(p, t.keys)
-	case reply == Gone:
-		m.giveUpTransfer(p)
-	case reply == Retry && !t.isInDoubt && m.now >= t.deadline-m.limit/2:
-		t.obstacle = Rejected
-		m.conclude(p, nil) // in time for the next offer to keep the receiver from resetting the keys
-	default:
-		t.isInDoubt = t.isInDoubt || reply != Retry
-		m.resumeLater(p, m.interval/4)
 	}
 }
 
-func (m *Machine) resumeLater(p *peer, longest time.Duration) {
-	p.out.resumeAt = m.now + pause(p.out.failures, longest)
+func (m *Machine) resumeLater(p *peer) {
+	p.out.resumeAt = m.now + pause(p.out.failures, m.window)
 	p.out.failures++
 }
 
@@ -307,7 +273,7 @@ func (m *Machine) conclude(p *peer, taken Set) {
 		return
 	}
 	o.obstacle = t.obstacle
-	m.resumeLater(p, m.window)
+	m.resumeLater(p)
 	// A smaller transfer may fit the limits of a transport, or lack the key that cannot be packed.
 	mayShrink := t.obstacle == Interrupted || t.obstacle == PackFails
 	if mayShrink && len(o.retries) < maxRetries && rest.Share() > minRetryShare {

@@ -49,7 +49,7 @@ func (m *Machine) keep(labels Labels) {
 	keys := labels.keys()
 	m.setLabels(m.labels.with(labels))
 	m.takeFromCopies(keys)
-	m.asked, m.unconfirmed = m.asked.minus(keys), m.unconfirmed.minus(keys)
+	m.asked = m.asked.minus(keys)
 }
 
 func (m *Machine) relabel(keys Set, change func(*Label)) {

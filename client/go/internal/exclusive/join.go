@@ -82,9 +82,13 @@ func (m *Machine) owners(version Version) (owners []*peer) {
 
 // continueTrial asks the owners for a sample in turn. It reports whether none is left to ask.
 func (m *Machine) continueTrial() bool {
-	if old := m.owners(Version1); len(old) > 0 && m.options.RefusesVersion1 {
-		m.sampler, m.trialProblem = nil, Problem{OldVersion, old[0].ID}
-		return false
+	// A member of version 1 cannot hand its keys over, so this member would reset them.
+	for _, p := range m.peers {
+		if p.Version == Version1 && p.mayHaveKeys() && p.Addr != m.addr() {
+			m.sampler = nil
+			m.trialProblem = Problem{OldVersion, p.ID}
+			return false
+		}
 	}
 	owners := slices.DeleteFunc(m.owners(Version2), func(p *peer) bool { return slices.Contains(m.emptyOwners, p) })
 	if len(owners) == 0 || len(m.emptyOwners) >= emptySamples {

@@ -83,9 +83,9 @@ func (m *Machine) hasGivenUp() bool { return m.isLeaving && m.isDue(m.takenAt+gi
 
 // isLast reports whether the group ends with this member, because all others are leaving too.
 func (m *Machine) isLast() bool {
-	// These are no heirs, but get keys from the ring.
-	isSuccessor := func(p *peer) bool { return p.Version == Version1 && p.State == Running && p.IsHealthy && p.IsJoining }
-	return len(m.heirs())+len(m.owners(Version1))+len(m.owners(NoHandover)) == 0 && !slices.ContainsFunc(m.peers, isSuccessor)
+	// Members of version 1 and plain members cannot take the keys, but the group goes on with them.
+	hasOldMember := slices.ContainsFunc(m.peers, func(p *peer) bool { return p.Version == Version1 && p.State == Running })
+	return len(m.heirs()) == 0 && len(m.owners(NoHandover)) == 0 && !hasOldMember
 }
 
 // awaitsStandbys reports whether members that leave too may hide standbys, whose offers are still on their way.

@@ -47,13 +47,12 @@ type Host interface {
 
 // Options do not change during a member's life.
 type Options struct {
-	Group           string
-	Self            Name
-	Limit           time.Duration
-	FirstNonce      uint64 // is random
-	BatchBudget     int    // bytes in one batch for each member of the group together; 0 sends all keys at once
-	IsStateless     bool   // the member has no entries to move
-	RefusesVersion1 bool
+	Group       string
+	Self        Name
+	Limit       time.Duration
+	FirstNonce  uint64 // is random
+	BatchBudget int    // bytes in one batch for each member of the group together; 0 sends all keys at once
+	IsStateless bool   // the member has no entries to move
 }
 
 // A peer is another process, with the state of both directions.
@@ -153,7 +152,7 @@ func (m *Machine) updatePeers() {
 		if listed.Addr != p.Addr {
 			p.out.isProven = false
 		}
-		if p.Version == Version2 { // whoever can change its metadata must not get its keys by version 1
+		if p.Version == Version2 { // A change of its metadata must not make this member drop its keys.
 			listed.Version = Version2
 		}
 		p.Member, p.wasRunning = listed, listed.State == Running

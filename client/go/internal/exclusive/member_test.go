@@ -29,7 +29,7 @@ type member struct {
 	isReplacing bool  // it is one of two instances with its id
 	wakeAt      time.Duration
 
-	version     Version       // one of version 1 sees all others as of that version too
+	version     Version
 	skew        time.Duration // of its wall clock
 	isBroken    bool          // it can install nothing
 	isCanary    bool          // it is broken, or isolated from its start
@@ -51,17 +51,12 @@ type member struct {
 	isAborted     map[*Message]bool
 }
 
-func (w *world) start(id string) *member {
-	if w.hasOldMembers && w.IntN(2) == 0 {
-		return w.startAs(id, Version1, "")
-	}
-	return w.startAs(id, Version2, "")
-}
+func (w *world) start(id string) *member { return w.startAt(id, "") }
 
-// startAs chooses a new address unless one is given.
-func (w *world) startAs(id string, version Version, addr string) *member {
+// startAt chooses a new address unless one is given.
+func (w *world) startAt(id, addr string) *member {
 	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, lasting: none, isAborted: map[*Message]bool{}}
-	m.version, m.skew = version, w.between(0, time.Hour)
+	m.version, m.skew = Version2, w.between(0, time.Hour)
 	m.knowsItsSize = w.IntN(2) == 0
 	options := Options{Group: "group", Self: m.Name, Limit: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget}
 	w.varyOptions(&options)
@@ -256,7 +251,7 @@ func (m *member) expire(from, until time.Duration) {
 }
 
 func (m *member) listing(r record) Member {
-	return Member{Name: r.member.Name, Addr: r.member.addr, State: r.state, Version: min(m.version, r.member.version),
+	return Member{Name: r.member.Name, Addr: r.member.addr, State: r.state, Version: r.member.version,
 		IsJoining: r.isJoining, IsHealthy: r.isHealthy}
 }
 

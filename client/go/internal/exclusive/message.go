@@ -5,27 +5,23 @@ package exclusive
 import (
 	"bufio"
 	"bytes"
-	"crypto/hmac"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"math"
-	"slices"
 )
 
 // The limits of a message, in bytes.
 const (
-	MaxKeySize    = 65264
-	MaxValueSize  = 16 << 20
-	maxTicketSize = 8 << 20  // of version 1
-	maxBodySize   = 32 << 20 // of a ticket of version 2
+	MaxKeySize   = 65264
+	MaxValueSize = 16 << 20
+	maxBodySize  = 32 << 20 // of a ticket
 )
 
 // bufferSize lets a frame fit the 32 KiB that net/http copies at a time. Each message allocates it three times.
 const bufferSize = 31 << 10
 
 const (
-	magic         = 0x32484652 // "RFH2", which version 1 refuses as the size of a ticket
+	magic         = 0x32484652 // "RFH2"
 	endMark       = math.MaxUint32
 	oversizedMark = math.MaxUint32 - 1
 )
@@ -58,22 +54,14 @@ type Writer struct {
 // NewWriter begins a message with its ticket.
 func NewWriter(out io.Writer, t *Ticket, secret string) *Writer {
 	header, body := t.encode()
-	var proof []byte
-	if t.Version == Version1 {
-		// Members of version 2 refuse the further byte, so nobody can pass this message on to one of them.
-		body = slices.Concat(header, body, encoder{byte(Version2)})
-		proof = prove(secret, body)
-	} else {
-		frames := &frameWriter{out: out, chain: newChain(secret), buffer: le.AppendUint32(nil, magic)}
-		frames.add(header)
-		out = frames
-	}
+	frames := &frameWriter{out: out, chain: newChain(secret), buffer: le.AppendUint32(nil, magic)}
+	frames.add(header)
 	size := bufferSize
 	if !t.Kind.HasEntries() {
 		size = min(size, len(body)+64)
 	}
-	w := &Writer{out: bufio.NewWriterSize(out, size)}
-	_ = w.write(le.AppendUint32(nil, uint32(len(body))), body, proof) // the next call reports it
+	w := &Writer{out: bufio.NewWriterSize(frames, size)}
+	_ = w.write(le.AppendUint32(nil, uint32(len(body))), body) // the next call reports it
 	return w
 }
 
@@ -94,7 +82,7 @@ func (w *Writer) Add(key string, value []byte) error {
 	return w.write(append(appendSizes(w.out.AvailableBuffer(), uint32(len(key)), uint32(len(value))), key...), value)
 }
 
-// MarkOversized tells a receiver of version 2 to leave out the key at a position.
+// MarkOversized tells the receiver to leave out the key at a position.
 func (w *Writer) MarkOversized(position uint64) error {
 	w.count++
 	return w.write(le.AppendUint64(appendSizes(nil, oversizedMark, 8), position))
@@ -109,25 +97,21 @@ func (w *Writer) Close() error {
 	return w.Flush()
 }
 
-// A Guard decides whether a ticket of version 1 with this size may be read, which precedes its proof.
-type Guard func(size int) error
-
 // A Reader decodes one message.
 type Reader struct {
-	in      io.Reader
-	version Version
-	count   uint32
-	head    [8]byte // of the last entry
+	in    io.Reader
+	count uint32
+	head  [8]byte // of the last entry
 }
 
 // NewReader reads a ticket, whose proof must match one of the secrets.
-func NewReader(in io.Reader, guard Guard, secrets ...string) (*Reader, *Ticket, error) {
+func NewReader(in io.Reader, secrets ...string) (*Reader, *Ticket, error) {
 	first, err := readUint32(in)
 	if err != nil {
 		return nil, nil, err
 	}
 	if first != magic {
-		return readVersion1(in, first, guard, secrets)
+		return nil, nil, ErrMalformed
 	}
 	frames := &frameReader{in: in}
 	for _, secret := range secrets {
@@ -137,7 +121,7 @@ func NewReader(in io.Reader, guard Guard, secrets ...string) (*Reader, *Ticket, 
 	if d.rest, err = frames.next(maxHeaderSize); err != nil {
 		return nil, nil, err
 	}
-	t := d.header(Version2)
+	t := d.header()
 	size, err := readUint32(frames)
 	if err != nil {
 		return nil, nil, err
@@ -151,29 +135,7 @@ func NewReader(in io.Reader, guard Guard, secrets ...string) (*Reader, *Ticket, 
 	if d.body(t); d.isMalformed {
 		return nil, nil, ErrMalformed
 	}
-	return &Reader{in: frames, version: Version2}, t, nil
-}
-
-func readVersion1(in io.Reader, size uint32, guard Guard, secrets []string) (*Reader, *Ticket, error) {
-	if size > maxTicketSize {
-		return nil, nil, ErrMalformed
-	}
-	if err := guard(int(size)); err != nil {
-		return nil, nil, err
-	}
-	b, err := readGradually(in, size+sha256.Size)
-	if err != nil {
-		return nil, nil, err
-	}
-	if !slices.ContainsFunc(secrets, func(secret string) bool { return hmac.Equal(b[size:], prove(secret, b[:size])) }) {
-		return nil, nil, ErrProof
-	}
-	d := decoder{rest: b[:size]}
-	t := d.header(Version1)
-	if d.body(t); d.isMalformed || len(d.rest) > 0 {
-		return nil, nil, ErrMalformed
-	}
-	return &Reader{in: bufio.NewReaderSize(in, maxFrameSize), version: Version1}, t, nil
+	return &Reader{in: frames}, t, nil
 }
 
 func unexpected(err error) error {
@@ -220,7 +182,7 @@ func (r *Reader) Next() (Entry, error) {
 		return Entry{}, io.EOF
 	}
 	r.count++
-	if keySize == oversizedMark && valueSize == 8 && r.version == Version2 {
+	if keySize == oversizedMark && valueSize == 8 {
 		b, err := read(r.in, 8)
 		return Entry{IsOversized: true, Position: le.Uint64(b)}, err
 	}

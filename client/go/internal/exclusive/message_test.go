@@ -20,7 +20,6 @@ type vector struct {
 	SenderInstance                                                       uint64 `json:"sender_instance"`
 	ReceiverID                                                           string `json:"receiver_id"`
 	ReceiverInstance                                                     uint64 `json:"receiver_instance"`
-	Version                                                              Version
 	Addr                                                                 string
 	Number, Copy, Nonce, Echo, Time, Flags, Transfer, Arriving, Coverage uint64
 	Ranges, Asked, Claimed, Awaited, Labels, Entries                     [][]string
@@ -50,7 +49,7 @@ func parseSet(ranges [][]string) (s Set) {
 }
 
 func (v vector) ticket() *Ticket {
-	t := &Ticket{Version: max(v.Version, Version1), Group: v.Group, Number: v.Number, Copy: v.Copy,
+	t := &Ticket{Group: v.Group, Number: v.Number, Copy: v.Copy,
 		Sender: Name{v.SenderID, v.SenderInstance}, Receiver: Name{v.ReceiverID, v.ReceiverInstance},
 		Addr: v.Addr, Nonce: v.Nonce, Echo: v.Echo, Time: v.Time, Transfer: v.Transfer, Arriving: v.Arriving, Coverage: v.Coverage,
 		Asked: parseSet(v.Asked), Claimed: parseSet(v.Claimed), Awaited: parseSet(v.Awaited)}
@@ -97,7 +96,7 @@ func encode(t *Ticket, secret string, entries []Entry) []byte {
 }
 
 func decode(message []byte, secrets ...string) (t *Ticket, entries []Entry, err error) {
-	r, t, err := NewReader(bytes.NewReader(message), func(int) error { return nil }, secrets...)
+	r, t, err := NewReader(bytes.NewReader(message), secrets...)
 	for err == nil {
 		var entry Entry
 		if entry, err = r.Next(); err == io.EOF {
@@ -117,15 +116,9 @@ func TestEncodingOfVectors(t *testing.T) {
 }
 
 func TestDecodingOfVectors(t *testing.T) {
-	for _, v := range append(readVectors("messages.json"), readVectors("messages-2.json")...) {
+	for _, v := range readVectors("messages-2.json") {
 		message := must(hex.DecodeString(v.Message))
 		ticket, entries, err := decode(message, "another", v.Secret)
-		if v.Version == Version1 { // a member of version 2 has sent it
-			if err != ErrMalformed {
-				t.Errorf("%s: got the error %v", v.Name, err)
-			}
-			continue
-		}
 		if !reflect.DeepEqual(ticket, v.ticket()) || !reflect.DeepEqual(entries, v.entries()) {
 			t.Errorf("%s: got %v, %v and the error %v", v.Name, ticket, entries, err)
 		}
@@ -138,9 +131,17 @@ func TestDecodingOfVectors(t *testing.T) {
 			}
 			changed := slices.Clone(message)
 			changed[size] ^= 1
-			if _, _, err := decode(changed, v.Secret); err == nil && v.Version == Version2 {
+			if _, _, err := decode(changed, v.Secret); err == nil {
 				t.Errorf("%s is accepted with a change of byte %d", v.Name, size)
 			}
+		}
+	}
+}
+
+func TestVersion1IsRefusedDespiteTheRightSecret(t *testing.T) {
+	for _, v := range readVectors("messages.json") {
+		if _, _, err := decode(must(hex.DecodeString(v.Message)), v.Secret); err != ErrMalformed {
+			t.Errorf("%s: got the error %v", v.Name, err)
 		}
 	}
 }
@@ -156,7 +157,7 @@ func TestMalformedTickets(t *testing.T) {
 		"touching ranges":    func(t *Ticket) { t.Ranges = Set{{1, 2}, {3, 4}} },
 		"descending":         func(t *Ticket) { t.Ranges = Set{{5, 6}, {1, 2}} },
 	} {
-		ticket := &Ticket{Version: Version2, Kind: Offer, Number: 1}
+		ticket := &Ticket{Kind: Offer, Number: 1}
 		change(ticket)
 		if _, _, err := decode(encode(ticket, "", nil), ""); err != ErrMalformed {
 			t.Errorf("%s: got the error %v", name, err)
@@ -173,8 +174,6 @@ func FuzzMessage(f *testing.F) {
 	sized := func(b []byte) []byte { return append(le.AppendUint32(nil, uint32(len(b))), b...) }
 	f.Fuzz(func(t *testing.T, header, body, rest []byte) {
 		_, _, _ = decode(header, "")
-		ticket := slices.Concat(header, body)
-		_, _, _ = decode(slices.Concat(sized(ticket), prove("", ticket), rest), "")
 		frames := frameWriter{chain: newChain(""), buffer: le.AppendUint32(nil, magic)}
 		frames.add(header)
 		frames.add(append(sized(body), rest...))

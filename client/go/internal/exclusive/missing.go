@@ -146,15 +146,7 @@ func (m *Machine) resetUnclaimed(hasSilent bool) {
 		}
 		m.asked = m.asked.minus(keys)
 		m.reset(keys, g.reason)
-		if g.reason == Timeout && slices.ContainsFunc(m.peers, m.cannotBeAsked) {
-			m.unconfirmed = m.unconfirmed.union(keys)
-		}
 	}
-}
-
-// cannotBeAsked includes a predecessor of version 1, which this member has replaced without a trial.
-func (m *Machine) cannotBeAsked(p *peer) bool {
-	return p.Version == Version1 && p.wasRunning && !p.IsJoining && p.Addr != m.addr()
 }
 
 func (m *Machine) ask() {

@@ -30,6 +30,7 @@ func (m *member) Abort(message *Message) { m.isAborted[message] = true }
 // Send may deliver a message late, twice or in part. Its call may fail although the message arrives.
 func (m *member) Send(message *Message) {
 	m.check(!message.IsAccepted || m.now >= m.machine.receiveAt, "an answer invites a transfer that would be refused")
+	m.check(m.view.find(message.Receiver).Version != Version1, "a message goes to a member of version 1")
 	s := &stream{Message: message, sender: m, hugeKey: noKey, breaksAt: keyCount + 1}
 	for _, other := range m.members {
 		if other.addr == message.To {
@@ -199,7 +200,6 @@ func (m *member) visit(keys Set) *visitor {
 func (v *visitor) begin(t Ticket) (*Arrival, Reply) {
 	m := v.receiver
 	v.number++
-	t.Version = Version2
 	t.Group = "group"
 	t.Sender = v.name
 	t.Receiver = m.Name

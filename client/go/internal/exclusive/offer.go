@@ -73,7 +73,7 @@ func (m *Machine) nextNumber() uint64 {
 }
 
 func (m *Machine) send(p *peer, addr string, t Ticket, timeout time.Duration) *Message {
-	t.Version, t.Placement, t.Group = p.Version, m.placement, m.options.Group
+	t.Placement, t.Group = m.placement, m.options.Group
 	t.Sender, t.Receiver, t.Addr = m.options.Self, p.Name, m.addr()
 	t.Nonce, t.Time, t.IsLeaving = p.ownNonce, m.tick(), m.isLeaving
 	message := &Message{Ticket: t, To: addr, deadline: m.now + timeout}
@@ -119,7 +119,7 @@ func (o *outbound) mustAnnounce(keys Set) bool {
 func (m *Machine) needsAnswer(p *peer) bool {
 	o := &p.out
 	if p.Version != Version2 {
-		return len(o.keys) > 0 && o.transfer == nil && !m.options.RefusesVersion1
+		return false
 	}
 	hasEntries := len(o.keys)+len(o.owed) > 0 || o.transfer != nil || o.message != nil || o.needsCopy() || o.wantsSample
 	return m.addr() != "" && (hasEntries || m.mustWithdraw(p) || m.standsBy(p) || o.question.isOpen() || p == m.sampler)
@@ -127,7 +127,7 @@ func (m *Machine) needsAnswer(p *peer) bool {
 
 // mustWithdraw reports whether a peer may still wait for an offer without keys, which ends the exchange.
 func (m *Machine) mustWithdraw(p *peer) bool {
-	return p.Version == Version2 && m.now < p.out.expectsUntil && !p.hasDeparted()
+	return m.now < p.out.expectsUntil && !p.hasDeparted()
 }
 
 func (m *Machine) sendOffer(p *peer, keys Set) {
@@ -144,9 +144,6 @@ func (m *Machine) sendOffer(p *peer, keys Set) {
 		o.expectsUntil = m.now + m.limit
 	} else {
 		o.isAccepted, o.withdrawn = false, t.Number
-	}
-	if p.Version == Version1 { // its transfer needs the number of the last offer
-		o.isProven = false
 	}
 	o.offerNumber, o.offered, o.offerAt = t.Number, keys, m.now+m.interval
 	if o.question.isOpen() && len(keys) == 0 {
@@ -181,8 +178,6 @@ func (m *Machine) offerReplied(p *peer, reply Reply) {
 	if reply != OK {
 		o.isProven = false
 		m.offerSoon(p)
-	} else if p.Version == Version1 {
-		o.isProven, o.isAccepted, o.refusals, o.silentSince = true, true, 0, m.now
 	}
 }
 

@@ -86,45 +86,24 @@ func (m *Machine) Begin(now time.Duration, t *Ticket) (*Arrival, Reply) {
 		return nil, Retry
 	}
 	p := m.peer(t.Sender)
-	if t.Version < p.Version {
-		return nil, Invalid
-	}
-	p.Version, p.seenAt, p.isLeaving = t.Version, now, p.isLeaving || t.IsLeaving
+	p.Version, p.seenAt, p.isLeaving = Version2, now, p.isLeaving || t.IsLeaving
 	m.clock = max(m.clock, t.Time)
 	switch {
 	case t.Kind == Offer:
 		return nil, m.takeOffer(p, t)
 	case t.Kind == Answer:
 		return nil, m.takeAnswer(p, t)
-	case t.Version == Version1:
-		return m.beginVersion1(p, t)
 	case t.Echo != p.ownNonce || t.Number <= p.in.begun:
 		return nil, Gone
 	case t.Kind == Transfer && (len(p.in.expected) == 0 || now < m.receiveAt), t.Kind == Sample && !m.isOnTrial:
 		return nil, Gone
 	case t.Kind == Transfer:
-		return m.beginTransfer(p, t, t.Labels)
+		return m.beginTransfer(p, t)
 	}
 	return m.beginCopy(p, t), OK
 }
 
-func (m *Machine) beginVersion1(p *peer, t *Ticket) (*Arrival, Reply) {
-	switch {
-	case t.Kind == Copy && t.Number <= max(p.in.offerNumber, p.in.begun):
-		return nil, Retry
-	case t.Kind == Copy:
-		return m.beginCopy(p, t), OK
-	case t.Number != p.in.offerNumber:
-		return nil, Gone
-	case t.Number == p.in.ended:
-		return nil, OK
-	case m.now < m.receiveAt:
-		return nil, Retry
-	}
-	return m.beginTransfer(p, t, labelAll(t.Ranges, Label{Born: m.tick(), Cut: Infinite, IsHeld: true}))
-}
-
-func (m *Machine) beginTransfer(p *peer, t *Ticket, labels Labels) (*Arrival, Reply) {
+func (m *Machine) beginTransfer(p *peer, t *Ticket) (*Arrival, Reply) {
 	isBase := func(a *Arrival) bool {
 		return a.isComplete && a.sender == p && a.number == t.Copy && a.keys.covers(t.Ranges)
 	}
@@ -138,27 +117,20 @@ func (m *Machine) beginTransfer(p *peer, t *Ticket, labels Labels) (*Arrival, Re
 	m.admit()
 	unavailable := m.host.Busy(t.Ranges).union(m.sending()).union(m.arriving())
 	m.noteUses()
-	if t.Version == Version1 && unavailable.overlaps(t.Ranges) {
-		return nil, Retry
-	}
-	labels = labels.without(unavailable)
+	labels := t.Labels.without(unavailable)
 	p.in.stopped = p.in.stopped.minus(labels.keys())
 
-	beaten, conflicts := m.compare(labels, t.Version)
-	if t.Version == Version1 { // no key can be left out at its end
-		m.reportConflict(conflicts.intersect(beaten))
-		conflicts = conflicts.minus(beaten)
-	}
+	beaten, conflicts := m.compare(labels)
 	a := m.arrive(p, t, labels.keys().minus(beaten))
 	a.labels, a.beaten, a.conflicts = labels, beaten, conflicts
 	return a, OK
 }
 
 // compare returns the arriving keys that lose against the member's own, and those whose winner may lack writes.
-func (m *Machine) compare(labels Labels, version Version) (beaten, conflicts Set) {
+func (m *Machine) compare(labels Labels) (beaten, conflicts Set) {
 	m.labels.eachOverlap(labels, func(r Range, own, arriving Label) {
 		winner, loser := arriving, own
-		if !arriving.beats(own) || version == Version1 && own.IsHeld && !own.isUnused() {
+		if !arriving.beats(own) {
 			winner, loser, beaten = own, arriving, beaten.Add(r)
 		}
 		if !loser.isPartOf(winner) {
@@ -232,7 +204,7 @@ func (m *Machine) finish(a *Arrival, taken Set) {
 	in := &a.sender.in
 	in.arrival = nil
 	in.hasCopyFailed = in.hasCopyFailed || a.kind == Copy
-	if mayBeRepeated := a.isCanceled && a.sender.Version == Version1; a.kind == Transfer && !mayBeRepeated {
+	if a.kind == Transfer {
 		in.ended, in.taken, in.expected = a.number, taken, in.expected.minus(taken)
 	}
 }
@@ -245,7 +217,7 @@ func (m *Machine) End(now time.Duration, a *Arrival, hasEndMark bool) Reply {
 	}
 	m.noteInstallation(a)
 	p := a.sender
-	if isDivisible := a.kind == Transfer && p.Version == Version2; !hasEndMark || len(a.failed) > 0 && !isDivisible {
+	if !hasEndMark || len(a.failed) > 0 && a.kind != Transfer {
 		m.cancelArrival(p)
 		return Retry
 	}
@@ -271,9 +243,6 @@ func (m *Machine) take(a *Arrival) {
 	// A conflict cannot be reported for keys that have moved on, so those stay with the sender.
 	moved := a.conflicts.minus(m.kept.minus(m.sending()))
 	m.finish(a, installed.union(a.beaten.minus(moved)))
-	if p.Version == Version1 && p.in.offerNumber == a.number {
-		p.in.expected = nil
-	}
 	if len(p.in.taken) > 0 {
 		m.hasJoined = true
 		m.stats.Received++

@@ -176,7 +176,7 @@ func (r *recorder) Log(event Event, peer Member, keys Set) {
 // The simulation calls the remaining methods.
 
 func (r *recorder) New(o Options) *Machine {
-	r.beginCall("new", o.Group, o.Self.ID, o.Self.Instance, o.Limit, o.FirstNonce, o.BatchBudget, o.IsStateless, o.RefusesVersion1)
+	r.beginCall("new", o.Group, o.Self.ID, o.Self.Instance, o.Limit, o.FirstNonce, o.BatchBudget, o.IsStateless)
 	r.endCall()
 	return New(r, o)
 }
@@ -277,7 +277,7 @@ func (r *recorder) Refused() {
 func (r *recorder) Begin(sent *Ticket) (*Arrival, Reply) {
 	header, body := sent.encode()
 	d := decoder{rest: slices.Concat(header, body)}
-	received := d.header(sent.Version)
+	received := d.header()
 	d.body(received)
 	if d.isMalformed {
 		panic(fmt.Sprintf("a ticket is malformed: %+v", sent))

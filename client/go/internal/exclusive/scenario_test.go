@@ -24,7 +24,6 @@ type scenario struct {
 	trouble       int // the percentage of messages that are late, repeated or broken, and of lost replies
 	installErrors int // a percentage
 	hasCopies     bool
-	hasOldMembers bool
 
 	hasArcForEachMember bool // Otherwise the ring has one arc for each key, and so at most eight members.
 	isChaotic           bool // Inputs are falsified, and no oracle applies. It runs with three times the seeds.
@@ -60,7 +59,6 @@ var (
 		"ten":    {founders: 10, events: []string{"leave"}, count: 9, gap: hop, trouble: 2},
 		"pause":  {events: marks, count: 20, middle: "pause", trouble: 1},
 		"outage": {events: marks, count: 20, middle: "outage", trouble: 2, mayFailRequests: true},
-		"mixed":  {events: append([]string{"drain"}, planned...), count: 20, hasOldMembers: true},
 
 		"network": {events: network, count: 25, gap: limit / 3, trouble: 10, installErrors: 10, mayFailRequests: true},
 		"storm":   {events: []string{"points", "points", "drain", "pin", "lag", "link"}, count: 80, gap: limit / 10, trouble: 20, mayFailRequests: true},
@@ -70,7 +68,7 @@ var (
 
 		"placement":   {events: marks, count: 20, middle: "placement", trouble: 2, hasFaults: true},
 		"chaos":       {events: chaos, count: 40, gap: limit / 3, trouble: 5, installErrors: 5, hasCopies: true, hasFaults: true, isChaotic: true},
-		"small chaos": {founders: 1, events: chaos, count: 20, gap: limit, middle: "outage", trouble: 5, hasOldMembers: true, hasFaults: true, isChaotic: true},
+		"small chaos": {founders: 1, events: chaos, count: 20, gap: limit, middle: "outage", trouble: 5, hasFaults: true, isChaotic: true},
 
 		"tour":           {founders: 2, prepare: joinLeaveAndCrash, hasFaults: true},
 		"end":            {founders: 3, prepare: endGroup, lasts: limit, hasFaults: true},
@@ -90,7 +88,7 @@ var (
 		"stuck":      {prepare: stuckKeys, lasts: 5 * limit, downtime: limit / 2, mayFailRequests: true},
 		"canary":     {events: []string{"canary"}, count: 3, lasts: 2 * limit, downtime: hop},
 		"blocked":    {prepare: blockReceiver, lasts: 6 * limit, downtime: 7 * limit / 2, mayFailRequests: true},
-		"old canary": {prepare: startOldCanary, lasts: 3 * limit, mayFailRequests: true},
+		"old member": {prepare: listOldMember, mayFailRequests: true},
 		"forgotten":  {founders: 2, prepare: leaveWithoutListedPeers, lasts: limit},
 		"reborn":     {founders: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
 		"frozen":     {founders: 1, prepare: freezeReceiver, lasts: 6 * limit, hasFaults: true, losesNothing: true},
@@ -144,7 +142,21 @@ func freezeReceiver(w *world) {
 	poll()
 }
 
-func startOldCanary(w *world) { w.startAs(w.ids[len(w.ids)-1], Version1, "").isBroken = true }
+// listOldMember gives all keys to a member of regfast 0.2 for a while. Meanwhile one member leaves, and another
+// one tries to join.
+func listOldMember(w *world) {
+	old := w.listStranger(w.ids[len(w.ids)-1], Version1, 3*limit)
+	w.pinAll(old)
+	w.after(limit/5, nil, func() {
+		w.holding(0)[0].leave()
+		joiner := w.start(w.ids[len(w.ids)-2])
+		w.after(2*limit, nil, func() {
+			problem := Problem{OldVersion, old.ID}
+			w.check(w.holding(0)[0].machine.Problem() == problem, "a holder does not report the old member")
+			w.check(joiner.machine.Problem() == problem && !joiner.isServing(), "a member has joined beside the old one")
+		})
+	})
+}
 
 // leaveWithoutListedPeers stops a member whose registry has restarted, and lists no other member yet.
 func leaveWithoutListedPeers(w *world) {
@@ -159,7 +171,7 @@ func leaveWithoutListedPeers(w *world) {
 func restartAtTheSameAddress(w *world) {
 	old := w.members[0]
 	old.crash(limit / 5)
-	m := w.startAs(old.ID, Version2, old.addr)
+	m := w.startAt(old.ID, old.addr)
 	m.life.SetHealth(lifecycle.Health{IsUnhealthy: true})
 	m.step()
 	w.after(limit/2, nil, func() { m.life.SetHealth(lifecycle.Health{}) })

@@ -26,14 +26,13 @@ const (
 // An Event is a sentence for the log.
 type Event string
 
-// The events. All but the first two are warnings. So are those two with a peer of version 1.
+// The events. All but the first two are warnings.
 const (
 	Sent              Event = "keys have been handed over"
 	Received          Event = "keys have been received"
 	KeptAsSpares      Event = "a transfer has no outcome, so its entries are kept but not served"
 	GroupEnded        Event = "no other member remains in the group, so the state of this member's keys ends with it"
 	LostToPlainMember Event = "keys were dropped for their new owner, because it has no exclusive handover"
-	LostToVersion1    Event = "keys were dropped after a transfer without an outcome, because their owner runs regfast 0.2"
 	LostToPlacement   Event = "keys were dropped, because the placement has changed"
 	LostByLeaving     Event = "the member has left without handing over all keys, so they will be reset"
 )
@@ -54,7 +53,7 @@ const (
 	Oversized    Cause = "oversized: an entry for PEER exceeds 16 MiB; undo the move or pin its key to this member, and split the value"
 	KeysAreBusy  Cause = "busy: keys for PEER wait for requests that do not end; end those, or undo the move"
 	Blocked      Cause = "blocked: the application's install, drop, reset or conflict function hangs or keeps failing; see this member's log"
-	OldVersion   Cause = "version: PEER runs regfast 0.2, and this member refuses version 1 of the handover; upgrade it, or allow version 1"
+	OldVersion   Cause = "version: PEER runs regfast 0.2, which cannot exchange keys with this release; stop it, or upgrade it through 0.3"
 )
 
 // A Problem keeps keys from moving, or the member from joining. The zero value is none.
@@ -78,7 +77,6 @@ type diagnosis struct {
 	installProblem Problem
 	installErrorAt time.Duration
 	isReady        bool
-	unconfirmed    Set // keys that were reset although a member that cannot be asked may hold them
 }
 
 // Stats returns the counters.
@@ -158,7 +156,7 @@ func (m *Machine) diagnose() {
 		m.loss = ""
 	}
 	if self := m.view.find(m.options.Self); !m.isReady && self.State == Running && self.IsHealthy && !self.IsJoining {
-		m.isReady = m.admitted.Ranges.covers(m.owned) && !m.owned.overlaps(m.unconfirmed)
+		m.isReady = m.admitted.Ranges.covers(m.owned)
 	}
 	if m.problem = m.findProblem(); m.problem.Cause != "" || !m.isLeaving {
 		m.lastProblem = m.problem
@@ -194,7 +192,7 @@ func (m *Machine) whyStuck(p *peer) Cause {
 		return o.whySilent()
 	case m.now < o.stuckSince+m.window:
 		return ""
-	case p.Version == Version1 && m.options.RefusesVersion1:
+	case p.Version == Version1:
 		return OldVersion
 	case o.obstacle != "" || o.transfer != nil || o.isGathering:
 		return o.obstacle
@@ -215,8 +213,6 @@ func (m *Machine) Ready() error {
 		return nil
 	case m.problem.Cause != "":
 		return errors.New(m.problem.String())
-	case m.owned.overlaps(m.unconfirmed):
-		return errors.New("its keys have not arrived, and were reset; check its secret and address, and restart it")
 	case m.hasJoined:
 		return errors.New("it is waiting for its keys")
 	}

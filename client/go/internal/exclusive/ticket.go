@@ -12,7 +12,7 @@ var le = binary.LittleEndian
 // A Kind says what a message asks for.
 type Kind uint8
 
-// The kinds, with their numbers in a ticket. Version 1 has the first three.
+// The kinds, with their numbers in a ticket.
 const (
 	Offer Kind = iota + 1
 	Transfer
@@ -26,7 +26,6 @@ func (k Kind) HasEntries() bool { return k != Offer && k != Answer }
 
 // A Ticket is all that precedes the entries of a message.
 type Ticket struct {
-	Version          Version
 	Kind             Kind
 	Group            string
 	Sender, Receiver Name
@@ -34,7 +33,6 @@ type Ticket struct {
 	Copy             uint64 // the number of the copy that a transfer builds on; Changed is nil if it is 0
 	Keys                    // those of an answer have been taken
 
-	// Only version 2 has the other fields.
 	Addr        string // of the sender
 	Nonce, Echo uint64 // the sender's nonce for the receiver, and the receiver's for the sender
 	Time        uint64
@@ -91,31 +89,26 @@ func (e *encoder) sets(sets ...Set) {
 	}
 }
 
-// encode returns the two parts of a ticket. Version 1 sends them as one.
+// encode returns the two parts of a ticket.
 func (t *Ticket) encode() (header, body encoder) {
-	header = encoder{byte(t.Version), byte(t.Kind), byte(t.Placement)}
+	header = encoder{byte(Version2), byte(t.Kind), byte(t.Placement)}
 	header.text(t.Group)
 	for _, name := range []Name{t.Sender, t.Receiver} {
 		header.text(name.ID)
 		header.u64(name.Instance)
 	}
 	header.u64(t.Number)
-	if t.Version == Version2 {
-		header.text(t.Addr)
-		header.u64(t.Nonce, t.Echo, t.Time)
-		header.flags(t.flags()...)
-	}
-	switch {
-	case t.Version == Version1:
-		body.u64(t.Copy)
-		body.sets(t.Ranges)
-	case t.Kind == Offer:
+	header.text(t.Addr)
+	header.u64(t.Nonce, t.Echo, t.Time)
+	header.flags(t.flags()...)
+	switch t.Kind {
+	case Offer:
 		body.u64(t.Transfer)
 		body.sets(t.Ranges, t.Asked)
-	case t.Kind == Answer:
+	case Answer:
 		body.u64(t.Transfer, t.Arriving, t.Coverage)
 		body.sets(t.Ranges, t.Claimed, t.Awaited)
-	case t.Kind == Transfer:
+	case Transfer:
 		body.u64(t.Copy)
 		body.u32(len(t.Labels))
 		for _, s := range t.Labels {
@@ -170,33 +163,29 @@ func (d *decoder) labels() (l Labels) {
 	return l
 }
 
-func (d *decoder) header(version Version) *Ticket {
-	t := &Ticket{Version: Version(d.u8()), Kind: Kind(d.u8())}
+func (d *decoder) header() *Ticket {
+	d.require(Version(d.u8()) == Version2)
+	t := &Ticket{Kind: Kind(d.u8())}
 	t.Placement, t.Group = Placement(d.u8()), d.text()
 	t.Sender, t.Receiver, t.Number = Name{d.text(), d.u64()}, Name{d.text(), d.u64()}, d.u64()
-	d.require(t.Version == version && t.Kind >= Offer && t.Kind <= Sample && t.Placement <= CRC32 && t.Number > 0)
-	if version == Version2 {
-		t.Addr, t.Nonce, t.Echo, t.Time = d.text(), d.u64(), d.u64(), d.u64()
-		d.require(t.Time <= math.MaxInt64/2) // so that the clock cannot overflow
-		bits := d.u8()
-		for i, flag := range t.flags() {
-			*flag = bits&(1<<i) != 0
-		}
+	d.require(t.Kind >= Offer && t.Kind <= Sample && t.Placement <= CRC32 && t.Number > 0)
+	t.Addr, t.Nonce, t.Echo, t.Time = d.text(), d.u64(), d.u64(), d.u64()
+	d.require(t.Time <= math.MaxInt64/2) // so that the clock cannot overflow
+	bits := d.u8()
+	for i, flag := range t.flags() {
+		*flag = bits&(1<<i) != 0
 	}
 	return t
 }
 
 func (d *decoder) body(t *Ticket) {
-	switch {
-	case t.Version == Version1:
-		t.Copy, t.Ranges = d.u64(), d.set()
-		d.require(t.Kind <= Copy && (t.Copy == 0 || t.Kind == Transfer))
-	case t.Kind == Offer:
+	switch t.Kind {
+	case Offer:
 		t.Transfer, t.Ranges, t.Asked = d.u64(), d.set(), d.set()
-	case t.Kind == Answer:
+	case Answer:
 		t.Transfer, t.Arriving, t.Coverage = d.u64(), d.u64(), d.u64()
 		t.Ranges, t.Claimed, t.Awaited = d.set(), d.set(), d.set()
-	case t.Kind == Transfer:
+	case Transfer:
 		t.Copy, t.Labels = d.u64(), d.labels()
 		t.Ranges = t.Labels.keys()
 	default:

@@ -36,7 +36,7 @@ const (
 // A Version is that of a member's exclusive handover.
 type Version uint8
 
-// The versions. The libraries of regfast 0.2 have the first.
+// The versions. Members of regfast 0.2 have Version1, which this library does not speak, so their keys wait.
 const (
 	NoHandover Version = iota
 	Version1
