@@ -7,7 +7,7 @@
  * It joins the group "counters", and stops on SIGTERM. POST /KEY answers with the member's id and
  * the new count, and GET /ready is for a readiness probe. For brevity it speaks just enough
  * HTTP/1.1, with a thread for each connection. A variable such as LIMIT=60s sets the time limit of
- * a handover, in seconds. REFUSE_VERSION_1=1 refuses members of regfast 0.2.
+ * a handover, in seconds.
  *
  * Shown in regfast_acquire(3), regfast_message_write(3).
  */
@@ -420,7 +420,6 @@ int main(int argc, char **argv)
         .log = write_log,
         .log_info = write_log,
         .secret = getenv("HANDOVER_SECRET"),
-        .refuse_version_1 = getenv("REFUSE_VERSION_1") != NULL,
         .no_leave_deadline = 1,
     };
     struct regfast_register_options options = {.size = sizeof(options),

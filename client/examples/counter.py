@@ -4,7 +4,7 @@
     HANDOVER_SECRET=... python3 counter.py counter-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800
 
 POST /KEY answers with the member's id and the new count, and GET /ready is for a readiness probe. A variable such as
-LIMIT=60s sets the time limit of a handover, in seconds. REFUSE_VERSION_1=1 refuses members of regfast 0.2.
+LIMIT=60s sets the time limit of a handover, in seconds.
 It needs the packages uvicorn and sortedcontainers.
 """
 
@@ -52,7 +52,6 @@ state = regfast.Exclusive(
     map=counts,
     conflict=conflict,
     secret=os.environ.get("HANDOVER_SECRET"),
-    refuse_version_1="REFUSE_VERSION_1" in os.environ,
 )
 app = regfast.ASGIMiddleware(serve, exclusive=state, key=key_of)
 

@@ -13,15 +13,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const char secret[] = "sixteen bytes or more";
 
-static void prove_version_1(uint8_t *message, size_t size)
-{
-    const size_t ticket_size = rf_load_le32(message);
-    if (4 + ticket_size + RF_MAC_SIZE <= size) {
-        (void)rf_mac_compute(rf_slice_text(secret), rf_slice(message + 4, ticket_size),
-                             message + 4 + ticket_size);
-    }
-}
-
 /* RF_MAC_SIZE zeros precede the message. */
 static void prove_frames(uint8_t *message, size_t size)
 {
@@ -56,17 +47,15 @@ static struct rf_slice encode(const struct rf_ticket *ticket)
     return rf_slice(bytes, size);
 }
 
-/* Version 1 has one encoding of a ticket. Version 2 ignores some bytes, and merges labels. */
-static void check_ticket(const struct rf_ticket *ticket, const uint8_t *message)
+/* The decoder ignores some bytes and merges labels, so this compares two encodings of its own. */
+static void check_ticket(const struct rf_ticket *ticket)
 {
     struct rf_heap heap = {0};
     const struct rf_slice encoded = encode(ticket);
-    RF_ASSERT(ticket->version == RF_HANDOVER_V2 ||
-              memcmp(encoded.data, message + 4, encoded.size) == 0);
     struct rf_ticket copy = {0};
     struct rf_slice input = encoded;
-    const bool is_valid = rf_ticket_decode_header(&copy, &input, ticket->version) &&
-                          rf_ticket_decode_body(&copy, &input, &heap);
+    const bool is_valid =
+        rf_ticket_decode_header(&copy, &input) && rf_ticket_decode_body(&copy, &input, &heap);
     RF_ASSERT(is_valid && input.size == 0);
     const struct rf_slice again = encode(&copy);
     RF_ASSERT(rf_slice_equal(encoded, again));
@@ -86,18 +75,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t *message = memcpy(buffer + RF_MAC_SIZE, data, size);
     if (size >= 4 && memcmp(message, "RFH2", 4) == 0) {
         prove_frames(message, size);
-    } else if (size >= 4) {
-        prove_version_1(message, size);
     }
     struct rf_parser parser = {.secrets = {secret}};
     struct rf_slice input = rf_slice(message, size);
     int event;
     while ((event = rf_parser_next(&parser, &input)) > RF_PARSED_NOTHING) {
         if (event == RF_PARSED_TICKET) {
-            check_ticket(&parser.ticket, message);
-        } else if (event == RF_PARSED_ENTRY && parser.ticket.version == RF_HANDOVER_V1) {
-            RF_ASSERT(
-                memcmp(parser.value.data, input.data - parser.value.size, parser.value.size) == 0);
+            check_ticket(&parser.ticket);
         }
     }
     RF_ASSERT(event != RF_EDENIED);

@@ -12,7 +12,6 @@ x-counter: &counter
   depends_on: [registry]
   environment:
     HANDOVER_SECRET: ${HANDOVER_SECRET:-only-for-this-example}
-    REFUSE_VERSION_1: "1"
   stop_grace_period: 60s # A member hands its counts over before it exits.
 
 services:

@@ -83,9 +83,7 @@ struct regfast_exclusive_options {
     void (*conflict)(void *context, const struct regfast_keys *keys, const char *reason);
     /* Like `log`, for ordinary events such as a completed transfer. NULL: none */
     void (*log_info)(void *context, const char *line);
-    /* 1: exchanges no keys with members of regfast 0.2, whose protocol does not authenticate
-     * receivers. Set it once the group has no such member */
-    uint64_t refuse_version_1;
+    uint64_t reserved_2; /* ignored */
     /* 1: regfast_drain_and_leave goes on for as long as keys are being taken. It gives up when none
      * has been taken for three times the limit, and its transfers have ended */
     uint64_t no_leave_deadline;

@@ -111,9 +111,6 @@ class Exclusive:
     without a token and TLS toward the registries. `second_secret` is accepted too, for a change of
     the secret. With `tls`, transfers are sent by HTTPS. With `first_copy`, a member that starts or
     stops has the entries copied ahead, so that keys pause only for what has changed since.
-
-    With `refuse_version_1`, no keys are exchanged with members of regfast 0.2, whose protocol does not
-    authenticate receivers. Set it once the group has no such member.
     """
 
     def __init__(
@@ -129,7 +126,6 @@ class Exclusive:
         second_secret: str | None = None,
         tls: ssl.SSLContext | None = None,
         first_copy: bool = False,
-        refuse_version_1: bool = False,
         batches: bool = False,
     ) -> None:
         if map is not None:
@@ -164,7 +160,6 @@ class Exclusive:
             secret=secret_of(secret, "secret"),
             second_secret=secret_of(second_secret, "second_secret"),
             first_copy=bool(first_copy),
-            refuse_version_1=bool(refuse_version_1),
             no_leave_deadline=True,
             batches=bool(batches),
             entry_cost=ENTRY_COST,

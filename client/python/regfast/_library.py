@@ -247,7 +247,7 @@ class ExclusiveOptions(Structure):
         ("first_copy", c_uint64),
         ("conflict", Reset),
         ("log_info", Log),
-        ("refuse_version_1", c_uint64),
+        ("reserved_2", c_uint64),
         ("no_leave_deadline", c_uint64),
         ("batches", c_uint64),
         ("measure", Measure),

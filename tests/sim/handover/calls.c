@@ -19,7 +19,6 @@ static void call_new(struct host *host, struct reader *in)
     options.first_nonce = read_number(in);
     options.batch_budget = read_number(in);
     options.is_stateless = read_bool(in);
-    options.refuses_version_1 = read_bool(in);
     rf_machine_init(&host->machine, &options, &host_functions, host);
 }
 

@@ -106,7 +106,7 @@ struct rf_ticket read_ticket(struct reader *in, struct rf_heap *heap)
 
     struct rf_ticket ticket = {0};
     struct rf_slice rest = rf_slice(bytes, size);
-    const bool has_header = rf_ticket_decode_header(&ticket, &rest, bytes[0]);
+    const bool has_header = rf_ticket_decode_header(&ticket, &rest);
     const bool has_body = rf_ticket_decode_body(&ticket, &rest, heap);
     if (!has_header || !has_body) {
         fail("C cannot decode the ticket with the header %.*s", (int)header.size, header.data);

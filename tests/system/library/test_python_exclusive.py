@@ -4,6 +4,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import dataclasses
 import signal
 import socket
 import ssl
@@ -13,21 +14,22 @@ import time
 import pytest
 from harness import TIMEOUT_S, until
 from harness.certificates import Certificate
-from harness.handover import ALL, GROUP, MAGIC, PATH, SECRET, Message, Peer, post
+from harness.handover import ALL, GROUP, INFINITE, MAGIC, PATH, SECRET, Message, Peer, chain, post
 from harness.handover import send as send_message
 from python_member import KEYS, Member
 
 pytestmark = pytest.mark.unsanitized
 
 
-def message_to(registry, name, kind):
-    """A message of version 1 for all keys, without entries."""
-    return Message(kind, ("peer", 1), (name, registry.members(GROUP)[name]["instance"]), 1, ALL).encode()
-
-
-def offer_all(registry, member):
-    """A founder serves its keys before its watch shows it in the ring, and until then it refuses offers."""
-    until(lambda: send_message(member.addr, message_to(registry, "a", "offer")) == "ok", "the offer is accepted")
+def offer_all(cluster, registry, member):
+    """Offers all keys to the member "a". Returns their transfer, which has no entries and loses against any write."""
+    peer = Peer(cluster, registry, version=2)
+    receiver = ("a", registry.members(GROUP)["a"]["instance"])
+    offer = Message("offer", ("peer", 1), receiver, 1, ALL, addr=peer.addr, flags={"heir"}, version=2)
+    assert send_message(member.addr, offer.encode()) == "ok"
+    nonce = peer.await_message("answer").nonce
+    labels = [(first, last, 1, INFINITE, True) for first, last in ALL]
+    return dataclasses.replace(offer, kind="transfer", number=2, echo=nonce, flags=set(), labels=labels)
 
 
 @pytest.fixture
@@ -187,12 +189,12 @@ def test_a_member_without_pack_moves_only_its_keys(start):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("function, values", [("conflict", [b"1"]), ("reset", []), (None, [b"1"])])
-def test_a_conflict_drops_entries_only_for_a_member_with_reset_alone(registry, start, function, values):
+def test_a_conflict_drops_entries_only_for_a_member_with_reset_alone(cluster, registry, start, function, values):
     calls = []
     options = {function: lambda keys, reason: calls.append((reason, KEYS[0] in keys))} if function else {"reset": None}
     a = start("a", **options).fill(b"1")
-    offer_all(registry, a)
-    assert send_message(a.addr, message_to(registry, "a", "transfer")) == "ok"
+    transfer = offer_all(cluster, registry, a)
+    assert send_message(a.addr, transfer.encode()) == "ok"
     until(lambda: a.state.status.conflicts == 1)
     with a.state.acquire(KEYS[0]):
         assert a.entries[KEYS[0]] == values and (("conflict", True) in calls) == bool(function)
@@ -280,16 +282,15 @@ def test_unproven_messages_take_no_thread_and_the_oldest_is_evicted(cluster, reg
         begin_message(cluster, a, MAGIC)
     assert_is_aborted(oldest)
     assert not [thread for thread in set(threading.enumerate()) - before if thread.name.startswith("regfast")]
-    offer_all(registry, a)
+    offer_all(cluster, registry, a)
 
 
 @pytest.mark.realtime
 def test_a_stalled_message_ends(cluster, registry, start):
     a = start("a", limit=2, reset=None).fill(b"1")
-    offer_all(registry, a)
-    for connection in [
-        begin_message(cluster, a, data) for data in (b"", MAGIC, message_to(registry, "a", "transfer")[:-8])
-    ]:
+    transfer = offer_all(cluster, registry, a)
+    without_end = transfer.encode(frame_size=8)[:-8]  # The frames of its ticket are complete.
+    for connection in [begin_message(cluster, a, data) for data in (b"", MAGIC, without_end)]:
         assert_is_aborted(connection)
     assert a.fill(b"2").entries == dict.fromkeys(KEYS, [b"1", b"2"])
 
@@ -312,7 +313,7 @@ def test_a_permit_that_is_not_released_holds_up_only_its_key_and_is_reported(sta
 
 
 @pytest.mark.realtime
-def test_long_requests_and_websockets_end_when_their_key_stops(cluster, registry, start):
+def test_long_requests_and_websockets_end_when_their_key_stops(start):
     a = start("a", limit=10).fill(b"1")
     events = []
 
@@ -326,14 +327,14 @@ def test_long_requests_and_websockets_end_when_their_key_stops(cluster, registry
             asyncio.run, a.app({"type": "websocket", "path": "/key-1", "query_string": b"hang"}, None, send)
         )
         until(lambda: events)
-        peer = Peer(cluster, registry)
-        peer.register()
+        b = start("b", limit=10)
+        until(lambda: b.state.status.held_share > 0)
         a.registration.set_weight(0)
         assert request.result().status == 503 and "canceled" in request.result().text
         socket.result()
     assert events[-1] == {"type": "websocket.close", "code": 1012}
     until(lambda: a.state.status.pending_share == a.state.status.held_share == 0)
-    assert sum(len(transfer.entries) for transfer in peer.of_kind("transfer")) == len(KEYS)
+    assert b.entries.keys() == set(KEYS)
 
 
 def test_a_message_arrives_behind_a_root_path_while_the_threads_of_the_loop_are_busy(start):
@@ -341,7 +342,7 @@ def test_a_message_arrives_behind_a_root_path_while_the_threads_of_the_loop_are_
     events, may_return = [], threading.Event()
 
     async def receive():
-        return {"type": "http.request", "body": bytes(4 + 32)}  # an empty ticket with a wrong proof
+        return {"type": "http.request", "body": chain([b"a header"], "a wrong secret")}
 
     async def send(event):
         events.append(event)

@@ -221,7 +221,6 @@ static int check_options(const struct regfast_register_options *options,
                             RF_QUOTED(options->placement));
     }
     if (check_flag("first_copy", exclusive->first_copy, err) < 0 ||
-        check_flag("refuse_version_1", exclusive->refuse_version_1, err) < 0 ||
         check_flag("no_leave_deadline", exclusive->no_leave_deadline, err) < 0 ||
         check_flag("batches", exclusive->batches, err) < 0 ||
         check_secret("secret", exclusive->secret, err) < 0) {
@@ -252,7 +251,6 @@ static void init_machine(struct rf_exclusive *exclusive, const char *id)
         .batch_budget = exclusive->options.batches != 0 ? RF_BATCH_BUDGET : 0,
         .entry_cost = exclusive->options.entry_cost,
         .is_stateless = exclusive->options.pack == NULL,
-        .refuses_version_1 = exclusive->options.refuse_version_1 != 0,
     };
     rf_runner_unlock(exclusive->runner);
     const struct rf_secret random = rf_secret_new();

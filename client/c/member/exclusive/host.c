@@ -93,10 +93,9 @@ struct move {
 static void log_move(struct rf_exclusive *exclusive, enum rf_log_level level,
                      const struct move *move)
 {
-    rf_log(&exclusive->log, level,
-           "%s member=%s addr=%s handover_version=%d share=%.4f message=\"%s\"",
+    rf_log(&exclusive->log, level, "%s member=%s addr=%s share=%.4f message=\"%s\"",
            name_of(move->event), RF_QUOTED(move->peer.name.id), RF_QUOTED(move->peer.addr),
-           (int)move->peer.version, move->share, rf_keys_event_text(move->event));
+           move->share, rf_keys_event_text(move->event));
 }
 
 static void add_move(struct rf_exclusive *exclusive, const struct move *move)
@@ -134,9 +133,7 @@ static void log_event(void *context, enum rf_keys_event event, const struct rf_l
                rf_set_share(keys), rf_keys_event_text(event));
         return;
     }
-    /* Version 1 does not authenticate receivers, so its transfers are warnings. */
-    const bool is_ordinary =
-        (event == RF_KEYS_SENT || event == RF_KEYS_RECEIVED) && peer->version == RF_HANDOVER_V2;
+    const bool is_ordinary = event == RF_KEYS_SENT || event == RF_KEYS_RECEIVED;
     const struct move move = {.event = event, .peer = *peer, .share = rf_set_share(keys)};
     if (!is_ordinary) {
         log_move(exclusive, RF_LOG_WARN, &move);

@@ -54,7 +54,7 @@ struct rf_exclusive {
     struct rf_list senders;
     pthread_cond_t has_sent;  /* one of them is done */
     struct rf_list receivers; /* that are not aborted, oldest first */
-    size_t unproven_cost;     /* of those receivers */
+    size_t unproven_count;    /* of those receivers */
 
     /* For the threads that call the application. */
     pthread_cond_t has_cleanups, has_news;

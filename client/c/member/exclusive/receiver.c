@@ -9,12 +9,9 @@
 #include "client/c/member/exclusive/private.h"
 #include "core/base/text.h"
 
-/* Unproven messages share a budget of bytes. A valid MAC may have been recorded, so only the
- * machine proves a message, by accepting its entries. */
-enum {
-    UNPROVEN_BUDGET = 16 * 1024 * 1024,
-    UNPROVEN_COST_MIN = UNPROVEN_BUDGET / 64,
-};
+/* This bounds the messages that have not proved the secret. A valid MAC may have been recorded, so
+ * only the machine proves a message, by accepting its entries. */
+enum { UNPROVEN_MAX = 64 };
 
 struct regfast_receiver {
     struct rf_exclusive *exclusive;
@@ -28,22 +25,23 @@ struct regfast_receiver {
     struct rf_list_link link;
     struct rf_abort_signal abort;
     struct rf_arrival *arrival; /* NULL unless entries are being installed */
-    size_t cost;                /* in the budget */
+    bool is_unproven;           /* The message counts toward UNPROVEN_MAX. */
     uint64_t deadline_ns;
 };
 
 /* ---- limits; the caller holds the mutex ---- */
 
-static void set_cost(struct regfast_receiver *receiver, size_t cost)
+static void release_unproven_slot(struct regfast_receiver *receiver)
 {
-    receiver->exclusive->unproven_cost -= receiver->cost;
-    receiver->exclusive->unproven_cost += cost;
-    receiver->cost = cost;
+    if (receiver->is_unproven) {
+        receiver->is_unproven = false;
+        receiver->exclusive->unproven_count--;
+    }
 }
 
 static void remove_receiver(struct regfast_receiver *receiver)
 {
-    set_cost(receiver, 0);
+    release_unproven_slot(receiver);
     rf_list_set(&receiver->exclusive->receivers, &receiver->link, false);
 }
 
@@ -57,28 +55,22 @@ void rf_exclusive_expire_receivers(struct rf_exclusive *exclusive)
         struct regfast_receiver *receiver = next;
         next = RF_LIST_NEXT(receiver, struct regfast_receiver, link);
         if (now_ns >= receiver->deadline_ns ||
-            (receiver->cost > 0 && exclusive->unproven_cost > UNPROVEN_BUDGET)) {
+            (receiver->is_unproven && exclusive->unproven_count > UNPROVEN_MAX)) {
             remove_receiver(receiver);
             rf_abort_signal_raise(&receiver->abort);
         }
     }
 }
 
-static void charge(struct regfast_receiver *receiver, size_t size)
-{
-    set_cost(receiver, MAX(size, UNPROVEN_COST_MIN));
-    rf_exclusive_expire_receivers(receiver->exclusive);
-}
-
 /* Once the message is proven, the time limit runs only while the sender is awaited, because the
  * application may be slow. */
 static void set_reading(struct regfast_receiver *receiver, bool is_reading)
 {
-    if (receiver->arrival == NULL && receiver->cost > 0) {
+    if (receiver->arrival == NULL && receiver->is_unproven) {
         return;
     }
     const uint64_t now_ns = rf_clock_ns();
-    set_cost(receiver, 0);
+    release_unproven_slot(receiver);
     receiver->deadline_ns =
         is_reading ? now_ns + receiver->exclusive->machine.options.limit_ns : UINT64_MAX;
     if (receiver->arrival != NULL) {
@@ -181,13 +173,6 @@ static int take_event(struct regfast_receiver *receiver, int event)
     }
     receiver->has_valid_mac = rf_parser_unproven_size(&receiver->parser) == 0;
     set_reading(receiver, event == RF_PARSED_NOTHING);
-    if (event == RF_PARSED_VERSION_1) {
-        if (receiver->exclusive->options.refuse_version_1 != 0) {
-            return RF_EMALFORMED;
-        }
-        charge(receiver, receiver->parser.wanted_size);
-        return 0;
-    }
     /* An offer or an answer counts only with its end mark. */
     const bool has_entries = rf_ticket_has_entries(&receiver->parser.ticket);
     if (event == (has_entries ? RF_PARSED_TICKET : RF_PARSED_END)) {
@@ -235,7 +220,9 @@ int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
     (void)pthread_mutex_lock(&exclusive->mutex);
     receiver->deadline_ns = rf_clock_ns() + exclusive->machine.options.limit_ns;
     rf_list_append(&exclusive->receivers, &receiver->link);
-    charge(receiver, 0);
+    receiver->is_unproven = true;
+    exclusive->unproven_count++;
+    rf_exclusive_expire_receivers(exclusive);
     (void)pthread_mutex_unlock(&exclusive->mutex);
     *ret_receiver = receiver;
     return 0;

@@ -70,9 +70,6 @@ static int leave_out(struct sender *sender, struct rf_slice key, size_t value_si
     if (packer->oversized_count < RF_FAILED_KEYS_MAX) {
         packer->oversized[packer->oversized_count++] = position;
     }
-    if (ticket->version == RF_HANDOVER_V1) {
-        return 0; /* the message gets no end mark */
-    }
     return rf_message_mark_oversized(&packer->writer, position);
 }
 

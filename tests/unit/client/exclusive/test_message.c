@@ -9,11 +9,12 @@
 #include <openssl/crypto.h>
 
 #include "client/c/member/exclusive/rules/message.h"
+#include "client/c/regfast.h"
 #include "core/base/assert.h"
 
-enum { OLD_VECTORS_COUNT = 5, TRANSFER_V2 = OLD_VECTORS_COUNT + 4, END_MARK_SIZE = 8 };
+enum { VECTORS_COUNT = 8, TRANSFER_VECTOR = 4 };
 
-static json_t *vectors; /* those of regfast 0.2, and then the later ones */
+static json_t *vectors;
 
 static const char *text_of(const json_t *vector, const char *name)
 {
@@ -61,7 +62,7 @@ static void assert_set(const struct rf_set *set, const json_t *vector, const cha
     }
 }
 
-static void assert_version_2(const struct rf_ticket *ticket, const json_t *vector)
+static void assert_exchange_fields(const struct rf_ticket *ticket, const json_t *vector)
 {
     assert_string_equal(ticket->addr, text_of(vector, "addr"));
     assert_int_equal(ticket->nonce, number_of(vector, "nonce"));
@@ -104,9 +105,7 @@ static void assert_ticket(const struct rf_ticket *ticket, const json_t *vector)
     if (ticket->labels == NULL) {
         assert_set(ticket->keys.ranges, vector, "ranges");
     }
-    if (ticket->version == RF_HANDOVER_V2) {
-        assert_version_2(ticket, vector);
-    }
+    assert_exchange_fields(ticket, vector);
     uint8_t bitmap[RF_BITMAP_SIZE] = {0};
     const json_t *bits = json_object_get(vector, "bits");
     for (size_t i = 0; i < json_array_size(bits); i++) {
@@ -193,77 +192,61 @@ static void assert_encoding(const struct rf_ticket *ticket, const json_t *vector
 static void the_vectors_are_parsed_in_any_pieces_and_encoded(void **state)
 {
     (void)state;
-    assert_int_equal(json_array_size(vectors), OLD_VECTORS_COUNT + 9);
-    for (size_t i = 0; i < json_array_size(vectors) - 1; i++) {
+    assert_int_equal(json_array_size(vectors), VECTORS_COUNT);
+    for (size_t i = 0; i < VECTORS_COUNT; i++) {
         const json_t *vector = json_array_get(vectors, i);
         const struct rf_slice message = bytes_of(text_of(vector, "message"));
         for (size_t piece_size = 1; piece_size < 20000; piece_size = piece_size * 3 / 2 + 1) {
             struct rf_parser parser = {.secrets = {text_of(vector, "secret")}};
             assert_int_equal(parse(&parser, message, piece_size, vector), RF_PARSED_END);
-            if (i >= OLD_VECTORS_COUNT) {
-                assert_encoding(&parser.ticket, vector);
-            }
+            assert_encoding(&parser.ticket, vector);
             rf_parser_fini(&parser);
         }
         OPENSSL_free((void *)message.data);
     }
 }
 
-static void a_proof_covers_each_byte_of_the_ticket(void **state)
+/* Parses an authentic message with one entry, whose end mark has the given count. */
+static int parse_one_entry(size_t key_size, uint32_t entries_count)
 {
-    (void)state;
-    const json_t *vector = json_array_get(vectors, 0);
-    const char *secret = text_of(vector, "secret");
-    const struct rf_slice message = bytes_of(text_of(vector, "message"));
-    assert_int_equal(parse_whole(message, "", NULL), RF_EDENIED);
-    assert_int_equal(parse_whole(message, "new", "newer"), RF_EDENIED);
-    assert_int_equal(parse_whole(message, "new", secret), RF_PARSED_END);
-    uint8_t *bytes = (uint8_t *)message.data;
-    for (size_t i = 4; i < message.size - END_MARK_SIZE; i++) {
-        bytes[i] ^= 1;
-        assert_int_equal(parse_whole(message, secret, NULL), RF_EDENIED);
-        bytes[i] ^= 1;
-    }
-    OPENSSL_free(bytes);
+    static const uint8_t key[REGFAST_KEY_SIZE_MAX + 1];
+    const struct rf_ticket ticket = {.kind = RF_MESSAGE_SAMPLE, .number = 1};
+    struct rf_collector output = {0};
+    (void)rf_message_begin(&writer, &ticket, "", collect, &output);
+    (void)rf_message_add(&writer, rf_slice(key, key_size), rf_slice_text("value"));
+    writer.entries_count = entries_count;
+    assert_int_equal(rf_message_end(&writer), 0);
+    const int last = parse_whole(rf_slice(output.bytes, output.size), "", NULL);
+    free(output.bytes);
+    return last;
 }
 
-static void a_message_that_is_cut_or_miscounted_has_no_end(void **state)
+static void a_wrong_count_or_a_long_key_is_malformed(void **state)
 {
     (void)state;
-    const json_t *vector = json_array_get(vectors, 1);
-    const char *secret = text_of(vector, "secret");
-    const struct rf_slice message = bytes_of(text_of(vector, "message"));
-    for (size_t size = 0; size < message.size; size++) {
-        assert_int_not_equal(parse_whole(rf_slice(message.data, size), secret, NULL),
-                             RF_PARSED_END);
-    }
-    uint8_t *bytes = (uint8_t *)message.data;
-    bytes[message.size - 4]++;
-    assert_int_equal(parse_whole(message, secret, NULL), RF_EMALFORMED);
-    bytes[message.size - 5] = 1; /* a key that is too long */
-    assert_int_equal(parse_whole(message, secret, NULL), RF_EMALFORMED);
-    bytes[3] = 1; /* a ticket of 16 MiB */
-    assert_int_equal(parse_whole(message, secret, NULL), RF_EMALFORMED);
-    OPENSSL_free(bytes);
+    assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX, 1), RF_PARSED_END);
+    assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX, 2), RF_EMALFORMED);
+    assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX + 1, 1), RF_EMALFORMED);
 }
 
-static void a_message_for_version_1_is_refused_by_version_2(void **state)
+static void version_1_is_refused_despite_the_right_secret(void **state)
 {
     (void)state;
-    const json_t *vector = json_array_get(vectors, json_array_size(vectors) - 1);
-    const struct rf_slice message = bytes_of(text_of(vector, "message"));
-    struct rf_parser parser = {.secrets = {text_of(vector, "secret")}};
-    assert_int_equal(parse(&parser, message, SIZE_MAX, NULL), RF_EMALFORMED);
-    assert_ticket(&parser.ticket, vector);
-    assert_encoding(&parser.ticket, vector);
-    rf_parser_fini(&parser);
-    OPENSSL_free((void *)message.data);
+    json_t *old_vectors = json_load_file(RF_TESTS_DIR "/vectors/handover/messages.json", 0, NULL);
+    assert_true(json_array_size(old_vectors) > 0);
+    for (size_t i = 0; i < json_array_size(old_vectors); i++) {
+        const json_t *vector = json_array_get(old_vectors, i);
+        const struct rf_slice message = bytes_of(text_of(vector, "message"));
+        assert_int_equal(parse_whole(message, text_of(vector, "secret"), NULL), RF_EMALFORMED);
+        OPENSSL_free((void *)message.data);
+    }
+    json_decref(old_vectors);
 }
 
 static void frames_cover_each_byte_of_the_message(void **state)
 {
     (void)state;
-    const json_t *vector = json_array_get(vectors, TRANSFER_V2);
+    const json_t *vector = json_array_get(vectors, TRANSFER_VECTOR);
     const char *secret = text_of(vector, "secret");
     const struct rf_slice message = bytes_of(text_of(vector, "message"));
     assert_int_equal(parse_whole(message, "new", "newer"), RF_EDENIED);
@@ -285,8 +268,7 @@ static void a_large_value_spans_frames_and_follows_the_proof(void **state)
     for (size_t i = 0; i < sizeof(value); i++) {
         value[i] = (uint8_t)(i % 251);
     }
-    const struct rf_ticket ticket = {
-        .version = RF_HANDOVER_V2, .kind = RF_MESSAGE_COPY, .number = 1};
+    const struct rf_ticket ticket = {.kind = RF_MESSAGE_COPY, .number = 1};
     struct rf_collector output = {0};
     (void)rf_message_begin(&writer, &ticket, "", collect, &output);
     (void)rf_message_add(&writer, rf_slice_text("key"), rf_slice(value, sizeof(value)));
@@ -312,16 +294,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_vectors_are_parsed_in_any_pieces_and_encoded),
-        cmocka_unit_test(a_proof_covers_each_byte_of_the_ticket),
-        cmocka_unit_test(a_message_that_is_cut_or_miscounted_has_no_end),
-        cmocka_unit_test(a_message_for_version_1_is_refused_by_version_2),
+        cmocka_unit_test(a_wrong_count_or_a_long_key_is_malformed),
+        cmocka_unit_test(version_1_is_refused_despite_the_right_secret),
         cmocka_unit_test(frames_cover_each_byte_of_the_message),
         cmocka_unit_test(a_large_value_spans_frames_and_follows_the_proof),
     };
-    vectors = json_load_file(RF_TESTS_DIR "/vectors/handover/messages.json", 0, NULL);
-    json_t *later = json_load_file(RF_TESTS_DIR "/vectors/handover/messages-2.json", 0, NULL);
-    (void)json_array_extend(vectors, later);
-    json_decref(later);
+    vectors = json_load_file(RF_TESTS_DIR "/vectors/handover/messages-2.json", 0, NULL);
     const int failures_count = cmocka_run_group_tests(tests, NULL, NULL);
     json_decref(vectors);
     return failures_count;

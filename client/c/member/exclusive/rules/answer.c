@@ -16,16 +16,12 @@ enum rf_reply rf_machine_take_offer(struct rf_machine *machine, struct rf_counte
                                     const struct rf_ticket *ticket)
 {
     struct rf_inbound *in = &peer->in;
-    const bool is_accepted = accepts(machine, ticket);
-    if (ticket->number <= in->offer_number || (ticket->version == RF_HANDOVER_V1 && !is_accepted)) {
+    if (ticket->number <= in->offer_number) {
         return RF_REPLY_RETRY;
     }
     in->offer_number = ticket->number;
     in->offered_ns = machine->now_ns;
-    in->expected = is_accepted ? ticket->keys.ranges : NULL;
-    if (ticket->version == RF_HANDOVER_V1) {
-        return RF_REPLY_OK;
-    }
+    in->expected = accepts(machine, ticket) ? ticket->keys.ranges : NULL;
     if (in->expected != NULL || ticket->transfer != 0) {
         in->needed_until_ns = machine->now_ns + LINGER_INTERVALS * machine->interval_ns;
     } else if (ticket->keys.ranges == NULL) {

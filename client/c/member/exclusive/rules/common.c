@@ -154,8 +154,7 @@ bool rf_machine_is_busy(const struct rf_machine *machine)
 
 bool rf_machine_must_withdraw(const struct rf_machine *machine, const struct rf_counterpart *peer)
 {
-    return peer->member.version == RF_HANDOVER_V2 && machine->now_ns < peer->out.expects_until_ns &&
-           !rf_counterpart_has_departed(peer);
+    return machine->now_ns < peer->out.expects_until_ns && !rf_counterpart_has_departed(peer);
 }
 
 /* ---- messages ---- */
@@ -166,7 +165,6 @@ struct rf_outgoing *rf_machine_send(struct rf_machine *machine, const struct rf_
 {
     struct rf_outgoing *message = rf_calloc_waiting(sizeof(*message));
     message->ticket = *ticket;
-    message->ticket.version = peer->member.version;
     message->ticket.keys.placement = machine->placement;
     strcpy(message->ticket.group, machine->options.group);
     message->ticket.sender = machine->options.self;
@@ -214,10 +212,9 @@ void rf_machine_offer_soon(struct rf_machine *machine, struct rf_counterpart *pe
     peer->out.offer_ns = MIN(peer->out.offer_ns, at_ns);
 }
 
-void rf_machine_resume_later(struct rf_machine *machine, struct rf_counterpart *peer,
-                             uint64_t longest_ns)
+void rf_machine_resume_later(struct rf_machine *machine, struct rf_counterpart *peer)
 {
-    peer->out.resume_ns = machine->now_ns + pause_ns(peer->out.failures++, longest_ns);
+    peer->out.resume_ns = machine->now_ns + pause_ns(peer->out.failures++, machine->window_ns);
 }
 
 /* ---- problems ---- */

@@ -93,7 +93,7 @@ void rf_machine_copy_replied(struct rf_machine *machine, struct rf_counterpart *
     if (reply == RF_REPLY_OK) {
         peer->out.failures = 0;
     } else {
-        rf_machine_resume_later(machine, peer, machine->window_ns);
+        rf_machine_resume_later(machine, peer);
     }
     if (kind == RF_MESSAGE_SAMPLE) {
         peer->out.wants_sample = false;
@@ -124,7 +124,7 @@ bool rf_machine_has_copies(struct rf_machine *machine)
     }
     const struct rf_portion *part = rf_ownership_split(machine->view.ring, lacking);
     for (; part->owner != NULL; part++) {
-        if (part->owner->version != RF_NO_HANDOVER) {
+        if (part->owner->version == RF_HANDOVER_V2) {
             return false;
         }
     }

@@ -10,7 +10,7 @@
 #include "core/base/thread.h"
 #include "core/encoding/bytes.h"
 
-int rf_mac_compute(struct rf_slice key, struct rf_slice data, uint8_t ret_mac[RF_MAC_SIZE])
+static int compute_mac(struct rf_slice key, struct rf_slice data, uint8_t ret_mac[RF_MAC_SIZE])
 {
     rf_fork_block();
     const uint8_t *mac =
@@ -19,10 +19,11 @@ int rf_mac_compute(struct rf_slice key, struct rf_slice data, uint8_t ret_mac[RF
     return mac != NULL ? 0 : -ENOMEM;
 }
 
-int rf_mac_check(struct rf_slice key, struct rf_slice data)
+/* Checks the MAC that follows `data`. Errors: RF_EDENIED; -ENOMEM. */
+static int check_mac(struct rf_slice key, struct rf_slice data)
 {
     uint8_t mac[RF_MAC_SIZE];
-    if (rf_mac_compute(key, data, mac) < 0) {
+    if (compute_mac(key, data, mac) < 0) {
         return -ENOMEM;
     }
     return CRYPTO_memcmp(mac, data.data + data.size, sizeof(mac)) == 0 ? 0 : RF_EDENIED;
@@ -30,14 +31,14 @@ int rf_mac_check(struct rf_slice key, struct rf_slice data)
 
 int rf_frame_key(const char *secret, uint8_t ret_key[RF_MAC_SIZE])
 {
-    return rf_mac_compute(rf_slice_text(secret), rf_slice_text("regfast handover 2"), ret_key);
+    return compute_mac(rf_slice_text(secret), rf_slice_text("regfast handover 2"), ret_key);
 }
 
 int rf_frame_seal(const uint8_t key[RF_MAC_SIZE], uint8_t *prefix, size_t size)
 {
     rf_store_le32(prefix + RF_MAC_SIZE, (uint32_t)size);
     const struct rf_slice covered = rf_slice(prefix, RF_FRAME_PREFIX_SIZE + size);
-    return rf_mac_compute(rf_slice(key, RF_MAC_SIZE), covered, prefix + covered.size);
+    return compute_mac(rf_slice(key, RF_MAC_SIZE), covered, prefix + covered.size);
 }
 
 int rf_collect(struct rf_collector *part, size_t size, struct rf_slice *input)
@@ -67,11 +68,11 @@ static int check_frame(struct rf_frame_reader *reader, const char *const secrets
     const struct rf_slice key = rf_slice(reader->key, RF_MAC_SIZE);
     const struct rf_slice covered = rf_slice(reader->frame.bytes, reader->frame.size - RF_MAC_SIZE);
     if (reader->has_key) {
-        return rf_mac_check(key, covered);
+        return check_mac(key, covered);
     }
     int code = RF_EDENIED;
     for (size_t i = 0; i < 2 && secrets[i] != NULL && code == RF_EDENIED; i++) {
-        code = rf_frame_key(secrets[i], reader->key) < 0 ? -ENOMEM : rf_mac_check(key, covered);
+        code = rf_frame_key(secrets[i], reader->key) < 0 ? -ENOMEM : check_mac(key, covered);
     }
     reader->has_key = code == 0;
     return code;

@@ -15,12 +15,6 @@ enum {
     RF_FRAME_DATA_SIZE_MAX = 64 * 1024,
 };
 
-/* The HMAC-SHA256 of `data`. Errors: -ENOMEM. */
-int rf_mac_compute(struct rf_slice key, struct rf_slice data, uint8_t ret_mac[RF_MAC_SIZE]);
-
-/* Checks the MAC that follows `data`. Errors: RF_EDENIED; -ENOMEM. */
-int rf_mac_check(struct rf_slice key, struct rf_slice data);
-
 /* Derives the key of the frames. Errors: -ENOMEM. */
 int rf_frame_key(const char *secret, uint8_t ret_key[RF_MAC_SIZE]);
 

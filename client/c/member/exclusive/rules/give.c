@@ -23,9 +23,6 @@ static bool must_give_up(struct rf_machine *machine, const struct rf_counterpart
     if (rf_counterpart_has_departed(peer)) {
         return true;
     }
-    if (peer->member.version == RF_HANDOVER_V1) {
-        return rf_machine_is_due(machine, out->transfer.deadline_ns);
-    }
     if (!out->transfer.is_sealed && !machine->is_leaving &&
         !rf_set_overlaps(out->transfer.keys, out->owed)) {
         return true; /* the move has been undone */
@@ -43,17 +40,8 @@ static void supervise(struct rf_machine *machine, struct rf_counterpart *peer)
         rf_machine_abort(machine, &out->message);
         rf_machine_entries_replied(machine, peer, kind, RF_REPLY_NONE);
     }
-    if (!out->transfer.is_open) {
-        return;
-    }
-    if (must_give_up(machine, peer)) {
+    if (out->transfer.is_open && must_give_up(machine, peer)) {
         rf_machine_give_up_transfer(machine, peer);
-    } else if (peer->member.version == RF_HANDOVER_V1 && out->message == NULL &&
-               rf_machine_is_due(machine, out->resume_ns)) {
-        struct rf_ticket ticket = {.kind = RF_MESSAGE_TRANSFER,
-                                   .number = out->transfer.number,
-                                   .keys.ranges = out->transfer.keys};
-        rf_machine_send_entries(machine, peer, &ticket);
     }
 }
 
@@ -63,15 +51,9 @@ static void assign(struct rf_machine *machine, struct rf_counterpart *peer,
     if (peer->member.version == RF_NO_HANDOVER) {
         rf_machine_lose(machine, keys, RF_KEYS_LOST_TO_PLAIN_MEMBER, &peer->member);
         rf_machine_drop(machine, keys);
-    } else if (peer->member.version == RF_HANDOVER_V1 && !machine->options.refuses_version_1) {
-        const struct rf_set *spares = rf_set_minus(keys, machine->held);
-        rf_machine_lose(machine, spares, RF_KEYS_LOST_TO_VERSION_1, &peer->member);
-        rf_machine_drop(machine, spares);
-        peer->out.keys = rf_set_minus(keys, spares);
-        peer->out.owed = NULL;
-    } else {
-        peer->out.keys = keys;
+        return;
     }
+    peer->out.keys = keys;
 }
 
 static void distribute(struct rf_machine *machine)
@@ -128,8 +110,7 @@ static const struct rf_set *next_batch(struct rf_machine *machine, struct rf_cou
         rf_batches_remove_empty(&out->retries);
         return batch;
     }
-    if (fresh == NULL || machine->options.batch_budget == 0 ||
-        peer->member.version == RF_HANDOVER_V1) {
+    if (fresh == NULL || machine->options.batch_budget == 0) {
         return fresh;
     }
     return rf_machine_take_batch(machine, out, fresh);
@@ -141,11 +122,11 @@ static void send_transfer(struct rf_machine *machine, struct rf_counterpart *pee
     struct rf_outbound *out = &peer->out;
     rf_machine_note_uses(machine);
     struct rf_ticket ticket = {
-        .kind = RF_MESSAGE_TRANSFER, .number = out->offer_number, .keys.ranges = keys};
-    if (peer->member.version == RF_HANDOVER_V2) {
-        ticket.number = ++machine->number;
-        ticket.labels = rf_labels_within(machine->labels, keys);
-    }
+        .kind = RF_MESSAGE_TRANSFER,
+        .number = ++machine->number,
+        .keys.ranges = keys,
+        .labels = rf_labels_within(machine->labels, keys),
+    };
     if (rf_sent_copy_has(&out->copy, keys)) {
         ticket.copy = out->copy.number;
         ticket.keys.changed = machine->host->noted(machine->context, &machine->heap);
@@ -159,7 +140,6 @@ static void send_transfer(struct rf_machine *machine, struct rf_counterpart *pee
         .number = ticket.number,
         .keys = keys,
         .time = out->message->ticket.time,
-        .deadline_ns = machine->now_ns + machine->options.limit_ns,
         .obstacle = RF_CAUSE_REJECTED,
     };
 }
@@ -183,9 +163,7 @@ static void start_transfer(struct rf_machine *machine, struct rf_counterpart *pe
     const struct rf_set *keys = rf_set_minus(out->stopped, busy);
     out->stopped = busy;
     out->is_gathering = false;
-    /* Only a transfer ends the expectation of a member of version 1. */
-    const bool must_withdraw = peer->member.version == RF_HANDOVER_V1 && out->keys == NULL;
-    if (keys != NULL || must_withdraw) {
+    if (keys != NULL) {
         send_transfer(machine, peer, keys);
     }
 }
@@ -286,36 +264,11 @@ bool rf_machine_packed(struct rf_machine *machine, const struct rf_outgoing *mes
     if (result.oversized != NULL) {
         transfer->obstacle = RF_CAUSE_OVERSIZED;
     }
-    if (transfer->obstacle == RF_CAUSE_OVERSIZED && peer->member.version == RF_HANDOVER_V1) {
-        if (!transfer->is_sealed) { /* it knows no marks, so the other keys start again */
-            transfer->keys = rf_set_intersect(transfer->keys, result.oversized);
-        }
-        return false;
-    }
     transfer->is_sealed = true;
     transfer->is_empty =
         result.size.count == 0 && result.oversized == NULL && message->ticket.copy == 0;
     peer->out.batch_share = rf_machine_next_batch_share(machine, transfer->keys, result.size);
     return true;
-}
-
-static void sealed_v1_replied(struct rf_machine *machine, struct rf_counterpart *peer,
-                              enum rf_reply reply)
-{
-    struct rf_sent_transfer *transfer = &peer->out.transfer;
-    if (reply == RF_REPLY_OK) {
-        rf_machine_conclude(machine, peer, transfer->keys);
-    } else if (reply == RF_REPLY_GONE) {
-        rf_machine_give_up_transfer(machine, peer);
-    } else if (reply == RF_REPLY_RETRY && !transfer->is_in_doubt &&
-               machine->now_ns >= transfer->deadline_ns - machine->options.limit_ns / 2) {
-        /* This is in time for the next offer to keep the receiver from resetting the keys. */
-        transfer->obstacle = RF_CAUSE_REJECTED;
-        rf_machine_conclude(machine, peer, NULL);
-    } else {
-        transfer->is_in_doubt |= reply != RF_REPLY_RETRY;
-        rf_machine_resume_later(machine, peer, machine->interval_ns / 4);
-    }
 }
 
 void rf_machine_entries_replied(struct rf_machine *machine, struct rf_counterpart *peer,
@@ -336,11 +289,9 @@ void rf_machine_entries_replied(struct rf_machine *machine, struct rf_counterpar
     } else if (reply != RF_REPLY_OK && out->transfer.obstacle == RF_CAUSE_REJECTED) {
         out->transfer.obstacle = RF_CAUSE_INTERRUPTED;
     }
-    /* The reply is not authenticated, so in version 2 the outcome comes with an answer. */
+    /* The reply is not authenticated, so the outcome of a sealed transfer comes with an answer. */
     if (!out->transfer.is_sealed) {
         rf_machine_conclude(machine, peer, NULL);
-    } else if (peer->member.version != RF_HANDOVER_V2) {
-        sealed_v1_replied(machine, peer, reply);
     }
 }
 
@@ -348,7 +299,7 @@ static void retry_later(struct rf_machine *machine, struct rf_counterpart *peer,
                         const struct rf_set *keys)
 {
     struct rf_outbound *out = &peer->out;
-    rf_machine_resume_later(machine, peer, machine->window_ns);
+    rf_machine_resume_later(machine, peer);
     /* A smaller transfer may fit the limits of a transport, or lack the key that cannot be packed.
      */
     const bool may_shrink =

@@ -28,7 +28,6 @@ void rf_machine_keep(struct rf_machine *machine, const struct rf_labels *labels)
     set_labels(machine, rf_labels_with(machine->labels, labels));
     rf_machine_take_from_copies(machine, keys);
     machine->asked = rf_set_minus(machine->asked, keys);
-    machine->unconfirmed = rf_set_minus(machine->unconfirmed, keys);
 }
 
 static void relabel(struct rf_machine *machine, const struct rf_set *keys,

@@ -94,11 +94,24 @@ static void begin_turn(struct rf_machine *machine, size_t owners_count)
     machine->turn_end_ns = machine->now_ns + machine->window_ns;
 }
 
+/* A member of version 1 cannot hand its keys over, so a member that joined would reset them. */
+static const struct rf_counterpart *find_old_holder(const struct rf_machine *machine)
+{
+    RF_PEERS_EACH(peer, machine) {
+        const bool is_old = peer->member.version == RF_HANDOVER_V1;
+        if (is_old && rf_counterpart_may_have_keys(peer) &&
+            rf_machine_is_elsewhere(machine, peer)) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
 /* Asks the owners for a sample in turn. Returns whether none is left to ask. */
 static bool continue_trial(struct rf_machine *machine)
 {
-    const struct rf_counterpart *peer = rf_machine_find_owner(machine, RF_HANDOVER_V1);
-    if (peer != NULL && machine->options.refuses_version_1) {
+    const struct rf_counterpart *peer = find_old_holder(machine);
+    if (peer != NULL) {
         machine->sampler = NULL;
         machine->trial_problem = rf_problem_with(RF_CAUSE_OLD_VERSION, peer);
         return false;

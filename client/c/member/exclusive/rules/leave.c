@@ -98,19 +98,18 @@ bool rf_machine_has_given_up(struct rf_machine *machine)
     return machine->is_leaving && rf_machine_is_due(machine, end_ns);
 }
 
-/* Such a member is no heir, but gets keys from the ring. */
-static bool is_successor(const struct rf_counterpart *peer)
+static bool is_old_member(const struct rf_counterpart *peer)
 {
-    return peer->member.version == RF_HANDOVER_V1 && rf_counterpart_is_running(peer) &&
-           peer->member.is_healthy && peer->member.is_joining;
+    return peer->member.version == RF_HANDOVER_V1 && rf_counterpart_is_running(peer);
 }
 
 bool rf_machine_is_last(const struct rf_machine *machine)
 {
+    /* Plain members and those of version 1 cannot take the keys, but the group goes on with them.
+     */
     return next_heir(machine, NULL) == NULL &&
-           rf_machine_find_owner(machine, RF_HANDOVER_V1) == NULL &&
            rf_machine_find_owner(machine, RF_NO_HANDOVER) == NULL &&
-           !rf_machine_has_peer(machine, is_successor);
+           !rf_machine_has_peer(machine, is_old_member);
 }
 
 /* Whether members that leave too may hide standbys, whose offers are still on their way. */

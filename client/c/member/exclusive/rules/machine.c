@@ -81,7 +81,7 @@ static void update_peers(struct rf_machine *machine)
         const bool had_version_2 = peer->member.version == RF_HANDOVER_V2;
         peer->member = *listed;
         peer->was_running = is_running;
-        if (had_version_2) { /* whoever can change metadata must not get its keys by version 1 */
+        if (had_version_2) { /* A change of metadata must not make this member drop keys. */
             peer->member.version = RF_HANDOVER_V2;
         }
     }
@@ -276,10 +276,7 @@ enum rf_reply rf_machine_begin(struct rf_machine *machine, uint64_t now_ns,
         return RF_REPLY_RETRY;
     }
     struct rf_counterpart *peer = rf_machine_peer(machine, &ticket->sender);
-    if (ticket->version < peer->member.version) {
-        return RF_REPLY_INVALID;
-    }
-    peer->member.version = ticket->version;
+    peer->member.version = RF_HANDOVER_V2;
     peer->seen_ns = now_ns;
     peer->is_leaving |= ticket->is_leaving;
     machine->clock = MAX(machine->clock, ticket->time);

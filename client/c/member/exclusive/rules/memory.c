@@ -86,7 +86,6 @@ void rf_machine_sweep(struct rf_machine *machine)
     mark_batches(&machine->given);
     rf_heap_mark(machine->round_keys);
     rf_heap_mark(machine->asked);
-    rf_heap_mark(machine->unconfirmed);
     RF_PEERS_EACH(peer, machine) {
         mark_peer(peer);
     }

@@ -9,8 +9,7 @@
 #include "core/encoding/bytes.h"
 
 enum {
-    MAGIC = 0x32484652, /* "RFH2", which version 1 refuses as the size of a ticket */
-    TICKET_V1_SIZE_MAX = 8 * 1024 * 1024,
+    MAGIC = 0x32484652, /* "RFH2" */
     BODY_SIZE_MAX = 32 * 1024 * 1024,
     HEAD_SIZE = 8, /* of an entry or a mark */
 };
@@ -60,18 +59,15 @@ static int seal_frame(struct rf_message_writer *writer)
 
 int rf_message_flush(struct rf_message_writer *writer)
 {
-    if (writer->code < 0 || writer->end_at == writer->data_at ||
-        (writer->has_frames && seal_frame(writer) < 0)) {
+    if (writer->code < 0 || writer->end_at == writer->data_at || seal_frame(writer) < 0) {
         return writer->code;
     }
     const int code = writer->write(writer->context, writer->buffer + writer->piece_at,
                                    writer->end_at - writer->piece_at);
     writer->code = code > 0 ? -EIO : code;
-    if (writer->has_frames) {
-        memmove(writer->buffer, writer->buffer + writer->end_at - RF_MAC_SIZE, RF_MAC_SIZE);
-        writer->piece_at = RF_MAC_SIZE;
-        writer->data_at = RF_FRAME_PREFIX_SIZE;
-    }
+    memmove(writer->buffer, writer->buffer + writer->end_at - RF_MAC_SIZE, RF_MAC_SIZE);
+    writer->piece_at = RF_MAC_SIZE;
+    writer->data_at = RF_FRAME_PREFIX_SIZE;
     writer->end_at = writer->data_at;
     return writer->code;
 }
@@ -97,23 +93,10 @@ static void append_number(struct rf_message_writer *writer, uint64_t number, siz
     append(writer, rf_slice(bytes, size));
 }
 
-static void write_ticket_v1(struct rf_message_writer *writer, const struct rf_ticket *ticket,
-                            const char *secret, uint8_t *scratch)
-{
-    size_t size = rf_ticket_encode_header(ticket, scratch);
-    size += rf_ticket_encode_body(ticket, scratch + size);
-    /* Members of version 2 refuse this byte, so nobody can pass the message on to one of them. */
-    scratch[size++] = RF_HANDOVER_V2;
-    writer->code = rf_mac_compute(rf_slice_text(secret), rf_slice(scratch, size), scratch + size);
-    append_number(writer, size, 4);
-    append(writer, rf_slice(scratch, size + RF_MAC_SIZE));
-}
-
-static void write_ticket_v2(struct rf_message_writer *writer, const struct rf_ticket *ticket,
-                            const char *secret, uint8_t *scratch)
+static void write_ticket(struct rf_message_writer *writer, const struct rf_ticket *ticket,
+                         const char *secret, uint8_t *scratch)
 {
     memset(writer->buffer, 0, RF_MAC_SIZE);
-    writer->has_frames = true;
     writer->data_at = writer->end_at = RF_FRAME_PREFIX_SIZE;
     writer->end_at += rf_ticket_encode_header(ticket, writer->buffer + writer->data_at);
     if ((writer->code = rf_frame_key(secret, writer->key)) < 0 || seal_frame(writer) < 0) {
@@ -134,15 +117,12 @@ int rf_message_begin(struct rf_message_writer *writer, const struct rf_ticket *t
     memset(writer, 0, offsetof(struct rf_message_writer, buffer));
     writer->write = write;
     writer->context = context;
-    uint8_t *scratch = malloc(rf_ticket_encode_header(ticket, NULL) +
-                              rf_ticket_encode_body(ticket, NULL) + 1 + RF_MAC_SIZE);
+    uint8_t *scratch = malloc(rf_ticket_encode_body(ticket, NULL));
     if (scratch == NULL) {
         writer->code = -ENOMEM;
-    } else if (ticket->version == RF_HANDOVER_V1) {
-        write_ticket_v1(writer, ticket, secret, scratch);
-    } else {
-        write_ticket_v2(writer, ticket, secret, scratch);
+        return writer->code;
     }
+    write_ticket(writer, ticket, secret, scratch);
     free(scratch);
     return writer->code;
 }
@@ -181,37 +161,9 @@ static void expect(struct rf_parser *parser, int at, size_t size)
     parser->wanted_size = size;
 }
 
-static int parse_start(struct rf_parser *parser, size_t number)
-{
-    if (number == MAGIC) {
-        expect(parser, RF_AT_HEADER, 0);
-        return RF_PARSED_NOTHING;
-    }
-    expect(parser, RF_AT_TICKET_V1, number + RF_MAC_SIZE);
-    return number > TICKET_V1_SIZE_MAX ? RF_EMALFORMED : RF_PARSED_VERSION_1;
-}
-
-static int parse_ticket_v1(struct rf_parser *parser, struct rf_slice part)
-{
-    part.size -= RF_MAC_SIZE;
-    int code = RF_EDENIED;
-    for (size_t i = 0; i < 2 && parser->secrets[i] != NULL && code == RF_EDENIED; i++) {
-        code = rf_mac_check(rf_slice_text(parser->secrets[i]), part);
-    }
-    if (code < 0) {
-        return code;
-    }
-    if (!rf_ticket_decode_header(&parser->ticket, &part, RF_HANDOVER_V1) ||
-        !rf_ticket_decode_body(&parser->ticket, &part, &parser->heap) || part.size > 0) {
-        return RF_EMALFORMED;
-    }
-    expect(parser, RF_AT_HEAD, HEAD_SIZE);
-    return RF_PARSED_TICKET;
-}
-
 static int parse_header(struct rf_parser *parser)
 {
-    if (!rf_ticket_decode_header(&parser->ticket, &parser->frames.data, RF_HANDOVER_V2)) {
+    if (!rf_ticket_decode_header(&parser->ticket, &parser->frames.data)) {
         return RF_EMALFORMED;
     }
     parser->frames.data.size = 0; /* later versions may add fields */
@@ -229,8 +181,7 @@ static int parse_head(struct rf_parser *parser, size_t key_size, size_t value_si
     if (!rf_ticket_has_entries(&parser->ticket)) {
         return RF_EMALFORMED;
     }
-    if (key_size == OVERSIZED_MARK && value_size == sizeof(parser->position) &&
-        parser->ticket.version == RF_HANDOVER_V2) {
+    if (key_size == OVERSIZED_MARK && value_size == sizeof(parser->position)) {
         expect(parser, RF_AT_MARK, value_size);
         return RF_PARSED_NOTHING;
     }
@@ -246,9 +197,8 @@ static int parse_part(struct rf_parser *parser, struct rf_slice part)
 {
     switch (parser->at) {
     case RF_AT_START:
-        return parse_start(parser, rf_load_le32(part.data));
-    case RF_AT_TICKET_V1:
-        return parse_ticket_v1(parser, part);
+        expect(parser, RF_AT_HEADER, 0);
+        return rf_load_le32(part.data) == MAGIC ? RF_PARSED_NOTHING : RF_EMALFORMED;
     case RF_AT_HEADER:
         return parse_header(parser);
     case RF_AT_BODY_SIZE:
@@ -283,7 +233,7 @@ static int collect_part(struct rf_parser *parser, struct rf_slice *input)
     if (parser->at == RF_AT_HEADER) {
         return rf_frame_read(&parser->frames, parser->secrets, input);
     }
-    if (parser->ticket.version != RF_HANDOVER_V2) {
+    if (parser->at == RF_AT_START) {
         return rf_collect(&parser->part, part_size(parser), input);
     }
     for (;;) {
@@ -317,7 +267,7 @@ size_t rf_parser_unproven_size(const struct rf_parser *parser)
     if (parser->at == RF_AT_HEADER) {
         return rf_frame_missing_size(&parser->frames);
     }
-    return parser->at < RF_AT_HEADER ? part_size(parser) - parser->part.size : 0;
+    return parser->at == RF_AT_START ? part_size(parser) - parser->part.size : 0;
 }
 
 void rf_parser_fini(struct rf_parser *parser)

@@ -34,7 +34,6 @@ struct rf_message_writer {
     rf_piece_fn *write;
     void *context;
     int code;
-    bool has_frames;
     uint32_t entries_count;
     uint8_t key[RF_MAC_SIZE];
     size_t piece_at, data_at, end_at; /* in the buffer; `data_at` is that of the open frame */
@@ -48,7 +47,7 @@ int rf_message_begin(struct rf_message_writer *writer, const struct rf_ticket *t
 /* The entry is within REGFAST_KEY_SIZE_MAX and REGFAST_VALUE_SIZE_MAX. */
 int rf_message_add(struct rf_message_writer *writer, struct rf_slice key, struct rf_slice value);
 
-/* Tells a receiver of version 2 to leave out the key at a position. */
+/* Tells the receiver to leave out the key at a position. */
 int rf_message_mark_oversized(struct rf_message_writer *writer, uint64_t position);
 int rf_message_flush(struct rf_message_writer *writer);
 
@@ -65,12 +64,10 @@ struct rf_parser {
     struct rf_slice key;
     struct rf_slice value;
     uint64_t position;
-    size_t wanted_size; /* of the next part */
 
     /* private */
     enum {
         RF_AT_START,
-        RF_AT_TICKET_V1,
         RF_AT_HEADER,
         RF_AT_BODY_SIZE,
         RF_AT_BODY,
@@ -79,6 +76,7 @@ struct rf_parser {
         RF_AT_MARK,
         RF_AT_END,
     } at;
+    size_t wanted_size; /* of the next part */
     struct rf_frame_reader frames;
     struct rf_collector part;
     uint32_t entries_count;
@@ -86,9 +84,8 @@ struct rf_parser {
 };
 
 enum rf_parser_event {
-    RF_PARSED_NOTHING,   /* the input is used up */
-    RF_PARSED_VERSION_1, /* a ticket of `wanted_size` bytes follows, with its proof at the end */
-    RF_PARSED_TICKET,    /* with a valid proof */
+    RF_PARSED_NOTHING, /* the input is used up */
+    RF_PARSED_TICKET,  /* with a valid proof */
     RF_PARSED_ENTRY,
     RF_PARSED_OVERSIZED, /* the mark for `position` */
     RF_PARSED_END,

@@ -88,18 +88,6 @@ static const struct rf_set *due_keys(struct rf_machine *machine)
     return rf_set_minus(due, rf_machine_sending(machine));
 }
 
-/* That includes a predecessor of version 1, which this member has replaced without a trial. */
-static bool has_peer_that_cannot_be_asked(const struct rf_machine *machine)
-{
-    RF_PEERS_EACH(peer, machine) {
-        if (peer->member.version == RF_HANDOVER_V1 && peer->was_running &&
-            !peer->member.is_joining && rf_machine_is_elsewhere(machine, peer)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void reset_unclaimed(struct rf_machine *machine, bool has_silent)
 {
     for (size_t i = 0; i < machine->missing.count; i++) {
@@ -112,9 +100,6 @@ static void reset_unclaimed(struct rf_machine *machine, bool has_silent)
         }
         machine->asked = rf_set_minus(machine->asked, keys);
         rf_machine_reset(machine, keys, missing->reason);
-        if (is_timeout && has_peer_that_cannot_be_asked(machine)) {
-            machine->unconfirmed = rf_set_union(machine->unconfirmed, keys);
-        }
     }
 }
 

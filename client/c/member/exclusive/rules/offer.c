@@ -9,7 +9,7 @@ static bool needs_answer(const struct rf_machine *machine, const struct rf_count
 {
     const struct rf_outbound *out = &peer->out;
     if (peer->member.version != RF_HANDOVER_V2) {
-        return out->keys != NULL && !out->transfer.is_open && !machine->options.refuses_version_1;
+        return false;
     }
     const bool has_entries = out->keys != NULL || out->owed != NULL || out->transfer.is_open ||
                              out->message != NULL || rf_outbound_needs_copy(out) ||
@@ -40,9 +40,6 @@ static void send_offer(struct rf_machine *machine, struct rf_counterpart *peer,
     } else {
         out->is_accepted = false;
         out->withdrawn = ticket.number;
-    }
-    if (peer->member.version == RF_HANDOVER_V1) {
-        out->is_proven = false; /* its transfer needs the number of the last offer */
     }
     out->offer_number = ticket.number;
     out->offered = keys;
@@ -100,10 +97,6 @@ void rf_machine_offer_replied(struct rf_machine *machine, struct rf_counterpart 
     if (reply != RF_REPLY_OK) {
         out->is_proven = false;
         rf_machine_offer_soon(machine, peer);
-    } else if (peer->member.version == RF_HANDOVER_V1) {
-        out->is_proven = out->is_accepted = true;
-        out->refusals = 0;
-        out->silent_since_ns = machine->now_ns;
     }
 }
 

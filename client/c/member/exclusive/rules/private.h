@@ -92,8 +92,7 @@ void rf_machine_send_entries(struct rf_machine *machine, struct rf_counterpart *
 /* Ends *message unless that is NULL, and sets it to NULL. */
 void rf_machine_abort(struct rf_machine *machine, struct rf_outgoing **message);
 void rf_machine_offer_soon(struct rf_machine *machine, struct rf_counterpart *peer);
-void rf_machine_resume_later(struct rf_machine *machine, struct rf_counterpart *peer,
-                             uint64_t longest_ns);
+void rf_machine_resume_later(struct rf_machine *machine, struct rf_counterpart *peer);
 
 /* Reports keys that the caller drops although nobody has taken them. `peer` may be NULL. */
 void rf_machine_lose(struct rf_machine *machine, const struct rf_set *keys,

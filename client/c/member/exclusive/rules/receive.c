@@ -76,16 +76,14 @@ struct comparison {
     const struct rf_set *conflicts; /* those whose winner may lack writes */
 };
 
-static struct comparison compare(struct rf_machine *machine, const struct rf_labels *labels,
-                                 enum rf_handover_version version)
+static struct comparison compare(struct rf_machine *machine, const struct rf_labels *labels)
 {
     struct rf_set_builder beaten = {0};
     struct rf_set_builder conflicts = {0};
     for (struct rf_overlap both = {0}; rf_labels_next_overlap(machine->labels, labels, &both);) {
         struct rf_label winner = both.other;
         struct rf_label loser = both.own;
-        if (!rf_label_beats(both.other, both.own) ||
-            (version == RF_HANDOVER_V1 && both.own.is_held && !rf_label_is_unused(both.own))) {
+        if (!rf_label_beats(both.other, both.own)) {
             winner = both.own;
             loser = both.other;
             rf_set_add(&beaten, both.range);
@@ -114,10 +112,6 @@ static bool has_base(const struct rf_machine *machine, const struct rf_counterpa
 static struct rf_arrival *begin_transfer(struct rf_machine *machine, struct rf_counterpart *peer,
                                          const struct rf_ticket *ticket)
 {
-    const struct rf_labels *labels = ticket->labels;
-    if (ticket->version == RF_HANDOVER_V1) {
-        labels = rf_label_all(ticket->keys.ranges, rf_machine_new_label(machine));
-    }
     if (ticket->copy != 0 && !has_base(machine, peer, ticket)) {
         return NULL;
     }
@@ -131,18 +125,11 @@ static struct rf_arrival *begin_transfer(struct rf_machine *machine, struct rf_c
         rf_set_union(rf_machine_sending(machine), rf_machine_arriving(machine));
     unavailable = rf_set_union(unavailable, rf_machine_busy_keys(machine, keys));
     rf_machine_note_uses(machine);
-    if (ticket->version == RF_HANDOVER_V1 && rf_set_overlaps(unavailable, keys)) {
-        return NULL;
-    }
-    labels = rf_labels_without(labels, unavailable);
+    const struct rf_labels *labels = rf_labels_without(ticket->labels, unavailable);
     keys = rf_labels_keys(labels);
     peer->in.stopped = rf_set_minus(peer->in.stopped, keys);
 
-    struct comparison result = compare(machine, labels, ticket->version);
-    if (ticket->version == RF_HANDOVER_V1) { /* no key can be left out at its end */
-        rf_machine_report_conflict(machine, rf_set_intersect(result.conflicts, result.beaten));
-        result.conflicts = rf_set_minus(result.conflicts, result.beaten);
-    }
+    const struct comparison result = compare(machine, labels);
     struct rf_arrival *arrival = arrive(machine, peer, ticket, rf_set_minus(keys, result.beaten));
     arrival->labels = labels;
     arrival->beaten = result.beaten;
@@ -169,44 +156,24 @@ static struct rf_arrival *begin_copy(struct rf_machine *machine, struct rf_count
     return arrive(machine, peer, ticket, rf_set_minus(keys, rf_machine_busy_keys(machine, keys)));
 }
 
-/* These two return the reply to a message that must not begin, or RF_REPLY_NONE. */
-static enum rf_reply check_version_1(const struct rf_machine *machine, const struct rf_inbound *in,
-                                     const struct rf_ticket *ticket)
+static bool may_begin(const struct rf_machine *machine, const struct rf_counterpart *peer,
+                      const struct rf_ticket *ticket)
 {
-    if (ticket->kind == RF_MESSAGE_COPY) {
-        return ticket->number <= MAX(in->offer_number, in->begun) ? RF_REPLY_RETRY : RF_REPLY_NONE;
+    if (ticket->echo != peer->own_nonce || ticket->number <= peer->in.begun) {
+        return false;
     }
-    if (ticket->number != in->offer_number) {
-        return RF_REPLY_GONE;
+    if (ticket->kind == RF_MESSAGE_TRANSFER) {
+        return peer->in.expected != NULL && machine->now_ns >= machine->receive_ns;
     }
-    if (ticket->number == in->ended) {
-        return RF_REPLY_OK;
-    }
-    return machine->now_ns < machine->receive_ns ? RF_REPLY_RETRY : RF_REPLY_NONE;
-}
-
-static enum rf_reply check_version_2(const struct rf_machine *machine,
-                                     const struct rf_counterpart *peer,
-                                     const struct rf_ticket *ticket)
-{
-    if (ticket->echo != peer->own_nonce || ticket->number <= peer->in.begun ||
-        (ticket->kind == RF_MESSAGE_TRANSFER &&
-         (peer->in.expected == NULL || machine->now_ns < machine->receive_ns)) ||
-        (ticket->kind == RF_MESSAGE_SAMPLE && !machine->is_on_trial)) {
-        return RF_REPLY_GONE;
-    }
-    return RF_REPLY_NONE;
+    return ticket->kind == RF_MESSAGE_COPY || machine->is_on_trial;
 }
 
 enum rf_reply rf_machine_begin_entries(struct rf_machine *machine, struct rf_counterpart *peer,
                                        const struct rf_ticket *ticket,
                                        struct rf_arrival **ret_arrival)
 {
-    const enum rf_reply reply = ticket->version == RF_HANDOVER_V1
-                                    ? check_version_1(machine, &peer->in, ticket)
-                                    : check_version_2(machine, peer, ticket);
-    if (reply != RF_REPLY_NONE) {
-        return reply;
+    if (!may_begin(machine, peer, ticket)) {
+        return RF_REPLY_GONE;
     }
     *ret_arrival = ticket->kind == RF_MESSAGE_TRANSFER ? begin_transfer(machine, peer, ticket)
                                                        : begin_copy(machine, peer, ticket);
@@ -232,9 +199,7 @@ static void finish(struct rf_machine *machine, struct rf_arrival *arrival,
     struct rf_inbound *in = &arrival->sender->in;
     in->arrival = NULL;
     in->has_copy_failed |= arrival->kind == RF_MESSAGE_COPY;
-    const bool may_be_repeated =
-        arrival->is_canceled && arrival->sender->member.version == RF_HANDOVER_V1;
-    if (arrival->kind == RF_MESSAGE_TRANSFER && !may_be_repeated) {
+    if (arrival->kind == RF_MESSAGE_TRANSFER) {
         in->ended = arrival->number;
         in->taken = taken;
         in->expected = rf_set_minus(in->expected, taken);
@@ -291,9 +256,6 @@ static void take(struct rf_machine *machine, struct rf_arrival *arrival)
     const struct rf_set *moved =
         rf_set_minus(arrival->conflicts, rf_set_minus(machine->kept, rf_machine_sending(machine)));
     finish(machine, arrival, rf_set_union(installed, rf_set_minus(arrival->beaten, moved)));
-    if (peer->member.version == RF_HANDOVER_V1 && peer->in.offer_number == peer->in.ended) {
-        peer->in.expected = NULL;
-    }
     if (peer->in.taken != NULL) {
         machine->has_joined = true;
         machine->stats.received++;
@@ -310,8 +272,7 @@ enum rf_reply rf_machine_end_entries(struct rf_machine *machine, struct rf_arriv
     }
     rf_machine_note_installation(machine, arrival);
     struct rf_counterpart *peer = arrival->sender;
-    const bool is_divisible =
-        arrival->kind == RF_MESSAGE_TRANSFER && peer->member.version == RF_HANDOVER_V2;
+    const bool is_divisible = arrival->kind == RF_MESSAGE_TRANSFER;
     if (!has_end_mark || (arrival->failed != NULL && !is_divisible)) {
         rf_machine_cancel(machine, arrival);
         return RF_REPLY_RETRY;

@@ -47,7 +47,6 @@ enum rf_keys_event {
     RF_KEYS_KEPT_AS_SPARES,
     RF_KEYS_GROUP_ENDED,
     RF_KEYS_LOST_TO_PLAIN_MEMBER,
-    RF_KEYS_LOST_TO_VERSION_1,
     RF_KEYS_LOST_TO_PLACEMENT,
     RF_KEYS_LOST_BY_LEAVING,
 };
@@ -134,9 +133,7 @@ struct rf_sent_transfer {
     uint64_t number;
     const struct rf_set *keys;
     uint64_t time;          /* in its ticket */
-    uint64_t deadline_ns;   /* of the repetitions for a member of version 1 */
     bool is_sealed;         /* it has got its end mark, so the receiver may be serving the keys */
-    bool is_in_doubt;       /* a member of version 1 has not refused every attempt since then */
     bool is_empty;          /* the keys have no entries */
     enum rf_cause obstacle; /* explains the keys that are not taken */
 };
@@ -285,7 +282,6 @@ struct rf_machine_options {
     size_t batch_budget;  /* bytes in one batch for each member together; 0: no batches */
     uint64_t entry_cost;  /* as in struct regfast_exclusive_options */
     bool is_stateless;    /* the member has no entries to move */
-    bool refuses_version_1;
 };
 
 struct rf_machine {
@@ -365,8 +361,6 @@ struct rf_machine {
     struct rf_problem install_problem;
     uint64_t install_error_ns;
     bool is_ready;
-    /* The keys that were reset although a member that cannot be asked may hold them. */
-    const struct rf_set *unconfirmed;
 };
 
 #endif

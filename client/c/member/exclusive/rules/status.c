@@ -16,8 +16,6 @@ static const char *const events[] = {
         "no other member remains in the group, so the state of this member's keys ends with it",
     [RF_KEYS_LOST_TO_PLAIN_MEMBER] =
         "keys were dropped for their new owner, because it has no exclusive handover",
-    [RF_KEYS_LOST_TO_VERSION_1] = ("keys were dropped after a transfer without an outcome, because "
-                                   "their owner runs regfast 0.2"),
     [RF_KEYS_LOST_TO_PLACEMENT] = "keys were dropped, because the placement has changed",
     [RF_KEYS_LOST_BY_LEAVING] =
         "the member has left without handing over all keys, so they will be reset",
@@ -51,8 +49,8 @@ static const char *const causes[] = {
     [RF_CAUSE_BLOCKED] = ("blocked: the application's install, drop, reset or conflict function "
                           "hangs or keeps failing; see this member's log"),
     [RF_CAUSE_OLD_VERSION] =
-        ("version: PEER runs regfast 0.2, and this member refuses version 1 of "
-         "the handover; upgrade it, or allow version 1"),
+        ("version: PEER runs regfast 0.2, which cannot exchange keys with this release; "
+         "stop it, or upgrade it through 0.3"),
     [RF_CAUSE_LOST] = "lost: ",
 };
 
@@ -123,7 +121,7 @@ static enum rf_cause why_stuck(const struct rf_machine *machine, const struct rf
     if (machine->now_ns < out->stuck_since_ns + machine->window_ns) {
         return RF_CAUSE_NONE;
     }
-    if (peer->member.version == RF_HANDOVER_V1 && machine->options.refuses_version_1) {
+    if (peer->member.version == RF_HANDOVER_V1) {
         return RF_CAUSE_OLD_VERSION;
     }
     if (out->obstacle != RF_CAUSE_NONE || out->transfer.is_open || out->is_gathering) {
@@ -195,8 +193,7 @@ void rf_machine_diagnose(struct rf_machine *machine)
     const struct rf_listed *self = rf_group_view_find(&machine->view, &machine->options.self);
     if (!machine->is_ready && self->state == RF_LISTED_RUNNING && self->is_healthy &&
         !self->is_joining) {
-        machine->is_ready = rf_set_covers(machine->admitted.ranges, machine->owned) &&
-                            !rf_set_overlaps(machine->owned, machine->unconfirmed);
+        machine->is_ready = rf_set_covers(machine->admitted.ranges, machine->owned);
     }
     machine->problem = find_problem(machine);
     if (machine->problem.cause != RF_CAUSE_NONE || !machine->is_leaving) {
@@ -215,10 +212,6 @@ const char *rf_machine_why_not_ready(const struct rf_machine *machine,
     }
     if (machine->problem.cause != RF_CAUSE_NONE) {
         return rf_problem_format(&machine->problem, buffer);
-    }
-    if (rf_set_overlaps(machine->owned, machine->unconfirmed)) {
-        return "its keys have not arrived, and were reset; check its secret and address, and "
-               "restart it";
     }
     if (machine->has_joined) {
         return "it is waiting for its keys";

@@ -101,7 +101,7 @@ static unsigned flags_of(const struct rf_ticket *ticket)
 size_t rf_ticket_encode_header(const struct rf_ticket *ticket, uint8_t *ret_bytes)
 {
     struct encoder out = {.bytes = ret_bytes};
-    put_number(&out, ticket->version, 1);
+    put_number(&out, RF_HANDOVER_V2, 1);
     put_number(&out, ticket->kind, 1);
     put_number(&out, ticket->keys.placement == RF_PLACEMENT_CRC32, 1);
     put_name(&out, ticket->group);
@@ -110,23 +110,18 @@ size_t rf_ticket_encode_header(const struct rf_ticket *ticket, uint8_t *ret_byte
     put_name(&out, ticket->receiver.id);
     put_number(&out, ticket->receiver.instance, 8);
     put_number(&out, ticket->number, 8);
-    if (ticket->version == RF_HANDOVER_V2) {
-        put_name(&out, ticket->addr);
-        put_number(&out, ticket->nonce, 8);
-        put_number(&out, ticket->echo, 8);
-        put_number(&out, ticket->time, 8);
-        put_number(&out, flags_of(ticket), 1);
-    }
+    put_name(&out, ticket->addr);
+    put_number(&out, ticket->nonce, 8);
+    put_number(&out, ticket->echo, 8);
+    put_number(&out, ticket->time, 8);
+    put_number(&out, flags_of(ticket), 1);
     return out.size;
 }
 
 size_t rf_ticket_encode_body(const struct rf_ticket *ticket, uint8_t *ret_bytes)
 {
     struct encoder out = {.bytes = ret_bytes};
-    if (ticket->version == RF_HANDOVER_V1) {
-        put_number(&out, ticket->copy, 8);
-        put_set(&out, ticket->keys.ranges);
-    } else if (ticket->kind == RF_MESSAGE_OFFER) {
+    if (ticket->kind == RF_MESSAGE_OFFER) {
         put_number(&out, ticket->transfer, 8);
         put_set(&out, ticket->keys.ranges);
         put_set(&out, ticket->asked);
@@ -238,11 +233,10 @@ static void take_flags(struct decoder *in, struct rf_ticket *ticket)
     ticket->is_standby = (flags & IS_STANDBY) != 0;
 }
 
-bool rf_ticket_decode_header(struct rf_ticket *ticket, struct rf_slice *input,
-                             enum rf_handover_version version)
+bool rf_ticket_decode_header(struct rf_ticket *ticket, struct rf_slice *input)
 {
     struct decoder in = {.rest = input};
-    ticket->version = take_number(&in, 1);
+    const uint64_t version = take_number(&in, 1);
     ticket->kind = take_number(&in, 1);
     const uint64_t placement = take_number(&in, 1);
     ticket->keys.placement = placement == 1 ? RF_PLACEMENT_CRC32 : RF_PLACEMENT_V2;
@@ -252,15 +246,13 @@ bool rf_ticket_decode_header(struct rf_ticket *ticket, struct rf_slice *input,
     take_name(&in, ticket->receiver.id);
     ticket->receiver.instance = take_number(&in, 8);
     ticket->number = take_number(&in, 8);
-    if (version == RF_HANDOVER_V2) {
-        take_name(&in, ticket->addr);
-        ticket->nonce = take_number(&in, 8);
-        ticket->echo = take_number(&in, 8);
-        ticket->time = take_number(&in, 8);
-        require(&in, ticket->time <= INT64_MAX / 2); /* so that the clock cannot overflow */
-        take_flags(&in, ticket);
-    }
-    return require(&in, ticket->version == version && ticket->kind >= RF_MESSAGE_OFFER &&
+    take_name(&in, ticket->addr);
+    ticket->nonce = take_number(&in, 8);
+    ticket->echo = take_number(&in, 8);
+    ticket->time = take_number(&in, 8);
+    require(&in, ticket->time <= INT64_MAX / 2); /* so that the clock cannot overflow */
+    take_flags(&in, ticket);
+    return require(&in, version == RF_HANDOVER_V2 && ticket->kind >= RF_MESSAGE_OFFER &&
                             ticket->kind <= RF_MESSAGE_SAMPLE && placement <= 1 &&
                             ticket->number > 0);
 }
@@ -268,12 +260,7 @@ bool rf_ticket_decode_header(struct rf_ticket *ticket, struct rf_slice *input,
 bool rf_ticket_decode_body(struct rf_ticket *ticket, struct rf_slice *input, struct rf_heap *heap)
 {
     struct decoder in = {.rest = input, .heap = heap};
-    if (ticket->version == RF_HANDOVER_V1) {
-        ticket->copy = take_number(&in, 8);
-        ticket->keys.ranges = take_set(&in);
-        require(&in, ticket->kind <= RF_MESSAGE_COPY &&
-                         (ticket->copy == 0 || ticket->kind == RF_MESSAGE_TRANSFER));
-    } else if (ticket->kind == RF_MESSAGE_OFFER) {
+    if (ticket->kind == RF_MESSAGE_OFFER) {
         ticket->transfer = take_number(&in, 8);
         ticket->keys.ranges = take_set(&in);
         ticket->asked = take_set(&in);

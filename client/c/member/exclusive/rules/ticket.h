@@ -9,7 +9,7 @@
 #include "client/c/member/exclusive/rules/view.h"
 #include "core/base/slice.h"
 
-/* The values are those on the wire. Version 1 has the first three. */
+/* The values are those on the wire. */
 enum rf_message_kind {
     RF_MESSAGE_OFFER = 1,
     RF_MESSAGE_TRANSFER,
@@ -19,7 +19,6 @@ enum rf_message_kind {
 };
 
 struct rf_ticket {
-    enum rf_handover_version version;
     enum rf_message_kind kind;
     char group[RF_NAME_SIZE_MAX + 1];
     struct rf_process sender, receiver;
@@ -27,7 +26,6 @@ struct rf_ticket {
     uint64_t copy;   /* the first copy that a transfer builds on; only then `keys` has a bitmap */
     struct rf_keys keys; /* those of an answer have been taken */
 
-    /* Only version 2 has the other fields. */
     char addr[RF_NAME_SIZE_MAX + 1]; /* of the sender */
     uint64_t nonce;                  /* the sender's for the receiver */
     uint64_t echo;                   /* the receiver's nonce for the sender */
@@ -64,8 +62,7 @@ size_t rf_ticket_encode_header(const struct rf_ticket *ticket, uint8_t *ret_byte
 size_t rf_ticket_encode_body(const struct rf_ticket *ticket, uint8_t *ret_bytes);
 
 /* These consume a part, and return false if it is malformed. The ticket starts zeroed. */
-bool rf_ticket_decode_header(struct rf_ticket *ticket, struct rf_slice *input,
-                             enum rf_handover_version version);
+bool rf_ticket_decode_header(struct rf_ticket *ticket, struct rf_slice *input);
 bool rf_ticket_decode_body(struct rf_ticket *ticket, struct rf_slice *input, struct rf_heap *heap);
 
 #endif
