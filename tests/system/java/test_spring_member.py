@@ -11,7 +11,7 @@ import time
 import pytest
 import spring
 from harness import TIMEOUT_S, run, until
-from harness.handover import Message, send
+from harness.handover import SECRET, Message, Peer, send
 from harness.java import JVM, ROOT
 
 pytestmark = spring.MARKS
@@ -195,7 +195,6 @@ def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_ser
         "a",
         {
             "spring.profiles.active": "exclusive",
-            "regfast.member.refuse-version1": "true",
             "server.tomcat.connection-timeout": "1h",
             "server.tomcat.threads.max": 2,
             "server.tomcat.threads.min-spare": 2,
@@ -232,20 +231,27 @@ def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     member = start_counter(
-        cluster, boot, registry, "a", {"spring.profiles.active": "exclusive", "regfast.member.refuse-version1": "false"}
+        cluster, boot, registry, "a", {"spring.profiles.active": "exclusive", "handover.secret": SECRET}
     ).ready()
     until(lambda: member.request("POST", "/count", "key").status == 200, "the group is founded")
     entries = [(b"key", bytes(1 << 20))] * 24
     receiver = "a", registry.members("counter")["a"]["instance"]
-    # Only an accepted message may take that long, and one of version 1 is accepted without a nonce.
-    message = Message("copy", ("b", 1), receiver, 1, entries=entries, group="counter").encode("")
+    addr = f"127.0.0.1:{member.port}"
+
+    # Only an accepted transfer may take that long, so it needs an offer and the nonce in the answer.
+    peer = Peer(cluster, registry, "b", version=2)
+    header = {"sender": ("b", 1), "receiver": receiver, "group": "counter", "addr": peer.addr, "version": 2}
+    assert send(addr, Message("offer", number=1, ranges=[(0, 0)], flags={"heir"}, **header).encode()) == "ok"
+    answer = peer.await_message("answer")
+    assert "accepted" in answer.flags
+    message = Message("transfer", number=2, echo=answer.nonce, entries=entries, **header).encode()
 
     def chunks():
         for start in range(0, len(message), 100_000):
             yield message[start : start + 100_000]
             time.sleep(0.05)
 
-    assert send(f"127.0.0.1:{member.port}", chunks()) == "ok"
+    assert send(addr, chunks()) == "ok"
 
 
 @spring.both_boots

@@ -163,7 +163,6 @@ public final class Exclusive {
     private final List<String> secrets;
     private final boolean firstCopy;
     private final boolean batches;
-    private final boolean refuseVersion1;
     private final Sender sender;
 
     private Exclusive(Builder builder) {
@@ -174,7 +173,6 @@ public final class Exclusive {
                         : List.of(builder.secret, builder.secondSecret);
         firstCopy = builder.firstCopy;
         batches = builder.batches || store instanceof EncodedMap;
-        refuseVersion1 = builder.refuseVersion1;
         sender =
                 builder.sender != null
                         ? builder.sender
@@ -229,11 +227,6 @@ public final class Exclusive {
         return batches;
     }
 
-    /** Returns whether the member refuses to exchange keys with members of regfast 0.2. */
-    public boolean refuseVersion1() {
-        return refuseVersion1;
-    }
-
     /** Returns a builder with these settings, in which the transport is set as a sender. */
     public Builder toBuilder() {
         return builder(store)
@@ -241,7 +234,6 @@ public final class Exclusive {
                 .secondSecret(secrets.size() > 1 ? secrets.get(1) : "")
                 .firstCopy(firstCopy)
                 .batches(batches)
-                .refuseVersion1(refuseVersion1)
                 .sender(sender);
     }
 
@@ -271,7 +263,6 @@ public final class Exclusive {
         private String secondSecret = "";
         private boolean firstCopy;
         private boolean batches;
-        private boolean refuseVersion1;
         private Supplier<SSLContext> tls;
         private String contextPath = "";
         private Sender sender;
@@ -313,15 +304,6 @@ public final class Exclusive {
          */
         public Builder batches(boolean batches) {
             this.batches = batches;
-            return this;
-        }
-
-        /**
-         * Refuses to exchange keys with members of regfast 0.2, whose protocol does not
-         * authenticate receivers. Set it once the group has no such member.
-         */
-        public Builder refuseVersion1(boolean refuseVersion1) {
-            this.refuseVersion1 = refuseVersion1;
             return this;
         }
 

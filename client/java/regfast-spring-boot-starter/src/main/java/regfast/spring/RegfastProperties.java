@@ -58,8 +58,6 @@ record RegfastProperties(
      * @param slowStart Time in which the weight rises to its full value.
      * @param checkOwnership Whether a servlet application refuses the keys of other members. The
      *     default is true, except in a gateway.
-     * @param refuseVersion1 Whether an exclusive member refuses to exchange keys with members of
-     *     regfast 0.2.
      * @param healthGroup Actuator health group that the member follows. The default is the overall
      *     health.
      * @param healthInterval Time between two health checks. After a failure it is at most 1s.
@@ -76,7 +74,6 @@ record RegfastProperties(
             @DefaultValue("2s") Duration drainDelay,
             @DefaultValue("0s") Duration slowStart,
             Boolean checkOwnership,
-            @DefaultValue("false") boolean refuseVersion1,
             @DefaultValue("") String healthGroup,
             @DefaultValue("5s") Duration healthInterval,
             @DefaultValue("10s") Duration healthTimeout) {

@@ -78,11 +78,7 @@ final class ServiceFactory {
         return service;
     }
 
-    private Exclusive adapt(Exclusive given) {
-        Exclusive exclusive =
-                properties.refuseVersion1()
-                        ? given.toBuilder().refuseVersion1(true).build()
-                        : given;
+    private Exclusive adapt(Exclusive exclusive) {
         Transport transport = context.getBeanProvider(Transport.class).getIfAvailable();
         if (transport != null) {
             return transport.adapt(

@@ -103,7 +103,6 @@ public final class Counters {
                 Exclusive.builder(store)
                         .secret(text("HANDOVER_SECRET"))
                         .secondSecret(text("SECOND_SECRET"))
-                        .refuseVersion1(isSet("REFUSE_VERSION_1"))
                         .firstCopy(isSet("FIRST_COPY"));
         Server server =
                 isSet("GRPC")

@@ -5,7 +5,6 @@ import static regfast.internal.exclusive.Ranges.isBelow;
 
 import regfast.Exclusive.Reason;
 import regfast.internal.exclusive.Listing.State;
-import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.exclusive.Ticket.Flag;
 import regfast.internal.exclusive.Ticket.Kind;
 
@@ -36,16 +35,12 @@ final class Answering {
 
     Reply takeOffer(Peer peer, Ticket ticket) {
         Inbound in = peer.in;
-        if (!isBelow(in.offerNumber, ticket.number)
-                || (ticket.version == Version.V1 && !accepts(ticket))) {
+        if (!isBelow(in.offerNumber, ticket.number)) {
             return Reply.RETRY;
         }
         in.offerNumber = ticket.number;
         in.offeredAt = timers.now;
         in.expected = accepts(ticket) ? ticket.ranges : Ranges.NONE;
-        if (ticket.version == Version.V1) {
-            return Reply.OK;
-        }
         if (!in.expected.isEmpty() || ticket.transfer != 0) {
             in.neededUntil = timers.now + LINGER_TIME * timers.interval;
         } else if (ticket.ranges.isEmpty()) {

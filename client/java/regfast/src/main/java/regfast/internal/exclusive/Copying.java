@@ -88,7 +88,7 @@ final class Copying {
         if (reply == Reply.OK) {
             peer.out.failures = 0;
         } else {
-            machine.giving.resumeLater(peer, timers.window);
+            machine.giving.resumeLater(peer);
         }
         if (kind == Kind.SAMPLE) {
             peer.out.wantsSample = false;

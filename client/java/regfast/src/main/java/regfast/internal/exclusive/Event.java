@@ -11,9 +11,6 @@ enum Event {
                     + " it"),
     LOST_TO_PLAIN_MEMBER(
             "keys were dropped for their new owner, because it has no exclusive handover"),
-    LOST_TO_VERSION_1(
-            "keys were dropped after a transfer without an outcome, because their owner runs"
-                    + " regfast 0.2"),
     LOST_TO_PLACEMENT("keys were dropped, because the placement has changed"),
     LOST_BY_LEAVING("the member has left without handing over all keys, so they will be reset");
 

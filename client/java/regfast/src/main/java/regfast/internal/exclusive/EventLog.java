@@ -35,12 +35,11 @@ final class EventLog {
     void add(long now, Event event, Peer peer, Ranges keys) {
         String suffix = "";
         if (peer != null) {
-            suffix += ", peer " + peer.name.id() + " at " + peer.address;
-            suffix += ", handover_version=" + Ticket.VERSIONS.indexOf(peer.version);
+            suffix = ", peer " + peer.name.id() + " at " + peer.address;
         }
         Line line = new Line(event, suffix);
         boolean isMove = event == Event.SENT || event == Event.RECEIVED;
-        if (!isMove || peer.version != Listing.Version.V2) {
+        if (!isMove) {
             flush(); // keeps the lines in order
             log.accept(WARNING, line.text(keys.share()));
             return;

@@ -23,7 +23,7 @@ final class Frames {
 
     private Frames() {}
 
-    static byte[] prove(String secret, byte[] data) {
+    private static byte[] prove(String secret, byte[] data) {
         // The JDK refuses an empty key. HMAC pads keys with zeros, so one zero is the same key.
         return newMac(secret.isEmpty() ? new byte[1] : secret.getBytes(UTF_8)).doFinal(data);
     }

@@ -20,18 +20,15 @@ final class Giving {
     static final class Transfer {
         final long number;
         final long time; // in its ticket
-        final long deadline; // of the repetitions for a member of version 1
-        Ranges keys;
+        final Ranges keys;
         boolean isSealed; // it has got its end mark, so the receiver may be serving the keys
-        boolean isInDoubt; // a member of version 1 has not refused every attempt since then
         boolean isEmpty; // the keys have no entries
         Cause obstacle = Cause.REJECTED; // explains the keys that are not taken
 
-        Transfer(Ticket ticket, long deadline) {
+        Transfer(Ticket ticket) {
             number = ticket.number;
             time = ticket.time;
             keys = ticket.ranges;
-            this.deadline = deadline;
         }
     }
 
@@ -99,12 +96,8 @@ final class Giving {
             return;
         }
         boolean isLeaving = machine.leaving.isLeaving;
-        if (peer.hasDeparted() || (peer.version == Version.V1 && timers.isDue(transfer.deadline))) {
+        if (peer.hasDeparted()) {
             giveUpTransfer(peer);
-        } else if (peer.version == Version.V1) {
-            if (out.message == null && timers.isDue(out.resumeAt)) {
-                sendEntries(peer, new Ticket(Kind.TRANSFER, transfer.number, transfer.keys));
-            }
         } else if (!transfer.isSealed && !isLeaving && !transfer.keys.overlaps(out.owed)) {
             giveUpTransfer(peer); // the move has been undone
         } else if ((!peer.isRunning() || isLeaving)
@@ -154,15 +147,9 @@ final class Giving {
         if (peer.version == Version.NONE) {
             machine.status.lose(keys, Event.LOST_TO_PLAIN_MEMBER, peer);
             machine.holding.drop(keys);
-        } else if (peer.version == Version.V1 && !machine.options.refusesVersion1()) {
-            Ranges spares = keys.minus(machine.holding.held);
-            machine.status.lose(spares, Event.LOST_TO_VERSION_1, peer);
-            machine.holding.drop(spares);
-            peer.out.keys = keys.minus(spares);
-            peer.out.owed = Ranges.NONE;
-        } else {
-            peer.out.keys = keys;
+            return;
         }
+        peer.out.keys = keys;
     }
 
     /** Returns further keys to stop. Those that the peer has not taken before come last. */
@@ -172,7 +159,7 @@ final class Giving {
         if (fresh.isEmpty() && !out.retries.isEmpty() && timers.isDue(out.resumeAt)) {
             return out.retries.remove(0);
         }
-        if (machine.options.batchBudget() == 0 || peer.version == Version.V1) {
+        if (machine.options.batchBudget() == 0) {
             return fresh;
         }
         return batches.take(out, fresh);
@@ -198,9 +185,7 @@ final class Giving {
         Ranges keys = out.stopped.minus(busy);
         out.stopped = busy;
         out.isGathering = false;
-        // Only a transfer ends the expectation of a member of version 1.
-        boolean mustWithdraw = peer.version == Version.V1 && out.keys.isEmpty();
-        if (!keys.isEmpty() || mustWithdraw) {
+        if (!keys.isEmpty()) {
             sendTransfer(peer, keys);
         }
     }
@@ -208,11 +193,8 @@ final class Giving {
     private void sendTransfer(Peer peer, Ranges keys) {
         Outbound out = peer.out;
         machine.holding.noteUses();
-        Ticket ticket = new Ticket(Kind.TRANSFER, out.offerNumber, keys);
-        if (peer.version == Version.V2) {
-            ticket.number = machine.nextNumber();
-            ticket.labels = machine.holding.labels.within(keys);
-        }
+        Ticket ticket = new Ticket(Kind.TRANSFER, machine.nextNumber(), keys);
+        ticket.labels = machine.holding.labels.within(keys);
         if (out.copy.has(keys)) {
             ticket.copy = out.copy.number;
             ticket.changed = machine.host.noted();
@@ -221,7 +203,7 @@ final class Giving {
         out.copy.keys = out.copy.keys.minus(keys);
         out.lastTransfer = ticket.number;
         sendEntries(peer, ticket);
-        out.transfer = new Transfer(ticket, timers.now + timers.limit);
+        out.transfer = new Transfer(ticket);
     }
 
     void sendEntries(Peer peer, Ticket ticket) {
@@ -250,13 +232,6 @@ final class Giving {
         if (!result.oversized().isEmpty()) {
             transfer.obstacle = Cause.OVERSIZED;
         }
-        if (transfer.obstacle == Cause.OVERSIZED && peer.version == Version.V1) {
-            // It knows no marks, so the other keys start again.
-            if (!transfer.isSealed) {
-                transfer.keys = transfer.keys.intersect(result.oversized());
-            }
-            return false;
-        }
         transfer.isSealed = true;
         transfer.isEmpty =
                 result.size().entries() == 0
@@ -284,33 +259,14 @@ final class Giving {
             // After GONE, a smaller transfer would not help.
             transfer.obstacle = reply == Reply.GONE ? Cause.DECLINED : Cause.INTERRUPTED;
         }
+        // A reply is not authenticated, so the outcome of a sealed transfer comes with an answer.
         if (!transfer.isSealed) {
             conclude(peer, Ranges.NONE);
-        } else if (peer.version != Version.V2) {
-            version1Replied(peer, reply);
         }
     }
 
-    /** A reply is not authenticated, so in version 2 the outcome comes with an answer instead. */
-    private void version1Replied(Peer peer, Reply reply) {
-        Transfer transfer = peer.out.transfer;
-        boolean isLate = timers.now >= transfer.deadline - timers.limit / 2;
-        if (reply == Reply.OK) {
-            conclude(peer, transfer.keys);
-        } else if (reply == Reply.GONE) {
-            giveUpTransfer(peer);
-        } else if (reply == Reply.RETRY && !transfer.isInDoubt && isLate) {
-            // The next offer is then in time to keep the receiver from resetting the keys.
-            transfer.obstacle = Cause.REJECTED;
-            conclude(peer, Ranges.NONE);
-        } else {
-            transfer.isInDoubt |= reply != Reply.RETRY;
-            resumeLater(peer, timers.interval / 4);
-        }
-    }
-
-    void resumeLater(Peer peer, long longest) {
-        peer.out.resumeAt = timers.now + Offering.pause(peer.out.failures, longest);
+    void resumeLater(Peer peer) {
+        peer.out.resumeAt = timers.now + Offering.pause(peer.out.failures, timers.window);
         peer.out.failures++;
     }
 
@@ -337,7 +293,7 @@ final class Giving {
             return;
         }
         out.obstacle = transfer.obstacle;
-        resumeLater(peer, timers.window);
+        resumeLater(peer);
         // A smaller transfer may fit a transport's limits, or lack the key that cannot be packed.
         boolean mayShrink = out.obstacle == Cause.INTERRUPTED || out.obstacle == Cause.PACK_FAILS;
         if (mayShrink && out.retries.size() < MAX_RETRIES && rest.share() > MIN_RETRY_SHARE) {

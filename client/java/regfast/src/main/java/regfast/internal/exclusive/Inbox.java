@@ -47,7 +47,7 @@ final class Inbox {
         try {
             message.open();
             MessageReader in =
-                    new MessageReader(new BufferedInputStream(message), message, options.secrets());
+                    new MessageReader(new BufferedInputStream(message), options.secrets());
             return CompletableFuture.supplyAsync(
                     () -> finish(in, message),
                     in.ticket().kind.hasEntries() ? executor : Runnable::run);
@@ -79,8 +79,8 @@ final class Inbox {
         Receiving.Start start = keeper.begin(ticket);
         if (start.reply() == Reply.INVALID) {
             String problem =
-                    "it has the version %s, and comes from '%s' in the group '%s'"
-                            .formatted(ticket.version, ticket.sender.id(), ticket.group);
+                    "it comes from '%s' in the group '%s'"
+                            .formatted(ticket.sender.id(), ticket.group);
             throw new RefusedMessageException(Reply.INVALID, Errors.cleanText(problem));
         }
         if (start.arrival() != null) {
@@ -142,7 +142,7 @@ final class Inbox {
     }
 
     /** Limits the reads of one message. Closing it leaves its source open. */
-    private final class Incoming extends InputStream implements MessageReader.Guard {
+    private final class Incoming extends InputStream {
         private final InputStream source;
         private final boolean isBody;
         volatile Interrupter interrupter = new Interrupter();
@@ -157,14 +157,6 @@ final class Inbox {
         void open() {
             messages.add(this);
             unproven.add(interrupter);
-        }
-
-        @Override
-        public void allowVersion1(int size) throws IOException {
-            if (options.refuseVersion1()) {
-                throw new RefusedMessageException(Reply.INVALID, "this member refuses version 1");
-            }
-            unproven.charge(interrupter, size);
         }
 
         /** Ends the limits of an unproven message. A valid MAC alone may have been recorded. */

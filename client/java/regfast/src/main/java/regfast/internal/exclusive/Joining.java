@@ -101,11 +101,14 @@ final class Joining {
 
     /** Asks the owners for a sample in turn. It reports whether none is left to ask. */
     private boolean continueTrial() {
-        List<Peer> old = owners(Version.V1);
-        if (!old.isEmpty() && machine.options.refusesVersion1()) {
-            sampler = null;
-            machine.status.trialProblem = Problem.of(Cause.OLD_VERSION, old.get(0).name.id());
-            return false;
+        // A member of version 1 cannot hand its keys over, so this member would reset them.
+        for (Peer peer : machine.peers) {
+            boolean isOldHolder = peer.version == Version.V1 && peer.mayHaveKeys();
+            if (isOldHolder && !peer.address.equals(machine.address())) {
+                sampler = null;
+                machine.status.trialProblem = Problem.of(Cause.OLD_VERSION, peer.name.id());
+                return false;
+            }
         }
         List<Peer> owners = owners(Version.V2);
         owners.removeAll(emptyOwners);

@@ -107,8 +107,7 @@ final class Keeper implements Host {
                         limit.toNanos(),
                         new SecureRandom().nextLong(),
                         options.batches() ? Batches.BUDGET : 0,
-                        options.store() instanceof Exclusive.StatelessStore,
-                        options.refuseVersion1());
+                        options.store() instanceof Exclusive.StatelessStore);
         machine = new Machine(this, rules);
         store =
                 options.store() instanceof EncodedMap map

@@ -103,14 +103,11 @@ final class Leaving {
 
     /** Reports whether the group ends with this member, because all others are leaving too. */
     boolean isLast() {
-        return !machine.hasPeer(peer -> mayInherit(peer) || isOldSuccessor(peer))
-                && machine.joining.owners(Version.V1).isEmpty()
-                && machine.joining.owners(Version.NONE).isEmpty();
-    }
-
-    /** Such a member is no heir, but gets keys from the ring. */
-    private static boolean isOldSuccessor(Peer peer) {
-        return peer.version == Version.V1 && peer.isRunning() && peer.isHealthy && peer.isJoining;
+        // Members of version 1 and plain members cannot take the keys, but the group goes on.
+        boolean hasOldMember =
+                machine.hasPeer(peer -> peer.version == Version.V1 && peer.isRunning());
+        boolean hasPlainOwner = !machine.joining.owners(Version.NONE).isEmpty();
+        return !machine.hasPeer(this::mayInherit) && !hasOldMember && !hasPlainOwner;
     }
 
     /** Members that leave too may hide standbys, whose offers are still on their way. */

@@ -21,7 +21,8 @@ record Listing(
     }
 
     /**
-     * The version of a member's exclusive handover. The libraries of regfast 0.2 have the first.
+     * The version of a member's exclusive handover. Members of regfast 0.2 have V1, which this
+     * library does not speak, so their keys wait.
      */
     enum Version {
         NONE,

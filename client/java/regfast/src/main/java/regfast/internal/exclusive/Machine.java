@@ -36,8 +36,7 @@ final class Machine {
             long limit,
             long firstNonce,
             int batchBudget,
-            boolean isStateless,
-            boolean refusesVersion1) {}
+            boolean isStateless) {}
 
     final Options options;
     final Host host;

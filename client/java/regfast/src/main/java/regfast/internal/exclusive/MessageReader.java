@@ -4,9 +4,7 @@ package regfast.internal.exclusive;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.ByteBuffer;
-import java.security.MessageDigest;
 import java.util.List;
-import regfast.internal.exclusive.Listing.Version;
 
 /**
  * Decodes one message. Its methods throw {@link RefusedMessageException} for wrong contents, and
@@ -15,18 +13,11 @@ import regfast.internal.exclusive.Listing.Version;
 final class MessageReader {
     static final int MAX_KEY_SIZE = 65264;
     static final int MAX_VALUE_SIZE = 16 << 20;
-    static final int MAGIC = 0x32484652; // "RFH2", which version 1 refuses as the size of a ticket
+    static final int MAGIC = 0x32484652; // "RFH2"
     static final int END_MARK = -1;
     static final int OVERSIZED_MARK = -2;
 
-    private static final int MAX_TICKET_SIZE = 8 << 20; // of version 1
-    private static final int MAX_BODY_SIZE = 32 << 20; // of a ticket of version 2
-
-    /** Decides what a message may cost before it has proved the secret. */
-    interface Guard {
-        /** Precedes the reading of a ticket of version 1 with this size. */
-        void allowVersion1(int size) throws IOException;
-    }
+    private static final int MAX_BODY_SIZE = 32 << 20; // of a ticket
 
     private final InputStream in;
     private final Ticket ticket;
@@ -36,31 +27,14 @@ final class MessageReader {
     private byte[] value;
 
     /** Reads the ticket, whose proof must match one of the secrets. */
-    MessageReader(InputStream source, Guard guard, List<String> secrets) throws IOException {
-        int first = Frames.readInt(source);
-        if (first != MAGIC) {
-            in = source;
-            ticket = readVersion1(checkSize(first, MAX_TICKET_SIZE), guard, secrets);
-            return;
-        }
+    MessageReader(InputStream source, List<String> secrets) throws IOException {
+        int magic = Frames.readInt(source);
+        TicketCodec.require(magic == MAGIC);
         Frames.Reader frames = new Frames.Reader(source, secrets);
         ByteBuffer header = frames.next(Frames.MAX_HEADER_SIZE);
         in = frames;
         byte[] body = in.readNBytes(checkSize(Frames.readInt(in), MAX_BODY_SIZE));
-        ticket = TicketCodec.decode(Version.V2, header, ByteBuffer.wrap(body));
-    }
-
-    private Ticket readVersion1(int size, Guard guard, List<String> secrets) throws IOException {
-        guard.allowVersion1(size);
-        // The size is not authenticated yet, and readNBytes allocates only for what arrives.
-        byte[] encoded = in.readNBytes(size);
-        byte[] proof = Frames.read(in, Frames.MAC_SIZE);
-        if (secrets.stream()
-                .noneMatch(s -> MessageDigest.isEqual(proof, Frames.prove(s, encoded)))) {
-            throw RefusedMessageException.unproven();
-        }
-        ByteBuffer buffer = ByteBuffer.wrap(encoded);
-        return TicketCodec.decode(Version.V1, buffer, buffer);
+        ticket = TicketCodec.decode(header, ByteBuffer.wrap(body));
     }
 
     Ticket ticket() {
@@ -77,7 +51,7 @@ final class MessageReader {
             return false;
         }
         count++;
-        if (keySize == OVERSIZED_MARK && valueSize == Long.BYTES && ticket.version == Version.V2) {
+        if (keySize == OVERSIZED_MARK && valueSize == Long.BYTES) {
             position = Long.reverseBytes(ByteBuffer.wrap(Frames.read(in, Long.BYTES)).getLong());
             return true;
         }

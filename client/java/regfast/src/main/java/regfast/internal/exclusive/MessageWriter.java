@@ -4,7 +4,6 @@ package regfast.internal.exclusive;
 import java.io.BufferedOutputStream;
 import java.io.IOException;
 import java.io.OutputStream;
-import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.wire.Encoder;
 
 /** Encodes one message. */
@@ -16,15 +15,6 @@ final class MessageWriter {
     MessageWriter(OutputStream sink, Ticket ticket, String secret) throws IOException {
         byte[] header = TicketCodec.header(ticket);
         byte[] body = TicketCodec.body(ticket);
-        if (ticket.version == Version.V1) {
-            // Members of version 2 refuse the further byte, so nobody can pass this on to them.
-            byte[] whole = new Encoder().bytes(header).bytes(body).u8(2).toBytes();
-            out = new BufferedOutputStream(sink, Frames.MAX_SIZE);
-            writeInt(whole.length);
-            out.write(whole);
-            out.write(Frames.prove(secret, whole));
-            return;
-        }
         int size = ticket.kind.hasEntries() ? Frames.MAX_SIZE : body.length + 3 * Integer.BYTES;
         out = new BufferedOutputStream(new Frames.Writer(sink, secret, header), size);
         writeInt(body.length);
@@ -40,7 +30,7 @@ final class MessageWriter {
         count++;
     }
 
-    /** Tells a receiver of version 2 to leave out the key at a position. */
+    /** Tells the receiver to leave out the key at a position. */
     void markOversized(long position) throws IOException {
         writeInt(MessageReader.OVERSIZED_MARK);
         writeInt(Long.BYTES);

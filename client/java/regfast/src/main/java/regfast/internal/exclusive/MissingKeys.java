@@ -63,9 +63,6 @@ final class MissingKeys {
     /** The keys of the round that are still due, and that nobody has claimed. */
     Ranges asked = Ranges.NONE;
 
-    /** The keys that were reset although a member that cannot be asked may hold them. */
-    Ranges unconfirmed = Ranges.NONE;
-
     MissingKeys(Machine machine) {
         this.machine = machine;
         timers = machine.timers;
@@ -77,7 +74,6 @@ final class MissingKeys {
 
     void found(Ranges keys) {
         asked = asked.minus(keys);
-        unconfirmed = unconfirmed.minus(keys);
     }
 
     void clear() {
@@ -204,18 +200,7 @@ final class MissingKeys {
             }
             asked = asked.minus(keys);
             machine.holding.reset(keys, gap.reason);
-            if (isTimeout && machine.hasPeer(this::cannotBeAsked)) {
-                unconfirmed = unconfirmed.plus(keys);
-            }
         }
-    }
-
-    /** Includes a predecessor of version 1, which this member has replaced without a trial. */
-    private boolean cannotBeAsked(Peer peer) {
-        return peer.version == Version.V1
-                && peer.wasRunning
-                && !peer.isJoining
-                && !peer.address.equals(machine.address());
     }
 
     private void ask() {

@@ -26,7 +26,6 @@ final class Offering {
 
     /** Completes the header of a ticket of any kind, and sends it. */
     Outgoing send(Peer peer, String address, Ticket ticket) {
-        ticket.version = peer.version;
         ticket.placement = machine.placement;
         ticket.group = machine.options.group();
         ticket.sender = machine.options.self();
@@ -66,9 +65,7 @@ final class Offering {
     private boolean needsAnswer(Peer peer) {
         Outbound out = peer.out;
         if (peer.version != Version.V2) {
-            return !out.keys.isEmpty()
-                    && out.transfer == null
-                    && !machine.options.refusesVersion1();
+            return false;
         }
         boolean hasEntries =
                 out.hasKeys()
@@ -83,9 +80,7 @@ final class Offering {
 
     /** Reports whether a peer may still wait for an offer without keys, which ends the exchange. */
     boolean mustWithdraw(Peer peer) {
-        return peer.version == Version.V2
-                && timers.now < peer.out.expectsUntil
-                && !peer.hasDeparted();
+        return timers.now < peer.out.expectsUntil && !peer.hasDeparted();
     }
 
     private void sendOffer(Peer peer, Ranges keys) {
@@ -107,9 +102,6 @@ final class Offering {
         } else {
             out.isAccepted = false;
             out.withdrawn = ticket.number;
-        }
-        if (peer.version == Version.V1) { // its transfer needs the number of the last offer
-            out.isProven = false;
         }
         out.offerNumber = ticket.number;
         out.offered = keys;
@@ -147,11 +139,6 @@ final class Offering {
         if (reply != Reply.OK) {
             out.isProven = false;
             offerSoon(out);
-        } else if (peer.version == Version.V1) {
-            out.isProven = true;
-            out.isAccepted = true;
-            out.refusals = 0;
-            out.silentSince = timers.now;
         }
     }
 

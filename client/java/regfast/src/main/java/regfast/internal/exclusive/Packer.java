@@ -10,7 +10,6 @@ import java.util.Set;
 import regfast.Exclusive;
 import regfast.internal.Deadline;
 import regfast.internal.Errors;
-import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.exclusive.Ticket.Kind;
 
 /** Writes the entries of one message. Once a write has failed, the message gets no end mark. */
@@ -108,8 +107,6 @@ final class Packer implements Exclusive.Sink {
         if (oversized.size() < Arrival.MAX_FAILURES) {
             oversized.add(position);
         }
-        if (ticket.version == Version.V2) { // otherwise the message gets no end mark
-            out.markOversized(position);
-        }
+        out.markOversized(position);
     }
 }

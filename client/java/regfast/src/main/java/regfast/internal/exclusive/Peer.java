@@ -15,7 +15,6 @@ final class Peer {
     State state;
     Version version = Version.NONE;
     boolean isJoining;
-    boolean isHealthy;
     boolean isLeaving;
     boolean wasRunning; // when it was last listed
     long seenAt; // when it was last listed as running, or sent a message
@@ -31,13 +30,12 @@ final class Peer {
 
     void update(Listing listed) {
         setAddress(listed.address());
-        // Whoever can change its metadata must not get its keys by version 1.
+        // A change of its metadata must not make this member drop its keys.
         if (version != Version.V2) {
             version = listed.version();
         }
         state = listed.state();
         isJoining = listed.isJoining();
-        isHealthy = listed.isHealthy();
         wasRunning = listed.isRunning();
     }
 

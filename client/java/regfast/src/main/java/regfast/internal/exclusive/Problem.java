@@ -51,8 +51,8 @@ record Problem(Cause cause, String text) {
                 "blocked: the application's install, drop, reset or conflict function hangs or"
                         + " keeps failing; see this member's log"),
         OLD_VERSION(
-                "version: PEER runs regfast 0.2, and this member refuses version 1 of the handover;"
-                        + " upgrade it, or allow version 1");
+                "version: PEER runs regfast 0.2, which cannot exchange keys with this release;"
+                        + " stop it, or upgrade it through 0.3");
 
         private final String text;
 

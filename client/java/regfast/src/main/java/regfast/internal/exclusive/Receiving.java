@@ -59,10 +59,7 @@ final class Receiving {
             return new Start(Reply.RETRY);
         }
         Peer peer = machine.peer(ticket.sender);
-        if (ticket.version.compareTo(peer.version) < 0) {
-            return new Start(Reply.INVALID);
-        }
-        peer.version = ticket.version;
+        peer.version = Version.V2;
         peer.seenAt = now;
         peer.isLeaving |= ticket.has(Flag.IS_LEAVING);
         machine.clock = Math.max(machine.clock, ticket.time);
@@ -72,12 +69,10 @@ final class Receiving {
         if (ticket.kind == Kind.ANSWER) {
             return new Start(machine.offering.takeAnswer(peer, ticket));
         }
-        return ticket.version == Version.V1
-                ? beginVersion1(peer, ticket)
-                : beginVersion2(peer, ticket);
+        return beginEntries(peer, ticket);
     }
 
-    private Start beginVersion2(Peer peer, Ticket ticket) {
+    private Start beginEntries(Peer peer, Ticket ticket) {
         boolean takesTransfer = !peer.in.expected.isEmpty() && timers.now >= receiveAt;
         if (ticket.echo != peer.ownNonce
                 || !isBelow(peer.in.begun, ticket.number)
@@ -86,27 +81,8 @@ final class Receiving {
             return new Start(Reply.GONE);
         }
         return ticket.kind == Kind.TRANSFER
-                ? beginTransfer(peer, ticket, ticket.labels)
+                ? beginTransfer(peer, ticket)
                 : beginCopy(peer, ticket);
-    }
-
-    private Start beginVersion1(Peer peer, Ticket ticket) {
-        if (ticket.kind == Kind.COPY) {
-            boolean isNew =
-                    isBelow(peer.in.offerNumber, ticket.number)
-                            && isBelow(peer.in.begun, ticket.number);
-            return isNew ? beginCopy(peer, ticket) : new Start(Reply.RETRY);
-        }
-        if (ticket.number != peer.in.offerNumber) {
-            return new Start(Reply.GONE);
-        }
-        if (ticket.number == peer.in.ended) {
-            return new Start(Reply.OK);
-        }
-        if (timers.now < receiveAt) {
-            return new Start(Reply.RETRY);
-        }
-        return beginTransfer(peer, ticket, Labels.of(ticket.ranges, Label.bornAt(machine.tick())));
     }
 
     private static boolean isBase(Arrival copy, Peer peer, Ticket transfer) {
@@ -116,7 +92,7 @@ final class Receiving {
                 && copy.keys.covers(transfer.ranges);
     }
 
-    private Start beginTransfer(Peer peer, Ticket ticket, Labels sent) {
+    private Start beginTransfer(Peer peer, Ticket ticket) {
         if (ticket.copy != 0 && arrivals.stream().noneMatch(a -> isBase(a, peer, ticket))) {
             return new Start(Reply.RETRY);
         }
@@ -128,33 +104,24 @@ final class Receiving {
         Ranges unavailable =
                 machine.host.busy(ticket.ranges).plus(machine.giving.sending()).plus(arriving());
         machine.holding.noteUses();
-        if (ticket.version == Version.V1 && unavailable.overlaps(ticket.ranges)) {
-            return new Start(Reply.RETRY);
-        }
-        Labels labels = sent.without(unavailable);
+        Labels labels = ticket.labels.without(unavailable);
         peer.in.stopped = peer.in.stopped.minus(labels.keys());
 
-        Comparison result = compare(labels, ticket.version);
-        Ranges conflicts = result.conflicts;
-        if (ticket.version == Version.V1) { // no key can be left out at its end
-            machine.holding.reportConflict(conflicts.intersect(result.beaten));
-            conflicts = conflicts.minus(result.beaten);
-        }
+        Comparison result = compare(labels);
         Arrival arrival = arrive(peer, ticket, labels.keys().minus(result.beaten));
         arrival.labels = labels;
         arrival.beaten = result.beaten;
-        arrival.conflicts = conflicts;
+        arrival.conflicts = result.conflicts;
         return new Start(arrival);
     }
 
-    private Comparison compare(Labels labels, Version version) {
+    private Comparison compare(Labels labels) {
         Ranges.Builder beaten = new Ranges.Builder();
         Ranges.Builder conflicts = new Ranges.Builder();
         machine.holding.labels.eachOverlap(
                 labels,
                 (first, last, own, arriving) -> {
-                    boolean isUsed = own.isHeld() && !own.isUnused();
-                    boolean isBeaten = !arriving.beats(own) || (version == Version.V1 && isUsed);
+                    boolean isBeaten = !arriving.beats(own);
                     if (isBeaten) {
                         beaten.add(first, last);
                     }
@@ -233,8 +200,7 @@ final class Receiving {
         Inbound in = arrival.sender.in;
         in.arrival = null;
         in.hasCopyFailed |= arrival.kind == Kind.COPY;
-        boolean mayBeRepeated = arrival.isCanceled && arrival.sender.version == Version.V1;
-        if (arrival.kind == Kind.TRANSFER && !mayBeRepeated) {
+        if (arrival.kind == Kind.TRANSFER) {
             in.ended = arrival.number;
             in.taken = taken;
             in.expected = in.expected.minus(taken);
@@ -249,7 +215,7 @@ final class Receiving {
         }
         machine.status.noteInstallation(arrival);
         Peer peer = arrival.sender;
-        boolean isDivisible = arrival.kind == Kind.TRANSFER && peer.version == Version.V2;
+        boolean isDivisible = arrival.kind == Kind.TRANSFER;
         if (!hasEndMark || (!arrival.failed.isEmpty() && !isDivisible)) {
             cancelArrival(peer);
             return Reply.RETRY;
@@ -280,9 +246,6 @@ final class Receiving {
         Ranges present = machine.holding.kept.minus(machine.giving.sending());
         Ranges moved = arrival.conflicts.minus(present);
         finish(arrival, installed.plus(arrival.beaten.minus(moved)));
-        if (peer.version == Version.V1 && peer.in.offerNumber == arrival.number) {
-            peer.in.expected = Ranges.NONE;
-        }
         if (!peer.in.taken.isEmpty()) {
             machine.joining.hasJoined = true;
             machine.status.received++;

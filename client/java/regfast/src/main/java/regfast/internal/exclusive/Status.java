@@ -112,9 +112,7 @@ final class Status {
         }
         Listing self = machine.self();
         if (!isReady && self.isRunning() && self.isHealthy() && !self.isJoining()) {
-            isReady =
-                    machine.holding.admitted.ranges().covers(machine.owned)
-                            && !machine.owned.overlaps(machine.missing.unconfirmed);
+            isReady = machine.holding.admitted.ranges().covers(machine.owned);
         }
         problem = findProblem();
         if (problem.exists() || !machine.leaving.isLeaving) {
@@ -163,7 +161,7 @@ final class Status {
         if (timers.now < out.stuckSince + timers.window) {
             return null;
         }
-        if (peer.version == Version.V1 && machine.options.refusesVersion1()) {
+        if (peer.version == Version.V1) {
             return Cause.OLD_VERSION;
         }
         if (out.obstacle != null || out.transfer != null || out.isGathering) {
@@ -188,11 +186,6 @@ final class Status {
         }
         if (problem.exists()) {
             return Optional.of(problem.text());
-        }
-        if (machine.owned.overlaps(machine.missing.unconfirmed)) {
-            return Optional.of(
-                    "its keys have not arrived, and were reset; check its secret and address, and"
-                            + " restart it");
         }
         return Optional.of(
                 machine.joining.hasJoined

@@ -3,12 +3,10 @@ package regfast.internal.exclusive;
 
 import java.util.BitSet;
 import java.util.List;
-import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.ring.Placement;
 
 /** All that precedes the entries of a message. It does not change once it has been sent. */
 final class Ticket {
-    /** Version 1 has the first three. */
     enum Kind {
         OFFER,
         TRANSFER,
@@ -38,14 +36,12 @@ final class Ticket {
     }
 
     // These are in the order of their numbers, which start at 0, except for the kinds.
-    static final List<Version> VERSIONS = List.of(Version.values());
     static final List<Kind> KINDS = List.of(Kind.values());
     static final List<Placement> PLACEMENTS = List.of(Placement.V2, Placement.CRC32);
 
     static final int BITMAP_SIZE = 8192;
 
     final Kind kind;
-    Version version;
     Placement placement;
     String group;
     Name sender;
@@ -55,7 +51,6 @@ final class Ticket {
     long copy; // the number of the copy that a transfer builds on, or 0
     BitSet changed; // since that copy; null without one
 
-    // Only version 2 has the other fields.
     String address = ""; // of the sender
     long nonce; // the sender's for the receiver
     long echo; // the receiver's nonce for the sender

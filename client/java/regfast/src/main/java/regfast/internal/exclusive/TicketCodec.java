@@ -12,32 +12,29 @@ import java.util.BitSet;
 import java.util.List;
 import regfast.internal.Names;
 import regfast.internal.exclusive.Labels.Span;
-import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.exclusive.Ticket.Kind;
 import regfast.internal.wire.Encoder;
 
-/** Encodes and decodes the two parts of a ticket. Version 1 sends them as one. */
+/** Encodes and decodes the two parts of a ticket. */
 final class TicketCodec {
+    private static final int VERSION = 2;
+
     private TicketCodec() {}
 
     static byte[] header(Ticket ticket) {
-        Encoder out = new Encoder().u8(Ticket.VERSIONS.indexOf(ticket.version));
+        Encoder out = new Encoder().u8(VERSION);
         out.u8(Ticket.KINDS.indexOf(ticket.kind) + 1)
                 .u8(Ticket.PLACEMENTS.indexOf(ticket.placement));
         out.name(ticket.group).name(ticket.sender.id()).u64(ticket.sender.instance());
         out.name(ticket.receiver.id()).u64(ticket.receiver.instance()).u64(ticket.number);
-        if (ticket.version == Version.V2) {
-            out.name(ticket.address).u64(ticket.nonce).u64(ticket.echo).u64(ticket.time);
-            out.u8(ticket.flags);
-        }
+        out.name(ticket.address).u64(ticket.nonce).u64(ticket.echo).u64(ticket.time);
+        out.u8(ticket.flags);
         return out.toBytes();
     }
 
     static byte[] body(Ticket ticket) {
         Encoder out = new Encoder();
-        if (ticket.version == Version.V1) {
-            putRanges(out.u64(ticket.copy), ticket.ranges);
-        } else if (ticket.kind == Kind.OFFER) {
+        if (ticket.kind == Kind.OFFER) {
             putRanges(out.u64(ticket.transfer), ticket.ranges, ticket.asked);
         } else if (ticket.kind == Kind.ANSWER) {
             out.u64(ticket.transfer).u64(ticket.arriving).u64(ticket.coverage);
@@ -71,47 +68,38 @@ final class TicketCodec {
         }
     }
 
-    /** Takes the same buffer twice for version 1. */
-    static Ticket decode(Version version, ByteBuffer header, ByteBuffer body)
+    static Ticket decode(ByteBuffer header, ByteBuffer body)
             throws RefusedMessageException {
         try {
-            Ticket ticket = getHeader(header.order(ByteOrder.LITTLE_ENDIAN), version);
+            Ticket ticket = getHeader(header.order(ByteOrder.LITTLE_ENDIAN));
             getBody(body.order(ByteOrder.LITTLE_ENDIAN), ticket);
-            require(version == Version.V2 || !body.hasRemaining());
             return ticket;
         } catch (BufferUnderflowException e) {
             throw RefusedMessageException.malformed();
         }
     }
 
-    private static Ticket getHeader(ByteBuffer in, Version version) throws RefusedMessageException {
-        require(element(Ticket.VERSIONS, in.get()) == version);
+    private static Ticket getHeader(ByteBuffer in) throws RefusedMessageException {
+        int version = in.get();
+        require(version == VERSION);
         Ticket ticket = new Ticket(element(Ticket.KINDS, in.get() - 1), 0, Ranges.NONE);
-        ticket.version = version;
         ticket.placement = element(Ticket.PLACEMENTS, in.get());
         ticket.group = getName(in);
         ticket.sender = new Name(getName(in), in.getLong());
         ticket.receiver = new Name(getName(in), in.getLong());
         ticket.number = in.getLong();
         require(ticket.number != 0);
-        if (version == Version.V2) {
-            ticket.address = getName(in);
-            ticket.nonce = in.getLong();
-            ticket.echo = in.getLong();
-            ticket.time = in.getLong();
-            ticket.flags = Byte.toUnsignedInt(in.get());
-            require(isBelow(ticket.time, 1L << 62)); // so that the clock cannot overflow
-        }
+        ticket.address = getName(in);
+        ticket.nonce = in.getLong();
+        ticket.echo = in.getLong();
+        ticket.time = in.getLong();
+        ticket.flags = Byte.toUnsignedInt(in.get());
+        require(isBelow(ticket.time, 1L << 62)); // so that the clock cannot overflow
         return ticket;
     }
 
     private static void getBody(ByteBuffer in, Ticket ticket) throws RefusedMessageException {
-        if (ticket.version == Version.V1) {
-            ticket.copy = in.getLong();
-            ticket.ranges = getRanges(in);
-            require(ticket.kind.compareTo(Kind.COPY) <= 0);
-            require(ticket.copy == 0 || ticket.kind == Kind.TRANSFER);
-        } else if (ticket.kind == Kind.OFFER) {
+        if (ticket.kind == Kind.OFFER) {
             ticket.transfer = in.getLong();
             ticket.ranges = getRanges(in);
             ticket.asked = getRanges(in);

@@ -30,7 +30,7 @@ class BatchesTest {
                                 Host.class.getClassLoader(), new Class<?>[] {Host.class}, answers);
         var options =
                 new Machine.Options(
-                        "group", new Name("self", 1), 1000, 0, Batches.BUDGET, false, false);
+                        "group", new Name("self", 1), 1000, 0, Batches.BUDGET, false);
         Machine machine = new Machine(host, options);
         Map<String, Listing> members = new LinkedHashMap<>();
         long[] lasts = new long[receivers];

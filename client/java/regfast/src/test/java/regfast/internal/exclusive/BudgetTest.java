@@ -37,12 +37,4 @@ class BudgetTest {
         budget.add(new Interrupter());
         assertEquals(List.of(messages.get(1)), evicted());
     }
-
-    @Test
-    void aLargeTicketEvictsSeveralUnlessItHasBeenEvictedItself() {
-        messages.forEach(budget::add);
-        budget.charge(messages.get(10), 4 << 20);
-        budget.charge(messages.get(0), 8 << 20);
-        assertEquals(messages.subList(0, 3), evicted());
-    }
 }

@@ -105,6 +105,6 @@ final class CallLine {
     Ticket readTicket() throws RefusedMessageException {
         ByteBuffer header = ByteBuffer.wrap(HexFormat.of().parseHex(readText()));
         ByteBuffer body = ByteBuffer.wrap(HexFormat.of().parseHex(readText()));
-        return TicketCodec.decode(Ticket.VERSIONS.get(header.get(0)), header, body);
+        return TicketCodec.decode(header, body);
     }
 }

@@ -31,7 +31,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import regfast.internal.exclusive.Labels.Span;
-import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.exclusive.Ticket.Kind;
 import regfast.internal.ring.Placement;
 import regfast.internal.wire.Encoder;
@@ -39,10 +38,9 @@ import regfast.internal.wire.Encoder;
 class MessageTest {
     private static final HexFormat HEX = HexFormat.of();
 
-    private static final MessageReader.Guard NO_LIMITS = size -> {};
 
     static Stream<JsonObject> vectors() throws IOException {
-        return Stream.concat(read("messages.json"), read("messages-2.json"));
+        return read("messages-2.json");
     }
 
     private static Stream<JsonObject> read(String name) throws IOException {
@@ -59,12 +57,7 @@ class MessageTest {
     private static byte[] withoutProof(Ticket ticket) {
         byte[] header = TicketCodec.header(ticket);
         byte[] body = TicketCodec.body(ticket);
-        Encoder out = new Encoder();
-        if (ticket.version == Version.V1) {
-            out.u32(header.length + body.length).bytes(header);
-        } else {
-            out.u32(header.length).bytes(header).u32(body.length);
-        }
+        Encoder out = new Encoder().u32(header.length).bytes(header).u32(body.length);
         return out.bytes(body).u32(1).u32(1).u16(0).u32(MessageReader.END_MARK).u32(1).toBytes();
     }
 
@@ -109,7 +102,6 @@ class MessageTest {
         Kind kind = Kind.valueOf(text(vector, "kind").toUpperCase(Locale.ROOT));
         Ranges ranges = ranges(vector, "ranges").plus(ranges(vector, "labels"));
         Ticket ticket = new Ticket(kind, number(vector, "number"), ranges);
-        ticket.version = number(vector, "version") == 2 ? Version.V2 : Version.V1;
         ticket.placement = Placement.of(text(vector, "placement"));
         ticket.group = text(vector, "group");
         ticket.sender = new Name(text(vector, "sender_id"), number(vector, "sender_instance"));
@@ -135,7 +127,6 @@ class MessageTest {
 
     static Ticket ticket(Kind kind, Ranges ranges) {
         Ticket ticket = new Ticket(kind, 1, ranges);
-        ticket.version = Version.V2;
         ticket.placement = Placement.V2;
         ticket.group = "web";
         ticket.sender = new Name("a", 1);
@@ -144,7 +135,7 @@ class MessageTest {
     }
 
     static MessageReader open(byte[] message, String... secrets) throws IOException {
-        return new MessageReader(new ByteArrayInputStream(message), NO_LIMITS, List.of(secrets));
+        return new MessageReader(new ByteArrayInputStream(message), List.of(secrets));
     }
 
     private static Reply refusalOf(byte[] message, String secret) {
@@ -179,10 +170,6 @@ class MessageTest {
         byte[] message = HEX.parseHex(text(vector, "message"));
         String secret = text(vector, "secret");
         assertEquals(Reply.DENIED, refusalOf(message, "wrong"));
-        if (number(vector, "version") == 1) { // a member of version 2 has sent it
-            assertEquals(Reply.INVALID, refusalOf(message, secret));
-            return;
-        }
         MessageReader reader = open(message, "the secret of tomorrow", secret);
         assertArrayEquals(encode(ticket(vector)), encode(reader.ticket()));
         assertEquals(ticket(vector).keys(), reader.ticket().keys());
@@ -200,11 +187,17 @@ class MessageTest {
         for (int size = 0; size < message.length; size += 1 + message.length / 200) {
             byte[] start = Arrays.copyOf(message, size);
             assertThrows(EOFException.class, () -> open(start, secret).skipEntries());
-            if (reader.ticket().version == Version.V2) {
-                byte[] changed = message.clone();
-                changed[size] ^= 1;
-                assertThrows(IOException.class, () -> open(changed, secret).skipEntries());
-            }
+            byte[] changed = message.clone();
+            changed[size] ^= 1;
+            assertThrows(IOException.class, () -> open(changed, secret).skipEntries());
+        }
+    }
+
+    @Test
+    void refusesVersion1DespiteTheRightSecret() throws IOException {
+        for (JsonObject vector : read("messages.json").toList()) {
+            byte[] message = HEX.parseHex(text(vector, "message"));
+            assertEquals(Reply.INVALID, refusalOf(message, text(vector, "secret")));
         }
     }
 
@@ -249,13 +242,6 @@ class MessageTest {
         }
         byte[] first = Arrays.copyOfRange(bytes, 4, 4 + size);
         byte[] rest = Arrays.copyOfRange(bytes, 4 + size, bytes.length);
-        checkReading(
-                new Encoder()
-                        .u32(size)
-                        .bytes(first)
-                        .bytes(Frames.prove("", first))
-                        .bytes(rest)
-                        .toBytes());
         ByteArrayOutputStream frames = new ByteArrayOutputStream();
         new Frames.Writer(frames, "", first).write(rest);
         checkReading(frames.toByteArray());
@@ -266,14 +252,14 @@ class MessageTest {
             MessageReader reader = open(message, "");
             Ticket ticket = reader.ticket();
             byte[] header = TicketCodec.header(ticket);
-            int start = ticket.version == Version.V1 ? 4 : 8;
+            int start = 8; // The magic number and the size of the frame precede the header.
             assertArrayEquals(Arrays.copyOfRange(message, start, start + header.length), header);
             ByteBuffer body = ByteBuffer.wrap(TicketCodec.body(ticket));
             Ticket again =
                     assertDoesNotThrow(
                             () ->
                                     TicketCodec.decode(
-                                            ticket.version, ByteBuffer.wrap(header), body));
+                                            ByteBuffer.wrap(header), body));
             assertArrayEquals(encode(ticket), encode(again));
             reader.skipEntries();
         } catch (IOException refused) {

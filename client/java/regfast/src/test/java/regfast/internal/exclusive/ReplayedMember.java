@@ -76,10 +76,9 @@ final class ReplayedMember {
         long firstNonce = call.readLong();
         int batchBudget = call.readInt();
         boolean isStateless = call.readBoolean();
-        boolean refusesVersion1 = call.readBoolean();
         var options =
                 new Machine.Options(
-                        group, self, limit, firstNonce, batchBudget, isStateless, refusesVersion1);
+                        group, self, limit, firstNonce, batchBudget, isStateless);
         machine = new Machine(host, options);
     }
 
