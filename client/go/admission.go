@@ -84,10 +84,6 @@ func (a *Admission) Release() {
 	if state.tracked.has(a.position) {
 		g.noteUse(a.position)
 	}
-	if noted := state.noted; noted != nil {
-		n := exclusive.BitOf(a.position)
-		noted[n/32].Or(1 << (n % 32))
-	}
 	if a.slot != nil {
 		a.slot.Store(0)
 	} else {
@@ -171,11 +167,10 @@ type hold struct {
 	state    *gateState // that has admitted one of them
 }
 
-// A gateState never changes, apart from the bits in noted.
+// A gateState never changes.
 type gateState struct {
 	placement       exclusive.Placement
 	served, tracked *index
-	noted           *[len(exclusive.Bitmap{}) / 4]atomic.Uint32 // nil without a first copy
 }
 
 // An index is a set that finds a position with few reads.
@@ -374,21 +369,4 @@ func (g *gate) Busy(keys exclusive.Set) (busy exclusive.Set) {
 		busy = busy.Add(exclusive.Range{First: position, Last: position})
 	}
 	return busy
-}
-
-func (g *gate) Note(isOn bool) {
-	g.publish(func(s *gateState) {
-		if s.noted = nil; isOn {
-			s.noted = new([len(exclusive.Bitmap{}) / 4]atomic.Uint32)
-		}
-	})
-}
-
-func (g *gate) Noted() *exclusive.Bitmap {
-	var bitmap exclusive.Bitmap
-	noted := g.state.Load().noted
-	for i := range noted {
-		le.PutUint32(bitmap[4*i:], noted[i].Load())
-	}
-	return &bitmap
 }

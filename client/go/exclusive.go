@@ -55,7 +55,7 @@ type Exclusive struct {
 	// add does not keep the value. It blocks while the receiver is behind, so hold no lock during it that
 	// requests or the other functions need. Calls of Pack may be concurrent. A transfer starts again if Pack
 	// adds nothing for the HandoverTimeout. Read the entries under their lock: requests for the keys go on
-	// during a copy, and resume when a transfer is aborted.
+	// during a trial, and resume when a transfer is aborted.
 	//
 	// Omit Pack if the member has no entries to move, as when it caches a database.
 	Pack func(keys Keys, add func(key string, value []byte) error) error
@@ -91,11 +91,6 @@ type Exclusive struct {
 	// [Registration.Receive] of the member at addr, and returns that reply. It must return when ctx ends.
 	// Calls are concurrent, also for one address. It should not limit the total time of a message.
 	Send func(ctx context.Context, group, addr string, message io.Reader) (reply string, err error)
-
-	// FirstCopy shortens the pause of keys with large entries. Before this member joins, leaves or changes
-	// its weight, the entries are copied while they are being served. The transfer then has only the keys
-	// that have had requests since. Entries must change only during admitted requests.
-	FirstCopy bool
 
 	// Batches moves the keys in many small transfers, first those for which requests wait, so that their pause
 	// does not grow with the number of entries. Pack and Drop are called for each batch, so set it only if they
@@ -319,9 +314,9 @@ func (e *exclusiveMember) stepLifecycle(now time.Duration) (due time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	life := e.registration.life
-	transfers := e.machine.Transfers(life.Fields().NextWeight != lifecycle.None)
+	transfers := e.machine.Transfers()
 	if due = life.Step(now, e.group, transfers); life.Phase() != lifecycle.Left {
-		if e.machine.Follow(now, life.IsHealthy(), life.IsHandingOver()) {
+		if e.machine.Follow(now, life.IsHealthy(), life.Phase() == lifecycle.Leaving) {
 			e.wake()
 		}
 		return due
@@ -451,11 +446,11 @@ func (e *exclusiveMember) logEvent(level slog.Level, event exclusive.Event, peer
 
 func (e *exclusiveMember) Clock() uint64 { return uint64(max(time.Now().UnixMicro(), 0)) }
 
-// A viewConverter turns snapshots into the machine's views, and keeps the rings that have not changed.
+// A viewConverter turns snapshots into the machine's views, and keeps a ring that has not changed.
 type viewConverter struct {
-	snapshot     *Snapshot
-	owners, next *owners
-	view         exclusive.View
+	snapshot *Snapshot
+	owners   *owners
+	view     exclusive.View
 }
 
 func (c *viewConverter) convert(s *Snapshot, log *slog.Logger) exclusive.View {
@@ -468,12 +463,6 @@ func (c *viewConverter) convert(s *Snapshot, log *slog.Logger) exclusive.View {
 	c.snapshot, c.view.Members = s, convertMembers(s.Members)
 	if s.owners != c.owners {
 		c.owners, c.view.Ring = s.owners, convertRing(s.owners)
-	}
-	next, err := s.nextOwners()
-	if err != nil || next == s.owners {
-		c.next, c.view.Next = nil, nil
-	} else if c.next == nil || !slices.EqualFunc(next.members, c.next.members, isSameOwner) || next.placement != c.next.placement {
-		c.next, c.view.Next = next, convertRing(next)
 	}
 	return c.view
 }

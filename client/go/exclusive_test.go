@@ -487,23 +487,6 @@ func TestASilentClientDoesNotCostItsKey(t *testing.T) {
 	successor.want(t, entries)
 }
 
-func TestAFirstCopyIsNotPackedAgain(t *testing.T) {
-	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
-	s.HandoverTimeout = time.Hour
-	a := startKeeper(t, client, s, nil)
-	entries := a.fill(ctx, t)
-	s.ID, s.Exclusive = "b", &regfast.Exclusive{FirstCopy: true}
-	b := startKeeper(t, client, s, nil)
-	Until(t, "b has its keys", func() bool { return b.HandoverStats().Received == 1 && len(a.all())+len(b.all()) == len(entries) })
-	moved, sample := int64(2*len(b.all())), int64(16)
-	Check(b.Shutdown(ctx))
-	a.awaitAll(ctx, t)
-	a.want(t, entries)
-	if moved == 0 || a.packed.Load() != moved+sample || b.packed.Load() != moved {
-		t.Errorf("%d entries have moved twice, but %d and %d were packed", moved, a.packed.Load(), b.packed.Load())
-	}
-}
-
 func TestKeysAreResetAfterCloseAndAChangeOfThePlacement(t *testing.T) {
 	ctx, client := begin(t), Start(t, 1).Client()
 	start := func(id, placement string) *keeper {

@@ -24,17 +24,18 @@ func KeysOf(keys ...string) Keys {
 	return Keys{keys: exclusive.Keys{Placement: exclusive.V2, Ranges: exclusive.SetOf(positions)}}
 }
 
-// IsCopy reports whether Pack is called for a first copy or a trial. Requests for the keys then go on.
+// IsCopy reports whether Pack is called for the trial of a new member. Requests for the keys then go on.
 func (k Keys) IsCopy() bool { return k.isCopy }
 
 // Includes reports whether a key is in the set.
-func (k Keys) Includes(key string) bool { return k.keys.Has(positionOf(k.keys.Placement, key)) }
+func (k Keys) Includes(key string) bool {
+	return k.keys.Ranges.Contains(positionOf(k.keys.Placement, key))
+}
 
 // Ranges yields the first and the last position of ascending, disjoint ranges that contain all keys of the set.
 // Pass the placement that your index has passed to [Position].
 //
-// Check each key in the ranges with Includes, because they can contain others. After a first copy the set has
-// only the keys that may have changed, and if the group has another placement, one range has all positions.
+// Check each key in the ranges with Includes: if the group has another placement, one range has all positions.
 func (k Keys) Ranges(placement string) iter.Seq2[uint64, uint64] {
 	ranges := k.keys.Ranges
 	if len(ranges) > 0 && placementOf(placement) != k.keys.Placement {

@@ -25,7 +25,7 @@ func (s *Service) lifecycleOptions() lifecycle.Options {
 	if s.Handover != nil {
 		options.Handover = lifecycle.BestEffort
 	} else if s.Exclusive != nil {
-		options.Handover, options.FirstCopy = lifecycle.Exclusive, s.Exclusive.FirstCopy
+		options.Handover = lifecycle.Exclusive
 	}
 	return options
 }
@@ -94,7 +94,7 @@ func (r *Registration) describeGroup(s *Snapshot) lifecycle.Group {
 	active, migrated := 0, 0
 	for _, m := range s.Members {
 		g.Add(lifecycle.Member{
-			HasOwnID: m.ID == r.service.ID, IsSelf: r.isSelf(m), IsRunning: m.isRunning(), IsHealthy: m.Healthy,
+			HasOwnID: m.ID == r.service.ID, IsSelf: r.isSelf(m), IsHealthy: m.Healthy,
 			InRing: m.InRing, IsDrained: m.Reason == "drained", NextWeight: m.NextWeight,
 		})
 		if m.ID != r.service.ID && m.isActive() {

@@ -4,7 +4,6 @@ package regfast_test
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"maps"
 	"math"
@@ -39,7 +38,7 @@ func failOnRequest(value []byte) ([]byte, error) {
 
 func startMapper(t *testing.T, c *regfast.Client, s regfast.Service, encode, decode func([]byte) ([]byte, error)) mapper {
 	values := regfast.NewMap(encode, decode)
-	s.Exclusive = &regfast.Exclusive{Map: values, FirstCopy: s.Exclusive != nil && s.Exclusive.FirstCopy}
+	s.Exclusive = &regfast.Exclusive{Map: values}
 	return mapper{serveExclusive(t, c, s, nil), values}
 }
 
@@ -191,13 +190,11 @@ func TestAValueThatCannotBeDecodedStaysWithItsSender(t *testing.T) {
 func TestAMapMovesInBatchesWhileItIsWritten(t *testing.T) {
 	t.Parallel()
 	for _, placement := range []string{"v2", "crc32"} {
-		for _, hasFirstCopy := range []bool{false, true} {
-			t.Run(fmt.Sprint(placement, ",copy=", hasFirstCopy), func(t *testing.T) {
-				s := service("a")
-				s.Placement, s.Exclusive = placement, &regfast.Exclusive{FirstCopy: hasFirstCopy}
-				moveWhileWriting(begin(t), t, s)
-			})
-		}
+		t.Run(placement, func(t *testing.T) {
+			s := service("a")
+			s.Placement = placement
+			moveWhileWriting(begin(t), t, s)
+		})
 	}
 }
 

@@ -127,7 +127,7 @@ func (s *Service) check() error {
 		invalid("Placement %q: a handover needs v2 or crc32", s.Placement)
 	}
 	pairs, size := len(s.Meta), 0
-	if handsOver { // the next weight is sent as metadata
+	if s.Handover != nil { // the next weight is sent as metadata
 		pairs, size = pairs+1, len(nextWeightKey+"65535")
 	}
 	if s.Exclusive != nil {

@@ -23,11 +23,10 @@ type inbound struct {
 	expected    Set
 	stopped     Set // those of them that are held here too, and were busy when they arrived
 
-	begun         uint64   // no message with entries may begin under this number or a lower one
-	arrival       *Arrival // that is incomplete, or nil
-	ended         uint64   // the number of its last transfer that has an outcome
-	taken         Set      // from that transfer
-	hasCopyFailed bool     // during the present announcements
+	begun   uint64   // no message with entries may begin under this number or a lower one
+	arrival *Arrival // that is incomplete, or nil
+	ended   uint64   // the number of its last transfer that has an outcome
+	taken   Set      // from that transfer
 }
 
 func (m *Machine) expected() Set { return unite(m.peers, func(p *peer) Set { return p.in.expected }) }

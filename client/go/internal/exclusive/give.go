@@ -51,9 +51,9 @@ func (m *Machine) give() {
 	}
 	m.chooseHeir()
 	m.assignKeys()
-	m.assignCopies()
 	active := 0
 	for _, p := range m.peers {
+		m.superviseSample(p)
 		if p.out.isActive() {
 			active++
 		}
@@ -70,13 +70,12 @@ func (m *Machine) give() {
 			m.startTransfer(p)
 		}
 		if !o.isActive() {
-			m.startCopy(p)
+			m.startSample(p)
 		}
 		if !wasActive && o.isActive() {
 			active++
 		}
 	}
-	m.note(slices.ContainsFunc(m.peers, func(p *peer) bool { return len(p.out.copy.keys) > 0 }))
 }
 
 func (o *outbound) isActive() bool { return o.message != nil || o.isGathering }
@@ -84,9 +83,9 @@ func (o *outbound) isActive() bool { return o.message != nil || o.isGathering }
 // supervise ends a message without progress, and a transfer whose outcome will not become known.
 func (m *Machine) supervise(p *peer) {
 	o := &p.out
-	if message := o.message; message != nil && m.isDue(message.deadline) {
+	if o.message != nil && m.isDue(o.message.deadline) {
 		m.abort(&o.message)
-		m.entriesReplied(p, message, NoReply)
+		m.entriesReplied(p, NoReply)
 	}
 	switch t := o.transfer; {
 	case t == nil:
@@ -183,10 +182,7 @@ func (m *Machine) sendTransfer(p *peer, keys Set) {
 	o := &p.out
 	m.noteUses()
 	t := Ticket{Kind: Transfer, Number: m.nextNumber(), Keys: m.keys(keys), Labels: m.labels.within(keys)}
-	if o.copy.has(keys) {
-		t.Copy, t.Changed = o.copy.number, m.host.Noted()
-	}
-	o.keys, o.copy.keys = o.keys.minus(keys), o.copy.keys.minus(keys)
+	o.keys = o.keys.minus(keys)
 	o.lastTransfer = t.Number
 	m.sendEntries(p, t)
 	o.transfer = &transfer{number: t.Number, keys: keys, time: o.message.Time, obstacle: Rejected}
@@ -221,12 +217,12 @@ func (m *Machine) Packed(message *Message, result Packing) bool {
 	case len(result.Oversized) > 0:
 		t.obstacle = Oversized
 	}
-	t.isSealed, t.isEmpty = true, result.Entries == 0 && len(result.Oversized) == 0 && message.Copy == 0
+	t.isSealed, t.isEmpty = true, result.Entries == 0 && len(result.Oversized) == 0
 	p.out.batchShare = m.nextBatchShare(t.keys, result.Size)
 	return true
 }
 
-func (m *Machine) entriesReplied(p *peer, message *Message, reply Reply) {
+func (m *Machine) entriesReplied(p *peer, reply Reply) {
 	o := &p.out
 	o.offerAt, o.isProven = 0, false
 	if reply != OK {
@@ -234,7 +230,7 @@ func (m *Machine) entriesReplied(p *peer, message *Message, reply Reply) {
 	}
 	t := o.transfer
 	if t == nil {
-		m.copyReplied(p, message, reply)
+		m.sampleReplied(p, reply)
 		return
 	}
 	if reply == Gone && t.obstacle == Rejected {

@@ -48,7 +48,7 @@ func (m *Machine) setLabels(labels Labels) {
 func (m *Machine) keep(labels Labels) {
 	keys := labels.keys()
 	m.setLabels(m.labels.with(labels))
-	m.takeFromCopies(keys)
+	m.takeFromSamples(keys)
 	m.asked = m.asked.minus(keys)
 }
 
@@ -118,9 +118,6 @@ func (m *Machine) clear(c *Cleanup) *Cleanup {
 		return c
 	}
 	m.cleanups = append(m.cleanups, c)
-	for _, p := range m.peers {
-		p.out.copy.keys = p.out.copy.keys.minus(c.Ranges)
-	}
 	return c
 }
 

@@ -28,10 +28,6 @@ type Host interface {
 	Track(Set)
 	// Used returns and forgets the collected positions. It returns All if there were more than MaxUsed.
 	Used() Set
-	// Note starts to note the requests that finish in an empty bitmap, or ends that.
-	Note(isOn bool)
-	// Noted returns a copy of that bitmap.
-	Noted() *Bitmap
 	// Send starts to send a message. If it has entries, the host calls Packed before it writes the end mark.
 	// It calls Replied afterwards.
 	Send(*Message)
@@ -89,7 +85,6 @@ type Machine struct {
 	held     Set // those of them that are not spares
 	admitted Keys
 	cleanups []*Cleanup
-	isNoting bool
 
 	usesNotedAt time.Duration
 
@@ -98,7 +93,7 @@ type Machine struct {
 
 	peers     []*peer
 	byName    map[Name]*peer
-	arrivals  []*Arrival    // including the complete copies
+	arrivals  []*Arrival
 	receiveAt time.Duration // no transfer begins before
 
 	search

@@ -25,8 +25,7 @@ type member struct {
 	life        *lifecycle.Machine
 	group       lifecycle.Group
 	record      record
-	lasting     shape // an announcement that is never taken, or none
-	isReplacing bool  // it is one of two instances with its id
+	isReplacing bool // it is one of two instances with its id
 	wakeAt      time.Duration
 
 	version     Version
@@ -47,7 +46,6 @@ type member struct {
 	requests      [keyCount]int
 	lacksSince    [keyCount]time.Duration
 	tracked, used Set
-	noted         *Bitmap
 	isAborted     map[*Message]bool
 }
 
@@ -55,7 +53,7 @@ func (w *world) start(id string) *member { return w.startAt(id, "") }
 
 // startAt chooses a new address unless one is given.
 func (w *world) startAt(id, addr string) *member {
-	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, lasting: none, isAborted: map[*Message]bool{}}
+	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, isAborted: map[*Message]bool{}}
 	m.version, m.skew = Version2, w.between(0, time.Hour)
 	m.knowsItsSize = w.IntN(2) == 0
 	options := Options{Group: "group", Self: m.Name, Limit: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget}
@@ -65,7 +63,7 @@ func (w *world) startAt(id, addr string) *member {
 	if w.IntN(4) == 0 {
 		m.rules.ExpectReturns()
 	}
-	m.life = lifecycle.New(lifecycle.Options{Weight: in.weight(), Handover: lifecycle.Exclusive, FirstCopy: w.hasCopies, Limit: limit})
+	m.life = lifecycle.New(lifecycle.Options{Weight: in.weight(), Handover: lifecycle.Exclusive, Limit: limit})
 	m.addr, m.onChange, w.members = cmp.Or(addr, fmt.Sprint(id, ":", m.Instance)), m.observe, append(w.members, m)
 	m.observe()
 	return m
@@ -94,10 +92,7 @@ func (m *member) publish() {
 	f := m.life.Fields()
 	m.check(f.Problem == "" || !m.hasNoProblems, "a member reports a problem that does not exist")
 	r := record{stamp: m.record.stamp, member: m, state: Running, isJoining: f.Status == lifecycle.StatusJoining,
-		isHealthy: !f.IsUnhealthy, shape: shapeOf(f.Weight), next: shapeOf(f.NextWeight)}
-	if r.next == none {
-		r.next = m.lasting
-	}
+		isHealthy: !f.IsUnhealthy, shape: shapeOf(f.Weight)}
 	if m.hasClosed {
 		return
 	}
@@ -127,13 +122,11 @@ func (m *member) write() {
 
 func (m *member) changePoints() error {
 	defer m.step()
-	m.lasting = none
 	return m.life.SetWeight(shape(m.IntN(1<<keyCount)).weight(), true)
 }
 
 // leave also asks for a weight during the drain.
 func (m *member) leave() {
-	m.lasting = none
 	m.life.Leave(drainDelay, 0)
 	m.step()
 	m.after(m.between(0, drainDelay), m.watcher, func() {
@@ -148,9 +141,6 @@ func (m *member) suffer(kind string) {
 	switch kind {
 	case "points":
 		_ = m.changePoints() // it is not leaving
-	case "announce":
-		m.lasting = []shape{out, shape(m.IntN(1 << keyCount))}[m.IntN(2)]
-		m.step()
 	case "failover": // its copy may go backwards
 		m.registry, m.watcher.version = m.IntN(3), 0
 		m.notify()
@@ -256,7 +246,7 @@ func (m *member) listing(r record) Member {
 }
 
 // ring returns old if that is the same.
-func (m *member) ring(isNext bool, old *Ring) *Ring {
+func (m *member) ring(old *Ring) *Ring {
 	r := &Ring{}
 	if m.table["placement"].mark == "crc32" {
 		r.Placement = CRC32
@@ -270,7 +260,7 @@ func (m *member) ring(isNext bool, old *Ring) *Ring {
 		r.Owners = append(r.Owners, int32(slices.Index(r.Members, listing)))
 	}
 	for key := range keyCount {
-		owner := cmp.Or(m.imaginedOwner, m.owner(m.table, key, isNext))
+		owner := cmp.Or(m.imaginedOwner, m.owner(m.table, key))
 		if owner == nil {
 			return nil
 		}
@@ -292,17 +282,14 @@ func (m *member) ring(isNext bool, old *Ring) *Ring {
 }
 
 func (m *member) observe() {
-	m.view = View{IsCurrent: m.isCurrent, OwnAddr: m.addr, Ring: m.ring(false, m.view.Ring)}
+	m.view = View{IsCurrent: m.isCurrent, OwnAddr: m.addr, Ring: m.ring(m.view.Ring)}
 	m.group = lifecycle.Group{HasCopy: true}
 	for _, id := range m.ids {
 		if r, ok := m.table[id]; ok {
 			m.view.Members = append(m.view.Members, m.listing(r))
-			if r.state == Running && r.next != none && m.view.Next == nil {
-				m.view.Next = m.ring(true, nil)
-			}
 			isRunning, isDrained := r.state == Running, m.table["drain "+r.member.ID].mark != ""
-			m.group.Add(lifecycle.Member{HasOwnID: r.member.ID == m.ID, IsSelf: r.member == m, IsRunning: isRunning, IsHealthy: r.isHealthy,
-				InRing: isRunning && !isDrained && r.shape != out, IsDrained: isDrained, NextWeight: r.next.weight()})
+			m.group.Add(lifecycle.Member{HasOwnID: r.member.ID == m.ID, IsSelf: r.member == m, IsHealthy: r.isHealthy,
+				InRing: isRunning && !isDrained && r.shape != out, IsDrained: isDrained, NextWeight: lifecycle.None})
 		}
 	}
 	if m.strikes(15) {
@@ -324,8 +311,8 @@ func (m *member) step() {
 			m.lacksSince[key] = m.now
 		}
 	}
-	at = min(at, m.life.Step(m.now, m.group, m.rules.Transfers(m.record.next != none)))
-	if m.rules.Follow(m.life.IsHealthy(), m.life.IsHandingOver()) {
+	at = min(at, m.life.Step(m.now, m.group, m.rules.Transfers()))
+	if m.rules.Follow(m.life.IsHealthy(), m.life.Phase() >= lifecycle.Leaving) {
 		at = m.now
 	}
 	if m.publish(); at < m.wakeAt || m.wakeAt <= m.now {
@@ -338,7 +325,7 @@ func (m *member) step() {
 	}
 }
 
-func (m *member) holds(key int) bool { return m.admitted.Has(positionOf(key)) }
+func (m *member) holds(key int) bool { return m.admitted.Ranges.Contains(positionOf(key)) }
 
 func (m *member) awaits(key int) bool {
 	return m.machine.Awaits(func(Placement) uint64 { return positionOf(key) })
@@ -358,9 +345,6 @@ func (m *member) serve(key int, duration time.Duration, then func()) {
 		}
 		m.entries[key], h.writes = next, append(h.writes, next)
 		m.used = m.used.union(m.tracked.intersect(pointOf(key)))
-		if n := BitOf(positionOf(key)); m.noted != nil {
-			m.noted[n/8] |= 1 << (n % 8)
-		}
 		if m.requests[key]--; !m.holds(key) {
 			m.step()
 		}
@@ -399,14 +383,7 @@ func (m *member) Track(keys Set)  { m.tracked = keys }
 func (m *member) Log(event Event, peer Member, keys Set) {
 	m.trace(m.addr, event, peer.Addr, numbersOf(keys))
 }
-func (m *member) Clock() uint64  { return uint64((m.now + m.skew).Microseconds()) }
-func (m *member) Noted() *Bitmap { bitmap := *m.noted; return &bitmap }
-
-func (m *member) Note(isOn bool) {
-	if m.noted = nil; isOn {
-		m.noted = new(Bitmap)
-	}
-}
+func (m *member) Clock() uint64 { return uint64((m.now + m.skew).Microseconds()) }
 
 func (m *member) Busy(keys Set) (busy Set) {
 	for key, count := range m.requests {
@@ -423,7 +400,7 @@ func (m *member) Clear(c *Cleanup) {
 	m.check(c.Reason == "" || c.Reason == NewGroup || m.hasFaults || m.mayConflict && isHarmless, "a needless reset or conflict")
 	m.after(max(m.blockedEnd-m.now, m.delay()/4), m.watcher, func() {
 		for key := range keyCount {
-			if !c.Has(positionOf(key)) {
+			if !c.Ranges.Contains(positionOf(key)) {
 				continue
 			}
 			m.check(!m.holds(key) && m.requests[key] == 0, "a key is dropped while it is served")

@@ -69,7 +69,7 @@ func (m *member) Send(message *Message) {
 func (s *stream) pack() {
 	m, result := s.sender, Packing{HasFailed: s.sender.hasTrouble()}
 	for key, last := range m.entries {
-		if last == nil || !s.Has(positionOf(key)) {
+		if last == nil || !s.Ranges.Contains(positionOf(key)) {
 			continue
 		}
 		result.Entries++
@@ -78,7 +78,7 @@ func (s *stream) pack() {
 			s.hugeKey, result.Oversized = key, pointOf(key)
 		}
 	}
-	if m.badPackKey != noKey && s.Has(positionOf(m.badPackKey)) {
+	if m.badPackKey != noKey && s.Ranges.Contains(positionOf(m.badPackKey)) {
 		result.HasFailed = true
 	}
 	s.isPacked = true
@@ -115,7 +115,14 @@ func (s *stream) arrive() {
 	if m.strikes(10) {
 		m.falsifyTicket(&ticket)
 	}
+	isFromCopy := m.hasFirstCopies && ticket.Kind == Transfer && m.IntN(3) == 0
+	if isFromCopy && m.IntN(2) == 0 {
+		ticket.Kind = Copy
+	} else if isFromCopy {
+		ticket.Copy = ticket.Number - 1
+	}
 	a, reply := m.rules.Begin(&ticket)
+	m.check(!isFromCopy || reply != OK, "a first copy is accepted, or a transfer that relies on one")
 	if reply == Invalid {
 		m.rules.Refused()
 	}
@@ -138,9 +145,7 @@ func (s *stream) install(a *Arrival, key int) {
 	isBroken := key == s.breaksAt || s.duration > 0 && (s.sender.isDead || s.sender.isAborted[s.Message])
 	if isBroken || key == keyCount {
 		reply := m.rules.End(a, !isBroken)
-		if m.step(); reply == OK && s.Copy != 0 {
-			m.copiesUsed++
-		}
+		m.step()
 		s.reply(reply, m.delay())
 		return
 	}

@@ -57,8 +57,6 @@ type outbound struct {
 
 	message     *Message  // with entries, that is being sent, or nil
 	transfer    *transfer // until its outcome is known, or nil
-	toCopy      Set       // the keys that it gets in the next ring
-	copy        sentCopy
 	wantsSample bool
 }
 
@@ -121,7 +119,7 @@ func (m *Machine) needsAnswer(p *peer) bool {
 	if p.Version != Version2 {
 		return false
 	}
-	hasEntries := len(o.keys)+len(o.owed) > 0 || o.transfer != nil || o.message != nil || o.needsCopy() || o.wantsSample
+	hasEntries := len(o.keys)+len(o.owed) > 0 || o.transfer != nil || o.message != nil || o.wantsSample
 	return m.addr() != "" && (hasEntries || m.mustWithdraw(p) || m.standsBy(p) || o.question.isOpen() || p == m.sampler)
 }
 
@@ -165,7 +163,7 @@ func (m *Machine) Replied(now time.Duration, message *Message, reply Reply) {
 		m.offerReplied(p, reply)
 	case message == p.out.message:
 		p.out.message = nil
-		m.entriesReplied(p, message, reply)
+		m.entriesReplied(p, reply)
 	}
 }
 

@@ -109,7 +109,7 @@ func (m *member) die() (hadOnlyCopy bool) {
 
 func (w *world) watchAvailability() {
 	for key := range keyCount {
-		owner, h := w.owner(w.tables[0], key, false), &w.histories[key]
+		owner, h := w.owner(w.tables[0], key), &w.histories[key]
 		isExcused := key == w.badKey || key == w.hugeKey || key == w.busyKey || owner.isDead || owner.isolatedEnd > w.now
 		if isExcused || owner.holds(key) || h.availableAt == 0 {
 			h.availableAt = w.now
@@ -123,7 +123,7 @@ func (w *world) watchAvailability() {
 
 func (w *world) isSettled() bool {
 	for key := range keyCount {
-		if !slices.Equal(w.holding(key), []*member{w.owner(w.tables[0], key, false)}) {
+		if !slices.Equal(w.holding(key), []*member{w.owner(w.tables[0], key)}) {
 			return false
 		}
 	}
@@ -150,7 +150,7 @@ func (w *world) judge() {
 	for _, m := range w.living() {
 		w.check(m.machine.Ready() == nil || w.tables[0][m.ID].member != m, "a sound member is not ready")
 		for key, last := range m.entries {
-			w.check(last == nil || m.holds(key) || len(m.machine.arrivals) > 0, "entries are left behind")
+			w.check(last == nil || m.holds(key), "entries are left behind")
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // because each such key splits a range.
 const MaxFailures = 1024
 
-// An Arrival is a message whose entries are being installed, or a complete copy.
+// An Arrival is a message whose entries are being installed.
 type Arrival struct {
 	kind      Kind
 	sender    *peer
@@ -30,7 +30,6 @@ type Arrival struct {
 
 	isReading  bool // the host waits for the network, and not for the application
 	progressAt time.Duration
-	isComplete bool
 	isCanceled bool
 }
 
@@ -93,23 +92,20 @@ func (m *Machine) Begin(now time.Duration, t *Ticket) (*Arrival, Reply) {
 		return nil, m.takeOffer(p, t)
 	case t.Kind == Answer:
 		return nil, m.takeAnswer(p, t)
+	case t.Kind == Copy || t.Copy != 0:
+		// A member of regfast 0.3 trusts the reply OK to a first copy, and then sends only the entries that have changed.
+		return nil, Gone
 	case t.Echo != p.ownNonce || t.Number <= p.in.begun:
 		return nil, Gone
 	case t.Kind == Transfer && (len(p.in.expected) == 0 || now < m.receiveAt), t.Kind == Sample && !m.isOnTrial:
 		return nil, Gone
 	case t.Kind == Transfer:
-		return m.beginTransfer(p, t)
+		return m.beginTransfer(p, t), OK
 	}
-	return m.beginCopy(p, t), OK
+	return m.beginSample(p, t), OK
 }
 
-func (m *Machine) beginTransfer(p *peer, t *Ticket) (*Arrival, Reply) {
-	isBase := func(a *Arrival) bool {
-		return a.isComplete && a.sender == p && a.number == t.Copy && a.keys.covers(t.Ranges)
-	}
-	if t.Copy != 0 && !slices.ContainsFunc(m.arrivals, isBase) {
-		return nil, Retry
-	}
+func (m *Machine) beginTransfer(p *peer, t *Ticket) *Arrival {
 	m.cancelArrival(p)
 
 	// The member's own labels can be compared only while no request changes them.
@@ -123,7 +119,7 @@ func (m *Machine) beginTransfer(p *peer, t *Ticket) (*Arrival, Reply) {
 	beaten, conflicts := m.compare(labels)
 	a := m.arrive(p, t, labels.keys().minus(beaten))
 	a.labels, a.beaten, a.conflicts = labels, beaten, conflicts
-	return a, OK
+	return a
 }
 
 // compare returns the arriving keys that lose against the member's own, and those whose winner may lack writes.
@@ -140,9 +136,9 @@ func (m *Machine) compare(labels Labels) (beaten, conflicts Set) {
 	return beaten, conflicts
 }
 
-func (m *Machine) beginCopy(p *peer, t *Ticket) *Arrival {
-	m.cancel(func(a *Arrival) bool { return a.sender == p })
-	if t.Kind == Sample && p == m.sampler {
+func (m *Machine) beginSample(p *peer, t *Ticket) *Arrival {
+	m.cancelArrival(p)
+	if p == m.sampler {
 		m.hasSample = true
 	}
 	return m.arrive(p, t, t.Ranges.minus(m.kept).minus(m.arriving()).minus(m.host.Busy(t.Ranges)))
@@ -150,14 +146,14 @@ func (m *Machine) beginCopy(p *peer, t *Ticket) *Arrival {
 
 func (m *Machine) arrive(p *peer, t *Ticket, keys Set) *Arrival {
 	m.forget(keys)
-	m.takeFromCopies(keys)
+	m.takeFromSamples(keys)
 	a := &Arrival{kind: t.Kind, sender: p, number: t.Number, keys: keys, failed: map[uint64]bool{}, progressAt: m.now}
-	a.cleanup = m.clear(&Cleanup{Keys: Keys{m.placement, keys, t.Changed}})
+	a.cleanup = m.clear(&Cleanup{Keys: m.keys(keys)})
 	m.arrivals, p.in.arrival, p.in.begun = append(m.arrivals, a), a, t.Number
 	return a
 }
 
-func (m *Machine) takeFromCopies(keys Set) {
+func (m *Machine) takeFromSamples(keys Set) {
 	for _, a := range m.arrivals {
 		if a.kind != Transfer {
 			a.keys = a.keys.minus(keys)
@@ -166,19 +162,14 @@ func (m *Machine) takeFromCopies(keys Set) {
 }
 
 func (m *Machine) hasExpired(a *Arrival) bool {
-	if !a.isComplete && a.isReading {
+	if a.isReading {
 		return m.isDue(a.progressAt + m.limit)
 	}
-	if !a.isComplete { // the sender gets its keys back from an application that hangs
-		return m.isDue(a.progressAt + giveUpAfter*m.limit)
-	}
-	if m.view.Next != nil {
-		a.progressAt = m.now
-	}
-	return len(a.keys) == 0 || m.isDue(a.progressAt+copyLifetime*m.limit)
+	// The sender gets its keys back from an application that hangs.
+	return m.isDue(a.progressAt + giveUpAfter*m.limit)
 }
 
-// cancel ends the matching arrivals and copies, and drops their entries.
+// cancel ends the matching arrivals, and drops their entries.
 func (m *Machine) cancel(matches func(*Arrival) bool) {
 	for _, a := range slices.Clone(m.arrivals) {
 		if matches(a) {
@@ -198,12 +189,8 @@ func (m *Machine) finish(a *Arrival, taken Set) {
 	// Beaten entries are lost only if they are taken. Otherwise the ticket may be long outdated.
 	m.reportConflict(a.conflicts.minus(a.beaten.minus(taken)))
 	m.drop(a.keys.minus(taken))
-	if a.isComplete {
-		return
-	}
 	in := &a.sender.in
 	in.arrival = nil
-	in.hasCopyFailed = in.hasCopyFailed || a.kind == Copy
 	if a.kind == Transfer {
 		in.ended, in.taken, in.expected = a.number, taken, in.expected.minus(taken)
 	}
@@ -224,8 +211,6 @@ func (m *Machine) End(now time.Duration, a *Arrival, hasEndMark bool) Reply {
 	switch a.kind {
 	case Transfer:
 		m.take(a)
-	case Copy:
-		a.isComplete, a.progressAt, p.in.arrival = true, now, nil
 	case Sample:
 		m.finish(a, nil)
 		m.takeSample(p, a.hasEntries)

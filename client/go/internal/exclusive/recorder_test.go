@@ -108,20 +108,11 @@ func (r *recorder) beginCall(name string, arguments ...any) {
 	}
 	size, isSizeKnown := r.Stored()
 	line := append(r.lines.AvailableBuffer(), '>')
-	line = appendWords(line, r.now, r.Clock(), r.Busy(All), r.Awaited(), r.used, r.notedPositions())
+	line = appendWords(line, r.now, r.Clock(), r.Busy(All), r.Awaited(), r.used)
 	line = appendWords(line, isSizeKnown, size.Entries, size.Bytes, name)
 	line = appendWords(line, arguments...)
 	r.lines.Write(append(line, '\n'))
 	r.callCount++
-}
-
-func (r *recorder) notedPositions() (positions Set) {
-	for key := range keyCount {
-		if r.noted != nil && r.noted.Has(positionOf(key)) {
-			positions = positions.union(pointOf(key))
-		}
-	}
-	return positions
 }
 
 func (r *recorder) addResults(results ...any) {
@@ -193,7 +184,7 @@ func (r *recorder) Observe(view View) {
 		ring = "same"
 	}
 	r.lastRing = view.Ring
-	r.beginCall("observe", view.IsCurrent, cmp.Or(view.OwnAddr, "-"), view.Members, ring, view.Next)
+	r.beginCall("observe", view.IsCurrent, cmp.Or(view.OwnAddr, "-"), view.Members, ring)
 	r.machine.Observe(r.now, view)
 	r.endCall()
 }
@@ -212,9 +203,9 @@ func (r *recorder) Step() time.Duration {
 }
 
 // Transfers also records the answers to all other questions about the member's status.
-func (r *recorder) Transfers(isAnnouncing bool) lifecycle.Transfers {
-	r.beginCall("status", isAnnouncing)
-	t := r.machine.Transfers(isAnnouncing)
+func (r *recorder) Transfers() lifecycle.Transfers {
+	r.beginCall("status")
+	t := r.machine.Transfers()
 	if !r.isRecorded {
 		return t
 	}
@@ -223,7 +214,6 @@ func (r *recorder) Transfers(isAnnouncing bool) lifecycle.Transfers {
 		whyNotReady = err.Error()
 	}
 	stats := r.machine.Stats()
-	r.addResults(t.HasCopies, t.IsCopying)
 	r.addResults(t.IsFounded, t.IsOnTrial, t.HasKeys, t.IsTrying, r.machine.IsSettled(), t.Status, quoted(t.Problem), quoted(whyNotReady))
 	r.endCall(stats.Sent, stats.Received, stats.Failed, stats.Resets, stats.Refused, stats.Conflicts, stats.MessagesFailed)
 	return t

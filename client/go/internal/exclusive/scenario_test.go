@@ -21,9 +21,9 @@ type scenario struct {
 	prepare  func(*world)  // precedes the events
 	lasts    time.Duration // from the last event until all faults are repaired
 
-	trouble       int // the percentage of messages that are late, repeated or broken, and of lost replies
-	installErrors int // a percentage
-	hasCopies     bool
+	trouble        int  // the percentage of messages that are late, repeated or broken, and of lost replies
+	installErrors  int  // a percentage
+	hasFirstCopies bool // Some transfers arrive as a first copy of regfast 0.3, or rely on one.
 
 	hasArcForEachMember bool // Otherwise the ring has one arc for each key, and so at most eight members.
 	isChaotic           bool // Inputs are falsified, and no oracle applies. It runs with three times the seeds.
@@ -44,18 +44,15 @@ var (
 	marks   = append([]string{"drain", "pin", "replace", "rollback", "failover"}, planned...)
 	network = []string{"pause", "link", "link", "isolate", "canary", "join", "drain", "drain", "points", "points", "pin"}
 	returns = []string{"hang", "cut", "partition"}
-	faults  = slices.Concat(marks, marks, network, returns, []string{"crash", "crash", "announce"})
+	faults  = slices.Concat(marks, marks, network, returns, []string{"crash", "crash"})
 
 	chaos = slices.Concat(faults, []string{"join", "join", "join", "placement", "stranger", "stranger", "bad key", "close", "close", "sick", "block", "busy", "lag"})
-
-	// An announcement that stays makes copies, which the other events then overtake.
-	copies = append([]string{"announce", "announce", "announce", "drain", "points", "points"}, marks...)
 
 	scenarios = map[string]scenario{
 		"one":    {events: planned[:3], count: 4, gap: 180 * hop, hasNoProblems: true},
 		"many":   {events: planned, count: 20},
 		"marks":  {events: marks, count: 20, trouble: 2, installErrors: 5},
-		"copies": {events: copies, count: 40, trouble: 2, hasCopies: true},
+		"copies": {events: marks, count: 20, trouble: 2, hasFirstCopies: true},
 		"ten":    {founders: 10, events: []string{"leave"}, count: 9, gap: hop, trouble: 2},
 		"pause":  {events: marks, count: 20, middle: "pause", trouble: 1},
 		"outage": {events: marks, count: 20, middle: "outage", trouble: 2, mayFailRequests: true},
@@ -64,10 +61,10 @@ var (
 		"storm":   {events: []string{"points", "points", "drain", "pin", "lag", "link"}, count: 80, gap: limit / 10, trouble: 20, mayFailRequests: true},
 		"crashes": {events: append([]string{"crash", "join", "drain"}, planned...), count: 40, gap: limit / 10, trouble: 4, hasFaults: true},
 		"returns": {events: append([]string{"join", "drain", "points", "points"}, returns...), count: 25, gap: limit / 2, trouble: 4, hasFaults: true},
-		"faults":  {events: faults, count: 30, gap: limit / 5, middle: "outage", trouble: 10, installErrors: 5, hasCopies: true, hasFaults: true},
+		"faults":  {events: faults, count: 30, gap: limit / 5, middle: "outage", trouble: 10, installErrors: 5, hasFirstCopies: true, hasFaults: true},
 
 		"placement":   {events: marks, count: 20, middle: "placement", trouble: 2, hasFaults: true},
-		"chaos":       {events: chaos, count: 40, gap: limit / 3, trouble: 5, installErrors: 5, hasCopies: true, hasFaults: true, isChaotic: true},
+		"chaos":       {events: chaos, count: 40, gap: limit / 3, trouble: 5, installErrors: 5, hasFirstCopies: true, hasFaults: true, isChaotic: true},
 		"small chaos": {founders: 1, events: chaos, count: 20, gap: limit, middle: "outage", trouble: 5, hasFaults: true, isChaotic: true},
 
 		"tour":           {founders: 2, prepare: joinLeaveAndCrash, hasFaults: true},

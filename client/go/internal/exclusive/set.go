@@ -162,26 +162,8 @@ func (m *memo[T]) get(compute func() T, inputs ...Set) T {
 	return m.result
 }
 
-// A Bitmap marks the keys that requests may have changed since a first copy. Many keys share a bit.
-type Bitmap [8192]byte
-
-// BitOf returns the number of a position's bit.
-func BitOf(position uint64) uint16 { return uint16(position >> 32) }
-
-// Has reports whether the bit of a position is set.
-func (b *Bitmap) Has(position uint64) bool {
-	n := BitOf(position)
-	return b[n/8]&(1<<(n%8)) != 0
-}
-
 // Keys selects the keys that have these positions in a placement.
 type Keys struct {
 	Placement Placement
 	Ranges    Set
-	Changed   *Bitmap // if it is not nil, a key's bit must be set too
-}
-
-// Has reports whether the key at a position is selected.
-func (k Keys) Has(position uint64) bool {
-	return (k.Changed == nil || k.Changed.Has(position)) && k.Ranges.Contains(position)
 }

@@ -47,11 +47,9 @@ func (r *recording) finish() { must(fmt.Fprintf(r.out, "total %d\n", r.callCount
 // run checks the histories of a scenario, and adds them to the recording unless that is nil.
 func (s scenario) run(t *testing.T, name string, count uint64, r *recording) {
 	failed := 0
-	copiesUsed := 0
 	s.isRecorded = r != nil
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		w := simulate(s, seed)
-		copiesUsed += w.copiesUsed
 		if r != nil {
 			r.add(name, seed, w)
 		}
@@ -65,9 +63,6 @@ func (s scenario) run(t *testing.T, name string, count uint64, r *recording) {
 	}
 	if failed > 0 {
 		t.Errorf("%d of %d histories have failed", failed, count)
-	}
-	if s.hasCopies && !s.hasFaults && copiesUsed == 0 {
-		t.Error("no transfer has built on a copy")
 	}
 }
 

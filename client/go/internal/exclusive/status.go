@@ -165,7 +165,7 @@ func (m *Machine) diagnose() {
 
 func (m *Machine) findProblem() Problem {
 	isSlowCleanup := func(c *Cleanup) bool { return c.isStarted && m.now > c.startedAt+m.limit }
-	isSlowArrival := func(a *Arrival) bool { return !a.isComplete && !a.isReading && m.now > a.progressAt+m.limit }
+	isSlowArrival := func(a *Arrival) bool { return !a.isReading && m.now > a.progressAt+m.limit }
 	switch {
 	case m.loss != "":
 		return Problem{Cause: Cause("lost: " + m.loss)}
@@ -219,13 +219,10 @@ func (m *Machine) Ready() error {
 	return errors.New("it has not joined its group yet")
 }
 
-// Transfers answers the questions of the member's lifecycle. Checking the copies walks the whole next ring,
-// so that is done only while the member announces a weight.
-func (m *Machine) Transfers(isAnnouncing bool) lifecycle.Transfers {
+// Transfers answers the questions of the member's lifecycle.
+func (m *Machine) Transfers() lifecycle.Transfers {
 	hasKeys := !m.canLeave()
 	return lifecycle.Transfers{
-		HasCopies: isAnnouncing && m.hasCopies(),
-		IsCopying: isAnnouncing && m.isCopying(),
 		IsFounded: m.hasJoined || m.isOnTrial,
 		IsOnTrial: m.isOnTrial,
 		HasKeys:   hasKeys,

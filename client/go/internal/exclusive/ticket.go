@@ -16,7 +16,7 @@ type Kind uint8
 const (
 	Offer Kind = iota + 1
 	Transfer
-	Copy
+	Copy // Only members of regfast 0.3 send first copies, which this library refuses.
 	Answer
 	Sample
 )
@@ -30,7 +30,7 @@ type Ticket struct {
 	Group            string
 	Sender, Receiver Name
 	Number           uint64 // an answer repeats that of its offer
-	Copy             uint64 // the number of the copy that a transfer builds on; Changed is nil if it is 0
+	Copy             uint64 // The number of the first copy that a transfer relies on. This library sends 0.
 	Keys                    // those of an answer have been taken
 
 	Addr        string // of the sender
@@ -118,9 +118,6 @@ func (t *Ticket) encode() (header, body encoder) {
 	default:
 		body.sets(t.Ranges)
 	}
-	if t.Copy != 0 {
-		body = append(body, t.Changed[:]...)
-	}
 	return header, body
 }
 
@@ -190,8 +187,5 @@ func (d *decoder) body(t *Ticket) {
 		t.Ranges = t.Labels.keys()
 	default:
 		t.Ranges = d.set()
-	}
-	if t.Copy != 0 {
-		t.Changed = (*Bitmap)(d.take(len(Bitmap{})))
 	}
 }

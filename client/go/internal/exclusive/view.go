@@ -107,7 +107,6 @@ type View struct {
 	OwnAddr   string   // that this member has registered; empty if it is not known yet
 	Members   []Member // sorted by id
 	Ring      *Ring    // nil if it is empty, or has another placement than V2 and CRC32
-	Next      *Ring    // the ring after the announced changes; nil without any
 }
 
 // findID returns the instance that is listed under an id, or the zero value.

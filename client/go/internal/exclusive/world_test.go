@@ -31,21 +31,21 @@ func positionOf(key int) uint64 { return uint64(key)<<61 | uint64(key)<<32 }
 // A shape says which keys a member competes for: it has a bit for each disabled point.
 type shape int
 
-const out, in, none shape = -1, 0, -2
+const out, in shape = -1, 0
 
-// The lifecycle carries a shape as a weight, in which out is 0 and none is lifecycle.None.
+// The lifecycle carries a shape as a weight, in which out is 0.
 func (s shape) weight() int    { return int(s) + 1 }
 func shapeOf(weight int) shape { return shape(weight - 1) }
 
 // A record is a member's lease, or an operator's mark.
 type record struct {
-	stamp       uint64
-	member      *member
-	state       State
-	isJoining   bool
-	isHealthy   bool
-	shape, next shape
-	mark        string
+	stamp     uint64
+	member    *member
+	state     State
+	isJoining bool
+	isHealthy bool
+	shape     shape
+	mark      string
 }
 
 // hides reports whether a registry lists this instance of an id instead of another one.
@@ -64,13 +64,10 @@ type table map[string]record
 func pinOf(key int) string { return "pin " + string(rune('0'+key)) }
 
 // owner ranks the members in a fixed order for each key, apart from pins and disabled points.
-func (w *world) owner(t table, key int, isNext bool) (owner *member) {
+func (w *world) owner(t table, key int) (owner *member) {
 	best, pinned := math.MaxInt, t[pinOf(key)].mark
 	for rank, id := range w.order[key] {
 		r := t[w.ids[id]]
-		if isNext && r.next != none {
-			r.shape = r.next
-		}
 		if r.state != Running || !r.isHealthy || r.shape == out || t["drain "+r.member.ID].mark != "" {
 			continue
 		}
@@ -130,9 +127,8 @@ type world struct {
 	badPackKey                  int
 	hasOneVictim                bool
 
-	histories  [keyCount]history
-	errors     map[string]bool
-	copiesUsed int
+	histories [keyCount]history
+	errors    map[string]bool
 }
 
 func (w *world) next() uint64 { w.counter++; return w.counter }
@@ -277,7 +273,7 @@ func (x *watcher) disconnect() {
 // client writes to one key, and repeats a request until a member admits it.
 func (w *world) client(key int, x *watcher) {
 	pause := 80 * hop
-	if w.now < w.busyUntil && (key%2 == 1 || !w.hasCopies) { // a first copy stays valid for the other keys
+	if w.now < w.busyUntil {
 		pause = 4 * hop
 	}
 	if w.hasFaults && key%4 == 0 { // so that it often stays unused after a reset
@@ -302,7 +298,7 @@ func (w *world) request(key int, x *watcher, start time.Duration) {
 	if i := slices.IndexFunc(w.members, func(m *member) bool { return m.cutEnd > w.now }); i >= 0 && w.IntN(3) == 0 {
 		t = w.members[i].table // a client on its side of the partition
 	}
-	m := w.owner(t, key, false)
+	m := w.owner(t, key)
 	isAvailable := func() bool { return m != nil && !m.isDead && m.pauseEnd <= w.now }
 	isDecided := func() bool {
 		return !isAvailable() || m.holds(key) || !m.awaits(key)

@@ -6,14 +6,7 @@ package lifecycle
 
 // wantsCopies reports whether entries should be copied before the member takes its target weight.
 func (m *Machine) wantsCopies() bool {
-	if m.target == m.wanted.Weight {
-		return false
-	}
-	if m.options.Handover == Exclusive {
-		// Of two instances with one id only one is listed, so there is no next ring between them.
-		return m.options.FirstCopy && m.group.hasOwner && !m.group.hasOtherInstance
-	}
-	return m.options.Handover == BestEffort
+	return m.options.Handover == BestEffort && m.target != m.wanted.Weight
 }
 
 func (m *Machine) canAnnounce() bool { return m.isReady() && m.wantsCopies() }
@@ -57,10 +50,6 @@ func (m *Machine) awaitCopies() bool {
 		m.copyTimer = timer{} // no other member has seen the announcement
 		return false
 	}
-	if m.transfers.IsCopying {
-		m.copyTimer = timer{} // the limit counts the time without progress
-		return false
-	}
 	if m.group.IsUnusable || m.hasElapsed(&m.copyTimer, m.options.Limit) {
 		m.incomplete++
 		return true
@@ -72,8 +61,6 @@ func (m *Machine) hasCopies() bool {
 	g := &m.group
 	isComplete := g.self.IsSelf && g.self.NextWeight == m.wanted.NextWeight && m.transfers.HasCopies
 	switch {
-	case m.options.Handover == Exclusive:
-		return isComplete
 	case !g.HasCopy:
 		return false
 	case g.Registry != m.announcedAt && !g.hasOthers:

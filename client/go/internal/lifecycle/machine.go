@@ -24,7 +24,7 @@ const (
 // The errors of requests.
 var (
 	ErrClosed  = errors.New("the member is leaving, has left or was deleted")
-	ErrInvalid = errors.New("an exclusive member announces its weights itself")
+	ErrInvalid = errors.New("an exclusive member announces no weights")
 )
 
 type leaseState uint8
@@ -100,9 +100,6 @@ func (m *Machine) IsStarting() bool { return m.phase <= Joining && m.wanted.Next
 
 // IsHealthy reports the result of the application's own check.
 func (m *Machine) IsHealthy() bool { return !m.health.IsUnhealthy }
-
-// IsHandingOver reports whether the member is leaving, and no longer waits for copies.
-func (m *Machine) IsHandingOver() bool { return m.phase >= Leaving && m.wanted.NextWeight == None }
 
 // IsRefused reports whether the member keeps an earlier weight, because the registries refuse the new one.
 func (m *Machine) IsRefused() bool { return m.isRefused }

@@ -67,7 +67,7 @@ type scenario struct {
 
 func newScenario(args words) *scenario {
 	options := Options{
-		Weight: number(args.value("weight", "default")), FirstCopy: args.has("first-copy"), Limit: 10 * time.Second,
+		Weight: number(args.value("weight", "default")), Limit: 10 * time.Second,
 		SlowStart: milliseconds(args.value("slow-start", "0")), StartUnhealthy: args.has("unhealthy"),
 	}
 	if args.has("handover") {
@@ -88,7 +88,7 @@ func parseGroup(args words) Group {
 	for _, arg := range args {
 		if w := words(strings.Split(arg, ",")); !strings.Contains(w[0], "=") {
 			g.Add(Member{
-				HasOwnID: w[0] == "self" || w[0] == "same-id", IsSelf: w[0] == "self", IsRunning: !w.has("failed"),
+				HasOwnID: w[0] == "self" || w[0] == "same-id", IsSelf: w[0] == "self",
 				IsHealthy: !w.has("unhealthy"), InRing: w.has("ring"), IsDrained: w.has("drained"),
 				NextWeight: number(w.value("next", "none")),
 			})
@@ -155,7 +155,7 @@ func (s *scenario) apply(command string, args words) (err error) {
 		s.group = parseGroup(args)
 	case "transfers":
 		s.transfers = Transfers{
-			HasCopies: args.has("copies"), IsCopying: args.has("copying"), IsFounded: args.has("founded"), IsOnTrial: args.has("trial"),
+			HasCopies: args.has("copies"), IsFounded: args.has("founded"), IsOnTrial: args.has("trial"),
 			HasKeys: args.has("keys"), IsTrying: args.has("trying"), Status: args.value("status", s.transfers.Status), Problem: args.value("problem", ""),
 		}
 	case "read":

@@ -33,7 +33,6 @@ const (
 type Options struct {
 	Weight         int // or Default
 	Handover       Handover
-	FirstCopy      bool          // with Exclusive
 	Limit          time.Duration // of one handover
 	SlowStart      time.Duration // 0 turns it off; it needs NoHandover
 	StartUnhealthy bool
@@ -108,7 +107,6 @@ type Transfers struct {
 	HasCopies bool // the copies for the next ring are complete in both directions
 
 	// Only the exclusive handover sets these.
-	IsCopying bool   // a copy makes progress
 	IsFounded bool   // the member may take its first weight, unless it is on trial
 	IsOnTrial bool   // it has yet to show that it can receive entries
 	HasKeys   bool   // leaving now would lose state
@@ -119,9 +117,9 @@ type Transfers struct {
 
 // A Member is an entry of the group's list.
 type Member struct {
-	HasOwnID, IsSelf                        bool
-	IsRunning, IsHealthy, InRing, IsDrained bool
-	NextWeight                              int // or None
+	HasOwnID, IsSelf             bool
+	IsHealthy, InRing, IsDrained bool
+	NextWeight                   int // or None
 }
 
 // A Group summarizes what a member's watch shows. It is the zero value without a watch.
@@ -132,11 +130,10 @@ type Group struct {
 	Registry      uint64 // the instance of the registry from which the copy comes
 	DefaultWeight int    // that the registry would give this member
 
-	self             Member // the zero value if it is not listed
-	hasOtherInstance bool   // another running process is listed under this member's id
+	self Member // the zero value if it is not listed
 
 	// These describe the members with other ids.
-	hasOthers, hasOwner, hasHealthyOwner, hasLastingOwner, hasJoiner bool
+	hasOthers, hasHealthyOwner, hasLastingOwner, hasJoiner bool
 }
 
 // Add takes a member of the copy into account.
@@ -145,9 +142,9 @@ func (g *Group) Add(m Member) {
 	case m.IsSelf:
 		g.self = m
 	case m.HasOwnID:
-		g.hasOtherInstance = m.IsRunning
+		return // Another process with this member's id neither sends nor gets copies.
 	case m.InRing:
-		g.hasOthers, g.hasOwner = true, true
+		g.hasOthers = true
 		g.hasHealthyOwner = g.hasHealthyOwner || m.IsHealthy
 		g.hasLastingOwner = g.hasLastingOwner || m.NextWeight != 0
 	default:

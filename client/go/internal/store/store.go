@@ -180,9 +180,7 @@ func (s *Store) scan(chunk []entry, keys exclusive.Keys, next *entry, last uint6
 			*next, hasMore = e, true
 			return false
 		}
-		if keys.Changed == nil || keys.Changed.Has(e.position) {
-			chunk = append(chunk, e)
-		}
+		chunk = append(chunk, e)
 		return true
 	})
 	return chunk, hasMore

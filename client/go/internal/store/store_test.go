@@ -24,7 +24,6 @@ var everything = exclusive.Keys{Ranges: exclusive.All}
 type selection struct {
 	Name, Placement string
 	Ranges          [][2]string
-	Bits            []int
 	Keys            []string
 }
 
@@ -36,12 +35,6 @@ func (s selection) keys() (keys exclusive.Keys) {
 	}
 	for _, r := range s.Ranges {
 		keys.Ranges = keys.Ranges.Add(exclusive.Range{First: position(r[0]), Last: position(r[1])})
-	}
-	if s.Bits != nil {
-		keys.Changed = new(exclusive.Bitmap)
-	}
-	for _, bit := range s.Bits {
-		keys.Changed[bit/8] |= 1 << (bit % 8)
 	}
 	return keys
 }

@@ -143,8 +143,7 @@ func (s *store) serveHTTP(member *regfast.Registration, listener net.Listener) (
 func serve(stopping context.Context, client *regfast.Client, id, addr string) {
 	s := &store{id: id, entries: map[string][]byte{}}
 	options := &regfast.Exclusive{Pack: s.pack, Install: s.install, Drop: s.drop, Reset: s.reset, Conflict: s.reset,
-		FirstCopy: isSet("FIRST_COPY"),
-		Secret:    os.Getenv("HANDOVER_SECRET"), SecondSecret: os.Getenv("SECOND_SECRET")}
+		Secret: os.Getenv("HANDOVER_SECRET"), SecondSecret: os.Getenv("SECOND_SECRET")}
 	start := s.serveHTTP
 	if isSet("GRPC") {
 		start, options.Send = s.serveGRPC, regfastgrpc.Sender(grpc.WithTransportCredentials(grpcCredentials()))
