@@ -324,7 +324,7 @@ int rf_meta_add_exclusive(const char *meta, bool has_secret, char buffer[RF_META
     }
     char problem[RF_HANDOVER_PROBLEM_SIZE] = "";
     memset(problem, 'x', sizeof(problem) - 1);
-    const int code = rf_meta_add_handover(largest, UINT16_MAX, RF_HANDOVER_JOINING, problem,
+    const int code = rf_meta_add_handover(largest, RF_NO_NEXT_WEIGHT, RF_HANDOVER_JOINING, problem,
                                           scratch, &largest, err);
     return code < 0 ? code : add_pairs(meta, pairs, has_secret ? 1 : 2, buffer, ret_meta, err);
 }

@@ -519,7 +519,7 @@ int regfast_handover(struct regfast_registration *registration, uint32_t weight,
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
-    return registration->exclusive != NULL ? 0 : code;
+    return code;
 }
 
 void regfast_handover_received(struct regfast_registration *registration, const char *id)

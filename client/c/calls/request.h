@@ -64,7 +64,7 @@ enum {
     RF_GOSSIP_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_gossip_options, profile),
     RF_LEASE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_lease_options, token),
     RF_WATCH_STATUS_SIZE_MIN = RF_SIZE_UP_TO(regfast_watch_status, fencing_token),
-    RF_EXCLUSIVE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_exclusive_options, first_copy),
+    RF_EXCLUSIVE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_exclusive_options, reserved_1),
     RF_EXCLUSIVE_STATUS_SIZE_MIN = RF_SIZE_UP_TO(regfast_exclusive_status, resets),
 };
 

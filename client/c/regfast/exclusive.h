@@ -74,9 +74,7 @@ struct regfast_exclusive_options {
      * refused. NULL is allowed only without a token and TLS toward the registries */
     const char *secret;
     const char *second_secret; /* accepted too, while the secret is being changed; NULL: none */
-    /* 1: before this member joins, leaves or calls regfast_handover, the entries are copied while
-     * their keys are still served. The keys then pause only for what has changed since */
-    uint64_t first_copy;
+    uint64_t reserved_1;       /* ignored */
     /* Learns that the entries of `keys` may lack acknowledged writes, because another member may
      * have served them too. The entries are kept, and the reason is "conflict". NULL: a member that
      * has `reset` gets `drop` and `reset` for those keys instead */
@@ -120,8 +118,8 @@ REGFAST_API const char *regfast_keys_placement(const struct regfast_keys *keys);
 /*
  * Gets the first and the last position of one of the ascending, disjoint ranges that contain all
  * keys of the set. `index` counts from 0. Pass the placement that your index has passed to
- * regfast_position: if the set has another, one range has all positions. Check each key in a range
- * with regfast_keys_include, because after a first copy the set has only some of them.
+ * regfast_position: if the set has another, one range has all positions. So check each key in a
+ * range with regfast_keys_include.
  * Returns 1, or 0 if there is no such range.
  */
 REGFAST_API int regfast_keys_range(const struct regfast_keys *keys, const char *placement,
@@ -143,7 +141,7 @@ REGFAST_API void regfast_keys_free(struct regfast_keys *keys);
 REGFAST_API double regfast_keys_share(const struct regfast_keys *keys);
 
 /*
- * Tests whether `pack` is called for a first copy or a trial. Requests for the keys then go on.
+ * Tests whether `pack` is called for the trial of a new member. Requests for the keys then go on.
  * Returns 1 if it is, otherwise 0.
  */
 REGFAST_API int regfast_keys_is_copy(const struct regfast_keys *keys);

@@ -53,7 +53,7 @@ REGFAST_API void regfast_handover_received(struct regfast_registration *registra
 /*
  * Changes the weight with a handover: announces `weight`, waits for the transfers in both
  * directions, and then sets it. It blocks for at most `handover_timeout_ms`. An exclusive member
- * waits only for its first copies, if it has that option, and returns 0 unless it fails.
+ * sets the weight without an announcement, and returns 0 unless it fails.
  * Returns the number of transfers that were incomplete when the time was up, normally 0. If a quota
  * refuses the announcement, it returns 1 at once, and the handover follows when the quota allows.
  * Errors: -EINVAL handover is off; and those of regfast_set_weight.

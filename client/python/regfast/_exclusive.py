@@ -109,8 +109,7 @@ class Exclusive:
 
     All members of the group share `secret`, of at least 16 ASCII characters. It may be None only
     without a token and TLS toward the registries. `second_secret` is accepted too, for a change of
-    the secret. With `tls`, transfers are sent by HTTPS. With `first_copy`, a member that starts or
-    stops has the entries copied ahead, so that keys pause only for what has changed since.
+    the secret. With `tls`, transfers are sent by HTTPS.
     """
 
     def __init__(
@@ -125,7 +124,6 @@ class Exclusive:
         secret: str | None = None,
         second_secret: str | None = None,
         tls: ssl.SSLContext | None = None,
-        first_copy: bool = False,
         batches: bool = False,
     ) -> None:
         if map is not None:
@@ -159,7 +157,6 @@ class Exclusive:
             log_info=_library.Log(self._callback("log", lambda line: logger.info("%s", text_of(line)))),
             secret=secret_of(secret, "secret"),
             second_secret=secret_of(second_secret, "second_secret"),
-            first_copy=bool(first_copy),
             no_leave_deadline=True,
             batches=bool(batches),
             entry_cost=ENTRY_COST,

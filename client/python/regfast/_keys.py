@@ -19,7 +19,7 @@ def position(placement: str, key: bytes | str) -> int:
 class Keys:
     """A set of keys: test `key in keys`. It is valid until the callback that has received it ends.
     `share` is the part of the ring that it is taken from, 0..1. `is_copy` is true if `pack` is called
-    for a first copy or for the trial of a new member. Requests for the keys then go on."""
+    for the trial of a new member. Requests for the keys then go on."""
 
     def __init__(self, handle: int) -> None:
         self._handle: int | None = handle
@@ -48,7 +48,7 @@ class Keys:
         """The first and the last position of ascending, disjoint ranges that contain all keys of the set.
 
         Pass the placement that your index has passed to regfast.position. If the group has another, one range has all
-        positions. Test each key in the ranges with `in`, because after a first copy the set has only some of them.
+        positions, so test each key in the ranges with `in`.
         """
         name, first, last = bytes_of(placement, "placement"), ctypes.c_uint64(), ctypes.c_uint64()
         ranges: list[tuple[int, int]] = []

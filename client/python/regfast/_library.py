@@ -244,7 +244,7 @@ class ExclusiveOptions(Structure):
         ("log", Log),
         ("secret", c_char_p),
         ("second_secret", c_char_p),
-        ("first_copy", c_uint64),
+        ("reserved_1", c_uint64),
         ("conflict", Reset),
         ("log_info", Log),
         ("reserved_2", c_uint64),

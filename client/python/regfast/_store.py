@@ -63,7 +63,7 @@ class Store:
 
     def pack(self, keys: Keys) -> Iterator[tuple[bytes, bytes]]:
         for key in self._scan(keys):
-            if (value := self._values.get(key)) is not None:  # requests go on during a copy
+            if (value := self._values.get(key)) is not None:  # requests go on during a sample
                 yield key, value
 
     def drop(self, keys: Keys) -> None:
@@ -75,8 +75,7 @@ class Store:
         for first, last in keys.ranges(keys._placement):
             start, end = prefix_of(first), prefix_of(last + 1)
             while chunk := self._chunk(keys._placement, start, end):
-                candidates = (item[PREFIX_SIZE:] for item in chunk)
-                yield from (key for key in candidates if key in keys)
+                yield from (item[PREFIX_SIZE:] for item in chunk)
                 start = chunk[-1] + b"\0"
 
     def _chunk(self, placement: str, start: bytes, end: bytes) -> list[bytes]:

@@ -35,7 +35,6 @@ static void call_observe(struct host *host, struct reader *in)
     read_text(in, view.own_addr);
     view.members = read_members(in, &view.members_count);
     view.ring = read_ring(in, host->view.ring);
-    view.next = read_ring(in, NULL);
     rf_machine_observe(&host->machine, host->now_ns, &view);
     host_set_view(host, &view);
 }
@@ -77,14 +76,11 @@ static void write_stats(struct writer *out, const struct rf_machine_stats *stats
 
 static void call_status(struct host *host, struct reader *in)
 {
-    const bool is_announcing = read_bool(in);
-    const struct rf_lifecycle_transfers transfers =
-        rf_machine_transfers(&host->machine, is_announcing);
+    (void)in;
+    const struct rf_lifecycle_transfers transfers = rf_machine_transfers(&host->machine);
     char problem[RF_HANDOVER_PROBLEM_SIZE];
     const char *why_not_ready = rf_machine_why_not_ready(&host->machine, problem);
     struct writer *out = &host->results;
-    write_number(out, transfers.missing_count == 0);
-    write_number(out, transfers.is_copying);
     write_number(out, transfers.is_founded);
     write_number(out, transfers.is_on_trial);
     write_number(out, transfers.has_keys);

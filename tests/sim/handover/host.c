@@ -70,21 +70,6 @@ static const struct rf_set *used(void *context, struct rf_heap *heap)
     return positions;
 }
 
-static void note(void *context)
-{
-    answers_of(context)->noted = NULL;
-}
-
-static const struct rf_bitmap *noted(void *context, struct rf_heap *heap)
-{
-    const struct rf_set *positions = answers_of(context)->noted;
-    uint8_t bytes[RF_BITMAP_SIZE] = {0};
-    for (size_t i = 0; i < rf_set_count(positions); i++) {
-        rf_bitmap_set(bytes, positions->ranges[i].first);
-    }
-    return rf_bitmap_new(heap, bytes);
-}
-
 static bool stored(void *context, struct rf_entries_size *ret_size)
 {
     *ret_size = answers_of(context)->size;
@@ -154,8 +139,6 @@ const struct rf_machine_host host_functions = {
     .stored = stored,
     .track = track,
     .used = used,
-    .note = note,
-    .noted = noted,
     .send = send_message,
     .abort = abort_message,
     .clear = clear,
@@ -191,7 +174,6 @@ void host_begin_call(struct host *host, struct reader *in)
     host->answers.busy = read_set(in, &host->heap);
     host->answers.awaited = read_set(in, &host->heap);
     host->answers.used = read_set(in, &host->heap);
-    host->answers.noted = read_set(in, &host->heap);
     host->answers.is_size_known = read_bool(in);
     host->answers.size.count = read_number(in);
     host->answers.size.bytes = read_number(in);
@@ -224,6 +206,5 @@ void host_set_view(struct host *host, const struct rf_group_view *view)
     if (host->view.ring != view->ring) {
         free_ring(host->view.ring);
     }
-    free_ring(host->view.next);
     host->view = *view;
 }

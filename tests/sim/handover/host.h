@@ -28,7 +28,6 @@ struct answers {
     const struct rf_set *busy;
     const struct rf_set *awaited;
     const struct rf_set *used;
-    const struct rf_set *noted;
     bool is_size_known;
     struct rf_entries_size size;
 };
@@ -45,8 +44,7 @@ struct host {
     struct answers answers;
     struct writer results;
 
-    /* Like the real gate, the host borrows these sets, so AddressSanitizer checks their lifetime.
-     */
+    /* Like the real gate, the host borrows these sets, so ASan checks their lifetime. */
     struct rf_keys served;
     const struct rf_set *delayed;
     const struct rf_set *tracked;

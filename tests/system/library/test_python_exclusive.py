@@ -42,12 +42,11 @@ def start(regfast, cluster, registry):
     return lambda name, **options: Member(regfast, cluster, registry, name, **options)
 
 
-def test_large_entries_move_in_order_by_tls_after_a_first_copy(cluster, start):
+def test_large_entries_move_in_order_by_tls(cluster, start):
     certificate = Certificate(cluster, "member", host=cluster.ip)
     options = {
         "certificate": certificate,
         "tls": ssl.create_default_context(cafile=certificate.cert),
-        "first_copy": True,
     }
     values = [b"", b"x" * 100_000, b"last"]
     packs = []
@@ -60,10 +59,9 @@ def test_large_entries_move_in_order_by_tls_after_a_first_copy(cluster, start):
     a = start("a", pack=pack, **options).fill(*values)
     b = start("b", **options).await_keys()
     until(lambda: a.state.status.transfers_sent == 1 and len(a.entries) + len(b.entries) == len(KEYS))
-    assert [each for each in packs if each != (True, 3 * len(KEYS))] == [
-        (True, 3 * len(b.entries)),
-        (False, 0),
-    ]  # besides the trial
+    *samples, transfer = packs
+    assert set(samples) == {(True, 3 * len(KEYS))}
+    assert transfer == (False, 3 * len(b.entries))
     assert a.entries | b.entries == dict.fromkeys(KEYS, values)
     assert a.entries.keys().isdisjoint(b.entries)
     a.registration.leave()
@@ -438,6 +436,15 @@ def test_wrong_options_are_named(regfast, options, register, text):
         regfast.register(
             GROUP, id="a", addr="a:1", registries="127.0.0.1:1", exclusive=state, **{"lease": True} | register
         )
+
+
+def test_an_old_program_may_set_the_reserved_options(regfast, cluster, registry):
+    state = regfast.Exclusive(pack=list, install=max, drop=id)
+    state._options.reserved_1 = 1
+    state._options.reserved_2 = 1
+    member = regfast.register(GROUP, id="a", addr="a:1", registries=registry.addr, lease=True, exclusive=state)
+    cluster.defer(member._abandon)
+    until(lambda: state.status.held_share == 1)
 
 
 def test_a_token_without_the_grant_to_read_is_reported(regfast, cluster):

@@ -50,13 +50,10 @@ def test_positions_and_ranges(regfast):
 
 
 class Selection(types.SimpleNamespace):
-    """Stands for Keys. Its test of a key checks only the bitmap, so that the store must keep to the ranges."""
+    """Stands for Keys."""
 
     def ranges(self, _placement):
         return [(int(first, 16), int(last, 16)) for first, last in self.vector["ranges"]]
-
-    def __contains__(self, key):
-        return "bits" not in self.vector or self.position(self._placement, key) >> 32 & 0xFFFF in self.vector["bits"]
 
 
 def test_the_store_packs_and_drops_the_selections_of_the_vectors(regfast, new_map, monkeypatch):
@@ -66,7 +63,7 @@ def test_the_store_packs_and_drops_the_selections_of_the_vectors(regfast, new_ma
     for vector in VECTORS["selections"]:
         for key, value in entries.items():
             store.put(key, value)
-        keys = Selection(vector=vector, _placement=vector["placement"], position=regfast.position)
+        keys = Selection(vector=vector, _placement=vector["placement"])
         selected = {key.encode() for key in vector["keys"]}
         assert sorted(store.pack(keys)) == sorted((key, entries[key]) for key in selected)
         store.drop(keys)
@@ -140,9 +137,9 @@ def test_threads_and_coroutines_take_turns(start, new_map):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("placement, first_copy", [("v2", True), ("crc32", False)])
-def test_a_map_moves_in_batches(regfast, start, new_map, placement, first_copy):
-    options = {"register": {"placement": placement}, "first_copy": first_copy}
+@pytest.mark.parametrize("placement", ["v2", "crc32"])
+def test_a_map_moves_in_batches(regfast, start, new_map, placement):
+    options = {"register": {"placement": placement}}
     a = start("a", map=new_map(bytes, bytes), **options)
     values = {key: a.map.update(key, lambda _, key=key: key * 10_000) for key in KEYS}
     b = start("b", map=new_map(bytes, bytes), **options).await_keys()

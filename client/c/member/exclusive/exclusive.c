@@ -64,27 +64,22 @@ static void observe(struct rf_exclusive *exclusive)
     }
 }
 
-static bool is_announcing(const struct rf_lifecycle *life)
-{
-    return life->fields.weights.next_weight != RF_NO_NEXT_WEIGHT;
-}
-
-/* Tells the machine what the lifecycle has done. Returns whether that announces a weight. */
-static bool follow_lifecycle(struct rf_exclusive *exclusive)
+/* Tells the machine what the lifecycle has done. */
+static void follow_lifecycle(struct rf_exclusive *exclusive)
 {
     const struct rf_lifecycle *life = rf_runner_lock(exclusive->runner);
-    const bool has_left = life->phase == RF_PHASE_LEFT;
-    const bool result = is_announcing(life);
-    const bool has_news = !has_left && rf_machine_follow(&exclusive->machine, rf_clock_ns(),
-                                                         !life->health.is_unhealthy,
-                                                         rf_lifecycle_is_handing_over(life));
+    const enum rf_phase phase = life->phase;
+    const bool is_healthy = !life->health.is_unhealthy;
     rf_runner_unlock(exclusive->runner);
-    if (has_left) {
+    if (phase == RF_PHASE_LEFT) {
         rf_exclusive_leave(exclusive);
-    } else if (has_news) {
+        return;
+    }
+    const bool has_news = rf_machine_follow(&exclusive->machine, rf_clock_ns(), is_healthy,
+                                            phase == RF_PHASE_LEAVING);
+    if (has_news) {
         rf_exclusive_wake(exclusive);
     }
-    return result;
 }
 
 static void step_lifecycle(struct rf_exclusive *exclusive,
@@ -92,9 +87,6 @@ static void step_lifecycle(struct rf_exclusive *exclusive,
 {
     struct rf_lifecycle *life = rf_runner_lock(exclusive->runner);
     life->transfers = *transfers;
-    if (life->phase == RF_PHASE_LEAVING && exclusive->options.no_leave_deadline == 0) {
-        life->transfers.is_copying = false; /* the copies must leave time for the transfers */
-    }
     if (exclusive->snapshot != NULL) {
         life->group = exclusive->snapshot->group;
     } else {
@@ -119,13 +111,13 @@ static uint64_t step(struct rf_exclusive *exclusive)
     rf_exclusive_free_senders(exclusive, false);
     rf_exclusive_expire_receivers(exclusive);
     observe(exclusive);
-    const bool needs_copies = follow_lifecycle(exclusive);
+    follow_lifecycle(exclusive);
     const uint64_t wake_ns = rf_machine_step(machine, rf_clock_ns());
-    const struct rf_lifecycle_transfers transfers = rf_machine_transfers(machine, needs_copies);
+    const struct rf_lifecycle_transfers transfers = rf_machine_transfers(machine);
     report_problem(exclusive, transfers.problem);
     rf_exclusive_log_moves(exclusive, rf_clock_ns());
     step_lifecycle(exclusive, &transfers);
-    (void)follow_lifecycle(exclusive);
+    follow_lifecycle(exclusive);
     /* Requests wait for a group to be founded, because no other member could serve them. */
     if ((transfers.is_founded || machine->view.ring != NULL || machine->has_left) &&
         rf_gate_open(&exclusive->gate)) {
@@ -220,8 +212,7 @@ static int check_options(const struct regfast_register_options *options,
         return rf_error_set(err, -EINVAL, "exclusive: placement %s, allowed v2, crc32",
                             RF_QUOTED(options->placement));
     }
-    if (check_flag("first_copy", exclusive->first_copy, err) < 0 ||
-        check_flag("no_leave_deadline", exclusive->no_leave_deadline, err) < 0 ||
+    if (check_flag("no_leave_deadline", exclusive->no_leave_deadline, err) < 0 ||
         check_flag("batches", exclusive->batches, err) < 0 ||
         check_secret("secret", exclusive->secret, err) < 0) {
         return -EINVAL;

@@ -40,7 +40,7 @@ static int try_to_admit(struct rf_gate *gate, const void *key, size_t key_size,
                         struct regfast_permit *permit)
 {
     permit->position = rf_placement_hash(gate->admitted.placement, key, key_size);
-    if (rf_keys_have(&gate->admitted, permit->position)) {
+    if (rf_set_contains(gate->admitted.ranges, permit->position)) {
         rf_list_append(&gate->permits, &permit->link);
         gate->permits_count++;
         return 0;
@@ -82,7 +82,7 @@ int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size)
 {
     (void)pthread_mutex_lock(&gate->mutex);
     const uint64_t position = rf_placement_hash(gate->admitted.placement, key, key_size);
-    const bool is_served = rf_keys_have(&gate->admitted, position);
+    const bool is_served = rf_set_contains(gate->admitted.ranges, position);
     (void)pthread_mutex_unlock(&gate->mutex);
     return atomic_load(&gate->has_left) ? -ESHUTDOWN : is_served;
 }
@@ -120,7 +120,6 @@ void regfast_release(struct regfast_permit *permit)
     (void)pthread_mutex_lock(&gate->mutex);
     rf_list_remove(&gate->permits, &permit->link);
     gate->permits_count--;
-    rf_bitmap_set(gate->noted, permit->position);
     if (rf_set_contains(gate->tracked, permit->position)) {
         note_use(gate, permit->position);
     }
@@ -150,7 +149,7 @@ void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys)
     (void)pthread_mutex_lock(&gate->mutex);
     gate->admitted = keys;
     RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
-        if (!rf_keys_have(&keys, permit->position)) {
+        if (!rf_set_contains(keys.ranges, permit->position)) {
             atomic_store(&permit->is_stopped, true);
         }
     }
@@ -170,13 +169,6 @@ void rf_gate_track(struct rf_gate *gate, const struct rf_set *keys)
 {
     (void)pthread_mutex_lock(&gate->mutex);
     gate->tracked = keys;
-    (void)pthread_mutex_unlock(&gate->mutex);
-}
-
-void rf_gate_note(struct rf_gate *gate)
-{
-    (void)pthread_mutex_lock(&gate->mutex);
-    memset(gate->noted, 0, sizeof(gate->noted));
     (void)pthread_mutex_unlock(&gate->mutex);
 }
 
@@ -232,13 +224,4 @@ const struct rf_set *rf_gate_used(struct rf_gate *gate, struct rf_heap *heap)
         count > RF_USED_MAX ? rf_set_all(heap) : rf_set_of(heap, positions, count);
     free(positions);
     return used;
-}
-
-const struct rf_bitmap *rf_gate_noted(struct rf_gate *gate, struct rf_heap *heap)
-{
-    uint8_t bytes[RF_BITMAP_SIZE];
-    (void)pthread_mutex_lock(&gate->mutex);
-    memcpy(bytes, gate->noted, sizeof(bytes));
-    (void)pthread_mutex_unlock(&gate->mutex);
-    return rf_bitmap_new(heap, bytes);
 }

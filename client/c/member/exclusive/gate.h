@@ -25,7 +25,6 @@ struct rf_gate {
     atomic_bool has_left;
     struct rf_list permits;
     size_t permits_count;
-    uint8_t noted[RF_BITMAP_SIZE];
 
     uint64_t awaited[RF_AWAITED_MAX]; /* of the latest requests that had to wait */
     size_t awaited_count;             /* ever */
@@ -56,10 +55,8 @@ int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size);
 void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys);
 void rf_gate_delay(struct rf_gate *gate, const struct rf_set *keys);
 void rf_gate_track(struct rf_gate *gate, const struct rf_set *keys);
-void rf_gate_note(struct rf_gate *gate);
 const struct rf_set *rf_gate_busy(struct rf_gate *gate, struct rf_heap *heap);
 const struct rf_set *rf_gate_awaited(struct rf_gate *gate, struct rf_heap *heap);
 const struct rf_set *rf_gate_used(struct rf_gate *gate, struct rf_heap *heap);
-const struct rf_bitmap *rf_gate_noted(struct rf_gate *gate, struct rf_heap *heap);
 
 #endif

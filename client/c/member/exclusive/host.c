@@ -55,16 +55,6 @@ static const struct rf_set *used(void *context, struct rf_heap *heap)
     return rf_gate_used(gate_of(context), heap);
 }
 
-static void note(void *context)
-{
-    rf_gate_note(gate_of(context));
-}
-
-static const struct rf_bitmap *noted(void *context, struct rf_heap *heap)
-{
-    return rf_gate_noted(gate_of(context), heap);
-}
-
 static const char *name_of(enum rf_keys_event event)
 {
     switch (event) {
@@ -156,8 +146,6 @@ const struct rf_machine_host rf_exclusive_host = {
     .stored = stored,
     .track = track,
     .used = used,
-    .note = note,
-    .noted = noted,
     .send = rf_exclusive_send,
     .abort = rf_exclusive_abort,
     .clear = rf_exclusive_clear,
@@ -170,7 +158,7 @@ void rf_exclusive_leave(struct rf_exclusive *exclusive)
     if (!exclusive->machine.has_left) {
         atomic_store(&exclusive->gate.has_left, true);
         rf_exclusive_notify_change(exclusive);
-        exclusive->has_left_with_keys = rf_machine_transfers(&exclusive->machine, false).has_keys;
+        exclusive->has_left_with_keys = rf_machine_transfers(&exclusive->machine).has_keys;
         exclusive->has_lost_state = rf_machine_leave(&exclusive->machine);
     }
 }

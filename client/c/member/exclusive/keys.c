@@ -42,7 +42,8 @@ int regfast_keys_range(const struct regfast_keys *keys, const char *placement, s
 int regfast_keys_include(const struct regfast_keys *keys, const void *key, size_t key_size)
 {
     return keys != NULL && (key != NULL || key_size == 0) &&
-           rf_keys_have(&keys->keys, rf_placement_hash(keys->keys.placement, key, key_size));
+           rf_set_contains(keys->keys.ranges,
+                           rf_placement_hash(keys->keys.placement, key, key_size));
 }
 
 double regfast_keys_share(const struct regfast_keys *keys)

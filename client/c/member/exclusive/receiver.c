@@ -91,7 +91,7 @@ static void begin(struct regfast_receiver *receiver)
     life->transfers.has_keys = life->transfers.is_trying = true;
     const bool has_left = life->phase == RF_PHASE_LEFT;
     (void)rf_machine_follow(&exclusive->machine, rf_clock_ns(), !life->health.is_unhealthy,
-                            rf_lifecycle_is_handing_over(life));
+                            life->phase >= RF_PHASE_LEAVING);
     rf_runner_unlock(exclusive->runner);
     if (has_left) {
         rf_exclusive_leave(exclusive);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "client/c/member/exclusive/snapshot.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include "core/base/assert.h"
@@ -36,9 +35,6 @@ static const struct rf_set *find_keys(const void *ring, size_t slot, struct rf_h
 static struct rf_ownership *convert_ring(const struct rf_group_view *view,
                                          const struct rf_ring *ring, struct rf_ownership *ret_ring)
 {
-    if (ring == NULL) {
-        return NULL;
-    }
     const size_t count = rf_ring_slots_count(ring);
     *ret_ring = (struct rf_ownership){
         .placement = rf_ring_placement(ring),
@@ -76,16 +72,6 @@ static void convert_member(const struct rf_member *member, struct rf_listed *lis
     }
 }
 
-/* A next ring that is too large gets no copies. */
-static const struct rf_ring *next_ring(const struct rf_view *source)
-{
-    const struct rf_ring *ring = NULL;
-    while (rf_view_has_next_weights(source) && rf_view_next_ring(source, &ring) == -ENOMEM) {
-        rf_wait_for_memory();
-    }
-    return ring;
-}
-
 void rf_group_snapshot_fill(struct rf_group_snapshot *snapshot, const struct rf_process *self)
 {
     const struct rf_view *source = snapshot->source;
@@ -105,8 +91,7 @@ void rf_group_snapshot_fill(struct rf_group_snapshot *snapshot, const struct rf_
                                rf_process_equal(&listed->name, self));
     }
     if (source->ring != NULL && rf_placement_is_by_id(source->spec.placement)) {
-        view->ring = convert_ring(view, source->ring, &snapshot->rings[0]);
-        view->next = convert_ring(view, next_ring(source), &snapshot->rings[1]);
+        view->ring = convert_ring(view, source->ring, &snapshot->ring);
     }
 }
 
@@ -114,7 +99,6 @@ void rf_group_snapshot_clear(struct rf_group_snapshot *snapshot)
 {
     rf_hazard_leave(snapshot->record);
     free((void *)snapshot->view.members);
-    rf_ownership_fini(&snapshot->rings[0]);
-    rf_ownership_fini(&snapshot->rings[1]);
+    rf_ownership_fini(&snapshot->ring);
     *snapshot = (struct rf_group_snapshot){.record = snapshot->record};
 }

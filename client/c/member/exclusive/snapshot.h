@@ -14,7 +14,7 @@ struct rf_group_snapshot {
     const struct rf_view *source;
     struct rf_group_view view;
     struct rf_lifecycle_group group;
-    struct rf_ownership rings[2];
+    struct rf_ownership ring;
 };
 
 /* Converts `source`. It waits for memory, as the rules do. */

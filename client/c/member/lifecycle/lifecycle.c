@@ -44,11 +44,6 @@ bool rf_lifecycle_is_starting(const struct rf_lifecycle *life)
     return life->phase <= RF_PHASE_JOINING && life->wanted.next_weight == RF_NO_NEXT_WEIGHT;
 }
 
-bool rf_lifecycle_is_handing_over(const struct rf_lifecycle *life)
-{
-    return life->phase >= RF_PHASE_LEAVING && life->wanted.next_weight == RF_NO_NEXT_WEIGHT;
-}
-
 /* Starts the timer unless it is running. If it has not run for so long, asks for a step then. */
 static bool has_elapsed(struct rf_lifecycle *life, uint64_t *since_ns, uint64_t duration_ns)
 {
@@ -198,7 +193,7 @@ void rf_lifecycle_group_add(struct rf_lifecycle_group *group, const struct rf_me
     } else if (has_own_id) {
         group->has_other_instance = rf_member_state_is_running(member->state);
     } else if (rf_member_is_in_ring(member)) {
-        group->has_others = group->has_owner = true;
+        group->has_others = true;
         group->has_healthy_owner |= !member->is_unhealthy;
         group->has_lasting_owner |= next_weight != 0;
     } else {
@@ -210,12 +205,7 @@ void rf_lifecycle_group_add(struct rf_lifecycle_group *group, const struct rf_me
 /* Whether entries should be copied before the member takes its target weight. */
 static bool wants_copies(const struct rf_lifecycle *life)
 {
-    if (!life->options.makes_copies || life->target == life->wanted.weight) {
-        return false;
-    }
-    /* Of two instances with one id only one is listed, so there is no next ring between them. */
-    return !life->options.is_exclusive ||
-           (life->group.has_owner && !life->group.has_other_instance);
+    return life->options.makes_copies && life->target != life->wanted.weight;
 }
 
 static bool can_announce(const struct rf_lifecycle *life)
@@ -236,9 +226,6 @@ static bool has_copies(const struct rf_lifecycle *life)
     const bool is_complete = group->self.is_listed &&
                              group->self.next_weight == life->wanted.next_weight &&
                              life->transfers.missing_count == 0;
-    if (life->options.is_exclusive) {
-        return is_complete;
-    }
     /* After a restart of the registry, the other members may not have registered again yet. */
     if (!group->has_copy || (group->registry != life->announced_at && !group->has_others)) {
         return false;
@@ -265,10 +252,6 @@ static bool await_copies(struct rf_lifecycle *life)
     }
     if (life->is_refused) {
         life->copies_since_ns = 0; /* no other member has seen the announcement */
-        return false;
-    }
-    if (life->transfers.is_copying) {
-        life->copies_since_ns = 0; /* the limit counts the time without progress */
         return false;
     }
     if (life->group.is_unusable ||
@@ -504,9 +487,8 @@ int rf_lifecycle_set_next_weight(struct rf_lifecycle *life, int32_t next_weight,
         return -ESHUTDOWN;
     }
     if (life->options.is_exclusive) {
-        return rf_error_set(
-            err, -EINVAL,
-            "an exclusive member announces its weights itself: call regfast_handover");
+        return rf_error_set(err, -EINVAL,
+                            "an exclusive member announces no weights: call regfast_set_weight");
     }
     set_target(life, life->ramp.is_on ? life->target : life->wanted.weight);
     serve(life);

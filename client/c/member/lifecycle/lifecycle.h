@@ -28,7 +28,7 @@ enum rf_phase {
 struct rf_lifecycle_options {
     int32_t weight; /* or RF_WEIGHT_BY_DEFAULT */
     bool is_exclusive;
-    bool makes_copies;      /* it has the cache handover, or the option for first copies */
+    bool makes_copies;      /* it has the cache handover */
     uint64_t limit_ns;      /* of one handover */
     uint64_t slow_start_ns; /* 0: off; it excludes both handovers */
     bool starts_unhealthy;
@@ -77,13 +77,12 @@ struct rf_lifecycle_group {
         int32_t next_weight;
     } self;
     bool has_other_instance; /* another running process is listed under this member's id */
-    bool has_others, has_owner, has_healthy_owner, has_lasting_owner, has_joiner;
+    bool has_others, has_healthy_owner, has_lasting_owner, has_joiner;
 };
 
-/* The answers of the member's handover. Only the exclusive handover sets more than the first. */
+/* The cache handover sets the first of these answers, and the exclusive handover the others. */
 struct rf_lifecycle_transfers {
     int missing_count; /* of copies for the next ring, in both directions */
-    bool is_copying;   /* a copy makes progress */
     bool is_founded;   /* the member may take its first weight, unless it is on trial */
     bool is_on_trial;  /* it has yet to show that it can receive entries */
     bool has_keys;     /* leaving now would lose state */
@@ -204,9 +203,6 @@ bool rf_lifecycle_is_ready(const struct rf_lifecycle *life);
 
 /* Whether it has neither announced nor taken its first weight. */
 bool rf_lifecycle_is_starting(const struct rf_lifecycle *life);
-
-/* Whether it is leaving, and no longer waits for copies. */
-bool rf_lifecycle_is_handing_over(const struct rf_lifecycle *life);
 
 /* Whether the caller should read the group periodically, for rf_lifecycle_set_read. */
 bool rf_lifecycle_needs_reads(const struct rf_lifecycle *life);

@@ -261,8 +261,7 @@ struct rf_runner *rf_runner_new(const struct regfast_register_options *options)
     const struct rf_lifecycle_options own = {
         .weight = options->weight != 0 ? (int32_t)options->weight : RF_WEIGHT_BY_DEFAULT,
         .is_exclusive = options->exclusive != NULL,
-        .makes_copies = options->exclusive != NULL ? options->exclusive->first_copy != 0
-                                                   : options->handover_send != NULL,
+        .makes_copies = options->handover_send != NULL,
         .limit_ns = (limit_ms != 0 ? limit_ms : LIMIT_MS_DEFAULT) * RF_MS,
         .slow_start_ns = options->slow_start_ms * RF_MS,
         .starts_unhealthy = options->starts_unhealthy != 0,

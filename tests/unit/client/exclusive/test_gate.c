@@ -69,7 +69,7 @@ static void a_request_is_admitted_delayed_or_refused(void **state)
     assert_true(rf_set_equal(rf_gate_awaited(&gate, &heap), first_keys(2)));
 }
 
-static void a_key_is_busy_until_its_release_which_is_noted(void **state)
+static void a_key_is_busy_until_its_release(void **state)
 {
     (void)state;
     enum { COUNT = 100, SERVED = 40 };
@@ -82,12 +82,8 @@ static void a_key_is_busy_until_its_release_which_is_noted(void **state)
     for (int key = COUNT - 1; key >= 0; key--) {
         assert_true(rf_set_equal(rf_gate_busy(&gate, &heap), first_keys(key + 1)));
         assert_int_equal(regfast_permit_is_stopped(permits[key]), key >= SERVED);
-        rf_gate_note(&gate);
         regfast_release(permits[key]);
         assert_int_equal(sem_trywait(&released) == 0, key >= SERVED);
-        uint8_t expected[RF_BITMAP_SIZE] = {0};
-        rf_bitmap_set(expected, position_of(key));
-        assert_memory_equal(rf_gate_noted(&gate, &heap)->bytes, expected, sizeof(expected));
     }
     assert_null(rf_gate_busy(&gate, &heap));
 }
@@ -117,8 +113,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_request_is_admitted_delayed_or_refused, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(a_key_is_busy_until_its_release_which_is_noted, set_up,
-                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_key_is_busy_until_its_release, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_uses_of_tracked_keys_are_exact_up_to_a_limit, set_up,
                                         tear_down),
     };

@@ -91,7 +91,7 @@ static void start(char **words)
     const struct rf_lifecycle_options options = {
         .weight = number(words, "weight=", RF_WEIGHT_BY_DEFAULT),
         .is_exclusive = has(words, "exclusive"),
-        .makes_copies = has(words, "handover") || has(words, "first-copy"),
+        .makes_copies = has(words, "handover"),
         .limit_ns = 10 * RF_S,
         .slow_start_ns = duration_ns(words, "slow-start=", 0),
         .starts_unhealthy = has(words, "unhealthy"),
@@ -103,10 +103,9 @@ static void start(char **words)
 
 static void add_member(char **words)
 {
-    const enum rf_member_state state = has(words, "ring") ? RF_MEMBER_ALIVE : RF_MEMBER_DRAINING;
     struct rf_member member = {
         .weight = has(words, "ring") ? 1 : 0,
-        .state = has(words, "failed") ? RF_MEMBER_FAILED : state,
+        .state = has(words, "ring") ? RF_MEMBER_ALIVE : RF_MEMBER_DRAINING,
         .reason = has(words, "drained") ? RF_REASON_DRAINED : RF_REASON_REGISTERED,
         .is_unhealthy = has(words, "unhealthy"),
         .in_panic = has(words, "ring"),
@@ -143,7 +142,6 @@ static void set_transfers(char **words)
     life.transfers.missing_count = has(words, "copies") ? 0 : 1;
     life.transfers.is_founded = has(words, "founded");
     life.transfers.has_keys = has(words, "keys");
-    life.transfers.is_copying = has(words, "copying");
     life.transfers.is_on_trial = has(words, "trial");
     life.transfers.is_trying = has(words, "trying");
     const char *problem = value(words, "problem=");

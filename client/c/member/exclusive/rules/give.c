@@ -36,9 +36,8 @@ static void supervise(struct rf_machine *machine, struct rf_counterpart *peer)
 {
     struct rf_outbound *out = &peer->out;
     if (out->message != NULL && rf_machine_is_due(machine, out->message->deadline_ns)) {
-        const enum rf_message_kind kind = out->message->ticket.kind;
         rf_machine_abort(machine, &out->message);
-        rf_machine_entries_replied(machine, peer, kind, RF_REPLY_NONE);
+        rf_machine_entries_replied(machine, peer, RF_REPLY_NONE);
     }
     if (out->transfer.is_open && must_give_up(machine, peer)) {
         rf_machine_give_up_transfer(machine, peer);
@@ -127,13 +126,8 @@ static void send_transfer(struct rf_machine *machine, struct rf_counterpart *pee
         .keys.ranges = keys,
         .labels = rf_labels_within(machine->labels, keys),
     };
-    if (rf_sent_copy_has(&out->copy, keys)) {
-        ticket.copy = out->copy.number;
-        ticket.keys.changed = machine->host->noted(machine->context, &machine->heap);
-    }
     out->last_transfer = ticket.number;
     out->keys = rf_set_minus(out->keys, keys);
-    out->copy.keys = rf_set_minus(out->copy.keys, keys);
     rf_machine_send_entries(machine, peer, &ticket);
     out->transfer = (struct rf_sent_transfer){
         .is_open = true,
@@ -166,11 +160,6 @@ static void start_transfer(struct rf_machine *machine, struct rf_counterpart *pe
     if (keys != NULL) {
         send_transfer(machine, peer, keys);
     }
-}
-
-static bool has_copy(const struct rf_counterpart *peer)
-{
-    return peer->out.copy.keys != NULL;
 }
 
 struct turn {
@@ -212,6 +201,7 @@ static void start_messages(struct rf_machine *machine)
 {
     unsigned active_count = 0;
     RF_PEERS_EACH(peer, machine) {
+        rf_machine_supervise_sample(machine, peer);
         active_count += is_active(&peer->out);
     }
     size_t count;
@@ -227,7 +217,7 @@ static void start_messages(struct rf_machine *machine)
             start_transfer(machine, peer);
         }
         if (!is_active(out)) {
-            rf_machine_start_copy(machine, peer);
+            rf_machine_start_sample(machine, peer);
         }
         active_count += !was_active && is_active(out);
     }
@@ -241,9 +231,7 @@ void rf_machine_give(struct rf_machine *machine)
     }
     rf_machine_choose_heir(machine);
     assign_keys(machine);
-    rf_machine_assign_copies(machine);
     start_messages(machine);
-    machine->is_noting = rf_machine_has_peer(machine, has_copy);
 }
 
 bool rf_machine_packed(struct rf_machine *machine, const struct rf_outgoing *message,
@@ -265,14 +253,13 @@ bool rf_machine_packed(struct rf_machine *machine, const struct rf_outgoing *mes
         transfer->obstacle = RF_CAUSE_OVERSIZED;
     }
     transfer->is_sealed = true;
-    transfer->is_empty =
-        result.size.count == 0 && result.oversized == NULL && message->ticket.copy == 0;
+    transfer->is_empty = result.size.count == 0 && result.oversized == NULL;
     peer->out.batch_share = rf_machine_next_batch_share(machine, transfer->keys, result.size);
     return true;
 }
 
 void rf_machine_entries_replied(struct rf_machine *machine, struct rf_counterpart *peer,
-                                enum rf_message_kind kind, enum rf_reply reply)
+                                enum rf_reply reply)
 {
     struct rf_outbound *out = &peer->out;
     out->offer_ns = 0;
@@ -281,7 +268,7 @@ void rf_machine_entries_replied(struct rf_machine *machine, struct rf_counterpar
         machine->stats.messages_failed++;
     }
     if (!out->transfer.is_open) {
-        rf_machine_copy_replied(machine, peer, kind, reply);
+        rf_machine_sample_replied(machine, peer, reply);
         return;
     }
     if (reply == RF_REPLY_GONE && out->transfer.obstacle == RF_CAUSE_REJECTED) {

@@ -13,7 +13,7 @@ static void set_labels(struct rf_machine *machine, const struct rf_labels *label
     machine->host->track(machine->context, machine->tracked);
 }
 
-void rf_machine_take_from_copies(struct rf_machine *machine, const struct rf_set *keys)
+void rf_machine_take_from_samples(struct rf_machine *machine, const struct rf_set *keys)
 {
     RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
         if (arrival->kind != RF_MESSAGE_TRANSFER) {
@@ -26,7 +26,7 @@ void rf_machine_keep(struct rf_machine *machine, const struct rf_labels *labels)
 {
     const struct rf_set *keys = rf_labels_keys(labels);
     set_labels(machine, rf_labels_with(machine->labels, labels));
-    rf_machine_take_from_copies(machine, keys);
+    rf_machine_take_from_samples(machine, keys);
     machine->asked = rf_set_minus(machine->asked, keys);
 }
 
@@ -146,9 +146,6 @@ struct rf_cleanup *rf_machine_clear(struct rf_machine *machine, struct rf_cleanu
     *cleanup = wanted;
     cleanup->keys.placement = machine->placement;
     rf_list_append(&machine->cleanups, &cleanup->link);
-    RF_PEERS_EACH(peer, machine) {
-        peer->out.copy.keys = rf_set_minus(peer->out.copy.keys, wanted.keys.ranges);
-    }
     return cleanup;
 }
 

@@ -105,8 +105,7 @@ static bool is_old_member(const struct rf_counterpart *peer)
 
 bool rf_machine_is_last(const struct rf_machine *machine)
 {
-    /* Plain members and those of version 1 cannot take the keys, but the group goes on with them.
-     */
+    /* Plain and old members cannot take the keys, but the group goes on with them. */
     return next_heir(machine, NULL) == NULL &&
            rf_machine_find_owner(machine, RF_NO_HANDOVER) == NULL &&
            !rf_machine_has_peer(machine, is_old_member);

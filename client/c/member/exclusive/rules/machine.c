@@ -89,13 +89,9 @@ static void update_peers(struct rf_machine *machine)
 
 static bool is_in_use(const struct rf_machine *machine, const struct rf_counterpart *peer)
 {
-    RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
-        if (arrival->sender == peer) {
-            return true;
-        }
-    }
     return peer->out.offer != NULL || peer->out.message != NULL || peer->out.transfer.is_open ||
-           peer->in.answer != NULL || peer == machine->heir || peer == machine->sampler;
+           peer->in.answer != NULL || peer->in.arrival != NULL || peer == machine->heir ||
+           peer == machine->sampler;
 }
 
 static void forget_peers(struct rf_machine *machine)
@@ -244,7 +240,7 @@ static void take_reply(struct rf_machine *machine, struct rf_counterpart *peer,
         rf_machine_offer_replied(machine, peer, reply);
     } else if (message == peer->out.message) {
         peer->out.message = NULL;
-        rf_machine_entries_replied(machine, peer, message->ticket.kind, reply);
+        rf_machine_entries_replied(machine, peer, reply);
     }
 }
 
@@ -296,9 +292,7 @@ enum rf_reply rf_machine_end(struct rf_machine *machine, uint64_t now_ns,
 {
     advance(machine, now_ns);
     const enum rf_reply reply = rf_machine_end_entries(machine, arrival, has_end_mark);
-    if (!arrival->is_complete) {
-        rf_list_remove(&machine->finished, &arrival->link);
-        free(arrival);
-    }
+    rf_list_remove(&machine->finished, &arrival->link);
+    free(arrival);
     return reply;
 }

@@ -26,7 +26,7 @@ uint64_t rf_machine_step(struct rf_machine *machine, uint64_t now_ns);
 
 /* ---- events ---- */
 
-/* Reports what the watch shows, once it has a copy. The view's members and rings must stay valid
+/* Reports what the watch shows, once it has a copy. The view's members and ring must stay valid
  * until the next call has returned. */
 void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
                         const struct rf_group_view *view);
@@ -101,9 +101,8 @@ void rf_machine_refused(struct rf_machine *machine);
 const char *rf_machine_why_not_ready(const struct rf_machine *machine,
                                      char buffer[RF_HANDOVER_PROBLEM_SIZE]);
 
-/* Answers the member's lifecycle. Checking the copies walks the whole next ring, so that is done
- * only while the member announces a weight. */
-struct rf_lifecycle_transfers rf_machine_transfers(struct rf_machine *machine, bool is_announcing);
+/* Answers the member's lifecycle. */
+struct rf_lifecycle_transfers rf_machine_transfers(struct rf_machine *machine);
 
 /* Whether the member serves exactly the keys that it owns, and no others are on their way. */
 bool rf_machine_is_settled(const struct rf_machine *machine);

@@ -63,8 +63,6 @@ static void mark_peer(const struct rf_counterpart *peer)
     rf_heap_mark(peer->out.stopped);
     mark_batches(&peer->out.retries);
     rf_heap_mark(peer->out.transfer.keys);
-    rf_heap_mark(peer->out.to_copy);
-    rf_heap_mark(peer->out.copy.keys);
     rf_heap_mark(peer->in.expected);
     rf_heap_mark(peer->in.stopped);
     rf_heap_mark(peer->in.taken);
@@ -91,7 +89,6 @@ void rf_machine_sweep(struct rf_machine *machine)
     }
     RF_LIST_EACH(cleanup, &machine->cleanups, struct rf_cleanup, link) {
         rf_heap_mark(cleanup->keys.ranges);
-        rf_heap_mark(cleanup->keys.changed);
     }
     RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
         rf_heap_mark(arrival->keys);

@@ -12,8 +12,7 @@ static bool needs_answer(const struct rf_machine *machine, const struct rf_count
         return false;
     }
     const bool has_entries = out->keys != NULL || out->owed != NULL || out->transfer.is_open ||
-                             out->message != NULL || rf_outbound_needs_copy(out) ||
-                             out->wants_sample;
+                             out->message != NULL || out->wants_sample;
     const bool has_reason = has_entries || rf_machine_must_withdraw(machine, peer) ||
                             rf_machine_stands_by(machine, peer) ||
                             rf_question_is_open(&out->question) || peer == machine->sampler;

@@ -12,9 +12,8 @@
 #include "core/base/clock.h"
 
 enum {
-    RF_REPLY_INTERVALS = 5,      /* for an offer or an answer */
-    RF_GIVE_UP_LIMITS = 3,       /* without a taken key */
-    RF_COPY_LIFETIME_LIMITS = 3, /* from the end of the last announcement */
+    RF_REPLY_INTERVALS = 5, /* for an offer or an answer */
+    RF_GIVE_UP_LIMITS = 3,  /* without a taken key */
 };
 
 #define RF_PEERS_EACH(peer, machine) \
@@ -112,7 +111,7 @@ void rf_machine_admit(struct rf_machine *machine);
 void rf_machine_delay(struct rf_machine *machine);
 /* Returns NULL if there are no keys. */
 struct rf_cleanup *rf_machine_clear(struct rf_machine *machine, struct rf_cleanup wanted);
-void rf_machine_take_from_copies(struct rf_machine *machine, const struct rf_set *keys);
+void rf_machine_take_from_samples(struct rf_machine *machine, const struct rf_set *keys);
 void rf_machine_forget(struct rf_machine *machine, const struct rf_set *keys);
 void rf_machine_drop(struct rf_machine *machine, const struct rf_set *keys);
 /* Holds keys that are not held. Spares keep their entries. */
@@ -157,19 +156,13 @@ bool rf_machine_is_last(const struct rf_machine *machine);
 /* Whether no keys count any more. */
 bool rf_machine_can_leave(const struct rf_machine *machine);
 
-/* ---- copy.c ---- */
+/* ---- sample.c ---- */
 
-bool rf_sent_copy_has(const struct rf_sent_copy *copy, const struct rf_set *keys);
-bool rf_outbound_needs_copy(const struct rf_outbound *out);
-/* Decides which keys need first copies, and ends the copies that are no longer needed. */
-void rf_machine_assign_copies(struct rf_machine *machine);
-void rf_machine_start_copy(struct rf_machine *machine, struct rf_counterpart *peer);
-void rf_machine_copy_replied(struct rf_machine *machine, struct rf_counterpart *peer,
-                             enum rf_message_kind kind, enum rf_reply reply);
-/* Whether the first copies for the announced changes are complete in both directions. */
-bool rf_machine_has_copies(struct rf_machine *machine);
-/* Whether a first copy makes progress. */
-bool rf_machine_is_copying(const struct rf_machine *machine);
+/* Ends a sample that is no longer wanted, or is in the way of a transfer. */
+void rf_machine_supervise_sample(struct rf_machine *machine, struct rf_counterpart *peer);
+void rf_machine_start_sample(struct rf_machine *machine, struct rf_counterpart *peer);
+void rf_machine_sample_replied(struct rf_machine *machine, struct rf_counterpart *peer,
+                               enum rf_reply reply);
 
 /* ---- status.c ---- */
 
@@ -190,7 +183,7 @@ double rf_machine_next_batch_share(const struct rf_machine *machine, const struc
 /* Starts the messages with entries that are due. */
 void rf_machine_give(struct rf_machine *machine);
 void rf_machine_entries_replied(struct rf_machine *machine, struct rf_counterpart *peer,
-                                enum rf_message_kind kind, enum rf_reply reply);
+                                enum rf_reply reply);
 /* Drops the keys that the peer has taken, and serves the others again. */
 void rf_machine_conclude(struct rf_machine *machine, struct rf_counterpart *peer,
                          const struct rf_set *taken);
@@ -207,13 +200,13 @@ enum rf_reply rf_machine_take_answer(struct rf_machine *machine, struct rf_count
 
 /* ---- receive.c ---- */
 
-/* With RF_REPLY_OK it may set *ret_arrival. */
+/* With RF_REPLY_OK it sets *ret_arrival. */
 enum rf_reply rf_machine_begin_entries(struct rf_machine *machine, struct rf_counterpart *peer,
                                        const struct rf_ticket *ticket,
                                        struct rf_arrival **ret_arrival);
 enum rf_reply rf_machine_end_entries(struct rf_machine *machine, struct rf_arrival *arrival,
                                      bool has_end_mark);
-/* Ends an arrival or a copy, and drops its entries. NULL is allowed. */
+/* Ends an arrival, and drops its entries. NULL is allowed. */
 void rf_machine_cancel(struct rf_machine *machine, struct rf_arrival *arrival);
 void rf_machine_cancel_expired(struct rf_machine *machine);
 

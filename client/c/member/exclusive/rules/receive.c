@@ -54,8 +54,8 @@ static struct rf_arrival *arrive(struct rf_machine *machine, struct rf_counterpa
                                  const struct rf_ticket *ticket, const struct rf_set *keys)
 {
     rf_machine_forget(machine, keys);
-    rf_machine_take_from_copies(machine, keys);
-    const struct rf_cleanup cleanup = {.keys = {.ranges = keys, .changed = ticket->keys.changed}};
+    rf_machine_take_from_samples(machine, keys);
+    const struct rf_cleanup cleanup = {.keys.ranges = keys};
     struct rf_arrival *arrival = rf_calloc_waiting(sizeof(*arrival));
     *arrival = (struct rf_arrival){
         .kind = ticket->kind,
@@ -96,25 +96,9 @@ static struct comparison compare(struct rf_machine *machine, const struct rf_lab
                                rf_set_finish(&conflicts, &machine->heap)};
 }
 
-static bool has_base(const struct rf_machine *machine, const struct rf_counterpart *peer,
-                     const struct rf_ticket *ticket)
-{
-    RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
-        if (arrival->is_complete && arrival->sender == peer && arrival->number == ticket->copy &&
-            rf_set_covers(arrival->keys, ticket->keys.ranges)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Returns NULL if the sender should retry. */
 static struct rf_arrival *begin_transfer(struct rf_machine *machine, struct rf_counterpart *peer,
                                          const struct rf_ticket *ticket)
 {
-    if (ticket->copy != 0 && !has_base(machine, peer, ticket)) {
-        return NULL;
-    }
     rf_machine_cancel(machine, peer->in.arrival);
 
     /* The member's own labels can be compared only while no request changes them. */
@@ -137,18 +121,11 @@ static struct rf_arrival *begin_transfer(struct rf_machine *machine, struct rf_c
     return arrival;
 }
 
-static struct rf_arrival *begin_copy(struct rf_machine *machine, struct rf_counterpart *peer,
-                                     const struct rf_ticket *ticket)
+static struct rf_arrival *begin_sample(struct rf_machine *machine, struct rf_counterpart *peer,
+                                       const struct rf_ticket *ticket)
 {
-    struct rf_arrival *next = RF_LIST_FIRST(&machine->arrivals, struct rf_arrival, link);
-    while (next != NULL) {
-        struct rf_arrival *arrival = next;
-        next = RF_LIST_NEXT(arrival, struct rf_arrival, link);
-        if (arrival->sender == peer) {
-            rf_machine_cancel(machine, arrival);
-        }
-    }
-    if (ticket->kind == RF_MESSAGE_SAMPLE && peer == machine->sampler) {
+    rf_machine_cancel(machine, peer->in.arrival);
+    if (peer == machine->sampler) {
         machine->has_sample = true;
     }
     const struct rf_set *keys = rf_set_minus(ticket->keys.ranges, machine->kept);
@@ -159,13 +136,18 @@ static struct rf_arrival *begin_copy(struct rf_machine *machine, struct rf_count
 static bool may_begin(const struct rf_machine *machine, const struct rf_counterpart *peer,
                       const struct rf_ticket *ticket)
 {
+    /* A member of regfast 0.3 trusts the reply "ok" to a first copy, and then sends only the
+     * entries that have changed. */
+    if (ticket->kind == RF_MESSAGE_COPY || ticket->copy != 0) {
+        return false;
+    }
     if (ticket->echo != peer->own_nonce || ticket->number <= peer->in.begun) {
         return false;
     }
     if (ticket->kind == RF_MESSAGE_TRANSFER) {
         return peer->in.expected != NULL && machine->now_ns >= machine->receive_ns;
     }
-    return ticket->kind == RF_MESSAGE_COPY || machine->is_on_trial;
+    return machine->is_on_trial;
 }
 
 enum rf_reply rf_machine_begin_entries(struct rf_machine *machine, struct rf_counterpart *peer,
@@ -176,8 +158,8 @@ enum rf_reply rf_machine_begin_entries(struct rf_machine *machine, struct rf_cou
         return RF_REPLY_GONE;
     }
     *ret_arrival = ticket->kind == RF_MESSAGE_TRANSFER ? begin_transfer(machine, peer, ticket)
-                                                       : begin_copy(machine, peer, ticket);
-    return *ret_arrival != NULL ? RF_REPLY_OK : RF_REPLY_RETRY;
+                                                       : begin_sample(machine, peer, ticket);
+    return RF_REPLY_OK;
 }
 
 /* ---- the end ---- */
@@ -191,14 +173,9 @@ static void finish(struct rf_machine *machine, struct rf_arrival *arrival,
     rf_machine_report_conflict(
         machine, rf_set_minus(arrival->conflicts, rf_set_minus(arrival->beaten, taken)));
     rf_machine_drop(machine, rf_set_minus(arrival->keys, taken));
-    if (arrival->is_complete) {
-        free(arrival);
-        return;
-    }
     rf_list_append(&machine->finished, &arrival->link);
     struct rf_inbound *in = &arrival->sender->in;
     in->arrival = NULL;
-    in->has_copy_failed |= arrival->kind == RF_MESSAGE_COPY;
     if (arrival->kind == RF_MESSAGE_TRANSFER) {
         in->ended = arrival->number;
         in->taken = taken;
@@ -214,20 +191,14 @@ void rf_machine_cancel(struct rf_machine *machine, struct rf_arrival *arrival)
     }
 }
 
-static bool has_expired(struct rf_machine *machine, struct rf_arrival *arrival)
+static bool has_expired(struct rf_machine *machine, const struct rf_arrival *arrival)
 {
     const uint64_t limit_ns = machine->options.limit_ns;
-    if (!arrival->is_complete && arrival->is_reading) {
+    if (arrival->is_reading) {
         return rf_machine_is_due(machine, arrival->progress_ns + limit_ns);
     }
-    if (!arrival->is_complete) { /* the sender gets its keys back from an application that hangs */
-        return rf_machine_is_due(machine, arrival->progress_ns + RF_GIVE_UP_LIMITS * limit_ns);
-    }
-    if (machine->view.next != NULL) {
-        arrival->progress_ns = machine->now_ns;
-    }
-    return arrival->keys == NULL ||
-           rf_machine_is_due(machine, arrival->progress_ns + RF_COPY_LIFETIME_LIMITS * limit_ns);
+    /* The sender gets its keys back from an application that hangs. */
+    return rf_machine_is_due(machine, arrival->progress_ns + RF_GIVE_UP_LIMITS * limit_ns);
 }
 
 void rf_machine_cancel_expired(struct rf_machine *machine)
@@ -279,10 +250,6 @@ enum rf_reply rf_machine_end_entries(struct rf_machine *machine, struct rf_arriv
     }
     if (arrival->kind == RF_MESSAGE_TRANSFER) {
         take(machine, arrival);
-    } else if (arrival->kind == RF_MESSAGE_COPY) {
-        arrival->is_complete = true;
-        arrival->progress_ns = machine->now_ns;
-        peer->in.arrival = NULL;
     } else {
         rf_machine_take_sample(machine, peer, arrival->has_entries);
         finish(machine, arrival, NULL);

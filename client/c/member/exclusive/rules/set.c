@@ -233,18 +233,3 @@ double rf_set_share(const struct rf_set *set)
     }
     return (double)positions / (double)RF_RING_POSITIONS;
 }
-
-const struct rf_bitmap *rf_bitmap_new(struct rf_heap *heap, const uint8_t bytes[RF_BITMAP_SIZE])
-{
-    struct rf_bitmap *bitmap = rf_calloc_waiting(sizeof(*bitmap));
-    memcpy(bitmap->bytes, bytes, RF_BITMAP_SIZE);
-    rf_heap_add(heap, bitmap);
-    return bitmap;
-}
-
-bool rf_keys_have(const struct rf_keys *keys, uint64_t position)
-{
-    const uint16_t bit = (uint16_t)(position >> 32);
-    return (keys->changed == NULL || (keys->changed->bytes[bit / 8] >> bit % 8 & 1) != 0) &&
-           rf_set_contains(keys->ranges, position);
-}

@@ -10,7 +10,7 @@
 #include "client/c/member/exclusive/rules/heap.h"
 #include "core/placement/placement.h"
 
-enum { RF_BITMAP_SIZE = 8192, RF_MERGER_LEVELS = 32 };
+enum { RF_MERGER_LEVELS = 32 };
 
 /* Both ends are included. */
 struct rf_range {
@@ -67,27 +67,10 @@ bool rf_set_covers(const struct rf_set *set, const struct rf_set *part);
 bool rf_set_equal(const struct rf_set *a, const struct rf_set *b);
 double rf_set_share(const struct rf_set *set);
 
-/* Marks the keys that requests may have changed since a first copy. Many keys share a bit. */
-struct rf_bitmap {
-    struct rf_heap_header header;
-    uint8_t bytes[RF_BITMAP_SIZE];
-};
-
-const struct rf_bitmap *rf_bitmap_new(struct rf_heap *heap, const uint8_t bytes[RF_BITMAP_SIZE]);
-
-static inline void rf_bitmap_set(uint8_t bytes[RF_BITMAP_SIZE], uint64_t position)
-{
-    const uint16_t bit = (uint16_t)(position >> 32);
-    bytes[bit / 8] |= (uint8_t)(1u << bit % 8);
-}
-
 /* Selects the keys that have these positions in a placement. */
 struct rf_keys {
     enum rf_placement placement;
     const struct rf_set *ranges;
-    const struct rf_bitmap *changed; /* if it is not NULL, a key's bit must be set too */
 };
-
-bool rf_keys_have(const struct rf_keys *keys, uint64_t position);
 
 #endif

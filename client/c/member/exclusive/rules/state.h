@@ -2,7 +2,7 @@
  *
  * state.h - the state of an exclusive member. See machine.h.
  *
- * Each field that refers to a set, to labels or to a bitmap must be marked in memory.c.
+ * Each field that refers to a set or to labels must be marked in memory.c.
  */
 #ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_STATE_H
 #define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_STATE_H
@@ -104,7 +104,7 @@ struct rf_cleanup {
     struct rf_list_link link;
 };
 
-/* A message whose entries are being installed, or a complete copy. */
+/* A message whose entries are being installed. */
 struct rf_arrival {
     struct rf_list_link link;
     enum rf_message_kind kind;
@@ -123,7 +123,6 @@ struct rf_arrival {
 
     bool is_reading; /* the host waits for the network, and not for the application */
     uint64_t progress_ns;
-    bool is_complete;
     bool is_canceled; /* its pointers are then invalid */
 };
 
@@ -136,13 +135,6 @@ struct rf_sent_transfer {
     bool is_sealed;         /* it has got its end mark, so the receiver may be serving the keys */
     bool is_empty;          /* the keys have no entries */
     enum rf_cause obstacle; /* explains the keys that are not taken */
-};
-
-struct rf_sent_copy {
-    uint64_t number;
-    const struct rf_set *keys;
-    bool is_installed;
-    uint64_t expiry_ns;
 };
 
 /* One peer's part in a round. */
@@ -201,8 +193,6 @@ struct rf_outbound {
 
     struct rf_outgoing *message; /* with entries, that is being sent, or NULL */
     struct rf_sent_transfer transfer;
-    const struct rf_set *to_copy; /* the keys that it gets in the next ring */
-    struct rf_sent_copy copy;
     bool wants_sample;
 };
 
@@ -221,7 +211,6 @@ struct rf_inbound {
     struct rf_arrival *arrival; /* that is incomplete, or NULL */
     uint64_t ended;             /* the number of its last transfer that has an outcome */
     const struct rf_set *taken; /* from that transfer */
-    bool has_copy_failed;       /* during the present announcements */
 };
 
 /* A peer: another process, with the state of both directions. */
@@ -256,10 +245,6 @@ struct rf_machine_host {
     void (*track)(void *context, const struct rf_set *keys);
     /* Returns and forgets those positions. It returns all if there were more than RF_USED_MAX. */
     const struct rf_set *(*used)(void *context, struct rf_heap *heap);
-    /* Starts to note the requests that finish in an empty bitmap. */
-    void (*note)(void *context);
-    /* Returns a copy of that bitmap. */
-    const struct rf_bitmap *(*noted)(void *context, struct rf_heap *heap);
     /* Starts to send a message. If it has entries, the host calls rf_machine_packed before it
      * writes the end mark. It calls rf_machine_replied afterwards, also after `abort`. */
     void (*send)(void *context, struct rf_outgoing *message);
@@ -309,12 +294,11 @@ struct rf_machine {
     const struct rf_set *delayed;
     const struct rf_set *tracked;
     struct rf_list cleanups;
-    bool is_noting;
     uint64_t uses_noted_ns;
 
     struct rf_list peers;
     struct rf_hash_table by_name;
-    struct rf_list arrivals; /* including the complete copies */
+    struct rf_list arrivals;
     struct rf_list finished; /* the arrivals that the host has yet to end */
     struct rf_list messages; /* until their replies */
     uint64_t receive_ns;     /* no transfer begins before */

@@ -142,7 +142,7 @@ static bool is_blocked(const struct rf_machine *machine)
         }
     }
     RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
-        if (!arrival->is_complete && !arrival->is_reading &&
+        if (!arrival->is_reading &&
             machine->now_ns > arrival->progress_ns + machine->options.limit_ns) {
             return true;
         }
@@ -250,12 +250,10 @@ static void format_status(const struct rf_machine *machine, char status[RF_HANDO
                    digits);
 }
 
-struct rf_lifecycle_transfers rf_machine_transfers(struct rf_machine *machine, bool is_announcing)
+struct rf_lifecycle_transfers rf_machine_transfers(struct rf_machine *machine)
 {
     const bool has_keys = !rf_machine_can_leave(machine);
     struct rf_lifecycle_transfers transfers = {
-        .missing_count = is_announcing && rf_machine_has_copies(machine) ? 0 : 1,
-        .is_copying = is_announcing && rf_machine_is_copying(machine),
         .is_founded = machine->has_joined || machine->is_on_trial,
         .is_on_trial = machine->is_on_trial,
         .has_keys = has_keys,

@@ -16,9 +16,6 @@ enum {
 struct rf_ticket rf_ticket_copy(struct rf_heap *heap, const struct rf_ticket *ticket)
 {
     struct rf_ticket copy = *ticket;
-    if (ticket->keys.changed != NULL) {
-        copy.keys.changed = rf_bitmap_new(heap, ticket->keys.changed->bytes);
-    }
     copy.keys.ranges = rf_set_copy(heap, ticket->keys.ranges);
     copy.labels = rf_labels_copy(heap, ticket->labels);
     copy.asked = rf_set_copy(heap, ticket->asked);
@@ -29,7 +26,6 @@ struct rf_ticket rf_ticket_copy(struct rf_heap *heap, const struct rf_ticket *ti
 
 void rf_ticket_mark(const struct rf_ticket *ticket)
 {
-    rf_heap_mark(ticket->keys.changed);
     rf_heap_mark(ticket->keys.ranges);
     rf_heap_mark(ticket->labels);
     rf_heap_mark(ticket->asked);
@@ -137,9 +133,6 @@ size_t rf_ticket_encode_body(const struct rf_ticket *ticket, uint8_t *ret_bytes)
         put_labels(&out, ticket->labels);
     } else {
         put_set(&out, ticket->keys.ranges);
-    }
-    if (ticket->copy != 0) {
-        put(&out, ticket->keys.changed->bytes, RF_BITMAP_SIZE);
     }
     return out.size;
 }
@@ -277,11 +270,6 @@ bool rf_ticket_decode_body(struct rf_ticket *ticket, struct rf_slice *input, str
         ticket->keys.ranges = rf_labels_keys(ticket->labels);
     } else {
         ticket->keys.ranges = take_set(&in);
-    }
-    if (ticket->copy != 0) {
-        uint8_t bytes[RF_BITMAP_SIZE];
-        take(&in, bytes, sizeof(bytes));
-        ticket->keys.changed = rf_bitmap_new(heap, bytes);
     }
     return !in.is_malformed;
 }

@@ -13,7 +13,7 @@
 enum rf_message_kind {
     RF_MESSAGE_OFFER = 1,
     RF_MESSAGE_TRANSFER,
-    RF_MESSAGE_COPY,
+    RF_MESSAGE_COPY, /* Only regfast 0.3 sends first copies, which this library refuses. */
     RF_MESSAGE_ANSWER,
     RF_MESSAGE_SAMPLE,
 };
@@ -22,8 +22,8 @@ struct rf_ticket {
     enum rf_message_kind kind;
     char group[RF_NAME_SIZE_MAX + 1];
     struct rf_process sender, receiver;
-    uint64_t number; /* an answer repeats that of its offer */
-    uint64_t copy;   /* the first copy that a transfer builds on; only then `keys` has a bitmap */
+    uint64_t number;     /* an answer repeats that of its offer */
+    uint64_t copy;       /* The first copy that a transfer relies on. This library sends 0. */
     struct rf_keys keys; /* those of an answer have been taken */
 
     char addr[RF_NAME_SIZE_MAX + 1]; /* of the sender */

@@ -79,7 +79,6 @@ struct rf_group_view {
     const struct rf_listed *members;     /* sorted by id */
     size_t members_count;
     struct rf_ownership *ring; /* NULL if it is empty, or its placement is not v2 or crc32 */
-    struct rf_ownership *next; /* after the announced changes; NULL without any */
 };
 
 /* These return a zeroed member if there is none. */
