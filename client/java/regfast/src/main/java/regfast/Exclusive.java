@@ -40,7 +40,7 @@ public final class Exclusive {
          * requests or the other methods need.
          *
          * <p>It must not delete the entries. Requests for the keys go on during a {@linkplain
-         * Keys#isCopy copy}, and resume when a transfer is aborted. A transfer starts again if
+         * Keys#isCopy trial}, and resume when a transfer is aborted. A transfer starts again if
          * nothing is added for the handover timeout.
          */
         void pack(Keys keys, Sink sink) throws IOException;
@@ -161,7 +161,6 @@ public final class Exclusive {
 
     private final Store store;
     private final List<String> secrets;
-    private final boolean firstCopy;
     private final boolean batches;
     private final Sender sender;
 
@@ -171,7 +170,6 @@ public final class Exclusive {
                 builder.secondSecret.isEmpty()
                         ? List.of(builder.secret)
                         : List.of(builder.secret, builder.secondSecret);
-        firstCopy = builder.firstCopy;
         batches = builder.batches || store instanceof EncodedMap;
         sender =
                 builder.sender != null
@@ -217,11 +215,6 @@ public final class Exclusive {
         return secrets;
     }
 
-    /** Returns whether entries are copied before this member changes the ring. */
-    public boolean firstCopy() {
-        return firstCopy;
-    }
-
     /** Returns whether keys move in batches. */
     public boolean batches() {
         return batches;
@@ -232,7 +225,6 @@ public final class Exclusive {
         return builder(store)
                 .secret(secrets.get(0))
                 .secondSecret(secrets.size() > 1 ? secrets.get(1) : "")
-                .firstCopy(firstCopy)
                 .batches(batches)
                 .sender(sender);
     }
@@ -261,7 +253,6 @@ public final class Exclusive {
         private final Store store;
         private String secret = "";
         private String secondSecret = "";
-        private boolean firstCopy;
         private boolean batches;
         private Supplier<SSLContext> tls;
         private String contextPath = "";
@@ -283,17 +274,6 @@ public final class Exclusive {
         /** Accepts another secret too, so that rolling restarts can change the secret. */
         public Builder secondSecret(String secret) {
             this.secondSecret = checkSecret("secondSecret", secret);
-            return this;
-        }
-
-        /**
-         * Shortens the pause of keys with large entries. Before this member joins, leaves or
-         * changes its weight, the entries are copied while they are being served. The transfer then
-         * has only the keys that have had requests since. Entries must change only during admitted
-         * requests.
-         */
-        public Builder firstCopy(boolean firstCopy) {
-            this.firstCopy = firstCopy;
             return this;
         }
 

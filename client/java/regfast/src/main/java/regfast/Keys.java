@@ -37,9 +37,8 @@ public interface Keys {
 
     /**
      * Returns ascending, disjoint ranges that contain all keys of the set. Check each key in them
-     * with {@link #includes(byte[])}, because they can contain others. After a first copy the set
-     * has only the keys that may have changed, and if the group has another placement, one range
-     * has all positions.
+     * with {@link #includes(byte[])}: if the group has another placement, one range has all
+     * positions.
      *
      * @param placement the one that your index has passed to {@link #position(String, byte[])}
      */
@@ -56,8 +55,8 @@ public interface Keys {
     }
 
     /**
-     * Returns whether {@link Exclusive.Store#pack} is called for a first copy or a trial. Requests
-     * for the keys then go on.
+     * Returns whether {@link Exclusive.Store#pack} is called for the trial of a new member.
+     * Requests for the keys then go on.
      */
     default boolean isCopy() {
         return false;

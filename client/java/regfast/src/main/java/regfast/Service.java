@@ -339,7 +339,9 @@ public final class Service {
                         "placement '" + placement + "': a handover needs v2 or crc32");
             }
             Map<String, String> sent = new HashMap<>(metadata);
-            sent.put(ListedMember.NEXT_WEIGHT_KEY, "65535");
+            if (handover.isPresent()) {
+                sent.put(ListedMember.NEXT_WEIGHT_KEY, "65535");
+            }
             exclusive.ifPresent(options -> Metadata.reserve(options, sent));
             String suffix = ", with that of the handover,";
             Checks.range(

@@ -102,8 +102,7 @@ public final class Counters {
         Exclusive.Builder exclusive =
                 Exclusive.builder(store)
                         .secret(text("HANDOVER_SECRET"))
-                        .secondSecret(text("SECOND_SECRET"))
-                        .firstCopy(isSet("FIRST_COPY"));
+                        .secondSecret(text("SECOND_SECRET"));
         Server server =
                 isSet("GRPC")
                         ? new GrpcCounterServer(address, exclusive)

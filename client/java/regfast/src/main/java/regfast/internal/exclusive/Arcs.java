@@ -10,7 +10,7 @@ final class Arcs {
     /** The keys that one member owns. */
     record Part(Listing owner, Ranges keys) {}
 
-    /** Stands for an empty ring, for another placement, and for the lack of a next ring. */
+    /** Stands for an empty ring, and for one with another placement. */
     static final Arcs EMPTY = new Arcs(Placement.V2, List.of(), new long[0], new int[0]);
 
     private final Placement placement;

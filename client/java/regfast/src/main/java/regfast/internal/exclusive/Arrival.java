@@ -5,7 +5,7 @@ import java.util.HashSet;
 import java.util.Set;
 import regfast.internal.exclusive.Ticket.Kind;
 
-/** A message whose entries are being installed, or a complete copy. */
+/** A message whose entries are being installed. */
 final class Arrival {
     /**
      * Bounds the keys that a transfer leaves out for their entries. With more, nothing is taken,
@@ -28,7 +28,6 @@ final class Arrival {
 
     boolean isReading; // the host waits for the network, and not for the application
     long progressAt;
-    boolean isComplete;
     boolean isCanceled;
 
     Arrival(Peer sender, Ticket ticket, Cleanup cleanup, long now) {

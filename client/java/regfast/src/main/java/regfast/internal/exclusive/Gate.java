@@ -4,7 +4,6 @@ package regfast.internal.exclusive;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
 import java.time.Duration;
-import java.util.BitSet;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
@@ -58,7 +57,6 @@ final class Gate {
     private volatile boolean hasEnded;
     private Ranges tracked = Ranges.NONE;
     private Set<Long> used = new HashSet<>(); // the tracked positions of finished requests
-    private BitSet noted; // null without a first copy
 
     /** Calls wake when the request of a stopped key has finished. */
     Gate(long limit, boolean hasMap, Executor callbacks, Runnable wake) {
@@ -208,14 +206,6 @@ final class Gate {
         return positions.size() > Holding.MAX_USED ? Ranges.ALL : Ranges.of(positions);
     }
 
-    synchronized void note(boolean isOn) {
-        noted = isOn ? new BitSet() : null;
-    }
-
-    synchronized BitSet noted() {
-        return (BitSet) noted.clone();
-    }
-
     private synchronized Request addCopy(Request request) {
         if (!requests.contains(request)) {
             throw new IllegalStateException(
@@ -242,9 +232,6 @@ final class Gate {
     private synchronized boolean remove(Request request) {
         if (used.size() <= Holding.MAX_USED && tracked.contains(request.position)) {
             used.add(request.position);
-        }
-        if (noted != null) {
-            noted.set(KeySet.bitOf(request.position));
         }
         requests.remove(request);
         countHold(request, -1);

@@ -59,7 +59,7 @@ final class Giving {
         machine.peers.forEach(this::supervise);
         machine.leaving.chooseHeir();
         assignKeys();
-        machine.copying.assignCopies();
+        machine.peers.forEach(machine.sampling::superviseSample);
         long active = machine.peers.stream().filter(peer -> peer.out.isActive()).count();
         // The receivers take turns, so that none waits for all batches of the others.
         List<Peer> byTurn = new ArrayList<>(machine.peers);
@@ -75,13 +75,12 @@ final class Giving {
                 startTransfer(peer);
             }
             if (!out.isActive()) {
-                machine.copying.startCopy(peer);
+                machine.sampling.startSample(peer);
             }
             if (!wasActive && out.isActive()) {
                 active++;
             }
         }
-        machine.copying.note(machine.hasPeer(peer -> !peer.out.copy.keys.isEmpty()));
     }
 
     /** Ends a message without progress, and a transfer whose outcome will not become known. */
@@ -195,12 +194,7 @@ final class Giving {
         machine.holding.noteUses();
         Ticket ticket = new Ticket(Kind.TRANSFER, machine.nextNumber(), keys);
         ticket.labels = machine.holding.labels.within(keys);
-        if (out.copy.has(keys)) {
-            ticket.copy = out.copy.number;
-            ticket.changed = machine.host.noted();
-        }
         out.keys = out.keys.minus(keys);
-        out.copy.keys = out.copy.keys.minus(keys);
         out.lastTransfer = ticket.number;
         sendEntries(peer, ticket);
         out.transfer = new Transfer(ticket);
@@ -233,17 +227,13 @@ final class Giving {
             transfer.obstacle = Cause.OVERSIZED;
         }
         transfer.isSealed = true;
-        transfer.isEmpty =
-                result.size().entries() == 0
-                        && result.oversized().isEmpty()
-                        && message.ticket.copy == 0;
+        transfer.isEmpty = result.size().entries() == 0 && result.oversized().isEmpty();
         peer.out.batchShare = batches.nextShare(transfer.keys, result.size());
         return true;
     }
 
     void entriesReplied(Peer peer, Reply reply) {
         Outbound out = peer.out;
-        Kind kind = out.message.ticket.kind;
         out.message = null;
         out.offerAt = 0;
         out.isProven = false;
@@ -252,7 +242,7 @@ final class Giving {
         }
         Transfer transfer = out.transfer;
         if (transfer == null) {
-            machine.copying.copyReplied(peer, kind, reply);
+            machine.sampling.sampleReplied(peer, reply);
             return;
         }
         if (reply != Reply.OK && transfer.obstacle == Cause.REJECTED) {

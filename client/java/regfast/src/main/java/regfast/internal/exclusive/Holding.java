@@ -39,7 +39,7 @@ final class Holding {
     void keep(Labels added) {
         Ranges keys = added.keys();
         setLabels(labels.with(added));
-        machine.receiving.takeFromCopies(keys);
+        machine.receiving.takeFromSamples(keys);
         machine.missing.found(keys);
     }
 
@@ -106,9 +106,6 @@ final class Holding {
             return cleanup;
         }
         cleanups.add(cleanup);
-        for (Peer peer : machine.peers) {
-            peer.out.copy.keys = peer.out.copy.keys.minus(keys.ranges());
-        }
         return cleanup;
     }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import java.util.BitSet;
 import java.util.Optional;
 
 /** Acts for a {@link Machine}. Its methods neither block nor call the machine. */
@@ -23,12 +22,6 @@ interface Host {
 
     /** Returns and forgets the collected positions, or all above {@link Holding#MAX_USED}. */
     Ranges used();
-
-    /** Starts to note the requests that finish in an empty bitmap, or ends that. */
-    void note(boolean isOn);
-
-    /** Returns a copy of that bitmap. */
-    BitSet noted();
 
     /**
      * Starts to send a message, and calls {@link Offering#replied} afterwards. If it has entries,

@@ -20,7 +20,6 @@ final class Inbound {
     Arrival arrival; // that is incomplete, or null
     long ended; // the number of its last transfer that has an outcome
     Ranges taken = Ranges.NONE; // from that transfer
-    boolean hasCopyFailed; // during the present announcements
 
     boolean isReceiving(Kind kind) {
         return arrival != null && arrival.kind == kind;

@@ -11,7 +11,6 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
-import java.util.BitSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
@@ -51,7 +50,7 @@ final class Keeper implements Host {
 
     /** A broken machine may have any keys, and must not take its first weight. */
     private static final Transfers BROKEN =
-            new Transfers(false, false, false, false, true, false, "1", "");
+            new Transfers(false, false, false, true, false, "1", "");
 
     /** A request for a key that is on its way here. */
     private static final class Waiter {
@@ -173,7 +172,7 @@ final class Keeper implements Host {
         if (isClosed) {
             return;
         }
-        lease.observe(group, isBroken ? BROKEN : machine.status.transfers(group));
+        lease.observe(group, isBroken ? BROKEN : machine.status.transfers());
         if (lease.hasLeft()) {
             hasLost = true; // unless the machine says otherwise
             change(() -> hasLost = machine.leaving.leave());
@@ -185,7 +184,9 @@ final class Keeper implements Host {
             gate.endTasks();
         }
         boolean isHealthy = lease.ask(Lifecycle::isHealthy);
-        if (machine.leaving.follow(now(), isHealthy, lease.ask(Lifecycle::isHandingOver))) {
+        boolean isLeaving = lease.ask(Lifecycle::hasBegunToLeave);
+        boolean isNews = machine.leaving.follow(now(), isHealthy, isLeaving);
+        if (isNews) {
             wake();
         }
     }
@@ -426,16 +427,6 @@ final class Keeper implements Host {
     @Override
     public Ranges busy(Ranges keys) {
         return gate.busy(keys);
-    }
-
-    @Override
-    public void note(boolean isOn) {
-        gate.note(isOn);
-    }
-
-    @Override
-    public BitSet noted() {
-        return gate.noted();
     }
 
     @Override

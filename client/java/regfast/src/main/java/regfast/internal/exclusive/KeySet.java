@@ -2,21 +2,15 @@
 package regfast.internal.exclusive;
 
 import java.util.Arrays;
-import java.util.BitSet;
 import java.util.List;
 import java.util.stream.IntStream;
 import regfast.Keys;
 import regfast.internal.ring.Placement;
 
-/**
- * The keys that have these positions in a placement.
- *
- * @param changed null, or the bitmap of a first copy, in which a key's bit must be set too
- */
-public record KeySet(Placement placement, Ranges ranges, BitSet changed, boolean isCopy)
-        implements Keys {
+/** The keys that have these positions in a placement. */
+public record KeySet(Placement placement, Ranges ranges, boolean isCopy) implements Keys {
     KeySet(Placement placement, Ranges ranges) {
-        this(placement, ranges, null, false);
+        this(placement, ranges, false);
     }
 
     public static Keys of(String... keys) {
@@ -38,12 +32,8 @@ public record KeySet(Placement placement, Ranges ranges, BitSet changed, boolean
                 .toList();
     }
 
-    static int bitOf(long position) {
-        return (int) (position >>> 32) & 0xffff;
-    }
-
     boolean contains(long position) {
-        return (changed == null || changed.get(bitOf(position))) && ranges.contains(position);
+        return ranges.contains(position);
     }
 
     @Override

@@ -45,7 +45,7 @@ final class Machine {
     final Offering offering;
     final Answering answering;
     final Giving giving;
-    final Copying copying;
+    final Sampling sampling;
     final Receiving receiving;
     final MissingKeys missing;
     final Joining joining;
@@ -73,7 +73,7 @@ final class Machine {
         offering = new Offering(this);
         answering = new Answering(this);
         giving = new Giving(this);
-        copying = new Copying(this);
+        sampling = new Sampling(this);
         receiving = new Receiving(this);
         missing = new MissingKeys(this);
         joining = new Joining(this);

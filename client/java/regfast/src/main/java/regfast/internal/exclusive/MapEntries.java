@@ -170,9 +170,6 @@ final class MapEntries implements Exclusive.Store {
                 if (visited == CHUNK_SIZE) {
                     return key;
                 }
-                if (!keys.contains(key.position)) {
-                    continue;
-                }
                 if (removes) {
                     bytes -= sizeOf(key.bytes, entry.getValue());
                     rest.remove();

@@ -68,11 +68,8 @@ final class Offering {
             return false;
         }
         boolean hasEntries =
-                out.hasKeys()
-                        || !out.owed.isEmpty()
-                        || out.message != null
-                        || out.needsCopy()
-                        || out.wantsSample;
+                out.hasKeys() || !out.owed.isEmpty() || out.message != null || out.wantsSample;
+
         boolean asks = out.question.isOpen() || peer == machine.joining.sampler;
         return (hasEntries || asks || mustWithdraw(peer) || machine.leaving.standsBy(peer))
                 && !machine.address().isEmpty();

@@ -41,8 +41,6 @@ final class Outbound {
 
     Outgoing message; // with entries, that is being sent, or null
     Giving.Transfer transfer; // until its outcome is known, or null
-    Ranges toCopy = Ranges.NONE; // the keys that it gets in the next ring
-    Copying.SentCopy copy = new Copying.SentCopy();
     boolean wantsSample;
 
     Ranges sending() {
@@ -66,9 +64,5 @@ final class Outbound {
 
     boolean isActive() {
         return message != null || isGathering;
-    }
-
-    boolean needsCopy() {
-        return keys.isEmpty() && !copy.keys.covers(toCopy);
     }
 }

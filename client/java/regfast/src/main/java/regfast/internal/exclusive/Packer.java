@@ -57,7 +57,7 @@ final class Packer implements Exclusive.Sink {
 
     private boolean isFullSample() {
         return ticket.kind == Kind.SAMPLE
-                && (count >= Copying.SAMPLE_ENTRIES || valueBytes >= Copying.SAMPLE_SIZE);
+                && (count >= Sampling.SAMPLE_ENTRIES || valueBytes >= Sampling.SAMPLE_SIZE);
     }
 
     @Override

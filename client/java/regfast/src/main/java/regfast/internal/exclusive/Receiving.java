@@ -29,7 +29,7 @@ final class Receiving {
     private final Machine machine;
     private final Timers timers;
 
-    final List<Arrival> arrivals = new ArrayList<>(); // including the complete copies
+    final List<Arrival> arrivals = new ArrayList<>();
     long receiveAt; // no transfer begins before
 
     Receiving(Machine machine) {
@@ -39,10 +39,6 @@ final class Receiving {
 
     Ranges arriving() {
         return Ranges.unionOf(arrivals, a -> a.kind == Kind.TRANSFER ? a.keys : Ranges.NONE);
-    }
-
-    Ranges copied() {
-        return Ranges.unionOf(arrivals, a -> a.isComplete ? a.keys : Ranges.NONE);
     }
 
     /** Takes an authentic ticket; that of an offer or an answer only after its end mark. */
@@ -73,6 +69,11 @@ final class Receiving {
     }
 
     private Start beginEntries(Peer peer, Ticket ticket) {
+        if (ticket.kind == Kind.COPY || ticket.copy != 0) {
+            // A member of regfast 0.3 trusts the reply OK to a first copy, and then sends only the
+            // entries that have changed.
+            return new Start(Reply.GONE);
+        }
         boolean takesTransfer = !peer.in.expected.isEmpty() && timers.now >= receiveAt;
         if (ticket.echo != peer.ownNonce
                 || !isBelow(peer.in.begun, ticket.number)
@@ -82,20 +83,10 @@ final class Receiving {
         }
         return ticket.kind == Kind.TRANSFER
                 ? beginTransfer(peer, ticket)
-                : beginCopy(peer, ticket);
-    }
-
-    private static boolean isBase(Arrival copy, Peer peer, Ticket transfer) {
-        return copy.isComplete
-                && copy.sender == peer
-                && copy.number == transfer.copy
-                && copy.keys.covers(transfer.ranges);
+                : beginSample(peer, ticket);
     }
 
     private Start beginTransfer(Peer peer, Ticket ticket) {
-        if (ticket.copy != 0 && arrivals.stream().noneMatch(a -> isBase(a, peer, ticket))) {
-            return new Start(Reply.RETRY);
-        }
         cancelArrival(peer);
 
         // The member's own labels can be compared only while no request changes them.
@@ -132,9 +123,9 @@ final class Receiving {
         return new Comparison(beaten.build(), conflicts.build());
     }
 
-    private Start beginCopy(Peer peer, Ticket ticket) {
-        cancel(arrival -> arrival.sender == peer);
-        if (ticket.kind == Kind.SAMPLE && peer == machine.joining.sampler) {
+    private Start beginSample(Peer peer, Ticket ticket) {
+        cancelArrival(peer);
+        if (peer == machine.joining.sampler) {
             machine.joining.hasSample = true;
         }
         Ranges inUse = machine.holding.kept.plus(arriving()).plus(machine.host.busy(ticket.ranges));
@@ -143,16 +134,16 @@ final class Receiving {
 
     private Arrival arrive(Peer peer, Ticket ticket, Ranges keys) {
         machine.holding.forget(keys);
-        takeFromCopies(keys);
-        KeySet old = new KeySet(machine.placement, keys, ticket.changed, false);
-        Arrival arrival = new Arrival(peer, ticket, machine.holding.clear(old, null), timers.now);
+        takeFromSamples(keys);
+        Cleanup cleanup = machine.holding.clear(machine.keys(keys), null);
+        Arrival arrival = new Arrival(peer, ticket, cleanup, timers.now);
         arrivals.add(arrival);
         peer.in.arrival = arrival;
         peer.in.begun = ticket.number;
         return arrival;
     }
 
-    void takeFromCopies(Ranges keys) {
+    void takeFromSamples(Ranges keys) {
         for (Arrival arrival : arrivals) {
             if (arrival.kind != Kind.TRANSFER) {
                 arrival.keys = arrival.keys.minus(keys);
@@ -161,20 +152,14 @@ final class Receiving {
     }
 
     boolean hasExpired(Arrival arrival) {
-        if (!arrival.isComplete && arrival.isReading) {
+        if (arrival.isReading) {
             return timers.isDue(arrival.progressAt + timers.limit);
         }
-        if (!arrival.isComplete) { // the sender gets its keys back from an application that hangs
-            return timers.isDue(arrival.progressAt + Leaving.GIVE_UP_AFTER * timers.limit);
-        }
-        if (!machine.view.next().isEmpty()) {
-            arrival.progressAt = timers.now;
-        }
-        return arrival.keys.isEmpty()
-                || timers.isDue(arrival.progressAt + Copying.COPY_LIFETIME * timers.limit);
+        // The sender gets its keys back from an application that hangs.
+        return timers.isDue(arrival.progressAt + Leaving.GIVE_UP_AFTER * timers.limit);
     }
 
-    /** Ends the matching arrivals and copies, and drops their entries. */
+    /** Ends the matching arrivals, and drops their entries. */
     void cancel(Predicate<Arrival> matches) {
         for (Arrival arrival : List.copyOf(arrivals)) {
             if (matches.test(arrival)) {
@@ -194,12 +179,8 @@ final class Receiving {
         // Beaten entries are lost only if they are taken. Otherwise the ticket may be outdated.
         machine.holding.reportConflict(arrival.conflicts.minus(arrival.beaten.minus(taken)));
         machine.holding.drop(arrival.keys.minus(taken));
-        if (arrival.isComplete) {
-            return;
-        }
         Inbound in = arrival.sender.in;
         in.arrival = null;
-        in.hasCopyFailed |= arrival.kind == Kind.COPY;
         if (arrival.kind == Kind.TRANSFER) {
             in.ended = arrival.number;
             in.taken = taken;
@@ -222,10 +203,6 @@ final class Receiving {
         }
         if (arrival.kind == Kind.TRANSFER) {
             take(arrival);
-        } else if (arrival.kind == Kind.COPY) {
-            arrival.isComplete = true;
-            arrival.progressAt = now;
-            peer.in.arrival = null;
         } else {
             finish(arrival, Ranges.NONE);
             machine.joining.takeSample(peer, arrival.hasEntries);

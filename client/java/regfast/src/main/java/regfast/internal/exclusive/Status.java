@@ -7,8 +7,6 @@ import regfast.HandoverStats;
 import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.exclusive.Problem.Cause;
 import regfast.internal.exclusive.Ticket.Kind;
-import regfast.internal.lifecycle.Fields;
-import regfast.internal.lifecycle.Group;
 import regfast.internal.lifecycle.Transfers;
 
 /** Tells the lifecycle, the application and the operator how the handover is doing. */
@@ -124,7 +122,7 @@ final class Status {
         long since = timers.now - timers.limit;
         return machine.holding.cleanups.stream().anyMatch(c -> c.isStarted && c.startedAt < since)
                 || machine.receiving.arrivals.stream()
-                        .anyMatch(a -> !a.isComplete && !a.isReading && a.progressAt < since);
+                        .anyMatch(a -> !a.isReading && a.progressAt < since);
     }
 
     private Problem findProblem() {
@@ -193,13 +191,11 @@ final class Status {
                         : "it has not joined its group yet");
     }
 
-    /** Answers the lifecycle. It walks the next ring only while the member announces a weight. */
-    Transfers transfers(Group summary) {
-        boolean isAnnouncing = summary.self().nextWeight() != Fields.NONE;
+    /** Answers the lifecycle. */
+    Transfers transfers() {
         boolean hasKeys = !machine.leaving.canLeave();
         return new Transfers(
-                isAnnouncing && machine.copying.hasCopies(),
-                isAnnouncing && machine.hasPeer(Copying::isCopying),
+                /* hasCopies= */ false,
                 machine.joining.hasJoined || machine.joining.isOnTrial,
                 machine.joining.isOnTrial,
                 hasKeys,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import java.util.BitSet;
 import java.util.List;
 import regfast.internal.ring.Placement;
 
@@ -10,7 +9,7 @@ final class Ticket {
     enum Kind {
         OFFER,
         TRANSFER,
-        COPY,
+        COPY, // Only members of regfast 0.3 send first copies, which this library refuses.
         ANSWER,
         SAMPLE;
 
@@ -39,8 +38,6 @@ final class Ticket {
     static final List<Kind> KINDS = List.of(Kind.values());
     static final List<Placement> PLACEMENTS = List.of(Placement.V2, Placement.CRC32);
 
-    static final int BITMAP_SIZE = 8192;
-
     final Kind kind;
     Placement placement;
     String group;
@@ -48,8 +45,7 @@ final class Ticket {
     Name receiver;
     long number; // an answer repeats that of its offer
     Ranges ranges; // those of an answer have been taken
-    long copy; // the number of the copy that a transfer builds on, or 0
-    BitSet changed; // since that copy; null without one
+    long copy; // It numbers the first copy that a transfer relies on. This library sends 0.
 
     String address = ""; // of the sender
     long nonce; // the sender's for the receiver
@@ -82,6 +78,6 @@ final class Ticket {
 
     /** Returns the keys whose entries follow. */
     KeySet keys() {
-        return new KeySet(placement, ranges, changed, kind != Kind.TRANSFER);
+        return new KeySet(placement, ranges, kind != Kind.TRANSFER);
     }
 }

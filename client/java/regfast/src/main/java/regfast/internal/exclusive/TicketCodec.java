@@ -7,8 +7,6 @@ import java.nio.BufferUnderflowException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.ArrayList;
-import java.util.Arrays;
-import java.util.BitSet;
 import java.util.List;
 import regfast.internal.Names;
 import regfast.internal.exclusive.Labels.Span;
@@ -44,9 +42,6 @@ final class TicketCodec {
         } else {
             putRanges(out, ticket.ranges);
         }
-        if (ticket.copy != 0) {
-            out.bytes(Arrays.copyOf(ticket.changed.toByteArray(), Ticket.BITMAP_SIZE));
-        }
         return out.toBytes();
     }
 
@@ -68,8 +63,7 @@ final class TicketCodec {
         }
     }
 
-    static Ticket decode(ByteBuffer header, ByteBuffer body)
-            throws RefusedMessageException {
+    static Ticket decode(ByteBuffer header, ByteBuffer body) throws RefusedMessageException {
         try {
             Ticket ticket = getHeader(header.order(ByteOrder.LITTLE_ENDIAN));
             getBody(body.order(ByteOrder.LITTLE_ENDIAN), ticket);
@@ -116,9 +110,6 @@ final class TicketCodec {
             ticket.ranges = ticket.labels.keys();
         } else {
             ticket.ranges = getRanges(in);
-        }
-        if (ticket.copy != 0) {
-            ticket.changed = BitSet.valueOf(getBytes(in, Ticket.BITMAP_SIZE));
         }
     }
 

@@ -8,11 +8,9 @@ import java.util.Map;
  *
  * @param ownAddress that this member has registered; empty if it is not known yet
  * @param members by id, in the bytewise order of the ids
- * @param next the ring after the announced changes
  */
-record View(
-        boolean isCurrent, String ownAddress, Map<String, Listing> members, Arcs ring, Arcs next) {
-    static final View NONE = new View(false, "", Map.of(), Arcs.EMPTY, Arcs.EMPTY);
+record View(boolean isCurrent, String ownAddress, Map<String, Listing> members, Arcs ring) {
+    static final View NONE = new View(false, "", Map.of(), Arcs.EMPTY);
 
     Listing find(Name name) {
         Listing listed = members.getOrDefault(name.id(), Listing.NONE);

@@ -7,21 +7,18 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import regfast.Member;
-import regfast.RegfastException;
 import regfast.internal.exclusive.Listing.Version;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.lifecycle.Fields;
 import regfast.internal.ring.GroupSnapshot;
 import regfast.internal.ring.Ring;
 
-/** Turns snapshots into the machine's views, and keeps the rings that have not changed. */
+/** Turns snapshots into the machine's views, and keeps a ring that has not changed. */
 final class Views {
     private final MemberLog log;
     private GroupSnapshot snapshot;
     private Map<String, Listing> members;
     private Arcs ring = Arcs.EMPTY;
-    private Ring nextSource = Ring.EMPTY;
-    private Arcs next = Arcs.EMPTY;
 
     Views(MemberLog log) {
         this.log = log;
@@ -32,7 +29,7 @@ final class Views {
             convert(latest);
             snapshot = latest;
         }
-        return new View(isCurrent, ownAddress, members, ring, next);
+        return new View(isCurrent, ownAddress, members, ring);
     }
 
     private void convert(GroupSnapshot latest) {
@@ -48,27 +45,6 @@ final class Views {
         if (snapshot == null || latest.ring() != snapshot.ring()) {
             ring = arcs(latest.ring());
         }
-        Ring announced = announced(latest);
-        if (!hasSameOwners(announced, nextSource)) {
-            next = arcs(announced);
-            nextSource = announced;
-        }
-    }
-
-    private static Ring announced(GroupSnapshot snapshot) {
-        try {
-            return snapshot.nextRing() == snapshot.ring() ? Ring.EMPTY : snapshot.nextRing();
-        } catch (RegfastException tooLarge) {
-            return Ring.EMPTY; // the keys then move without first copies
-        }
-    }
-
-    private static boolean hasSameOwners(Ring a, Ring b) {
-        boolean isSame = a.placement() == b.placement() && a.members().size() == b.members().size();
-        for (int i = 0; isSame && i < a.members().size(); i++) {
-            isSame = Ring.isSameOwner(a.members().get(i), b.members().get(i));
-        }
-        return isSame;
     }
 
     private static Arcs arcs(Ring ring) {

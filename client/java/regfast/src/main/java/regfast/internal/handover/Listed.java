@@ -28,12 +28,7 @@ public record Listed(Service service, long instance) {
                 group.registryInstance(),
                 defaultWeight(others),
                 withOwnId.filter(this::isSelf).map(Listed::entry).orElse(Group.Entry.UNLISTED),
-                withOwnId.filter(member -> !isSelf(member) && isRunning(member)).isPresent(),
                 others.stream().map(Listed::entry).toList());
-    }
-
-    private static boolean isRunning(Member member) {
-        return member.state() != Member.State.LEFT && member.state() != Member.State.FAILED;
     }
 
     private static Group.Entry entry(Member member) {

@@ -25,12 +25,10 @@ public record Group(Copy copy, boolean isUnknown, String obstacle) {
      *
      * @param registry the instance of the registry from which it comes
      * @param defaultWeight that the registry would give this member
-     * @param hasTwin whether another running instance is listed under this member's id
      * @param others the members with other ids
      */
-    public record Copy(
-            long registry, int defaultWeight, Entry self, boolean hasTwin, List<Entry> others) {
-        public static final Copy NONE = new Copy(0, 0, Entry.UNLISTED, false, List.of());
+    public record Copy(long registry, int defaultWeight, Entry self, List<Entry> others) {
+        public static final Copy NONE = new Copy(0, 0, Entry.UNLISTED, List.of());
     }
 
     boolean hasCopy() {
@@ -39,10 +37,6 @@ public record Group(Copy copy, boolean isUnknown, String obstacle) {
 
     public Entry self() {
         return copy.self;
-    }
-
-    boolean hasOtherOwner() {
-        return copy.others.stream().anyMatch(Entry::inRing);
     }
 
     boolean hasOtherHealthyOwner() {

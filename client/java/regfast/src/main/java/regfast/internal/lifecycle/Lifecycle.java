@@ -116,9 +116,9 @@ public final class Lifecycle {
         return !isPast(Phase.JOINING) && wanted.next() == NONE;
     }
 
-    /** Returns whether the member is leaving, and no longer waits for copies. */
-    public boolean isHandingOver() {
-        return isPast(Phase.ANNOUNCING) && wanted.next() == NONE;
+    /** Returns whether the member is leaving, or has left. */
+    public boolean hasBegunToLeave() {
+        return isPast(Phase.ANNOUNCING);
     }
 
     /** Returns whether the member keeps an earlier weight, because the new one is refused. */
@@ -176,7 +176,7 @@ public final class Lifecycle {
     void setNextWeight(int weight) {
         checkOpen();
         if (options.isExclusive()) {
-            throw new RegfastException(Code.INVALID, "an exclusive member announces by itself");
+            throw new RegfastException(Code.INVALID, "an exclusive member announces no weights");
         }
         setWeight(ramp.isOn ? target : wanted.weight(), false);
         wanted = wanted.withNext(weight);
@@ -393,11 +393,7 @@ public final class Lifecycle {
 
     /** Returns whether entries should be copied before the member takes its target weight. */
     private boolean wantsCopies() {
-        if (!options.makesCopies() || target == wanted.weight()) {
-            return false;
-        }
-        // Of two instances with one id only one is listed, so there is no next ring between them.
-        return !options.isExclusive() || (group.hasOtherOwner() && !group.copy().hasTwin());
+        return options.makesCopies() && target != wanted.weight();
     }
 
     /** Returns whether the member may take its first weight. */
@@ -432,10 +428,6 @@ public final class Lifecycle {
             copyTimer.stop(); // no other member has seen the announcement
             return false;
         }
-        if (transfers.isCopying()) {
-            copyTimer.stop(); // the limit counts the time without progress
-            return false;
-        }
         if (group.obstacle() != null || copyTimer.hasElapsed(options.limit())) {
             incomplete++;
             return true;
@@ -448,9 +440,6 @@ public final class Lifecycle {
             return false;
         }
         boolean isComplete = group.self().nextWeight() == wanted.next() && transfers.hasCopies();
-        if (options.isExclusive()) {
-            return isComplete;
-        }
         if (group.copy().registry() != announcedAt && group.copy().others().isEmpty()) {
             return false; // the registry has restarted, and the others have yet to register again
         }

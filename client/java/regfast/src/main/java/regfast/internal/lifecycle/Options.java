@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.lifecycle;
 
-import regfast.Exclusive;
 import regfast.Service;
 
 /**
  * What does not change during a member's life. Times are in nanoseconds.
  *
  * @param weight or {@link Fields#DEFAULT}
- * @param makesCopies whether it has the cache handover, or the exclusive one's first copies
+ * @param makesCopies whether it has the cache handover
  * @param limit of one handover
  * @param slowStart 0 turns it off
  */
@@ -24,9 +23,7 @@ public record Options(
         return new Options(
                 service.weight().orElse(Fields.DEFAULT),
                 service.exclusive().isPresent(),
-                service.exclusive()
-                        .map(Exclusive::firstCopy)
-                        .orElse(service.handover().isPresent()),
+                service.handover().isPresent(),
                 service.handoverTimeout().toNanos(),
                 service.slowStart().toNanos(),
                 service.startUnhealthy());

@@ -3,10 +3,9 @@ package regfast.internal.lifecycle;
 
 /**
  * The answers of a member's handover, based on the same copy as its {@link Group}. The cache
- * handover gives only the first.
+ * handover gives only the first, and the exclusive handover only the others.
  *
  * @param hasCopies whether the copies for the next ring are complete in both directions
- * @param isCopying whether a copy makes progress
  * @param isFounded whether the member may take its first weight, unless it is on trial
  * @param isOnTrial whether it has yet to show that it can receive entries
  * @param hasKeys whether leaving now would lose state
@@ -16,7 +15,6 @@ package regfast.internal.lifecycle;
  */
 public record Transfers(
         boolean hasCopies,
-        boolean isCopying,
         boolean isFounded,
         boolean isOnTrial,
         boolean hasKeys,
@@ -24,6 +22,6 @@ public record Transfers(
         String status,
         String problem) {
     public static Transfers ofCopies(boolean hasCopies) {
-        return new Transfers(hasCopies, false, false, false, false, false, "", "");
+        return new Transfers(hasCopies, false, false, false, false, "", "");
     }
 }

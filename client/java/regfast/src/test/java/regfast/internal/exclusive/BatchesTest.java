@@ -29,8 +29,7 @@ class BatchesTest {
                         Proxy.newProxyInstance(
                                 Host.class.getClassLoader(), new Class<?>[] {Host.class}, answers);
         var options =
-                new Machine.Options(
-                        "group", new Name("self", 1), 1000, 0, Batches.BUDGET, false);
+                new Machine.Options("group", new Name("self", 1), 1000, 0, Batches.BUDGET, false);
         Machine machine = new Machine(host, options);
         Map<String, Listing> members = new LinkedHashMap<>();
         long[] lasts = new long[receivers];
@@ -44,7 +43,7 @@ class BatchesTest {
         int[] owners = IntStream.range(0, receivers).toArray();
         Arcs ring = new Arcs(Placement.V2, List.copyOf(members.values()), lasts, owners);
         machine.holding.keep(Labels.of(Ranges.ALL, Label.bornAt(1)));
-        machine.observe(0, new View(false, "", members, ring, Arcs.EMPTY));
+        machine.observe(0, new View(false, "", members, ring));
         return machine;
     }
 

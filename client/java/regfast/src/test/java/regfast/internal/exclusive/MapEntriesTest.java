@@ -13,7 +13,6 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
-import java.util.BitSet;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
@@ -30,20 +29,11 @@ class MapEntriesTest {
     private record Entry(String key, String value, Map<String, String> positions) {}
 
     private record Selection(
-            String name,
-            String placement,
-            List<List<String>> ranges,
-            List<Integer> bits,
-            Set<String> keys) {
+            String name, String placement, List<List<String>> ranges, Set<String> keys) {
         KeySet toKeys() {
             Ranges.Builder all = new Ranges.Builder();
             ranges.forEach(range -> all.add(position(range.get(0)), position(range.get(1))));
-            BitSet changed = null;
-            if (bits != null) {
-                changed = new BitSet();
-                bits.forEach(changed::set);
-            }
-            return new KeySet(Placement.of(placement), all.build(), changed, false);
+            return new KeySet(Placement.of(placement), all.build());
         }
     }
 

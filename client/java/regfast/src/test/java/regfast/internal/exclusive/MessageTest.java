@@ -21,7 +21,6 @@ import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Arrays;
-import java.util.BitSet;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
@@ -37,7 +36,6 @@ import regfast.internal.wire.Encoder;
 
 class MessageTest {
     private static final HexFormat HEX = HexFormat.of();
-
 
     static Stream<JsonObject> vectors() throws IOException {
         return read("messages-2.json");
@@ -120,8 +118,6 @@ class MessageTest {
         ticket.claimed = ranges(vector, "claimed");
         ticket.awaited = ranges(vector, "awaited");
         ticket.labels = new Labels(list(vector, "labels").stream().map(MessageTest::span).toList());
-        ticket.changed = ticket.copy == 0 ? null : new BitSet();
-        list(vector, "bits").forEach(bit -> ticket.changed.set(bit.getAsInt()));
         return ticket;
     }
 
@@ -150,7 +146,10 @@ class MessageTest {
 
     @Test
     void writesTheVectors() throws IOException {
-        for (JsonObject vector : read("messages-2.json").toList()) {
+        for (JsonObject vector : vectors().toList()) {
+            if (number(vector, "copy") != 0) {
+                continue; // Only regfast 0.3 writes the bitmap of such a transfer.
+            }
             ByteArrayOutputStream out = new ByteArrayOutputStream();
             MessageWriter writer = new MessageWriter(out, ticket(vector), text(vector, "secret"));
             for (JsonElement entry : list(vector, "entries")) {
@@ -256,10 +255,7 @@ class MessageTest {
             assertArrayEquals(Arrays.copyOfRange(message, start, start + header.length), header);
             ByteBuffer body = ByteBuffer.wrap(TicketCodec.body(ticket));
             Ticket again =
-                    assertDoesNotThrow(
-                            () ->
-                                    TicketCodec.decode(
-                                            ByteBuffer.wrap(header), body));
+                    assertDoesNotThrow(() -> TicketCodec.decode(ByteBuffer.wrap(header), body));
             assertArrayEquals(encode(ticket), encode(again));
             reader.skipEntries();
         } catch (IOException refused) {

@@ -2,7 +2,6 @@
 package regfast.internal.exclusive;
 
 import java.util.ArrayList;
-import java.util.BitSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
@@ -25,7 +24,6 @@ final class ReplayHost implements Host {
     private Ranges busy;
     private Ranges awaited;
     private Ranges used;
-    private Ranges noted;
     private boolean isSizeKnown;
     private Size size;
 
@@ -35,7 +33,6 @@ final class ReplayHost implements Host {
         busy = call.readRanges();
         awaited = call.readRanges();
         used = call.readRanges();
-        noted = call.readRanges();
         isSizeKnown = call.readBoolean();
         size = call.readSize();
         servedBefore = served;
@@ -87,20 +84,6 @@ final class ReplayHost implements Host {
         Ranges positions = used;
         used = Ranges.NONE;
         return positions;
-    }
-
-    @Override
-    public void note(boolean isOn) {
-        noted = Ranges.NONE;
-    }
-
-    @Override
-    public BitSet noted() {
-        BitSet bitmap = new BitSet();
-        for (int i = 0; i < noted.size(); i++) {
-            bitmap.set(KeySet.bitOf(noted.first(i)));
-        }
-        return bitmap;
     }
 
     @Override

@@ -6,8 +6,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import regfast.HandoverStats;
-import regfast.internal.lifecycle.Fields;
-import regfast.internal.lifecycle.Group;
 import regfast.internal.lifecycle.Transfers;
 
 /** Makes the recorded calls of one member's life, through the entry points of the real host. */
@@ -76,9 +74,7 @@ final class ReplayedMember {
         long firstNonce = call.readLong();
         int batchBudget = call.readInt();
         boolean isStateless = call.readBoolean();
-        var options =
-                new Machine.Options(
-                        group, self, limit, firstNonce, batchBudget, isStateless);
+        var options = new Machine.Options(group, self, limit, firstNonce, batchBudget, isStateless);
         machine = new Machine(host, options);
     }
 
@@ -90,8 +86,7 @@ final class ReplayedMember {
             members.put(member.name().id(), member);
         }
         ring = call.readRing(ring);
-        Arcs nextRing = call.readRing(ring);
-        machine.observe(now, new View(isCurrent, ownAddress, members, ring, nextRing));
+        machine.observe(now, new View(isCurrent, ownAddress, members, ring));
     }
 
     private void step() {
@@ -107,11 +102,7 @@ final class ReplayedMember {
     }
 
     private void status() {
-        boolean isAnnouncing = call.readBoolean();
-        var self = new Group.Entry(true, true, false, isAnnouncing ? 1 : Fields.NONE);
-        var summary = new Group(new Group.Copy(0, 0, self, false, List.of()), false, null);
-        Transfers transfers = machine.status.transfers(summary);
-        results.add(transfers.hasCopies()).add(transfers.isCopying());
+        Transfers transfers = machine.status.transfers();
         results.add(transfers.isFounded()).add(transfers.isOnTrial());
         results.add(transfers.hasKeys()).add(transfers.isTrying());
         results.add(machine.status.isSettled()).add(transfers.status());

@@ -112,10 +112,10 @@ class StoreTest {
                         calls.add("added");
                     }
                 };
-        Size full = new Size(Copying.SAMPLE_ENTRIES, 4L * Copying.SAMPLE_ENTRIES);
+        Size full = new Size(Sampling.SAMPLE_ENTRIES, 4L * Sampling.SAMPLE_ENTRIES);
         assertEquals(new Giving.Packing(false, full, Ranges.NONE), pack(Kind.SAMPLE, many));
         assertEquals("copy", calls.get(0));
-        assertEquals(Copying.SAMPLE_ENTRIES, Collections.frequency(calls, "added"));
+        assertEquals(Sampling.SAMPLE_ENTRIES, Collections.frequency(calls, "added"));
     }
 
     @Test

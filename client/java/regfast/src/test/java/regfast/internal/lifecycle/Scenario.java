@@ -18,8 +18,7 @@ final class Scenario {
     private final Lifecycle life;
     private List<String> state = describe(new Lifecycle(options(List.of())));
     private Group group = Group.UNREAD;
-    private Transfers transfers =
-            new Transfers(false, false, false, false, false, false, "empty", "");
+    private Transfers transfers = new Transfers(false, false, false, false, false, "empty", "");
     private long now;
     private long wake;
 
@@ -87,7 +86,7 @@ final class Scenario {
         return new Options(
                 number(value(words, "weight", "default")),
                 words.contains("exclusive"),
-                words.contains("handover") || words.contains("first-copy"),
+                words.contains("handover"),
                 time("10000"),
                 time(value(words, "slow-start", "0")),
                 words.contains("unhealthy"));
@@ -107,21 +106,18 @@ final class Scenario {
             return new Group(Group.Copy.NONE, false, "unusable");
         }
         Group.Entry self = Group.Entry.UNLISTED;
-        boolean hasTwin = false;
         List<Group.Entry> others = new ArrayList<>();
         for (String word : words) {
             List<String> member = List.of(word.split(",", -1));
             if (member.get(0).equals("self")) {
                 self = entry(member);
-            } else if (member.get(0).equals("same-id")) {
-                hasTwin = !member.contains("failed");
-            } else if (!member.get(0).contains("=")) {
+            } else if (!member.get(0).equals("same-id") && !member.get(0).contains("=")) {
                 others.add(entry(member));
             }
         }
         int registry = number(value(words, "registry", "1"));
         int weight = number(value(words, "default", "1000"));
-        return new Group(new Group.Copy(registry, weight, self, hasTwin, others), false, null);
+        return new Group(new Group.Copy(registry, weight, self, others), false, null);
     }
 
     private static Group.Entry entry(List<String> words) {
@@ -135,7 +131,6 @@ final class Scenario {
     private Transfers transfers(List<String> words) {
         return new Transfers(
                 words.contains("copies"),
-                words.contains("copying"),
                 words.contains("founded"),
                 words.contains("trial"),
                 words.contains("keys"),
