@@ -68,7 +68,7 @@ class Message:
     bitmap: bytes = b""
     placement: str = "v2"
     group: str = GROUP
-    version: int = 1
+    version: int = 2  # With 1, a test plays a member of regfast 0.2.
     suffix: bytes = b""  # further bytes of the ticket
     # Only version 2 has these.
     addr: str = ""
@@ -212,7 +212,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Peer:
     """Collects `messages`, and answers each kind with the word in `replies`. Its instance is 1."""
 
-    def __init__(self, cluster, registry, name="peer", version=1):
+    def __init__(self, cluster, registry, name="peer", version=2):
         self.version = version
         self.registry, self.name, self.messages, self.sequence = registry, name, [], 0
         self.replies = dict.fromkeys(KINDS, "ok")
@@ -242,7 +242,7 @@ class Peer:
         """Registers or changes its lease. A `status` of None is not exclusive."""
         self.sequence += 1
         meta = {"exclusive-handover": status} if status else {}
-        if self.version == 2:
+        if status and self.version == 2:
             meta["exclusive-version"] = "2"
         self.connection = self.registry.hold(
             GROUP, self.name, addr=self.addr, sequence=self.sequence, meta=meta, **fields

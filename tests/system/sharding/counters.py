@@ -4,7 +4,7 @@
 A member in any language takes the arguments ID HOST:PORT REGISTRIES, the secret in HANDOVER_SECRET, and the time limit
 in LIMIT. It answers POST /KEY with "ID COUNT". The members and the clients in Go and Java also follow these variables:
 
-    GRPC, FIRST_COPY, NOT_EXCLUSIVE    turn that on
+    GRPC, NOT_EXCLUSIVE                turn that on
     SECOND_SECRET, TLS_CERT, TLS_KEY
     TTL, DRAIN_DELAY                   durations of a member, such as "3s"
     PACK_DELAY                         the time for packing one entry

@@ -20,14 +20,13 @@ full, serial = pytest.mark.full, pytest.mark.serial
 GROUPS = {
     "http": (["go"], {}),
     "grpc": (["go"], {"GRPC": 1}),
-    "copies": (["go"], {"FIRST_COPY": 1}),
     "mixed": (["c", "python", "go"], {}),
 }
 # A JVM that has just started is too slow for the limits on the time of a request.
 JAVA_GROUPS = {
     "java_mixed": (["python", "java", "go", "java"], {}),
     "java_grpc": (["java", "go"], {"GRPC": 1}),
-    "java_copies": (["java", "go"], {"FIRST_COPY": 1}),
+    "java_http": (["java", "go"], {}),
 }
 ALL_GROUPS = GROUPS | JAVA_GROUPS
 
@@ -101,12 +100,12 @@ CHANGES = [rolling_restart, drain_and_undrain, ten_start_then_stop, ten_replace_
 
 @pytest.mark.ci
 @pytest.mark.parametrize(
-    "group", [*GROUPS, "java_mixed", pytest.param("java_grpc", marks=full), pytest.param("java_copies", marks=full)]
+    "group", [*GROUPS, "java_mixed", pytest.param("java_grpc", marks=full), pytest.param("java_http", marks=full)]
 )
 def test_each_kind_of_move_once(repeat, group):
     def scenario(counters):
         a, b = counters.start("a", "b")
-        counters.send(language="java" if group in ("java_grpc", "java_copies") else "go")
+        counters.send(language="java" if group in ("java_grpc", "java_http") else "go")
         for change, member in (rolling_restart, a), (drain_and_undrain, b), (restart_under_the_same_id, b):
             change(counters, [member])
         assert_nothing_is_lost(counters)
@@ -177,16 +176,13 @@ def test_time_of_a_rolling_restart(repeat, group):
 
 @serial
 @pytest.mark.parametrize("group", ["http", "grpc"])
-def test_time_of_50_megabytes(repeat, group):
+def test_a_move_of_50_megabytes(repeat, group):
     def scenario(counters):
         counters.start("a", BALLAST=100_000_000)
         return longest_request(counters, lambda: counters.await_replies(*counters.start("b")))
 
-    plain, copied = (statistics.median(repeat(scenario, FIRST_COPY=option, **GROUPS[group][1])) for option in (None, 1))
-    print(
-        f"result: the longest request took {plain * 1000:.0f} ms, and {copied * 1000:.0f} ms with a first copy: {copied / plain:.2f}"
-    )
-    assert copied <= 0.25 * plain
+    longest = statistics.median(repeat(scenario, **GROUPS[group][1]))
+    print(f"result: the longest request took {longest * 1000:.0f} ms")
 
 
 def kill(counters, victim):

@@ -126,12 +126,6 @@ def test_a_slow_link(new_group, old, new):
 
 
 @full
-@pytest.mark.parametrize("language", ["go", "java"], ids=language_id)
-def test_a_slow_link_with_a_first_copy(new_group, language):
-    join_over_a_slow_link(new_group(has_hosts=True, FIRST_COPY=1), language, language)
-
-
-@full
 @pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
 def test_readiness_outlasts_an_outage(new_group, language):
     counters = new_group(languages=[language])

@@ -101,7 +101,6 @@ def test_unfinished_messages(cluster, new_group, language, protocol, version):
     encode = grpc_request if protocol == "grpc" else http_request
     # No timer ends the messages, and a small young generation keeps a JVM's garbage out of the measurement.
     env = {
-        "REFUSE_VERSION_1": 1,
         "GRPC": 1 if protocol == "grpc" else None,
         "LIMIT": LONG_LIMIT,
         "JAVA_TOOL_OPTIONS": "-Xmn8m",
@@ -127,8 +126,8 @@ def test_unfinished_messages(cluster, new_group, language, protocol, version):
 
 @pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
 def test_a_recorded_header_stays_in_the_budget(cluster, new_group, language):
-    (member,) = new_group(REFUSE_VERSION_1=1, LIMIT=LONG_LIMIT).start("a", language=language)
-    recorded = Message("copy", ("b", 1), ("c", 1), 1, version=2).encode()[:-1]
+    (member,) = new_group(LIMIT=LONG_LIMIT).start("a", language=language)
+    recorded = Message("sample", ("b", 1), ("c", 1), 1).encode()[:-1]
     connections = [cluster.enter(connect(member)) for _ in range(100)]
     for connection in connections:
         connection.sendall(http_request(recorded, is_message=True))
