@@ -62,6 +62,10 @@ def test_the_map_and_tasks(build, placement):
     run(*java_program("regfast.programs.MapScenarios"), placement, env=env, timeout=240)
 
 
+def test_a_store_cannot_close_its_member(registry):
+    run(*scenario(registry, "close_in_store"), timeout=120)
+
+
 def test_a_callback_may_close_the_client(registry):
     assert "still runs" not in run(*scenario(registry, "close_in_callback"), timeout=120).stderr
     registry.await_state("web", "a", "left")

@@ -107,6 +107,12 @@ public interface Client extends AutoCloseable {
     /**
      * Closes the client's registrations and watches, interrupts callbacks that are still running,
      * and waits until its threads have ended. Calls in progress fail with {@code CLOSED}.
+     *
+     * <p>Members with the {@link Exclusive} handover first hand over, as by {@link
+     * Registration#close}. Other members leave at once.
+     *
+     * @throws RegfastException with {@code STATE_LOST} if one of those members has lost keys. The
+     *     client is closed nevertheless.
      */
     @Override
     void close();

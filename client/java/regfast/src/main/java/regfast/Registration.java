@@ -135,8 +135,7 @@ public interface Registration extends AutoCloseable {
      * is thrown here, but is only logged if it follows the interrupt.
      *
      * <p>The tasks for a key do not overlap in planned moves. They can overlap after a pause, in a
-     * partition, after {@link #close}, and when {@link #shutdown} gives up on a task that does not
-     * end.
+     * partition, after {@link #leaveNow}, and when leaving gives up on a task that does not end.
      *
      * @throws RegfastException with {@code CLOSED} or {@code DELETED} when the registration has
      *     ended, or with {@code INVALID} if the key has more than 65264 bytes
@@ -193,8 +192,8 @@ public interface Registration extends AutoCloseable {
      * registration keeps sending the new weight. After {@code LIMIT} the member keeps its previous
      * weight until its quota allows the new one.
      *
-     * <p>The future fails with {@code CLOSED} if {@link #shutdown} or {@link #close} is called
-     * before the weight is stored.
+     * <p>The future fails with {@code CLOSED} if the member begins to leave before the weight is
+     * stored.
      *
      * @param weight from 0 to 65535. With 0 the member drains: it stays listed, and owns no keys.
      */
@@ -202,13 +201,13 @@ public interface Registration extends AutoCloseable {
 
     /**
      * Leaves the group without losing requests: hands over, sets the weight to 0, waits for the
-     * drain delay, and closes. Keep serving until the future completes. To cut it short, call
-     * {@link #close}. It also waits after a lost lease and as a standby, because clients' copies
+     * drain delay, and deregisters. Keep serving until the future completes. To cut it short, call
+     * {@link #leaveNow}. It also waits after a lost lease and as a standby, because clients' copies
      * may still list the member.
      *
      * <p>With the {@link Exclusive} handover it also waits until all keys have been handed over. It
      * gives up when no member has taken a key for three times the handover timeout. It fails with
-     * {@code STATE_LOST} if keys were lost, also by {@link #close}, unless the whole group has
+     * {@code STATE_LOST} if keys were lost, also by {@link #leaveNow}, unless the whole group has
      * ended.
      */
     CompletableFuture<Void> shutdown();
@@ -217,6 +216,24 @@ public interface Registration extends AutoCloseable {
      * Leaves the group at once. It waits until a registry has stored that, for at most the client's
      * timeout. A failure is logged, and the lease then expires. An exclusive member that still
      * holds keys is listed as crashed, and their state is lost.
+     *
+     * @throws RegfastException with {@code STATE_LOST} if keys were lost, unless the whole group
+     *     has ended
+     * @throws IllegalStateException while this thread installs, drops or resets the member's keys
+     */
+    void leaveNow();
+
+    /**
+     * Leaves as {@link #shutdown} does, and waits for that, which takes seconds. An interrupt does
+     * not end the wait, and stays set. If no registry can be reached, the lease expires.
+     *
+     * <p>Stop the server only afterwards, because the handover needs it. A key cannot move while it
+     * is admitted, so within a request, a task or an update of the map, call {@link #shutdown}
+     * instead, and do not wait there.
+     *
+     * @throws RegfastException with {@code STATE_LOST} if keys were lost, unless the whole group
+     *     has ended, or an earlier call of this method or of {@link #leaveNow} has thrown that
+     * @throws IllegalStateException while this thread installs, drops or resets the member's keys
      */
     @Override
     void close();

@@ -91,7 +91,7 @@ class ClientTest {
             CompletableFuture<Snapshot> ready = member.watch().ready();
             member.watch().close();
             assertFalse(member.watch().error().filter(e -> e.code() == Code.CLOSED).isPresent());
-            member.close();
+            member.leaveNow();
             assertEquals(Code.CLOSED, codeOf(ready));
         }
     }

@@ -39,6 +39,7 @@ class AcceptTest {
                         IllegalArgumentException.class,
                         () -> new OwnershipInterceptor(member, (headers, request) -> null, accept));
             }
+            member.leaveNow();
         }
     }
 }

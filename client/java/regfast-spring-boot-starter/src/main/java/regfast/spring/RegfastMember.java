@@ -160,9 +160,11 @@ public final class RegfastMember implements SmartLifecycle {
         join();
     }
 
+    /** Throws a RegfastException with STATE_LOST if the member could not hand over its keys. */
     synchronized void deregister() {
         shouldRegister = false;
         leave();
+        registration().ifPresent(Registration::close);
     }
 
     /** Registers if the application is ready. Spring calls it after the servers have started. */
@@ -207,7 +209,7 @@ public final class RegfastMember implements SmartLifecycle {
         } finally {
             if (health == null) {
                 monitor.close();
-                registration().ifPresent(Registration::close);
+                registration().ifPresent(RegfastMember::abandon);
             }
         }
         hooks().forEach(hook -> hook.postProcessAfterStartRegister(instance));
@@ -304,6 +306,16 @@ public final class RegfastMember implements SmartLifecycle {
         hooks().forEach(hook -> hook.postProcessAfterStopRegister(instance));
     }
 
+    /** Ends a registration after a failed start. An exclusive member may already have keys. */
+    private static void abandon(Registration registration) {
+        if (registration.isExclusive()) {
+            drain(registration);
+        } else {
+            registration.leaveNow();
+        }
+    }
+
+    /** Logs a failure, because Spring passes no exception of a stopping bean to the application. */
     private static void drain(Registration registration) {
         LOG.info("Draining " + name(registration));
         try {

@@ -37,7 +37,7 @@ class OwnershipGuardTest {
                     client.register(Service.builder("web", "a", "127.0.0.1:80").build());
             OwnershipGuard guard = new OwnershipGuard(member, 1);
             assertEquals(503, refusal(guard).status());
-            member.close();
+            member.leaveNow();
             OwnershipGuard.Reply reply = refusal(guard);
             assertTrue(Route.isRefusal(reply.status(), reply.headers()::get));
         }

@@ -172,7 +172,7 @@ public final class MapScenarios {
                         second.update(
                                 "task",
                                 count -> {
-                                    member.close();
+                                    member.leaveNow();
                                     return 7L;
                                 }));
         assertEquals(Optional.of(1L), second.get("task"));

@@ -58,6 +58,7 @@ public final class Scenarios {
                 case "standby" -> scenarios.standby();
                 case "blocked_callbacks" -> scenarios.blockedCallbacks();
                 case "close_in_callback" -> scenarios.closeInCallback();
+                case "close_in_store" -> scenarios.closeInStore();
                 case "out_of_memory" -> scenarios.outOfMemory();
                 case "out_of_memory_in_a_search" -> scenarios.outOfMemoryInASearch();
                 case "error_in_a_handover" -> scenarios.errorInAHandover();
@@ -153,6 +154,7 @@ public final class Scenarios {
         }
         until(() -> member.error().filter(error -> error.code() == Code.CLOSED).isPresent());
         assertThrows(RegfastException.class, () -> member.acquire("alice"));
+        MapScenarios.assertFails(Code.STATE_LOST, client::close);
     }
 
     private static Object field(Object owner, String name) {
@@ -188,12 +190,14 @@ public final class Scenarios {
     }
 
     private void successorWithoutServer() throws InterruptedException {
-        found();
+        Registration predecessor = found().registration;
         Exclusive.StatelessStore store = keys -> {};
         Service service = service("a", 2).exclusive(Exclusive.builder(store).build()).build();
         Registration successor = client.register(service);
         successor.registered().join();
         assertEquals(Code.NOT_READY, successor.readinessError().orElseThrow().code());
+        successor.leaveNow();
+        predecessor.close();
     }
 
     /** A request that does not finish keeps the member from handing over its key. */
@@ -206,7 +210,8 @@ public final class Scenarios {
         CompletableFuture<Void> shutdown = a.shutdown();
         until(() -> !a.ownership("alice").mine());
         assertEquals(Code.CLOSED, codeOf(a.setWeight(900)));
-        a.close();
+        MapScenarios.assertFails(Code.STATE_LOST, a::leaveNow);
+        a.close(); // the loss has been thrown already
         assertEquals(Code.STATE_LOST, codeOf(shutdown));
         assertEquals(Code.NOT_READY, a.readinessError().orElseThrow().code());
         request.close();
@@ -267,6 +272,20 @@ public final class Scenarios {
                 });
         member.setUnhealthy("a change");
         closed.await();
+    }
+
+    private void closeInStore() throws InterruptedException {
+        CompletableFuture<Registration> member = new CompletableFuture<>();
+        CountDownLatch refused = new CountDownLatch(1);
+        Exclusive.StatelessStore store =
+                keys -> {
+                    assertThrows(IllegalStateException.class, member.join()::close);
+                    assertThrows(IllegalStateException.class, client::close);
+                    refused.countDown();
+                };
+        member.complete(KeepingMember.register(client, service("a", 1), Exclusive.builder(store)));
+        refused.await();
+        member.join().leaveNow();
     }
 
     /** Keeps the heap full for longer than the TTL. */

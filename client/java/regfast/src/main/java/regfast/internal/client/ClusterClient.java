@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import regfast.Choice;
 import regfast.Client;
@@ -145,20 +146,35 @@ final class ClusterClient implements Client {
 
     @Override
     public void close() {
+        registrations.forEach(LeasedRegistration::checkMayWait);
         synchronized (this) {
             isClosed = true;
         }
         // They leave at the same time, because each may wait for the timeout.
-        List<CompletableFuture<Void>> leaving =
-                registrations.stream()
-                        .map(each -> CompletableFuture.runAsync(each::close, threads.callbacks()))
-                        .toList();
+        List<CompletableFuture<Void>> leaving = registrations.stream().map(this::leave).toList();
         try {
-            leaving.forEach(CompletableFuture::join);
+            awaitAll(leaving);
         } finally {
             lookups.close();
             watches.close();
             threads.close();
+        }
+    }
+
+    private CompletableFuture<Void> leave(Registration member) {
+        Runnable leave = member.isExclusive() ? member::close : member::leaveNow;
+        return CompletableFuture.runAsync(leave, threads.callbacks());
+    }
+
+    /** Waits for every member, so that the failure of one cuts no other handover short. */
+    private static void awaitAll(List<CompletableFuture<Void>> leaving) {
+        try {
+            CompletableFuture.allOf(leaving.toArray(CompletableFuture<?>[]::new)).join();
+        } catch (CompletionException e) {
+            if (e.getCause() instanceof RegfastException loss) {
+                throw new RegfastException(loss.code(), loss.getMessage(), loss);
+            }
+            throw e;
         }
     }
 }

@@ -124,6 +124,11 @@ public final class ExclusiveHandover {
         return keeper.apply(machine -> machine.status.isSettled());
     }
 
+    /** Returns whether the current thread installs, drops or resets keys. */
+    public boolean isCallingStore() {
+        return keeper.isCallingStore();
+    }
+
     public boolean holds(byte[] key) {
         return keeper.holds(key);
     }

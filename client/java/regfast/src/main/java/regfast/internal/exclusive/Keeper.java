@@ -252,6 +252,10 @@ final class Keeper implements Host {
         return true;
     }
 
+    boolean isCallingStore() {
+        return Thread.holdsLock(storeLock);
+    }
+
     boolean holds(byte[] key) {
         return gate.holds(key);
     }

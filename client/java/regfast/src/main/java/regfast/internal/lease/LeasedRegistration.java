@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
@@ -69,6 +70,7 @@ public final class LeasedRegistration implements Registration {
     private final CompletableFuture<Optional<RegfastException>> closed = new CompletableFuture<>();
     private CompletableFuture<Void> lastChange = CompletableFuture.completedFuture(null);
     private volatile GroupWatch watch;
+    private volatile boolean hasThrownLoss;
 
     public LeasedRegistration(
             Client client,
@@ -121,7 +123,7 @@ public final class LeasedRegistration implements Registration {
 
     private void startExclusive() {
         try {
-            exclusive = new ExclusiveHandover(service, lease, watch(), this::close);
+            exclusive = new ExclusiveHandover(service, lease, watch(), this::end);
         } catch (IllegalArgumentException mapInUse) {
             closeWatch();
             throw mapInUse;
@@ -349,14 +351,14 @@ public final class LeasedRegistration implements Registration {
         try {
             lease.await(lease::hasLeft, Deadline.never());
         } finally {
-            close();
+            end();
+            onClose.accept(this);
         }
         RegfastException failure = closed.join().orElse(null);
         Outcome outcome = lease.ask(Lifecycle::outcome);
-        Optional<String> loss = exclusive == null ? Optional.empty() : exclusive.loss();
+        Optional<RegfastException> loss = loss();
         if (loss.isPresent()) {
-            String text = "the member has left without handing over all keys; " + loss.get();
-            throw new RegfastException(Code.STATE_LOST, text, failure);
+            throw loss.get();
         }
         if (failure != null && failure.code() != Code.CLOSED) {
             throw failure;
@@ -386,6 +388,62 @@ public final class LeasedRegistration implements Registration {
 
     @Override
     public void close() {
+        checkMayWait();
+        if (hasThrownLoss) {
+            return;
+        }
+        try {
+            shutdown().join();
+        } catch (CompletionException e) {
+            // A loss is thrown below. After a failure of the registries, the lease expires.
+            if (!(e.getCause() instanceof RegfastException)) {
+                throw e;
+            }
+        }
+        throwIfStateWasLost();
+    }
+
+    @Override
+    public void leaveNow() {
+        checkMayWait();
+        end();
+        onClose.accept(this);
+        throwIfStateWasLost();
+    }
+
+    /** Throws an IllegalStateException if leaving would wait forever for the calling thread. */
+    public void checkMayWait() {
+        if (exclusive != null && exclusive.isCallingStore()) {
+            throw new IllegalStateException(
+                    "a method of the store cannot wait until its member has left; call shutdown");
+        }
+    }
+
+    private void throwIfStateWasLost() {
+        Optional<RegfastException> loss = loss();
+        if (loss.isPresent()) {
+            hasThrownLoss = true;
+            throw loss.get();
+        }
+    }
+
+    /** Returns the error for the keys that the member has lost. Call it after {@link #end}. */
+    private Optional<RegfastException> loss() {
+        if (exclusive == null) {
+            return Optional.empty();
+        }
+        RegfastException cause = closed.join().orElse(null);
+        return exclusive
+                .loss()
+                .map(reason -> "the member has left without handing over all keys; " + reason)
+                .map(text -> new RegfastException(Code.STATE_LOST, text, cause));
+    }
+
+    /**
+     * Stops all threads and deregisters. The client still knows the registration afterwards, so
+     * that closing the client reports the loss of a member that has ended by itself.
+     */
+    private void end() {
         if (isClosing.getAndSet(true)) {
             closed.join();
             return;
@@ -413,7 +471,6 @@ public final class LeasedRegistration implements Registration {
             wasInterrupted = true;
         } finally {
             closeWatch();
-            onClose.accept(this);
             closed.complete(Optional.ofNullable(failure));
         }
         if (wasInterrupted) {
