@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from typing import Self
 
 from ._guard import ClosedError, Guard
-from ._library import EMISDIRECTED, KEY_SIZE_MAX, error_of, lib, local, text_of
+from ._library import EMISDIRECTED, KEY_SIZE_MAX, MisdirectedError, error_of, lib, local, text_of
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
 
@@ -76,6 +76,18 @@ class Permit:
 class Access(Permit):
     """An access to a map. Any admitted request for its key admits it too, even if the key has stopped. Another access
     does not, so that accesses cannot keep a key from moving by overlapping each other."""
+
+    def check_open(self) -> None:
+        if self._gate.has_left():
+            text = "the map is closed, because its member has left its group; retry at the key's owner"
+            raise error_of(-errno.ESHUTDOWN, text) from None
+
+    def _try(self, deadline: float, wait: float) -> bool:
+        try:
+            return super()._try(deadline, wait)
+        except MisdirectedError:
+            self.check_open()
+            raise
 
 
 class Gate:

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import Any, Generic, TypeVar, cast
 
 from ._gate import Access, Gate
-from ._library import EMISDIRECTED, ENOTREADY, VALUE_SIZE_MAX, Error, error_of, key_of
+from ._library import ENOTREADY, VALUE_SIZE_MAX, Error, error_of, key_of
 from ._store import Store
 from ._threads import running_loop
 
@@ -37,7 +37,7 @@ class Map(Generic[V]):
 
     Each access is admitted as by Exclusive.acquire, and raises the errors of Permit. While a request or a task is admitted
     for a key, accesses to that key are admitted at once, even if it has to move. An access raises Error with the name
-    "REGFAST_ENOTREADY" before the registration, and MisdirectedError once the member has left.
+    "REGFAST_ENOTREADY" before the registration, and with the name "ESHUTDOWN" once the member has left.
     """
 
     def __init__(self, encode: Callable[[V], bytes], decode: Callable[[bytes], V]) -> None:
@@ -103,7 +103,7 @@ class Map(Generic[V]):
                     turn.result(access._timeout)
             except TimeoutError:
                 raise missed_turn(access) from None
-            check_is_member(access)
+            access.check_open()
             yield access
 
     @asynccontextmanager
@@ -116,7 +116,7 @@ class Map(Generic[V]):
                             await asyncio.wrap_future(turn)
                 except TimeoutError:
                     raise missed_turn(access) from None
-                check_is_member(access)
+                access.check_open()
                 yield access
 
     def _load(self, access: Access) -> V | None:
@@ -130,7 +130,7 @@ class Map(Generic[V]):
                 f"the value of the key {access._key[:64]!r} has {len(encoded)} bytes, and only {VALUE_SIZE_MAX} can move; "
                 "divide it among several keys"
             )
-        check_is_member(access)  # it may have left during the update
+        access.check_open()  # it may have left during the update
         self._store.put(access._key, encoded)
         return value
 
@@ -185,11 +185,6 @@ class Writers:
 def check_may_block() -> None:
     if running_loop() is not None:
         raise RuntimeError("this could block the event loop: await the map's aget, aupdate or adelete")
-
-
-def check_is_member(access: Access) -> None:
-    if access._gate.has_left():
-        raise error_of(EMISDIRECTED, "the map's member has left its group; retry at the key's owner")
 
 
 def missed_turn(access: Access) -> Error:

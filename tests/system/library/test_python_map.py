@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import TIMEOUT_S, TOP, run, until
+from harness.handover import post
 from python_member import KEYS, Member
 
 pytestmark = pytest.mark.unsanitized
@@ -108,8 +109,24 @@ def test_a_failed_update_stores_nothing(regfast, start, new_map):
         asyncio.run(a.map.aupdate("key", lambda _: a.map.get("key")))
     assert a.map.get("key") == b""
     a.map.delete("key")
-    with pytest.raises(regfast.MisdirectedError, match="has left"):  # the permits outlast this call
+    with pytest.raises(regfast.Error, match="is closed"):  # the permits outlast this call
         a.map.update("key", lambda _: bytes(a.registration._call("regfast_drain_and_leave", 0, TIMEOUT_S * 1000)))
+    assert len(a.map) == 0
+
+
+def test_a_request_that_meets_a_closed_map_fails(regfast, start, new_map):
+    async def leave_and_write(scope, receive, send):
+        if scope["type"] != "http":
+            return
+        await asyncio.to_thread(a.registration.leave, drain=0, timeout=0)
+        await a.map.aupdate("key", increment)
+        await a.serve(scope, receive, send)
+
+    def app(member):
+        return regfast.ASGIMiddleware(leave_and_write, exclusive=member.state, key=regfast.key_from_path)
+
+    a = start("a", map=new_map(), app=app).await_keys()
+    assert post(a.addr, "/key").status == 500
     assert len(a.map) == 0
 
 
@@ -146,7 +163,7 @@ def test_a_map_moves_in_batches(regfast, start, new_map, placement):
     assert b.state.status.transfers_received > 1
     a.registration.leave()
     assert {key: b.map.get(key) for key in KEYS} == values and len(a.map) == 0
-    with pytest.raises(regfast.MisdirectedError):
+    with pytest.raises(regfast.Error, match="is closed"):
         a.map.get(KEYS[0])
 
 
