@@ -66,6 +66,19 @@ def test_a_store_cannot_close_its_member(registry):
     run(*scenario(registry, "close_in_store"), timeout=120)
 
 
+def test_a_restarted_spring_context_needs_a_new_map(registry):
+    run(
+        *java_program("regfast.spring.Restarts", module="regfast-spring-boot-starter"),
+        "--spring.main.web-application-type=none",
+        "--spring.main.allow-bean-definition-overriding=true",  # The class path has parts of both Boot 3 and Boot 4.
+        "--spring.application.name=web",
+        f"--regfast.registries={registry.addr}",
+        f"--regfast.member.address={CLOSED}",
+        "--regfast.member.drain-delay=10ms",
+        timeout=120,
+    )
+
+
 def test_a_callback_may_close_the_client(registry):
     assert "still runs" not in run(*scenario(registry, "close_in_callback"), timeout=120).stderr
     registry.await_state("web", "a", "left")

@@ -14,9 +14,8 @@ import regfast.internal.exclusive.EncodedMap;
 
 /**
  * Has one value for each key, and moves the values with their keys. Pass it to {@link
- * Exclusive#builder(ExclusiveMap)}. It serves one registration at a time, and starts empty with
- * each. It is thread-safe. It is neither replicated nor persistent, so a crash loses the member's
- * values.
+ * Exclusive#builder(ExclusiveMap)}. It serves only one registration. It is thread-safe. It is
+ * neither replicated nor persistent, so a crash loses the member's values.
  *
  * <p>The map stores the values encoded. Each value that it returns is a copy, and only {@link
  * #update} changes the stored one. An IOException of the encoder or the decoder is thrown as an

@@ -39,7 +39,7 @@ import regfast.spring.RegfastProperties.MemberProperties;
 /**
  * The bean that makes the application a member of its group. It registers when the application
  * first accepts traffic, follows its health, and drains before its servers stop. It registers again
- * when a stopped context is restarted.
+ * when a stopped context is restarted, for which an exclusive member needs a new map.
  */
 public final class RegfastMember implements SmartLifecycle {
     private static final Log LOG = LogFactory.getLog(RegfastMember.class);
@@ -219,13 +219,27 @@ public final class RegfastMember implements SmartLifecycle {
     private void joinAs(Service.Builder service, HealthMonitor monitor)
             throws InterruptedException {
         boolean isHealthy = monitor.check().isEmpty();
-        Registration started = client.register(service.startUnhealthy(!isHealthy).build());
+        Registration started = registerService(service.startUnhealthy(!isHealthy).build());
         latest = started;
         listeners.forEach(listener -> listener.accept(started));
         first.complete(started);
         awaitAnswer(started);
         monitor.start(started, isHealthy);
         health = monitor;
+    }
+
+    private Registration registerService(Service service) {
+        try {
+            return client.register(service);
+        } catch (IllegalArgumentException refusal) {
+            if (latest == null || !latest.isExclusive()) {
+                throw refusal;
+            }
+            throw new IllegalStateException(
+                    "Cannot register %s again: %s. A ServiceCustomizer can set an Exclusive with a new map for each registration."
+                            .formatted(name(latest), refusal.getMessage()),
+                    refusal);
+        }
     }
 
     /** Leaves out the hooks for the registration of another registry. */

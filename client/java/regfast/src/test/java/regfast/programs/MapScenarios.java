@@ -93,7 +93,7 @@ public final class MapScenarios {
         updatesAreAtomic();
         runEndsAfterItsTask(founder);
         Registration heir = aTaskSavesBeforeItsKeyMoves(founder);
-        aClosedMapStartsAgainEmpty(heir);
+        aClosedMapStaysClosed(heir);
         valuesAreCopiedAndLimited();
     }
 
@@ -164,7 +164,7 @@ public final class MapScenarios {
         return heir;
     }
 
-    private void aClosedMapStartsAgainEmpty(Registration member) throws InterruptedException {
+    private void aClosedMapStaysClosed(Registration member) {
         Admission request = member.acquire("task");
         assertFails(
                 Code.CLOSED,
@@ -177,8 +177,8 @@ public final class MapScenarios {
                                 }));
         assertEquals(Optional.of(1L), second.get("task"));
         request.close();
-        join("again", 3, second);
-        assertEquals(1, add(second, "task"));
+        assertThrows(IllegalArgumentException.class, () -> join("again", 3, second));
+        assertFails(Code.CLOSED, () -> add(second, "task"));
     }
 
     private void valuesAreCopiedAndLimited() throws InterruptedException {

@@ -19,10 +19,7 @@ import regfast.internal.Checks;
 import regfast.internal.Errors;
 import regfast.internal.handover.Admissions;
 
-/**
- * The part of a map that does not depend on the type of its values. Each registration gets entries
- * of its own, so that late work of an earlier one cannot change them.
- */
+/** The part of a map that does not depend on the type of its values. */
 public final class EncodedMap implements Exclusive.Store {
     private record Attachment(Keeper keeper, MapEntries entries, KeyLocks locks) {
         Admission admit(byte[] key) {
@@ -71,7 +68,7 @@ public final class EncodedMap implements Exclusive.Store {
     public volatile BiConsumer<Keys, Reason> onConflict; // may be null
 
     private final ExclusiveMap.Decoder<?> decoder;
-    private volatile Attachment attachment; // null before the first registration
+    private volatile Attachment attachment; // null before the registration
 
     public EncodedMap(ExclusiveMap.Decoder<?> decoder) {
         this.decoder = decoder;
@@ -79,10 +76,10 @@ public final class EncodedMap implements Exclusive.Store {
 
     /** Returns the empty store of a new member. */
     synchronized MapEntries attach(Keeper keeper, Duration limit) {
-        if (attachment != null && !attachment.keeper().gate().hasEnded()) {
+        if (attachment != null) {
             throw new IllegalArgumentException(
-                    "exclusive: the map belongs to another registration; close that one first,"
-                            + " or create another map");
+                    "exclusive: the map has been registered before; create one for each"
+                            + " registration");
         }
         attachment =
                 new Attachment(keeper, new MapEntries(this), new KeyLocks(limit.multipliedBy(2)));
