@@ -77,7 +77,8 @@ func (m *Map[V]) Get(ctx context.Context, key string) (value V, exists bool, err
 // [ErrInvalid] if the encoded value exceeds 16 MiB.
 //
 // Updates and deletions of one key run one at a time, and delay no other key. One that has waited twice the
-// HandoverTimeout for its turn fails with [context.DeadlineExceeded], so do not call them from change.
+// HandoverTimeout for its turn fails with [context.DeadlineExceeded]. Never write the same key from change:
+// the map cannot tell that call from one of another goroutine, so it blocks the key for that long, and then fails.
 // The key cannot move until change returns.
 func (m *Map[V]) Update(ctx context.Context, key string, change func(value V, exists bool) (V, error)) (V, error) {
 	var stored V

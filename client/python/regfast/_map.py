@@ -63,7 +63,8 @@ class Map(Generic[V]):
         stored value is unchanged. Raises ValueError if the encoded value exceeds 16 MiB.
 
         The updates and deletions of one key run one at a time, and delay no other key. One that has waited twice
-        `handover_timeout` for its turn raises UnavailableError, so do not nest them. The key cannot move meanwhile.
+        `handover_timeout` for its turn raises UnavailableError. If `change` itself writes the same key, that raises
+        RuntimeError at once. The key cannot move meanwhile.
         """
         with self._writing(key) as access:
             return self._save(access, change(self._load(access)))
@@ -154,12 +155,16 @@ class Writers:
     def __init__(self) -> None:
         self._lock = threading.RLock()  # the garbage collector may close a coroutine at any time
         self._queues: dict[bytes, dict[Access, Future[None] | None]] = {}
+        self._callers: set[tuple[bytes, object]] = set()  # the key, and the task or thread, of each queued access
 
     @contextmanager
     def queued(self, access: Access) -> Iterator[Future[None] | None]:
         """Gives None if the access is the first, and otherwise a future that is done once it is."""
         turn: Future[None] | None = None
+        caller = threading.current_thread() if running_loop() is None else asyncio.current_task()
         with self._lock:
+            self._check_not_nested(access._key, caller)
+            self._callers.add((access._key, caller))
             queue = self._queues.setdefault(access._key, {})
             if queue:
                 turn = Future()
@@ -168,10 +173,16 @@ class Writers:
         try:
             yield turn
         finally:
-            self._remove(access)
+            self._remove(access, caller)
 
-    def _remove(self, access: Access) -> None:
+    def _check_not_nested(self, key: bytes, caller: object) -> None:
+        # A task would also wait for its own thread, if an update has started the event loop.
+        if (key, caller) in self._callers or (key, threading.current_thread()) in self._callers:
+            raise RuntimeError(f"the key {key[:64]!r} is written within its own update; return the new value instead")
+
+    def _remove(self, access: Access, caller: object) -> None:
         with self._lock:
+            self._callers.remove((access._key, caller))
             queue = self._queues[access._key]
             del queue[access]
             if not queue:

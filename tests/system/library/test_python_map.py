@@ -100,11 +100,17 @@ def test_a_failed_update_stores_nothing(regfast, start, new_map):
         a.map.update("key", lambda _: bytes((16 << 20) + 1))
     with pytest.raises(ValueError, match="too long"):
         a.map.get("k" * 65265)
+    with pytest.raises(RuntimeError, match="its own update"):
+        a.map.update("key", lambda _: a.map.delete("key"))
+    with pytest.raises(RuntimeError, match="its own update"):
+        asyncio.run(a.map.aupdate("key", lambda _: a.map.adelete("key")))
+    with pytest.raises(RuntimeError, match="its own update"):
+        a.map.update("key", lambda _: asyncio.run(a.map.adelete("key")))
     a.state._gate.limit = 0.01
     with pytest.raises(regfast.UnavailableError, match="do not nest"):
-        a.map.update("key", lambda _: a.map.delete("key"))
+        asyncio.run(a.map.aupdate("key", lambda _: asyncio.to_thread(a.map.delete, "key")))
     with pytest.raises(regfast.UnavailableError, match="do not nest"):
-        asyncio.run(a.map.aupdate("key", lambda _: a.map.adelete("key")))
+        asyncio.run(a.map.aupdate("key", lambda _: asyncio.create_task(a.map.adelete("key"))))
     with pytest.raises(RuntimeError, match="aget"):
         asyncio.run(a.map.aupdate("key", lambda _: a.map.get("key")))
     assert a.map.get("key") == b""
