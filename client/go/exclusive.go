@@ -34,6 +34,7 @@ const (
 	maxStepInterval = time.Second      // a copy stops being current without an event
 	moveLogDelay    = time.Second      // in which the transfers with one member share a line of the log
 	minSecretSize   = 16
+	maxSecretSize   = 1024
 )
 
 // Exclusive configures the exclusive handover of docs/reference/exclusive-handover.md. A member then serves
@@ -77,7 +78,7 @@ type Exclusive struct {
 	// Conflict gets Drop and Reset for those keys instead, so set it if outdated entries are better than none.
 	Conflict func(keys Keys, reason string)
 
-	// Secret, of at least 16 bytes, proves that a transfer comes from a member of the group. It may be
+	// Secret, of 16 to 1024 bytes, proves that a transfer comes from a member of the group. It may be
 	// empty only if the client has neither a token nor TLS.
 	Secret string
 
@@ -164,6 +165,10 @@ func (s *Service) checkExclusive(c *credentials) error {
 		problem = "Install and Drop are required with Pack, and Drop is required with Install"
 	case isShort(x.Secret) || isShort(x.SecondSecret):
 		problem = fmt.Sprintf("a secret needs at least %d bytes", minSecretSize)
+	case len(x.Secret) > maxSecretSize:
+		problem = fmt.Sprintf("Secret has %d bytes; use at most %d", len(x.Secret), maxSecretSize)
+	case len(x.SecondSecret) > maxSecretSize:
+		problem = fmt.Sprintf("SecondSecret has %d bytes; use at most %d", len(x.SecondSecret), maxSecretSize)
 	case x.Secret == "" && (c.caFile != "" || c.currentToken() != ""):
 		problem = "Secret is empty, but the cluster is secured; give all members of the group the same random string"
 	case x.TLS != nil && x.Send != nil:

@@ -107,7 +107,7 @@ class Exclusive:
     keys wait until a repetition succeeds. The logger "regfast" gets exceptions, a warning for lost
     state or stuck keys, and each transfer at the level INFO.
 
-    All members of the group share `secret`, of at least 16 ASCII characters. It may be None only
+    All members of the group share `secret`, of 16 to 1024 ASCII characters. It may be None only
     without a token and TLS toward the registries. `second_secret` is accepted too, for a change of
     the secret. With `tls`, transfers are sent by HTTPS.
     """

@@ -133,7 +133,7 @@ func (o *options) defineMember(f *flag.FlagSet) {
 	f.DurationVar(&s.CloseGrace, "close-grace", 0, "Time that the member stays listed after a crash, in whole seconds.")
 	f.BoolVar(&s.Rebalance, "rebalance", false, "Give keys away while this member has more than its share of the load.")
 	f.DurationVar(&s.HandoverTimeout, "handover-timeout", 10*time.Second, "Time limit for a handover without progress. Use the same in the whole group.")
-	f.Func("secret-file", "`FILE` with the group's handover secret, of at least 16 bytes. A second line is accepted too.", o.readSecrets)
+	f.Func("secret-file", "`FILE` with the group's handover secret, of 16 to 1024 bytes. A second line is accepted too.", o.readSecrets)
 }
 
 func (o *options) defineServer(f *flag.FlagSet) {

@@ -134,7 +134,7 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 	Give keys away while this member has more than its share of the load.
 
 *-secret-file* _FILE_
-	File with the group's handover secret, of at least 16 bytes. A second line is accepted too.
+	File with the group's handover secret, of 16 to 1024 bytes. A second line is accepted too.
 
 *-stop-signal* _SIGNAL_
 	The signal that stops the program, such as USR1. Default: the one that was received.

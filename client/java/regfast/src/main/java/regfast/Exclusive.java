@@ -158,6 +158,7 @@ public final class Exclusive {
     }
 
     private static final int MIN_SECRET_SIZE = 16;
+    private static final int MAX_SECRET_SIZE = 1024;
 
     private final Store store;
     private final List<String> secrets;
@@ -263,7 +264,7 @@ public final class Exclusive {
         }
 
         /**
-         * Sets the secret, of at least 16 bytes, which proves that a message comes from a member of
+         * Sets the secret, of 16 to 1024 bytes, which proves that a message comes from a member of
          * the group. It may be empty only if the client has neither a token nor TLS.
          */
         public Builder secret(String secret) {
@@ -335,6 +336,10 @@ public final class Exclusive {
             if (size > 0 && size < MIN_SECRET_SIZE) {
                 throw new IllegalArgumentException(
                         what + " of " + size + " bytes: needs at least " + MIN_SECRET_SIZE);
+            }
+            if (size > MAX_SECRET_SIZE) {
+                throw new IllegalArgumentException(
+                        what + " of " + size + " bytes: use at most " + MAX_SECRET_SIZE);
             }
             return secret;
         }
