@@ -420,7 +420,6 @@ int main(int argc, char **argv)
         .log = write_log,
         .log_info = write_log,
         .secret = getenv("HANDOVER_SECRET"),
-        .no_leave_deadline = 1,
     };
     struct regfast_register_options options = {.size = sizeof(options),
                                                .group = "counters",

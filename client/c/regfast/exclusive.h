@@ -15,9 +15,10 @@
  * To turn it on, register by lease with the options `exclusive` and `handover_watch`. The time
  * limit is `handover_timeout_ms`. The group's placement must be "v2" or "crc32". Listen before you
  * register. Read and change a key's state only between regfast_acquire and regfast_release. Leave
- * with regfast_drain_and_leave, which takes at most three times the limit besides its own times,
- * unless `no_leave_deadline` is set. After regfast_leave, the keys are reset as after a crash. Both
- * fail with REGFAST_ESTATELOST if they have lost state, unless the group ends with this member.
+ * with regfast_drain_and_leave, which goes on for as long as keys are being taken. It gives up when
+ * none has been taken for three times the limit, and its transfers have ended. After regfast_leave,
+ * the keys are reset as after a crash. Both fail with REGFAST_ESTATELOST if they have lost state,
+ * unless the group ends with this member.
  *
  * If memory runs out, the handover and the calls that concern it wait for memory. Meanwhile the
  * member keeps its lease and its keys, and regfast_acquire still admits requests for them.
@@ -82,9 +83,7 @@ struct regfast_exclusive_options {
     /* Like `log`, for ordinary events such as a completed transfer. NULL: none */
     void (*log_info)(void *context, const char *line);
     uint64_t reserved_2; /* ignored */
-    /* 1: regfast_drain_and_leave goes on for as long as keys are being taken. It gives up when none
-     * has been taken for three times the limit, and its transfers have ended */
-    uint64_t no_leave_deadline;
+    uint64_t reserved_3; /* ignored */
     /* 1: the keys move in many small transfers, first those for which requests wait, so that their
      * pause does not grow with the number of entries. `pack` and `drop` are called for each batch,
      * so set it only if they need no full scan: see regfast_keys_range */

@@ -157,7 +157,6 @@ class Exclusive:
             log_info=_library.Log(self._callback("log", lambda line: logger.info("%s", text_of(line)))),
             secret=secret_of(secret, "secret"),
             second_secret=secret_of(second_secret, "second_secret"),
-            no_leave_deadline=True,
             batches=bool(batches),
             entry_cost=ENTRY_COST,
         )

@@ -248,7 +248,7 @@ class ExclusiveOptions(Structure):
         ("conflict", Reset),
         ("log_info", Log),
         ("reserved_2", c_uint64),
-        ("no_leave_deadline", c_uint64),
+        ("reserved_3", c_uint64),
         ("batches", c_uint64),
         ("measure", Measure),
         ("entry_cost", c_uint64),

@@ -212,8 +212,7 @@ static int check_options(const struct regfast_register_options *options,
         return rf_error_set(err, -EINVAL, "exclusive: placement %s, allowed v2, crc32",
                             RF_QUOTED(options->placement));
     }
-    if (check_flag("no_leave_deadline", exclusive->no_leave_deadline, err) < 0 ||
-        check_flag("batches", exclusive->batches, err) < 0 ||
+    if (check_flag("batches", exclusive->batches, err) < 0 ||
         check_secret("secret", exclusive->secret, err) < 0) {
         return -EINVAL;
     }

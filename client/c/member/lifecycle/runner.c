@@ -8,12 +8,11 @@
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 
-enum { LIMIT_MS_DEFAULT = 10000, RETRY_MS = 100, LEAVE_LIMITS = 3 };
+enum { LIMIT_MS_DEFAULT = 10000, RETRY_MS = 100 };
 
 struct rf_runner {
     pthread_t thread;
     bool has_thread;
-    bool has_leave_deadline;
     sem_t has_work;
 
     pthread_mutex_t mutex; /* guards the fields below */
@@ -235,11 +234,8 @@ int rf_runner_leave(struct rf_runner *runner, uint32_t drain_ms)
     struct rf_lifecycle *life = begin_request(runner);
     rf_lifecycle_leave(life, drain_ms * RF_MS, 0);
     rf_runner_step(runner);
-    const uint64_t time_ns = drain_ms * RF_MS + LEAVE_LIMITS * life->options.limit_ns;
-    const uint64_t deadline_ns = runner->has_leave_deadline ? rf_clock_ns() + time_ns : UINT64_MAX;
-    while (life->phase != RF_PHASE_LEFT && runner->result.code == 0 &&
-           rf_clock_ns() < deadline_ns) {
-        rf_runner_wait(runner, deadline_ns);
+    while (life->phase != RF_PHASE_LEFT && runner->result.code == 0) {
+        rf_runner_wait(runner, UINT64_MAX);
     }
     const int code = life->phase == RF_PHASE_LEFT ? 0 : runner->result.code;
     rf_runner_unlock(runner);
@@ -266,8 +262,6 @@ struct rf_runner *rf_runner_new(const struct regfast_register_options *options)
         .slow_start_ns = options->slow_start_ms * RF_MS,
         .starts_unhealthy = options->starts_unhealthy != 0,
     };
-    runner->has_leave_deadline =
-        options->exclusive != NULL && options->exclusive->no_leave_deadline == 0;
     rf_lifecycle_init(&runner->life, own);
     (void)rf_lifecycle_step(&runner->life, rf_clock_ns());
     runner->published = runner->life.fields.weights; /* a gossip node starts with them */

@@ -62,8 +62,7 @@ RF_NODISCARD int rf_runner_set_next_weight(struct rf_runner *runner, int32_t nex
 RF_NODISCARD int rf_runner_set_health(struct rf_runner *runner, struct rf_own_health health,
                                       struct rf_error *err);
 
-/* Hands over and drains. It returns early with an error if the weight 0 cannot be published, and
- * without one at the deadline of an exclusive member. */
+/* Hands over and drains. It returns early with an error if the weight 0 cannot be published. */
 RF_NODISCARD int rf_runner_leave(struct rf_runner *runner, uint32_t drain_ms);
 
 #endif

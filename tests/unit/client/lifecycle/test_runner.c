@@ -20,7 +20,7 @@ static void report(void *context, struct rf_lifecycle *life)
 {
     const struct handover *handover = context;
     life->transfers.has_keys = life->transfers.is_trying = rf_clock_ns() < handover->end_ns;
-    if (life->phase == RF_PHASE_LEAVING && handover->end_ns != UINT64_MAX) {
+    if (life->phase == RF_PHASE_LEAVING) {
         rf_runner_wake(handover->runner);
     }
 }
@@ -36,9 +36,9 @@ static int publish(void *context, const struct rf_lifecycle *life, unsigned part
 }
 
 /* Returns the outcome. */
-static int leave(uint64_t no_leave_deadline, uint64_t end_ns)
+static int leave(uint64_t end_ns)
 {
-    const struct regfast_exclusive_options exclusive = {.no_leave_deadline = no_leave_deadline};
+    const struct regfast_exclusive_options exclusive = {0};
     const struct regfast_register_options options = {.exclusive = &exclusive,
                                                      .handover_timeout_ms = LIMIT_MS};
     struct handover handover = {rf_runner_new(&options), end_ns};
@@ -52,25 +52,16 @@ static int leave(uint64_t no_leave_deadline, uint64_t end_ns)
     return outcome;
 }
 
-static void an_endless_handover_ends_at_the_deadline(void **state)
+static void leaving_goes_on_while_keys_are_taken(void **state)
 {
     (void)state;
-    const uint64_t start_ns = rf_clock_ns();
-    assert_int_equal(leave(0, UINT64_MAX), RF_LEFT_CRASHED);
-    assert_true(rf_clock_ns() >= start_ns + 3 * LIMIT_MS * RF_MS);
-}
-
-static void an_option_lifts_the_deadline(void **state)
-{
-    (void)state;
-    assert_int_equal(leave(1, rf_clock_ns() + 10 * LIMIT_MS * RF_MS), RF_LEFT_CLEAN);
+    assert_int_equal(leave(rf_clock_ns() + 10 * LIMIT_MS * RF_MS), RF_LEFT_CLEAN);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_endless_handover_ends_at_the_deadline),
-        cmocka_unit_test(an_option_lifts_the_deadline),
+        cmocka_unit_test(leaving_goes_on_while_keys_are_taken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
