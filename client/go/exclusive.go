@@ -74,8 +74,8 @@ type Exclusive struct {
 	Reset func(keys Keys, reason string)
 
 	// Conflict learns that the entries of keys may lack acknowledged writes, because another member may have
-	// served them too. The entries are kept, and the reason is "conflict". A member that has Reset but not
-	// Conflict gets Drop and Reset for those keys instead, so set it if outdated entries are better than none.
+	// served them too. The entries are kept, and the reason is "conflict". It is required with Reset if the
+	// member has a Map or Pack. Any other member gets Drop first, and then Reset if Conflict is nil.
 	Conflict func(keys Keys, reason string)
 
 	// Secret, of 16 to 1024 bytes, proves that a transfer comes from a member of the group. It may be
@@ -163,6 +163,8 @@ func (s *Service) checkExclusive(c *credentials) error {
 		problem = "Map replaces Pack, Install and Drop; remove them"
 	case x.Pack != nil && x.Install == nil || x.Install != nil && x.Drop == nil:
 		problem = "Install and Drop are required with Pack, and Drop is required with Install"
+	case x.Reset != nil && x.Conflict == nil && (x.Map != nil || x.Pack != nil):
+		problem = "Reset needs Conflict, which learns of entries that may lack writes; set both"
 	case isShort(x.Secret) || isShort(x.SecondSecret):
 		problem = fmt.Sprintf("a secret needs at least %d bytes", minSecretSize)
 	case len(x.Secret) > maxSecretSize:
@@ -402,10 +404,13 @@ func (e *exclusiveMember) Clear(c *exclusive.Cleanup) {
 
 func (e *exclusiveMember) clean(c *exclusive.Cleanup) error {
 	x, keys := &e.options, Keys{keys: c.Keys}
-	notify, mustDrop := x.Reset, true
-	if c.Reason == exclusive.Conflict && (x.Conflict != nil || x.Reset == nil) {
-		notify, mustDrop = x.Conflict, x.Pack == nil // a cache is never the only copy
+	isConflict := c.Reason == exclusive.Conflict
+	notify := x.Reset
+	if isConflict && x.Conflict != nil {
+		notify = x.Conflict
 	}
+	// A conflict drops only the entries of a cache, which are never the only copy.
+	mustDrop := !isConflict || x.Pack == nil
 	e.calling.Lock()
 	defer e.calling.Unlock()
 	return guarded(func() error {

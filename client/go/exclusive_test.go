@@ -77,6 +77,7 @@ func startKeeper(t *testing.T, c *regfast.Client, s regfast.Service, handler htt
 			}
 		}
 	}
+	x.Conflict = x.Reset
 	s.Exclusive = &x
 	k.Registration = serveExclusive(t, c, s, handler)
 	return k

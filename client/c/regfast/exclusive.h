@@ -77,8 +77,9 @@ struct regfast_exclusive_options {
     const char *second_secret; /* accepted too, while the secret is being changed; NULL: none */
     uint64_t reserved_1;       /* ignored */
     /* Learns that the entries of `keys` may lack acknowledged writes, because another member may
-     * have served them too. The entries are kept, and the reason is "conflict". NULL: a member that
-     * has `reset` gets `drop` and `reset` for those keys instead */
+     * have served them too. The entries are kept, and the reason is "conflict". It is required if
+     * there are both `pack` and `reset`. A member without `pack` gets `drop` first, and then
+     * `reset` if this is NULL */
     void (*conflict)(void *context, const struct regfast_keys *keys, const char *reason);
     /* Like `log`, for ordinary events such as a completed transfer. NULL: none */
     void (*log_info)(void *context, const char *line);

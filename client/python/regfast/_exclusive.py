@@ -98,8 +98,9 @@ class Exclusive:
     requests wait. Set it only if `pack` and `drop` need no full scan: see Keys.ranges.
 
     `reset(keys, reason)` learns that keys start empty: see regfast_acquire(3). `conflict(keys, reason)`
-    learns that the entries of keys were kept, but may lack acknowledged writes. A member that has
-    `reset` but not `conflict` gets `drop` and `reset` for those keys instead. Neither can use the map.
+    learns that the entries of keys were kept, but may lack acknowledged writes. With `map` or `pack`,
+    `reset` needs `conflict`. Any other member gets `drop` first, and then `reset` if it has no `conflict`.
+    Neither function can use the map.
 
     These are plain functions that run on other threads, beside requests for other keys. So iterate
     over a copy of a dict. They must not use the registration. After an exception in `pack` or
@@ -142,6 +143,8 @@ class Exclusive:
             raise TypeError("pack needs install: pass both, or neither if there are no entries to move")
         if install is not None and drop is None:
             raise TypeError("install needs drop, which deletes the entries of keys that have moved on")
+        if pack is not None and reset is not None and conflict is None:
+            raise TypeError("reset needs conflict, which learns of entries that may lack writes: pass both")
         self._tls = tls
         self._client: Client | None = None
         self._meter: Meter | None = None

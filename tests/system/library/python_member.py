@@ -31,6 +31,7 @@ class Member:
             "install": self.install,
             "drop": self.drop,
             "reset": self.reset,
+            "conflict": self.reset,
             "secret": SECRET,
         }
         if "map" in options:

@@ -187,9 +187,13 @@ def test_a_member_without_pack_moves_only_its_keys(start):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("function, values", [("conflict", [b"1"]), ("reset", []), (None, [b"1"])])
-def test_a_conflict_drops_entries_only_for_a_member_with_reset_alone(cluster, registry, start, function, values):
+def test_a_conflict_drops_only_the_entries_of_a_cache(cluster, registry, start, function, values):
     calls = []
-    options = {function: lambda keys, reason: calls.append((reason, KEYS[0] in keys))} if function else {"reset": None}
+    options = {"reset": None, "conflict": None}
+    if function:
+        options[function] = lambda keys, reason: calls.append((reason, KEYS[0] in keys))
+    if function == "reset":
+        options["pack"] = None
     a = start("a", **options).fill(b"1")
     transfer = offer_all(cluster, registry, a)
     assert send_message(a.addr, transfer.encode()) == "ok"

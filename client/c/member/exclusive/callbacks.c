@@ -155,12 +155,12 @@ static bool clean(const struct regfast_exclusive_options *options, const struct 
     bool has_failed = false;
     const struct regfast_keys keys = {.keys = cleanup->keys, .has_failed = &has_failed};
     void (*notify)(void *, const struct regfast_keys *, const char *) = options->reset;
-    bool must_drop = true;
-    if (cleanup->reason == RF_RESET_CONFLICT &&
-        (options->conflict != NULL || options->reset == NULL)) {
+    const bool is_conflict = cleanup->reason == RF_RESET_CONFLICT;
+    if (is_conflict && options->conflict != NULL) {
         notify = options->conflict;
-        must_drop = options->pack == NULL; /* a cache is never the only copy */
     }
+    /* A conflict drops only the entries of a cache, which are never the only copy. */
+    const bool must_drop = !is_conflict || options->pack == NULL;
     if (must_drop && options->drop != NULL) {
         options->drop(options->context, &keys);
     }

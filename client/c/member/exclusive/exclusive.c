@@ -199,6 +199,11 @@ static int check_options(const struct regfast_register_options *options,
         return rf_error_set(err, -EINVAL,
                             "exclusive: `pack` needs `install`, and `install` needs `drop`");
     }
+    if (exclusive->pack != NULL && exclusive->reset != NULL && exclusive->conflict == NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "exclusive: `reset` needs `conflict`, which learns of entries that may "
+                            "lack writes; set both");
+    }
     if (options->lease == NULL) {
         return rf_error_set(err, -EINVAL, "exclusive: it needs a lease; set the option `lease`");
     }

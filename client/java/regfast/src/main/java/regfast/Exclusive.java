@@ -69,15 +69,9 @@ public final class Exclusive {
          * Learns that the entries of keys may lack acknowledged writes, because another member may
          * have served them too. The entries are kept, and the reason is {@code CONFLICT}.
          *
-         * <p>If the store overrides {@link #reset}, the default drops and resets the keys. So
-         * override this method too if outdated entries are better than none.
+         * <p>A store that overrides {@link #reset} must override this method too.
          */
-        default void conflict(Keys keys, Reason reason) {
-            if (overridesReset(this)) {
-                drop(keys);
-                reset(keys, reason);
-            }
-        }
+        default void conflict(Keys keys, Reason reason) {}
     }
 
     /**
@@ -178,12 +172,12 @@ public final class Exclusive {
                         : new HttpSender(builder.tls, builder.contextPath);
     }
 
-    private static boolean overridesReset(Store store) {
+    private static boolean overrides(Store store, String method) {
         try {
-            return store.getClass().getMethod("reset", Keys.class, Reason.class).getDeclaringClass()
+            return store.getClass().getMethod(method, Keys.class, Reason.class).getDeclaringClass()
                     != Store.class;
         } catch (NoSuchMethodException withoutReflection) {
-            return true; // the store may rely on hearing of every loss
+            return true; // a store that cannot be inspected is accepted
         }
     }
 
@@ -321,12 +315,18 @@ public final class Exclusive {
         /**
          * Returns the configuration.
          *
-         * @throws IllegalArgumentException if it has both a sender and a setting for HTTP
+         * @throws IllegalArgumentException if it has both a sender and a setting for HTTP, or if
+         *     the store overrides {@link Store#reset} but not {@link Store#conflict}
          */
         public Exclusive build() {
             if (sender != null && (tls != null || !contextPath.isEmpty())) {
                 throw new IllegalArgumentException(
                         "tls and contextPath have no effect with a sender; configure the sender");
+            }
+            if (overrides(store, "reset") && !overrides(store, "conflict")) {
+                throw new IllegalArgumentException(
+                        "the store's reset needs conflict, which learns of entries that may lack"
+                                + " writes; override both");
             }
             return new Exclusive(this);
         }

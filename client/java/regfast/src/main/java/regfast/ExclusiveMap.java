@@ -100,8 +100,7 @@ public final class ExclusiveMap<V> {
 
     /**
      * Sets the listener for {@link Exclusive.Store#reset}, which must not access the map. Call it
-     * before the registration. Without {@link #onConflict}, a conflict then drops and resets its
-     * keys.
+     * before the registration, which is refused unless you call {@link #onConflict} too.
      */
     public void onReset(BiConsumer<Keys, Reason> listener) {
         encoded.onReset = Objects.requireNonNull(listener, "listener");

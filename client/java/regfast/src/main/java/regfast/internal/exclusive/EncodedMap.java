@@ -81,6 +81,11 @@ public final class EncodedMap implements Exclusive.Store {
                     "exclusive: the map has been registered before; create one for each"
                             + " registration");
         }
+        if (onReset != null && onConflict == null) {
+            throw new IllegalArgumentException(
+                    "exclusive: the map's onReset needs onConflict, which learns of values that may"
+                            + " lack writes; set both");
+        }
         attachment =
                 new Attachment(keeper, new MapEntries(this), new KeyLocks(limit.multipliedBy(2)));
         return attachment.entries();

@@ -123,9 +123,6 @@ final class MapEntries implements Exclusive.Store {
     public void conflict(Keys keys, Reason reason) {
         if (map.onConflict != null) {
             map.onConflict.accept(keys, reason);
-        } else if (map.onReset != null) {
-            drop(keys);
-            reset(keys, reason);
         }
     }
 

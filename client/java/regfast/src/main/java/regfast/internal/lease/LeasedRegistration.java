@@ -124,9 +124,9 @@ public final class LeasedRegistration implements Registration {
     private void startExclusive() {
         try {
             exclusive = new ExclusiveHandover(service, lease, watch(), this::end);
-        } catch (IllegalArgumentException mapInUse) {
+        } catch (IllegalArgumentException unusableMap) {
             closeWatch();
-            throw mapInUse;
+            throw unusableMap;
         }
         exclusive.start();
     }

@@ -104,16 +104,14 @@ class MapEntriesTest {
     }
 
     @Test
-    void aConflictDropsValuesOnlyIfJustResetsAreHeard() throws IOException {
+    void aConflictKeepsTheValues() throws IOException {
         List<String> calls = new ArrayList<>();
         entries.install(new byte[1], new byte[1]);
         entries.conflict(ALL, Reason.CONFLICT);
         map.onReset = (keys, reason) -> calls.add("reset " + entries.size().entries());
         map.onConflict = (keys, reason) -> calls.add("conflict " + entries.size().entries());
         entries.conflict(ALL, Reason.CONFLICT);
-        map.onConflict = null;
-        entries.conflict(ALL, Reason.CONFLICT);
-        assertEquals(List.of("conflict 1", "reset 0"), calls);
+        assertEquals(List.of("conflict 1"), calls);
     }
 
     @Test

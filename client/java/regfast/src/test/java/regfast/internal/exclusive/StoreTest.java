@@ -70,11 +70,17 @@ class StoreTest {
     }
 
     @Test
-    void aConflictDropsOnlyCachesAndTheEntriesOfStoresThatExpectAReset() {
+    void resetNeedsConflict() {
+        assertThrows(IllegalArgumentException.class, Exclusive.builder(new Resetting())::build);
+        Exclusive.Store complete = new Reconciling();
+        assertEquals(complete, Exclusive.builder(complete).build().store());
+    }
+
+    @Test
+    void aConflictDropsOnlyCaches() {
         Exclusive.StatelessStore cache = keys -> calls.add("drop");
         assertEquals(List.of("drop"), conflictAt(cache));
         assertEquals(List.of(), conflictAt(new Plain()));
-        assertEquals(List.of("drop", "reset"), conflictAt(new Resetting()));
         assertEquals(List.of("conflict"), conflictAt(new Reconciling()));
     }
 
