@@ -69,9 +69,7 @@ class Member:
         server = uvicorn.Server(uvicorn.Config(app, lifespan="off", log_level="warning"))
         self.serving = asyncio.create_task(server.serve([listener]))
         addr = f"127.0.0.1:{listener.getsockname()[1]}"
-        member = regfast.register(
-            GROUP, id=name, addr=addr, registries=registry, lease=True, exclusive=self.state, drain=0
-        )
+        member = regfast.register(GROUP, id=name, addr=addr, registries=registry, exclusive=self.state, drain=0)
         while True:
             command, *keys = await asyncio.to_thread(pipe.recv)
             if command == "leave":

@@ -63,7 +63,6 @@ class Server(uvicorn.Server):
             id=member_id,
             addr=addr,
             registries=registries,
-            lease=True,
             exclusive=state,
             handover_timeout=limit,
         ):

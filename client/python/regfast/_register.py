@@ -340,7 +340,7 @@ def register(
     gossip_encryption: str | None = None,
     label: str | None = None,
     profile: str | None = None,
-    lease: bool = False,
+    lease: bool | None = None,
     ttl: int | None = None,
     close_grace: int = 0,
     discover: bool = True,
@@ -392,7 +392,7 @@ def register(
     which the receiver calls `handover_received`. If it raises an exception, that is logged, and it
     is called again. It must not use this registration.
 
-    `exclusive` turns on the exclusive handover instead, which loses no write. It needs `lease`, and
+    `exclusive` turns on the exclusive handover instead, which loses no write. It implies `lease`, and
     its time limit is `handover_timeout`. The block may start before the member has its keys: see
     Exclusive.check_ready. The end of the block raises StateLostError as Registration.leave does.
     """
@@ -400,8 +400,12 @@ def register(
         raise ValueError("handover_timeout needs handover or exclusive")
     if exclusive is not None and not isinstance(exclusive, Exclusive):
         raise TypeError(f"exclusive {exclusive!r}: expected a regfast.Exclusive")
-    if exclusive is not None and (not lease or handover is not None):
-        raise ValueError("exclusive needs lease=True, and excludes handover")
+    if exclusive is not None and handover is not None:
+        raise ValueError("exclusive replaces handover: pass only one of them")
+    if lease is None:
+        lease = exclusive is not None
+    if exclusive is not None and not lease:
+        raise ValueError("exclusive needs a lease: remove lease=False")
     if handover is not None and not callable(handover):
         raise TypeError(f"handover {handover!r}: expected a function that takes a Transfer")
     if inspect.iscoroutinefunction(handover) and running_loop() is None:
@@ -429,7 +433,7 @@ def register(
     )
     credentials = strings_of(ca_file=ca_file, server_name=server_name, token_file=token_file)
     if lease and (gossip or encrypt is not None):
-        raise ValueError(f"{', '.join(gossip) or 'encrypt'}: only for gossip, so not with lease=True")
+        raise ValueError(f"{', '.join(gossip) or 'encrypt'}: only for gossip, so not with lease=True or exclusive")
     if not lease and (ttl is not None or close_grace):
         raise ValueError("ttl and close_grace need lease=True")
     if not lease and (rebalance or load_interval is not None):

@@ -57,7 +57,6 @@ class Member:
             id=name,
             addr=self.addr,
             registries=registry.addr,
-            lease=True,
             drain=0,
             exclusive=self.state,
             handover_timeout=limit,

@@ -374,7 +374,7 @@ def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
         asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, has_signal.set)
         requests = asyncio.gather(*(request() for _ in range(5000)))
         await asyncio.sleep(0)
-        member = regfast.register(GROUP, id="a", addr="a:1", registries=registry.addr, lease=True, exclusive=state)
+        member = regfast.register(GROUP, id="a", addr="a:1", registries=registry.addr, exclusive=state)
         cluster.defer(member._abandon)
         until(lambda: state.status.held_share == 1)  # the loop is blocked meanwhile
         signal.raise_signal(signal.SIGUSR1)
@@ -427,7 +427,9 @@ def test_a_member_that_leaves_without_a_handover_counts_as_crashed(registry, sta
         ({}, {"placement": "nginx"}, "placement 'nginx', allowed v2, crc32"),
         ({}, {"slow_start": 10}, "exclusive with slow start"),
         ({}, {"meta": {"exclusive-handover": "0"}}, "with the exclusive handover"),
-        ({}, {"lease": False}, "exclusive needs lease=True"),
+        ({}, {"lease": False}, "remove lease=False"),
+        ({}, {"bind": ":0"}, "bind: only for gossip"),
+        ({}, {"handover": print}, "exclusive replaces handover"),
         ({"install": None}, {}, "pack needs install"),
         ({"drop": None}, {}, "install needs drop"),
         ({"map": {}}, {}, "expected a regfast.Map"),
@@ -437,9 +439,7 @@ def test_a_member_that_leaves_without_a_handover_counts_as_crashed(registry, sta
 def test_wrong_options_are_named(regfast, options, register, text):
     with pytest.raises((regfast.Error, ValueError, TypeError), match=text):
         state = regfast.Exclusive(**{"pack": list, "install": max, "drop": id, "secret": SECRET} | options)
-        regfast.register(
-            GROUP, id="a", addr="a:1", registries="127.0.0.1:1", exclusive=state, **{"lease": True} | register
-        )
+        regfast.register(GROUP, id="a", addr="a:1", registries="127.0.0.1:1", exclusive=state, **register)
 
 
 def test_an_old_program_may_set_the_reserved_options(regfast, cluster, registry):
