@@ -130,6 +130,7 @@ public final class Leave {
             Leave leave = new Leave(client, arguments[0].equals("map"));
             try {
                 leave.measure(Integer.parseInt(arguments[1]));
+                leave.nodes.values().forEach(node -> node.member.close());
             } finally {
                 leave.nodes.values().forEach(node -> node.server.stop(0));
                 leave.pool.shutdownNow();
