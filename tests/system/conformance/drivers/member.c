@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * member.c - the member program of docs/internals/conformance.md. C has no map, so this member has
+ * no entries and no server. client/examples/counter.c is the member that hands over.
+ */
+#include <err.h>
+#include <errno.h>
+#include <regfast.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { DRAIN_MS = 100, LEAVE_TIMEOUT_MS = 12000, LINE_SIZE = 4096 };
+
+static struct regfast_register_options options = {.size = sizeof(options)};
+static struct regfast_registration *member;
+
+static int pack(void *context, const struct regfast_keys *keys, struct regfast_message *message)
+{
+    (void)context;
+    (void)keys;
+    (void)message;
+    return 0;
+}
+
+static int install(void *context, const void *key, size_t key_size, const void *value,
+                   size_t value_size)
+{
+    (void)context;
+    (void)key;
+    (void)key_size;
+    (void)value;
+    (void)value_size;
+    return -ENOTSUP;
+}
+
+static void drop(void *context, const struct regfast_keys *keys)
+{
+    (void)context;
+    (void)keys;
+}
+
+static void ignore_loss(void *context, const struct regfast_keys *keys, const char *reason)
+{
+    (void)context;
+    (void)keys;
+    (void)reason;
+}
+
+static void fail_to_send(void *context, struct regfast_message *message)
+{
+    (void)context;
+    strcpy(message->reply, "this member has no transport");
+}
+
+static const char *next_word(char **rest)
+{
+    const char *word = strsep(rest, " \n");
+    return word != NULL ? word : "";
+}
+
+static int join(char *words)
+{
+    const struct regfast_lease_options lease = {.size = sizeof(lease)};
+    struct regfast_exclusive_options exclusive = {
+        .size = sizeof(exclusive), .install = install, .drop = drop, .send = fail_to_send};
+    struct regfast_register_options own = options;
+    own.lease = &lease;
+    own.exclusive = &exclusive;
+    own.id = next_word(&words);
+    own.addr = next_word(&words);
+    own.handover_timeout_ms = 1000 * (uint32_t)strtoul(next_word(&words), NULL, 10);
+    exclusive.secret = next_word(&words);
+    exclusive.second_secret = next_word(&words);
+    const char *parts = next_word(&words);
+    exclusive.pack = strstr(parts, "map") != NULL ? pack : NULL;
+    exclusive.reset = strstr(parts, "reset") != NULL ? ignore_loss : NULL;
+    exclusive.conflict = strstr(parts, "conflict") != NULL ? ignore_loss : NULL;
+    return regfast_register(&own, &member, NULL, 0);
+}
+
+static int run(char *words)
+{
+    const char *command = next_word(&words);
+    if (strcmp(command, "join") == 0) {
+        return join(words);
+    }
+    if (strcmp(command, "ready") == 0) {
+        return regfast_exclusive_ready(member, NULL, 0);
+    }
+    if (strcmp(command, "leave") == 0) {
+        return regfast_drain_and_leave(member, DRAIN_MS, LEAVE_TIMEOUT_MS, NULL, 0);
+    }
+    if (strcmp(command, "leave-now") == 0) {
+        return regfast_leave(member, LEAVE_TIMEOUT_MS, NULL, 0);
+    }
+    return -ENOTSUP;
+}
+
+static const char *reply_of(int code)
+{
+    switch (code) {
+    case 0:
+        return "";
+    case -EINVAL:
+        return "error invalid";
+    case REGFAST_ESTATELOST:
+        return "error state_lost";
+    default:
+        return regfast_strerror(code);
+    }
+}
+
+int main(int argc, char **argv)
+{
+    if (argc != 3) {
+        errx(2, "usage: conformance_member REGISTRIES GROUP");
+    }
+    options.registries = argv[1];
+    options.group = argv[2];
+    const struct regfast_options background = {.size = sizeof(background), .background = 1};
+    char error[REGFAST_ERROR_SIZE];
+    struct regfast_client *client;
+    if (regfast_open(options.registries, &background, &client, error, sizeof(error)) < 0 ||
+        regfast_watch(client, options.group, &options.handover_watch, error, sizeof(error)) < 0) {
+        errx(1, "%s", error);
+    }
+    char line[LINE_SIZE];
+    while (fgets(line, sizeof(line), stdin) != NULL) {
+        (void)puts(reply_of(run(line)));
+        (void)fflush(stdout);
+    }
+    regfast_registration_free(member);
+    regfast_close(client);
+    return 0;
+}
