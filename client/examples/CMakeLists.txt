@@ -11,7 +11,8 @@ endforeach()
 install(FILES ${sources} counter.py test_counter.py hub.js DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples
         COMPONENT development)
 install(DIRECTORY hocuspocus DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples COMPONENT development)
+install(FILES shard/shard.lua shard/shard.py DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples/shard
+        COMPONENT development)
 # The Go modules, with their examples. A program names this directory in a replace line of its go.mod.
 install(DIRECTORY ../go DESTINATION ${CMAKE_INSTALL_DOCDIR}/client COMPONENT development
         REGEX "(_test\\.go|/bench|/cmd|/testprog|/registrytest)$" EXCLUDE)
-add_subdirectory(shard)

@@ -1,7 +1,7 @@
 #!lua name=shard
 -- SPDX-License-Identifier: MIT
 --
--- shard.lua - the fence of shard.c and shard.py. It needs Redis 7, which runs each function atomically:
+-- shard.lua - the fence of shard.py. It needs Redis 7, which runs each function atomically:
 --
 --   redis-cli -x function load replace <shard.lua
 --

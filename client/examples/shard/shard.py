@@ -7,7 +7,10 @@
     echo alice | shard.py 127.0.0.1:9800                     # reads the owner's copy
 
 The registries need -etcd, and Redis needs shard.lua. docs/guides/fencing.md explains why no confirmed
-update is lost or applied twice. The protocol is that of shard.c, so both can be in one group.
+update is lost or applied twice.
+
+A connection has one request, "GET KEY" or "ADD KEY AMOUNT REQUEST_ID", and one reply, "OK VALUE" or
+"RETRY REASON". Each is a line.
 """
 
 import re

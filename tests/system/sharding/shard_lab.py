@@ -17,15 +17,11 @@ SOURCES = TOP / "client/examples/shard"
 FENCE = ("tonumber(token) < tonumber(highest or 0)", "claim ~= latest")
 
 
-def program(cluster, language):
+def program(cluster):
     """The command and the options of Cluster.start. Python needs a build without sanitizers."""
-    if language == "python":
-        pytest.importorskip("redis")
-        env = {"PYTHONPATH": TOP / "client/python", "REGFAST_LIBRARY": cluster.build.dir / "client/libregfast.so.0"}
-        return [sys.executable, "-B", SOURCES / "shard.py"], {"env": env}
-    if not (cluster.build.dir / "examples/shard").exists():
-        pytest.skip("the build has not found hiredis")
-    return [cluster.build.dir / "examples/shard"], {}
+    pytest.importorskip("redis")
+    env = {"PYTHONPATH": TOP / "client/python", "REGFAST_LIBRARY": cluster.build.dir / "client/libregfast.so.0"}
+    return [sys.executable, "-B", SOURCES / "shard.py"], {"env": env}
 
 
 def request_id(life_s=600):
@@ -92,8 +88,8 @@ class Store:
 
 
 class Router:
-    def __init__(self, cluster, language, registries, host=None):
-        command, options = program(cluster, language)
+    def __init__(self, cluster, registries, host=None):
+        command, options = program(cluster)
         self.process = cluster.start(
             *command,
             registries,
@@ -128,8 +124,8 @@ class Router:
         return Operation(key, amount, confirmed and int(confirmed[1]), began, time.monotonic())
 
 
-def start_worker(cluster, language, registries, name, store, host=None):
-    command, options = program(cluster, language)
+def start_worker(cluster, registries, name, store, host=None):
+    command, options = program(cluster)
     return cluster.start(
         *command, registries, name, host.ip if host else cluster.ip, store, name=name, host=host, **options
     )

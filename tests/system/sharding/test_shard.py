@@ -15,9 +15,7 @@ from harness import TIMEOUT_S, refuses, until
 from shard_history import Operation, check
 from shard_lab import FENCE, Router, Store, ask, await_ring, program, request_id, start_worker
 
-pytestmark = pytest.mark.extended  # it runs an example with etcd and Redis
-
-LANGUAGES = ["c", pytest.param("python", marks=pytest.mark.unsanitized)]
+pytestmark = [pytest.mark.extended, pytest.mark.unsanitized]  # it runs an example with etcd and Redis
 
 
 class Network(socketserver.ThreadingTCPServer):
@@ -63,8 +61,8 @@ class Network(socketserver.ThreadingTCPServer):
 class Lab:
     """A registry, a store and the worker w1. `key` is one that w2 takes from w1."""
 
-    def __init__(self, cluster, language, etcd):
-        self.cluster, self.language, self.store = cluster, language, Store(cluster)
+    def __init__(self, cluster, etcd):
+        self.cluster, self.store = cluster, Store(cluster)
         self.network = Network(cluster, self.store)
         self.registry = cluster.registry(
             "-allow-leases", *(("-etcd", etcd.urls, "-etcd-prefix", cluster.ip) if etcd else ())
@@ -77,14 +75,14 @@ class Lab:
         self.registry.await_alive("w1", "w2", group="model")
         self.key = next(f"k{n}" for n in itertools.count() if self.registry.get(f"/v1/match/model/k{n}")["id"] == "w2")
 
-    def start(self, name, language=None):
+    def start(self, name):
         """Returns a Process with an `addr`, once it is listed."""
 
         def addr():
             return self.registry.members("shard").get(name, {}).get("addr")
 
         before = self.registry.states("shard").get(name) == "alive" and addr()
-        worker = start_worker(self.cluster, language or self.language, self.registry.addr, name, self.network.addr)
+        worker = start_worker(self.cluster, self.registry.addr, name, self.network.addr)
         until(lambda: self.registry.states("shard").get(name) == "alive" and addr() != before, f"{name} is listed")
         worker.addr = addr()
         return worker
@@ -104,30 +102,16 @@ def await_refusal(worker, request, reason, host=None):
     until(lambda: reason in ask(worker.addr, request, host), f"{request} is refused: {reason}")
 
 
-@pytest.fixture(params=LANGUAGES)
-def language(request):
-    return request.param
-
-
 @pytest.fixture
-def lab(cluster, language, shared_etcd):
-    return Lab(cluster, language, shared_etcd)
+def lab(cluster, shared_etcd):
+    return Lab(cluster, shared_etcd)
 
 
-@pytest.mark.parametrize(
-    "languages",
-    [
-        ("c", "c"),
-        *(pytest.param(pair, marks=pytest.mark.unsanitized) for pair in itertools.permutations(("c", "python"))),
-    ],
-    ids="-".join,
-)
-def test_a_counter_follows_its_key_and_comes_back(cluster, shared_etcd, languages):
-    lab = Lab(cluster, languages[0], shared_etcd)
-    router, key = Router(cluster, languages[1], lab.registry.addr), lab.key
+def test_a_counter_follows_its_key_and_comes_back(cluster, lab):
+    router, key = Router(cluster, lab.registry.addr), lab.key
     assert router.ask(f"{key} 5") == router.ask(key) == f"{key} 5 w1"
     for end, value in (("stop", 6), ("kill", 7)):
-        w2 = lab.start("w2", languages[1])
+        w2 = lab.start("w2")
         await_refusal(lab.w1, f"GET {key}", "not the owner")
         assert router.ask(f"{key} 1") == f"{key} {value} w2"
         getattr(w2, end)()
@@ -161,8 +145,8 @@ def test_a_copy_is_not_used_after_a_change_that_left_the_owner_the_same(lab):
     until(lambda: ask(lab.w1.addr, f"GET {lab.key}") == "OK 6", "w1 reads the store again")
 
 
-def test_without_a_token_nothing_is_written(cluster, language):
-    lab = Lab(cluster, language, etcd=None)
+def test_without_a_token_nothing_is_written(cluster):
+    lab = Lab(cluster, etcd=None)
     await_refusal(lab.w1, lab.adding(1), "the group has no fencing token")
     assert lab.store.cli("dbsize") == "0"
 
@@ -203,7 +187,7 @@ def test_a_request_whose_reply_was_lost_counts_once(lab):
 
 
 def test_a_router_repeats_a_request_with_its_id(lab):
-    router, write = Router(lab.cluster, lab.language, lab.registry.addr), b"\r\nwrite\r\n"
+    router, write = Router(lab.cluster, lab.registry.addr), b"\r\nwrite\r\n"
     lab.network.wanted = write
     router.send(f"{lab.key} 10")
     calls = [lab.network.taken.get(timeout=TIMEOUT_S) for _ in range(2)]
@@ -247,10 +231,10 @@ def test_a_store_that_may_forget_is_not_used(lab):
         assert lab.store.cli("dbsize") == "0"
 
 
-def test_etcd_is_restored_from_a_backup(cluster, language):
+def test_etcd_is_restored_from_a_backup(cluster):
     """The backup has only w1, and a token below the one with which w2 has claimed the key."""
     etcd = cluster.etcd()
-    lab = Lab(cluster, language, etcd)
+    lab = Lab(cluster, etcd)
     assert confirm(lab.w1, lab.adding(1)) == 1
     backup = etcd.save()
     w2 = lab.start("w2")
@@ -260,17 +244,15 @@ def test_etcd_is_restored_from_a_backup(cluster, language):
     assert confirm(lab.w1, lab.adding(100)) == 111
 
 
-def test_only_one_side_of_a_partition_confirms(cluster, language):
+def test_only_one_side_of_a_partition_confirms(cluster):
     """A key's owner, its successor and a router lose the registry and the other worker. All still reach the store."""
     etcd, store = cluster.etcd(hosts=True), Store(cluster, cluster.host())
     registry = cluster.registry("-allow-leases", "-etcd", etcd.urls, host=cluster.host())
     hosts = {name: cluster.host() for name in ("w1", "w2", "w3")}
-    workers = {
-        name: start_worker(cluster, language, registry.addr, name, store.addr, host) for name, host in hosts.items()
-    }
+    workers = {name: start_worker(cluster, registry.addr, name, store.addr, host) for name, host in hosts.items()}
     await_ring(registry, *workers)
     owner, successor, other = registry.get("/v1/owners/shard/alice?n=3")["owners"]
-    inside, outside = (Router(cluster, language, registry.addr, hosts[member["id"]]) for member in (successor, other))
+    inside, outside = (Router(cluster, registry.addr, hosts[member["id"]]) for member in (successor, other))
     assert inside.ask("alice 1") == outside.ask("alice") == f"alice 1 {owner['id']}"
     side = hosts[owner["id"]], inside.host
     with cluster.cut(lambda *ends: store.host not in ends and (ends[0] in side) != (ends[1] in side)):
@@ -285,9 +267,9 @@ def test_only_one_side_of_a_partition_confirms(cluster, language):
     assert inside.receive().startswith("alice 1111 ")
 
 
-def test_wrong_usage(cluster, language):
-    command, options = program(cluster, language)
-    refuses(1 if language == "python" else 2, "usage: ", *command, **options)
+def test_wrong_usage(cluster):
+    command, options = program(cluster)
+    refuses(1, "usage: ", *command, **options)
 
 
 def update(amount, result, began=0, ended=9):

@@ -7,7 +7,6 @@ pytest tests/system/sharding/test_shard_random_faults.py -s --soak seconds=600,s
 import collections
 import contextlib
 import http.client
-import itertools
 import random
 import signal
 import threading
@@ -19,7 +18,7 @@ from harness import until
 from shard_history import check, new_amount
 from shard_lab import FENCE, Router, Store, await_ring, start_worker
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.unsanitized]
 
 KEYS = [f"key-{number}" for number in range(6)]
 WORKERS = [f"w{number}" for number in range(1, 7)]
@@ -43,7 +42,6 @@ class Run:
     def __init__(self, cluster, seed):
         self.cluster, self.seed, self.ended = cluster, seed, threading.Event()
         self.history, self.faults = [], collections.Counter()
-        self.languages = itertools.cycle(["c"] if cluster.build.sanitizers else ["c", "python"])
         self.etcd, self.store = cluster.etcd(3, hosts=True), Store(cluster, cluster.host())
         self.registries = []
         for number in range(3):
@@ -75,18 +73,15 @@ class Run:
         return ",".join(registry.addr for registry in random.sample(self.registries, 3))
 
     def worker(self, name):
-        host, language = self.cluster.host(), next(self.languages)
-        return Part(
-            "worker", host, lambda: start_worker(self.cluster, language, self.addrs(), name, self.store.addr, host)
-        )
+        host = self.cluster.host()
+        return Part("worker", host, lambda: start_worker(self.cluster, self.addrs(), name, self.store.addr, host))
 
     def router(self, host):
         def start():
-            router = Router(self.cluster, language, self.addrs(), host)
+            router = Router(self.cluster, self.addrs(), host)
             router.process.router = router
             return router.process
 
-        language = next(self.languages)
         self.parts.append(Part("router", host, start))
         return self.parts[-1]
 
@@ -184,7 +179,7 @@ class Run:
         await_ring(self.of("registry")[0].process, *WORKERS)
 
         # Adding 0 shows that each key can be written again. Its claim also ends the writes that are still under way.
-        router = Router(self.cluster, "c", self.addrs(), self.store.host)
+        router = Router(self.cluster, self.addrs(), self.store.host)
         assert all(router.operate(key, 0).result is not None for key in KEYS)
         for part in self.of("worker"):
             part.process.kill()
