@@ -18,7 +18,9 @@ from ._threads import running_loop
 from ._values import Member, WatchState
 from ._watch import Watch
 
-BAD_REQUEST, MISDIRECTED, UNAVAILABLE = 400, 421, 503
+BAD_REQUEST = 400
+MISDIRECTED = 421
+UNAVAILABLE = 503
 NOT_LOGGED_IN = 401, 403
 MISDIRECTED_HEADER = b"regfast-misdirected"
 # The texts name no address, since a proxy may pass them to a visitor.
@@ -29,7 +31,8 @@ TEXTS = {
 }
 NOT_ARRIVED = b"regfast: the state of the key has not arrived at this member; see its log\n"
 CANCELED = b"regfast: the request was canceled because its key has moved\n"
-ON_ABORT = "regfast.on_abort"  # in a scope: the function that tells an outer middleware of an aborted response
+# This key of a scope has the function that tells an outer middleware of an aborted response.
+ON_ABORT = "regfast.on_abort"
 FIRST_COPY_TIMEOUT_S = 10.0
 FIRST_COPY_POLL_S = 0.02
 
@@ -82,18 +85,23 @@ class ASGIMiddleware:
         cost: Callable[[Message], int] | None = None,
         exclusive: Exclusive | None = None,
     ) -> None:
-        if (watch is None or id is None) if exclusive is None else (watch, id, accept) != (None, None, None):
-            raise TypeError("expected either `watch` and `id`, or `exclusive` without them and `accept`")
-        if accept not in (None, "zone", "spread"):
-            raise ValueError(f"accept {accept!r}: expected 'zone', 'spread' or None")
-        if not callable(key) and (key is not None or exclusive is None):
+        check_member_options(watch, id, accept, exclusive)
+        if key is None and exclusive is None:
+            raise TypeError("`watch` needs `key`: pass a function that takes the ASGI scope")
+        if key is not None and not callable(key):
             raise TypeError(f"key {key!r}: expected a function that takes the ASGI scope")
-        self._app, self._key, self._accept, self._exclusive = app, key, accept, exclusive
+        self._app = app
+        self._key = key
+        self._accept = accept
+        self._exclusive = exclusive
         if watch is not None and id is not None:
-            self._watch, self._id = watch, id
+            self._watch = watch
+            self._id = id
         self._cost = cost
-        self._has_copy = self._has_been_called = False
-        self._self: tuple[int, Member | None] = (0, None)  # with the watch's count of updates
+        self._has_copy = False
+        self._has_been_called = False
+        self._cached_member: Member | None = None
+        self._cached_at_update = 0
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         if not self._has_been_called:
@@ -113,26 +121,31 @@ class ASGIMiddleware:
         Without a secret, that middleware may be their only protection."""
         if self._key is None or self._exclusive is None or self._exclusive._options.secret is None:
             return
-        if (stack := getattr(scope.get("app"), "middleware_stack", None)) is not None:
+        stack = getattr(scope.get("app"), "middleware_stack", None)
+        if stack is not None:
             scope["app"].middleware_stack = ASGIMiddleware(stack, exclusive=self._exclusive)
 
     async def _serve(
         self, key_of: Callable[[Message], bytes | str | None], scope: Message, receive: Receive, send: Send
     ) -> None:
         try:
-            key, is_valid = key_of(scope), len(header_values(scope, KEY_HEADER)) <= 1
+            key = key_of_request(key_of, scope)
         except ValueError:
-            key, is_valid = None, False
-        if not is_valid:
             await respond(scope, send, BAD_REQUEST, TEXTS[BAD_REQUEST])
-        elif not key:
+            return
+        if not key:
             await self._app(scope, receive, send)
         elif self._exclusive is not None:
             await self._serve_exclusively(self._exclusive, key, scope, receive, send)
-        elif (status := await self._refusal(key)) is not None:
-            await respond(scope, send, status, TEXTS[status])
         else:
-            await self._call_app(meters.get((self._watch.group, self._id)), key, scope, receive, send)
+            await self._serve_by_ring(key, scope, receive, send)
+
+    async def _serve_by_ring(self, key: bytes | str, scope: Message, receive: Receive, send: Send) -> None:
+        status = await self._refusal(key)
+        if status is not None:
+            await respond(scope, send, status, TEXTS[status])
+            return
+        await self._call_app(meters.get((self._watch.group, self._id)), key, scope, receive, send)
 
     async def _serve_exclusively(
         self, exclusive: Exclusive, key: bytes | str, scope: Message, receive: Receive, send: Send
@@ -151,7 +164,8 @@ class ASGIMiddleware:
             try:
                 await request.run(lambda: self._call_app(exclusive._meter, key, scope, request.receive, request.send))
             finally:
-                await permit.__aexit__()  # first, so that the key does not wait for a slow client
+                # The key is released before the reply, so that it does not wait for a slow client.
+                await permit.__aexit__()
                 if request.is_canceled:
                     await end_canceled(request, scope, send)
 
@@ -177,12 +191,14 @@ class ASGIMiddleware:
             count_once(None)
 
     async def _await_copy(self) -> None:
-        """It polls, so that the requests of a new worker take no threads."""
+        """Waits for the first copy of the group by polling, so that the requests of a new worker take no threads."""
         deadline = time.monotonic() + FIRST_COPY_TIMEOUT_S
-        while (status := self._watch.status).state is WatchState.EMPTY:
+        status = self._watch.status
+        while status.state is WatchState.EMPTY:
             if status.is_refused or time.monotonic() >= deadline or running_loop() is None:
                 return
             await asyncio.sleep(FIRST_COPY_POLL_S)
+            status = self._watch.status
         self._has_copy = True
 
     async def _refusal(self, key: bytes | str) -> int | None:
@@ -193,7 +209,8 @@ class ASGIMiddleware:
             ownership = self._watch.ownership(self._id, key)
             if ownership.is_mine or self._is_accepted(key):
                 return None
-            return MISDIRECTED if ownership.owner or self._watch.status.state is not WatchState.EMPTY else UNAVAILABLE
+            has_copy = ownership.owner is not None or self._watch.status.state is not WatchState.EMPTY
+            return MISDIRECTED if has_copy else UNAVAILABLE
         except Error:  # a forked child has got no copy
             return UNAVAILABLE
 
@@ -205,13 +222,36 @@ class ASGIMiddleware:
 
     def _member(self) -> Member | None:
         updates = self._watch.status.updates
-        if updates != self._self[0]:
-            self._self = updates, next((member for member in self._watch.members() if member.id == self._id), None)
-        return self._self[1]
+        if updates != self._cached_at_update:
+            self._cached_member = next((member for member in self._watch.members() if member.id == self._id), None)
+            self._cached_at_update = updates
+        return self._cached_member
+
+
+def check_member_options(watch: Watch | None, id: str | None, accept: str | None, exclusive: Exclusive | None) -> None:
+    if exclusive is not None:
+        for name, value in {"watch": watch, "id": id, "accept": accept}.items():
+            if value is not None:
+                raise TypeError(f"`exclusive` replaces `{name}`: remove `{name}`")
+        return
+    if watch is None:
+        raise TypeError("the middleware needs a member: pass `watch` and `id`, or pass `exclusive`")
+    if id is None:
+        raise TypeError("`watch` needs `id`: pass the id of this member")
+    if accept not in (None, "zone", "spread"):
+        raise ValueError(f"accept {accept!r}: expected 'zone', 'spread' or None")
+
+
+def key_of_request(key_of: Callable[[Message], bytes | str | None], scope: Message) -> bytes | str | None:
+    """Raises ValueError if the request has an invalid key."""
+    if len(header_values(scope, KEY_HEADER)) > 1:
+        raise ValueError(f"the header {KEY_HEADER} is repeated; send it once")
+    return key_of(scope)
 
 
 def is_message(scope: Message) -> bool:
-    """Some servers put their option root_path before each path, also if no proxy has removed it."""
+    """Returns whether a request is a message of the exclusive handover."""
+    # Some servers put their option root_path before each path, also if no proxy has removed it.
     if scope["type"] != "http" or scope["path"] not in (PATH, scope.get("root_path", "") + PATH):
         return False
     # A proxy that blocks the path may not recognize another spelling of it.
@@ -237,7 +277,8 @@ async def end_canceled(request: Request, scope: Message, send: Send) -> None:
     if request.is_open_websocket:
         await send({"type": "websocket.close", "code": SERVICE_RESTART})
         return
-    if not request.has_responded:  # not 421, because the request may have had effects
+    if not request.has_responded:
+        # The status 421 would make the client repeat a request that may have had effects.
         await respond(scope, send, UNAVAILABLE, CANCELED)
         return
     if ON_ABORT in scope:
@@ -265,24 +306,30 @@ class IncomingMessage:
 
     def __init__(self, exclusive: Exclusive) -> None:
         self._loop = asyncio.get_running_loop()
-        self._limit: asyncio.Timeout | None = None  # during `read`
+        self._read_timeout: asyncio.Timeout | None = None
         self._thread: ThreadPoolExecutor | None = None
         self._receiver = exclusive.receiver(self._on_abort)
 
     async def read(self, receive: Receive) -> bool:
         """Returns whether the whole body has been read."""
         try:
-            async with asyncio.timeout(None) as self._limit:
-                while (event := await receive())["type"] == "http.request" and await self._write(
-                    event.get("body", b"")
-                ):
-                    if not event.get("more_body"):
-                        return True
-                return False
+            async with asyncio.timeout(None) as self._read_timeout:
+                return await self._read_body(receive)
         except TimeoutError:
             return False
         finally:
-            self._limit = None
+            self._read_timeout = None
+
+    async def _read_body(self, receive: Receive) -> bool:
+        while True:
+            event = await receive()
+            if event["type"] != "http.request":
+                return False
+            is_accepted = await self._write(event.get("body", b""))
+            if not is_accepted:
+                return False
+            if not event.get("more_body"):
+                return True
 
     async def finish(self) -> tuple[int, bytes]:
         if self._thread is None:
@@ -296,10 +343,14 @@ class IncomingMessage:
             size = self._receiver._nonblocking_size()
             if size == 0:
                 self._thread = ThreadPoolExecutor(1, "regfast-receiver")
-            elif not self._receiver.write(data[:size]):
+                break
+            is_accepted = self._receiver.write(data[:size])
+            if not is_accepted:
                 return False
             data = data[size:]
-        return not data or await self._loop.run_in_executor(self._thread, self._receiver.write, data)
+        if not data:
+            return True
+        return await self._loop.run_in_executor(self._thread, self._receiver.write, data)
 
     def _on_abort(self) -> None:
         if running_loop() is self._loop:  # a wake-up for each eviction could fill the socket that also carries signals
@@ -309,8 +360,8 @@ class IncomingMessage:
             self._loop.call_soon_threadsafe(self._end_read)
 
     def _end_read(self) -> None:
-        if self._limit is not None:
-            self._limit.reschedule(self._loop.time())
+        if self._read_timeout is not None:
+            self._read_timeout.reschedule(self._loop.time())
 
 
 async def receive_message(exclusive: Exclusive, scope: Message, receive: Receive, send: Send) -> None:
@@ -319,7 +370,8 @@ async def receive_message(exclusive: Exclusive, scope: Message, receive: Receive
         is_read = await message.read(receive)
     finally:
         status, body = await message.finish()
-    await respond(scope, send, status, body, must_close=not is_read)  # the server would wait for the rest
+    # On an open connection, the server would wait for the rest of an unread body.
+    await respond(scope, send, status, body, must_close=not is_read)
 
 
 async def respond(scope: Message, send: Send, status: int, body: bytes, *, must_close: bool = False) -> None:

@@ -26,8 +26,10 @@ from ._load import Meter
 from ._map import Map
 from ._work import run_task
 
-ENTRY_COST = 1024  # bytes; an entry takes several times as long as in C, so a batch has fewer
-TRACEBACK_INTERVAL_S = 10.0  # for each callback, since `install` may fail for every entry
+# Each entry counts for this many more bytes in a batch, because it takes several times as long as in C.
+ENTRY_COST = 1024
+# Each callback logs at most one exception in this time, since `install` may fail for every entry.
+TRACEBACK_INTERVAL_S = 10.0
 SERVER_REMEDY = (
     "in Python, pass `tls` to Exclusive for HTTPS, and wrap a login or mounts with ASGIMiddleware(app, exclusive=state)"
 )
@@ -58,12 +60,15 @@ class Receiver:
         self._lock = threading.Lock()
         self._handle = ctypes.c_void_p()
         self._reply = 503, b"retry"
-        self._on_abort = _library.OnAbort(0)  # it must live as long as the handle
+        self._on_abort = _library.OnAbort(0)  # The callback must live as long as the handle.
 
     def write(self, data: bytes) -> bool:
         """Passes the next bytes of the request's body. Returns False if the rest need not be read."""
         with self._lock:
-            return bool(self._handle) and lib.regfast_receiver_write(self._handle, bytes(data), len(data)) == 0
+            if not self._handle:
+                return False
+            code: int = lib.regfast_receiver_write(self._handle, bytes(data), len(data))
+            return code == 0
 
     def _nonblocking_size(self) -> int:
         """How many bytes `write` can take without waiting for the application. It refuses any after `finish`."""
@@ -75,7 +80,8 @@ class Receiver:
         with self._lock:
             if self._handle:
                 word = ctypes.c_char_p()
-                self._reply = lib.regfast_receiver_finish(self._handle, ctypes.byref(word)), word.value or b""
+                status = lib.regfast_receiver_finish(self._handle, ctypes.byref(word))
+                self._reply = status, word.value or b""
                 self._handle.value = None
         self._exclusive._receivers.discard(self)
         return self._reply
@@ -129,16 +135,11 @@ class Exclusive:
     ) -> None:
         if map is not None:
             check_map(map, pack, install, drop)
-            pack, install, drop, batches = map._store.pack, map._install, map._store.drop, True
-        for name, function in {
-            "pack": pack,
-            "install": install,
-            "drop": drop,
-            "reset": reset,
-            "conflict": conflict,
-        }.items():
-            if function is not None:
-                check_plain(name, function)
+            pack = map._store.pack
+            install = map._install
+            drop = map._store.drop
+            batches = True
+        check_callbacks(pack=pack, install=install, drop=drop, reset=reset, conflict=conflict)
         if pack is not None and install is None:
             raise TypeError("pack needs install: pass both, or neither if there are no entries to move")
         if install is not None and drop is None:
@@ -150,8 +151,8 @@ class Exclusive:
         self._meter: Meter | None = None
         self._gate = Gate()
         self._receivers: set[Receiver] = set()
-        self._quiet_until: dict[str, float] = {}  # when the exceptions of each callback are logged again
-        self._thread = threading.local()
+        self._next_traceback_at: dict[str, float] = {}
+        self._thread_state = threading.local()
         self._options = _library.ExclusiveOptions(
             size=ctypes.sizeof(_library.ExclusiveOptions),
             send=_library.Send(self._callback("send", self._send)),
@@ -217,7 +218,8 @@ class Exclusive:
             receiver._on_abort = _library.OnAbort(self._callback("on_abort", on_abort))
 
         def begin() -> None:
-            if lib.regfast_receiver_new(self._gate.registration, ctypes.byref(receiver._handle)) == 0:
+            code = lib.regfast_receiver_new(self._gate.registration, ctypes.byref(receiver._handle))
+            if code == 0:
                 self._receivers.add(receiver)
                 lib.regfast_receiver_on_abort(receiver._handle, receiver._on_abort, None)
 
@@ -233,7 +235,7 @@ class Exclusive:
         Use it for a readiness probe, so that a broken deployment stops. Never pass its result to
         `set_healthy`, because an unhealthy member gets no keys.
         """
-        if self._is_in_callback():  # the library may hold the lock that this needs
+        if self._is_in_callback():  # During a callback, the library may hold the lock that this call needs.
             raise RuntimeError("a callback cannot check the readiness")
         if not self._gate.is_started.is_set():
             raise error_of(_library.ENOTREADY, "the member has not registered yet")
@@ -242,14 +244,15 @@ class Exclusive:
         except ClosedError:
             raise error_of(_library.ENOTREADY, "the member has left") from None
         except _library.Error as error:
-            if "unreachable: " not in str(error) and "unanswered: " not in str(error):
+            suggests_server_fault = "unreachable: " in str(error) or "unanswered: " in str(error)
+            if not suggests_server_fault:
                 raise
             raise error_of(error.code, f"{error}; {SERVER_REMEDY}") from None
 
     @property
     def status(self) -> ExclusiveStatus:
         """The counters, for the application's metrics. All are 0 without a registration."""
-        if self._is_in_callback():  # the library may hold the lock that this needs
+        if self._is_in_callback():  # During a callback, the library may hold the lock that this call needs.
             raise RuntimeError("a callback cannot read the status")
         status = _library.CExclusiveStatus(size=ctypes.sizeof(_library.CExclusiveStatus))
         with suppress(ClosedError):
@@ -260,24 +263,25 @@ class Exclusive:
 
     def _callback(self, name: str, function: Callable[..., object]) -> Callable[..., object]:
         def call(_context: int | None, *arguments: object) -> object:
-            was_inside, self._thread.is_inside = self._is_in_callback(), True
+            was_in_callback = self._is_in_callback()
+            self._thread_state.is_in_callback = True
             try:
                 return function(*arguments)
-            except BaseException:  # none can pass through the library
+            except BaseException:  # No exception can pass through the C library.
                 self._log_exception(name)
                 return -errno.EIO
             finally:
-                self._thread.is_inside = was_inside
+                self._thread_state.is_in_callback = was_in_callback
 
         return call
 
     def _is_in_callback(self) -> bool:
-        return getattr(self._thread, "is_inside", False)
+        return getattr(self._thread_state, "is_in_callback", False)
 
     def _log_exception(self, name: str) -> None:
         now = time.monotonic()
-        if now >= self._quiet_until.get(name, now):
-            self._quiet_until[name] = now + TRACEBACK_INTERVAL_S
+        if now >= self._next_traceback_at.get(name, now):
+            self._next_traceback_at[name] = now + TRACEBACK_INTERVAL_S
             logger.exception("`%s` of the exclusive handover has failed", name)
 
     def _send(self, message: Any) -> None:
@@ -324,9 +328,12 @@ def check_map(map: object, *functions: object) -> None:
         raise ValueError("map: it belongs to another Exclusive; create one for each")
 
 
-def check_plain(name: str, function: object) -> None:
-    if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
-        raise TypeError(f"{name} {function!r}: expected a plain function, which runs on another thread")
+def check_callbacks(**callbacks: object) -> None:
+    for name, function in callbacks.items():
+        if function is not None and not callable(function):
+            raise TypeError(f"{name} {function!r}: expected a function")
+        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"{name} {function!r}: expected a plain function, which runs on another thread")
 
 
 def pack_all(pack: Callable[[Keys], Iterable[tuple[bytes | str, bytes]]], handle: int, message: Any) -> int:
@@ -335,7 +342,8 @@ def pack_all(pack: Callable[[Keys], Iterable[tuple[bytes | str, bytes]]], handle
             data = key_of(key)
             if not isinstance(value, bytes):
                 value = bytes(memoryview(value))
-            if (code := lib.regfast_message_add(message, data, len(data), value, len(value))) < 0:
+            code = lib.regfast_message_add(message, data, len(data), value, len(value))
+            if code < 0:
                 return int(code)
     return 0
 

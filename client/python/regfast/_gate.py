@@ -29,8 +29,10 @@ class Permit:
     the key has not arrived in time. It raises ValueError for a key above 65264 bytes.
     """
 
-    def __init__(self, exclusive: "Gate", key: bytes, timeout: float) -> None:
-        self._gate, self._key, self._timeout = exclusive, key, timeout
+    def __init__(self, gate: "Gate", key: bytes, timeout: float) -> None:
+        self._gate = gate
+        self._key = key
+        self._timeout = timeout
         self._handle: int | None = None
 
     @property
@@ -39,8 +41,10 @@ class Permit:
         with self._gate.lock:
             return not self._handle or bool(local.regfast_permit_is_stopped(self._handle))
 
-    def _try(self, deadline: float, wait: float) -> bool:
-        code = self._gate.acquire(self, int(min(wait, max(0, deadline - time.monotonic())) * 1000))
+    def _try_acquire(self, deadline: float, wait: float) -> bool:
+        """Waits for the key for up to `wait` seconds, and returns whether it is admitted."""
+        time_left = max(0, deadline - time.monotonic())
+        code = self._gate.acquire(self, int(min(wait, time_left) * 1000))
         if code == -errno.ETIMEDOUT and time.monotonic() >= deadline:
             raise error_of(code, f"the key has not arrived at this member within {self._timeout:g} s; see its log")
         if code < 0 and code != -errno.ETIMEDOUT:
@@ -49,21 +53,25 @@ class Permit:
 
     def __enter__(self) -> Self:
         deadline = time.monotonic() + self._timeout
-        while not self._try(deadline, SLICE_S):
-            pass
+        is_admitted = False
+        while not is_admitted:
+            is_admitted = self._try_acquire(deadline, SLICE_S)
         return self
 
     async def __aenter__(self) -> Self:
         deadline = time.monotonic() + self._timeout
-        if self._try(deadline, 0):
+        is_admitted = self._try_acquire(deadline, 0)
+        if is_admitted:
             return self
         has_changed = asyncio.Event()
         with self._gate.listening(has_changed.set):
-            while not self._try(deadline, 0):
+            is_admitted = self._try_acquire(deadline, 0)  # The key may have arrived before the listener was added.
+            while not is_admitted:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(deadline - time.monotonic()):
                         await has_changed.wait()
                 has_changed.clear()
+                is_admitted = self._try_acquire(deadline, 0)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -82,9 +90,9 @@ class Access(Permit):
             text = "the map is closed, because its member has left its group; retry at the key's owner"
             raise error_of(-errno.ESHUTDOWN, text) from None
 
-    def _try(self, deadline: float, wait: float) -> bool:
+    def _try_acquire(self, deadline: float, wait: float) -> bool:
         try:
-            return super()._try(deadline, wait)
+            return super()._try_acquire(deadline, wait)
         except MisdirectedError:
             self.check_open()
             raise
@@ -98,12 +106,15 @@ class Gate:
         self.registration: int | None = None
         self.guard = Guard("the registration", is_exclusive=False)
         self.is_started = threading.Event()
-        self.lock = threading.RLock()  # guards the handles of the permits, and the next three
+        # The lock guards the handles of the permits, `_permits`, `_requests_by_key` and `_users_by_handle`.
+        self.lock = threading.RLock()
         self._permits: set[Permit] = set()
-        self._requests: dict[bytes, set[Permit]] = {}  # those that are no accesses, by key
-        self._users: Counter[int | None] = Counter()  # of each handle
+        # Accesses to a map are not listed as requests, because they admit no other access.
+        self._requests_by_key: dict[bytes, set[Permit]] = {}
+        self._users_by_handle: Counter[int | None] = Counter()
         self._listeners: dict[Callable[[], object], asyncio.AbstractEventLoop] = {}
-        self._notified: set[asyncio.AbstractEventLoop] = set()  # these have yet to call their listeners
+        # These event loops have been woken, and have yet to call their listeners.
+        self._woken_loops: set[asyncio.AbstractEventLoop] = set()
 
     def start(self, registration: int | None) -> None:
         self.registration = registration
@@ -118,12 +129,13 @@ class Gate:
         self.notify()
 
     def serves(self, key: bytes) -> bool:
-        return self._ask(key) == 1
+        return self._serving_code(key) == 1
 
     def has_left(self) -> bool:
-        return self._ask(b"") < 0
+        return self._serving_code(b"") < 0
 
-    def _ask(self, key: bytes) -> int:
+    def _serving_code(self, key: bytes) -> int:
+        """Returns the code of regfast_exclusive_serves."""
         if not self.is_started.is_set():
             return 0
         try:
@@ -138,9 +150,13 @@ class Gate:
         check_key(permit._key)
         if permit._handle:
             raise RuntimeError("the permit is in use: call acquire again")
-        if isinstance(permit, Access) and self._join_request(permit):
-            return 0
-        if not self.is_started.is_set() and not self.is_started.wait(timeout_ms / 1000):
+        if isinstance(permit, Access):
+            has_joined = self._join_request(permit)
+            if has_joined:
+                return 0
+        if not self.is_started.is_set():
+            self.is_started.wait(timeout_ms / 1000)
+        if not self.is_started.is_set():
             return -errno.ETIMEDOUT
         try:
             return self.guard.run(self._acquire_handle, permit, timeout_ms)
@@ -148,9 +164,10 @@ class Gate:
             return EMISDIRECTED
 
     def _acquire_handle(self, permit: Permit, timeout_ms: int) -> int:
-        key, handle = permit._key, ctypes.c_void_p()
+        key = permit._key
+        handle = ctypes.c_void_p()
         code: int = local.regfast_acquire(self.registration, key, len(key), 0, handle)
-        if code == -errno.ETIMEDOUT and timeout_ms > 0:  # only a wait releases the GIL
+        if code == -errno.ETIMEDOUT and timeout_ms > 0:  # Only a call that waits releases the GIL.
             code = lib.regfast_acquire(self.registration, key, len(key), timeout_ms, handle)
         if code == 0:
             self._add(permit, handle.value)
@@ -158,7 +175,7 @@ class Gate:
 
     def _join_request(self, access: Access) -> bool:
         with self.lock:
-            requests = self._requests.get(access._key)
+            requests = self._requests_by_key.get(access._key)
             if requests:
                 self._add(access, next(iter(requests))._handle)
             return bool(requests)
@@ -174,24 +191,25 @@ class Gate:
     def _add(self, permit: Permit, handle: int | None) -> None:
         with self.lock:
             permit._handle = handle
-            self._users[handle] += 1
+            self._users_by_handle[handle] += 1
             self._permits.add(permit)
             if not isinstance(permit, Access):
-                self._requests.setdefault(permit._key, set()).add(permit)
+                self._requests_by_key.setdefault(permit._key, set()).add(permit)
 
     def release(self, permit: Permit) -> None:
         with self.lock:
-            handle, permit._handle = permit._handle, None
+            handle = permit._handle
+            permit._handle = None
             if handle is None:
                 return
             self._permits.remove(permit)
             if not isinstance(permit, Access):
-                self._requests[permit._key].remove(permit)
-                if not self._requests[permit._key]:
-                    del self._requests[permit._key]
-            self._users[handle] -= 1
-            if self._users[handle] == 0:
-                self._users.pop(handle)
+                self._requests_by_key[permit._key].remove(permit)
+                if not self._requests_by_key[permit._key]:
+                    del self._requests_by_key[permit._key]
+            self._users_by_handle[handle] -= 1
+            if self._users_by_handle[handle] == 0:
+                self._users_by_handle.pop(handle)
                 local.regfast_release(handle)
 
     # ---- event loops ----
@@ -219,13 +237,13 @@ class Gate:
 
     def notify(self) -> None:
         """Wakes each loop once. Signals reach a loop through the same socket, and are lost while it is full."""
-        for loop in set(self._listeners.copy().values()) - self._notified:
-            self._notified.add(loop)
-            with suppress(RuntimeError):  # it is closed
+        for loop in set(self._listeners.copy().values()) - self._woken_loops:
+            self._woken_loops.add(loop)
+            with suppress(RuntimeError):  # The event loop may be closed.
                 loop.call_soon_threadsafe(self._call_listeners, loop)
 
     def _call_listeners(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._notified.discard(loop)
+        self._woken_loops.discard(loop)
         for listener, its_loop in self._listeners.copy().items():
             if its_loop is loop:
                 listener()

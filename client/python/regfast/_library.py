@@ -597,9 +597,13 @@ def bytes_of(text: str, what: str) -> bytes:
 
 def secret_of(secret: str | None, what: str) -> bytes | None:
     """Like bytes_of, but no exception includes the value."""
-    if secret is not None and ("\0" in secret or not secret.isascii()):
-        raise ValueError(f"{what}: has a NUL, or a character outside ASCII")
-    return None if secret is None else secret.encode()
+    if secret is None:
+        return None
+    if "\0" in secret:
+        raise ValueError(f"{what}: has a NUL; use printable ASCII")
+    if not secret.isascii():
+        raise ValueError(f"{what}: has a character outside ASCII; use printable ASCII")
+    return secret.encode()
 
 
 def strings_of(**texts: FilePath | None) -> dict[str, bytes]:

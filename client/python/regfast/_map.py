@@ -41,9 +41,12 @@ class Map(Generic[V]):
     """
 
     def __init__(self, encode: Callable[[V], bytes], decode: Callable[[bytes], V]) -> None:
-        if not callable(encode) or not callable(decode):
-            raise TypeError(f"encode {encode!r}, decode {decode!r}: expected functions from a value to bytes, and back")
-        self._encode, self._decode = encode, decode
+        if not callable(encode):
+            raise TypeError(f"encode {encode!r}: expected a function from a value to bytes")
+        if not callable(decode):
+            raise TypeError(f"decode {decode!r}: expected a function from bytes to a value")
+        self._encode = encode
+        self._decode = decode
         self._store = Store()
         self._writers = Writers()
         self._gate: Gate | None = None
@@ -83,7 +86,9 @@ class Map(Generic[V]):
         """Like `update`, for an event loop. `change` may be an `async def`. A canceled update stores nothing."""
         async with self._writing_async(key) as access:
             value = change(self._load(access))
-            return self._save(access, cast(V, await value if inspect.isawaitable(value) else value))
+            if inspect.isawaitable(value):
+                value = await value
+            return self._save(access, cast(V, value))
 
     async def adelete(self, key: bytes | str) -> None:
         """Like `delete`, for an event loop."""
@@ -91,8 +96,10 @@ class Map(Generic[V]):
             self._store.delete(access._key)
 
     def _access(self, key: bytes | str) -> Access:
-        if self._gate is None or not self._gate.is_started.is_set():
-            raise error_of(ENOTREADY, "the map has no member; register one with regfast.Exclusive(map=...)")
+        if self._gate is None:
+            raise error_of(ENOTREADY, "the map has no member; pass the map to regfast.Exclusive")
+        if not self._gate.is_started.is_set():
+            raise error_of(ENOTREADY, "the map has no member yet; pass its Exclusive to regfast.register")
         return Access(self._gate, key_of(key), 2 * self._gate.limit)
 
     @contextmanager
@@ -131,7 +138,7 @@ class Map(Generic[V]):
                 f"the value of the key {access._key[:64]!r} has {len(encoded)} bytes, and only {VALUE_SIZE_MAX} can move; "
                 "divide it among several keys"
             )
-        access.check_open()  # it may have left during the update
+        access.check_open()  # The member may have left during the update.
         self._store.put(access._key, encoded)
         return value
 
@@ -146,16 +153,19 @@ class Map(Generic[V]):
         self._store.put(key, value)
 
     def _measure(self, entries: Any, size: Any) -> None:
-        entries[0], size[0] = len(self._store), self._store.size
+        entries[0] = len(self._store)
+        size[0] = self._store.size
 
 
 class Writers:
     """A queue for each key that is being written, in which both threads and coroutines can wait."""
 
     def __init__(self) -> None:
-        self._lock = threading.RLock()  # the garbage collector may close a coroutine at any time
+        # The lock is reentrant, because the garbage collector may close a coroutine at any time.
+        self._lock = threading.RLock()
         self._queues: dict[bytes, dict[Access, Future[None] | None]] = {}
-        self._callers: set[tuple[bytes, object]] = set()  # the key, and the task or thread, of each queued access
+        # Each queued access is listed with its key, and with its task or else its thread.
+        self._callers: set[tuple[bytes, object]] = set()
 
     @contextmanager
     def queued(self, access: Access) -> Iterator[Future[None] | None]:
@@ -168,7 +178,7 @@ class Writers:
             queue = self._queues.setdefault(access._key, {})
             if queue:
                 turn = Future()
-                turn.set_running_or_notify_cancel()  # so that its waiter cannot cancel it
+                turn.set_running_or_notify_cancel()  # A waiter cannot cancel a running future.
             queue[access] = turn
         try:
             yield turn

@@ -28,6 +28,7 @@ from ._values import Constant
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
 LEAVE_TIMEOUT_S = 12.0
+STILL_JOINING_CODES = (-errno.ETIMEDOUT, -errno.EEXIST)
 
 
 class RegistrationState(Constant):
@@ -36,7 +37,7 @@ class RegistrationState(Constant):
     JOINING = "joining"  # it has not reached a registry or another member yet, or no registry accepts its lease
     JOINED = "joined"  # this process is a member of its group
     WAITING = "waiting"  # another member has this id; the library waits until that member is gone
-    LEFT = "left"  # it has left, or was rejected or deleted
+    LEFT = "left"  # The member has left., or was rejected or deleted
     LOST = "lost"  # no registry has renewed its lease for a whole TTL; the library keeps trying
     UNKNOWN = "unknown"  # a value of a newer library
 
@@ -45,8 +46,9 @@ class StateReporter:
     """Logs a lost lease, and calls `on_state`. It holds no reference to its Registration."""
 
     def __init__(self, id: str, on_state: Callable[[RegistrationState], object] | None) -> None:
-        self.thread: int | None = None  # while it is in the callback
-        self._id, self._on_state = id, on_state
+        self.thread: int | None = None  # It is set while a thread is in the callback.
+        self._id = id
+        self._on_state = on_state
         self.callback = _library.OnState(self._call)
 
     def _call(self, _context: int | None, state: int) -> None:
@@ -81,16 +83,21 @@ class Registration:
         meter: Meter | None = None,
         exclusive: Exclusive | None = None,
     ) -> None:
-        self._meter, self._exclusive = meter, exclusive
+        self._meter = meter
+        self._exclusive = exclusive
         self._handle = ctypes.c_void_p()
         self._process = os.getpid()
         self._guard = Guard("the registration", is_exclusive=True)
-        self._reporter, self._sender, self._drain, self._timeout = reporter, sender, drain, timeout
+        self._reporter = reporter
+        self._sender = sender
+        self._drain = drain
+        self._timeout = timeout
         self._leave_error: _library.Error | None = None
-        self._has_raised = False  # `leave` has raised that error
-        # For `state` and `handover_received`, which must work while another thread hands over or drains.
+        self._has_raised_leave_error = False
+        # This guard is for `state` and `handover_received`, which must work while another thread hands over or drains.
         self._shared_guard = Guard("the registration", is_exclusive=False)
-        self._unfreed: int | None = None  # the handle, also while it leaves
+        # `_handle` is cleared when leaving begins. This copy stays valid until the registration is freed.
+        self._unfreed_handle: int | None = None
         try:
             if sender is not None:
                 options.handover_send = sender.callback
@@ -102,13 +109,13 @@ class Registration:
             if meter is not None:
                 meter.attach(options)
             call("regfast_register", options, ctypes.byref(self._handle))
-            self._unfreed = self._handle.value
+            self._unfreed_handle = self._handle.value
             if meter is not None:
-                meter.start(self._unfreed)
+                meter.start(self._unfreed_handle)
             if exclusive is not None:
-                exclusive._start(self._unfreed, meter)
+                exclusive._start(self._unfreed_handle, meter)
         except BaseException:
-            self._end(0, 0)  # a traceback would keep it registered
+            self._end(0, 0)  # Otherwise the traceback would keep the member registered.
             raise
 
     def __enter__(self) -> Self:
@@ -137,7 +144,7 @@ class Registration:
     def _end_block(self) -> None:
         """Raises only for lost state, and not if `leave` has done so already."""
         self._close(self._drain)
-        if isinstance(self._leave_error, _library.StateLostError) and not self._has_raised:
+        if isinstance(self._leave_error, _library.StateLostError) and not self._has_raised_leave_error:
             raise self._leave_error
 
     def _await_join(self, canceled: threading.Event) -> None:
@@ -147,11 +154,11 @@ class Registration:
             try:
                 return self.wait(min(SLICE_S, self._timeout))
             except _library.Error as error:
-                if error.code not in (-errno.ETIMEDOUT, -errno.EEXIST) or time.monotonic() >= deadline:
+                if error.code not in STILL_JOINING_CODES or time.monotonic() >= deadline:
                     raise
 
     def __del__(self) -> None:
-        if not getattr(self, "_unfreed", None):
+        if not getattr(self, "_unfreed_handle", None):
             return
         if self._is_in_callback():  # the library's thread cannot wait for itself
             threading.Thread(target=self._abandon).start()
@@ -204,7 +211,7 @@ class Registration:
         """The current state, which can change at any time."""
         self._check_process()
         try:
-            return RegistrationState._of(self._shared_guard.run(lib.regfast_registration_state, self._unfreed))
+            return RegistrationState._of(self._shared_guard.run(lib.regfast_registration_state, self._unfreed_handle))
         except ClosedError:
             return RegistrationState.LEFT
 
@@ -225,34 +232,34 @@ class Registration:
                 self._call("regfast_registration_wait", int(min(left, SLICE_S) * 1000))
                 return
             except _library.Error as error:
-                if error.code not in (-errno.ETIMEDOUT, -errno.EEXIST) or left <= SLICE_S:
+                if error.code not in STILL_JOINING_CODES or left <= SLICE_S:
                     raise
 
     def set_weight(self, weight: int) -> None:
         """Sets the weight, 0..65535. With 0 the member drains: it is removed from the ring."""
-        self._call("regfast_set_weight", checked(weight))
+        self._call("regfast_set_weight", checked_weight(weight))
 
     def set_next_weight(self, weight: int | None) -> None:
         """Only announces a weight, 0..65535. None withdraws the announcement, as set_weight does."""
-        self._call("regfast_set_next_weight", -1 if weight is None else checked(weight))
+        self._call("regfast_set_next_weight", -1 if weight is None else checked_weight(weight))
 
     def handover(self, weight: int) -> int:
         """Announces a weight, waits for the transfers in both directions, and then sets it. Returns
         the number of transfers that were incomplete after `handover_timeout`, normally 0."""
         self._check_may_block()
-        return self._call("regfast_handover", checked(weight))
+        return self._call("regfast_handover", checked_weight(weight))
 
     def handover_received(self, id: str) -> None:
         """Reports that a whole transfer from the member `id` has arrived. It is ignored unless this
         member waits for transfers."""
         name = bytes_of(id, "id")
         self._check_process()
-        with suppress(ClosedError):  # it has left
+        with suppress(ClosedError):  # The member has left.
             self._shared_guard.run(self._report, name)
 
     def _report(self, id: bytes) -> None:
-        if self._unfreed is not None:
-            lib.regfast_handover_received(self._unfreed, id)
+        if self._unfreed_handle is not None:
+            lib.regfast_handover_received(self._unfreed_handle, id)
 
     def served(self, key: bytes | str, cost: int = 1) -> None:
         """Reports a request for a key, which counts toward the member's load. `cost` is its work, in a
@@ -285,18 +292,23 @@ class Registration:
         self._check_may_block()
         self._close(self._drain if drain is None else drain, timeout)
         if self._leave_error is not None:
-            self._has_raised = True
+            self._has_raised_leave_error = True
             raise self._leave_error
 
     def _end(self, drain: float, timeout: float) -> None:
-        drain_ms, timeout_ms = int(drain * 1000), int(timeout * 1000)
+        drain_ms = int(drain * 1000)
+        timeout_ms = int(timeout * 1000)
+        has_handover = self._sender is not None or self._exclusive is not None
+        is_graceful = drain_ms > 0 or (has_handover and timeout_ms > 0)
         try:
             if self._handle:
-                self._unfreed, self._handle.value = self._handle.value, None  # no call, and so no exception
-                if drain_ms > 0 or ((self._sender or self._exclusive) is not None and timeout_ms > 0):
-                    call("regfast_drain_and_leave", self._unfreed, drain_ms, timeout_ms)
+                # No call separates these assignments, so no signal handler can raise an exception between them.
+                self._unfreed_handle = self._handle.value
+                self._handle.value = None
+                if is_graceful:
+                    call("regfast_drain_and_leave", self._unfreed_handle, drain_ms, timeout_ms)
                 else:
-                    call("regfast_leave", self._unfreed, timeout_ms)
+                    call("regfast_leave", self._unfreed_handle, timeout_ms)
         except _library.ForkedError:
             pass  # a child that exits passes through its parent's blocks
         except _library.Error as error:
@@ -305,7 +317,8 @@ class Registration:
             self._shared_guard.close(self._free)
 
     def _free(self) -> None:
-        handle, self._unfreed = self._unfreed, None
+        handle = self._unfreed_handle
+        self._unfreed_handle = None
         if self._meter is not None:
             self._meter.stop()
         if self._exclusive is not None and self._process == os.getpid():
@@ -432,18 +445,26 @@ def register(
         profile=profile,
     )
     credentials = strings_of(ca_file=ca_file, server_name=server_name, token_file=token_file)
-    if lease and (gossip or encrypt is not None):
-        raise ValueError(f"{', '.join(gossip) or 'encrypt'}: only for gossip, so not with lease=True or exclusive")
-    if not lease and (ttl is not None or close_grace):
-        raise ValueError("ttl and close_grace need lease=True")
-    if not lease and (rebalance or load_interval is not None):
-        raise ValueError("rebalance and load_interval need lease=True")
+    if lease and gossip:
+        raise ValueError(f"{', '.join(gossip)}: only for gossip, so not with lease=True or exclusive")
+    if lease and encrypt is not None:
+        raise ValueError("encrypt: only for gossip, so not with lease=True or exclusive")
+    if not lease:
+        refuse_lease_options(
+            ttl=ttl is not None,
+            close_grace=close_grace != 0,
+            rebalance=rebalance,
+            load_interval=load_interval is not None,
+        )
     if not rebalance and rebalance_hold is not None:
         raise ValueError("rebalance_hold needs rebalance=True")
     if not lease and not discover:
         raise ValueError("discover=False needs lease=True: gossip always finds the whole cluster")
-    if not lease and handover is None and (credentials or token is not None):
-        raise ValueError(f"{', '.join(credentials) or 'token'}: gossip has no TLS or tokens; add lease=True")
+    uses_only_gossip = not lease and handover is None
+    if uses_only_gossip and credentials:
+        raise ValueError(f"{', '.join(credentials)}: gossip has no TLS or tokens; add lease=True")
+    if uses_only_gossip and token is not None:
+        raise ValueError("token: gossip has no tokens; add lease=True")
 
     registries = registries_of(registries)
     pairs = [_library.CMeta(bytes_of(k, "meta key"), bytes_of(v, "meta")) for k, v in (meta or {}).items()]
@@ -488,7 +509,13 @@ def register(
     return Registration(options, reporter, sender, drain, math.inf if timeout is None else timeout, meter, exclusive)
 
 
-def checked(weight: int) -> int:
+def refuse_lease_options(**options: bool) -> None:
+    for name, is_given in options.items():
+        if is_given:
+            raise ValueError(f"{name} needs lease=True")
+
+
+def checked_weight(weight: int) -> int:
     if not 0 <= weight <= 65535:
         raise ValueError(f"weight {weight}: allowed 0..65535")
     return weight

@@ -39,7 +39,7 @@ class Request(Work):
         if self._is_stream:
             return 0
         # Canceling would not stop a thread, so its caller may as well get the result.
-        return limit / 2 if self._has_needed_thread else limit / 10
+        return limit / 2 if self._has_used_thread_since_stop else limit / 10
 
     async def receive(self) -> Message:
         message = await self._receive()

@@ -24,8 +24,10 @@ def key_from_header(scope: Message, name: str = KEY_HEADER) -> str | None:
     """A `key` for ASGIMiddleware: the value of a header, or None. Raises ValueError if the header is repeated or not
     ASCII, because a handler would then see another key than the one that was admitted."""
     values = header_values(scope, name)
-    if len(values) > 1 or not all(value.isascii() for value in values):
-        raise ValueError(f"the header {name} must occur once and be ASCII; percent-encode other keys")
+    if len(values) > 1:
+        raise ValueError(f"the header {name} occurs {len(values)} times; send it once")
+    if values and not values[0].isascii():
+        raise ValueError(f"the header {name} must be ASCII; percent-encode other keys")
     return values[0].decode() if values else None
 
 

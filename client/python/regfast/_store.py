@@ -31,15 +31,16 @@ def item_of(placement: str, key: bytes) -> bytes:
 
 
 class Store:
-    """It is thread-safe. Its index has the placement of the latest scan, because a member that holds all keys keeps them
-    when the placement changes."""
+    """Thread-safe storage of encoded values. The index has the placement of the latest scan, because a member that
+    holds all keys keeps them when the placement changes."""
 
     def __init__(self) -> None:
         self.size = 0  # bytes in all keys and values
         self._lock = threading.Lock()
         self._values: dict[bytes, bytes] = {}
         self._placement = "v2"
-        self._index = new_index()  # each item is a position and then its key; bytes are smaller and faster than tuples
+        # Each item is a position followed by its key, because bytes are smaller and faster than tuples.
+        self._index = new_index()
 
     def __len__(self) -> int:
         return len(self._values)
@@ -59,11 +60,13 @@ class Store:
         with self._lock:
             if key in self._values:
                 self._index.remove(item_of(self._placement, key))
-                self.size -= len(key) + len(self._values.pop(key))
+                value = self._values.pop(key)
+                self.size -= len(key) + len(value)
 
     def pack(self, keys: Keys) -> Iterator[tuple[bytes, bytes]]:
         for key in self._scan(keys):
-            if (value := self._values.get(key)) is not None:  # requests go on during a sample
+            value = self._values.get(key)
+            if value is not None:  # A request may have deleted the key since the scan.
                 yield key, value
 
     def drop(self, keys: Keys) -> None:
@@ -71,12 +74,15 @@ class Store:
             self.delete(key)
 
     def _scan(self, keys: Keys) -> Iterator[bytes]:
-        """Yields those of the keys that have values, without the lock."""
+        """Yields those of the keys that have values. The lock is not held while the caller runs."""
         for first, last in keys.ranges(keys._placement):
-            start, end = prefix_of(first), prefix_of(last + 1)
-            while chunk := self._chunk(keys._placement, start, end):
+            start = prefix_of(first)
+            end = prefix_of(last + 1)
+            chunk = self._chunk(keys._placement, start, end)
+            while chunk:
                 yield from (item[PREFIX_SIZE:] for item in chunk)
                 start = chunk[-1] + b"\0"
+                chunk = self._chunk(keys._placement, start, end)
 
     def _chunk(self, placement: str, start: bytes, end: bytes) -> list[bytes]:
         with self._lock:
@@ -87,4 +93,6 @@ class Store:
     def _reorder(self, placement: str) -> None:
         index = new_index()
         index.update(item_of(placement, key) for key in self._values)
-        self._index, self._placement = index, placement  # only now, so that a lack of memory hides no entry
+        # The old index stays until the new one is complete, so that a lack of memory hides no entry.
+        self._index = index
+        self._placement = placement

@@ -283,10 +283,14 @@ def choice_of(id: bytes, addr: bytes, zone: bytes, is_owner: int) -> Choice:
 @functools.lru_cache(maxsize=256)
 def match_options_of(zone: str | None, spread: bool, cost: int | None) -> "ctypes._Pointer[_library.CMatchOptions]":
     name = b"" if zone is None else bytes_of(zone, "zone")
-    if len(name) >= _library.NAME_SIZE or re.search("[\0-\x1f\x7f-\x9f\ud800-\udfff]", zone or ""):
-        raise ValueError(f"zone {zone!r}: expected at most 255 bytes of UTF-8 without control characters")
-    if cost is not None and not (spread and 1 <= cost <= 65535):
-        raise ValueError(f"cost {cost!r}: expected 1 to 65535, together with spread=True")
+    if len(name) >= _library.NAME_SIZE:
+        raise ValueError(f"zone {zone!r}: expected at most 255 bytes")
+    if re.search("[\0-\x1f\x7f-\x9f\ud800-\udfff]", zone or ""):
+        raise ValueError(f"zone {zone!r}: expected UTF-8 without control characters")
+    if cost is not None and not spread:
+        raise ValueError(f"cost {cost!r}: needs spread=True")
+    if cost is not None and not 1 <= cost <= 65535:
+        raise ValueError(f"cost {cost!r}: expected 1 to 65535")
     return ctypes.pointer(_library.CMatchOptions(ctypes.sizeof(_library.CMatchOptions), name, bool(spread), cost or 0))
 
 

@@ -26,17 +26,18 @@ class Work:
     """A coroutine for an admitted key, with the calls that it and its tasks pass to thread pools."""
 
     def __init__(self, permit: Permit) -> None:
-        self._permit, self._gate = permit, permit._gate
+        self._permit = permit
+        self._gate = permit._gate
         self._loop = asyncio.get_running_loop()
-        self._limit = asyncio.timeout(None)
+        self._cancel_timeout = asyncio.timeout(None)
         self._is_running = False
         self._stopped_at: float | None = None
-        self._has_needed_thread = False  # since its key has stopped
+        self._has_used_thread_since_stop = False
         self._threads: set[Future[Any]] = set()
 
     @property
     def is_canceled(self) -> bool:
-        return self._limit.expired()
+        return self._cancel_timeout.expired()
 
     def grace(self) -> float | None:
         """How many seconds after its key has stopped the work is canceled. None lets it finish."""
@@ -47,10 +48,10 @@ class Work:
         wrap_thread_pools()
         token = current_work.set(self)
         try:
-            async with self._limit:
+            async with self._cancel_timeout:
                 self._is_running = True
-                with self._gate.listening(self._check):
-                    self._check()
+                with self._gate.listening(self._notice_stopped_key):
+                    self._notice_stopped_key()
                     await function()
         except TimeoutError:
             if not self.is_canceled:
@@ -59,7 +60,7 @@ class Work:
             self._is_running = False
             current_work.reset(token)
 
-    def _check(self) -> None:
+    def _notice_stopped_key(self) -> None:
         if self._stopped_at is None and self._permit.is_stopped:
             self._stopped_at = self._loop.time()
             self.apply_grace()
@@ -68,11 +69,11 @@ class Work:
         """Call it in the event loop whenever the result of `grace` may have changed."""
         if self._stopped_at is None or not self._is_running or self.is_canceled:
             return
-        self._has_needed_thread |= bool(self._threads)
+        self._has_used_thread_since_stop |= bool(self._threads)
         grace = self.grace()
         deadline = None if grace is None else self._stopped_at + grace
-        if deadline != self._limit.when():
-            self._limit.reschedule(deadline)
+        if deadline != self._cancel_timeout.when():
+            self._cancel_timeout.reschedule(deadline)
 
     def add_thread(self, call: Future[Any]) -> None:
         """Keeps the key until the call is done. Any thread may use it."""
@@ -97,7 +98,8 @@ async def run_task(gate: Gate, key: bytes, task: Callable[[], Awaitable[object]]
     while not gate.has_left():
         await gate.until(lambda: gate.serves(key) or gate.has_left())
         permit = Permit(gate, key, 0)
-        if gate.acquire(permit, 0) < 0:
+        code = gate.acquire(permit, 0)
+        if code < 0:
             continue
         work = Work(permit)
         try:
@@ -114,7 +116,8 @@ async def run_task(gate: Gate, key: bytes, task: Callable[[], Awaitable[object]]
 
 def wrap_thread_pools() -> None:
     wrap_executor(ThreadPoolExecutor)
-    if (to_thread := sys.modules.get("anyio.to_thread")) is not None:
+    to_thread = sys.modules.get("anyio.to_thread")
+    if to_thread is not None:
         wrap_anyio(to_thread)
 
 
@@ -126,7 +129,8 @@ def wrap_executor(executor: Any) -> None:
     @functools.wraps(original)
     def submit(*arguments: Any, **options: Any) -> Any:
         call = original(*arguments, **options)
-        if (work := current_work.get()) is not None:
+        work = current_work.get()
+        if work is not None:
             work.add_thread(call)
         return call
 
@@ -140,20 +144,22 @@ def wrap_anyio(to_thread: Any) -> None:
 
     @functools.wraps(original)
     async def run_sync(func: Callable[..., object], *arguments: object, **options: object) -> Any:
-        if (work := current_work.get()) is None:
+        work = current_work.get()
+        if work is None:
             return await original(func, *arguments, **options)
         call: Future[None] = Future()
         work.add_thread(call)
         try:
             return await original(run_unless_canceled, call, func, *arguments, **options)
         finally:
-            call.cancel()  # unless it has started
+            call.cancel()  # This has no effect once the thread has started.
 
     to_thread.run_sync = run_sync
 
 
 def run_unless_canceled(call: Future[None], function: Callable[..., object], *arguments: object) -> object:
-    if not call.set_running_or_notify_cancel():
+    may_run = call.set_running_or_notify_cancel()
+    if not may_run:
         return None
     try:
         return function(*arguments)

@@ -156,7 +156,7 @@ def test_threads_and_coroutines_take_turns(start, new_map):
         await a.map.adelete("key")
 
     asyncio.run(main())
-    assert len(a.map) == 1 and not a.map._writers._queues and not a.state._gate._users
+    assert len(a.map) == 1 and not a.map._writers._queues and not a.state._gate._users_by_handle
 
 
 @pytest.mark.extended
@@ -250,7 +250,7 @@ def test_a_task_starts_again_until_it_fails_or_is_canceled(regfast, start, monke
             await asyncio.wait_for(a.state.run("key", asyncio.Event().wait), 0.01)
 
     asyncio.run(main())
-    assert not a.state._gate._users
+    assert not a.state._gate._users_by_handle
 
 
 def test_the_helper_ignores_the_environment_and_names_failures(regfast, helper, monkeypatch):

@@ -156,7 +156,7 @@ def test_the_middleware_reports_the_load_of_a_leased_member(regfast, cluster):
             member.served("k", -1)
     member.served("k")
     for options, text in (
-        ({"rebalance": True}, "need lease=True"),
+        ({"rebalance": True}, "rebalance needs lease=True"),
         ({"lease": True, "rebalance_hold": 1}, "needs rebalance=True"),
         ({"lease": True, "rebalance": True, "weight": 4001}, "allows 1..4000"),
         ({"lease": True, "rebalance": True, "placement": "nginx"}, "needs v2"),
