@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
-# Only the registry needs the lease rules and the reconciler, so libregfast does not link protobuf-c.
-file(GLOB rules_sources CONFIGURE_DEPENDS lease/*.c reconcile/*.c)
+# Only the registry needs the lease rules, host probing and the reconciler, so libregfast does not link protobuf-c.
+file(GLOB rules_sources CONFIGURE_DEPENDS lease/*.c probing/*.c reconcile/*.c)
 list(FILTER rules_sources EXCLUDE REGEX "/request\\.c$") # clients validate their requests too
 if(PROJECT_IS_TOP_LEVEL)
     rf_protobuf(rf_rules_generated lease/peer.proto)

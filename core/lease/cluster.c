@@ -573,7 +573,7 @@ void rf_leases_free(struct rf_leases *leases)
     }
     RF_LEASE_MEMBER_EACH(member, leases)
     {
-        rf_hosts_remove_member(&leases->hosts, member);
+        rf_lease_stop_probing(leases, member);
         rf_lease_record_unref(member->listed);
         rf_lease_record_unref(member->failed);
         rf_lease_charge_clear(&leases->accounts, &member->charges);

@@ -523,7 +523,7 @@ void rf_lease_merge(struct rf_leases *leases)
         struct rf_lease_record *failed = judge_health(leases, member, &verdict);
         list(leases, member, &verdict, failed);
         charge(leases, member);
-        rf_hosts_update_member(leases, member);
+        rf_lease_update_probing(leases, member);
         rf_list_set(&leases->dirty, &member->dirty, false);
         rf_lease_member_free_if_unused(leases, member);
     }

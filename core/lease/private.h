@@ -22,10 +22,10 @@
 #include "core/base/clock.h"
 #include "core/base/list.h"
 #include "core/base/map.h"
-#include "core/lease/hosts_private.h"
 #include "core/lease/leases.h"
 #include "core/lease/quota.h"
 #include "core/lease/rules.h"
+#include "core/probing/evidence.h"
 #include "core/value/record.h"
 
 #define RF_LEASES_SILENCE_NS (RF_LEASES_SILENCE_MS * RF_MS)
@@ -562,5 +562,11 @@ void rf_lease_update(struct rf_leases *leases);
  * tell a restart from its first start, until a member of the previous run returns. The others may
  * then be on their way too, so each group is stale until its wait has passed since the start. */
 void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease *request);
+
+/* ---- hosts.c ---- */
+
+/* Call it after each merge of `member`. If memory is short, the member keeps its TTL. */
+void rf_lease_update_probing(struct rf_leases *leases, struct rf_lease_member *member);
+void rf_lease_stop_probing(struct rf_leases *leases, struct rf_lease_member *member);
 
 #endif

@@ -259,7 +259,7 @@ static void add_votes(const struct rf_leases *leases, struct vote_batch *batch,
 {
     struct rf_host *hosts[RF_SUSPECTS_MAX];
     status->probes_hosts = leases->hosts.port != 0;
-    status->n_host_votes = rf_hosts_own_votes(leases, hosts);
+    status->n_host_votes = rf_hosts_own_votes(&leases->hosts, leases->time.now_ns, hosts);
     status->host_votes = batch->pointers;
     for (size_t i = 0; i < status->n_host_votes; i++) {
         RfPeer__HostVote *vote = batch->pointers[i] = &batch->votes[i];

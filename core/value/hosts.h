@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * hosts.h - the values of host probing (core/lease/hosts.h) that members and operators see.
+ * hosts.h - the values of host probing (core/probing) that members and operators see.
  */
 #ifndef RF_CORE_VALUE_HOSTS_H
 #define RF_CORE_VALUE_HOSTS_H

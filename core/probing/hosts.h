@@ -1,17 +1,35 @@
 /* SPDX-License-Identifier: MIT
  *
- * hosts_private.h - the data structures of host probing (hosts.h), which private.h embeds.
+ * hosts.h - tracks the hosts of members, and schedules their probes. It has no socket or clock.
+ *
+ * A "probe" is a TCP connection to a closed port of a member's host. The kernel refuses it even
+ * while the member's process is paused. So probes tell a dead host from a paused process, in the
+ * manner of Falcon (Leners and others, 2011). docs/internals/dead-hosts.md has the rules.
  *
  * A host is "proven" once it has answered a probe. It is a "suspect" if it is proven and has not
  * answered its last probe. A "vote" tells the peers how many probes a suspect has missed. The
  * "witnesses" are a sample of a group's members, whose hosts show whether the network works.
  */
-#ifndef RF_CORE_LEASE_HOSTS_PRIVATE_H
-#define RF_CORE_LEASE_HOSTS_PRIVATE_H
+#ifndef RF_CORE_PROBING_HOSTS_H
+#define RF_CORE_PROBING_HOSTS_H
 
 #include "core/base/list.h"
 #include "core/base/map.h"
-#include "core/lease/hosts.h"
+#include "core/value/hosts.h"
+
+enum {
+    RF_HOSTS_ROUND_MS = 100,
+    RF_HOSTS_ROUNDS_PER_S = 1000 / RF_HOSTS_ROUND_MS,
+    /* The limits on the probes of one round. 1000 probes a second take about 3 % of a core. */
+    RF_HOSTS_ROUTINE_MAX = 100,
+    RF_HOSTS_PROBES_MAX = 2 * RF_HOSTS_ROUTINE_MAX,
+};
+
+struct rf_host_round {
+    size_t count;
+    struct rf_host_name hosts[RF_HOSTS_PROBES_MAX]; /* to probe now, the most urgent first */
+    bool has_news;                                  /* there are messages for the peers */
+};
 
 enum {
     RF_SUSPECT_PROBES_PER_S = 5,
@@ -45,7 +63,7 @@ struct rf_host {
 
 /* A running or failed member whose host is probed. */
 struct rf_probed_member {
-    struct rf_lease_member *member;
+    struct rf_lease_member *member; /* The caller sets it, and this directory never reads it. */
     struct rf_host *host;
     struct rf_list_link at_host, link;
     size_t index; /* in struct rf_probed_group */
@@ -89,11 +107,21 @@ struct rf_hosts {
     bool had_votes; /* in the last round */
 };
 
-/* ---- hosts.c: which hosts are probed, and when ---- */
+/* Adds the member `id` at the host `name`, as not running. Returns NULL if out of memory. */
+struct rf_probed_member *rf_hosts_add_member(struct rf_hosts *hosts, struct rf_probed_group *group,
+                                             const char *id, const char *name);
 
-/* Call it after each merge of `member`. If memory is short, the member keeps its TTL. */
-void rf_hosts_update_member(struct rf_leases *leases, struct rf_lease_member *member);
-void rf_hosts_remove_member(struct rf_hosts *hosts, struct rf_lease_member *member);
+/* Frees `probed`, and also its host if that has no other member. */
+void rf_hosts_remove_member(struct rf_hosts *hosts, struct rf_probed_group *group,
+                            struct rf_probed_member *probed);
+
+void rf_hosts_set_running(struct rf_hosts *hosts, struct rf_probed_member *probed, bool is_running);
+
+/* Records the result of a probe. Unknown hosts are ignored. */
+void rf_hosts_report_probe(struct rf_hosts *hosts, const char *name, bool is_answered,
+                           uint64_t now_ns);
+
+void rf_hosts_get_status(const struct rf_hosts *hosts, struct rf_hosts_status *ret_status);
 
 /* Has a proven host probed soon, unless it was probed within the last second. */
 void rf_hosts_request_probe(struct rf_hosts *hosts, struct rf_host *host);
@@ -102,14 +130,5 @@ void rf_hosts_set_unproven(struct rf_hosts *hosts, struct rf_host *host);
 
 void rf_hosts_choose_probes(struct rf_hosts *hosts, size_t probes_max,
                             struct rf_host_round *ret_round);
-
-/* ---- host_rules.c: votes and verdicts ---- */
-
-/* Gets the suspects for which this registry votes. Returns their number. */
-size_t rf_hosts_own_votes(const struct rf_leases *leases, struct rf_host *ret[RF_SUSPECTS_MAX]);
-
-/* Adds a peer's vote to `votes`, unless the host is unknown or they are full. */
-void rf_hosts_add_vote(struct rf_hosts *hosts, struct rf_host_votes *votes, const char *name,
-                       uint32_t missed_count);
 
 #endif
