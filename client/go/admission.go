@@ -319,7 +319,7 @@ func (g *gate) Track(keys exclusive.Set) {
 	g.publish(func(s *gateState) { s.tracked = tracked })
 }
 
-func (g *gate) Used() exclusive.Set {
+func (g *gate) TakeUsed() exclusive.Set {
 	g.mu.Lock()
 	used := g.used
 	g.used = map[uint64]bool{}

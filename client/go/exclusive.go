@@ -236,7 +236,7 @@ func (r *Registration) startExclusive() {
 		defer m.encoded().member.Store(e) // when the member is complete
 	}
 	options := exclusive.Options{
-		Group: s.Group, Self: exclusive.Name{ID: s.ID, Instance: r.instance}, Limit: e.limit, FirstNonce: rand.Uint64(),
+		Group: s.Group, Self: exclusive.Name{ID: s.ID, Instance: r.instance}, Timeout: e.limit, FirstNonce: rand.Uint64(),
 		IsStateless: e.options.Pack == nil,
 	}
 	if e.options.Batches {

@@ -165,8 +165,8 @@ func (m *encodedMap) attach(e *exclusiveMember) {
 	x.Batches = true
 }
 
-// Stored is part of [exclusive.Host].
-func (e *exclusiveMember) Stored() (exclusive.Size, bool) {
+// StoredSize is part of [exclusive.Host].
+func (e *exclusiveMember) StoredSize() (exclusive.Size, bool) {
 	if e.options.Map == nil {
 		return exclusive.Size{}, e.options.Pack == nil
 	}

@@ -149,7 +149,7 @@ func (e *exclusiveMember) refuse(err error) exclusive.Reply {
 }
 
 // install returns nil at the end mark.
-func (e *exclusiveMember) install(entries *exclusive.Reader, t *exclusive.Ticket, a *exclusive.Arrival) error {
+func (e *exclusiveMember) install(entries *exclusive.Reader, t *exclusive.Envelope, a *exclusive.Arrival) error {
 	if err := e.mu.await(e.ctx, a.IsReady); err != nil {
 		return err
 	}

@@ -58,13 +58,13 @@ func (e *exclusiveMember) Abort(m *exclusive.Message) { e.messages[m]() }
 func (e *exclusiveMember) encode(ctx context.Context, m *exclusive.Message) io.Reader {
 	if !m.Kind.HasEntries() {
 		var b bytes.Buffer
-		_ = exclusive.NewWriter(&b, &m.Ticket, e.options.Secret).Close() // a buffer cannot fail
+		_ = exclusive.NewWriter(&b, &m.Envelope, e.options.Secret).Close() // a buffer cannot fail
 		return &b
 	}
 	in, out := io.Pipe()
 	context.AfterFunc(ctx, func() { out.CloseWithError(ctx.Err()) })
 	e.tasks.Go(func() {
-		p := packer{member: e, message: m, out: exclusive.NewWriter(out, &m.Ticket, e.options.Secret), oversized: map[uint64]bool{}}
+		p := packer{member: e, message: m, out: exclusive.NewWriter(out, &m.Envelope, e.options.Secret), oversized: map[uint64]bool{}}
 		out.CloseWithError(p.run())
 	})
 	return in
@@ -97,7 +97,7 @@ func (p *packer) run() error {
 	case packErr != nil:
 		e.warnRarely("regfast: Pack has failed", "receiver", m.Receiver.ID, "error", packErr)
 	}
-	result := exclusive.Packing{HasFailed: packErr != nil, Size: p.size, Oversized: exclusive.SetOf(p.oversized)}
+	result := exclusive.PackResult{HasFailed: packErr != nil, Size: p.size, Oversized: exclusive.SetOf(p.oversized)}
 	var mayEnd bool
 	e.report(func() { mayEnd = e.machine.Packed(m, result) })
 	if !mayEnd {
@@ -142,7 +142,7 @@ func (p *packer) leaveOut(key string, valueSize int) error {
 		"key", cleanText(key), "key_size", len(key), "value_size", valueSize,
 		"max_key_size", exclusive.MaxKeySize, "max_value_size", exclusive.MaxValueSize)
 	position := positionOf(p.message.Placement, key)
-	if len(p.oversized) < exclusive.MaxFailures {
+	if len(p.oversized) < exclusive.MaxFailedKeys {
 		p.oversized[position] = true
 	}
 	return p.out.MarkOversized(position)

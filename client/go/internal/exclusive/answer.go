@@ -2,107 +2,155 @@
 
 package exclusive
 
-// This file takes offers, and answers them.
+// This file handles offers, and answers them.
 
 import "time"
 
 // MaxAwaited bounds the keys that an answer lists as awaited.
 const MaxAwaited = 1024
 
-// lingerTime is the number of intervals for which a receiver waits for a silent sender before it leaves.
-const lingerTime = 10
+// A receiver waits this many retry intervals for a silent sender before it leaves.
+const lingerIntervals = 10
 
-// inbound is what a peer asks of this member, and sends to it.
+// inbound has the state of what a peer asks of this member, and sends to it.
 type inbound struct {
-	offerNumber uint64  // of its last offer
-	offer       *Ticket // until it is answered
-	isStandby   bool    // by its last offer
-	offeredAt   time.Duration
-	answer      *Message      // that is being sent, or nil
-	neededUntil time.Duration // it may still send a transfer, or ask for the outcome of one
-	expected    Set
-	stopped     Set // those of them that are held here too, and were busy when they arrived
+	lastOfferNumber uint64
+	lastOfferAt     time.Duration
+	// unansweredOffer is the last offer, or nil once that has been answered.
+	unansweredOffer *Envelope
+	// answerMessage is the answer that is being sent, or nil.
+	answerMessage *Message
+	// isStandby says that the peer has offered itself as a fallback receiver.
+	isStandby bool
+	// This member does not leave before lingerUntil, because the peer may still need the outcome of a transfer.
+	lingerUntil time.Duration
 
-	begun   uint64   // no message with entries may begin under this number or a lower one
-	arrival *Arrival // that is incomplete, or nil
-	ended   uint64   // the number of its last transfer that has an outcome
-	taken   Set      // from that transfer
+	// expectedKeys have been offered and accepted, but not taken yet.
+	expectedKeys Set
+	// stoppedKeys are expected keys that are authoritative here too, and were busy when their transfer arrived.
+	stoppedKeys Set
+
+	// A transfer or a sample may begin only with a number above fencedThrough. So none begins twice, and
+	// none begins after its outcome has been reported.
+	fencedThrough uint64
+	// arrival is the transfer or the sample that is being installed, or nil.
+	arrival     *Arrival
+	lastOutcome outcome
 }
 
-func (m *Machine) expected() Set { return unite(m.peers, func(p *peer) Set { return p.in.expected }) }
-
-func (m *Machine) accepts(t *Ticket) bool {
-	return !m.isLeaving && (t.IsForAnyone || t.Ranges.overlaps(m.owned))
+// An outcome says which keys the receiver has taken from a transfer. It is final.
+type outcome struct {
+	transferNumber uint64
+	takenKeys      Set
 }
 
-func (m *Machine) takeOffer(p *peer, t *Ticket) Reply {
+func (m *Machine) expectedKeys() Set {
+	return unionOf(m.peers, func(p *peer) Set { return p.in.expectedKeys })
+}
+
+func (m *Machine) accepts(offer *Envelope) bool {
+	if m.isLeaving {
+		return false
+	}
+	return offer.IsFallback || offer.Ranges.overlaps(m.owned)
+}
+
+func (m *Machine) handleOffer(p *peer, offer *Envelope) Reply {
 	in := &p.in
-	if t.Number <= in.offerNumber {
+	if offer.Number <= in.lastOfferNumber {
 		return Retry
 	}
-	in.offerNumber, in.offeredAt, in.expected = t.Number, m.now, nil
-	if m.accepts(t) {
-		in.expected = t.Ranges
+	in.lastOfferNumber = offer.Number
+	in.lastOfferAt = m.now
+	in.unansweredOffer = offer
+	in.isStandby = offer.IsStandby
+	p.out.wantsSample = offer.WantsSample
+
+	in.expectedKeys = nil
+	if m.accepts(offer) {
+		in.expectedKeys = offer.Ranges
 	}
-	if len(in.expected) > 0 || t.Transfer != 0 {
-		in.neededUntil = m.now + lingerTime*m.interval
-	} else if len(t.Ranges) == 0 {
-		in.neededUntil = 0
+	if len(in.expectedKeys) > 0 || offer.TransferNumber != 0 {
+		in.lingerUntil = m.now + lingerIntervals*m.retryInterval
+	} else if len(offer.Ranges) == 0 {
+		in.lingerUntil = 0
 	}
-	if t.HasEnded && t.Transfer > in.begun { // it must not begin late, because its outcome is final
-		m.cancelArrival(p)
-		in.begun, in.ended, in.taken = t.Transfer, t.Transfer, nil
+	hasNeverBegun := offer.TransferNumber > in.fencedThrough
+	if offer.HasTransferEnded && hasNeverBegun {
+		m.fenceTransfer(p, offer.TransferNumber)
 	}
-	if t.Transfer == in.ended {
-		in.expected = in.expected.minus(in.taken)
+	// The sender keeps offering the keys of a transfer until it learns that they were taken.
+	if offer.TransferNumber == in.lastOutcome.transferNumber {
+		in.expectedKeys = in.expectedKeys.minus(in.lastOutcome.takenKeys)
 	}
-	if p.State != Running && p.Addr != t.Addr {
-		p.Addr, p.out.isProven = t.Addr, false
+	// The view has no current address for a peer that is not listed as running.
+	if p.State != Running && p.Addr != offer.SenderAddr {
+		p.Addr = offer.SenderAddr
+		p.out.isAuthenticated = false
 	}
-	in.offer, in.isStandby, p.out.wantsSample = t, t.IsStandby, t.WantsSample
 	return OK
 }
 
-// sendAnswers repeats nothing, because the peer repeats its offer.
+// fenceTransfer decides that nothing is taken from a transfer that has not begun here, even if it arrives later.
+// Any message that is still arriving from the peer is an older one.
+func (m *Machine) fenceTransfer(p *peer, number uint64) {
+	m.cancelArrivalFrom(p)
+	p.in.fencedThrough = number
+	p.in.lastOutcome = outcome{transferNumber: number}
+}
+
+// sendAnswers never repeats an answer, because the peer repeats its offer.
 func (m *Machine) sendAnswers() {
 	for _, p := range m.peers {
 		in := &p.in
-		if in.answer != nil && m.isDue(in.answer.deadline) {
-			m.abort(&in.answer)
+		if in.answerMessage != nil && m.isDue(in.answerMessage.deadline) {
+			m.abort(&in.answerMessage)
 		}
-		if in.offer == nil || in.answer != nil {
-			continue
+		if in.unansweredOffer != nil && in.answerMessage == nil {
+			m.sendAnswer(p)
 		}
-		t := Ticket{Kind: Answer, Number: in.offer.Number, Echo: in.offer.Nonce}
-		t.Claimed, t.Coverage = m.claim(in.offer.Asked)
-		if len(in.expected) > 0 && m.now >= m.receiveAt {
-			t.IsAccepted, t.Awaited = true, m.host.Awaited().intersect(in.expected)
-		}
-		if in.offer.Transfer == in.ended {
-			t.Transfer, t.Ranges = in.ended, in.taken
-		}
-		if in.arrival != nil {
-			t.Arriving = in.arrival.number
-		}
-		in.answer, in.offer = m.send(p, in.offer.Addr, t, replyTime*m.interval), nil
 	}
 }
 
-// expire ends what the receiver has waited for, or kept, for too long.
-func (m *Machine) expire() {
-	m.cancel(m.hasExpired)
+func (m *Machine) sendAnswer(p *peer) {
+	in := &p.in
+	offer := in.unansweredOffer
+	answer := Envelope{Kind: Answer, Number: offer.Number, EchoedNonce: offer.Nonce}
+	answer.ClaimedKeys, answer.CoverageMillis = m.claim(offer.AskedKeys)
+	if len(in.expectedKeys) > 0 && m.now >= m.receiveAgainAt {
+		answer.IsAccepted = true
+		answer.AwaitedKeys = m.host.Awaited().intersect(in.expectedKeys)
+	}
+	// A transfer that is still being installed has no outcome yet, so its sender will ask again.
+	if offer.TransferNumber == in.lastOutcome.transferNumber {
+		answer.TransferNumber = in.lastOutcome.transferNumber
+		answer.Ranges = in.lastOutcome.takenKeys
+	}
+	if in.arrival != nil {
+		answer.ArrivingNumber = in.arrival.number
+	}
+	in.unansweredOffer = nil
+	in.answerMessage = m.send(p, offer.SenderAddr, answer, replyIntervals*m.retryInterval)
+}
+
+// expireExpectedKeys ends the wait for keys whose senders no longer offer them.
+func (m *Machine) expireExpectedKeys() {
 	for _, p := range m.peers {
 		in := &p.in
-		switch {
-		case len(in.expected) == 0:
-		case p.hasDeparted() && m.isDue(in.offeredAt+m.window): // a returning member may still be listed as failed
+		if len(in.expectedKeys) > 0 && m.hasOfferExpired(p) {
 			if p.State == Failed {
-				m.addMissing(in.expected, Crash, 0)
+				m.addMissing(in.expectedKeys, Crash, 0)
 			}
-			in.expected = nil
-		case m.isDue(in.offeredAt + m.limit):
-			in.expected = nil
+			in.expectedKeys = nil
 		}
-		in.stopped = in.stopped.intersect(in.expected)
+		in.stoppedKeys = in.stoppedKeys.intersect(in.expectedKeys)
 	}
+}
+
+func (m *Machine) hasOfferExpired(p *peer) bool {
+	// Even a departed peer gets some time, because a member that returns may still be listed as failed.
+	if p.hasDeparted() {
+		return m.isDue(p.in.lastOfferAt + m.silenceTimeout)
+	}
+	return m.isDue(p.in.lastOfferAt + m.timeout)
 }

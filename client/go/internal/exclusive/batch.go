@@ -2,45 +2,64 @@
 
 package exclusive
 
-// This file sizes batches. Keys are spread evenly over the positions, so each batch predicts the size of the next.
+// This file chooses batches. Keys are spread evenly over the positions, so each batch predicts the size of the next.
+
+import "slices"
 
 // BatchBudget is the usual value of [Options.BatchBudget].
 const BatchBudget = 8 << 20
 
 const (
-	entryCost = 128 // bytes that an entry counts for, besides its key and its value
-	labelCost = 32  // bytes that a batch may have for each label, because the work of a step grows with those
+	// An entry counts for entryCost bytes, besides its key and its value.
+	entryCost = 128
+	// A batch may have labelCost bytes for each label of its sender, because the work of a step grows with those.
+	labelCost = 32
 
 	// The budget is divided by the number of members, within these bounds.
 	minBatchDivisor = 8
 	maxBatchDivisor = 32
 
-	firstBatch     = 1.0 / 4096 // of the receiver's keys, if the host does not know its size
-	minBatchGrowth = 0.5
-	maxBatchGrowth = 8
+	// The first batch has this fraction of the receiver's keys if the host does not know its size.
+	firstBatchFraction = 1.0 / 4096
+	minBatchGrowth     = 0.5
+	maxBatchGrowth     = 8
+
+	// These bound the halving of batches whose transfers keep breaking off.
+	maxFailedBatches = 64
+	minHalvedShare   = 1.0 / (1 << 20)
 )
 
 // A Size counts entries, and the bytes of their keys and values.
 type Size struct{ Entries, Bytes int64 }
 
-// takeBatch returns the awaited keys, and the lowest of the others.
-func (m *Machine) takeBatch(o *outbound, keys Set) Set {
-	share := o.batchShare
+// takeNextBatch returns further keys to stop. The failed batches come last, so that they hold up no other key.
+func (m *Machine) takeNextBatch(out *outbound) Set {
+	untried := out.pendingKeys.minus(out.stoppedKeys).minus(unionOfSets(out.failedBatches))
+	if len(untried) == 0 && len(out.failedBatches) > 0 && m.isDue(out.backoffUntil) {
+		batch := out.failedBatches[0]
+		out.failedBatches = out.failedBatches[1:]
+		return batch
+	}
+	if m.options.BatchBudget == 0 {
+		return untried
+	}
+	share := out.batchShare
 	if share == 0 {
-		share = m.firstBatchShare(keys)
+		share = m.firstBatchShare(untried)
 	}
-	if share >= keys.Share() {
-		return keys
+	if share >= untried.Share() {
+		return untried
 	}
-	o.batchShare = 2 * share // unless it gets packed, so that a lasting failure causes few batches
-	return keys.prefix(share).union(keys.intersect(o.awaited))
+	// Packed replaces this value. If packing keeps failing, the doubling keeps the number of batches small.
+	out.batchShare = 2 * share
+	return untried.prefix(share).union(untried.intersect(out.awaitedKeys))
 }
 
 func (m *Machine) firstBatchShare(keys Set) float64 {
-	if stored, isKnown := m.host.Stored(); isKnown {
-		return m.kept.Share() * m.fitsInBatch(stored)
+	if size, isKnown := m.host.StoredSize(); isKnown {
+		return m.stored.Share() * m.fitsInBatch(size)
 	}
-	return keys.Share() * firstBatch
+	return keys.Share() * firstBatchFraction
 }
 
 // nextBatchShare returns the share of all positions for the batch that follows a packed one.
@@ -53,4 +72,31 @@ func (m *Machine) fitsInBatch(size Size) float64 {
 	divisor := min(max(len(m.view.Members), minBatchDivisor), maxBatchDivisor)
 	target := max(m.options.BatchBudget/divisor, labelCost*len(m.labels))
 	return float64(target) / float64(max(size.Bytes+entryCost*size.Entries, 1))
+}
+
+// addFailedBatch queues keys for a retry. It halves them if a smaller transfer may fit the limits of
+// a transport, or may lack the key that cannot be packed.
+func (out *outbound) addFailedBatch(keys Set) {
+	mayHalvingHelp := out.lastFailure == Interrupted || out.lastFailure == PackFails
+	if mayHalvingHelp && len(out.failedBatches) < maxFailedBatches && keys.Share() > minHalvedShare {
+		half := keys.prefix(keys.Share() / 2)
+		out.failedBatches = append(out.failedBatches, half)
+		keys = keys.minus(half)
+	}
+	out.failedBatches = append(out.failedBatches, keys)
+}
+
+// trimBatches removes the keys that no longer go to the peer, and ends a drain that no transfer could follow.
+func (out *outbound) trimBatches() {
+	out.stoppedKeys = out.stoppedKeys.intersect(out.pendingKeys)
+	if len(out.pendingKeys) == 0 {
+		out.batchShare = 0
+	}
+	if !out.isAuthenticated || !out.hasAccepted {
+		out.isDraining = false
+	}
+	for i, batch := range out.failedBatches {
+		out.failedBatches[i] = batch.intersect(out.pendingKeys)
+	}
+	out.failedBatches = slices.DeleteFunc(out.failedBatches, func(batch Set) bool { return len(batch) == 0 })
 }

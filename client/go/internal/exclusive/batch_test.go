@@ -16,25 +16,25 @@ type sizedHost struct {
 	sent    []*Message
 }
 
-func (h *sizedHost) Stored() (Size, bool)   { return h.size, h.isKnown }
-func (h *sizedHost) Send(m *Message)        { h.sent = append(h.sent, m) }
-func (h *sizedHost) Admit(Keys)             {}
-func (h *sizedHost) Track(Set)              {}
-func (h *sizedHost) Abort(*Message)         {}
-func (h *sizedHost) Log(Event, Member, Set) {}
-func (h *sizedHost) Busy(Set) Set           { return nil }
-func (h *sizedHost) Used() Set              { return nil }
-func (h *sizedHost) Clock() uint64          { return 0 }
+func (h *sizedHost) StoredSize() (Size, bool) { return h.size, h.isKnown }
+func (h *sizedHost) Send(m *Message)          { h.sent = append(h.sent, m) }
+func (h *sizedHost) Admit(Keys)               {}
+func (h *sizedHost) Track(Set)                {}
+func (h *sizedHost) Abort(*Message)           {}
+func (h *sizedHost) Log(Event, Member, Set)   {}
+func (h *sizedHost) Busy(Set) Set             { return nil }
+func (h *sizedHost) TakeUsed() Set            { return nil }
+func (h *sizedHost) Clock() uint64            { return 0 }
 
 // newSender returns a member that holds all keys, which belong to others in equal parts.
 func newSender(h *sizedHost, receivers int) *Machine {
-	m, ring := New(h, Options{Limit: limit, BatchBudget: BatchBudget}), &Ring{}
+	m, ring := New(h, Options{Timeout: limit, BatchBudget: BatchBudget}), &Ring{}
 	for i := range receivers {
 		ring.Members = append(ring.Members, Member{Name: Name{ID: fmt.Sprintf("m%03d", i)}, State: Running, Version: Version2})
 		ring.Lasts = append(ring.Lasts, math.MaxUint64-math.MaxUint64/uint64(receivers)*uint64(receivers-1-i))
 		ring.Owners = append(ring.Owners, int32(i))
 	}
-	m.keep(labelAll(All, Label{Born: 1, Cut: Infinite, IsHeld: true}))
+	m.store(labelAll(All, Label{Generation: 1, FrozenAt: NotFrozen, IsAuthoritative: true}))
 	m.Observe(0, View{Members: ring.Members, Ring: ring})
 	return m
 }
@@ -42,14 +42,14 @@ func newSender(h *sizedHost, receivers int) *Machine {
 // exchange lets all receivers accept, and take the transfers that the member then starts.
 func (h *sizedHost) exchange(m *Machine) []*Message {
 	for _, p := range m.peers {
-		p.out.isProven, p.out.isAccepted = true, true
+		p.out.isAuthenticated, p.out.hasAccepted = true, true
 	}
 	h.sent, m.cleanups = nil, nil
-	m.give()
+	m.handOver()
 	for _, message := range h.sent {
 		share := message.Ranges.Share()
-		m.Packed(message, Packing{Size: Size{int64(share * float64(h.size.Entries)), int64(share * float64(h.size.Bytes))}})
-		m.conclude(m.byName[message.Receiver], message.Ranges)
+		m.Packed(message, PackResult{Size: Size{int64(share * float64(h.size.Entries)), int64(share * float64(h.size.Bytes))}})
+		m.finishTransfer(m.peersByName[message.Receiver], message.Ranges)
 	}
 	return h.sent
 }
@@ -60,7 +60,7 @@ func TestBatchesDoNotGrowWithTheState(t *testing.T) {
 		for isKnown, extra := range map[bool]float64{true: 1, false: 5} {
 			h, cost := &sizedHost{size: size, isKnown: isKnown}, float64(size.Bytes+entryCost*size.Entries)
 			count, largest := 0.0, 0.0
-			for m := newSender(h, 1); len(m.kept) > 0; count++ {
+			for m := newSender(h, 1); len(m.stored) > 0; count++ {
 				largest = max(largest, cost*h.exchange(m)[0].Ranges.Share())
 			}
 			if largest > 1.1*target || count > 1.1*cost/target+extra {
@@ -74,13 +74,13 @@ func TestEveryReceiverGetsItsAwaitedKeyWithinOneRound(t *testing.T) {
 	h := &sizedHost{size: Size{1e6, 1e8}, isKnown: true}
 	m := newSender(h, 3*maxReceivers)
 	for i, last := range m.view.Ring.Lasts {
-		m.peers[i].out.awaited = Set{{last, last}}
+		m.peers[i].out.awaitedKeys = Set{{last, last}}
 	}
 	for range 3 {
 		h.exchange(m)
 	}
 	for _, p := range m.peers {
-		if m.kept.overlaps(p.out.awaited) || len(p.out.keys) == 0 {
+		if m.stored.overlaps(p.out.awaitedKeys) || len(p.out.pendingKeys) == 0 {
 			t.Errorf("%s still waits for its key, or has got all its keys at once", p.ID)
 		}
 	}

@@ -31,18 +31,18 @@ func (w *world) near(number uint64) uint64 {
 func (w *world) varyOptions(o *Options) {
 	o.IsStateless = w.strikes(15)
 	if w.strikes(30) {
-		o.Limit = pick(w, limit/4, 2*limit)
+		o.Timeout = pick(w, limit/4, 2*limit)
 	}
 	if w.strikes(20) {
 		o.BatchBudget = pick(w, 1, BatchBudget)
 	}
 }
 
-// falsifyTicket changes one field.
-func (w *world) falsifyTicket(t *Ticket) {
+// falsifyEnvelope changes one field.
+func (w *world) falsifyEnvelope(t *Envelope) {
 	flag := pick(w, t.flags()...)
-	number := pick(w, &t.Number, &t.Nonce, &t.Echo, &t.Transfer, &t.Arriving, &t.Receiver.Instance, &t.Sender.Instance)
-	keys := pick(w, &t.Ranges, &t.Asked, &t.Claimed, &t.Awaited)
+	number := pick(w, &t.Number, &t.Nonce, &t.EchoedNonce, &t.TransferNumber, &t.ArrivingNumber, &t.Receiver.Instance, &t.Sender.Instance)
+	keys := pick(w, &t.Ranges, &t.AskedKeys, &t.ClaimedKeys, &t.AwaitedKeys)
 	switch w.IntN(13) {
 	case 0, 1:
 		*flag = !*flag
@@ -55,13 +55,13 @@ func (w *world) falsifyTicket(t *Ticket) {
 	case 8:
 		t.Sender = pick(w, w.members...).Name
 	case 9:
-		t.Addr = pick(w, w.members...).addr
+		t.SenderAddr = pick(w, w.members...).addr
 	case 10:
 		t.Placement = pick(w, V2, CRC32)
 	case 11:
-		t.Coverage = uint64(chaosTick.Milliseconds()) * w.Uint64N(8)
+		t.CoverageMillis = uint64(chaosTick.Milliseconds()) * w.Uint64N(8)
 	case 12:
-		t.Labels = labelAll(w.randomKeys(), Label{Born: pick(w, 0, t.Time), Cut: pick(w, t.Time, Infinite), IsHeld: w.IntN(2) == 0})
+		t.Labels = labelAll(w.randomKeys(), Label{Generation: pick(w, 0, t.Timestamp), FrozenAt: pick(w, t.Timestamp, NotFrozen), IsAuthoritative: w.IntN(2) == 0})
 	}
 }
 

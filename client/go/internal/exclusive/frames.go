@@ -15,7 +15,7 @@ const (
 	maxFrameSize  = 64 << 10
 )
 
-func prove(secret string, data []byte) []byte {
+func hmacSHA256(secret string, data []byte) []byte {
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write(data)
 	return mac.Sum(nil)
@@ -28,7 +28,7 @@ type chain struct {
 }
 
 func newChain(secret string) *chain {
-	return &chain{mac: hmac.New(sha256.New, prove(secret, []byte("regfast handover 2")))}
+	return &chain{mac: hmac.New(sha256.New, hmacSHA256(secret, []byte("regfast handover 2")))}
 }
 
 func (c *chain) next(data []byte) []byte {
@@ -41,9 +41,10 @@ func (c *chain) next(data []byte) []byte {
 
 // A frameWriter sends each write in as few frames as possible.
 type frameWriter struct {
-	out    io.Writer
-	chain  *chain
-	buffer []byte // precedes the next frame
+	out   io.Writer
+	chain *chain
+	// buffer has the bytes that are written together with the next frame.
+	buffer []byte
 }
 
 // add appends a frame to the buffer.
@@ -58,16 +59,20 @@ func (w *frameWriter) Write(p []byte) (n int, err error) {
 		if _, err := w.out.Write(w.buffer); err != nil {
 			return n, err
 		}
-		n, w.buffer = n+len(data), w.buffer[:0]
+		n += len(data)
+		w.buffer = w.buffer[:0]
 	}
 	return n, nil
 }
 
 // A frameReader returns only the bytes of frames that it has checked.
 type frameReader struct {
-	in           io.Reader
-	chains       []*chain // one for each secret that has matched so far
-	buffer, rest []byte
+	in io.Reader
+	// chains has one element for each secret, until the first frame has matched one.
+	chains []*chain
+	buffer []byte
+	// rest is the part of the last frame that has not been read.
+	rest []byte
 }
 
 // next returns a frame, which is valid until the next call.
@@ -84,13 +89,15 @@ func (r *frameReader) next(maxSize uint32) ([]byte, error) {
 	if _, err := io.ReadFull(r.in, r.buffer); err != nil {
 		return nil, unexpected(err)
 	}
-	data, mac := r.buffer[:size], r.buffer[size:]
-	i := slices.IndexFunc(r.chains, func(c *chain) bool { return hmac.Equal(c.next(data), mac) })
-	if i < 0 {
-		return nil, ErrProof
+	data := r.buffer[:size]
+	for i, c := range r.chains {
+		expectedMAC := c.next(data)
+		if hmac.Equal(expectedMAC, r.buffer[size:]) {
+			r.chains = r.chains[i : i+1]
+			return data, nil
+		}
 	}
-	r.chains = r.chains[i : i+1]
-	return data, nil
+	return nil, ErrProof
 }
 
 func (r *frameReader) Read(p []byte) (n int, err error) {

@@ -2,7 +2,8 @@
 
 package exclusive
 
-// This file decides when a member may take its first weight: after it has founded its group, or passed a trial.
+// This file decides when a member may take its first weight. The first member bootstraps the group, by resetting
+// all keys. Each later one must pass a trial, in which it installs a sample of another member's entries.
 
 import (
 	"slices"
@@ -10,111 +11,137 @@ import (
 )
 
 const (
-	foundingDelay = time.Second     // lets members that start together see each other
-	returnDelay   = 3 * time.Second // lets running members register again
-	emptySamples  = 3               // that show that the group has no entries to try
+	// usualBootstrapDelay lets members that start together see each other.
+	usualBootstrapDelay = time.Second
+	// longBootstrapDelay lets running members register again with a registry that has just started.
+	longBootstrapDelay = 3 * time.Second
+	// This many empty samples show that the group has no entries to try.
+	enoughEmptySamples = 3
 )
 
 type joining struct {
-	isHealthy bool // by the application's own check
-	hasJoined bool // the member may take its weight
+	// isHealthy is the result of the application's own check.
+	isHealthy bool
+	// hasJoined says that the member may take its weight.
+	hasJoined bool
 
-	foundAt   time.Duration // 0 unless the member is listed as healthy in a current view
-	foundIn   time.Duration // from then on
-	isFounder bool
+	bootstrapDelay time.Duration
+	// bootstrapAt is 0 unless the member is listed as healthy in a current view.
+	bootstrapAt   time.Duration
+	isFirstMember bool
 
-	isOnTrial    bool
-	sampler      *peer // that is asked for a sample, or nil
-	hasSample    bool  // one has begun to arrive in this turn
-	turn         uint64
-	turnPause    time.Duration // grows with each sample that fails to install, because packing one may be costly
-	turnEnd      time.Duration
-	emptyOwners  []*peer
+	isOnTrial bool
+	// sampleSource is the peer that is asked for a sample in the present attempt, or nil.
+	sampleSource   *peer
+	hasSampleBegun bool
+	sampleAttempts uint64
+	sampleDeadline time.Duration
+	// sampleBackoff grows with each sample that fails to install, because packing one may be costly.
+	sampleBackoff time.Duration
+	// emptySources have sent a sample without entries.
+	emptySources []*peer
 	trialProblem Problem
 }
 
 // ExpectReturns reports that a registry cannot tell yet whether the group has members.
-func (m *Machine) ExpectReturns() { m.foundIn = returnDelay }
+func (m *Machine) ExpectReturns() { m.bootstrapDelay = longBootstrapDelay }
 
 func (m *Machine) join() {
-	m.isOnTrial = false
-	switch {
-	case m.hasJoined || m.isFounder || m.isLeaving:
-	case slices.ContainsFunc(m.peers, (*peer).mayHaveKeys):
-		m.foundAt = 0
-		m.hasJoined = m.continueTrial()
-		m.isOnTrial = !m.hasJoined
-	default:
-		m.found()
-	}
-	if !m.isOnTrial {
-		m.sampler = nil
-	}
-}
-
-func (m *Machine) found() {
-	isCandidate := func(o Member) bool { return o.State == Running && o.IsHealthy }
-	if !m.view.IsCurrent || !isCandidate(m.view.find(m.options.Self)) || m.isBusy() {
-		m.foundAt = 0
+	if m.phase() > phaseOnTrial {
+		m.endTrial()
 		return
 	}
-	if m.foundAt == 0 {
-		m.foundAt = m.now + m.foundIn
+	groupExists := slices.ContainsFunc(m.peers, (*peer).mayHaveKeys)
+	if !groupExists {
+		m.endTrial()
+		m.bootstrapGroup()
+		return
 	}
-	if m.isDue(m.foundAt) && m.view.Members[slices.IndexFunc(m.view.Members, isCandidate)].Name == m.options.Self {
-		m.isFounder = true
+	m.bootstrapAt = 0
+	m.isOnTrial = true
+	m.continueTrial()
+}
+
+func (m *Machine) endTrial() {
+	m.isOnTrial = false
+	m.sampleSource = nil
+}
+
+// bootstrapGroup resets all keys after the delay, if this member is the healthy one with the least id.
+func (m *Machine) bootstrapGroup() {
+	isCandidate := func(member Member) bool { return member.State == Running && member.IsHealthy }
+	if !m.view.IsCurrent || !isCandidate(m.view.find(m.options.Self)) || m.hasKeysInTransit() {
+		m.bootstrapAt = 0
+		return
+	}
+	if m.bootstrapAt == 0 {
+		m.bootstrapAt = m.now + m.bootstrapDelay
+	}
+	firstCandidate := m.view.Members[slices.IndexFunc(m.view.Members, isCandidate)]
+	if m.isDue(m.bootstrapAt) && firstCandidate.Name == m.options.Self {
+		m.isFirstMember = true
 		m.reset(All, NewGroup)
 	}
 }
 
-// owners returns the members of the ring that have a version, and run at other addresses.
-func (m *Machine) owners(version Version) (owners []*peer) {
+// otherOwners returns the members of the ring that have a version, and run at other addresses than this member.
+func (m *Machine) otherOwners(version Version) (owners []*peer) {
 	if m.view.Ring == nil {
 		return nil
 	}
 	for _, member := range m.view.Ring.Members {
-		if p := m.byName[member.Name]; p != nil && p.Version == version && p.Addr != m.addr() {
+		p := m.peersByName[member.Name]
+		if p != nil && p.Version == version && p.Addr != m.ownAddr() {
 			owners = append(owners, p)
 		}
 	}
 	return owners
 }
 
-// continueTrial asks the owners for a sample in turn. It reports whether none is left to ask.
-func (m *Machine) continueTrial() bool {
-	// A member of version 1 cannot hand its keys over, so this member would reset them.
+// continueTrial asks the owners for a sample in turn. The member also passes if they have no entries to try.
+func (m *Machine) continueTrial() {
+	// A member of Version1 cannot hand its keys over, so this member would reset them.
 	for _, p := range m.peers {
-		if p.Version == Version1 && p.mayHaveKeys() && p.Addr != m.addr() {
-			m.sampler = nil
+		if p.Version == Version1 && p.mayHaveKeys() && p.Addr != m.ownAddr() {
+			m.sampleSource = nil
 			m.trialProblem = Problem{OldVersion, p.ID}
-			return false
+			return
 		}
 	}
-	owners := slices.DeleteFunc(m.owners(Version2), func(p *peer) bool { return slices.Contains(m.emptyOwners, p) })
-	if len(owners) == 0 || len(m.emptyOwners) >= emptySamples {
-		return true
+	sources := slices.DeleteFunc(m.otherOwners(Version2), func(p *peer) bool { return slices.Contains(m.emptySources, p) })
+	if len(sources) == 0 || len(m.emptySources) >= enoughEmptySamples {
+		m.hasJoined = true
+		m.endTrial()
+		return
 	}
-	if !m.isHealthy || m.addr() == "" { // its server may not be running yet
-		m.sampler = nil
-		return false
+	// The server that would receive the sample may not be running yet.
+	if !m.isHealthy || m.ownAddr() == "" {
+		m.sampleSource = nil
+		return
 	}
-	if p := m.sampler; slices.Contains(owners, p) {
-		if p.in.arrival != nil || !m.isDue(m.turnEnd) {
-			return false
+	if slices.Contains(sources, m.sampleSource) {
+		if m.sampleSource.in.arrival != nil || !m.isDue(m.sampleDeadline) {
+			return
 		}
-		m.noteFailedTurn(p)
+		m.reportMissingSample(m.sampleSource)
 	}
-	m.turn++
-	// The random start keeps members that join together from all asking one owner.
-	m.sampler = owners[(m.options.FirstNonce+m.turn)%uint64(len(owners))]
-	m.hasSample, m.turnEnd, m.sampler.out.offerAt = false, m.now+m.window, 0
-	return false
+	m.askForSample(sources)
 }
 
-func (m *Machine) takeSample(p *peer, hasEntries bool) {
+func (m *Machine) askForSample(sources []*peer) {
+	m.sampleAttempts++
+	// The random start keeps members that join together from all asking one owner.
+	m.sampleSource = sources[(m.options.FirstNonce+m.sampleAttempts)%uint64(len(sources))]
+	m.sampleSource.out.nextOfferAt = 0
+	m.hasSampleBegun = false
+	m.sampleDeadline = m.now + m.silenceTimeout
+}
+
+// handleSample follows a sample that was installed without an error.
+func (m *Machine) handleSample(p *peer, hasEntries bool) {
 	if hasEntries {
 		m.hasJoined = true
-	} else if !slices.Contains(m.emptyOwners, p) {
-		m.emptyOwners = append(m.emptyOwners, p)
+	} else if !slices.Contains(m.emptySources, p) {
+		m.emptySources = append(m.emptySources, p)
 	}
 }

@@ -2,32 +2,49 @@
 
 package exclusive
 
-import (
-	"cmp"
-	"math"
-)
+import "math"
 
-// Infinite is the Cut of entries that nobody is known to have continued elsewhere.
-const Infinite = math.MaxUint64
+// NotFrozen is the FrozenAt of entries that are in use. It is above all timestamps.
+const NotFrozen = math.MaxUint64
 
-// A Label orders two members' entries for one key. Its times come from the members' logical clocks.
+// A Label is the version of a key's entries. If two members have a key, it decides whose entries survive.
+// Its times come from the members' logical clocks.
 type Label struct {
-	Born   uint64 // when this history of writes began; 0 if the key has had no request since its reset
-	Cut    uint64 // when these entries were reset or became a spare, unless they have had a request since
-	IsHeld bool   // otherwise the key is a spare
+	// Generation identifies an unbroken history of writes, by the time at which it began. It is 0 if the key
+	// has not been used since it was reset, so such a key loses against any entries that return.
+	Generation uint64
+	// FrozenAt is when the key was reset or came into doubt. It is NotFrozen once the key has been used again.
+	FrozenAt uint64
+	// IsAuthoritative is false for a key in doubt.
+	IsAuthoritative bool
 }
 
-func (l Label) beats(other Label) bool {
-	order := cmp.Or(cmp.Compare(l.Born, other.Born), cmp.Compare(l.Cut, other.Cut))
-	return order > 0 || order == 0 && l.IsHeld && !other.IsHeld
+func (l Label) supersedes(other Label) bool {
+	if l.Generation != other.Generation {
+		return l.Generation > other.Generation
+	}
+	if l.FrozenAt != other.FrozenAt {
+		return l.FrozenAt > other.FrozenAt
+	}
+	return l.IsAuthoritative && !other.IsAuthoritative
 }
 
-// isPartOf reports whether the winner has all the writes of this loser.
-func (l Label) isPartOf(winner Label) bool {
-	return l.Born == 0 || l.Born == winner.Born && l.Cut != Infinite
+// includes reports whether the entries with this label have all the writes of those that lose against them.
+func (l Label) includes(loser Label) bool {
+	isEarlierState := loser.Generation == l.Generation && loser.FrozenAt != NotFrozen
+	return loser.Generation == 0 || isEarlierState
 }
 
-func (l Label) isUnused() bool { return l.IsHeld && l.Cut != Infinite }
+func (l Label) isInDoubt() bool { return !l.IsAuthoritative }
+func (l Label) isUnused() bool  { return l.IsAuthoritative && l.FrozenAt != NotFrozen }
+
+// markUsed starts a generation with the first use, because another member may have continued the previous one.
+func (l *Label) markUsed() {
+	if l.isUnused() {
+		l.Generation = l.FrozenAt
+		l.FrozenAt = NotFrozen
+	}
+}
 
 // A Span is a range with one label.
 type Span struct {
@@ -72,8 +89,10 @@ func (l Labels) where(matches func(Label) bool) (keys Set) {
 // eachOverlap visits the ranges that both have, in ascending order.
 func (l Labels) eachOverlap(other Labels, visit func(r Range, own, other Label)) {
 	for len(l) > 0 && len(other) > 0 {
-		a, b := l[0], other[0]
-		if r := (Range{max(a.First, b.First), min(a.Last, b.Last)}); r.First <= r.Last {
+		a := l[0]
+		b := other[0]
+		r := Range{max(a.First, b.First), min(a.Last, b.Last)}
+		if r.First <= r.Last {
 			visit(r, a.Label, b.Label)
 		}
 		if a.Last <= b.Last {
@@ -104,10 +123,12 @@ func (l Labels) with(other Labels) Labels {
 	}
 	result := make(Labels, 0, len(l)+len(other))
 	for len(l)+len(other) > 0 {
-		if len(l) == 0 || len(other) > 0 && other[0].First < l[0].First {
+		isOwnNext := len(l) > 0 && (len(other) == 0 || l[0].First <= other[0].First)
+		if !isOwnNext {
 			l, other = other, l
 		}
-		result, l = result.add(l[0]), l[1:]
+		result = result.add(l[0])
+		l = l[1:]
 	}
 	return result
 }

@@ -2,121 +2,147 @@
 
 package exclusive
 
-// This file finds a receiver for the keys of a member that leaves.
+// This file decides when a member may leave. If the owners do not take its keys, it gives them all to a
+// fallback receiver, which passes them on later.
 
 import (
 	"slices"
 	"time"
 )
 
-const giveUpAfter = 3 // times the limit, without a taken key
-
 type leaving struct {
-	isLeaving  bool
-	hasLeft    bool
-	takenAt    time.Duration // when a key was last taken, or leaving began
-	heir       *peer         // gets all keys, whatever the ring says; nil while their owners do
-	emptySince time.Duration // of the ring
-	heirAt     time.Duration // when it was chosen
+	isLeaving bool
+	hasLeft   bool
+	// lastProgressAt is when a peer last took a key, or when leaving began.
+	lastProgressAt time.Duration
+	ringEmptySince time.Duration
+	// fallbackReceiver gets all keys, whatever the ring says. It is nil while the keys go to their owners.
+	fallbackReceiver *peer
+	fallbackChosenAt time.Duration
 }
 
 // Follow reports whether the application is healthy, and whether the member has given up its weight to leave.
-// It returns true if that is news, for which Step is due.
+// It returns true if either has changed, for which Step is due.
 func (m *Machine) Follow(now time.Duration, isHealthy, isLeaving bool) bool {
 	if isHealthy == m.isHealthy && isLeaving == m.isLeaving {
 		return false
 	}
 	if isLeaving && !m.isLeaving {
-		m.takenAt = now
+		m.lastProgressAt = now
 		for _, p := range m.peers {
-			p.out.offerAt = 0
+			p.out.nextOfferAt = 0
 		}
 	}
-	m.isHealthy, m.isLeaving = isHealthy, isLeaving
+	m.isHealthy = isHealthy
+	m.isLeaving = isLeaving
 	return true
 }
 
-// standsBy reports whether a peer may need this member as its heir, and can learn of it only from its offers.
-func (m *Machine) standsBy(p *peer) bool {
-	mayBeLast := p.ID == m.options.Self.ID || m.view.Ring == nil || !m.view.IsCurrent
-	return mayBeLast && m.hasJoined && p.State == Running && p.Addr != m.addr() && m.view.find(m.options.Self).State != Running
+// isStandbyFor reports whether a peer may need this member as its fallback receiver, but cannot see it in the
+// list of members. This member then makes itself known by offers.
+func (m *Machine) isStandbyFor(p *peer) bool {
+	peerMayBeLast := p.ID == m.options.Self.ID || m.view.Ring == nil || !m.view.IsCurrent
+	if !peerMayBeLast || p.State != Running || p.Addr == m.ownAddr() {
+		return false
+	}
+	return m.hasJoined && m.view.find(m.options.Self).State != Running
 }
 
-// heirs returns the processes that could keep this member's keys. Joiners come last, because they may be broken.
-func (m *Machine) heirs() []*peer {
+// fallbackCandidates returns the peers that could store this member's keys. Joiners come last, because they may be broken.
+func (m *Machine) fallbackCandidates() []*peer {
 	var joined, joiners []*peer
 	for _, p := range m.peers {
-		isStandby := p.in.isStandby && p.State != Left && m.now < p.in.offeredAt+m.limit
-		// A registry that has restarted may not list it yet.
-		hasVanished := p.wasRunning && m.view.findID(p.ID).State == Unlisted
-		switch {
-		case p.Version != Version2 || p.isLeaving || p.State != Running && !isStandby && !hasVanished:
-		case p.IsJoining:
+		if p.Version != Version2 || p.isLeaving || !m.mayBeAlive(p) {
+			continue
+		}
+		if p.IsJoining {
 			joiners = append(joiners, p)
-		default:
+		} else {
 			joined = append(joined, p)
 		}
 	}
 	return append(joined, joiners...)
 }
 
-// chooseHeir tries each candidate in turn, and then the owners again.
-func (m *Machine) chooseHeir() {
-	if !m.isLeaving || m.heir == nil && m.view.Ring != nil && !m.isDue(m.takenAt+m.limit) {
+func (m *Machine) mayBeAlive(p *peer) bool {
+	isStandby := p.in.isStandby && p.State != Left && m.now < p.in.lastOfferAt+m.timeout
+	// A registry that has restarted may not list the peer yet.
+	hasVanished := p.wasRunning && m.view.findID(p.ID).State == Unlisted
+	return p.State == Running || isStandby || hasVanished
+}
+
+// chooseFallbackReceiver tries each candidate in turn, and then the owners again.
+func (m *Machine) chooseFallbackReceiver() {
+	if !m.isLeaving {
 		return
 	}
-	heirs := m.heirs()
-	if m.view.Ring != nil || len(heirs) == 0 {
-		heirs = append(heirs, nil)
-	}
-	i := slices.Index(heirs, m.heir)
-	if i >= 0 && !m.isDue(max(m.takenAt, m.heirAt)+m.window) {
+	isSendingToOwners := m.fallbackReceiver == nil && m.view.Ring != nil
+	if isSendingToOwners && !m.isDue(m.lastProgressAt+m.timeout) {
 		return
 	}
-	m.heir, m.heirAt = heirs[(i+1)%len(heirs)], m.now
-	if m.heir != nil {
-		m.heir.out.offerAt = 0
+	// Among the choices, nil stands for the owners.
+	choices := m.fallbackCandidates()
+	if m.view.Ring != nil || len(choices) == 0 {
+		choices = append(choices, nil)
+	}
+	current := slices.Index(choices, m.fallbackReceiver)
+	if current >= 0 && !m.isDue(max(m.lastProgressAt, m.fallbackChosenAt)+m.silenceTimeout) {
+		return
+	}
+	m.fallbackReceiver = choices[(current+1)%len(choices)]
+	m.fallbackChosenAt = m.now
+	if m.fallbackReceiver != nil {
+		m.fallbackReceiver.out.nextOfferAt = 0
 	}
 }
 
-func (m *Machine) hasGivenUp() bool { return m.isLeaving && m.isDue(m.takenAt+giveUpAfter*m.limit) }
+func (m *Machine) hasGivenUp() bool {
+	return m.isLeaving && m.isDue(m.lastProgressAt+giveUpTimeouts*m.timeout)
+}
 
-// isLast reports whether the group ends with this member, because all others are leaving too.
-func (m *Machine) isLast() bool {
-	// Members of version 1 and plain members cannot take the keys, but the group goes on with them.
+// isLastMember reports whether the group ends with this member, because all others are leaving too.
+func (m *Machine) isLastMember() bool {
+	// Members of Version1 and plain members cannot take the keys, but the group goes on with them.
 	hasOldMember := slices.ContainsFunc(m.peers, func(p *peer) bool { return p.Version == Version1 && p.State == Running })
-	return len(m.heirs()) == 0 && len(m.owners(NoHandover)) == 0 && !hasOldMember
+	return len(m.fallbackCandidates()) == 0 && len(m.otherOwners(NoHandover)) == 0 && !hasOldMember
 }
 
-// awaitsStandbys reports whether members that leave too may hide standbys, whose offers are still on their way.
+// awaitsStandbys reports whether a standby may still make itself known. The list hides one behind each member
+// with its id, even if that member is leaving too.
 func (m *Machine) awaitsStandbys() bool {
-	return m.isLeaving && slices.ContainsFunc(m.peers, (*peer).mayHaveKeys) && m.now < m.emptySince+m.window
+	return m.isLeaving && slices.ContainsFunc(m.peers, (*peer).mayHaveKeys) && m.now < m.ringEmptySince+m.silenceTimeout
 }
 
-// canLeave reports whether no keys count any more.
+// canLeave reports whether the member could leave now without harm to any key.
 func (m *Machine) canLeave() bool {
-	isWithdrawing := func(p *peer) bool { return m.mustWithdraw(p) && m.now < p.out.silentSince+m.window }
-	switch {
-	case m.hasLeft:
+	if m.hasLeft {
 		return true
-	case m.isBusy() || m.isLeaving && slices.ContainsFunc(m.peers, isWithdrawing):
+	}
+	if m.hasKeysInTransit() {
 		return false
 	}
-	return len(m.kept) == 0 || m.view.Ring == nil && m.isLast() && !m.awaitsStandbys()
+	isWithdrawing := func(p *peer) bool { return m.mustWithdraw(p) && !m.isSilent(p) }
+	if m.isLeaving && slices.ContainsFunc(m.peers, isWithdrawing) {
+		return false
+	}
+	endsGroup := m.view.Ring == nil && m.isLastMember() && !m.awaitsStandbys()
+	return len(m.stored) == 0 || endsGroup
 }
 
 // Leave ends the member. It admits no request, and takes no message from now on. It reports whether state
 // was lost, other than by the end of the group.
 func (m *Machine) Leave() (hasLost bool) {
-	m.abandon()
-	// A stale view may lack members that have joined since.
-	if hasEnded := m.isLast() && (m.view.IsCurrent || m.view.Ring == nil); !hasEnded {
-		m.lose(m.kept, LostByLeaving, Member{})
-	} else if len(m.kept) > 0 && !m.options.IsStateless {
-		m.host.Log(GroupEnded, Member{}, m.kept)
+	m.abandonExchanges()
+	// A stale ring may lack members that have joined since.
+	hasStaleRing := !m.view.IsCurrent && m.view.Ring != nil
+	endsGroup := m.isLastMember() && !hasStaleRing
+	if !endsGroup {
+		m.reportLoss(m.stored, LostByLeaving, Member{})
+	} else if len(m.stored) > 0 && !m.options.IsStateless {
+		m.host.Log(GroupEnded, Member{}, m.stored)
 	}
-	m.forget(All)
-	m.admit()
+	m.removeLabels(All)
+	m.updateServedKeys()
 	m.hasLeft = true
-	return m.loss != ""
+	return m.lastLoss != ""
 }

@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: MIT
 
-// Package exclusive has the rules and the messages of docs/reference/exclusive-handover.md.
-//
-// A [Machine] is one member. It has no sockets, clocks or goroutines: its caller reports events, one at a
-// time, and calls [Machine.Step] after them. The machine acts through a [Host]. A time is the duration since
-// any fixed moment.
 package exclusive
+
+// This file has the state of a member, and the order in which a step applies the rules.
 
 import (
 	"slices"
 	"time"
 )
 
-const peerLifetime = 10 // times the limit
+// These times are multiples of the handover timeout.
+const (
+	// A peer is forgotten when it has been silent and not running for peerLifetimeTimeouts.
+	peerLifetimeTimeouts = 10
+	// A member gives up on leaving, or on an application that hangs, after giveUpTimeouts without progress.
+	giveUpTimeouts = 3
+)
 
 // A Host acts for a machine. Its methods neither block nor call the machine.
 type Host interface {
@@ -22,16 +25,16 @@ type Host interface {
 	Busy(Set) Set
 	// Awaited returns the positions for which requests wait, up to MaxAwaited.
 	Awaited() Set
-	// Stored returns the size of all entries at this member, if the host knows it.
-	Stored() (size Size, isKnown bool)
+	// StoredSize returns the size of all entries at this member, if the host knows it.
+	StoredSize() (size Size, isKnown bool)
 	// Track collects those of these positions whose requests finish from now on.
 	Track(Set)
-	// Used returns and forgets the collected positions. It returns All if there were more than MaxUsed.
-	Used() Set
+	// TakeUsed returns and forgets the collected positions. It returns All if there were more than MaxUsed.
+	TakeUsed() Set
 	// Send starts to send a message. If it has entries, the host calls Packed before it writes the end mark.
-	// It calls Replied afterwards.
+	// It calls Replied when the message has ended, with NoReply if the transport has failed.
 	Send(*Message)
-	// Abort ends a message.
+	// Abort ends a message that is being sent.
 	Abort(*Message)
 	// Clear starts a cleanup. The host calls Cleared when it has succeeded.
 	Clear(*Cleanup)
@@ -43,96 +46,180 @@ type Host interface {
 
 // Options do not change during a member's life.
 type Options struct {
-	Group       string
-	Self        Name
-	Limit       time.Duration
-	FirstNonce  uint64 // is random
-	BatchBudget int    // bytes in one batch for each member of the group together; 0 sends all keys at once
-	IsStateless bool   // the member has no entries to move
+	Group string
+	Self  Name
+	// Timeout is the handover timeout, which limits the time without progress. All other times follow from it.
+	Timeout time.Duration
+	// FirstNonce must be random.
+	FirstNonce uint64
+	// BatchBudget is the size in bytes of one batch for each member together. With 0, all keys are sent at once.
+	BatchBudget int
+	// IsStateless says that the member has no entries to move.
+	IsStateless bool
 }
 
-// A peer is another process, with the state of both directions.
+// A peer is another process, with the state of the exchanges in both directions.
 type peer struct {
 	Member
-	ownNonce   uint64
-	isLeaving  bool
-	wasRunning bool          // when it was last listed
-	seenAt     time.Duration // when it was last listed as running, or sent a message
-	out        outbound
-	in         inbound
+	// ownNonce is sent in each message to the peer, which must echo it. That rules out recorded messages.
+	ownNonce  uint64
+	isLeaving bool
+	// wasRunning says whether the peer was running when the view last listed it.
+	wasRunning bool
+	// lastSeenAt is when the peer was last listed as running, or last sent a message.
+	lastSeenAt time.Duration
+
+	out outbound
+	in  inbound
 }
+
+// mayHaveKeys reports whether the peer is running and has joined.
+func (p *peer) mayHaveKeys() bool { return p.State == Running && !p.IsJoining }
 
 // A Machine has the state of one member.
 type Machine struct {
-	options  Options
-	host     Host
-	limit    time.Duration
-	window   time.Duration // in which a member that is not silent answers
-	interval time.Duration // after which an offer is repeated
+	options Options
+	host    Host
 
-	now, wake time.Duration
-	clock     uint64 // is above every time that the member has read or received
-	number    uint64 // of its last message
-	nonce     uint64 // that it has last drawn
+	timeout time.Duration
+	// An offer is repeated after each retryInterval.
+	retryInterval time.Duration
+	// A peer is silent if it has not answered for the silenceTimeout.
+	silenceTimeout time.Duration
 
-	view      View
-	owned     Set // by the view
-	placement Placement
-	hasRing   bool // a ring has set the placement
+	now time.Duration
+	// wakeAt is when the next step is due.
+	wakeAt time.Duration
+	// logicalClock is at least every time that the member has read from its wall clock or received in a message.
+	logicalClock      uint64
+	lastMessageNumber uint64
+	lastNonce         uint64
 
-	labels   Labels
-	kept     Set // the keys that have a label
-	held     Set // those of them that are not spares
-	admitted Keys
-	cleanups []*Cleanup
+	view View
+	// placement is that of the last ring, or V2 before the first one.
+	placement   Placement
+	hasSeenRing bool
 
-	usesNotedAt time.Duration
+	// The package's comment defines these sets. The stored and the authoritative keys follow from the labels.
+	labels        Labels
+	owned         Set
+	stored        Set
+	authoritative Set
+	served        Keys
 
-	sendingMemo, servedMemo memo[Set]
-	owedMemo                memo[[]part] // is valid for one ring
+	cleanups      []*Cleanup
+	usesAppliedAt time.Duration
 
-	peers     []*peer
-	byName    map[Name]*peer
-	arrivals  []*Arrival
-	receiveAt time.Duration // no transfer begins before
+	sendingMemo memo[Set]
+	servedMemo  memo[Set]
+	// owedMemo divides the stored keys among their owners, so it is valid for only one ring.
+	owedMemo memo[[]ownedKeys]
 
-	search
+	peers       []*peer
+	peersByName map[Name]*peer
+	arrivals    []*Arrival
+	// The member refuses transfers before receiveAgainAt, which follows a pause of the process.
+	receiveAgainAt time.Duration
+
+	recovery
 	joining
 	leaving
 	diagnosis
 }
 
-// New returns a member that holds nothing.
-func New(host Host, options Options) *Machine {
-	m := &Machine{options: options, host: host, limit: options.Limit, nonce: options.FirstNonce, byName: map[Name]*peer{}}
-	m.interval, m.foundIn = min(m.limit/10, time.Second), foundingDelay
-	m.window = 2 * m.interval
-	return m
+// A memberPhase is a state in the package's diagram of members.
+type memberPhase uint8
+
+const (
+	phaseStarting memberPhase = iota
+	phaseOnTrial
+	phaseBootstrapping
+	phaseJoined
+	phaseLeaving
+	phaseLeft
+)
+
+func (m *Machine) phase() memberPhase {
+	switch {
+	case m.hasLeft:
+		return phaseLeft
+	case m.isLeaving:
+		return phaseLeaving
+	case m.hasJoined:
+		return phaseJoined
+	case m.isFirstMember:
+		return phaseBootstrapping
+	case m.isOnTrial:
+		return phaseOnTrial
+	}
+	return phaseStarting
 }
 
-// Observe reports what the watch shows, once it has a copy.
+// New returns a member that stores nothing.
+func New(host Host, options Options) *Machine {
+	retryInterval := min(options.Timeout/10, time.Second)
+	return &Machine{
+		options:        options,
+		host:           host,
+		timeout:        options.Timeout,
+		retryInterval:  retryInterval,
+		silenceTimeout: 2 * retryInterval,
+		lastNonce:      options.FirstNonce,
+		peersByName:    map[Name]*peer{},
+		joining:        joining{bootstrapDelay: usualBootstrapDelay},
+	}
+}
+
+// Step applies the rules, and returns the time at which it is due again.
+func (m *Machine) Step(now time.Duration) time.Duration {
+	m.advance(now)
+	m.wakeAt = now + m.retryInterval/2
+	if m.hasLeft {
+		return m.wakeAt
+	}
+	// Applying the uses may rebuild many labels, so it is not done in each step.
+	if now >= m.usesAppliedAt+m.retryInterval {
+		m.applyUses()
+	}
+	m.join()
+	m.cancelArrivals(m.hasStalled)
+	m.expireExpectedKeys()
+	// A cleanup may end at once, and its keys can then be sent in this step.
+	m.startCleanups()
+	m.handOver()
+	m.recoverMissingKeys()
+	m.sendOffers()
+	m.sendAnswers()
+	m.startCleanups()
+	m.diagnose()
+	m.forgetPeers()
+	return m.wakeAt
+}
+
+// Observe reports what the watch shows, once it has a copy of the group.
 func (m *Machine) Observe(now time.Duration, view View) {
 	if m.hasLeft {
 		return
 	}
 	m.advance(now)
-	old := m.view
+	previous := m.view
 	m.view = view
 	m.updatePeers()
-	if view.Ring == old.Ring {
+	if view.Ring == previous.Ring {
 		return
 	}
-	m.owned, m.owedMemo = view.Ring.keysOf(m.options.Self), memo[[]part]{}
+	m.owned = view.Ring.keysOf(m.options.Self)
+	m.owedMemo = memo[[]ownedKeys]{}
 	if view.Ring == nil {
-		m.emptySince = now
+		m.ringEmptySince = now
 		return
 	}
 	if view.Ring.Placement != m.placement {
 		m.changePlacement()
 	} else {
-		m.findOrphans(&old)
+		m.findOrphans(&previous)
 	}
-	m.hasRing = true
+	m.hasSeenRing = true
 }
 
 func (m *Machine) updatePeers() {
@@ -140,158 +227,160 @@ func (m *Machine) updatePeers() {
 		p.State = Unlisted
 	}
 	for _, listed := range m.view.Members {
-		if listed.Name == m.options.Self || listed.State != Running && m.byName[listed.Name] == nil {
+		isRelevant := listed.State == Running || m.peersByName[listed.Name] != nil
+		if listed.Name == m.options.Self || !isRelevant {
 			continue
 		}
-		p := m.peer(listed.Name)
+		p := m.ensurePeer(listed.Name)
 		if listed.Addr != p.Addr {
-			p.out.isProven = false
+			p.out.isAuthenticated = false
 		}
-		if p.Version == Version2 { // A change of its metadata must not make this member drop its keys.
+		// A peer keeps its version, so that a change of its metadata cannot make this member drop keys.
+		if p.Version == Version2 {
 			listed.Version = Version2
 		}
-		p.Member, p.wasRunning = listed, listed.State == Running
+		p.Member = listed
+		p.wasRunning = listed.State == Running
 	}
 }
 
-// peer begins to remember a process if that is needed.
-func (m *Machine) peer(name Name) *peer {
-	p := m.byName[name]
-	if p == nil {
-		m.nonce++
-		p = &peer{Member: Member{Name: name, State: m.view.find(name).State}, ownNonce: m.nonce, seenAt: m.now}
-		p.out.silentSince, p.out.stuckSince = m.now, m.now
-		m.byName[name], m.peers = p, append(m.peers, p)
+// ensurePeer returns the peer with a name, and creates it if it is unknown.
+func (m *Machine) ensurePeer(name Name) *peer {
+	if p := m.peersByName[name]; p != nil {
+		return p
 	}
+	m.lastNonce++
+	p := &peer{
+		Member:     Member{Name: name, State: m.view.find(name).State},
+		ownNonce:   m.lastNonce,
+		lastSeenAt: m.now,
+		out:        outbound{silentSince: m.now, stuckSince: m.now},
+	}
+	m.peersByName[name] = p
+	m.peers = append(m.peers, p)
 	return p
 }
 
 func (m *Machine) forgetPeers() {
-	m.peers = slices.DeleteFunc(m.peers, func(p *peer) bool {
+	remaining := m.peers[:0]
+	for _, p := range m.peers {
 		if p.State == Running {
-			p.seenAt = m.now
+			p.lastSeenAt = m.now
 		}
-		isInUse := p.out.offer != nil || p.out.message != nil || p.out.transfer != nil || p.in.answer != nil || p.in.arrival != nil
-		if isInUse || m.now-p.seenAt <= peerLifetime*m.limit {
-			return false
+		if p.hasOpenExchange() || m.now-p.lastSeenAt <= peerLifetimeTimeouts*m.timeout {
+			remaining = append(remaining, p)
+		} else {
+			delete(m.peersByName, p.Name)
 		}
-		delete(m.byName, p.Name)
-		return true
-	})
+	}
+	m.peers = slices.Delete(m.peers, len(remaining), len(m.peers))
+}
+
+func (p *peer) hasOpenExchange() bool {
+	isSending := p.out.offerMessage != nil || p.out.entriesMessage != nil || p.in.answerMessage != nil
+	return isSending || p.out.transfer != nil || p.in.arrival != nil
 }
 
 // changePlacement handles a ring in which the positions stand for other keys.
 func (m *Machine) changePlacement() {
-	m.abandon()
-	m.placement, m.missing, m.given = m.view.Ring.Placement, nil, nil
-	if m.held.covers(All) {
-		m.keep(labelAll(All, Label{Born: m.tick(), Cut: Infinite, IsHeld: true}))
-		m.clear(&Cleanup{Keys: m.keys(All), onlyWaits: true})
+	m.abandonExchanges()
+	m.placement = m.view.Ring.Placement
+	m.missing = nil
+	m.recentlySent = nil
+	if m.authoritative.covers(All) {
+		// The member has all keys in any placement. It only waits for the requests that it knows by their old positions.
+		m.startGeneration(All)
+		m.addCleanup(&Cleanup{Keys: m.keys(All), isBarrier: true})
 		return
 	}
-	if m.hasRing || len(m.kept) > 0 {
-		m.lose(m.kept, LostToPlacement, Member{})
+	if m.hasSeenRing || len(m.stored) > 0 {
+		m.reportLoss(m.stored, LostToPlacement, Member{})
 		m.drop(All)
-		// Members that have not seen the change yet still acknowledge writes.
-		m.addMissing(m.owned, NewPlacement, m.window)
+		// The reset is delayed, because members that have not seen the change yet still acknowledge writes.
+		m.addMissing(m.owned, NewPlacement, m.silenceTimeout)
 	}
 }
 
-// abandon ends the messages in both directions.
-func (m *Machine) abandon() {
-	m.cancel(func(*Arrival) bool { return true })
+// abandonExchanges ends the messages in both directions, and makes late answers invalid.
+func (m *Machine) abandonExchanges() {
+	m.cancelArrivals(func(*Arrival) bool { return true })
 	m.endRound()
 	for _, p := range m.peers {
 		if p.out.transfer != nil {
-			m.giveUpTransfer(p)
+			m.abandonTransfer(p)
 		}
-		m.abort(&p.out.offer)
-		m.abort(&p.out.message)
-		m.abort(&p.in.answer)
-		p.out = outbound{answered: m.number}
-		p.in.expected, p.in.offer, p.in.neededUntil = nil, nil, 0
+		m.abort(&p.out.offerMessage)
+		m.abort(&p.out.entriesMessage)
+		m.abort(&p.in.answerMessage)
+		p.out = outbound{lastAnswerNumber: m.lastMessageNumber}
+		p.in.expectedKeys = nil
+		p.in.unansweredOffer = nil
+		p.in.lingerUntil = 0
 	}
 }
 
-// Step applies the rules, and returns the time at which it is due again.
-func (m *Machine) Step(now time.Duration) time.Duration {
-	m.advance(now)
-	m.wake = now + m.interval/2
-	if m.hasLeft {
-		return m.wake
-	}
-	if now >= m.usesNotedAt+m.interval { // it may rebuild many labels
-		m.noteUses()
-	}
-	m.join()
-	m.expire()
-	m.startCleanups() // before giving, because one may end at once
-	m.give()
-	m.takeMissing()
-	m.sendOffers()
-	m.sendAnswers()
-	m.startCleanups()
-	m.diagnose()
-	m.forgetPeers()
-	return m.wake
-}
-
-// advance restarts the timers that count only while the member runs and follows its group.
+// advance sets the time, and restarts the timers that count only while the process runs and its view is current.
 func (m *Machine) advance(now time.Duration) {
-	wasPaused := m.now != 0 && now-m.now > m.window
+	wasPaused := m.now != 0 && now-m.now > m.silenceTimeout
 	m.now = now
 	if wasPaused {
-		// It may have been listed as failed, so the senders of buffered transfers may be serving their keys again.
-		m.cancel(func(a *Arrival) bool { return a.kind == Transfer })
-		m.receiveAt, m.takenAt = now+m.interval, now
-		for _, p := range m.peers {
-			p.out.silentSince, p.seenAt = now, now
-			p.out.isAccepted, p.out.withdrawn = false, m.nextNumber() // the peer may be gone by now
-		}
+		m.resumeAfterPause()
 	}
 	if wasPaused || !m.view.IsCurrent {
-		m.foundAt = 0
-		m.restartSearch()
+		m.bootstrapAt = 0
+		m.restartRecovery()
 	}
-	if m.view.IsCurrent {
-		if m.currentAt != 0 && now-m.currentAt > m.limit { // the other members may be returning too
-			m.askAt = now + m.limit
-		}
-		m.currentAt = now
+	if !m.view.IsCurrent {
+		return
+	}
+	// After a long outage, the other members need time to register again before they can be asked.
+	if m.viewCurrentAt != 0 && now-m.viewCurrentAt > m.timeout {
+		m.nextRoundAt = now + m.timeout
+	}
+	m.viewCurrentAt = now
+}
+
+// resumeAfterPause distrusts what was under way when the process stopped running.
+func (m *Machine) resumeAfterPause() {
+	// This member may have been listed as failed, so the senders of buffered transfers may be serving their keys again.
+	m.cancelArrivals(func(a *Arrival) bool { return a.kind == Transfer })
+	m.receiveAgainAt = m.now + m.retryInterval
+	m.lastProgressAt = m.now
+	for _, p := range m.peers {
+		p.lastSeenAt = m.now
+		p.out.silentSince = m.now
+		// The peer may be gone by now, so it must accept its keys again.
+		p.out.hasAccepted = false
+		p.out.withdrawnThrough = m.nextMessageNumber()
 	}
 }
 
-// isDue reports whether a time has come, and otherwise asks for a step then.
-func (m *Machine) isDue(at time.Duration) bool {
+// wakeBy asks for a step at a time, unless that has come already.
+func (m *Machine) wakeBy(at time.Duration) {
 	if at > m.now {
-		m.wake = min(m.wake, at)
+		m.wakeAt = min(m.wakeAt, at)
 	}
+}
+
+// isDue reports whether a time has come, and otherwise asks for a step then. It is the only effect that
+// a condition in these rules may have: a rule that tests a timer cannot forget to set it.
+func (m *Machine) isDue(at time.Duration) bool {
+	m.wakeBy(at)
 	return at <= m.now
 }
 
-func (m *Machine) tick() uint64 {
-	m.clock = max(m.host.Clock(), m.clock+1)
-	return m.clock
+// nextTimestamp advances the logical clock.
+func (m *Machine) nextTimestamp() uint64 {
+	m.logicalClock = max(m.host.Clock(), m.logicalClock+1)
+	return m.logicalClock
 }
 
 func (m *Machine) keys(ranges Set) Keys { return Keys{Placement: m.placement, Ranges: ranges} }
 
-// addr returns the member's own address, or "" if that is not known yet.
-func (m *Machine) addr() string {
+// ownAddr returns "" if the member's address is not known yet.
+func (m *Machine) ownAddr() string {
 	if self := m.view.find(m.options.Self); self.State == Running {
 		return self.Addr
 	}
 	return m.view.OwnAddr
-}
-
-// unite returns the union of a set for each item. It merges halves, so that each range is copied only a few times.
-func unite[T any](items []T, keysOf func(T) Set) Set {
-	switch len(items) {
-	case 0:
-		return nil
-	case 1:
-		return keysOf(items[0])
-	}
-	half := len(items) / 2
-	return unite(items[:half], keysOf).union(unite(items[half:], keysOf))
 }

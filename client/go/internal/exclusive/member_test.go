@@ -56,7 +56,7 @@ func (w *world) startAt(id, addr string) *member {
 	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, isAborted: map[*Message]bool{}}
 	m.version, m.skew = Version2, w.between(0, time.Hour)
 	m.knowsItsSize = w.IntN(2) == 0
-	options := Options{Group: "group", Self: m.Name, Limit: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget}
+	options := Options{Group: "group", Self: m.Name, Timeout: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget}
 	w.varyOptions(&options)
 	m.rules = newRecorder(m)
 	m.machine = m.rules.New(options)
@@ -101,7 +101,7 @@ func (m *member) publish() {
 			r.state = Failed
 			m.check(m.hasFaults, "a member has left with keys")
 		}
-		hadOnlyCopy, isLast := m.die(), m.machine.isLast()
+		hadOnlyCopy, isLast := m.die(), m.machine.isLastMember()
 		m.check(m.rules.Leave() || !hadOnlyCopy || isLast && m.hasFaults, "leaving has hidden a loss")
 	}
 	if r != m.record {
@@ -300,11 +300,14 @@ func (m *member) observe() {
 }
 
 func (m *member) step() {
-	before := m.machine.held
+	before := m.machine.authoritative
 	at := m.rules.Step()
+	if err := m.machine.CheckInvariants(); err != nil {
+		m.errors[err.Error()] = true
+	}
 	for key := range keyCount {
 		position := positionOf(key)
-		if m.machine.held.Contains(position) && !before.Contains(position) {
+		if m.machine.authoritative.Contains(position) && !before.Contains(position) {
 			m.checkReset(key)
 		}
 		if m.holds(key) || !m.machine.owned.Contains(position) {
@@ -353,7 +356,7 @@ func (m *member) serve(key int, duration time.Duration, then func()) {
 
 func pointOf(key int) Set { return Set{{positionOf(key), positionOf(key)}} }
 
-func (m *member) Stored() (Size, bool) {
+func (m *member) StoredSize() (Size, bool) {
 	var size Size
 	for _, last := range m.entries {
 		if last != nil && m.knowsItsSize {
@@ -373,7 +376,7 @@ func (m *member) Awaited() (keys Set) {
 	return keys
 }
 
-func (m *member) Used() (used Set) {
+func (m *member) TakeUsed() (used Set) {
 	used, m.used = m.used, nil
 	return used
 }
@@ -396,7 +399,7 @@ func (m *member) Busy(keys Set) (busy Set) {
 
 func (m *member) Clear(c *Cleanup) {
 	m.trace(m.addr, "clears", numbersOf(c.Ranges), c.Reason)
-	isHarmless := c.Reason == Conflict || len(numbersOf(c.Ranges)) == 0 // a transfer without entries leaves no spares
+	isHarmless := c.Reason == Conflict || len(numbersOf(c.Ranges)) == 0 // a transfer without entries leaves no keys in doubt
 	m.check(c.Reason == "" || c.Reason == NewGroup || m.hasFaults || m.mayConflict && isHarmless, "a needless reset or conflict")
 	m.after(max(m.blockedEnd-m.now, m.delay()/4), m.watcher, func() {
 		for key := range keyCount {

@@ -10,36 +10,36 @@ import (
 	"math"
 )
 
-// The limits of a message, in bytes.
+// These limits of a message are in bytes.
 const (
-	MaxKeySize   = 65264
-	MaxValueSize = 16 << 20
-	maxBodySize  = 32 << 20 // of a ticket
+	MaxKeySize          = 65264
+	MaxValueSize        = 16 << 20
+	maxEnvelopeBodySize = 32 << 20
 )
 
 // bufferSize lets a frame fit the 32 KiB that net/http copies at a time. Each message allocates it three times.
 const bufferSize = 31 << 10
 
 const (
-	magic         = 0x32484652 // "RFH2"
+	magic         = 0x32484652 // These bytes spell "RFH2".
 	endMark       = math.MaxUint32
 	oversizedMark = math.MaxUint32 - 1
 )
 
-// A Reply is the word with which a receiver ends a message.
+// A Reply is the word with which a receiver ends a message. It is not authenticated, unlike an answer.
 type Reply string
 
-// The replies. A sender treats anything else like NoReply.
+// A sender treats any other word like NoReply.
 const (
-	NoReply Reply = ""
-	OK      Reply = "ok"
-	Retry   Reply = "retry"
-	Gone    Reply = "gone"
-	Denied  Reply = "denied"
-	Invalid Reply = "invalid"
+	NoReply Reply = ""        // The transport has failed. The message may have arrived all the same.
+	OK      Reply = "ok"      // The message has been processed. That does not say which keys were taken.
+	Retry   Reply = "retry"   // The message has broken off, or cannot be used now.
+	Gone    Reply = "gone"    // The receiver will never take this message.
+	Denied  Reply = "denied"  // The message does not prove the secret.
+	Invalid Reply = "invalid" // The message is malformed, or is for another group.
 )
 
-// The errors of a Reader, besides those of its source.
+// A Reader returns these errors, besides those of its source.
 var (
 	ErrProof     = errors.New("the message has no proof of the group's secret")
 	ErrMalformed = errors.New("the message is malformed, or has another version")
@@ -47,21 +47,21 @@ var (
 
 // A Writer encodes one message. After an error it writes nothing more, so the message has no end mark.
 type Writer struct {
-	out   *bufio.Writer
-	count uint32
+	out        *bufio.Writer
+	entryCount uint32
 }
 
-// NewWriter begins a message with its ticket.
-func NewWriter(out io.Writer, t *Ticket, secret string) *Writer {
-	header, body := t.encode()
+// NewWriter begins a message with its envelope.
+func NewWriter(out io.Writer, e *Envelope, secret string) *Writer {
+	header, body := e.encode()
 	frames := &frameWriter{out: out, chain: newChain(secret), buffer: le.AppendUint32(nil, magic)}
 	frames.add(header)
 	size := bufferSize
-	if !t.Kind.HasEntries() {
+	if !e.Kind.HasEntries() {
 		size = min(size, len(body)+64)
 	}
 	w := &Writer{out: bufio.NewWriterSize(frames, size)}
-	_ = w.write(le.AppendUint32(nil, uint32(len(body))), body) // the next call reports it
+	_ = w.write(le.AppendUint32(nil, uint32(len(body))), body) // The next call reports an error.
 	return w
 }
 
@@ -78,13 +78,13 @@ func appendSizes(b []byte, key, value uint32) []byte {
 
 // Add writes an entry that is within MaxKeySize and MaxValueSize.
 func (w *Writer) Add(key string, value []byte) error {
-	w.count++
+	w.entryCount++
 	return w.write(append(appendSizes(w.out.AvailableBuffer(), uint32(len(key)), uint32(len(value))), key...), value)
 }
 
 // MarkOversized tells the receiver to leave out the key at a position.
 func (w *Writer) MarkOversized(position uint64) error {
-	w.count++
+	w.entryCount++
 	return w.write(le.AppendUint64(appendSizes(nil, oversizedMark, 8), position))
 }
 
@@ -93,19 +93,19 @@ func (w *Writer) Flush() error { return w.out.Flush() }
 
 // Close writes the end mark, and returns the first error.
 func (w *Writer) Close() error {
-	_ = w.write(appendSizes(nil, endMark, w.count)) // Flush reports it
+	_ = w.write(appendSizes(nil, endMark, w.entryCount)) // Flush reports an error.
 	return w.Flush()
 }
 
 // A Reader decodes one message.
 type Reader struct {
-	in    io.Reader
-	count uint32
-	head  [8]byte // of the last entry
+	in         io.Reader
+	entryCount uint32
+	head       [8]byte // It is a field, so that an entry needs one allocation less.
 }
 
-// NewReader reads a ticket, whose proof must match one of the secrets.
-func NewReader(in io.Reader, secrets ...string) (*Reader, *Ticket, error) {
+// NewReader reads an envelope, whose proof must match one of the secrets.
+func NewReader(in io.Reader, secrets ...string) (*Reader, *Envelope, error) {
 	first, err := readUint32(in)
 	if err != nil {
 		return nil, nil, err
@@ -118,24 +118,27 @@ func NewReader(in io.Reader, secrets ...string) (*Reader, *Ticket, error) {
 		frames.chains = append(frames.chains, newChain(secret))
 	}
 	var d decoder
-	if d.rest, err = frames.next(maxHeaderSize); err != nil {
+	d.rest, err = frames.next(maxHeaderSize)
+	if err != nil {
 		return nil, nil, err
 	}
-	t := d.header()
+	e := d.header()
 	size, err := readUint32(frames)
 	if err != nil {
 		return nil, nil, err
 	}
-	if d.isMalformed || size > maxBodySize {
+	if d.isMalformed || size > maxEnvelopeBodySize {
 		return nil, nil, ErrMalformed
 	}
-	if d.rest, err = readGradually(frames, size); err != nil {
+	d.rest, err = readGradually(frames, size)
+	if err != nil {
 		return nil, nil, err
 	}
-	if d.body(t); d.isMalformed {
+	d.body(e)
+	if d.isMalformed {
 		return nil, nil, ErrMalformed
 	}
-	return &Reader{in: frames}, t, nil
+	return &Reader{in: frames}, e, nil
 }
 
 func unexpected(err error) error {
@@ -177,11 +180,12 @@ func (r *Reader) Next() (Entry, error) {
 	if _, err := io.ReadFull(r.in, head); err != nil {
 		return Entry{}, unexpected(err)
 	}
-	keySize, valueSize := le.Uint32(head), le.Uint32(head[4:])
-	if keySize == endMark && valueSize == r.count {
+	keySize := le.Uint32(head)
+	valueSize := le.Uint32(head[4:])
+	if keySize == endMark && valueSize == r.entryCount {
 		return Entry{}, io.EOF
 	}
-	r.count++
+	r.entryCount++
 	if keySize == oversizedMark && valueSize == 8 {
 		b, err := read(r.in, 8)
 		return Entry{IsOversized: true, Position: le.Uint64(b)}, err

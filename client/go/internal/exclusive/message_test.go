@@ -47,11 +47,11 @@ func parseSet(ranges [][]string) (s Set) {
 	return s
 }
 
-func (v vector) ticket() *Ticket {
-	t := &Ticket{Group: v.Group, Number: v.Number, Copy: v.Copy,
+func (v vector) envelope() *Envelope {
+	t := &Envelope{Group: v.Group, Number: v.Number, FirstCopyNumber: v.Copy,
 		Sender: Name{v.SenderID, v.SenderInstance}, Receiver: Name{v.ReceiverID, v.ReceiverInstance},
-		Addr: v.Addr, Nonce: v.Nonce, Echo: v.Echo, Time: v.Time, Transfer: v.Transfer, Arriving: v.Arriving, Coverage: v.Coverage,
-		Asked: parseSet(v.Asked), Claimed: parseSet(v.Claimed), Awaited: parseSet(v.Awaited)}
+		SenderAddr: v.Addr, Nonce: v.Nonce, EchoedNonce: v.Echo, Timestamp: v.Time, TransferNumber: v.Transfer, ArrivingNumber: v.Arriving, CoverageMillis: v.Coverage,
+		AskedKeys: parseSet(v.Asked), ClaimedKeys: parseSet(v.Claimed), AwaitedKeys: parseSet(v.Awaited)}
 	t.Kind = Kind(slices.Index([]string{"", "offer", "transfer", "copy", "answer", "sample"}, v.Kind))
 	t.Placement = Placement(slices.Index([]string{"v2", "crc32"}, v.Placement))
 	for i, r := range parseSet(v.Labels) {
@@ -74,7 +74,7 @@ func (v vector) entries() (entries []Entry) {
 	return entries
 }
 
-func encode(t *Ticket, secret string, entries []Entry) []byte {
+func encode(t *Envelope, secret string, entries []Entry) []byte {
 	var b bytes.Buffer
 	w := NewWriter(&b, t, secret)
 	for _, e := range entries {
@@ -88,7 +88,7 @@ func encode(t *Ticket, secret string, entries []Entry) []byte {
 	return b.Bytes()
 }
 
-func decode(message []byte, secrets ...string) (t *Ticket, entries []Entry, err error) {
+func decode(message []byte, secrets ...string) (t *Envelope, entries []Entry, err error) {
 	r, t, err := NewReader(bytes.NewReader(message), secrets...)
 	for err == nil {
 		var entry Entry
@@ -103,7 +103,7 @@ func decode(message []byte, secrets ...string) (t *Ticket, entries []Entry, err 
 func TestEncodingOfVectors(t *testing.T) {
 	for _, v := range readVectors("messages-2.json") {
 		isOnlyReceived := v.Copy != 0 // The decoder ignores its bitmap.
-		if !isOnlyReceived && hex.EncodeToString(encode(v.ticket(), v.Secret, v.entries())) != v.Message {
+		if !isOnlyReceived && hex.EncodeToString(encode(v.envelope(), v.Secret, v.entries())) != v.Message {
 			t.Errorf("%s is encoded differently", v.Name)
 		}
 	}
@@ -112,9 +112,9 @@ func TestEncodingOfVectors(t *testing.T) {
 func TestDecodingOfVectors(t *testing.T) {
 	for _, v := range readVectors("messages-2.json") {
 		message := must(hex.DecodeString(v.Message))
-		ticket, entries, err := decode(message, "another", v.Secret)
-		if !reflect.DeepEqual(ticket, v.ticket()) || !reflect.DeepEqual(entries, v.entries()) {
-			t.Errorf("%s: got %v, %v and the error %v", v.Name, ticket, entries, err)
+		envelope, entries, err := decode(message, "another", v.Secret)
+		if !reflect.DeepEqual(envelope, v.envelope()) || !reflect.DeepEqual(entries, v.entries()) {
+			t.Errorf("%s: got %v, %v and the error %v", v.Name, envelope, entries, err)
 		}
 		if _, _, err := decode(message, "another"); err != ErrProof {
 			t.Errorf("%s with another secret: got the error %v", v.Name, err)
@@ -140,20 +140,20 @@ func TestVersion1IsRefusedDespiteTheRightSecret(t *testing.T) {
 	}
 }
 
-func TestMalformedTickets(t *testing.T) {
-	for name, change := range map[string]func(*Ticket){
-		"kind":               func(t *Ticket) { t.Kind = 6 },
-		"placement":          func(t *Ticket) { t.Placement = 2 },
-		"number":             func(t *Ticket) { t.Number = 0 },
-		"time":               func(t *Ticket) { t.Time = 1 << 62 },
-		"overlapping labels": func(t *Ticket) { t.Kind, t.Labels = Transfer, labelAll(Set{{1, 2}, {2, 3}}, Label{}) },
-		"reversed range":     func(t *Ticket) { t.Ranges = Set{{2, 1}} },
-		"touching ranges":    func(t *Ticket) { t.Ranges = Set{{1, 2}, {3, 4}} },
-		"descending":         func(t *Ticket) { t.Ranges = Set{{5, 6}, {1, 2}} },
+func TestMalformedEnvelopes(t *testing.T) {
+	for name, change := range map[string]func(*Envelope){
+		"kind":               func(t *Envelope) { t.Kind = 6 },
+		"placement":          func(t *Envelope) { t.Placement = 2 },
+		"number":             func(t *Envelope) { t.Number = 0 },
+		"time":               func(t *Envelope) { t.Timestamp = 1 << 62 },
+		"overlapping labels": func(t *Envelope) { t.Kind, t.Labels = Transfer, labelAll(Set{{1, 2}, {2, 3}}, Label{}) },
+		"reversed range":     func(t *Envelope) { t.Ranges = Set{{2, 1}} },
+		"touching ranges":    func(t *Envelope) { t.Ranges = Set{{1, 2}, {3, 4}} },
+		"descending":         func(t *Envelope) { t.Ranges = Set{{5, 6}, {1, 2}} },
 	} {
-		ticket := &Ticket{Kind: Offer, Number: 1}
-		change(ticket)
-		if _, _, err := decode(encode(ticket, "", nil), ""); err != ErrMalformed {
+		envelope := &Envelope{Kind: Offer, Number: 1}
+		change(envelope)
+		if _, _, err := decode(encode(envelope, "", nil), ""); err != ErrMalformed {
 			t.Errorf("%s: got the error %v", name, err)
 		}
 	}
@@ -162,7 +162,7 @@ func TestMalformedTickets(t *testing.T) {
 // FuzzMessage adds valid proofs, so that the input reaches the parsers.
 func FuzzMessage(f *testing.F) {
 	for _, v := range readVectors("messages-2.json") {
-		header, body := v.ticket().encode()
+		header, body := v.envelope().encode()
 		f.Add([]byte(header), []byte(body), slices.Concat(appendSizes(nil, 1, 1), []byte("kv"), appendSizes(nil, endMark, 1)))
 	}
 	sized := func(b []byte) []byte { return append(le.AppendUint32(nil, uint32(len(b))), b...) }

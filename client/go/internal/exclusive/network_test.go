@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A stream is a message on its way. Its ticket is sent before its entries are packed.
+// A stream is a message on its way. Its envelope is sent before its entries are packed.
 type stream struct {
 	*Message
 	sender, receiver *member
@@ -29,7 +29,7 @@ func (m *member) Abort(message *Message) { m.isAborted[message] = true }
 
 // Send may deliver a message late, twice or in part. Its call may fail although the message arrives.
 func (m *member) Send(message *Message) {
-	m.check(!message.IsAccepted || m.now >= m.machine.receiveAt, "an answer invites a transfer that would be refused")
+	m.check(!message.IsAccepted || m.now >= m.machine.receiveAgainAt, "an answer invites a transfer that would be refused")
 	m.check(m.view.find(message.Receiver).Version != Version1, "a message goes to a member of version 1")
 	s := &stream{Message: message, sender: m, hugeKey: noKey, breaksAt: keyCount + 1}
 	for _, other := range m.members {
@@ -47,7 +47,7 @@ func (m *member) Send(message *Message) {
 		m.after(m.delay(), m.watcher, s.pack)
 	}
 	latency := m.delay()
-	if len(message.Asked) > 0 && m.IntN(2) == 0 {
+	if len(message.AskedKeys) > 0 && m.IntN(2) == 0 {
 		latency += m.questionDelay
 	}
 	if m.hasTrouble() {
@@ -67,7 +67,7 @@ func (m *member) Send(message *Message) {
 }
 
 func (s *stream) pack() {
-	m, result := s.sender, Packing{HasFailed: s.sender.hasTrouble()}
+	m, result := s.sender, PackResult{HasFailed: s.sender.hasTrouble()}
 	for key, last := range m.entries {
 		if last == nil || !s.Ranges.Contains(positionOf(key)) {
 			continue
@@ -107,21 +107,21 @@ func (s *stream) reply(reply Reply, wait time.Duration) {
 }
 
 func (s *stream) arrive() {
-	m, ticket := s.receiver, s.Ticket
-	if !ticket.Kind.HasEntries() && s.breaksAt <= keyCount {
+	m, envelope := s.receiver, s.Envelope
+	if !envelope.Kind.HasEntries() && s.breaksAt <= keyCount {
 		s.reply(NoReply, m.delay())
 		return
 	}
 	if m.strikes(10) {
-		m.falsifyTicket(&ticket)
+		m.falsifyEnvelope(&envelope)
 	}
-	isFromCopy := m.hasFirstCopies && ticket.Kind == Transfer && m.IntN(3) == 0
+	isFromCopy := m.hasFirstCopies && envelope.Kind == Transfer && m.IntN(3) == 0
 	if isFromCopy && m.IntN(2) == 0 {
-		ticket.Kind = Copy
+		envelope.Kind = FirstCopy
 	} else if isFromCopy {
-		ticket.Copy = ticket.Number - 1
+		envelope.FirstCopyNumber = envelope.Number - 1
 	}
-	a, reply := m.rules.Begin(&ticket)
+	a, reply := m.rules.Begin(&envelope)
 	m.check(!isFromCopy || reply != OK, "a first copy is accepted, or a transfer that relies on one")
 	if reply == Invalid {
 		m.rules.Refused()
@@ -198,20 +198,20 @@ type visitor struct {
 // visit starts an exchange, by offering keys to the member.
 func (m *member) visit(keys Set) *visitor {
 	v := &visitor{receiver: m, name: Name{"visitor", m.next()}}
-	v.begin(Ticket{Kind: Offer, Keys: Keys{Ranges: keys}, IsForAnyone: true})
+	v.begin(Envelope{Kind: Offer, Keys: Keys{Ranges: keys}, IsFallback: true})
 	return v
 }
 
-func (v *visitor) begin(t Ticket) (*Arrival, Reply) {
+func (v *visitor) begin(t Envelope) (*Arrival, Reply) {
 	m := v.receiver
 	v.number++
 	t.Group = "group"
 	t.Sender = v.name
 	t.Receiver = m.Name
-	t.Addr = "visitor:1"
+	t.SenderAddr = "visitor:1"
 	t.Number = v.number
-	if p := m.machine.byName[v.name]; p != nil {
-		t.Echo = p.ownNonce
+	if p := m.machine.peersByName[v.name]; p != nil {
+		t.EchoedNonce = p.ownNonce
 	}
 	defer m.step()
 	return m.rules.Begin(&t)
@@ -220,11 +220,11 @@ func (v *visitor) begin(t Ticket) (*Arrival, Reply) {
 // transfer begins a transfer, calls finish when the receiver is ready for entries, and then ends the exchange.
 func (v *visitor) transfer(labels Labels, finish func(*Arrival)) {
 	m := v.receiver
-	a, _ := v.begin(Ticket{Kind: Transfer, Labels: labels})
+	a, _ := v.begin(Envelope{Kind: Transfer, Labels: labels})
 	number := v.number
 	m.until(m.watcher, func() bool { return m.rules.IsReady(a) }, forever, func() {
 		finish(a)
-		v.begin(Ticket{Kind: Offer, Transfer: number, HasEnded: true})
-		v.begin(Ticket{Kind: Offer})
+		v.begin(Envelope{Kind: Offer, TransferNumber: number, HasTransferEnded: true})
+		v.begin(Envelope{Kind: Offer})
 	})
 }

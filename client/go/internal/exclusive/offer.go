@@ -2,7 +2,8 @@
 
 package exclusive
 
-// This file sends offers, and takes their answers. An offer also carries a question, or asks for a sample.
+// This file sends offers, and handles their answers. An offer is the request of every exchange: it names the keys
+// for the peer, and can also ask for the outcome of a transfer, for missing keys, or for a sample.
 
 import (
 	"slices"
@@ -10,207 +11,272 @@ import (
 )
 
 const (
-	firstPause = 2 * time.Millisecond
-	replyTime  = 5 // intervals, for an offer or an answer
+	firstBackoff = 2 * time.Millisecond
+	// An offer or an answer is aborted if it has no reply after this many retry intervals.
+	replyIntervals = 5
 )
 
-// A Message is a ticket on its way to an address.
+// A Message is an envelope on its way to an address. The host adds any entries.
 type Message struct {
-	Ticket
+	Envelope
 	To string
 
 	deadline time.Duration
 }
 
-// outbound is what a member asks of a peer, and sends to it.
+// outbound has the state of what this member asks of a peer, and sends to it.
 type outbound struct {
-	offer        *Message // that is being sent, or nil
-	offerNumber  uint64   // of the last one
-	offered      Set      // by the last one
-	withdrawn    uint64   // no offer up to this number counts as accepted
-	offerAt      time.Duration
-	refusals     int           // of offers, since the last success
-	expectsUntil time.Duration // the peer may expect keys until then
-	reply        Reply         // to the last offer
-	silentSince  time.Duration // its last answer, or when none was needed
+	// offerMessage is the offer that is being sent, or nil.
+	offerMessage    *Message
+	lastOfferNumber uint64
+	lastOfferKeys   Set
+	lastOfferReply  Reply
+	// nextOfferAt is 0 if an offer is due at once.
+	nextOfferAt time.Duration
+	// offerRetries counts the offers in a row that have failed, or have not got the answer that was needed.
+	offerRetries int
+	// An acceptance counts only for an offer with a number above withdrawnThrough.
+	withdrawnThrough uint64
+	// The peer may expect keys from this member until peerExpectsUntil.
+	peerExpectsUntil time.Duration
 
-	answered   uint64 // the number in its last answer
-	nonce      uint64 // of the peer
-	isProven   bool   // it has answered from its address since the last message with entries
-	isAccepted bool   // by that answer
-	awaited    Set
+	lastAnswerNumber uint64
+	// silentSince is the time of the last answer, or the last time when none was needed.
+	silentSince time.Duration
+	peerNonce   uint64
+	// isAuthenticated says that the peer has proved the secret at its address since the last message with
+	// entries. Entries are packed only then, because another process may have taken the address.
+	isAuthenticated bool
+	// hasAccepted says that the last answer accepts the offered keys.
+	hasAccepted bool
+	// awaitedKeys have requests that wait at the peer.
+	awaitedKeys Set
 
 	question question
 
-	owed         Set     // the keys that it owns; they are offered even while they go elsewhere, so that it waits for them
-	keys         Set     // that it should get, apart from those in transfers
-	stopped      Set     // those of them that the next transfer will have, once they are idle
-	batchShare   float64 // of all positions, for the next batch; 0 before the first one
-	lastTransfer uint64  // the number of the last one
-	isGathering  bool
-	idleBy       time.Duration
-	retries      []Set // those of the keys that it has not taken, oldest first
-	failures     int   // of messages with entries, since the last success
-	resumeAt     time.Duration
-	obstacle     Cause // of the last failure
-	stuckSince   time.Duration
+	// owedKeys are stored here and owned by the peer. They are offered even while they go to a fallback
+	// receiver, so that the peer does not reset them.
+	owedKeys Set
+	// pendingKeys should go to the peer, and are in no transfer yet.
+	pendingKeys Set
+	// stoppedKeys are the pending keys that the next transfer will have, once their requests have finished.
+	stoppedKeys Set
+	// isDraining says that a batch has been stopped, and waits for its requests until drainDeadline.
+	isDraining    bool
+	drainDeadline time.Duration
+	// batchShare is the size of the next batch as a fraction of all positions. It is 0 before the first batch.
+	batchShare float64
 
-	message     *Message  // with entries, that is being sent, or nil
-	transfer    *transfer // until its outcome is known, or nil
-	wantsSample bool
+	// entriesMessage is the transfer or the sample that is being sent, or nil.
+	entriesMessage *Message
+	// transfer is set from the start of a transfer until its outcome is known, so it outlives entriesMessage.
+	transfer           *transfer
+	lastTransferNumber uint64
+	wantsSample        bool
+
+	// failedBatches have the pending keys that the peer has not taken from earlier transfers, oldest first.
+	failedBatches []Set
+	// failureCount counts the transfers and samples that have failed in a row.
+	failureCount int
+	// No failed batch and no sample is sent before backoffUntil.
+	backoffUntil time.Duration
+	lastFailure  Cause
+	// stuckSince is when the peer last took a key, or had none to take.
+	stuckSince time.Duration
 }
 
-// pause doubles with each failure.
-func pause(failures int, longest time.Duration) time.Duration {
-	return min(firstPause<<min(failures, 16), longest)
+// backoff returns a delay that doubles with each failure.
+func backoff(failures int, longest time.Duration) time.Duration {
+	return min(firstBackoff<<min(failures, 16), longest)
 }
 
-func (m *Machine) nextNumber() uint64 {
-	m.number++
-	return m.number
+func (m *Machine) nextMessageNumber() uint64 {
+	m.lastMessageNumber++
+	return m.lastMessageNumber
 }
 
-func (m *Machine) send(p *peer, addr string, t Ticket, timeout time.Duration) *Message {
-	t.Placement, t.Group = m.placement, m.options.Group
-	t.Sender, t.Receiver, t.Addr = m.options.Self, p.Name, m.addr()
-	t.Nonce, t.Time, t.IsLeaving = p.ownNonce, m.tick(), m.isLeaving
-	message := &Message{Ticket: t, To: addr, deadline: m.now + timeout}
-	m.isDue(message.deadline)
+// send fills in the fields that all messages have, and starts to send one.
+func (m *Machine) send(p *peer, addr string, e Envelope, timeout time.Duration) *Message {
+	e.Placement = m.placement
+	e.Group = m.options.Group
+	e.Sender = m.options.Self
+	e.Receiver = p.Name
+	e.SenderAddr = m.ownAddr()
+	e.Nonce = p.ownNonce
+	e.Timestamp = m.nextTimestamp()
+	e.IsLeaving = m.isLeaving
+	message := &Message{Envelope: e, To: addr, deadline: m.now + timeout}
+	m.wakeBy(message.deadline)
 	m.host.Send(message)
 	return message
 }
 
-func (m *Machine) abort(message **Message) {
-	if *message != nil {
-		m.host.Abort(*message)
-		*message = nil
+// abort ends the message in a field, if there is one, and clears the field.
+func (m *Machine) abort(field **Message) {
+	if *field != nil {
+		m.host.Abort(*field)
+		*field = nil
 	}
 }
 
 func (m *Machine) sendOffers() {
 	for _, p := range m.peers {
-		o := &p.out
-		if o.offer != nil && m.isDue(o.offer.deadline) {
-			m.abort(&o.offer)
-			m.offerReplied(p, NoReply)
+		out := &p.out
+		if out.offerMessage != nil && m.isDue(out.offerMessage.deadline) {
+			m.abort(&out.offerMessage)
+			m.handleOfferReply(p, NoReply)
 		}
 		if !m.needsAnswer(p) {
-			o.silentSince, o.offerAt, o.refusals, o.isProven = m.now, 0, 0, false
+			out.silentSince = m.now
+			out.nextOfferAt = 0
+			out.offerRetries = 0
+			out.isAuthenticated = false
 			continue
 		}
-		keys := o.owed.union(o.keys).union(o.transfer.ranges())
-		if o.offer == nil && (o.mustAnnounce(keys) || m.isDue(o.offerAt)) {
+		if out.offerMessage != nil {
+			continue
+		}
+		keys := out.owedKeys.union(out.pendingKeys)
+		if out.transfer != nil {
+			keys = keys.union(out.transfer.keys)
+		}
+		if out.isOfferOutdated(keys) || m.isDue(out.nextOfferAt) {
 			m.sendOffer(p, keys)
 		}
 	}
 }
 
-// mustAnnounce reports whether keys need an offer at once. While a transfer is being sent, only new ones do,
-// because an offer follows it. Otherwise each batch would cost two offers.
-func (o *outbound) mustAnnounce(keys Set) bool {
-	if o.transfer != nil && o.message != nil {
-		return !o.offered.covers(keys)
+// isOfferOutdated reports whether the keys need a new offer at once. While a transfer is being sent, only
+// further keys do, because an offer follows the transfer anyway. Otherwise each batch would cost two offers.
+func (out *outbound) isOfferOutdated(keys Set) bool {
+	if out.phase() == sendingEntries {
+		return !out.lastOfferKeys.covers(keys)
 	}
-	return !slices.Equal(keys, o.offered)
+	return !slices.Equal(keys, out.lastOfferKeys)
 }
 
+// needsAnswer reports whether this member has any reason to send offers to a peer.
 func (m *Machine) needsAnswer(p *peer) bool {
-	o := &p.out
-	if p.Version != Version2 {
+	if p.Version != Version2 || m.ownAddr() == "" {
 		return false
 	}
-	hasEntries := len(o.keys)+len(o.owed) > 0 || o.transfer != nil || o.message != nil || o.wantsSample
-	return m.addr() != "" && (hasEntries || m.mustWithdraw(p) || m.standsBy(p) || o.question.isOpen() || p == m.sampler)
+	out := &p.out
+	hasEntries := out.isMovingKeys() || len(out.owedKeys) > 0 || out.wantsSample || out.phase() == sendingSample
+	hasRequest := out.question.state == questionOpen || p == m.sampleSource
+	return hasEntries || hasRequest || m.mustWithdraw(p) || m.isStandbyFor(p)
 }
 
-// mustWithdraw reports whether a peer may still wait for an offer without keys, which ends the exchange.
+// mustWithdraw reports whether a peer may still expect keys. An offer without keys ends that.
 func (m *Machine) mustWithdraw(p *peer) bool {
-	return m.now < p.out.expectsUntil && !p.hasDeparted()
+	return m.now < p.out.peerExpectsUntil && !p.hasDeparted()
 }
 
 func (m *Machine) sendOffer(p *peer, keys Set) {
-	o := &p.out
-	t := Ticket{Kind: Offer, Number: m.nextNumber(), Keys: m.keys(keys), IsForAnyone: p == m.heir}
-	t.WantsSample, t.IsStandby = p == m.sampler && !m.hasSample, m.standsBy(p)
-	if o.question.isOpen() {
-		t.Asked = m.asked
+	out := &p.out
+	number := m.nextMessageNumber()
+	offer := Envelope{
+		Kind:        Offer,
+		Number:      number,
+		Keys:        m.keys(keys),
+		IsFallback:  p == m.fallbackReceiver,
+		WantsSample: p == m.sampleSource && !m.hasSampleBegun,
+		IsStandby:   m.isStandbyFor(p),
 	}
-	if o.transfer != nil {
-		t.Transfer, t.HasEnded = o.transfer.number, o.message == nil
+	hasQuestion := out.question.state == questionOpen
+	if hasQuestion {
+		offer.AskedKeys = m.unclaimedKeys
+	}
+	if out.transfer != nil {
+		offer.TransferNumber = out.transfer.number
+		offer.HasTransferEnded = out.phase() == awaitingOutcome
 	}
 	if len(keys) > 0 {
-		o.expectsUntil = m.now + m.limit
+		out.peerExpectsUntil = m.now + m.timeout
 	} else {
-		o.isAccepted, o.withdrawn = false, t.Number
+		out.hasAccepted = false
+		out.withdrawnThrough = number
 	}
-	o.offerNumber, o.offered, o.offerAt = t.Number, keys, m.now+m.interval
-	if o.question.isOpen() && len(keys) == 0 {
+	out.lastOfferNumber = number
+	out.lastOfferKeys = keys
+	out.nextOfferAt = m.now + m.retryInterval
+	if hasQuestion && len(keys) == 0 {
 		// After a crash all members ask each other, so an early repetition only adds load.
-		o.offerAt += m.interval / 2
+		out.nextOfferAt += m.retryInterval / 2
 	}
-	o.offer = m.send(p, p.Addr, t, replyTime*m.interval)
+	out.offerMessage = m.send(p, p.Addr, offer, replyIntervals*m.retryInterval)
 }
 
 // Replied reports the end of a message. It ignores one that has been aborted.
 func (m *Machine) Replied(now time.Duration, message *Message, reply Reply) {
 	m.advance(now)
-	switch p := m.byName[message.Receiver]; {
-	case p == nil:
-	case message == p.in.answer:
-		p.in.answer = nil
-	case message == p.out.offer:
-		p.out.offer = nil
-		m.offerReplied(p, reply)
-	case message == p.out.message:
-		p.out.message = nil
-		m.entriesReplied(p, reply)
+	p := m.peersByName[message.Receiver]
+	if p == nil {
+		return
+	}
+	switch message {
+	case p.in.answerMessage:
+		p.in.answerMessage = nil
+	case p.out.offerMessage:
+		p.out.offerMessage = nil
+		m.handleOfferReply(p, reply)
+	case p.out.entriesMessage:
+		p.out.entriesMessage = nil
+		m.handleEntriesReply(p, reply)
 	}
 }
 
-func (m *Machine) offerReplied(p *peer, reply Reply) {
-	o := &p.out
-	o.reply = reply
-	if reply != OK && reply != Retry {
+func (m *Machine) handleOfferReply(p *peer, reply Reply) {
+	p.out.lastOfferReply = reply
+	if reply == OK {
+		return
+	}
+	if reply != Retry {
 		m.stats.MessagesFailed++
 	}
-	if reply != OK {
-		o.isProven = false
-		m.offerSoon(p)
-	}
+	p.out.isAuthenticated = false
+	m.retryOfferSoon(p)
 }
 
-// offerSoon keeps the pause short, because requests for the keys wait meanwhile.
-func (m *Machine) offerSoon(p *peer) {
-	p.out.offerAt = min(p.out.offerAt, m.now+pause(p.out.refusals, m.interval/4))
-	p.out.refusals++
+// retryOfferSoon keeps the backoff short, because requests for the keys wait meanwhile.
+func (m *Machine) retryOfferSoon(p *peer) {
+	out := &p.out
+	out.nextOfferAt = min(out.nextOfferAt, m.now+backoff(out.offerRetries, m.retryInterval/4))
+	out.offerRetries++
 }
 
-func (m *Machine) takeAnswer(p *peer, t *Ticket) Reply {
-	o := &p.out
-	if t.Echo != p.ownNonce || t.Addr != p.Addr || t.Number <= o.answered || t.Number > o.offerNumber {
+func (m *Machine) handleAnswer(p *peer, answer *Envelope) Reply {
+	out := &p.out
+	isFromPeer := answer.EchoedNonce == p.ownNonce && answer.SenderAddr == p.Addr
+	isNew := answer.Number > out.lastAnswerNumber && answer.Number <= out.lastOfferNumber
+	if !isFromPeer || !isNew {
 		return Gone
 	}
-	m.takeClaims(p, t)
-	if o.transfer != nil && t.Nonce != o.nonce { // it has forgotten this member, and so the outcome
-		m.giveUpTransfer(p)
-	} else if o.transfer != nil && t.Transfer == o.transfer.number {
-		m.conclude(p, t.Ranges)
+	m.handleClaims(p, answer)
+	m.handleOutcome(p, answer)
+	if out.entriesMessage != nil && answer.ArrivingNumber == out.entriesMessage.Number {
+		out.entriesMessage.deadline = m.now + m.timeout
 	}
-	if o.message != nil && t.Arriving == o.message.Number {
-		o.message.deadline = m.now + m.limit
+
+	out.lastAnswerNumber = answer.Number
+	out.peerNonce = answer.Nonce
+	out.silentSince = m.now
+	out.isAuthenticated = true
+	out.hasAccepted = answer.IsAccepted && answer.Number > out.withdrawnThrough
+	out.awaitedKeys = answer.AwaitedKeys
+	if !answer.IsAccepted {
+		// The peer takes no keys at all now, so the failed batches are no worse than the other keys.
+		out.failedBatches = nil
 	}
-	o.answered, o.nonce, o.silentSince = t.Number, t.Nonce, m.now
-	o.isProven, o.isAccepted, o.awaited = true, t.IsAccepted && t.Number > o.withdrawn, t.Awaited
-	if !t.IsAccepted {
-		o.retries = nil // it takes no keys now, so the failed ones need not go last
+	confirmsWithdrawal := answer.Number == out.lastOfferNumber && len(out.lastOfferKeys) == 0
+	if confirmsWithdrawal {
+		out.peerExpectsUntil = 0
 	}
-	if t.Number == o.offerNumber && len(o.offered) == 0 {
-		o.expectsUntil = 0
-	}
-	if !t.IsAccepted && len(o.keys) > 0 || o.transfer != nil && o.message == nil {
-		m.offerSoon(p)
+
+	isDeclined := !answer.IsAccepted && len(out.pendingKeys) > 0
+	if isDeclined || out.phase() == awaitingOutcome {
+		m.retryOfferSoon(p)
 	} else {
-		o.refusals = 0
+		out.offerRetries = 0
 	}
 	return OK
 }

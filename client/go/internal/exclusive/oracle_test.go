@@ -71,15 +71,15 @@ func (w *world) holding(key int) []*member {
 }
 
 func (m *member) keeps(key int) bool {
-	return m.machine.kept.Contains(positionOf(key)) || m.machine.arriving().Contains(positionOf(key))
+	return m.machine.stored.Contains(positionOf(key)) || m.machine.arrivingKeys().Contains(positionOf(key))
 }
 
 // checkReset follows a step in which the member has begun to hold a key.
 func (m *member) checkReset(key int) {
 	h, position := &m.histories[key], positionOf(key)
-	isCrash := slices.ContainsFunc(m.machine.missing, func(g missing) bool { return g.reason == Crash && g.keys.Contains(position) })
+	isCrash := slices.ContainsFunc(m.machine.missing, func(g missingKeys) bool { return g.reason == Crash && g.keys.Contains(position) })
 	for _, other := range m.living() {
-		if other == m || !other.keeps(key) && !other.machine.expected().Contains(position) {
+		if other == m || !other.keeps(key) && !other.machine.expectedKeys().Contains(position) {
 			continue
 		}
 		listed := m.view.find(other.Name)

@@ -2,236 +2,294 @@
 
 package exclusive
 
-// This file takes the messages that have entries.
+// This file receives messages. The host takes a transfer or a sample through these calls:
+//
+//	Begin --> wait for IsReady --> for each entry: Wants and Installed, or Skip --> End
+//
+// The keys of a transfer become stored only in End, and only if the message has had its end mark.
 
 import (
 	"slices"
 	"time"
 )
 
-// MaxFailures bounds the keys that a transfer leaves out for their entries. With more, nothing is taken,
-// because each such key splits a range.
-const MaxFailures = 1024
+// MaxFailedKeys bounds the keys that a transfer leaves out because of their entries. With more, nothing is
+// taken, because each such key splits a range.
+const MaxFailedKeys = 1024
 
-// An Arrival is a message whose entries are being installed.
+// An Arrival is a transfer or a sample whose entries are being installed.
 type Arrival struct {
-	kind      Kind
-	sender    *peer
-	number    uint64
-	keys      Set    // whose entries are wanted
-	labels    Labels // of a transfer
-	beaten    Set    // the keys for which this member has the greater label
-	conflicts Set    // the keys whose winner may lack writes of the loser
-	cleanup   *Cleanup
+	kind   Kind
+	sender *peer
+	number uint64
+	// wantedKeys are the keys whose entries are installed.
+	wantedKeys Set
+	// cleanup drops the old entries of the wanted keys.
+	cleanup *Cleanup
 
-	failed          map[uint64]bool // positions
-	hasEntries      bool            // some have been installed
-	hasInstallError bool
+	// Only a transfer has labels. For the supersededKeys, this member's own entries win, and the arriving
+	// ones are ignored. For the conflictingKeys, the winner may lack writes that the loser has.
+	labels          Labels
+	supersededKeys  Set
+	conflictingKeys Set
 
-	isReading  bool // the host waits for the network, and not for the application
-	progressAt time.Duration
-	isCanceled bool
+	failedPositions     map[uint64]bool
+	hasInstalledEntries bool
+	hasInstallError     bool
+
+	// isReading says that the host waits for the network, and not for the application.
+	isReading      bool
+	lastProgressAt time.Duration
+	isCanceled     bool
 }
 
 // IsReady reports whether the old entries are gone. Wait for that before Wants and End.
 func (a *Arrival) IsReady() bool { return a.cleanup.isDone || a.isCanceled }
 
-// Wants reports whether an entry should be installed. No cleanup may start between the two.
+// Wants reports whether an entry should be installed. No cleanup may run between this call and the installation.
 func (a *Arrival) Wants(position uint64) bool {
-	return !a.isCanceled && len(a.failed) <= MaxFailures && !a.failed[position] && a.keys.Contains(position)
+	if a.isCanceled || len(a.failedPositions) > MaxFailedKeys {
+		return false
+	}
+	return !a.failedPositions[position] && a.wantedKeys.Contains(position)
 }
 
 // Installed reports the result for a wanted entry.
 func (a *Arrival) Installed(now time.Duration, position uint64, isStored bool) {
-	a.progressAt = now
+	a.lastProgressAt = now
 	if isStored {
-		a.hasEntries = true
-	} else {
-		a.failed[position], a.hasInstallError = true, true
+		a.hasInstalledEntries = true
+		return
 	}
+	a.failedPositions[position] = true
+	a.hasInstallError = true
 }
 
-// Skip reports the mark of an oversized entry.
+// Skip reports the mark of an oversized entry, whose key then stays with the sender.
 func (a *Arrival) Skip(position uint64) {
-	if a.kind != Sample && a.Wants(position) {
-		a.failed[position] = true
+	if a.kind == Transfer && a.Wants(position) {
+		a.failedPositions[position] = true
 	}
 }
 
 // Reading reports that the host begins or ceases to wait for the next bytes.
 func (a *Arrival) Reading(now time.Duration, isReading bool) {
-	a.progressAt, a.isReading = now, isReading
+	a.lastProgressAt = now
+	a.isReading = isReading
 }
 
-func (m *Machine) arriving() Set {
-	return unite(m.arrivals, func(a *Arrival) Set {
+// arrivingKeys returns the keys whose entries are being installed from transfers.
+func (m *Machine) arrivingKeys() Set {
+	return unionOf(m.arrivals, func(a *Arrival) Set {
 		if a.kind != Transfer {
 			return nil
 		}
-		return a.keys
+		return a.wantedKeys
 	})
 }
 
-// Begin takes an authentic ticket; that of an offer or an answer only after its end mark. It returns an
-// arrival, for which the caller must call End, or else the reply.
-func (m *Machine) Begin(now time.Duration, t *Ticket) (*Arrival, Reply) {
+// Begin handles the envelope of an authentic message. For an offer or an answer, call it only after the end mark.
+// It returns either an arrival, for which the caller must call End, or nil and the reply.
+func (m *Machine) Begin(now time.Duration, e *Envelope) (*Arrival, Reply) {
 	m.advance(now)
 	switch {
-	case t.Group != m.options.Group || t.Sender == m.options.Self:
+	case e.Group != m.options.Group || e.Sender == m.options.Self:
 		return nil, Invalid
-	case t.Receiver != m.options.Self || m.hasLeft:
+	case e.Receiver != m.options.Self || m.hasLeft:
 		return nil, Gone
-	case t.Placement != m.placement:
+	case e.Placement != m.placement:
 		return nil, Retry
 	}
-	p := m.peer(t.Sender)
-	p.Version, p.seenAt, p.isLeaving = Version2, now, p.isLeaving || t.IsLeaving
-	m.clock = max(m.clock, t.Time)
-	switch {
-	case t.Kind == Offer:
-		return nil, m.takeOffer(p, t)
-	case t.Kind == Answer:
-		return nil, m.takeAnswer(p, t)
-	case t.Kind == Copy || t.Copy != 0:
-		// A member of regfast 0.3 trusts the reply OK to a first copy, and then sends only the entries that have changed.
-		return nil, Gone
-	case t.Echo != p.ownNonce || t.Number <= p.in.begun:
-		return nil, Gone
-	case t.Kind == Transfer && (len(p.in.expected) == 0 || now < m.receiveAt), t.Kind == Sample && !m.isOnTrial:
-		return nil, Gone
-	case t.Kind == Transfer:
-		return m.beginTransfer(p, t), OK
+	p := m.ensurePeer(e.Sender)
+	p.Version = Version2
+	p.lastSeenAt = now
+	if e.IsLeaving {
+		p.isLeaving = true
 	}
-	return m.beginSample(p, t), OK
+	m.logicalClock = max(m.logicalClock, e.Timestamp)
+
+	switch {
+	case e.Kind == Offer:
+		return nil, m.handleOffer(p, e)
+	case e.Kind == Answer:
+		return nil, m.handleAnswer(p, e)
+	case !m.mayBeginEntries(p, e):
+		return nil, Gone
+	case e.Kind == Transfer:
+		return m.beginTransfer(p, e), OK
+	}
+	return m.beginSample(p, e), OK
 }
 
-func (m *Machine) beginTransfer(p *peer, t *Ticket) *Arrival {
-	m.cancelArrival(p)
+func (m *Machine) mayBeginEntries(p *peer, e *Envelope) bool {
+	// A member of regfast 0.3 trusts the reply OK to a first copy, and then sends only the entries that have changed.
+	if e.Kind == FirstCopy || e.FirstCopyNumber != 0 {
+		return false
+	}
+	isFresh := e.EchoedNonce == p.ownNonce && e.Number > p.in.fencedThrough
+	if !isFresh {
+		return false
+	}
+	if e.Kind == Sample {
+		return m.isOnTrial
+	}
+	return len(p.in.expectedKeys) > 0 && m.now >= m.receiveAgainAt
+}
 
-	// The member's own labels can be compared only while no request changes them.
-	p.in.stopped = p.in.stopped.union(t.Ranges.intersect(m.held))
-	m.admit()
-	unavailable := m.host.Busy(t.Ranges).union(m.sending()).union(m.arriving())
-	m.noteUses()
-	labels := t.Labels.without(unavailable)
-	p.in.stopped = p.in.stopped.minus(labels.keys())
+func (m *Machine) beginTransfer(p *peer, e *Envelope) *Arrival {
+	m.cancelArrivalFrom(p)
 
-	beaten, conflicts := m.compare(labels)
-	a := m.arrive(p, t, labels.keys().minus(beaten))
-	a.labels, a.beaten, a.conflicts = labels, beaten, conflicts
+	// This member may have some of the keys too. Their labels can be compared only while no request changes
+	// them, so they are stopped. Those that are still busy stay stopped until the sender tries them again.
+	p.in.stoppedKeys = p.in.stoppedKeys.union(e.Ranges.intersect(m.authoritative))
+	m.updateServedKeys()
+	unavailable := m.host.Busy(e.Ranges).union(m.sendingKeys()).union(m.arrivingKeys())
+	m.applyUses()
+	labels := e.Labels.without(unavailable)
+	p.in.stoppedKeys = p.in.stoppedKeys.minus(labels.keys())
+
+	superseded, conflicting := m.compareLabels(labels)
+	a := m.addArrival(p, e, labels.keys().minus(superseded))
+	a.labels = labels
+	a.supersededKeys = superseded
+	a.conflictingKeys = conflicting
 	return a
 }
 
-// compare returns the arriving keys that lose against the member's own, and those whose winner may lack writes.
-func (m *Machine) compare(labels Labels) (beaten, conflicts Set) {
+// compareLabels returns the arriving keys that lose against the member's own, and those whose winner may lack writes.
+func (m *Machine) compareLabels(labels Labels) (superseded, conflicting Set) {
 	m.labels.eachOverlap(labels, func(r Range, own, arriving Label) {
-		winner, loser := arriving, own
-		if !arriving.beats(own) {
-			winner, loser, beaten = own, arriving, beaten.Add(r)
+		hasAllWrites := arriving.includes(own)
+		if !arriving.supersedes(own) {
+			superseded = superseded.Add(r)
+			hasAllWrites = own.includes(arriving)
 		}
-		if !loser.isPartOf(winner) {
-			conflicts = conflicts.Add(r)
+		if !hasAllWrites {
+			conflicting = conflicting.Add(r)
 		}
 	})
-	return beaten, conflicts
+	return superseded, conflicting
 }
 
-func (m *Machine) beginSample(p *peer, t *Ticket) *Arrival {
-	m.cancelArrival(p)
-	if p == m.sampler {
-		m.hasSample = true
+func (m *Machine) beginSample(p *peer, e *Envelope) *Arrival {
+	m.cancelArrivalFrom(p)
+	if p == m.sampleSource {
+		m.hasSampleBegun = true
 	}
-	return m.arrive(p, t, t.Ranges.minus(m.kept).minus(m.arriving()).minus(m.host.Busy(t.Ranges)))
+	inUse := m.stored.union(m.arrivingKeys()).union(m.host.Busy(e.Ranges))
+	return m.addArrival(p, e, e.Ranges.minus(inUse))
 }
 
-func (m *Machine) arrive(p *peer, t *Ticket, keys Set) *Arrival {
-	m.forget(keys)
-	m.takeFromSamples(keys)
-	a := &Arrival{kind: t.Kind, sender: p, number: t.Number, keys: keys, failed: map[uint64]bool{}, progressAt: m.now}
-	a.cleanup = m.clear(&Cleanup{Keys: m.keys(keys)})
-	m.arrivals, p.in.arrival, p.in.begun = append(m.arrivals, a), a, t.Number
+// addArrival drops what the member has for the wanted keys, to make room for their entries.
+func (m *Machine) addArrival(p *peer, e *Envelope, wanted Set) *Arrival {
+	m.removeFromSamples(wanted)
+	cleanup := m.drop(wanted)
+	a := &Arrival{
+		kind:            e.Kind,
+		sender:          p,
+		number:          e.Number,
+		wantedKeys:      wanted,
+		cleanup:         cleanup,
+		failedPositions: map[uint64]bool{},
+		lastProgressAt:  m.now,
+	}
+	m.arrivals = append(m.arrivals, a)
+	p.in.arrival = a
+	p.in.fencedThrough = e.Number
 	return a
 }
 
-func (m *Machine) takeFromSamples(keys Set) {
+// removeFromSamples keeps the arriving samples from installing or dropping the entries of keys.
+func (m *Machine) removeFromSamples(keys Set) {
 	for _, a := range m.arrivals {
-		if a.kind != Transfer {
-			a.keys = a.keys.minus(keys)
+		if a.kind == Sample {
+			a.wantedKeys = a.wantedKeys.minus(keys)
 		}
 	}
 }
 
-func (m *Machine) hasExpired(a *Arrival) bool {
-	if a.isReading {
-		return m.isDue(a.progressAt + m.limit)
-	}
-	// The sender gets its keys back from an application that hangs.
-	return m.isDue(a.progressAt + giveUpAfter*m.limit)
-}
-
-// cancel ends the matching arrivals, and drops their entries.
-func (m *Machine) cancel(matches func(*Arrival) bool) {
-	for _, a := range slices.Clone(m.arrivals) {
-		if matches(a) {
-			a.isCanceled = true
-			m.finish(a, nil)
-		}
-	}
-}
-
-func (m *Machine) cancelArrival(p *peer) {
-	m.cancel(func(a *Arrival) bool { return a == p.in.arrival })
-}
-
-// finish removes an arrival, and drops the entries of the keys that are not taken.
-func (m *Machine) finish(a *Arrival, taken Set) {
-	m.arrivals = slices.DeleteFunc(m.arrivals, func(other *Arrival) bool { return other == a })
-	// Beaten entries are lost only if they are taken. Otherwise the ticket may be long outdated.
-	m.reportConflict(a.conflicts.minus(a.beaten.minus(taken)))
-	m.drop(a.keys.minus(taken))
-	in := &a.sender.in
-	in.arrival = nil
-	if a.kind == Transfer {
-		in.ended, in.taken, in.expected = a.number, taken, in.expected.minus(taken)
-	}
-}
-
-// End reports whether an arrival has had its end mark, and returns the reply.
+// End reports that an arriving message has ended, with or without its end mark. It returns the reply.
 func (m *Machine) End(now time.Duration, a *Arrival, hasEndMark bool) Reply {
 	m.advance(now)
 	if a.isCanceled {
 		return Retry
 	}
-	m.noteInstallation(a)
-	p := a.sender
-	if !hasEndMark || len(a.failed) > 0 && a.kind != Transfer {
-		m.cancelArrival(p)
+	if a.hasInstallError {
+		m.reportInstallError(a)
+	}
+	isFailedSample := a.kind == Sample && a.hasInstallError
+	if !hasEndMark || isFailedSample {
+		m.cancelArrivalFrom(a.sender)
 		return Retry
 	}
-	switch a.kind {
-	case Transfer:
-		m.take(a)
-	case Sample:
-		m.finish(a, nil)
-		m.takeSample(p, a.hasEntries)
+	if a.kind == Transfer {
+		m.commitTransfer(a)
+		return OK
 	}
+	m.finishArrival(a, nil)
+	m.handleSample(a.sender, a.hasInstalledEntries)
 	return OK
 }
 
-func (m *Machine) take(a *Arrival) {
-	if len(a.failed) > MaxFailures || a.hasInstallError && !m.hasJoined {
-		m.finish(a, nil)
+// commitTransfer takes the keys of a complete transfer, and serves them before the sender learns of that.
+func (m *Machine) commitTransfer(a *Arrival) {
+	// A member that has not joined yet may be a broken deployment, so it takes all keys or none.
+	mayBeBroken := a.hasInstallError && !m.hasJoined
+	if mayBeBroken || len(a.failedPositions) > MaxFailedKeys {
+		m.finishArrival(a, nil)
 		return
 	}
-	p, installed := a.sender, a.keys.minus(SetOf(a.failed))
-	m.keep(a.labels.within(installed))
-	// A conflict cannot be reported for keys that have moved on, so those stay with the sender.
-	moved := a.conflicts.minus(m.kept.minus(m.sending()))
-	m.finish(a, installed.union(a.beaten.minus(moved)))
-	if len(p.in.taken) > 0 {
+	installed := a.wantedKeys.minus(SetOf(a.failedPositions))
+	m.store(a.labels.within(installed))
+
+	// Superseded keys count as taken, so that the sender drops them. But if the winning entries have moved
+	// on meanwhile, this member cannot report their conflict, and so the losing ones stay with the sender.
+	stillHere := m.stored.minus(m.sendingKeys())
+	unreportable := a.conflictingKeys.minus(stillHere)
+	taken := installed.union(a.supersededKeys.minus(unreportable))
+	m.finishArrival(a, taken)
+	if len(taken) > 0 {
 		m.hasJoined = true
 		m.stats.Received++
-		m.host.Log(Received, p.Member, p.in.taken)
+		m.host.Log(Received, a.sender.Member, taken)
 	}
-	m.admit()
+	m.updateServedKeys()
+}
+
+// finishArrival removes an arrival, drops the entries of the keys that are not taken, and records the outcome.
+func (m *Machine) finishArrival(a *Arrival, taken Set) {
+	m.arrivals = slices.DeleteFunc(m.arrivals, func(other *Arrival) bool { return other == a })
+	// A superseded key that is not taken has lost nothing yet, and its message may be long outdated.
+	unchanged := a.supersededKeys.minus(taken)
+	m.reportConflict(a.conflictingKeys.minus(unchanged))
+	m.drop(a.wantedKeys.minus(taken))
+
+	in := &a.sender.in
+	in.arrival = nil
+	if a.kind == Transfer {
+		in.lastOutcome = outcome{transferNumber: a.number, takenKeys: taken}
+		in.expectedKeys = in.expectedKeys.minus(taken)
+	}
+}
+
+// hasStalled gives the application more time than the network. In both cases the sender gets its keys back.
+func (m *Machine) hasStalled(a *Arrival) bool {
+	if a.isReading {
+		return m.isDue(a.lastProgressAt + m.timeout)
+	}
+	return m.isDue(a.lastProgressAt + giveUpTimeouts*m.timeout)
+}
+
+// cancelArrivals ends the matching arrivals, and takes nothing from them.
+func (m *Machine) cancelArrivals(matches func(*Arrival) bool) {
+	for _, a := range slices.Clone(m.arrivals) {
+		if matches(a) {
+			a.isCanceled = true
+			m.finishArrival(a, nil)
+		}
+	}
+}
+
+func (m *Machine) cancelArrivalFrom(p *peer) {
+	m.cancelArrivals(func(a *Arrival) bool { return a == p.in.arrival })
 }

@@ -83,7 +83,7 @@ func appendWord(line []byte, value any) []byte {
 		return line
 	case *Ring:
 		return appendRing(line, v)
-	case *Ticket:
+	case *Envelope:
 		header, body := v.encode()
 		return appendWords(line, hex.EncodeToString(header), hex.EncodeToString(body))
 	}
@@ -106,7 +106,7 @@ func (r *recorder) beginCall(name string, arguments ...any) {
 	if !r.isRecorded {
 		return
 	}
-	size, isSizeKnown := r.Stored()
+	size, isSizeKnown := r.StoredSize()
 	line := append(r.lines.AvailableBuffer(), '>')
 	line = appendWords(line, r.now, r.Clock(), r.Busy(All), r.Awaited(), r.used)
 	line = appendWords(line, isSizeKnown, size.Entries, size.Bytes, name)
@@ -144,7 +144,7 @@ func (r *recorder) endCall(returned ...any) {
 
 func (r *recorder) Send(m *Message) {
 	r.messageNumbers[m] = len(r.messageNumbers)
-	r.addResults("send", quoted(m.To), &m.Ticket)
+	r.addResults("send", quoted(m.To), &m.Envelope)
 	r.member.Send(m)
 }
 
@@ -167,7 +167,7 @@ func (r *recorder) Log(event Event, peer Member, keys Set) {
 // The simulation calls the remaining methods.
 
 func (r *recorder) New(o Options) *Machine {
-	r.beginCall("new", o.Group, o.Self.ID, o.Self.Instance, o.Limit, o.FirstNonce, o.BatchBudget, o.IsStateless)
+	r.beginCall("new", o.Group, o.Self.ID, o.Self.Instance, o.Timeout, o.FirstNonce, o.BatchBudget, o.IsStateless)
 	r.endCall()
 	return New(r, o)
 }
@@ -244,7 +244,7 @@ func (r *recorder) Cleared(c *Cleanup) {
 	r.endCall()
 }
 
-func (r *recorder) Packed(m *Message, p Packing) bool {
+func (r *recorder) Packed(m *Message, p PackResult) bool {
 	r.beginCall("packed", r.messageNumbers[m], p.HasFailed, p.Entries, p.Bytes, p.Oversized)
 	mayEnd := r.machine.Packed(m, p)
 	r.endCall(mayEnd)
@@ -263,14 +263,14 @@ func (r *recorder) Refused() {
 	r.endCall()
 }
 
-// Begin passes the ticket through the codec, so that the machine gets only the fields that a message carries.
-func (r *recorder) Begin(sent *Ticket) (*Arrival, Reply) {
+// Begin passes the envelope through the codec, so that the machine gets only the fields that a message carries.
+func (r *recorder) Begin(sent *Envelope) (*Arrival, Reply) {
 	header, body := sent.encode()
 	d := decoder{rest: slices.Concat(header, body)}
 	received := d.header()
 	d.body(received)
 	if d.isMalformed {
-		panic(fmt.Sprintf("a ticket is malformed: %+v", sent))
+		panic(fmt.Sprintf("an envelope is malformed: %+v", sent))
 	}
 	r.beginCall("begin", sent)
 	a, reply := r.machine.Begin(r.now, received)

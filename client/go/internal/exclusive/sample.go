@@ -2,39 +2,42 @@
 
 package exclusive
 
-// This file sends samples, whose keys are still served.
+// This file sends samples: a few entries that a member on trial installs and drops. Their keys stay served here.
 
-// A sample ends when it has this many entries, or bytes in their values.
+// A sample ends when it has this many entries, or this many bytes in their values.
 const (
 	SampleEntries = 16
 	SampleSize    = 1 << 20
 )
 
-// superviseSample ends a sample that is no longer wanted, or is in the way of a transfer.
+// superviseSample forgets an old request for a sample, and shortens the deadline of one that holds up a transfer.
 func (m *Machine) superviseSample(p *peer) {
-	o := &p.out
-	o.wantsSample = o.wantsSample && m.now < p.in.offeredAt+m.window
-	if o.message != nil && o.transfer == nil && len(o.keys) > 0 {
-		// The receiver may have joined because it has the sample, and its reply may be on the way.
-		o.message.deadline = min(o.message.deadline, m.now+m.limit/100)
-		m.isDue(o.message.deadline)
+	out := &p.out
+	if m.now >= p.in.lastOfferAt+m.silenceTimeout {
+		out.wantsSample = false
+	}
+	if out.phase() == sendingSample && len(out.pendingKeys) > 0 {
+		// The peer may have joined because it has the sample, so the reply gets a moment to arrive.
+		out.entriesMessage.deadline = min(out.entriesMessage.deadline, m.now+m.timeout/100)
+		m.wakeBy(out.entriesMessage.deadline)
 	}
 }
 
 func (m *Machine) startSample(p *peer) {
-	if !m.isDue(p.out.resumeAt) || !p.out.wantsSample {
+	if !m.isDue(p.out.backoffUntil) || !p.out.wantsSample {
 		return
 	}
 	p.out.wantsSample = false
-	intact := m.held.minus(m.sending()).minus(m.clearing())
-	m.sendEntries(p, Ticket{Kind: Sample, Number: m.nextNumber(), Keys: m.keys(intact)})
+	keys := m.authoritative.minus(m.sendingKeys()).minus(m.clearingKeys())
+	number := m.nextMessageNumber()
+	m.sendEntries(p, Envelope{Kind: Sample, Number: number, Keys: m.keys(keys)})
 }
 
-func (m *Machine) sampleReplied(p *peer, reply Reply) {
+func (m *Machine) handleSampleReply(p *peer, reply Reply) {
 	p.out.wantsSample = false
 	if reply == OK {
-		p.out.failures = 0
+		p.out.failureCount = 0
 	} else {
-		m.resumeLater(p)
+		m.backOff(p)
 	}
 }

@@ -89,7 +89,7 @@ var (
 		"forgotten":  {founders: 2, prepare: leaveWithoutListedPeers, lasts: limit},
 		"reborn":     {founders: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
 		"frozen":     {founders: 1, prepare: freezeReceiver, lasts: 6 * limit, hasFaults: true, losesNothing: true},
-		"outdated":   {prepare: deliverOutdatedTicket},
+		"outdated":   {prepare: deliverOutdatedEnvelope},
 		"successor":  {events: []string{"replace"}, count: 1, hasNoProblems: true},
 		"dodge":      {prepare: dodge, lasts: 5 * limit, mayFailRequests: true},
 		"no outcome": {prepare: loseOutcome, lasts: 4 * limit, mayFailRequests: true, mayConflict: true},
@@ -128,7 +128,7 @@ func freezeReceiver(w *world) {
 	w.pinAll(m)
 	var poll func()
 	poll = func() {
-		if len(giver.machine.sending()) == 0 {
+		if len(giver.machine.sendingKeys()) == 0 {
 			w.after(hop/10, nil, poll)
 			return
 		}
@@ -194,10 +194,10 @@ func loseOutcome(w *world) {
 	})
 }
 
-// deliverOutdatedTicket begins an abandoned transfer after its keys have come by another way.
-func deliverOutdatedTicket(w *world) {
+// deliverOutdatedEnvelope begins an abandoned transfer after its keys have come by another way.
+func deliverOutdatedEnvelope(w *world) {
 	m := w.holding(0)[0]
-	m.visit(m.machine.held).transfer(m.machine.labels, func(a *Arrival) { m.rules.End(a, false) })
+	m.visit(m.machine.authoritative).transfer(m.machine.labels, func(a *Arrival) { m.rules.End(a, false) })
 }
 
 // moveDuringRound lets a member with a wrong ring ask for keys whose holder it cannot reach. Meanwhile the holder
@@ -211,7 +211,7 @@ func moveDuringRound(w *world, cutTime time.Duration, onMove func(holder *member
 		moveIn := limit + limit/20
 		w.cutLink(asker, holder, moveIn+cutTime)
 		w.after(moveIn, nil, func() {
-			w.check(len(asker.machine.asked) > 0, "no round is in progress")
+			w.check(len(asker.machine.unclaimedKeys) > 0, "no round is in progress")
 			w.pinAll(w.members[2])
 			w.after(10*hop, nil, func() { onMove(holder) })
 		})
@@ -239,7 +239,7 @@ func leaveAndCrash(w *world) {
 func endGroup(w *world) {
 	gap := pick(w, hop, limit/3)
 	for i, m := range w.members {
-		w.check(m.machine.isFounder == (m.ID == w.ids[0]), "the wrong member has founded the group")
+		w.check(m.machine.isFirstMember == (m.ID == w.ids[0]), "the wrong member has founded the group")
 		w.after(time.Duration(i)*gap, nil, m.leave)
 		w.after(limit*7/5, nil, func() {
 			w.check(m.record.state == Left && m.machine.Stats().Failed == 0, "a member has not left cleanly")
@@ -259,7 +259,7 @@ func useTooManyKeys(w *world) {
 	w.mark(pinOf(0), survivor.ID)
 	w.mark(pinOf(1), victim.ID)
 	w.settle()
-	recent := victim.machine.held
+	recent := victim.machine.authoritative
 	victim.crash(2 * hop)
 	w.settle()
 	var used Set
@@ -283,7 +283,7 @@ func receiveTooManyLabels(w *world) {
 	var labels Labels
 	for i := range uint64(2 * MaxUsed) {
 		position := keys[0].First + i
-		labels = append(labels, Span{Range{position, position}, Label{Born: 1 + i%2, Cut: Infinite, IsHeld: true}})
+		labels = append(labels, Span{Range{position, position}, Label{Generation: 1 + i%2, FrozenAt: NotFrozen, IsAuthoritative: true}})
 	}
 	m.visit(keys).transfer(labels, func(a *Arrival) { m.rules.End(a, true) })
 	w.after(limit*4/10, nil, func() {
@@ -295,17 +295,17 @@ func receiveTooManyLabels(w *world) {
 // failTooManyKeys sends a transfer with the greatest allowed number of oversized entries, after one with more.
 func failTooManyKeys(w *world) {
 	m := w.members[0]
-	keys := lastPositions(2 * MaxFailures)
-	labels := labelAll(keys, Label{Born: 1, Cut: Infinite, IsHeld: true})
-	for _, failures := range []uint64{MaxFailures + 1, MaxFailures} {
+	keys := lastPositions(2 * MaxFailedKeys)
+	labels := labelAll(keys, Label{Generation: 1, FrozenAt: NotFrozen, IsAuthoritative: true})
+	for _, failures := range []uint64{MaxFailedKeys + 1, MaxFailedKeys} {
 		m.visit(keys).transfer(labels, func(a *Arrival) {
 			for i := range failures {
 				m.rules.Skip(a, keys[0].First+i)
 			}
 			isWanted := m.rules.Wants(a, keys[0].Last)
 			m.rules.End(a, true)
-			isTaken := m.machine.held.Contains(keys[0].Last)
-			w.check(isWanted == isTaken && isTaken == (failures <= MaxFailures), "the limit of failed keys is wrong")
+			isTaken := m.machine.authoritative.Contains(keys[0].Last)
+			w.check(isWanted == isTaken && isTaken == (failures <= MaxFailedKeys), "the limit of failed keys is wrong")
 		})
 		w.settle()
 	}

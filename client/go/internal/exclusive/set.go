@@ -53,14 +53,15 @@ func (s Set) Share() float64 {
 	return float64(count) / (1 << 64)
 }
 
-// prefix returns the lowest positions, up to a share of all that is below 1. It returns at least one.
+// prefix returns the lowest positions of the set, and at least one. The share is a fraction of all positions below 1.
 func (s Set) prefix(share float64) (result Set) {
 	left := max(uint64(share*(1<<64)), 1)
 	for _, r := range s {
 		if r.Last-r.First >= left-1 {
 			return append(result, Range{r.First, r.First + left - 1})
 		}
-		result, left = append(result, r), left-(r.Last-r.First+1)
+		result = append(result, r)
+		left -= r.Last - r.First + 1
 	}
 	return result
 }
@@ -74,13 +75,29 @@ func (s Set) union(other Set) (result Set) {
 	}
 	result = make(Set, 0, len(s)+len(other))
 	for len(s)+len(other) > 0 {
-		if len(s) == 0 || len(other) > 0 && other[0].First < s[0].First {
+		isOwnNext := len(s) > 0 && (len(other) == 0 || s[0].First <= other[0].First)
+		if !isOwnNext {
 			s, other = other, s
 		}
-		result, s = result.Add(s[0]), s[1:]
+		result = result.Add(s[0])
+		s = s[1:]
 	}
 	return result
 }
+
+// unionOf returns the union of a set for each item. It merges halves, so that each range is copied only a few times.
+func unionOf[T any](items []T, keysOf func(T) Set) Set {
+	switch len(items) {
+	case 0:
+		return nil
+	case 1:
+		return keysOf(items[0])
+	}
+	half := len(items) / 2
+	return unionOf(items[:half], keysOf).union(unionOf(items[half:], keysOf))
+}
+
+func unionOfSets(sets []Set) Set { return unionOf(sets, func(s Set) Set { return s }) }
 
 func (s Set) intersect(other Set) (result Set) {
 	for len(s) > 0 && len(other) > 0 {
@@ -99,7 +116,8 @@ func (s Set) minus(other Set) (result Set) {
 	if !s.overlaps(other) {
 		return s
 	}
-	if len(other) < len(s)/2 { // most ranges are likely to remain
+	// With few ranges to remove, most ranges are likely to remain.
+	if len(other) < len(s)/2 {
 		result = make(Set, 0, len(s)+len(other))
 	}
 	for _, r := range s {
@@ -155,9 +173,13 @@ type memo[T any] struct {
 
 // get calls compute only if the inputs have changed.
 func (m *memo[T]) get(compute func() T, inputs ...Set) T {
-	isSame := func(a, b Set) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b)) }
+	isSame := func(a, b Set) bool {
+		isSameSlice := len(a) == len(b) && len(a) > 0 && &a[0] == &b[0]
+		return isSameSlice || slices.Equal(a, b)
+	}
 	if !slices.EqualFunc(inputs, m.inputs, isSame) {
-		m.inputs, m.result = slices.Clone(inputs), compute()
+		m.inputs = slices.Clone(inputs)
+		m.result = compute()
 	}
 	return m.result
 }

@@ -16,21 +16,23 @@ import (
 )
 
 const (
-	statusEmpty = "empty" // of a member that neither keeps nor expects keys
+	// statusEmpty is the status of a member that neither stores nor expects keys.
+	statusEmpty = "empty"
 
 	// MaxProblemSize bounds the text of a problem, in bytes.
 	MaxProblemSize = 255
-	maxPeerSize    = 64
+	// A problem has at most maxPeerSize bytes of a peer's id, so that it fits.
+	maxPeerSize = 64
 )
 
 // An Event is a sentence for the log.
 type Event string
 
-// The events. All but the first two are warnings.
+// All events but the first two are warnings.
 const (
 	Sent              Event = "keys have been handed over"
 	Received          Event = "keys have been received"
-	KeptAsSpares      Event = "a transfer has no outcome, so its entries are kept but not served"
+	KeptInDoubt       Event = "a transfer has no outcome, so its entries are kept but not served"
 	GroupEnded        Event = "no other member remains in the group, so the state of this member's keys ends with it"
 	LostToPlainMember Event = "keys were dropped for their new owner, because it has no exclusive handover"
 	LostToPlacement   Event = "keys were dropped, because the placement has changed"
@@ -40,7 +42,7 @@ const (
 // A Cause is a word, and a sentence with the remedy. PEER stands for the other member's id.
 type Cause string
 
-// The causes.
+// The word of each cause is part of the metadata that docs/reference/exclusive-handover.md defines.
 const (
 	Unreachable  Cause = "unreachable: messages do not reach PEER; check the firewall, and its address, TLS and handover path, or drain it"
 	WrongSecret  Cause = "denied: PEER does not accept this member's secret; give all members the same one"
@@ -63,20 +65,23 @@ type Problem struct {
 }
 
 func (p Problem) String() string {
-	return strings.Replace(string(p.Cause), "PEER", strings.ToValidUTF8(p.Peer[:min(len(p.Peer), maxPeerSize)], ""), 1)
+	peer := strings.ToValidUTF8(p.Peer[:min(len(p.Peer), maxPeerSize)], "")
+	return strings.Replace(string(p.Cause), "PEER", peer, 1)
 }
 
 // Stats has the counters that regfast.HandoverStats describes.
 type Stats struct{ Sent, Received, Failed, Resets, Refused, Conflicts, MessagesFailed uint64 }
 
 type diagnosis struct {
-	stats          Stats
-	problem        Problem
-	lastProblem    Problem // since it began to leave
-	loss           Event   // the last one since the member has had exactly its own keys, or empty
-	installProblem Problem
-	installErrorAt time.Duration
-	isReady        bool
+	stats   Stats
+	problem Problem
+	// lastProblem follows problem, but is not cleared while the member is leaving.
+	lastProblem Problem
+	// lastLoss is empty unless keys were lost since the member last served exactly its own keys.
+	lastLoss           Event
+	installProblem     Problem
+	lastInstallErrorAt time.Duration
+	isReady            bool
 }
 
 // Stats returns the counters.
@@ -94,36 +99,34 @@ func (m *Machine) Problem() Problem { return m.problem }
 // LastProblem explains why a member has left with keys. It may be the zero value.
 func (m *Machine) LastProblem() Problem { return m.lastProblem }
 
-// lose reports keys that the caller drops although nobody has taken them.
-func (m *Machine) lose(keys Set, event Event, peer Member) {
+// reportLoss reports keys that the caller drops although nobody has taken them.
+func (m *Machine) reportLoss(keys Set, event Event, peer Member) {
 	// A member without entries fails too if its work goes on beside that of the next owner.
 	abandonsWork := m.isLeaving && len(m.host.Busy(keys)) > 0
-	if len(keys) > 0 && (!m.options.IsStateless || abandonsWork) {
-		m.loss = event
+	losesEntries := len(keys) > 0 && !m.options.IsStateless
+	if losesEntries || abandonsWork {
+		m.lastLoss = event
 		m.stats.Failed++
 		m.host.Log(event, peer, keys)
 	}
 }
 
-func (m *Machine) noteInstallation(a *Arrival) {
-	if !a.hasInstallError {
-		return
-	}
+func (m *Machine) reportInstallError(a *Arrival) {
 	m.stats.MessagesFailed++
-	m.installErrorAt = m.now
+	m.lastInstallErrorAt = m.now
 	if m.installProblem.Cause == "" {
 		m.installProblem = Problem{InstallFails, a.sender.ID}
 	}
 	if a.kind == Sample {
-		m.turnPause = min(m.turnPause+m.window, giveUpAfter*m.limit)
-		m.turnEnd = m.now + m.turnPause
+		m.sampleBackoff = min(m.sampleBackoff+m.silenceTimeout, giveUpTimeouts*m.timeout)
+		m.sampleDeadline = m.now + m.sampleBackoff
 	}
 }
 
-// noteFailedTurn keeps the peer while the cause is the same, so that the metadata does not change with each turn.
-func (m *Machine) noteFailedTurn(p *peer) {
+// reportMissingSample names another peer only with another cause, so that the metadata does not change with each attempt.
+func (m *Machine) reportMissingSample(p *peer) {
 	cause := Interrupted
-	if !m.hasSample && m.now >= p.out.silentSince+m.window {
+	if !m.hasSampleBegun && m.isSilent(p) {
 		cause = p.out.whySilent()
 	}
 	if cause != m.trialProblem.Cause {
@@ -131,8 +134,10 @@ func (m *Machine) noteFailedTurn(p *peer) {
 	}
 }
 
-func (o *outbound) whySilent() Cause {
-	switch o.reply {
+func (m *Machine) isSilent(p *peer) bool { return m.now >= p.out.silentSince+m.silenceTimeout }
+
+func (out *outbound) whySilent() Cause {
+	switch out.lastOfferReply {
 	case OK:
 		return Unanswered
 	case Denied:
@@ -143,32 +148,43 @@ func (o *outbound) whySilent() Cause {
 	return Unreachable
 }
 
+// diagnose updates the member's readiness and its problem.
 func (m *Machine) diagnose() {
-	for _, p := range m.peers {
-		if o := &p.out; len(o.keys) == 0 && o.transfer == nil {
-			o.obstacle, o.stuckSince = "", m.now
-		}
+	m.forgetSolvedProblems()
+	self := m.view.find(m.options.Self)
+	hasWeight := self.State == Running && self.IsHealthy && !self.IsJoining
+	if !m.isReady && hasWeight {
+		m.isReady = m.served.Ranges.covers(m.owned)
 	}
-	if m.hasJoined && (m.now >= m.installErrorAt+m.limit || !m.isBusy()) {
-		m.installProblem = Problem{}
-	}
-	if m.loss != "" && len(m.owned) > 0 && !m.isLeaving && m.IsSettled() {
-		m.loss = ""
-	}
-	if self := m.view.find(m.options.Self); !m.isReady && self.State == Running && self.IsHealthy && !self.IsJoining {
-		m.isReady = m.admitted.Ranges.covers(m.owned)
-	}
-	if m.problem = m.findProblem(); m.problem.Cause != "" || !m.isLeaving {
+	m.problem = m.findProblem()
+	if m.problem.Cause != "" || !m.isLeaving {
 		m.lastProblem = m.problem
 	}
 }
 
+func (m *Machine) forgetSolvedProblems() {
+	for _, p := range m.peers {
+		if !p.out.isMovingKeys() {
+			p.out.lastFailure = ""
+			p.out.stuckSince = m.now
+		}
+	}
+	isInstallStillFailing := m.now < m.lastInstallErrorAt+m.timeout && m.hasKeysInTransit()
+	if m.hasJoined && !isInstallStillFailing {
+		m.installProblem = Problem{}
+	}
+	if m.lastLoss != "" && len(m.owned) > 0 && !m.isLeaving && m.IsSettled() {
+		m.lastLoss = ""
+	}
+}
+
+// findProblem returns the most serious problem.
 func (m *Machine) findProblem() Problem {
-	isSlowCleanup := func(c *Cleanup) bool { return c.isStarted && m.now > c.startedAt+m.limit }
-	isSlowArrival := func(a *Arrival) bool { return !a.isReading && m.now > a.progressAt+m.limit }
+	isSlowCleanup := func(c *Cleanup) bool { return c.isStarted && m.now > c.startedAt+m.timeout }
+	isSlowArrival := func(a *Arrival) bool { return !a.isReading && m.now > a.lastProgressAt+m.timeout }
 	switch {
-	case m.loss != "":
-		return Problem{Cause: Cause("lost: " + m.loss)}
+	case m.lastLoss != "":
+		return Problem{Cause: Cause("lost: " + m.lastLoss)}
 	case slices.ContainsFunc(m.cleanups, isSlowCleanup) || slices.ContainsFunc(m.arrivals, isSlowArrival):
 		return Problem{Cause: Blocked}
 	case m.installProblem.Cause != "":
@@ -184,27 +200,32 @@ func (m *Machine) findProblem() Problem {
 	return Problem{}
 }
 
+// whyStuck returns "" unless keys or a question have waited too long for a peer.
 func (m *Machine) whyStuck(p *peer) Cause {
-	switch o := &p.out; {
-	case len(o.keys) == 0 && o.transfer == nil && !o.question.isOpen():
+	out := &p.out
+	switch {
+	case !out.isMovingKeys() && out.question.state != questionOpen:
 		return ""
-	case m.now >= o.silentSince+m.window:
-		return o.whySilent()
-	case m.now < o.stuckSince+m.window:
+	case m.isSilent(p):
+		return out.whySilent()
+	case m.now < out.stuckSince+m.silenceTimeout:
 		return ""
 	case p.Version == Version1:
 		return OldVersion
-	case o.obstacle != "" || o.transfer != nil || o.isGathering:
-		return o.obstacle
-	case !o.isAccepted:
+	case out.lastFailure != "":
+		return out.lastFailure
+	case out.transfer != nil || out.isDraining:
+		// The batch is slow, but nothing has failed.
+		return ""
+	case !out.hasAccepted:
 		return Declined
-	case o.stopped.covers(o.keys):
+	case out.stoppedKeys.covers(out.pendingKeys):
 		return KeysAreBusy
 	}
 	return ""
 }
 
-// Ready returns nil from when the member has founded its group or has served all its keys, until it has left.
+// Ready returns nil from when the member has bootstrapped its group or has served all its keys, until it has left.
 func (m *Machine) Ready() error {
 	switch {
 	case m.hasLeft:
@@ -222,34 +243,37 @@ func (m *Machine) Ready() error {
 // Transfers answers the questions of the member's lifecycle.
 func (m *Machine) Transfers() lifecycle.Transfers {
 	hasKeys := !m.canLeave()
+	mayStillHandOver := !m.hasGivenUp() || len(m.sendingKeys()) > 0
 	return lifecycle.Transfers{
 		IsFounded: m.hasJoined || m.isOnTrial,
 		IsOnTrial: m.isOnTrial,
 		HasKeys:   hasKeys,
-		IsTrying:  hasKeys && (!m.hasGivenUp() || len(m.sending()) > 0),
+		IsTrying:  hasKeys && mayStillHandOver,
 		Status:    m.status(),
 		Problem:   m.problem.String(),
 	}
 }
 
-// isBusy reports whether keys are on their way to or from the member.
-func (m *Machine) isBusy() bool {
+// hasKeysInTransit reports whether keys are on their way to or from the member.
+func (m *Machine) hasKeysInTransit() bool {
 	return slices.ContainsFunc(m.peers, func(p *peer) bool {
-		isNeeded := m.now < p.in.neededUntil && !p.hasDeparted() // without the outcome, its keys would become spares
-		return isNeeded || len(p.in.expected) > 0 || p.in.arrival != nil && p.in.arrival.kind == Transfer || p.out.transfer != nil
+		// The keys of a sender that cannot learn the outcome of its transfer end up in doubt.
+		mayNeedOutcome := m.now < p.in.lingerUntil && !p.hasDeparted()
+		isReceiving := p.in.arrival != nil && p.in.arrival.kind == Transfer
+		return mayNeedOutcome || isReceiving || len(p.in.expectedKeys) > 0 || p.out.transfer != nil
 	})
 }
 
 // IsSettled reports whether the member serves exactly the keys that it owns, and no others are on their way.
 func (m *Machine) IsSettled() bool {
-	return !m.isBusy() && slices.Equal(m.kept, m.owned) && slices.Equal(m.admitted.Ranges, m.owned)
+	return !m.hasKeysInTransit() && slices.Equal(m.stored, m.owned) && slices.Equal(m.served.Ranges, m.owned)
 }
 
-// status returns the value of the metadata for a member that has taken its weight.
+// status returns the share of all keys that the member has still to hand over, rounded up to four decimals.
 func (m *Machine) status() string {
-	if len(m.kept) == 0 && !m.isBusy() {
+	if len(m.stored) == 0 && !m.hasKeysInTransit() {
 		return statusEmpty
 	}
-	share := m.kept.minus(m.owned).union(m.sending()).Share()
+	share := m.stored.minus(m.owned).union(m.sendingKeys()).Share()
 	return strconv.FormatFloat(math.Ceil(share*1e4)/1e4, 'f', -1, 64)
 }

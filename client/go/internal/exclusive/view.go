@@ -10,7 +10,7 @@ import (
 // A Placement says how keys get their positions.
 type Placement uint8
 
-// The placements, with their numbers in a ticket.
+// The values of the placements are their numbers in an envelope.
 const (
 	V2 Placement = iota
 	CRC32
@@ -25,7 +25,7 @@ type Name struct {
 // A State says whether a member is running.
 type State uint8
 
-// The states. Unlisted includes an instance whose id another one has taken.
+// Unlisted includes an instance whose id another one has taken.
 const (
 	Unlisted State = iota
 	Running
@@ -33,10 +33,10 @@ const (
 	Failed
 )
 
-// A Version is that of a member's exclusive handover.
+// A Version says which exclusive handover a member has. A plain member has none.
 type Version uint8
 
-// The versions. Members of regfast 0.2 have Version1, which this library does not speak, so their keys wait.
+// Members of regfast 0.2 have Version1, which this library does not speak, so their keys wait.
 const (
 	NoHandover Version = iota
 	Version1
@@ -58,40 +58,45 @@ func (m *Member) hasDeparted() bool { return m.State == Left || m.State == Faile
 type Ring struct {
 	Placement Placement
 	Members   []Member
-	Lasts     []uint64 // the last position of each arc, ascending up to the greatest position
-	Owners    []int32  // of each arc, as an index in Members
+	// Lasts has the last position of each arc. They ascend up to the greatest position.
+	Lasts []uint64
+	// Owners has the owner of each arc, as an index in Members.
+	Owners []int32
 }
 
-// A part has the keys that one member owns.
-type part struct {
-	Member
-	keys Set
+type ownedKeys struct {
+	owner Member
+	keys  Set
 }
 
-// split divides keys among their owners. A nil ring has none.
-func (r *Ring) split(keys Set) []part {
+// splitByOwner divides keys among their owners. A nil ring has no owners.
+func (r *Ring) splitByOwner(keys Set) []ownedKeys {
 	if r == nil || len(keys) == 0 {
 		return nil
 	}
-	parts := make([]part, len(r.Members))
+	parts := make([]ownedKeys, len(r.Members))
 	for _, span := range keys {
 		arc, _ := slices.BinarySearch(r.Lasts, span.First)
 		for first := span.First; ; arc++ {
-			p, last := &parts[r.Owners[arc]], min(r.Lasts[arc], span.Last)
-			p.Member, p.keys = r.Members[r.Owners[arc]], p.keys.Add(Range{first, last})
-			if first = last + 1; last == span.Last {
+			last := min(r.Lasts[arc], span.Last)
+			part := &parts[r.Owners[arc]]
+			part.owner = r.Members[r.Owners[arc]]
+			part.keys = part.keys.Add(Range{first, last})
+			if last == span.Last {
 				break
 			}
+			first = last + 1
 		}
 	}
-	return slices.DeleteFunc(parts, func(p part) bool { return p.keys == nil })
+	return slices.DeleteFunc(parts, func(part ownedKeys) bool { return part.keys == nil })
 }
 
 func (r *Ring) keysOf(name Name) (keys Set) {
 	if r == nil {
 		return nil
 	}
-	index, first := slices.IndexFunc(r.Members, func(m Member) bool { return m.Name == name }), uint64(0)
+	index := slices.IndexFunc(r.Members, func(m Member) bool { return m.Name == name })
+	var first uint64
 	for arc, last := range r.Lasts {
 		if int(r.Owners[arc]) == index {
 			keys = keys.Add(Range{first, last})
@@ -104,14 +109,18 @@ func (r *Ring) keysOf(name Name) (keys Set) {
 // A View is one version of a watch's copy. Versions share a ring while no key changes its owner.
 type View struct {
 	IsCurrent bool
-	OwnAddr   string   // that this member has registered; empty if it is not known yet
-	Members   []Member // sorted by id
-	Ring      *Ring    // nil if it is empty, or has another placement than V2 and CRC32
+	// OwnAddr is the address that this member has registered, or empty if that is not known yet.
+	OwnAddr string
+	// Members is sorted by id.
+	Members []Member
+	// Ring is nil if the ring is empty, or has another placement than V2 and CRC32.
+	Ring *Ring
 }
 
 // findID returns the instance that is listed under an id, or the zero value.
 func (v *View) findID(id string) Member {
-	if i, ok := slices.BinarySearchFunc(v.Members, id, func(m Member, id string) int { return strings.Compare(m.ID, id) }); ok {
+	i, isListed := slices.BinarySearchFunc(v.Members, id, func(m Member, id string) int { return strings.Compare(m.ID, id) })
+	if isListed {
 		return v.Members[i]
 	}
 	return Member{}

@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: MIT
+
+package exclusive
+
+// This file changes the keys that a member stores and serves.
+
+import (
+	"slices"
+	"time"
+)
+
+// MaxUsed bounds the positions whose use a member remembers.
+const MaxUsed = 65536
+
+// Each used position splits a span, and so adds two labels.
+const maxLabels = 2 * MaxUsed
+
+// A Reason says why keys may lack writes.
+type Reason string
+
+// These are the reasons that the application's reset and conflict functions get.
+const (
+	NewGroup     Reason = "new_group"
+	Crash        Reason = "crash"
+	Timeout      Reason = "timeout"
+	Conflict     Reason = "conflict"
+	NotExclusive Reason = "not_exclusive"
+	NewPlacement Reason = "placement"
+)
+
+// A Cleanup drops the entries of keys, and then resets them if it has a reason. With the reason Conflict it
+// keeps the entries, and only reports them. It starts when their requests have finished, and so have all
+// earlier cleanups of these keys. The keys are neither served nor sent until it has ended.
+type Cleanup struct {
+	Keys
+	Reason Reason
+
+	// A barrier only waits for the requests, and never reaches the host.
+	isBarrier bool
+	isStarted bool
+	isDone    bool
+	startedAt time.Duration
+}
+
+func (m *Machine) setLabels(labels Labels) {
+	m.labels = labels
+	m.stored = labels.keys()
+	m.authoritative = m.stored.minus(labels.where(Label.isInDoubt))
+	m.host.Track(labels.where(Label.isUnused))
+}
+
+// store adds keys whose entries are here now.
+func (m *Machine) store(labels Labels) {
+	keys := labels.keys()
+	m.setLabels(m.labels.with(labels))
+	m.removeFromSamples(keys)
+	m.unclaimedKeys = m.unclaimedKeys.minus(keys)
+}
+
+// startGeneration gives keys one label that supersedes all earlier ones.
+func (m *Machine) startGeneration(keys Set) {
+	generation := m.nextTimestamp()
+	m.store(labelAll(keys, Label{Generation: generation, FrozenAt: NotFrozen, IsAuthoritative: true}))
+}
+
+func (m *Machine) relabel(keys Set, change func(*Label)) {
+	if len(keys) == 0 {
+		return
+	}
+	changed := m.labels.within(keys)
+	for i := range changed {
+		change(&changed[i].Label)
+	}
+	m.setLabels(m.labels.with(changed))
+}
+
+// applyUses writes the requests that have finished into the labels. Afterwards the label of a key is exact if
+// the key is stopped and not busy.
+func (m *Machine) applyUses() {
+	m.usesAppliedAt = m.now
+	// The labels of the keys in a transfer must stay as the receiver gets them.
+	sending := m.sendingKeys()
+	used := m.host.TakeUsed()
+	m.relabel(used.minus(sending), (*Label).markUsed)
+	if len(m.labels) > maxLabels && len(sending) == 0 {
+		m.compactLabels()
+	}
+}
+
+// compactLabels treats all keys of the oldest reset as used, because the member that had them before is the
+// least likely to return. If no key is unused, it merges all authoritative labels.
+func (m *Machine) compactLabels() {
+	oldest := uint64(NotFrozen)
+	for _, span := range m.labels {
+		if span.isUnused() {
+			oldest = min(oldest, span.FrozenAt)
+		}
+	}
+	if oldest == NotFrozen {
+		m.startGeneration(m.authoritative)
+		return
+	}
+	keys := m.labels.where(func(l Label) bool { return l.FrozenAt == oldest })
+	m.relabel(keys, (*Label).markUsed)
+}
+
+// updateServedKeys tells the host which keys are served. Call it after stopping keys and before Host.Busy,
+// so that no request can begin after its key has been found idle.
+func (m *Machine) updateServedKeys() {
+	stopped := unionOf(m.peers, func(p *peer) Set { return p.out.stoppedKeys.union(p.in.stoppedKeys) })
+	sending := m.sendingKeys()
+	clearing := m.clearingKeys()
+	compute := func() Set { return m.authoritative.minus(stopped.union(clearing).union(sending)) }
+	served := m.servedMemo.get(compute, m.authoritative, stopped, sending, clearing)
+	if m.placement != m.served.Placement || !slices.Equal(served, m.served.Ranges) {
+		m.served = m.keys(served)
+		m.host.Admit(m.served)
+	}
+}
+
+// Awaits reports whether a request for a key that is not served should wait, instead of being refused.
+// positionIn returns the key's position in a placement.
+func (m *Machine) Awaits(positionIn func(Placement) uint64) bool {
+	if m.phase() >= phaseLeaving {
+		return false
+	}
+	position := positionIn(m.placement)
+	isExpectedFrom := func(p *peer) bool { return p.in.expectedKeys.Contains(position) }
+	isServedAfter := func(c *Cleanup) bool { return c.Reason != "" && c.Ranges.Contains(position) }
+	return m.owned.Contains(position) || slices.ContainsFunc(m.peers, isExpectedFrom) || slices.ContainsFunc(m.cleanups, isServedAfter)
+}
+
+func (m *Machine) removeLabels(keys Set) {
+	if keys.overlaps(m.stored) {
+		m.setLabels(m.labels.without(keys))
+	}
+}
+
+// drop ceases to store keys, and returns the cleanup that deletes their entries.
+func (m *Machine) drop(keys Set) *Cleanup {
+	m.removeLabels(keys)
+	c := &Cleanup{Keys: m.keys(keys)}
+	m.addCleanup(c)
+	return c
+}
+
+// reset makes keys authoritative without a transfer. Keys in doubt keep their entries, and the others start empty.
+func (m *Machine) reset(keys Set, reason Reason) {
+	inDoubt := keys.intersect(m.stored)
+	absent := keys.minus(m.stored)
+	m.relabel(inDoubt, func(l *Label) { l.IsAuthoritative = true })
+	m.reportConflict(inDoubt)
+	if len(absent) == 0 {
+		return
+	}
+	resetAt := m.nextTimestamp()
+	m.store(labelAll(absent, Label{FrozenAt: resetAt, IsAuthoritative: true}))
+	m.addCleanup(&Cleanup{Keys: m.keys(absent), Reason: reason})
+	if reason != NewGroup {
+		m.stats.Resets++
+	}
+}
+
+func (m *Machine) reportConflict(keys Set) {
+	if len(keys) > 0 {
+		m.stats.Conflicts++
+		m.addCleanup(&Cleanup{Keys: m.keys(keys), Reason: Conflict})
+	}
+}
+
+func (m *Machine) addCleanup(c *Cleanup) {
+	if len(c.Ranges) == 0 {
+		c.isDone = true
+		return
+	}
+	m.cleanups = append(m.cleanups, c)
+}
+
+// startCleanups brings the served keys up to date, and starts the cleanups that have nothing left to wait for.
+func (m *Machine) startCleanups() {
+	m.updateServedKeys()
+	cleanups := slices.Clone(m.cleanups)
+	for i, c := range cleanups {
+		isInTheWay := func(earlier *Cleanup) bool { return !earlier.isDone && earlier.Ranges.overlaps(c.Ranges) }
+		if c.isStarted || slices.ContainsFunc(cleanups[:i], isInTheWay) || len(m.host.Busy(c.Ranges)) > 0 {
+			continue
+		}
+		c.isStarted = true
+		c.startedAt = m.now
+		if c.isBarrier {
+			m.Cleared(c)
+		} else {
+			m.host.Clear(c)
+		}
+	}
+}
+
+// Cleared reports the end of a cleanup.
+func (m *Machine) Cleared(c *Cleanup) {
+	c.isDone = true
+	m.cleanups = slices.DeleteFunc(m.cleanups, func(other *Cleanup) bool { return other == c })
+	if c.Reason == NewGroup {
+		m.hasJoined = true
+		m.isReady = true
+	}
+	if c.Ranges.overlaps(m.authoritative) {
+		m.updateServedKeys()
+	}
+}
+
+// clearingKeys returns the keys of all cleanups that have not ended.
+func (m *Machine) clearingKeys() Set {
+	return unionOf(m.cleanups, func(c *Cleanup) Set { return c.Ranges })
+}
