@@ -9,14 +9,15 @@ import (
 	"slices"
 )
 
-// Fractions of the mean.
+// These are fractions of the mean load. A member whose load is within the band needs no rebalancing.
 const (
 	bandAbove   = 0.10
 	bandBelow   = 0.05
 	significant = 0.05
 )
 
-const maxEnabled = 64 // by one decision, because remembered loads may be outdated
+// maxEnabled limits the points that one decision enables, because remembered loads may be outdated.
+const maxEnabled = 64
 
 // A Report is the load of a member that takes part. The zero value stands for any other member.
 type Report struct{ Load, Weight float64 }
@@ -30,7 +31,8 @@ func meanOf(reports []Report) float64 {
 		return cmp.Or(cmp.Compare(a.perWeight(), b.perWeight()), cmp.Compare(a.Weight, b.Weight))
 	})
 	if n := len(reports); n >= 3 {
-		reports = reports[(n+9)/10 : n-(n+9)/10]
+		tenth := (n + 9) / 10
+		reports = reports[tenth : n-tenth]
 	}
 	var sum Report
 	for _, r := range reports {
@@ -41,22 +43,26 @@ func meanOf(reports []Report) float64 {
 
 // A candidate is a point that a decision may change.
 type candidate struct {
-	number      int
-	isDisabled  bool
-	load        float64 // as remembered, if it is disabled
-	peer        int     // that would get its keys, or has them
-	isInherited bool    // so its load is a guess
+	number     int
+	isDisabled bool
+	// load is measured for an enabled point, and remembered for a disabled one.
+	load float64
+	// peer is the index of the member that would get the point's keys, or that has them.
+	peer int
+	// isInherited is set if this instance has never changed the point. If it is disabled, its load is an estimate.
+	isInherited bool
 }
 
 // A decision has the loads from which a member chooses points. Its products are converted explicitly, which
 // keeps the compiler from fusing them with sums, and so from rounding differently on some CPUs.
 type decision struct {
 	Report
-	mean, noise float64
-	peers       []Report
-	hasRecalled bool // recently
+	mean, noise         float64
+	peers               []Report
+	hasRecalledRecently bool
 }
 
+// fair returns the member's fair load, multiplied by a factor.
 func (d decision) fair(factor float64) float64 { return float64(float64(d.mean*d.Weight) * factor) }
 func (d decision) isAbove() bool               { return d.Load > d.fair(1+bandAbove)+d.noise }
 func (d decision) isBelow() bool               { return d.Load < d.fair(1-bandBelow)-d.noise }
@@ -69,7 +75,8 @@ func (d decision) choose(candidates []candidate, start int) (numbers []int, isRe
 			received[c.peer] += c.load
 		}
 	}
-	switch recalled := d.recall(candidates, received); {
+	recalled := d.recall(candidates, received)
+	switch {
 	case len(recalled) > 0:
 		return recalled, true
 	case d.isAbove():
@@ -83,11 +90,16 @@ func (d decision) choose(candidates []candidate, start int) (numbers []int, isRe
 	return nil, false
 }
 
+// isLow reports whether a peer has less than half of its fair load.
 func (d decision) isLow(peer Report) bool { return peer.Load < d.mean*peer.Weight/2 }
 
-// isSuspect lets a peer with a low report get load once, and more only if its report then rises.
+// isSuspect reports whether a peer may be failing. A peer with a low report gets load once, and more only if
+// its report then rises.
 func (d decision) isSuspect(peer Report, received float64) bool {
-	return d.isLow(peer) && (d.hasRecalled || peer.Load < 4*received)
+	if !d.isLow(peer) {
+		return false
+	}
+	return d.hasRecalledRecently || peer.Load < 4*received
 }
 
 // recall returns the points at failing peers. Errors cost little, so those report less than they have received.
@@ -100,6 +112,7 @@ func (d decision) recall(candidates []candidate, received []float64) (numbers []
 	return numbers
 }
 
+// shed returns the points that an overloaded member disables, beginning with the heaviest.
 func (d decision) shed(candidates []candidate) (numbers []int) {
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.load, a.load), a.number-b.number) })
 	given := make([]float64, len(d.peers))
@@ -120,6 +133,8 @@ func (d decision) shed(candidates []candidate) (numbers []int) {
 	return numbers
 }
 
+// reclaim returns the points that an underloaded member enables, to get halfway to its fair load. It tries
+// them in cyclic order from the number start.
 func (d decision) reclaim(candidates []candidate, start int) (numbers []int) {
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(uint(a.number-start), uint(b.number-start)) })
 	goal := (d.Load + d.fair(1)) / 2
@@ -127,7 +142,9 @@ func (d decision) reclaim(candidates []candidate, start int) (numbers []int) {
 		if d.Load >= goal || len(numbers) == maxEnabled {
 			break
 		}
-		if after := d.Load + max(c.load, d.mean); after <= d.fair(1) && after/d.Weight <= d.peers[c.peer].perWeight() {
+		after := d.Load + max(c.load, d.mean)
+		staysBelowPeer := after/d.Weight <= d.peers[c.peer].perWeight()
+		if after <= d.fair(1) && staysBelowPeer {
 			d.Load = after
 			numbers = append(numbers, c.number)
 		}

@@ -9,25 +9,30 @@ import (
 )
 
 const (
-	samplesPerRound = 128
-	windowRounds    = 30
-	minSamples      = 100 // in a window
-	percentStep     = 10  // the least share, and the least change, that is published
+	samplesPerRound     = 128
+	windowRounds        = 30
+	minSamplesPerWindow = 100
+	// percentStep is the least share, and the least change of a share, that is published.
+	percentStep = 10
 )
 
 type keyCounter struct {
 	position, cost uint64
 	size           int
-	key            [255]byte // its first bytes
+	// key[:size] has the first bytes of the key.
+	key [255]byte
 }
 
 // A LargestKey finds the key with the most load. It counts a sample of the requests with Space-Saving (Metwally,
 // Agrawal and El Abbadi, 2005). The zero value is ready for use.
 type LargestKey struct {
-	Key     string // of the last window; these two fields belong to the caller of Round
-	Percent int    // of the member's load; 0 if no key is large
+	// Key is the largest key of the last window. Only the caller of Round may use Key and Percent.
+	Key string
+	// Percent is the key's share of the member's load, or 0 if no key is large.
+	Percent int
 
-	skipped         atomic.Uint64 // of the cost, for each unit that is sampled
+	// skipped is the number of units of cost that are skipped for each unit that is sampled.
+	skipped         atomic.Uint64
 	mu              sync.Mutex
 	counters        [32]keyCounter
 	samples, rounds int
@@ -36,12 +41,17 @@ type LargestKey struct {
 // Add counts a request. It may be called at any time, and neither waits nor allocates.
 func (l *LargestKey) Add(key string, position, cost uint64) {
 	stride := l.skipped.Load() + 1
-	if rand.Uint64N(stride) >= cost || !l.mu.TryLock() {
+	if rand.Uint64N(stride) >= cost {
+		return
+	}
+	isLocked := l.mu.TryLock()
+	if !isLocked {
 		return
 	}
 	defer l.mu.Unlock()
 	c := l.counterFor(position)
-	c.position, c.size = position, copy(c.key[:], key)
+	c.position = position
+	c.size = copy(c.key[:], key)
 	c.cost += max(cost, stride)
 	l.samples++
 }
@@ -66,10 +76,12 @@ func (l *LargestKey) Round(cost float64) bool {
 	l.skipped.Store(uint64(cost / samplesPerRound))
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.rounds++; l.rounds%windowRounds != 0 {
+	l.rounds++
+	if l.rounds%windowRounds != 0 {
 		return false
 	}
-	oldKey, oldPercent := l.Key, l.Percent
+	oldKey := l.Key
+	oldPercent := l.Percent
 	var percent int
 	l.Key, percent = l.takeWindow()
 	if max(percent-oldPercent, oldPercent-percent) >= percentStep || percent < percentStep/2 {
@@ -78,9 +90,12 @@ func (l *LargestKey) Round(cost float64) bool {
 	if l.Percent < percentStep {
 		l.Percent = 0
 	}
-	return l.Percent > 0 && (l.Key != oldKey || l.Percent != oldPercent)
+	hasChanged := l.Key != oldKey || l.Percent != oldPercent
+	return l.Percent > 0 && hasChanged
 }
 
+// takeWindow returns the largest key with its share, and resets the counters. With too few samples the share
+// is 0.
 func (l *LargestKey) takeWindow() (key string, percent int) {
 	var top keyCounter
 	var total float64
@@ -90,7 +105,7 @@ func (l *LargestKey) takeWindow() (key string, percent int) {
 			top = c
 		}
 	}
-	if l.samples >= minSamples {
+	if l.samples >= minSamplesPerWindow {
 		percent = int(100 * float64(top.cost) / total)
 	}
 	l.samples = 0

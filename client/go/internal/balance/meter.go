@@ -17,18 +17,24 @@ const indexBits = 10
 type Meter struct {
 	arcs   atomic.Pointer[arcIndex]
 	points [ring.MaxDisabled]atomic.Uint64
-	others [256]atomic.Uint64 // for all other keys; there are many, so that threads rarely share one
-	excess atomic.Uint64      // by which the squares of the costs exceed the costs
+	// others counts the keys outside the arcs. It has many counters, so that threads rarely share one.
+	others [256]atomic.Uint64
+	// excess is the amount by which the squares of the costs exceed the costs.
+	excess atomic.Uint64
 }
 
+// An arc is a range of positions, including both ends, with the number of the point that owns it.
 type arc struct {
 	first, last uint64
 	number      int
 }
 
+// An arcIndex finds the arc of a position. It never changes once it is in use.
 type arcIndex struct {
-	arcs   []arc                  // ascending
-	starts [1 << indexBits]uint16 // by a position's upper bits, the first arc that may have it
+	// arcs is in ascending order.
+	arcs []arc
+	// starts maps the upper bits of a position to the first arc that may contain it.
+	starts [1 << indexBits]uint16
 }
 
 // Add counts a request for the key at a position.
@@ -53,9 +59,14 @@ func (m *Meter) Add(position, cost uint64) {
 func (m *Meter) setArcs(points []ring.Point) {
 	index := new(arcIndex)
 	for number, p := range points {
-		if first := p.Position - p.Arc + 1; p.Arc > 0 && first <= p.Position {
+		if p.Arc == 0 {
+			continue
+		}
+		first := p.Position - p.Arc + 1
+		if first <= p.Position {
 			index.arcs = append(index.arcs, arc{first, p.Position, number})
-		} else if p.Arc > 0 { // it wraps around
+		} else {
+			// The arc wraps around the end of the circle.
 			index.arcs = append(index.arcs, arc{0, p.Position, number}, arc{first, 1<<64 - 1, number})
 		}
 	}
@@ -70,8 +81,10 @@ func (m *Meter) setArcs(points []ring.Point) {
 	m.arcs.Store(index)
 }
 
+// take returns the value of a counter, and resets it.
 func take(counter *atomic.Uint64) float64 {
-	if counter.Load() == 0 { // much cheaper than a swap
+	// A load is much cheaper than a swap.
+	if counter.Load() == 0 {
 		return 0
 	}
 	return float64(counter.Swap(0))

@@ -23,9 +23,12 @@ type tableCache struct {
 	// A ring gets tables after busyLookups in one busyPeriod, and loses them after fewer in one idlePeriod.
 	busyLookups uint32
 
-	tables     atomic.Pointer[sectorTables] // nil unless the ring is busy
-	scans      atomic.Uint32                // the lookups without tables
-	batchStart atomic.Int64                 // when the current batch of busyLookups scans began, since processStart
+	// tables is nil unless the ring is busy.
+	tables atomic.Pointer[sectorTables]
+	// scans counts the lookups without tables.
+	scans atomic.Uint32
+	// batchStart is the time since processStart at which the current batch of busyLookups scans began.
+	batchStart atomic.Int64
 
 	// lookups counts the lookups with tables in the current idlePeriod. It stops at busyLookups, so that
 	// the readers of a busy ring rarely write to shared memory.

@@ -54,15 +54,24 @@ func crcPoints(members []Member, previous *Ring) []uint64 {
 		return added
 	}
 
-	points := make([]uint64, 0, len(previous.points)+len(added))
-	for _, point := range previous.points {
-		if i := newIndex[point&memberMask]; i >= 0 {
-			point = point&^memberMask | uint64(i)
-			for len(added) > 0 && added[0] < point {
-				points, added = append(points, added[0]), added[1:]
-			}
-			points = append(points, point)
+	return mergePoints(previous.points, newIndex, added)
+}
+
+// mergePoints merges two sorted lists of points. newIndex maps the member of each old point to its index in
+// the new ring, or to -1 if its points are dropped.
+func mergePoints(old []uint64, newIndex []int, added []uint64) []uint64 {
+	points := make([]uint64, 0, len(old)+len(added))
+	for _, point := range old {
+		member := newIndex[point&memberMask]
+		if member < 0 {
+			continue
 		}
+		point = point&^memberMask | uint64(member)
+		for len(added) > 0 && added[0] < point {
+			points = append(points, added[0])
+			added = added[1:]
+		}
+		points = append(points, point)
 	}
 	return append(points, added...)
 }

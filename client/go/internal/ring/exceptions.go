@@ -24,7 +24,12 @@ const (
 
 // IsValidSet reports whether digits are a set of disabled points in its only valid form.
 func IsValidSet(digits string) bool {
-	return len(digits) <= MaxDisabled/4 && strings.Trim(digits, hexDigits) == "" && !strings.HasSuffix(digits, "0") && !IsDisabled(digits, 0)
+	if len(digits) > MaxDisabled/4 {
+		return false
+	}
+	isHexadecimal := strings.Trim(digits, hexDigits) == ""
+	isShortestForm := !strings.HasSuffix(digits, "0")
+	return isHexadecimal && isShortestForm && !IsDisabled(digits, 0)
 }
 
 // IsDisabled reports whether a set has a point.
@@ -42,7 +47,8 @@ func Toggle(digits string, number int) string {
 // A gappedLayer is a layer with disabled points.
 type gappedLayer struct {
 	layer
-	digits string // of the set, from the layer's first point on
+	// digits has the set of disabled points, from the layer's first point on.
+	digits string
 }
 
 func (l gappedLayer) covers(sector uint64) bool {
@@ -58,10 +64,12 @@ type pin struct {
 // A pinSet has the pins of a ring. Its filter spares nearly all other keys the search.
 type pinSet struct {
 	filter [1 << filterBits / 64]uint64
-	pins   []pin // ascending
+	// pins is sorted by position.
+	pins []pin
 }
 
-// pinsOf returns nil if there are none.
+// pinsOf collects the pins of the members, or returns nil if there are none. The first member gets a position
+// that several have.
 func pinsOf(members []Member) *pinSet {
 	var pins []pin
 	for i, m := range members {
@@ -80,12 +88,13 @@ func pinsOf(members []Member) *pinSet {
 	return s
 }
 
-// mayHave can be inlined.
+// mayHave returns false if a position is certainly not pinned. s may be nil. The method is small enough to be
+// inlined.
 func (s *pinSet) mayHave(hash uint64) bool {
 	return s != nil && s.filter[hash%(1<<filterBits)/64]&(1<<(hash%64)) != 0
 }
 
-// find returns the member that a position is pinned to, or else the other one.
+// find returns the member that a position is pinned to, or else the argument other.
 func (s *pinSet) find(hash uint64, other int) int {
 	if !s.mayHave(hash) {
 		return other
@@ -100,30 +109,24 @@ func (s *pinSet) find(hash uint64, other int) int {
 // Arcs divides the circle at the points of two rings of one placement, in ascending order. Each pinned
 // position is an arc of its own.
 func Arcs(from, to *Ring) iter.Seq[Arc] {
-	var pinned []uint64
-	for _, s := range []*pinSet{from.pins, to.pins} {
-		if s != nil {
-			for _, p := range s.pins {
-				pinned = append(pinned, p.position)
-			}
-		}
-	}
-	if pinned == nil {
+	pinned := pinnedPositions(from, to)
+	if len(pinned) == 0 {
 		return plainArcs(from, to)
 	}
-	slices.Sort(pinned)
-	pinned = slices.Compact(pinned)
 	return func(yield func(Arc) bool) {
 		rest := pinned
 		for a := range plainArcs(from, to) {
 			isDone := false
 			for ; len(rest) > 0 && rest[0] <= a.Last; rest = rest[1:] {
 				p := rest[0]
-				if p > a.First && !yield(Arc{a.First, p - 1, a.From, a.To}) ||
-					!yield(Arc{p, p, from.pins.find(p, a.From), to.pins.find(p, a.To)}) {
+				if p > a.First && !yield(Arc{a.First, p - 1, a.From, a.To}) {
 					return
 				}
-				a.First, isDone = p+1, p == a.Last
+				if !yield(Arc{p, p, from.pins.find(p, a.From), to.pins.find(p, a.To)}) {
+					return
+				}
+				a.First = p + 1
+				isDone = p == a.Last
 			}
 			if !isDone && !yield(a) {
 				return
@@ -132,18 +135,35 @@ func Arcs(from, to *Ring) iter.Seq[Arc] {
 	}
 }
 
+// pinnedPositions returns the positions that are pinned in any of the rings, in ascending order.
+func pinnedPositions(rings ...*Ring) []uint64 {
+	var positions []uint64
+	for _, r := range rings {
+		if r.pins == nil {
+			continue
+		}
+		for _, p := range r.pins.pins {
+			positions = append(positions, p.position)
+		}
+	}
+	slices.Sort(positions)
+	return slices.Compact(positions)
+}
+
 // A Point is one of a member's points in v2, whether or not it is disabled. Pins play no part in it.
 type Point struct {
 	Position uint64
-	Arc      uint64 // how many positions it owns, up to its own; 0 if it is disabled
-	Next     int    // the member of the next point on the ring
+	// Arc is the number of positions that the point owns, which end at Position. It is 0 for a disabled point.
+	Arc uint64
+	// Next is the index of the member that has the next point on the ring.
+	Next int
 }
 
 // Owns reports whether a position is in the point's arc.
 func (p Point) Owns(position uint64) bool { return p.Position-position < p.Arc }
 
-// PointsOf returns those points of a member that a set of disabled points can describe, by number.
-func (r *Ring) PointsOf(member int) []Point {
+// sortedPoints returns all enabled points of the ring in ascending order.
+func (r *Ring) sortedPoints() []uint64 {
 	var all []uint64
 	var buffer sorter
 	for sector := range uint64(sectors) {
@@ -152,13 +172,20 @@ func (r *Ring) PointsOf(member int) []Point {
 		buffer.sort()
 		all = append(all, buffer.output...)
 	}
+	return all
+}
+
+// PointsOf returns those points of a member that a set of disabled points can describe, by number.
+func (r *Ring) PointsOf(member int) []Point {
+	all := r.sortedPoints()
 	m := r.members[member]
 	points := make([]Point, min(countPoints(m.Weight), MaxDisabled))
 	for first := 0; first < len(points); first += sectors {
 		l := layer{member: uint32(member)}
 		l.a, l.b = splitMix(xxh3.HashString(m.ID), uint64(first/sectors))
 		for sector := range uint64(sectors) {
-			number, point := first+int(l.rank(sector)), sector<<sectorShift|l.point(splitMix(0, sector))
+			number := first + int(l.rank(sector))
+			point := sector<<sectorShift | l.point(splitMix(0, sector))
 			if number >= len(points) {
 				continue
 			}
@@ -166,7 +193,8 @@ func (r *Ring) PointsOf(member int) []Point {
 			p := Point{Position: point | memberMask}
 			if !IsDisabled(m.Disabled, number) {
 				p.Arc = p.Position - (all[(i+len(all)-1)%len(all)] | memberMask)
-				if i++; len(all) == 1 {
+				i++
+				if len(all) == 1 {
 					p.Arc = math.MaxUint64
 				}
 			}

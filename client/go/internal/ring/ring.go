@@ -26,7 +26,7 @@ const (
 	windowPoints = 6
 )
 
-// The limits of one ring. A registry's own limits are lower.
+// These are the limits of one ring. A registry's own limits are lower.
 const (
 	MaxMembers = 1 << 20
 	MaxWeight  = 1 << 27
@@ -37,20 +37,24 @@ type Member struct {
 	ID     string
 	Weight int
 
-	// These count only in v2.
-	Disabled string   // a valid set of disabled points
-	Pins     []uint64 // positions
+	// Disabled is a valid set of disabled points. Only v2 uses it.
+	Disabled string
+	// Pins has the positions that are pinned to the member. Only v2 uses them.
+	Pins []uint64
 }
 
 // A Ring maps hashes to the indexes of its members. It is safe for concurrent use.
 type Ring struct {
-	members       []Member
-	weight        int
-	full, partial []layer       // of v2
-	gapped        []gappedLayer // of v2
-	pins          *pinSet       // nil without any
-	points        []uint64      // of crc32, sorted
-	cache         *tableCache
+	members []Member
+	weight  int
+	// Only v2 has layers. A full layer has a point in every sector, and a partial one in some.
+	full, partial []layer
+	gapped        []gappedLayer
+	// pins is nil if no member has any.
+	pins *pinSet
+	// points has the sorted points of crc32. It is nil in v2.
+	points []uint64
+	cache  *tableCache
 }
 
 // Supports reports whether New knows the placement.
@@ -61,7 +65,8 @@ func Supports(placement string) bool { return placement == "v2" || placement == 
 func New(placement string, members []Member, previous *Ring) (*Ring, error) {
 	r := &Ring{members: members}
 	for _, m := range members {
-		if r.weight += m.Weight; r.weight > MaxWeight || len(members) > MaxMembers {
+		r.weight += m.Weight
+		if r.weight > MaxWeight || len(members) > MaxMembers {
 			return nil, errors.New("the ring is larger than a registry allows")
 		}
 	}
@@ -121,7 +126,8 @@ func (r *Ring) search(hash uint64) int {
 func (r *Ring) Owners(hash uint64, n int) []int {
 	owners := make([]int, 0, min(n, len(r.members)))
 	for member := range r.Walk(hash) {
-		if owners = append(owners, member); len(owners) == n {
+		owners = append(owners, member)
+		if len(owners) == n {
 			break
 		}
 	}
@@ -213,9 +219,11 @@ func plainArcs(from, to *Ring) iter.Seq[Arc] {
 	return func(yield func(Arc) bool) {
 		var buffers [2]sorter
 		for sector := range uint64(sectors) {
-			a, b := from.sector(sector, &buffers[0]), to.sector(sector, &buffers[1])
+			a := from.sector(sector, &buffers[0])
+			b := to.sector(sector, &buffers[1])
 			for first := sector << sectorShift; first>>sectorShift == sector; {
-				a, b = skipTo(a, first), skipTo(b, first)
+				a = skipTo(a, first)
+				b = skipTo(b, first)
 				last := min(a[0], b[0]) | memberMask
 				if !yield(Arc{first, last, int(a[0] & memberMask), int(b[0] & memberMask)}) {
 					return
@@ -228,15 +236,19 @@ func plainArcs(from, to *Ring) iter.Seq[Arc] {
 
 // Table lists the longest arcs that have one owner: the last Position of each, and its member.
 func (r *Ring) Table() (lasts []uint64, owners []int32) {
-	lasts, owners = make([]uint64, 0, r.weight+1), make([]int32, 0, r.weight+1) // about one arc for each point
+	// There is about one arc for each point.
+	lasts = make([]uint64, 0, r.weight+1)
+	owners = make([]int32, 0, r.weight+1)
 	for a := range Arcs(r, r) {
 		if r.points != nil && a.Last != math.MaxUint64 {
-			a.Last &^= memberMask // a point of crc32 has no bits there
+			// A point of crc32 has no bits in this part of a position.
+			a.Last &^= memberMask
 		}
 		if n := len(owners) - 1; n >= 0 && owners[n] == int32(a.To) {
 			lasts[n] = a.Last
 		} else {
-			lasts, owners = append(lasts, a.Last), append(owners, int32(a.To))
+			lasts = append(lasts, a.Last)
+			owners = append(owners, int32(a.To))
 		}
 	}
 	return lasts, owners

@@ -22,7 +22,8 @@ var totalBytes atomic.Int64
 // sectorTables has the tables of one busy ring.
 type sectorTables struct {
 	tables [sectors]table
-	bytes  atomic.Int64 // their part of totalBytes; negative after release
+	// bytes is the part of totalBytes that these tables use. It is negative after release.
+	bytes atomic.Int64
 }
 
 // hasRoom reports whether another table may be built. Each builder can exceed the budget by one table.
@@ -47,8 +48,9 @@ func (s *sectorTables) release() {
 // A table caches the points of one sector. Each point is in or after the slot that its position
 // suggests, and a free slot repeats the next point. So a lookup usually reads one cache line.
 type table struct {
-	scans   atomic.Uint32
-	buckets atomic.Uint32 // for bucketOf; 0 until slots is complete
+	scans atomic.Uint32
+	// buckets is the argument for bucketOf. It is 0 until slots is complete.
+	buckets atomic.Uint32
 	slots   []uint64
 }
 
@@ -88,7 +90,8 @@ func (r *Ring) DropCache() { r.cache.drop() }
 
 func (t *table) build(points []uint64) {
 	buckets := len(points) * 3 / 2
-	t.slots = make([]uint64, 0, buckets+8) // the last points may overflow
+	// The last points may overflow the buckets.
+	t.slots = make([]uint64, 0, buckets+8)
 	for _, point := range points {
 		t.slots = append(t.slots, point)
 		for len(t.slots) <= bucketOf(point, buckets) {
@@ -107,7 +110,8 @@ type sorter struct {
 
 func (s *sorter) sort() {
 	n := len(s.input)
-	output := slices.Grow(s.output[:0], n+1)[:n] // with room for the extra point of Ring.sector
+	// The output has room for the extra point of Ring.sector.
+	output := slices.Grow(s.output[:0], n+1)[:n]
 	starts := append(s.starts[:0], make([]uint32, n+1)...)
 	for _, point := range s.input {
 		starts[bucketOf(point, n)+1]++
@@ -126,5 +130,6 @@ func (s *sorter) sort() {
 		}
 		output[i] = point
 	}
-	s.output, s.starts = output, starts
+	s.output = output
+	s.starts = starts
 }

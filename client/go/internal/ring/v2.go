@@ -10,6 +10,7 @@ import (
 
 // A layer has at most one point of a member in each sector.
 type layer struct {
+	// a and b are the pseudorandom words from which the layer's points are computed.
 	a, b   uint32
 	member uint32
 	points uint32
@@ -24,18 +25,22 @@ func splitMix(seed, n uint64) (low, high uint32) {
 	return uint32(x), uint32(x >> 32)
 }
 
+// countPoints returns the number of points for a weight. The weight 1000 has one in each sector.
 func countPoints(weight int) int { return (weight*sectors + 500) / 1000 }
 
+// addLayers divides the points of each member into layers.
 func (r *Ring) addLayers() {
 	r.full = make([]layer, 0, len(r.members))
 	for i, m := range r.members {
-		seed, points := xxh3.HashString(m.ID), countPoints(m.Weight)
+		seed := xxh3.HashString(m.ID)
+		points := countPoints(m.Weight)
 		for n := uint64(0); points > 0; n++ {
 			a, b := splitMix(seed, n)
 			l := layer{a, b, uint32(i), uint32(min(points, sectors))}
-			switch first := int(n) * sectors / 4; {
-			case first < len(m.Disabled):
-				r.gapped = append(r.gapped, gappedLayer{l, m.Disabled[first:]})
+			firstDigit := int(n) * sectors / 4
+			switch {
+			case firstDigit < len(m.Disabled):
+				r.gapped = append(r.gapped, gappedLayer{l, m.Disabled[firstDigit:]})
 			case points >= sectors:
 				r.full = append(r.full, l)
 			default:
@@ -64,7 +69,8 @@ func (l layer) point(p, q uint32) uint64 {
 // scan finds the owner of a hash by computing the points of its sector.
 func (r *Ring) scan(hash uint64) int {
 	for ; ; hash = nextSector(hash) {
-		sector, from := hash>>sectorShift, hash%(1<<sectorShift)
+		sector := hash >> sectorShift
+		from := hash % (1 << sectorShift)
 		p, q := splitMix(0, sector)
 		nearest := nearestPoint(r.full, p, q, from)
 		for _, l := range r.partial {
@@ -97,7 +103,9 @@ func nearestPoint(full []layer, p, q uint32, from uint64) uint64 {
 
 // scanPoints is appendPoints for v2.
 func (r *Ring) scanPoints(points []uint64, first, last uint64) []uint64 {
-	sector, from, width := first>>sectorShift, first%(1<<sectorShift), last-first
+	sector := first >> sectorShift
+	from := first % (1 << sectorShift)
+	width := last - first
 	p, q := splitMix(0, sector)
 	for _, l := range r.full {
 		if distance := l.point(p, q) - from; distance <= width {

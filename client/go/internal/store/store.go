@@ -16,7 +16,8 @@ import (
 	"regfast/internal/ring"
 )
 
-const chunkSize = 64 // entries that a scan visits each time that it holds the lock
+// chunkSize is the number of entries that a scan visits each time that it holds the lock.
+const chunkSize = 64
 
 var errSecondEntry = errors.New("the key has several entries, but a map has one value for each key; let the sender pack one")
 
@@ -24,7 +25,8 @@ var errSecondEntry = errors.New("the key has several entries, but a map has one 
 type entry struct {
 	position uint64
 	keySize  int
-	data     string // the key, and then the value
+	// data has the key, followed by the value.
+	data string
 }
 
 func newEntry(key string, value []byte) entry {
@@ -43,7 +45,12 @@ func (e entry) value() string { return e.data[e.keySize:] }
 func (e entry) size() int64   { return int64(len(e.data)) }
 
 func newTree() *btree.BTreeG[entry] {
-	isLess := func(a, b entry) bool { return a.position < b.position || a.position == b.position && a.key() < b.key() }
+	isLess := func(a, b entry) bool {
+		if a.position != b.position {
+			return a.position < b.position
+		}
+		return a.key() < b.key()
+	}
 	return btree.NewBTreeGOptions(isLess, btree.Options{Degree: 16, NoLocks: true})
 }
 
@@ -53,26 +60,30 @@ type Store struct {
 	mu        sync.Mutex
 	placement exclusive.Placement
 	tree      *btree.BTreeG[entry]
-	bytes     int64          // in all keys and values
-	hint      btree.PathHint // speeds up transfers, whose entries are in order
+	// bytes is the size of all keys and values.
+	bytes int64
+	// hint speeds up transfers, whose entries are in order.
+	hint btree.PathHint
 }
 
 // New returns an empty store.
 func New() *Store { return &Store{tree: newTree()} }
 
-// lock also orders the entries by a placement.
+// lock locks mu, and reorders the entries if the placement has changed.
 func (s *Store) lock(placement exclusive.Placement) {
 	s.mu.Lock()
 	if placement == s.placement {
 		return
 	}
 	old := s.tree
-	s.placement, s.tree = placement, newTree()
+	s.placement = placement
+	s.tree = newTree()
 	for e := range old.Scan {
 		s.tree.Set(s.placed(e))
 	}
 }
 
+// placed returns the entry with its position in the store's placement.
 func (s *Store) placed(e entry) entry {
 	e.position = ring.Position(s.placement == exclusive.CRC32, e.key())
 	return e
@@ -118,7 +129,8 @@ func (s *Store) Install(key string, value []byte, validate func([]byte) error) e
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old, exists := s.tree.SetHint(s.placed(e), &s.hint); exists {
+	old, exists := s.tree.SetHint(s.placed(e), &s.hint)
+	if exists {
 		s.tree.Set(old)
 		return errSecondEntry
 	}
@@ -144,7 +156,8 @@ func (s *Store) Pack(keys exclusive.Keys, add func(key string, value []byte) err
 func (s *Store) Drop(keys exclusive.Keys) {
 	for chunk := range s.chunks(keys) {
 		s.lock(keys.Placement)
-		for _, e := range slices.Backward(chunk) { // so that the nodes shift fewer entries
+		// Deleting from the end lets the tree's nodes shift fewer entries.
+		for _, e := range slices.Backward(chunk) {
 			old, _ := s.tree.DeleteHint(e, &s.hint)
 			s.bytes -= old.size()
 		}
@@ -157,7 +170,8 @@ func (s *Store) chunks(keys exclusive.Keys) iter.Seq[[]entry] {
 	return func(yield func([]entry) bool) {
 		var chunk []entry
 		for _, r := range keys.Ranges {
-			for next, hasMore := (entry{position: r.First}), true; hasMore; {
+			next := entry{position: r.First}
+			for hasMore := true; hasMore; {
 				chunk, hasMore = s.scan(chunk[:0], keys, &next, r.Last)
 				if !yield(chunk) {
 					return
@@ -176,8 +190,10 @@ func (s *Store) scan(chunk []entry, keys exclusive.Keys, next *entry, last uint6
 		if e.position > last {
 			return false
 		}
-		if visited++; visited > chunkSize {
-			*next, hasMore = e, true
+		visited++
+		if visited > chunkSize {
+			*next = e
+			hasMore = true
 			return false
 		}
 		chunk = append(chunk, e)
