@@ -11,6 +11,7 @@ func (m *Machine) wantsCopies() bool {
 
 func (m *Machine) canAnnounce() bool { return m.isReady() && m.wantsCopies() }
 
+// announce publishes the target as the next weight.
 func (m *Machine) announce() {
 	m.wanted.NextWeight = m.target
 	if m.target == Default {
@@ -20,14 +21,16 @@ func (m *Machine) announce() {
 
 // join reports whether the member may take its first weight.
 func (m *Machine) join() bool {
-	if m.options.Handover == Exclusive && (!m.transfers.IsFounded || m.transfers.IsOnTrial) {
+	mayTakeKeys := m.transfers.IsFounded && !m.transfers.IsOnTrial
+	if m.options.Handover == Exclusive && !mayTakeKeys {
 		return false
 	}
 	if !m.wantsCopies() {
 		return true
 	}
 	if !m.isReady() {
-		m.copyTimer = timer{} // it is not in the next ring, so no copies are sent
+		// The member is not in the next ring, so no copies are sent.
+		m.copyTimer = timer{}
 		// The successor of the only owner must have its weight when it gets the id.
 		return m.lease == standby && m.group.HasCopy && !m.group.hasHealthyOwner
 	}
@@ -39,36 +42,44 @@ func (m *Machine) join() bool {
 
 // awaitCopies reports whether the member may take its target weight.
 func (m *Machine) awaitCopies() bool {
-	if m.announcedAt == 0 {
-		m.announcedAt = m.group.Registry
+	if m.announcementRegistry == 0 {
+		m.announcementRegistry = m.group.Registry
 	}
 	hasNoEffect := m.lease == standby || m.lease == deleted || m.group.self.IsDrained
 	if hasNoEffect || !m.wantsCopies() || m.hasCopies() {
 		return true
 	}
 	if m.isRefused {
-		m.copyTimer = timer{} // no other member has seen the announcement
+		// No other member has seen the announcement.
+		m.copyTimer = timer{}
 		return false
 	}
-	if m.group.IsUnusable || m.hasElapsed(&m.copyTimer, m.options.Limit) {
-		m.incomplete++
-		return true
+	if !m.group.IsUnusable {
+		hasTimedOut := m.hasElapsed(&m.copyTimer, m.options.Limit)
+		if !hasTimedOut {
+			return false
+		}
 	}
-	return false
+	m.incomplete++
+	return true
 }
 
+// hasCopies reports whether no more copies are to be expected for the announced weight.
 func (m *Machine) hasCopies() bool {
 	g := &m.group
 	isComplete := g.self.IsSelf && g.self.NextWeight == m.wanted.NextWeight && m.transfers.HasCopies
 	switch {
 	case !g.HasCopy:
 		return false
-	case g.Registry != m.announcedAt && !g.hasOthers:
-		return false // the registry has restarted, and the other members have not registered again yet
+	case g.Registry != m.announcementRegistry && !g.hasOthers:
+		// The registry has restarted, and the other members have not registered again yet.
+		return false
 	case m.wanted.Weight == 0 && !g.hasHealthyOwner:
-		return true // no member has entries to send
+		// No member has entries to send.
+		return true
 	case m.target == 0 && g.self.InRing && g.hasJoiner && !g.hasLastingOwner:
-		return false // the last owner stays until the next one has its weight, or the keys would have none
+		// The last owner stays until the next one has its weight, or the keys would have no owner.
+		return false
 	}
 	return isComplete
 }
@@ -79,21 +90,27 @@ func (m *Machine) leave() bool {
 		return true
 	}
 	if m.wanted.NextWeight != None {
-		if !m.awaitCopies() {
+		mayTakeWeight := m.awaitCopies()
+		if !mayTakeWeight {
 			return false
 		}
-		m.take()
+		m.takeTarget()
 	}
 	if m.options.Handover == Exclusive {
 		return m.handOver()
 	}
-	return m.lease == unregistered || m.drain()
+	if m.lease == unregistered {
+		return true
+	}
+	return m.drain()
 }
 
-// drain also waits after a lost lease and as a standby, because clients' copies may still list the member.
+// drain reports whether the drain delay has passed. It also waits after a lost lease and as a standby, because
+// clients' copies may still list the member.
 func (m *Machine) drain() bool {
 	if !m.drainTimer.isStarted && m.stored.Weight != 0 {
-		if !m.hasElapsed(&m.leaveTimer, m.storeTimeout) {
+		hasTimedOut := m.hasElapsed(&m.leaveTimer, m.storeTimeout)
+		if !hasTimedOut {
 			return false
 		}
 		m.outcome = Unconfirmed
@@ -101,14 +118,19 @@ func (m *Machine) drain() bool {
 	return m.hasElapsed(&m.drainTimer, m.drainDelay)
 }
 
-// handOver ignores the lease, because an exclusive member may hold keys in any state of it.
+// handOver reports whether an exclusive member has handed over its keys, or has given up. It ignores the
+// lease, because such a member may hold keys whatever the state of its lease.
 func (m *Machine) handOver() bool {
 	if m.group.self.InRing {
 		m.drainTimer = timer{}
-	} else if m.hasElapsed(&m.drainTimer, m.drainDelay) && !m.transfers.HasKeys {
-		return true
+	} else {
+		hasDrained := m.hasElapsed(&m.drainTimer, m.drainDelay)
+		if hasDrained && !m.transfers.HasKeys {
+			return true
+		}
 	}
-	if !m.hasElapsed(&m.leaveTimer, m.drainDelay+2*m.options.Limit) || m.transfers.IsTrying {
+	hasTimedOut := m.hasElapsed(&m.leaveTimer, m.drainDelay+2*m.options.Limit)
+	if !hasTimedOut || m.transfers.IsTrying {
 		return false
 	}
 	if m.group.self.InRing {

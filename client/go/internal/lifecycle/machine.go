@@ -5,6 +5,13 @@
 //
 // A [Machine] has no sockets, clocks or goroutines. Its caller reports requests and events, one at a time,
 // and calls [Machine.Step] after each. A time is the duration since any fixed moment.
+//
+// A member passes through these phases. It may skip some, and may begin to leave in any of them.
+//
+//	Reading -> Joining -> Serving -> Leaving -> Left
+//	                       |   ^
+//	                       v   |
+//	                     Announcing
 package lifecycle
 
 import (
@@ -17,11 +24,14 @@ import (
 const Never = time.Duration(math.MaxInt64)
 
 const (
-	refusalDelay   = 2 * time.Second // until refused weights are tried again
-	statusInterval = time.Second     // limits the updates that every watch of the group gets
+	// refusalDelay is the time until refused weights are tried again.
+	refusalDelay = 2 * time.Second
+	// statusInterval is the least time between changes of the status, each of which reaches every watch of the
+	// group.
+	statusInterval = time.Second
 )
 
-// The errors of requests.
+// Requests fail with these errors.
 var (
 	ErrClosed  = errors.New("the member is leaving, has left or was deleted")
 	ErrInvalid = errors.New("an exclusive member announces no weights")
@@ -30,7 +40,8 @@ var (
 type leaseState uint8
 
 const (
-	unregistered leaseState = iota // no registry has ever stored the lease
+	// A lease is unregistered until a registry stores it for the first time.
+	unregistered leaseState = iota
 	joined
 	standby
 	lost
@@ -49,33 +60,38 @@ type Machine struct {
 	phase   Phase
 	fields  Fields
 
-	// The inputs of the current step, and its result.
+	// now, group and transfers are the inputs of the current step. wake is its result.
 	now, wake time.Duration
 	group     Group
 	transfers Transfers
 
-	target int     // the weight that the application has asked for
-	wanted Weights // that the member publishes unless they are refused
+	// target is the weight that the application has asked for.
+	target int
+	// wanted has the weights that the member publishes unless they are refused.
+	wanted Weights
 	health Health
 	report Report
 	ramp   ramp
 
-	lease      leaseState
-	stored     Weights
-	refused    Weights
-	isRefused  bool // the wanted weights are the refused ones
+	lease   leaseState
+	stored  Weights
+	refused Weights
+	// isRefused is set while the wanted weights are the refused ones.
+	isRefused  bool
 	retryTimer timer
 
-	copyTimer   timer
-	announcedAt uint64 // the registry's instance; 0 if it is not known
-	incomplete  int
-	statusTimer timer
+	copyTimer timer
+	// announcementRegistry is the instance of the registry that was watched when the wait for copies began, or 0.
+	announcementRegistry uint64
+	incomplete           int
+	statusTimer          timer
 
 	isClosing                bool
 	drainDelay, storeTimeout time.Duration
 	leaveTimer, drainTimer   timer
-	hasJoined                bool // before it began to leave
-	outcome                  Outcome
+	// hasJoined is set if the member had joined before it began to leave.
+	hasJoined bool
+	outcome   Outcome
 }
 
 // New returns a member in the phase Reading.
@@ -116,12 +132,14 @@ func (m *Machine) SetWeight(weight int, mayAnnounce bool) error {
 		return ErrClosed
 	}
 	m.setTarget(weight)
-	switch {
-	case m.options.Handover == Exclusive && m.phase <= Joining: // the join goes on with this weight
-	case mayAnnounce && m.canAnnounce():
+	if m.options.Handover == Exclusive && m.phase <= Joining {
+		// The join goes on with the new target.
+		return nil
+	}
+	if mayAnnounce && m.canAnnounce() {
 		m.phase = Announcing
 		m.announce()
-	default:
+	} else {
 		m.serve()
 	}
 	return nil
@@ -167,12 +185,14 @@ func (m *Machine) Leave(drainDelay, storeTimeout time.Duration) {
 		return
 	}
 	m.hasJoined = m.phase > Joining
-	m.phase, m.drainDelay, m.storeTimeout = Leaving, drainDelay, storeTimeout
+	m.phase = Leaving
+	m.drainDelay = drainDelay
+	m.storeTimeout = storeTimeout
 	m.setTarget(0)
 	if m.canAnnounce() {
 		m.announce()
 	} else {
-		m.take()
+		m.takeTarget()
 	}
 }
 
@@ -184,7 +204,8 @@ func (m *Machine) Stored(weights Weights, isStandby bool) {
 	if m.lease == deleted {
 		return
 	}
-	m.stored, m.lease = weights, joined
+	m.stored = weights
+	m.lease = joined
 	if isStandby {
 		m.lease = standby
 	}
@@ -200,10 +221,13 @@ func (m *Machine) Refused(weights Weights) {
 		return
 	}
 	if m.phase != Serving && fallback.Weight != m.wanted.Weight {
-		m.wanted.Weight = fallback.Weight // the announced weight has superseded the refused one
+		// The announced weight has superseded the refused one.
+		m.wanted.Weight = fallback.Weight
 		return
 	}
-	m.refused, m.isRefused, m.retryTimer = weights, true, timer{}
+	m.refused = weights
+	m.isRefused = true
+	m.retryTimer = timer{}
 }
 
 // Lost reports that the lease has expired, or that no registry accepts it any more.
@@ -221,22 +245,27 @@ func (m *Machine) Step(now time.Duration, group Group, transfers Transfers) time
 	if m.phase == Left {
 		return Never
 	}
-	m.now, m.wake, m.group, m.transfers = now, Never, group, transfers
+	m.now = now
+	m.wake = Never
+	m.group = group
+	m.transfers = transfers
 	m.advance()
 	if m.phase == Left {
 		return Never
 	}
 	if m.phase != Reading {
 		status, problem := m.chooseStatus()
-		m.fields = Fields{m.chooseWeights(), m.chooseHealth(), m.report, status, problem}
+		weights := m.chooseWeights()
+		m.fields = Fields{Weights: weights, Health: m.chooseHealth(), Report: m.report, Status: status, Problem: problem}
 	}
 	return m.wake
 }
 
-// advance may pass through several phases.
+// advance moves the member to the phase that its inputs allow, which may be several phases ahead.
 func (m *Machine) advance() {
 	// A deleted exclusive member goes on, because it has yet to hand over its keys.
-	if m.isClosing || m.lease == deleted && m.options.Handover != Exclusive {
+	endsByDeletion := m.lease == deleted && m.options.Handover != Exclusive
+	if m.isClosing || endsByDeletion {
 		m.end()
 		return
 	}
@@ -244,20 +273,24 @@ func (m *Machine) advance() {
 		m.stepRamp()
 		return
 	}
-	if m.phase == Reading && (m.options.Handover != Exclusive || m.group.HasCopy || m.group.IsUnknown) {
+	mustReadGroup := m.options.Handover == Exclusive && !m.group.HasCopy && !m.group.IsUnknown
+	if m.phase == Reading && !mustReadGroup {
 		m.phase = Joining
 	}
 	switch m.phase {
 	case Joining:
-		if m.join() {
+		mayServe := m.join()
+		if mayServe {
 			m.serve()
 		}
 	case Announcing:
-		if m.awaitCopies() {
+		mayServe := m.awaitCopies()
+		if mayServe {
 			m.serve()
 		}
 	case Leaving:
-		if m.leave() {
+		mayDeregister := m.leave()
+		if mayDeregister {
 			m.end()
 		}
 	}
@@ -266,7 +299,11 @@ func (m *Machine) advance() {
 // chooseWeights is the one place that decides the published weights.
 func (m *Machine) chooseWeights() Weights {
 	m.isRefused = m.isRefused && m.refused == m.wanted
-	if m.isRefused && !m.hasElapsed(&m.retryTimer, refusalDelay) {
+	if !m.isRefused {
+		return m.wanted
+	}
+	isRetryDue := m.hasElapsed(&m.retryTimer, refusalDelay)
+	if !isRetryDue {
 		return m.fallback()
 	}
 	return m.wanted
@@ -276,7 +313,8 @@ func (m *Machine) chooseWeights() Weights {
 func (m *Machine) fallback() Weights {
 	w := m.wanted
 	if w.Weight == Default || w.Weight > max(m.stored.Weight, 0) {
-		w.Weight, w.SlowStartPercent = m.stored.Weight, m.stored.SlowStartPercent
+		w.Weight = m.stored.Weight
+		w.SlowStartPercent = m.stored.SlowStartPercent
 	}
 	if w.NextWeight > 0 {
 		w.NextWeight = None
@@ -295,23 +333,32 @@ func (m *Machine) chooseHealth() Health {
 	return Health{IsUnhealthy: true, Failure: FailureNeverPassed, Output: trialOutput}
 }
 
-// chooseStatus changes both together, so that nobody sees an empty member without the report of its loss.
+// chooseStatus returns the status and the problem to publish. They change together, so that nobody sees an
+// empty member without the report of its loss.
 func (m *Machine) chooseStatus() (status, problem string) {
 	if m.options.Handover != Exclusive {
 		return "", ""
 	}
-	t, f := &m.transfers, &m.fields
+	t := &m.transfers
+	f := &m.fields
 	if m.phase == Joining {
 		return StatusJoining, t.Problem
 	}
-	if t.Status == f.Status && t.Problem == f.Problem || m.statusTimer.isStarted && !m.hasElapsed(&m.statusTimer, statusInterval) {
+	if t.Status == f.Status && t.Problem == f.Problem {
 		return f.Status, f.Problem
+	}
+	if m.statusTimer.isStarted {
+		mayChange := m.hasElapsed(&m.statusTimer, statusInterval)
+		if !mayChange {
+			return f.Status, f.Problem
+		}
 	}
 	m.statusTimer = timer{m.now, true}
 	return t.Status, t.Problem
 }
 
-// hasElapsed reports whether a timer has run for a duration, and otherwise asks for a step then.
+// hasElapsed starts a timer unless it is running, and reports whether it has run for a duration. If it has
+// not, the next step is scheduled for that time.
 func (m *Machine) hasElapsed(t *timer, duration time.Duration) bool {
 	if !t.isStarted {
 		*t = timer{m.now, true}
@@ -330,20 +377,26 @@ func (m *Machine) setTarget(weight int) {
 	if m.isRefused {
 		m.wanted = m.fallback()
 	}
-	m.target, m.wanted.NextWeight = weight, None
-	m.ramp.isOn, m.isRefused = false, false
-	m.copyTimer, m.announcedAt = timer{}, 0
+	m.target = weight
+	m.wanted.NextWeight = None
+	m.ramp.isOn = false
+	m.isRefused = false
+	m.copyTimer = timer{}
+	m.announcementRegistry = 0
 }
 
-func (m *Machine) take() { m.wanted = Weights{Weight: m.target, NextWeight: None} }
+// takeTarget makes the target the member's weight, and withdraws any announcement.
+func (m *Machine) takeTarget() { m.wanted = Weights{Weight: m.target, NextWeight: None} }
 
 func (m *Machine) serve() {
 	m.phase = Serving
-	m.take()
+	m.takeTarget()
 }
 
 func (m *Machine) end() {
-	m.phase, m.ramp.isOn, m.isRefused = Left, false, false
+	m.phase = Left
+	m.ramp.isOn = false
+	m.isRefused = false
 	if m.transfers.HasKeys {
 		m.outcome = Crashed
 	}

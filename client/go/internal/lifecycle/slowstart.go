@@ -5,56 +5,77 @@ package lifecycle
 import "time"
 
 const (
-	rampSteps         = 10
-	firstReadTimeout  = 5 * time.Second // after reads have failed for this long, the member takes its full weight
-	minDrainInterval  = 5 * time.Second
-	intervalPerMember = 100 * time.Millisecond // so that a whole group makes at most ten such reads a second
+	rampSteps = 10
+	// After reads have failed for firstReadTimeout, the member takes its full weight.
+	firstReadTimeout = 5 * time.Second
+	minDrainInterval = 5 * time.Second
+	// intervalPerMember limits a whole group to ten reads a second that look for a drain.
+	intervalPerMember = 100 * time.Millisecond
 )
 
 // Peers says what a read of the group has shown about the other members.
 type Peers uint8
 
-// The results of a read.
+// A read has one of these results.
 const (
-	PeersEstablished Peers = iota // most of them can take the load that this member holds back
-	PeersNew                      // they cannot, or there are none
-	PeersMigrated                 // they have the Go registry's default weight, which lower weights would change
-	PeersNotFound                 // the registry does not know the group
-	PeersUnavailable              // no registry has answered
-	PeersDenied                   // the member may not read the group, or its placement allows no slow start
+	// PeersEstablished means that most other members can take the load that this member holds back.
+	PeersEstablished Peers = iota
+	// PeersNew means that the other members cannot take that load, or that there are none.
+	PeersNew
+	// PeersMigrated means that the others have the Go registry's default weight, which lower weights would change.
+	PeersMigrated
+	// PeersNotFound means that the registry does not know the group.
+	PeersNotFound
+	// PeersUnavailable means that no registry has answered.
+	PeersUnavailable
+	// PeersDenied means that the member may not read the group, or that its placement allows no slow start.
+	PeersDenied
 )
 
 // A Read is the result of reading the group for a slow start.
 type Read struct {
-	Peers     Peers
-	IsDrained bool // an operator has drained this member
-	IsKept    bool // it is listed as unhealthy, and panic mode keeps it in the ring
-	Members   int  // in the list
+	Peers Peers
+	// IsDrained is set if an operator has drained this member.
+	IsDrained bool
+	// IsKept is set if this member is listed as unhealthy, and panic mode keeps it in the ring.
+	IsKept bool
+	// Members is the number of listed members.
+	Members int
 }
 
 // A ramp raises the weight of a new or recovered member in steps.
 type ramp struct {
-	isOn       bool
-	step       int           // 1 to rampSteps; 0 before the first read
-	served     time.Duration // in this step, before stepTimer has started
-	stepTimer  timer
-	hasRead    bool // since the start, or since the check began to fail
-	hasFailed  bool // the first read, because of an outage
-	readTimer  timer
-	isDrained  bool
-	drainTimer timer
-	isCold     bool  // the drain has lasted so long that the next read of it repeats the slow start
-	idleTimer  timer // since the last read, at the full weight
-	members    int
-	isReadDue  bool
-	isSpared   bool // as last read while its check was failing, its recovery needs no slow start
+	isOn bool
+	// step is 1 to rampSteps, or 0 before the first read.
+	step int
+	// served is the time that the member had served in this step before stepTimer started.
+	served    time.Duration
+	stepTimer timer
+	// hasRead is set if a read has found established peers since the start, or since the check began to fail.
+	hasRead bool
+	// hasReadFailed is set while an outage keeps the first read from succeeding.
+	hasReadFailed bool
+	readTimer     timer
+	isDrained     bool
+	drainTimer    timer
+	// isCold is set once a drain has lasted so long that the next read that shows it restarts the slow start.
+	isCold bool
+	// idleTimer measures the time since the last read, while the member has its full weight.
+	idleTimer timer
+	members   int
+	isReadDue bool
+	// recoversAtOnce is set if the last read during a failing check has shown that the recovery needs no slow start.
+	recoversAtOnce bool
 }
 
 // NeedsReads reports whether the caller should read the group periodically, and pass the results to SetRead.
 // An unhealthy member reads too, so that it knows its weight when its check passes. One at its full
 // weight reads now and then, because nothing else tells it of a drain.
 func (m *Machine) NeedsReads() bool {
-	return m.ramp.isOn && (m.ramp.step < rampSteps || m.health.IsUnhealthy || m.ramp.isReadDue)
+	if !m.ramp.isOn {
+		return false
+	}
+	return m.ramp.step < rampSteps || m.health.IsUnhealthy || m.ramp.isReadDue
 }
 
 // StepWeight returns the weight of the present step of the slow start.
@@ -69,13 +90,16 @@ func (m *Machine) StepWeight() int {
 // SetRead reports the result of a read.
 func (m *Machine) SetRead(read Read) {
 	r := &m.ramp
-	r.isDrained, r.hasFailed = read.IsDrained, false
-	r.isReadDue, r.idleTimer, r.members = false, timer{}, read.Members
+	r.isDrained = read.IsDrained
+	r.hasReadFailed = false
+	r.isReadDue = false
+	r.idleTimer = timer{}
+	r.members = read.Members
 	r.isCold = r.isCold && r.isDrained
 	r.hasRead = r.hasRead || read.Peers == PeersEstablished
 	switch {
 	case m.health.IsUnhealthy && r.step > 0:
-		r.isSpared = read.Peers != PeersEstablished || read.IsKept
+		r.recoversAtOnce = read.Peers != PeersEstablished || read.IsKept
 	case read.Peers == PeersEstablished && r.isCold:
 		r.takeStep(1)
 	case read.Peers == PeersEstablished:
@@ -84,50 +108,79 @@ func (m *Machine) SetRead(read Read) {
 		r.isOn = false
 	case read.Peers == PeersNew || read.Peers == PeersMigrated:
 		r.step = rampSteps
-	case r.hasRead: // a registry that is down or has restarted changes nothing
-	case read.Peers == PeersUnavailable:
-		r.hasFailed = true
-	case read.Peers == PeersDenied && r.step == 0: // an error in the configuration keeps a new member out
 	default:
-		r.step = rampSteps
+		r.handleFailedRead(read.Peers)
 	}
+}
+
+// handleFailedRead applies a read that has not shown the group.
+func (r *ramp) handleFailedRead(peers Peers) {
+	if r.hasRead {
+		// A registry that is down or has restarted changes nothing.
+		return
+	}
+	if peers == PeersUnavailable {
+		r.hasReadFailed = true
+		return
+	}
+	if peers == PeersDenied && r.step == 0 {
+		// An error in the configuration keeps a new member out of the group.
+		return
+	}
+	r.step = rampSteps
 }
 
 func (r *ramp) changeHealth(isUnhealthy bool) {
 	if isUnhealthy {
-		r.hasRead, r.hasFailed = false, false
-	} else if r.step > 0 && !r.isSpared {
+		r.hasRead = false
+		r.hasReadFailed = false
+	} else if r.step > 0 && !r.recoversAtOnce {
 		r.takeStep(1)
 	}
-	r.isSpared = false
+	r.recoversAtOnce = false
 }
 
-func (r *ramp) takeStep(step int) { r.step, r.served, r.stepTimer = step, 0, timer{} }
+func (r *ramp) takeStep(step int) {
+	r.step = step
+	r.served = 0
+	r.stepTimer = timer{}
+}
 
+// stepRamp advances the slow start, and sets the weights of its present step.
 func (m *Machine) stepRamp() {
 	r := &m.ramp
-	if !r.hasFailed {
+	if !r.hasReadFailed {
 		r.readTimer = timer{}
-	} else if m.hasElapsed(&r.readTimer, firstReadTimeout) {
-		r.step = rampSteps
+	} else {
+		hasTimedOut := m.hasElapsed(&r.readTimer, firstReadTimeout)
+		if hasTimedOut {
+			r.step = rampSteps
+		}
 	}
 	if r.step == 0 {
 		return
 	}
 	// A step counts only once it is stored, so a process that was paused takes just one.
 	isServing := r.step < rampSteps && m.isReady() && !r.isDrained && m.stored == m.rampWeights()
-	if isServing && m.hasElapsed(&r.stepTimer, m.options.SlowStart/(rampSteps-1)-r.served) {
-		r.takeStep(r.step + 1)
-	} else if !isServing && r.stepTimer.isStarted {
+	if isServing {
+		isStepOver := m.hasElapsed(&r.stepTimer, m.options.SlowStart/(rampSteps-1)-r.served)
+		if isStepOver {
+			r.takeStep(r.step + 1)
+		}
+	} else if r.stepTimer.isStarted {
 		r.served += m.now - r.stepTimer.start
 		r.stepTimer = timer{}
 	}
 	m.watchForDrain()
-	m.phase, m.wanted = Serving, m.rampWeights()
+	m.phase = Serving
+	m.wanted = m.rampWeights()
 }
 
+// watchForDrain measures how long a drain has lasted, and schedules the reads that detect one at the full
+// weight.
 func (m *Machine) watchForDrain() {
-	r, interval := &m.ramp, max(m.options.SlowStart/2, minDrainInterval, time.Duration(m.ramp.members)*intervalPerMember)
+	r := &m.ramp
+	interval := max(m.options.SlowStart/2, minDrainInterval, time.Duration(m.ramp.members)*intervalPerMember)
 	if !r.isDrained {
 		r.drainTimer = timer{}
 	}

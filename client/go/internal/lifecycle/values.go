@@ -6,8 +6,10 @@ import "time"
 
 // These stand in place of a weight.
 const (
-	Default = -1 // the registry chooses the weight
-	None    = -1 // no next weight is announced
+	// Default lets the registry choose the weight.
+	Default = -1
+	// None means that no next weight is announced.
+	None = -1
 )
 
 // UsualWeight is the default weight, except in a group that has come from the Go registry.
@@ -22,7 +24,7 @@ const trialOutput = "it has not received entries from another member yet"
 // A Handover says how a member moves its entries.
 type Handover uint8
 
-// The kinds of handover.
+// A member has one of these kinds of handover.
 const (
 	NoHandover Handover = iota
 	BestEffort
@@ -31,40 +33,50 @@ const (
 
 // Options do not change during a member's life.
 type Options struct {
-	Weight         int // or Default
-	Handover       Handover
-	Limit          time.Duration // of one handover
-	SlowStart      time.Duration // 0 turns it off; it needs NoHandover
+	// Weight may be Default.
+	Weight   int
+	Handover Handover
+	// Limit is the timeout of one handover.
+	Limit time.Duration
+	// SlowStart is the duration of the slow start, or 0 for none. It needs NoHandover.
+	SlowStart      time.Duration
 	StartUnhealthy bool
 }
 
 // A Phase is a part of a member's life. Only Announcing is ever followed by an earlier phase.
 type Phase uint8
 
-// The phases.
 const (
-	Reading    Phase = iota // it must know its group first, and publishes nothing
-	Joining                 // it has the weight 0 until its handover lets it take keys
-	Serving                 // it has its weight, or a step of its slow start
-	Announcing              // it waits for the copies that precede a new weight
-	Leaving                 // it gives up its keys, and accepts no other weight
-	Left                    // it deregisters
+	// Reading means that the member must know its group first, and publishes nothing.
+	Reading Phase = iota
+	// Joining means that the member has the weight 0 until its handover lets it take keys.
+	Joining
+	// Serving means that the member has its weight, or a step of its slow start.
+	Serving
+	// Announcing means that the member waits for the copies that precede a new weight.
+	Announcing
+	// Leaving means that the member gives up its keys, and accepts no other weight.
+	Leaving
+	// Left means that the member deregisters.
+	Left
 )
 
 // An Outcome says how a member has left.
 type Outcome uint8
 
-// The outcomes.
 const (
-	Clean       Outcome = iota
-	Unconfirmed         // it has drained without knowing that it was out of the ring
-	Crashed             // it still had keys to hand over, and must deregister as crashed
+	// Clean means that the member has left without a problem.
+	Clean Outcome = iota
+	// Unconfirmed means that the member has drained without knowing that it was out of the ring.
+	Unconfirmed
+	// Crashed means that the member still had keys to hand over, and must deregister as crashed.
+	Crashed
 )
 
 // A Failure says why a member is unhealthy. The values are those of the binary protocol.
 type Failure uint8
 
-// The failures.
+// A health check fails in one of these ways.
 const (
 	FailureError Failure = iota
 	FailureTimeout
@@ -80,9 +92,12 @@ type Health struct {
 
 // Weights are the fields that determine a member's share of the keys.
 type Weights struct {
-	Weight           int // or Default
-	NextWeight       int // or None
-	SlowStartPercent int // 0 with the full weight
+	// Weight may be Default.
+	Weight int
+	// NextWeight may be None.
+	NextWeight int
+	// SlowStartPercent is 0 while the member has its full weight.
+	SlowStartPercent int
 }
 
 // A Report is the result of a round of load measurement and rebalancing.
@@ -90,7 +105,8 @@ type Report struct {
 	Load              uint64
 	Disabled          string
 	LargestKeyPercent int
-	State, Move       string // of rebalancing, for operators
+	// State and Move describe the rebalancing to operators.
+	State, Move string
 }
 
 // Fields are all that a member publishes and can change, apart from its address.
@@ -98,42 +114,61 @@ type Fields struct {
 	Weights
 	Health
 	Report
-	Status  string // empty without the exclusive handover
-	Problem string // of the exclusive handover, or empty
+	// Status and Problem come from the exclusive handover, and are empty without it.
+	Status  string
+	Problem string
 }
 
 // Transfers are the answers of a member's handover. They are based on the same copy as the Group.
 type Transfers struct {
-	HasCopies bool // the copies for the next ring are complete in both directions
+	// HasCopies is set if the copies for the next ring are complete in both directions.
+	HasCopies bool
 
 	// Only the exclusive handover sets these.
-	IsFounded bool   // the member may take its first weight, unless it is on trial
-	IsOnTrial bool   // it has yet to show that it can receive entries
-	HasKeys   bool   // leaving now would lose state
-	IsTrying  bool   // it has keys, and has not given up handing them over
-	Status    string // what the member publishes once it has joined
-	Problem   string // what it publishes about a move that is stuck, or empty
+	// IsFounded is set if the member may take its first weight, unless it is on trial.
+	IsFounded bool
+	// IsOnTrial is set until the member has shown that it can receive entries.
+	IsOnTrial bool
+	// HasKeys is set if leaving now would lose state.
+	HasKeys bool
+	// IsTrying is set if the member has keys, and has not given up handing them over.
+	IsTrying bool
+	// Status is what the member publishes once it has joined.
+	Status string
+	// Problem describes a move that is stuck, or is empty.
+	Problem string
 }
 
 // A Member is an entry of the group's list.
 type Member struct {
 	HasOwnID, IsSelf             bool
 	IsHealthy, InRing, IsDrained bool
-	NextWeight                   int // or None
+	// NextWeight may be None.
+	NextWeight int
 }
 
 // A Group summarizes what a member's watch shows. It is the zero value without a watch.
 type Group struct {
-	HasCopy       bool
-	IsUnknown     bool   // a registry that has just started cannot tell whether the group has members
-	IsUnusable    bool   // the watch is refused, or the group allows no handover
-	Registry      uint64 // the instance of the registry from which the copy comes
-	DefaultWeight int    // that the registry would give this member
+	HasCopy bool
+	// IsUnknown is set if a registry that has just started cannot tell whether the group has members.
+	IsUnknown bool
+	// IsUnusable is set if the watch is refused, or the group allows no handover.
+	IsUnusable bool
+	// Registry is the instance of the registry from which the copy comes.
+	Registry uint64
+	// DefaultWeight is the weight that the registry would give this member.
+	DefaultWeight int
 
-	self Member // the zero value if it is not listed
+	// self is the zero value if this member is not listed.
+	self Member
 
-	// These describe the members with other ids.
-	hasOthers, hasHealthyOwner, hasLastingOwner, hasJoiner bool
+	// The remaining fields describe the members with other ids. An owner is a member in the ring.
+	hasOthers       bool
+	hasHealthyOwner bool
+	// hasLastingOwner is set if an owner has not announced the weight 0.
+	hasLastingOwner bool
+	// hasJoiner is set if a healthy member outside the ring has announced a weight above 0.
+	hasJoiner bool
 }
 
 // Add takes a member of the copy into account.
@@ -149,6 +184,7 @@ func (g *Group) Add(m Member) {
 		g.hasLastingOwner = g.hasLastingOwner || m.NextWeight != 0
 	default:
 		g.hasOthers = true
-		g.hasJoiner = g.hasJoiner || m.IsHealthy && m.NextWeight > 0
+		isJoining := m.IsHealthy && m.NextWeight > 0
+		g.hasJoiner = g.hasJoiner || isJoining
 	}
 }
