@@ -15,39 +15,45 @@ import (
 const (
 	probeTimeout    = time.Second
 	maxOwnAddresses = 16
-	earlyUpdates    = 5 // the list of registries may arrive after the first request
+	// The address is updated at least earlyUpdates times, because the list of registries may arrive after the
+	// first request.
+	earlyUpdates = 5
 )
 
 var (
 	loopbacks = []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
-	// Documentation addresses (RFC 5737, RFC 3849), which only the default route matches.
+	// remotes are documentation addresses (RFC 5737, RFC 3849), which only the default route matches.
 	remotes = []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
 )
 
-// A guess finds the address of a member that has given only its port.
+// An addrDetector finds the address of a member that has given only its port.
 //
 // It starts from the source address of a connection to a registry, and keeps that while the host has it.
 // If that is a loopback address, but other hosts can reach the cluster, it takes this host's address
 // toward the cluster. The member advertises this address unless its server listens only elsewhere.
-type guess struct {
+type addrDetector struct {
 	port uint16
 
-	mu           sync.Mutex // is held during probes, so it precedes the registration's
-	source       netip.Addr // of the latest connection
+	// mu is held during probes, so it must be locked before the registration's mu.
+	mu sync.Mutex
+	// sourceIP and registryPort describe the latest connection to a registry.
+	sourceIP     netip.Addr
 	registryPort uint16
-	own          netip.Addr
-	isRouted     bool       // own is known to lead to a registry
-	open         netip.Addr // at which the server has accepted a connection; may be zero
+	hostIP       netip.Addr
+	// isRouted is set if hostIP is known to have a route to a registry.
+	isRouted bool
+	// serverIP is the address at which the server has accepted a connection, or the zero value.
+	serverIP netip.Addr
 }
 
-// newGuess returns nil if a valid address has a host.
-func newGuess(addr string) *guess {
+// newGuess returns the detector for a valid address, or nil if the address already has a host.
+func newGuess(addr string) *addrDetector {
 	host, port, _ := net.SplitHostPort(addr)
 	if host != "" && !net.ParseIP(host).IsUnspecified() {
 		return nil
 	}
 	number, _ := strconv.ParseUint(port, 10, 16)
-	return &guess{port: uint16(number)}
+	return &addrDetector{port: uint16(number)}
 }
 
 func ipOf(ip net.IP) netip.Addr {
@@ -56,24 +62,31 @@ func ipOf(ip net.IP) netip.Addr {
 }
 
 // isPublic reports whether another host can use an address.
-func isPublic(ip netip.Addr) bool { return ip.IsGlobalUnicast() || ip.Is4() && ip.IsLinkLocalUnicast() }
-
-func isOwn(ip netip.Addr) bool {
-	probe, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
-	if err == nil {
-		probe.Close()
-	}
-	return err == nil
+func isPublic(ip netip.Addr) bool {
+	isLinkLocalIPv4 := ip.Is4() && ip.IsLinkLocalUnicast()
+	return ip.IsGlobalUnicast() || isLinkLocalIPv4
 }
 
-// listens counts silence as a server whose accept queue is full. A closed port refuses at once.
+// isLocalIP reports whether an address is assigned to this host.
+func isLocalIP(ip netip.Addr) bool {
+	probe, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
+	if err != nil {
+		return false
+	}
+	probe.Close()
+	return true
+}
+
+// listens reports whether a TCP server listens at an address. A timeout counts as a server whose
+// accept queue is full, because a closed port refuses at once.
 func listens(ip netip.Addr, port uint16) bool {
 	probe, err := net.DialTimeout("tcp", netip.AddrPortFrom(ip, port).String(), probeTimeout)
-	if err == nil {
-		probe.Close()
+	if err != nil {
+		var netErr net.Error
+		return errors.As(err, &netErr) && netErr.Timeout()
 	}
-	var netErr net.Error
-	return err == nil || errors.As(err, &netErr) && netErr.Timeout()
+	probe.Close()
+	return true
 }
 
 // ownAddresses returns the public addresses of this host: the sources of the routes to the peers and of
@@ -90,10 +103,20 @@ func ownAddresses(peers ...netip.Addr) (own []netip.Addr) {
 			route.Close()
 		}
 	}
+	for _, ip := range interfaceAddresses() {
+		add(ip)
+	}
+	return own
+}
+
+// interfaceAddresses returns the addresses of the running interfaces, with IPv4 first.
+func interfaceAddresses() []netip.Addr {
 	var assigned []netip.Addr
-	interfaces, _ := net.Interfaces() // after an error the routes must suffice
+	// After an error, the caller still has the source addresses of the routes.
+	interfaces, _ := net.Interfaces()
 	for _, each := range interfaces {
-		if each.Flags&net.FlagRunning == 0 { // such as a bridge without containers
+		// A bridge without containers, for example, has an address but is not running.
+		if each.Flags&net.FlagRunning == 0 {
 			continue
 		}
 		addrs, _ := each.Addrs()
@@ -104,10 +127,7 @@ func ownAddresses(peers ...netip.Addr) (own []netip.Addr) {
 		}
 	}
 	slices.SortStableFunc(assigned, func(a, b netip.Addr) int { return a.BitLen() - b.BitLen() })
-	for _, ip := range assigned {
-		add(ip)
-	}
-	return own
+	return assigned
 }
 
 // publicAddresses returns the given and learned registries that are not at loopback addresses.
@@ -122,69 +142,80 @@ func (r *registries) publicAddresses() (ips []netip.Addr) {
 	return ips
 }
 
-func (g *guess) chooseOwn(registries *registries) {
-	isUsable := g.own.IsValid() && !g.own.IsLoopback() && isOwn(g.own)
-	if isUsable && g.isRouted {
+// chooseHostIP updates this host's address toward the cluster.
+func (d *addrDetector) chooseHostIP(registries *registries) {
+	isUsable := d.hostIP.IsValid() && !d.hostIP.IsLoopback() && isLocalIP(d.hostIP)
+	if isUsable && d.isRouted {
 		return
 	}
 	if !isUsable {
-		g.own = g.source
+		d.hostIP = d.sourceIP
+	}
+	if !d.sourceIP.IsLoopback() {
+		d.isRouted = true
+		return
 	}
 	peers := registries.publicAddresses()
-	g.isRouted = !g.source.IsLoopback() || len(peers) > 0
-	if !g.source.IsLoopback() || isUsable && !g.isRouted {
+	d.isRouted = len(peers) > 0
+	if isUsable && !d.isRouted {
 		return
 	}
 	own := ownAddresses(peers...)
-	hasRegistry := func(ip netip.Addr) bool { return listens(ip, g.registryPort) }
-	if len(own) > 0 && (g.isRouted || slices.ContainsFunc(own, hasRegistry)) {
-		g.own = own[0]
+	if len(own) == 0 {
+		return
+	}
+	hasRegistry := func(ip netip.Addr) bool { return listens(ip, d.registryPort) }
+	if d.isRouted || slices.ContainsFunc(own, hasRegistry) {
+		d.hostIP = own[0]
 	}
 }
 
-// findServer returns the first address at which the server listens, or else own. An address that is open
-// is not tried again, so repeated calls make no connections to the server.
-func (g *guess) findServer() netip.Addr {
-	if g.open == g.own {
-		return g.own
+// findServer returns the first address at which the server listens, or else hostIP. It does not probe serverIP
+// again, so repeated calls make no connections to the server.
+func (d *addrDetector) findServer() netip.Addr {
+	if d.serverIP == d.hostIP {
+		return d.hostIP
 	}
-	candidates := slices.Concat([]netip.Addr{g.own}, ownAddresses(), loopbacks)
-	if g.own.IsLoopback() {
-		candidates = slices.Concat([]netip.Addr{g.own}, loopbacks, ownAddresses())
+	candidates := slices.Concat([]netip.Addr{d.hostIP}, ownAddresses(), loopbacks)
+	if d.hostIP.IsLoopback() {
+		candidates = slices.Concat([]netip.Addr{d.hostIP}, loopbacks, ownAddresses())
 	}
-	for range 2 { // it may have begun to listen after a better address had refused
-		i := slices.IndexFunc(candidates, func(ip netip.Addr) bool { return ip == g.open || listens(ip, g.port) })
+	// The second pass finds a server that began to listen after a better address had refused.
+	for range 2 {
+		i := slices.IndexFunc(candidates, func(ip netip.Addr) bool { return ip == d.serverIP || listens(ip, d.port) })
 		if i < 0 {
-			g.open = netip.Addr{}
-			return g.own
+			d.serverIP = netip.Addr{}
+			return d.hostIP
 		}
-		g.open = candidates[i]
+		d.serverIP = candidates[i]
 	}
-	return g.open
+	return d.serverIP
 }
 
 // updateAddr completes an address without a host, and reports whether the server listens there. cn is
 // about to carry a request, or is nil.
 func (r *Registration) updateAddr(cn *conn) bool {
-	g := r.guess
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	d := r.addrDetector
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if cn != nil {
-		g.source = ipOf(cn.socket.LocalAddr().(*net.TCPAddr).IP)
-		g.registryPort = uint16(cn.socket.RemoteAddr().(*net.TCPAddr).Port)
+		d.sourceIP = ipOf(cn.socket.LocalAddr().(*net.TCPAddr).IP)
+		d.registryPort = uint16(cn.socket.RemoteAddr().(*net.TCPAddr).Port)
 	}
-	if !g.source.IsValid() {
+	if !d.sourceIP.IsValid() {
 		return false
 	}
 	r.mu.update(func() {
-		if r.hasRecovered { // a server that has restarted may listen elsewhere
-			g.open, r.hasRecovered = netip.Addr{}, false
+		if r.hasRecovered {
+			// A server that has restarted may listen at another address.
+			d.serverIP = netip.Addr{}
+			r.hasRecovered = false
 		}
 	})
-	g.chooseOwn(&r.client.registries)
-	addr := netip.AddrPortFrom(g.findServer(), g.port).String()
+	d.chooseHostIP(&r.client.registries)
+	addr := netip.AddrPortFrom(d.findServer(), d.port).String()
 	r.mu.update(func() { r.fields.addr = addr })
-	return g.open.IsValid()
+	return d.serverIP.IsValid()
 }
 
 // awaitServer updates the address until the server listens. From then on the renewals do that.
@@ -193,7 +224,8 @@ func (r *Registration) awaitServer() {
 		return
 	}
 	for n := 0; sleep(r.ctx, backoff(n, 100*time.Millisecond, time.Second)); n++ {
-		if r.updateAddr(nil) && n >= earlyUpdates {
+		isListening := r.updateAddr(nil)
+		if isListening && n >= earlyUpdates {
 			return
 		}
 	}

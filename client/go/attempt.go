@@ -28,12 +28,16 @@ type attempt struct {
 	route
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	body   *streamedBody // nil unless the request has a body without GetBody
+	// body is nil unless the request has a body without GetBody.
+	body *streamedBody
 
-	mu        sync.Mutex
-	isDialing bool        // nothing has been sent, or net/http has itself decided to send it again
-	dialTimer *time.Timer // starts followKey
-	upgraded  io.Closer   // the connection after a reply with the status 101, which no context ends
+	mu sync.Mutex
+	// isDialing is set while nothing has been sent, or net/http has itself decided to send the request again.
+	isDialing bool
+	// dialTimer starts followKey if the dial is slow.
+	dialTimer *time.Timer
+	// upgraded is the connection after a reply with the status 101. No context closes it.
+	upgraded io.Closer
 }
 
 type attemptKey struct{}
@@ -51,7 +55,8 @@ func (a *attempt) send(base http.RoundTripper, request *http.Request, body io.Re
 	if routed.Host == "" {
 		routed.Host = request.URL.Host
 	}
-	routed.URL.Host, routed.Body = a.Addr, body
+	routed.URL.Host = a.Addr
+	routed.Body = body
 	if hasBody(request) && request.GetBody == nil {
 		a.body = &streamedBody{ReadCloser: body, attempt: a}
 		routed.Body = a.body
@@ -66,24 +71,30 @@ func (a *attempt) send(base http.RoundTripper, request *http.Request, body io.Re
 		return nil, err
 	}
 	response.Request = request
-	if response.Body == nil || response.Body == http.NoBody {
+	response.Body = a.wrapResponseBody(response.Body, detach, stopWaiting)
+	return response, nil
+}
+
+// wrapResponseBody returns a body whose end also ends the attempt. stopWaiting ends the wait for the
+// member's failure, and detach keeps the end of the attempt's context from calling stopWaiting.
+func (a *attempt) wrapResponseBody(body io.ReadCloser, detach func() bool, stopWaiting func()) io.ReadCloser {
+	if body == nil || body == http.NoBody {
 		a.cancel(nil)
-		return response, nil
+		return body
 	}
-	conn, isWritable := response.Body.(io.ReadWriteCloser)
-	if !isWritable {
-		response.Body = &responseBody{response.Body, a, detach, stopWaiting}
-		return response, nil
+	conn, isUpgraded := body.(io.ReadWriteCloser)
+	if !isUpgraded {
+		return &responseBody{body, a, detach, stopWaiting}
 	}
 	detach()
 	a.mu.Lock()
 	a.upgraded = conn
 	a.mu.Unlock()
-	if a.ctx.Err() != nil { // fail may have missed the connection
+	if a.ctx.Err() != nil {
+		// The member may have failed before the connection was recorded.
 		conn.Close()
 	}
-	response.Body = &upgradedBody{conn, a, stopWaiting}
-	return response, nil
+	return &upgradedBody{conn, a, stopWaiting}
 }
 
 // trace returns the context of the routed request. Its hooks show whether the request has a connection.
@@ -98,11 +109,15 @@ func (a *attempt) trace(base http.RoundTripper, request *http.Request) context.C
 		},
 		GotConn: func(info httptrace.GotConnInfo) {
 			a.setDialing(false)
-			if errors.Is(context.Cause(a.ctx), errMoved) && withhold(base, info.Conn) {
-				a.setDialing(true)
+			if errors.Is(context.Cause(a.ctx), errMoved) {
+				isWithheld := withhold(base, info.Conn)
+				if isWithheld {
+					a.setDialing(true)
+				}
 			}
 			if errors.Is(context.Cause(a.ctx), errProxy) {
-				info.Conn.Close() // net/http would still write the request to an idle connection
+				// net/http would still write the request to an idle connection.
+				info.Conn.Close()
 			}
 		},
 	})
@@ -115,7 +130,10 @@ func withhold(base http.RoundTripper, conn net.Conn) bool {
 		return true
 	}
 	transport, ok := base.(*http.Transport)
-	if !ok || transport.Protocols != nil && transport.Protocols.UnencryptedHTTP2() {
+	if !ok {
+		return false
+	}
+	if transport.Protocols != nil && transport.Protocols.UnencryptedHTTP2() {
 		return false
 	}
 	conn.Close()
@@ -142,7 +160,8 @@ func (a *attempt) isUnsent() bool {
 
 // followKey cancels the attempt if the key moves before there is a connection.
 func (a *attempt) followKey() {
-	if !a.awaitMove(a.ctx) {
+	hasMoved := a.awaitMove(a.ctx)
+	if !hasMoved {
 		return
 	}
 	a.mu.Lock()
@@ -152,6 +171,7 @@ func (a *attempt) followKey() {
 	}
 }
 
+// fail ends the attempt because its member is listed as failed.
 func (a *attempt) fail(cause error) {
 	a.cancel(cause)
 	a.mu.Lock()
@@ -161,7 +181,8 @@ func (a *attempt) fail(cause error) {
 		upgraded.Close()
 	}
 	if a.body != nil {
-		a.body.Close() // net/http waits for a Read in progress
+		// net/http does not return while a Read of the body is in progress.
+		a.body.Close()
 	}
 }
 
@@ -185,17 +206,18 @@ func (a *attempt) explain(err error) error {
 	return err
 }
 
-// dialMember ends with an abandoned attempt. net/http lets a dial outlive its request, so those to a dead
-// host would pile up.
+// dialMember connects to a member, and gives up when the attempt is abandoned. net/http lets a dial outlive
+// its request, so dials to a dead host would otherwise pile up.
 func dialMember(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
-		defer context.AfterFunc(a.ctx, func() {
+		stop := context.AfterFunc(a.ctx, func() {
 			if a.abandoned() != nil {
 				cancel()
 			}
-		})()
+		})
+		defer stop()
 	}
 	return new(net.Dialer).DialContext(ctx, network, addr)
 }
@@ -221,13 +243,16 @@ func (b *streamedBody) Close() error {
 	return b.release()
 }
 
+// release closes the underlying body once.
 func (b *streamedBody) release() error {
-	if b.isClosed.Swap(true) {
+	wasClosed := b.isClosed.Swap(true)
+	if wasClosed {
 		return nil
 	}
 	return b.ReadCloser.Close()
 }
 
+// isIntact reports whether another attempt can still send the whole body.
 func (b *streamedBody) isIntact() bool {
 	return b.attempt.isUnsent() && !b.isRead.Load() && !b.isClosed.Load()
 }
@@ -240,9 +265,11 @@ type responseBody struct {
 	stopWaiting func()
 }
 
-// end saves the goroutine in which the end of the context would call stopWaiting.
+// end ends the attempt. It calls stopWaiting directly, because the end of the context would start a goroutine
+// for that.
 func (b *responseBody) end() {
-	if b.detach() {
+	isDetached := b.detach()
+	if isDetached {
 		b.stopWaiting()
 	}
 	b.attempt.cancel(nil)
@@ -250,7 +277,8 @@ func (b *responseBody) end() {
 
 func (b *responseBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err = b.attempt.explain(err); err != nil {
+	err = b.attempt.explain(err)
+	if err != nil {
 		b.end()
 	}
 	return n, err

@@ -13,13 +13,16 @@ const expiryInterval = 5 * time.Millisecond
 // A call is a request that has one reply. A connection reuses its calls, and has one timer for all of
 // them, so that a lookup allocates only its answer and waits on a channel of its own.
 type call struct {
-	conn     *conn
-	events   chan callEvent // has room for an expiry and the final event
-	deadline time.Time      // zero if there is none; guarded by the connection's lock
+	conn *conn
+	// events has room for an expiry and the final event.
+	events chan callEvent
+	// deadline is zero if the call has none. The connection's mu guards it.
+	deadline time.Time
 
-	op         uint8
-	request    []byte
-	id         uint32 // valid if isQueued
+	op      uint8
+	request []byte
+	// id is assigned when the request is queued.
+	id         uint32
 	isQueued   bool
 	isAnswered bool
 }
@@ -36,8 +39,10 @@ func (cn *conn) newCall(op uint8) *call {
 	if !ok {
 		c = &call{conn: cn, events: make(chan callEvent, 2)}
 	}
-	c.op, c.request = op, c.request[:0]
-	c.isQueued, c.isAnswered = false, false
+	c.op = op
+	c.request = c.request[:0]
+	c.isQueued = false
+	c.isAnswered = false
 	return c
 }
 
@@ -47,14 +52,27 @@ func (c *call) release() {
 	cn := c.conn
 	if c.isAnswered {
 		cn.idleCalls.Put(c)
-	} else if !c.isQueued || c.withdraw() {
+		cn.finishResuming()
 		return
 	}
-	if cn.resuming.Add(-1) == 0 {
-		cn.mu.Lock()
-		defer cn.mu.Unlock()
-		cn.startWrite()
+	if !c.isQueued {
+		return
 	}
+	isWithdrawn := c.withdraw()
+	if !isWithdrawn {
+		cn.finishResuming()
+	}
+}
+
+// finishResuming records that a caller is done with its reply. The last such caller starts the next write.
+func (cn *conn) finishResuming() {
+	remaining := cn.resuming.Add(-1)
+	if remaining != 0 {
+		return
+	}
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	cn.startWrite()
 }
 
 // withdraw makes the connection ignore the reply. It returns false if that is too late.
@@ -70,14 +88,19 @@ func (c *call) withdraw() bool {
 func (c *call) notify(event callEvent) {
 	select {
 	case c.events <- event:
-	default: // the caller has stopped waiting
+	default:
+		// The caller has stopped waiting.
 	}
 }
 
 // await sends the request, and returns the payload and the result of its reply. At the deadline, which
 // may be zero, it fails with context.DeadlineExceeded, and may be called again to wait longer.
 func (c *call) await(ctx context.Context, deadline time.Time) ([]byte, ClusterState, error) {
-	for !c.trySubmit(deadline) {
+	for {
+		isSubmitted := c.trySubmit(deadline)
+		if isSubmitted {
+			break
+		}
 		if err := c.conn.awaitCapacity(ctx, deadline); err != nil {
 			return nil, Unavailable, err
 		}
@@ -107,7 +130,8 @@ func (c *call) trySubmit(deadline time.Time) bool {
 		if len(cn.queue) >= maxQueueSize {
 			return false
 		}
-		c.id, c.isQueued = cn.enqueue(c.op, c.request), true
+		c.id = cn.enqueue(c.op, c.request)
+		c.isQueued = true
 		cn.calls[c.id] = c
 	}
 	c.deadline = deadline
@@ -130,6 +154,7 @@ func (c *call) nextEvent(ctx context.Context) callEvent {
 	}
 }
 
+// awaitCapacity waits until the queue has room for a request, or the connection has ended.
 func (cn *conn) awaitCapacity(ctx context.Context, deadline time.Time) error {
 	if !deadline.IsZero() {
 		var cancel context.CancelFunc

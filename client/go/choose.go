@@ -47,9 +47,12 @@ func isZone(name string) bool {
 
 // A Choice is the member that should serve a request.
 type Choice struct {
-	Owner          // has no FencingToken if an option was set
-	Zone    string // of the member, or empty
-	IsOwner bool   // false if the key is hot, and was spread away from its owner
+	// Owner has no FencingToken if an option was set.
+	Owner
+	// Zone is the member's zone, or empty.
+	Zone string
+	// IsOwner is false if the key is hot, and was spread away from its owner.
+	IsOwner bool
 }
 
 // MatchWith is like [Client.Match], with options. The registry finds the hot keys among the lookups of
@@ -105,16 +108,19 @@ func (w *Watch) MatchWith(ctx context.Context, key string, options MatchOptions)
 // member's points do not depend on the others, so a zone can have a ring of its own.
 type pool struct {
 	*owners
-	spreader *ring.Spreader // is passed on to the next version
+	// spreader is passed on to the next version of the pool, so that hot keys stay known.
+	spreader *ring.Spreader
 }
 
 // A poolSet has the pools of one version of a group.
 type poolSet struct {
-	all        pool
-	zones      map[string]pool
-	roundSizes []int // element n counts the zones that have more than n members
+	all   pool
+	zones map[string]pool
+	// roundSizes[n] counts the zones that have more than n members.
+	roundSizes []int
 }
 
+// newPoolSet divides a ring by zone. It reuses the spreaders and the unchanged rings of the previous set.
 func newPoolSet(all *owners, previous *poolSet) *poolSet {
 	set := &poolSet{
 		all:        pool{all, cmp.Or(previous.all.spreader, new(ring.Spreader))},
@@ -126,10 +132,12 @@ func newPoolSet(all *owners, previous *poolSet) *poolSet {
 		set.roundSizes[len(byZone[m.zone])]++
 		byZone[m.zone] = append(byZone[m.zone], m)
 	}
-	delete(byZone, "") // no lookup can name it
+	// No lookup can ask for the unnamed zone.
+	delete(byZone, "")
 	for zone, members := range byZone {
 		old := previous.zones[zone]
-		owners, _ := newOwners(all.placement, members, old.owners) // a part of a valid ring is valid
+		// This cannot fail, because a part of a valid ring is valid.
+		owners, _ := newOwners(all.placement, members, old.owners)
 		set.zones[zone] = pool{owners, cmp.Or(old.spreader, new(ring.Spreader))}
 	}
 	for zone, old := range previous.zones {
@@ -140,6 +148,7 @@ func newPoolSet(all *owners, previous *poolSet) *poolSet {
 	return set
 }
 
+// find returns the pool of a zone, or that of all members if the zone has none.
 func (s *poolSet) find(zone string) pool {
 	if zone == "" {
 		return s.all
@@ -147,25 +156,33 @@ func (s *poolSet) find(zone string) pool {
 	return cmp.Or(s.zones[zone], s.all)
 }
 
-// acrossZones returns the indexes of n members. Every zone gives one for each full round, and the first
-// zones that offer one more give that too. So a single walk finds the members of all rounds.
+// acrossZones returns the indexes of n members. They are chosen in rounds, each of which takes one member
+// from every zone that has one left. The last round takes only the first members that it finds. The size of
+// each round is known in advance, so a single walk of the ring fills all of them.
 func (s *poolSet) acrossZones(hash uint64, n int) []int {
 	result := make([]int, min(n, len(s.all.members)))
-	rounds, extra, next := 0, len(result), []int{0} // next is the index in result for each round
-	for ; s.roundSizes[rounds] < extra; rounds++ {
-		extra -= s.roundSizes[rounds]
-		next = append(next, len(result)-extra)
+	// nextSlot has, for each round, the index in result of its next member.
+	nextSlot := []int{0}
+	lastRound := 0
+	for remaining := len(result); s.roundSizes[lastRound] < remaining; lastRound++ {
+		remaining -= s.roundSizes[lastRound]
+		nextSlot = append(nextSlot, len(result)-remaining)
 	}
-	taken, missing := map[string]int{}, len(result)
+	takenByZone := map[string]int{}
+	missing := len(result)
 	for index := range s.all.ring.Walk(hash) {
 		zone := s.all.members[index].zone
-		if round := taken[zone]; round < rounds || round == rounds && next[round] < len(result) {
-			result[next[round]] = index
-			next[round]++
-			taken[zone]++
-			if missing--; missing == 0 {
-				break
-			}
+		round := takenByZone[zone]
+		fitsLastRound := round == lastRound && nextSlot[round] < len(result)
+		if round >= lastRound && !fitsLastRound {
+			continue
+		}
+		result[nextSlot[round]] = index
+		nextSlot[round]++
+		takenByZone[zone]++
+		missing--
+		if missing == 0 {
+			break
 		}
 	}
 	return result

@@ -54,6 +54,14 @@ type Options struct {
 	Logger *slog.Logger
 }
 
+func (o Options) withDefaults() Options {
+	o.Timeout = cmp.Or(o.Timeout, 3*time.Second)
+	o.StaleAfter = cmp.Or(o.StaleAfter, 4*time.Second)
+	o.MaxCopyMemory = cmp.Or(o.MaxCopyMemory, defaultCopyMemory)
+	o.Logger = cmp.Or(o.Logger, slog.Default())
+	return o
+}
+
 // A Client talks to the registries of one cluster, and fails over between them. It prefers a current
 // answer, then one from a registry that is alone, and last a stale one.
 //
@@ -62,27 +70,27 @@ type Client struct {
 	options     Options
 	credentials *credentials
 	registries  registries
-	ctx         context.Context // ends with Close
-	cancel      context.CancelFunc
-	tasks       sync.WaitGroup // is added to only by a task, or with mu held before isClosed is set
+	// ctx ends when the client is closed.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// A new task may be added only by another task, or with mu held before isClosed is set.
+	tasks sync.WaitGroup
 
 	mu            monitor
 	isClosed      bool
 	replicas      map[string]*replica
 	registrations map[*Registration]bool
-	conn          *conn                 // for lookups; may be nil or closed
-	searching     chan struct{}         // is closed when the search for a better conn ends; nil without one
-	settled       map[string]settlement // by group
+	// conn is the connection that all lookups share. It may be nil or closed.
+	conn *conn
+	// searching is closed when the search for a better conn ends. It is nil while there is no search.
+	searching     chan struct{}
+	outageByGroup map[string]outage
 }
 
 // NewClient returns a client for 1 to 16 registries, given as "HOST:PORT,HOST:PORT". The default port
 // is 9800. It connects on first use. options may be nil. All errors wrap [ErrInvalid].
 func NewClient(registries string, options *Options) (*Client, error) {
-	o := *cmp.Or(options, &Options{})
-	o.Timeout = cmp.Or(o.Timeout, 3*time.Second)
-	o.StaleAfter = cmp.Or(o.StaleAfter, 4*time.Second)
-	o.MaxCopyMemory = cmp.Or(o.MaxCopyMemory, defaultCopyMemory)
-	o.Logger = cmp.Or(o.Logger, slog.Default())
+	o := cmp.Or(options, &Options{}).withDefaults()
 	addrs := strings.Split(registries, ",")
 	err := errors.Join(
 		checkRange("the number of registries", len(addrs), 1, maxGiven),
@@ -96,7 +104,7 @@ func NewClient(registries string, options *Options) (*Client, error) {
 		options:       o,
 		replicas:      map[string]*replica{},
 		registrations: map[*Registration]bool{},
-		settled:       map[string]settlement{},
+		outageByGroup: map[string]outage{},
 	}
 	c.registries.inOrder = o.InOrder
 	for _, addr := range addrs {
@@ -108,7 +116,8 @@ func NewClient(registries string, options *Options) (*Client, error) {
 			c.registries.given = append(c.registries.given, t)
 		}
 	}
-	if c.credentials, err = newCredentials(&o); err != nil {
+	c.credentials, err = newCredentials(&o)
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

@@ -20,33 +20,46 @@ import (
 const portHint = "this is a registry's client port (" + defaultPort + " by default), not its gossip port"
 
 const (
-	maxQueueSize   = 128 << 10 // bytes of unsent requests, beyond which calls wait
-	batchSize      = 2 << 10   // bytes of requests that are written even if more are about to follow
+	// Calls wait while maxQueueSize bytes of requests are unsent.
+	maxQueueSize = 128 << 10
+	// A queue of batchSize bytes is written even if more requests are about to follow.
+	batchSize      = 2 << 10
 	readBufferSize = 16 << 10
 )
 
 // A conn is a connection to one registry, on which requests are pipelined.
 type conn struct {
 	target
-	socket *net.TCPConn
-	token  string          // the last one that the registry has accepted
-	ctx    context.Context // ends with the connection, and has the reason as its cause
-	fail   context.CancelCauseFunc
+	socket        *net.TCPConn
+	acceptedToken string
+	// ctx ends with the connection, and has the reason as its cause.
+	ctx  context.Context
+	fail context.CancelCauseFunc
 
 	idleCalls sync.Pool
-	resuming  atomic.Int32  // calls that have their replies, and are not released yet
-	queued    chan struct{} // has an element if the writing goroutine should take the queue
+	// resuming counts the calls that have their replies, and are not released yet.
+	resuming atomic.Int32
+	// queued has an element if the writing goroutine should take the queue.
+	queued chan struct{}
 
-	mu         monitor // broadcasts when the queue has been taken
-	queue      []byte  // the encoded requests for the next write
-	isWriteDue bool    // the writing goroutine has been told about this queue
-	hasWrapped bool    // lastID has overflowed, so the next id may still be in use
+	// mu broadcasts when the writing goroutine has taken the queue.
+	mu monitor
+	// queue has the encoded requests for the next write.
+	queue []byte
+	// isWriteDue is set once the writing goroutine has been woken for this queue.
+	isWriteDue bool
+	// hasWrapped is set once lastID has overflowed, so that the next id may still be in use.
+	hasWrapped bool
 	lastID     uint32
-	handlers   map[uint32]func(frame) // by request id; they run on the reading goroutine
-	calls      map[uint32]*call       // by request id, until their replies arrive
-	expiry     *time.Timer            // runs expireCalls
-	nextExpiry time.Time              // zero if no call has set the timer
-	endErr     error                  // is set once no more replies can arrive
+	// handlers has the subscriptions and heartbeats by request id. They run on the reading goroutine.
+	handlers map[uint32]func(frame)
+	// calls has the unanswered calls by request id.
+	calls map[uint32]*call
+	// expiry runs expireCalls at nextExpiry, which is zero if no call has set the timer.
+	expiry     *time.Timer
+	nextExpiry time.Time
+	// endErr is set once no more replies can arrive.
+	endErr error
 }
 
 // dial connects and authenticates. The connection outlives ctx, but not the client.
@@ -55,12 +68,13 @@ func (c *Client) dial(ctx context.Context, to target) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	token, config := c.credentials.currentToken(), c.credentials.tlsConfig(to.givenHost)
-	isExposed := token != "" && config == nil
+	token := c.credentials.currentToken()
+	config := c.credentials.tlsConfig(to.givenHost)
+	hasPlaintextToken := token != "" && config == nil
 	stream := socket
 	if config != nil {
 		stream, err = handshake(ctx, socket, config)
-	} else if isExposed && !socket.RemoteAddr().(*net.TCPAddr).IP.IsLoopback() {
+	} else if hasPlaintextToken && !socket.RemoteAddr().(*net.TCPAddr).IP.IsLoopback() {
 		err = fmt.Errorf("%w: a token is sent in plaintext only to loopback; set CAFile or REGFAST_CA", ErrTLS)
 	}
 	if err != nil {
@@ -71,15 +85,14 @@ func (c *Client) dial(ctx context.Context, to target) (*conn, error) {
 	cn := c.newConn(to, socket, stream)
 	cn.socket = socket.(*net.TCPConn)
 	if token != "" {
-		err = cn.authenticate(ctx, token)
+		if err := cn.authenticate(ctx, token); err != nil {
+			cn.close()
+			return nil, err
+		}
 	}
 	// Without TLS, nothing would keep the token from going to a forged address.
-	if err == nil && !c.options.NoDiscovery && !isExposed {
+	if !c.options.NoDiscovery && !hasPlaintextToken {
 		cn.send(opRegistries, nil, func(f frame) { c.registries.learn(to, f) })
-	}
-	if err != nil {
-		cn.close()
-		return nil, err
 	}
 	return cn, nil
 }
@@ -115,7 +128,8 @@ func handshake(ctx context.Context, socket net.Conn, config *tls.Config) (net.Co
 		return nil, fmt.Errorf("%w: %w; check the CA file and the server name", ErrTLS, err)
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return nil, fmt.Errorf("%w: %w; check that the registry serves TLS, and that %s", ErrTLS, err, portHint)
-	case err != nil: // a registry that stops also ends handshakes, so this is no refusal
+	case err != nil:
+		// A registry that stops also ends handshakes, so this error is not a refusal.
 		return nil, fmt.Errorf("TLS handshake: %w; check that the registry serves TLS, and that %s", err, portHint)
 	}
 	return stream, nil
@@ -124,20 +138,22 @@ func handshake(ctx context.Context, socket net.Conn, config *tls.Config) (net.Co
 func (cn *conn) authenticate(ctx context.Context, token string) error {
 	_, _, err := cn.roundTrip(ctx, opAuth, []byte(token))
 	if err == nil {
-		cn.token = token
+		cn.acceptedToken = token
 	}
 	return err
 }
 
-// isOpen and close accept a nil connection.
+// isOpen reports whether the connection can carry requests. cn may be nil.
 func (cn *conn) isOpen() bool { return cn != nil && cn.ctx.Err() == nil }
 
+// close ends the connection. cn may be nil.
 func (cn *conn) close() {
 	if cn != nil {
 		cn.fail(net.ErrClosed)
 	}
 }
 
+// read delivers replies until the connection fails. Replies that have arrived together are delivered together.
 func (cn *conn) read(stream io.Reader) error {
 	r := bufio.NewReaderSize(stream, readBufferSize)
 	var arrived []delivery
@@ -174,7 +190,8 @@ type delivery struct {
 	handle func(frame)
 }
 
-// dispatch finds all recipients before it wakes the first, which would compete for the lock.
+// dispatch passes replies to their calls and handlers. It finds all recipients before it wakes the first,
+// which would compete for the lock.
 func (cn *conn) dispatch(arrived []delivery) {
 	cn.mu.Lock()
 	for i := range arrived {
@@ -186,7 +203,8 @@ func (cn *conn) dispatch(arrived []delivery) {
 			continue
 		}
 		d.handle = cn.handlers[d.id]
-		if d.op != opWatch && d.op != opRegistries {
+		isSubscription := d.op == opWatch || d.op == opRegistries
+		if !isSubscription {
 			delete(cn.handlers, d.id)
 		}
 	}
@@ -211,7 +229,8 @@ func (cn *conn) write(stream io.Writer) error {
 			return net.ErrClosed
 		}
 		cn.mu.update(func() {
-			batch, cn.queue = cn.queue, batch[:0]
+			batch, cn.queue = cn.queue, batch
+			cn.queue = cn.queue[:0]
 			cn.isWriteDue = false
 		})
 		if _, err := stream.Write(batch); err != nil {
@@ -220,11 +239,14 @@ func (cn *conn) write(stream io.Writer) error {
 	}
 }
 
+// isIDInUse reports whether a request with this id still awaits a reply. The caller holds the lock.
+func (cn *conn) isIDInUse(id uint32) bool { return cn.handlers[id] != nil || cn.calls[id] != nil }
+
 // enqueue queues a request, and returns its id. The caller holds the lock.
 func (cn *conn) enqueue(op uint8, payload []byte) uint32 {
 	cn.lastID++
 	cn.hasWrapped = cn.hasWrapped || cn.lastID == 0
-	for cn.hasWrapped && (cn.handlers[cn.lastID] != nil || cn.calls[cn.lastID] != nil) {
+	for cn.hasWrapped && cn.isIDInUse(cn.lastID) {
 		cn.lastID++
 	}
 	cn.queue = frame{op: op, id: cn.lastID, payload: payload}.appendTo(cn.queue)
@@ -248,7 +270,8 @@ func (cn *conn) startWrite() {
 func (cn *conn) send(op uint8, payload []byte, handle func(frame)) {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
-	cn.handlers[cn.enqueue(op, payload)] = handle
+	id := cn.enqueue(op, payload)
+	cn.handlers[id] = handle
 }
 
 // into returns a handler that passes replies to a channel.
@@ -261,7 +284,7 @@ func (cn *conn) into(replies chan<- frame) func(frame) {
 	}
 }
 
-// receive prefers a reply that has arrived to the end of the connection.
+// receive waits for a reply. One that has already arrived is returned even if the connection has ended.
 func (cn *conn) receive(ctx context.Context, replies <-chan frame) (frame, error) {
 	select {
 	case f := <-replies:

@@ -32,7 +32,7 @@ type credentials struct {
 func newCredentials(o *Options) (*credentials, error) {
 	var err error
 	// An empty variable usually comes from a missing secret, and must not turn security off.
-	choose := func(option, variable string) string {
+	optionOrEnv := func(option, variable string) string {
 		value, isSet := os.LookupEnv(variable)
 		if option == "" && isSet && value == "" {
 			err = fmt.Errorf("%s is set but empty; give it a value, or unset it", variable)
@@ -40,12 +40,12 @@ func newCredentials(o *Options) (*credentials, error) {
 		return cmp.Or(option, value)
 	}
 	c := &credentials{
-		caFile:     choose(o.CAFile, "REGFAST_CA"),
-		serverName: choose(o.ServerName, "REGFAST_SERVER_NAME"),
+		caFile:     optionOrEnv(o.CAFile, "REGFAST_CA"),
+		serverName: optionOrEnv(o.ServerName, "REGFAST_SERVER_NAME"),
 		token:      o.Token,
 	}
 	if o.Token == "" {
-		c.tokenFile = choose(o.TokenFile, "REGFAST_TOKEN_FILE")
+		c.tokenFile = optionOrEnv(o.TokenFile, "REGFAST_TOKEN_FILE")
 	}
 	switch {
 	case err != nil:
@@ -75,8 +75,9 @@ func (c *credentials) readCAs() error {
 	}
 	roots := x509.NewCertPool()
 	// AppendCertsFromPEM would skip the last certificate of a half-written file.
-	isCut := bytes.Count(pem, []byte("-----BEGIN CERT")) != bytes.Count(pem, []byte("-----END CERTIFICATE-----"))
-	if isCut || !roots.AppendCertsFromPEM(pem) {
+	isTruncated := bytes.Count(pem, []byte("-----BEGIN CERT")) != bytes.Count(pem, []byte("-----END CERTIFICATE-----"))
+	hasCertificates := roots.AppendCertsFromPEM(pem)
+	if isTruncated || !hasCertificates {
 		return fmt.Errorf("CA file %q: expected certificates in PEM format", c.caFile)
 	}
 	c.roots = roots
@@ -90,7 +91,8 @@ func (c *credentials) readToken() error {
 	data, err := os.ReadFile(c.tokenFile)
 	token := strings.TrimSpace(string(data))
 	switch {
-	case err != nil && strings.Contains(c.tokenFile, "rft_"): // keeps the secret out of logs
+	case err != nil && strings.Contains(c.tokenFile, "rft_"):
+		// The path looks like a token, so the error must not repeat it.
 		return errors.New("the token file cannot be read; expected a path, not a token")
 	case err != nil:
 		return fmt.Errorf("token file: %w", err)
@@ -101,10 +103,12 @@ func (c *credentials) readToken() error {
 	return nil
 }
 
+// currentToken reads the token file again, and returns the token or "".
 func (c *credentials) currentToken() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_ = c.readToken() // the last token stays
+	// After an error, the previous token stays in use.
+	_ = c.readToken()
 	return c.token
 }
 
@@ -115,31 +119,36 @@ func (c *credentials) tlsConfig(host string) *tls.Config {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_ = c.readCAs() // the last CAs stay
+	// After an error, the previous CAs stay in use.
+	_ = c.readCAs()
 	config := &tls.Config{
 		RootCAs:    c.roots,
 		ServerName: cmp.Or(c.serverName, host),
 		MinVersion: tls.VersionTLS13,
 	}
-	if c.serverName == "" && c.caFile != systemCAs { // no public CA issues the default name
+	// No public CA issues certificates for the default name.
+	if c.serverName == "" && c.caFile != systemCAs {
 		config.ServerName = defaultServerName
-		config.InsecureSkipVerify = true // crypto/tls can verify only one name, so verifyChain does it
+		// crypto/tls can verify only one name, so verifyChain replaces its verification.
+		config.InsecureSkipVerify = true
 	}
 	config.VerifyConnection = func(state tls.ConnectionState) error {
-		chain := slices.Clone(state.PeerCertificates)
-		chain[0] = withoutTopLevelWildcards(chain[0])
-		var err error
-		if config.InsecureSkipVerify {
-			err = verifyChain(chain, config.RootCAs, host)
-		} else {
-			err = chain[0].VerifyHostname(config.ServerName)
-		}
-		if err != nil {
+		if err := verifyRegistry(state.PeerCertificates, config, host); err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
 		}
 		return nil
 	}
 	return config
+}
+
+// verifyRegistry makes those checks of a registry's certificates that crypto/tls does not make with config.
+func verifyRegistry(certificates []*x509.Certificate, config *tls.Config, host string) error {
+	chain := slices.Clone(certificates)
+	chain[0] = withoutTopLevelWildcards(chain[0])
+	if config.InsecureSkipVerify {
+		return verifyChain(chain, config.RootCAs, host)
+	}
+	return chain[0].VerifyHostname(config.ServerName)
 }
 
 // verifyChain accepts a certificate for the default name or for the host.

@@ -20,38 +20,52 @@ import (
 type exchange struct {
 	admittedWriter
 	admission Admission
-	cancel    context.CancelCauseFunc // of the handler's context
-	grace     time.Duration
-	isGet     bool
+	// cancel ends the handler's context.
+	cancel context.CancelCauseFunc
+	grace  time.Duration
+	isGet  bool
 
-	mu          sync.Mutex
-	isStream    bool
-	status      int // 0 until the reply has begun
-	hasBody     bool
-	hasMoved    bool // the handler has been told ErrKeyMoved
-	isCut       bool // its reply may be incomplete: it had begun by then, or is for a GET
-	hasReturned bool
-	conn        net.Conn // hijacked, and not closed yet
-	isHijacked  bool
+	mu       sync.Mutex
+	isStream bool
+	// status is 0 until the reply has begun.
+	status  int
+	hasBody bool
+	// hasMoved is set once the handler's context has ended with ErrKeyMoved.
+	hasMoved bool
+	// mayBeTruncated is set if the key has moved after the reply began, or before the reply to a GET.
+	mayBeTruncated bool
+	hasReturned    bool
+	// conn is the hijacked connection until it is closed.
+	conn       net.Conn
+	isHijacked bool
 }
 
-// isUpgrade ignores the upgrades to HTTP/2 and TLS, which common clients offer with every ordinary request.
+// isUpgrade reports whether a request asks for another protocol, such as WebSocket. It ignores the upgrades to
+// HTTP/2 and TLS, which common clients offer with every ordinary request.
 func isUpgrade(header http.Header) bool {
 	upgrade := header.Get("Upgrade")
 	return upgrade != "" && !strings.HasPrefix(upgrade, "h2c") && !strings.HasPrefix(upgrade, "TLS/")
 }
 
+// serveExclusive calls next while the member holds the key. An error means that next was not called.
 func (r *Registration) serveExclusive(w admittedWriter, request *http.Request, key string, next http.Handler) (err error) {
 	ctx, cancel := context.WithCancelCause(request.Context())
 	defer cancel(nil)
-	x := &exchange{admittedWriter: w, cancel: cancel, grace: r.exclusive.grace, isGet: request.Method == http.MethodGet, isStream: isUpgrade(request.Header)}
-	if x.admission, err = r.exclusive.await(ctx, key, nil, &admitted{cancel: x.stop, isStream: x.isStream}); err != nil {
+	x := &exchange{
+		admittedWriter: w,
+		cancel:         cancel,
+		grace:          r.exclusive.grace,
+		isGet:          request.Method == http.MethodGet,
+		isStream:       isUpgrade(request.Header),
+	}
+	x.admission, err = r.exclusive.await(ctx, key, nil, &admitted{cancel: x.stop, isStream: x.isStream})
+	if err != nil {
 		return err
 	}
 	r.Served(key, 1)
 	defer x.end(func() { x.hasReturned = true })
 	next.ServeHTTP(x, request.WithContext(ctx))
-	x.failIfCut()
+	x.failIfInterrupted()
 	return nil
 }
 
@@ -59,7 +73,8 @@ func (r *Registration) serveExclusive(w admittedWriter, request *http.Request, k
 func (x *exchange) end(record func()) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if record(); x.hasReturned && x.conn == nil {
+	record()
+	if x.hasReturned && x.conn == nil {
 		x.admission.Release()
 	}
 }
@@ -71,9 +86,11 @@ func (x *exchange) stop(cause error) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.hasMoved, x.isCut = true, x.status != 0
+	x.hasMoved = true
+	x.mayBeTruncated = x.status != 0
 	x.cancel(cause)
-	delay := 3 * x.grace // its reply may acknowledge a write, so it gets more time than a stream
+	// An ordinary reply may acknowledge a write, so it gets more time than a stream.
+	delay := 3 * x.grace
 	if x.hasReturned {
 		delay = 0
 	} else if x.isStream {
@@ -87,33 +104,43 @@ func (x *exchange) interrupt() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.conn != nil {
-		x.conn.Close() // a WebSocket library would replace a deadline
+		// A deadline would not suffice, because a WebSocket library would replace it.
+		x.conn.Close()
 	} else if !x.hasReturned {
 		control := http.NewResponseController(x.ResponseWriter)
-		_ = control.SetWriteDeadline(time.Now()) // without support for deadlines, the key waits
+		// If the writer supports no deadlines, the key waits for the handler.
+		_ = control.SetWriteDeadline(time.Now())
 		_ = control.SetReadDeadline(time.Now())
 	}
 }
 
-// failIfCut keeps a reply that a move has ended from looking like a success.
-func (x *exchange) failIfCut() {
+// failIfInterrupted keeps a reply that a move has ended from looking like a success.
+func (x *exchange) failIfInterrupted() {
 	x.mu.Lock()
-	isAffected, status, isCut, hasBody := x.hasMoved && !x.isHijacked, x.status, x.isCut, x.hasBody
+	isAffected := x.hasMoved && !x.isHijacked
+	status := x.status
+	mayBeTruncated := x.mayBeTruncated
+	hasBody := x.hasBody
 	x.mu.Unlock()
+	if !isAffected || status >= http.StatusMultipleChoices {
+		return
+	}
+	// Frameworks send an empty reply with the status 200 if a handler has sent nothing.
+	mayBeDefaultReply := status == http.StatusOK && !hasBody
 	switch {
-	case !isAffected || status >= http.StatusMultipleChoices:
 	case status == 0:
 		x.Header().Set("Cache-Control", "no-store")
 		http.Error(x, "regfast: the key has moved during the request, which may have had effects", http.StatusServiceUnavailable)
-	case isCut && hasBody:
+	case mayBeTruncated && hasBody:
 		x.Flush()
 		x.abort()
-	case isCut || status == http.StatusOK && !hasBody: // frameworks set that status if a handler has set none
+	case mayBeTruncated || mayBeDefaultReply:
 		x.abort()
 	}
 }
 
-// abort also fails all further writes, because an outer middleware may recover from the panic.
+// abort ends the reply with a panic. It also fails all further writes, because an outer middleware may recover
+// from the panic.
 func (x *exchange) abort() {
 	_ = http.NewResponseController(x.ResponseWriter).SetWriteDeadline(time.Unix(1, 0))
 	panic(http.ErrAbortHandler)
@@ -127,7 +154,8 @@ func (x *exchange) observe(status int, hasBody bool) {
 	if x.status != 0 || status < http.StatusOK || x.hasReturned {
 		return
 	}
-	x.status, x.isCut = status, x.hasMoved && x.isGet
+	x.status = status
+	x.mayBeTruncated = x.hasMoved && x.isGet
 	if x.isGet && strings.HasPrefix(strings.ToLower(x.Header().Get("Content-Type")), "text/event-stream") {
 		x.isStream = true
 		x.admission.gate.markStream(x.admission.request)
@@ -160,8 +188,10 @@ func (x *exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.conn, x.isHijacked = conn, true
-	if x.hasMoved { // the first interruption may have passed
+	x.conn = conn
+	x.isHijacked = true
+	if x.hasMoved {
+		// The first interruption may already have passed.
 		time.AfterFunc(x.grace, x.interrupt)
 	}
 	return hijackedConn{conn, x}, buffers, nil

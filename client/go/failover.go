@@ -30,21 +30,34 @@ const (
 
 // A target is an address of a registry.
 type target struct {
-	addr      string
-	givenHost string // through which it was found; a learned name is never trusted for TLS
+	addr string
+	// givenHost is the host from the user's list through which the registry was found. A learned name is never
+	// trusted for TLS.
+	givenHost string
 	isLearned bool
 }
 
+// parseTarget accepts HOST:PORT, or HOST with the default port.
 func parseTarget(text string) (target, error) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
 		host, port, err = net.SplitHostPort(text + ":" + defaultPort)
 	}
-	number, portErr := strconv.ParseUint(port, 10, 16)
-	if err != nil || portErr != nil || number == 0 || host == "" || strings.ContainsAny(host, " /") {
+	if err != nil {
 		return target{}, fmt.Errorf("%w: registry %q: expected HOST:PORT", ErrInvalid, text)
 	}
+	if host == "" || strings.ContainsAny(host, " /") {
+		return target{}, fmt.Errorf("%w: registry %q: expected HOST:PORT, with a host name or an IP address", ErrInvalid, text)
+	}
+	if !isPort(port) {
+		return target{}, fmt.Errorf("%w: registry %q: expected HOST:PORT, with a port of 1 to 65535", ErrInvalid, text)
+	}
 	return target{addr: net.JoinHostPort(host, port), givenHost: host}, nil
+}
+
+func isPort(text string) bool {
+	number, err := strconv.ParseUint(text, 10, 16)
+	return err == nil && number != 0
 }
 
 // registries has the addresses that the user has given, and those that registries have listed.
@@ -72,13 +85,15 @@ func (r *registries) learn(from target, f frame) {
 		if err != nil || net.ParseIP(t.givenHost).IsUnspecified() {
 			continue
 		}
-		t.givenHost, t.isLearned = from.givenHost, true
+		t.givenHost = from.givenHost
+		t.isLearned = true
 		if len(r.learned) < maxLearned && !slices.Contains(r.learned, t) {
 			r.learned = append(r.learned, t)
 		}
 	}
 }
 
+// isListed reports whether a registry has listed an address, which therefore is not that of a load balancer.
 func (r *registries) isListed(addr string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,6 +117,7 @@ func (r *registries) candidates(previous *conn) []target {
 	return append(r.arrange(r.given, previous), r.arrange(r.learned, previous)...)
 }
 
+// arrange returns a copy of the targets in the order in which to try them.
 func (r *registries) arrange(targets []target, previous *conn) []target {
 	targets = slices.Clone(targets)
 	if !r.inOrder {
@@ -120,7 +136,8 @@ func (t target) resolve(ctx context.Context) ([]target, error) {
 	if _, err := netip.ParseAddrPort(t.addr); err == nil {
 		return nil, nil
 	}
-	host, port, _ := net.SplitHostPort(t.addr) // parseTarget has checked it
+	// parseTarget has validated the address.
+	host, port, _ := net.SplitHostPort(t.addr)
 	// Unlike LookupHost, this returns when ctx is canceled, even if the name server is silent.
 	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
 	var targets []target
@@ -134,19 +151,22 @@ func (t target) resolve(ctx context.Context) ([]target, error) {
 // An outcome is the result of trying one registry.
 type outcome[T any] struct {
 	target
-	conn     *conn // nil if there is none
-	value    T
-	state    ClusterState
-	err      error
-	resolved []target // instead of a result, if the target was a host name
+	// conn is nil if no connection was made.
+	conn  *conn
+	value T
+	state ClusterState
+	err   error
+	// If the target is a host name, resolved has its addresses, and no request was made.
+	resolved []target
 }
 
-// The ranks of outcomes. Among errors, those that say what is wrong are preferred.
+// A search prefers the outcome with the highest rank. Among errors, those that say what is wrong are preferred.
 const (
 	rankNoReply = iota
 	rankUnavailable
 	rankRefusal
-	rankAnswer // plus its ClusterState
+	// The rank of an answer is rankAnswer plus its ClusterState.
+	rankAnswer
 )
 
 func (o outcome[T]) rank() int {
@@ -155,7 +175,8 @@ func (o outcome[T]) rank() int {
 		return rankAnswer + int(o.state)
 	case isRefusal(o.err) || errors.Is(o.err, ErrLimit):
 		return rankRefusal
-	case errors.Is(o.err, ErrUnavailable): // a registry has said so
+	case errors.Is(o.err, ErrUnavailable):
+		// The registry itself has replied that it is unavailable.
 		return rankUnavailable
 	}
 	return rankNoReply
@@ -175,16 +196,22 @@ func (o outcome[T]) failure() error {
 // A search tries the registries in turn until one is current, without waiting for a slow one before
 // it tries the next. Lookups, watches and leases all fail over in this way.
 type search[T any] struct {
-	client   *Client
-	previous *conn         // is tried first if it is open, and never closed; may be nil
-	stagger  time.Duration // between the starts of two attempts
-	timeout  time.Duration // of one attempt
-	settle   time.Duration // instead of settleDelay; may be 0
-	try      func(context.Context, *conn) (T, ClusterState, error)
+	client *Client
+	// previous is tried first if it is open. The search never closes it. It may be nil.
+	previous *conn
+	// stagger is the time between the starts of two attempts.
+	stagger time.Duration
+	// timeout limits each attempt.
+	timeout time.Duration
+	// settle replaces settleDelay unless it is 0.
+	settle time.Duration
+	try    func(context.Context, *conn) (T, ClusterState, error)
 
-	refusals int // counted by run: the given registries that have refused a new connection's request
+	// refusals counts the given registries that have refused a new connection's request during run.
+	refusals int
 }
 
+// attempt tries one registry. If cn is nil it connects first, or only resolves a target that is a host name.
 func (s *search[T]) attempt(ctx context.Context, to target, cn *conn) outcome[T] {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -192,7 +219,8 @@ func (s *search[T]) attempt(ctx context.Context, to target, cn *conn) outcome[T]
 	if cn == nil {
 		ctx, cancel := context.WithTimeout(ctx, s.client.options.Timeout)
 		defer cancel()
-		if o.resolved, o.err = to.resolve(ctx); o.resolved == nil && o.err == nil {
+		o.resolved, o.err = to.resolve(ctx)
+		if o.resolved == nil && o.err == nil {
 			o.conn, o.err = s.client.dial(ctx, to)
 		}
 	}
@@ -233,7 +261,9 @@ func (s *search[T]) run(ctx context.Context) outcome[T] {
 	} else {
 		startNext()
 	}
-	for isSettling := false; running > 0; {
+	// isSettling is set once all attempts have started and one has an answer. The timer then ends the search.
+	isSettling := false
+	for running > 0 {
 		select {
 		case <-timer.C:
 			if isSettling {
@@ -247,8 +277,12 @@ func (s *search[T]) run(ctx context.Context) outcome[T] {
 			}
 			if o.resolved != nil {
 				queue = append(s.client.registries.arrange(o.resolved, s.previous), queue...)
-			} else if best = s.keepBetter(best, &o); best.state == Current {
-				cancel()
+			} else {
+				s.countRefusal(&o)
+				best = s.keepBetter(best, &o)
+				if best.state == Current {
+					cancel()
+				}
 			}
 		}
 		queue = slices.DeleteFunc(queue, func(t target) bool { return tried[t.addr] })
@@ -259,17 +293,23 @@ func (s *search[T]) run(ctx context.Context) outcome[T] {
 			startNext()
 		}
 	}
-	if best == nil { // ctx ended just after a name was resolved
+	if best == nil {
+		// The context has ended just after a name was resolved.
 		return outcome[T]{target: queue[0], err: ctx.Err()}
 	}
 	return *best
 }
 
-// keepBetter returns the better outcome, and closes the connection of the other. best may be nil.
-func (s *search[T]) keepBetter(best, other *outcome[T]) *outcome[T] {
-	if isRefusal(other.err) && !other.isLearned && (other.conn == nil || other.conn != s.previous) {
+// countRefusal counts an outcome in which a given registry has refused a new connection or its request.
+func (s *search[T]) countRefusal(o *outcome[T]) {
+	isNewConnection := o.conn == nil || o.conn != s.previous
+	if isRefusal(o.err) && !o.isLearned && isNewConnection {
 		s.refusals++
 	}
+}
+
+// keepBetter returns the better outcome, and closes the connection of the other. best may be nil.
+func (s *search[T]) keepBetter(best, other *outcome[T]) *outcome[T] {
 	if best == nil || other.rank() > best.rank() {
 		best, other = other, best
 	}

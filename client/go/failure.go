@@ -6,10 +6,11 @@ import "fmt"
 
 // A failureWaiter waits for the failure of one member. It is guarded by the replica's mu.
 type failureWaiter struct {
-	watch     *Watch
-	id, addr  string
-	notify    func(error)
-	hasFailed bool // in the last copy that listed it
+	watch    *Watch
+	id, addr string
+	notify   func(error)
+	// hasFailed is set if the member had failed in the last copy that listed it.
+	hasFailed bool
 }
 
 // AfterFailure calls f in its own goroutine, once, when the member id at addr is listed as failed. Use
@@ -18,10 +19,12 @@ type failureWaiter struct {
 // A member that drains, leaves, is unhealthy or is replaced may still be running, so f is not called for
 // it. Nor is f called while the copy is [Stale], or after Close. Call stop when the request has ended.
 func (w *Watch) AfterFailure(id, addr string, f func(error)) (stop func()) {
-	r, waiter := w.replica, &failureWaiter{watch: w, id: id, addr: addr, notify: f}
+	r := w.replica
+	waiter := &failureWaiter{watch: w, id: id, addr: addr, notify: f}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !waiter.check(w.view()) {
+	isOver := waiter.check(w.view())
+	if !isOver {
 		r.waiters[waiter] = true
 	}
 	return func() {

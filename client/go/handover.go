@@ -15,18 +15,21 @@ import (
 const (
 	transferRetryDelay     = 200 * time.Millisecond
 	maxConcurrentTransfers = 16
-	maxSenders             = 1 << 16 // more than a ring has members
+	// maxSenders exceeds the number of members that a registry allows in a ring.
+	maxSenders = 1 << 16
 )
 
 // A Transfer has the keys that move from this member to one other. See [Service].
 type Transfer struct {
-	ID, Addr string // of the receiver
+	// ID and Addr are those of the receiver.
+	ID, Addr string
 
 	keys     keySet
 	receiver *Member
 	share    float64
 	cancel   context.CancelFunc
-	isSent   bool // guarded by the registration's mu
+	// The registration's mu guards isSent.
+	isSent bool
 }
 
 // Includes reports whether a key belongs to the transfer.
@@ -35,21 +38,31 @@ func (t *Transfer) Includes(key string) bool {
 	return receiver != nil && receiver.ID == t.ID
 }
 
+// isSameAs reports whether two transfers send the same share to a receiver that has not changed.
+func (t *Transfer) isSameAs(other *Transfer) bool {
+	return t.share == other.share && isSameOwner(t.receiver, other.receiver) &&
+		t.receiver.NextWeight == other.receiver.NextWeight && t.receiver.Since.Equal(other.receiver.Since)
+}
+
 // A plan has the transfers in which this member takes part, according to one snapshot.
 type plan struct {
 	snapshot *Snapshot
 	group    lifecycle.Group
-	outgoing map[string]*Transfer // by receiver
+	// outgoing is indexed by the receiver's id.
+	outgoing map[string]*Transfer
 	incoming []Move
 }
 
-// handoverState is guarded by the registration's mu.
+// A handoverState has the progress of Service.Handover. The registration's mu guards it.
 type handoverState struct {
 	plan
-	obstacle error           // why there can be no handover
-	received map[string]bool // the senders since the announcement
+	// obstacle says why there can be no handover, or is nil.
+	obstacle error
+	// received has the ids of the members whose transfers have arrived since the next weight was announced.
+	received map[string]bool
 }
 
+// hasCopies reports whether all transfers of the plan have been sent and received.
 func (h *handoverState) hasCopies() bool {
 	for _, t := range h.outgoing {
 		if !t.isSent {
@@ -63,7 +76,9 @@ func (h *handoverState) hasCopies() bool {
 // this member is waiting for transfers.
 func (r *Registration) HandoverReceived(id string) {
 	r.report(func() {
-		if h := &r.handover; r.fields.NextWeight != lifecycle.None && len(h.received) < maxSenders && len(id) <= maxNameSize {
+		h := &r.handover
+		isWaiting := r.fields.NextWeight != lifecycle.None
+		if isWaiting && len(h.received) < maxSenders && len(id) <= maxNameSize {
 			h.received[id] = true
 		}
 	})
@@ -73,25 +88,25 @@ func (r *Registration) HandoverReceived(id string) {
 func (r *Registration) followGroup() {
 	w, err := r.Watch()
 	if err != nil {
-		return // the registration is being closed
+		// The registration is being closed.
+		return
 	}
 	slots := make(chan struct{}, maxConcurrentTransfers)
 	var current plan
 	for r.ctx.Err() == nil {
-		changed, v := w.Changed(), w.view()
-		var obstacle error
-		if isRefusal(v.err) {
-			obstacle = v.err
-		} else if v.snapshot != nil && !ring.Supports(v.snapshot.Placement) {
-			obstacle = errors.New("it needs the placement v2 or crc32, not " + v.snapshot.Placement)
-		}
+		changed := w.Changed()
+		v := w.view()
+		obstacle := v.checkHandover()
 		if v.snapshot != nil && v.snapshot != current.snapshot {
 			next := r.makePlan(v.snapshot)
 			r.replaceTransfers(current.outgoing, next.outgoing, slots)
 			current = next
 		}
 		current.group.IsUnusable = obstacle != nil
-		r.report(func() { r.handover.plan, r.handover.obstacle = current, obstacle })
+		r.report(func() {
+			r.handover.plan = current
+			r.handover.obstacle = obstacle
+		})
 		select {
 		case <-changed:
 		case <-r.ctx.Done():
@@ -99,6 +114,18 @@ func (r *Registration) followGroup() {
 	}
 }
 
+// checkHandover returns the reason why the view allows no handover, or nil.
+func (v *view) checkHandover() error {
+	if isRefusal(v.err) {
+		return v.err
+	}
+	if v.snapshot != nil && !ring.Supports(v.snapshot.Placement) {
+		return errors.New("it needs the placement v2 or crc32, not " + v.snapshot.Placement)
+	}
+	return nil
+}
+
+// makePlan finds this member's transfers by comparing the ring of a snapshot with its next ring.
 func (r *Registration) makePlan(s *Snapshot) plan {
 	p := plan{snapshot: s, group: r.describeGroup(s), outgoing: map[string]*Transfer{}}
 	next, err := s.nextOwners()
@@ -116,8 +143,7 @@ func (r *Registration) makePlan(s *Snapshot) plan {
 // replaceTransfers keeps the transfers that have not changed, cancels the rest, and starts the new.
 func (r *Registration) replaceTransfers(old, next map[string]*Transfer, slots chan struct{}) {
 	for id, t := range old {
-		if n := next[id]; n != nil && n.share == t.share && isSameOwner(n.receiver, t.receiver) &&
-			n.receiver.NextWeight == t.receiver.NextWeight && n.receiver.Since.Equal(t.receiver.Since) {
+		if n := next[id]; n != nil && n.isSameAs(t) {
 			next[id] = t
 		} else {
 			t.cancel()
@@ -132,6 +158,7 @@ func (r *Registration) replaceTransfers(old, next map[string]*Transfer, slots ch
 	}
 }
 
+// transfer calls Service.Handover until it succeeds or ctx ends. Each call occupies one of the slots.
 func (r *Registration) transfer(ctx context.Context, t *Transfer, slots chan struct{}) {
 	defer t.cancel()
 	for {
@@ -146,7 +173,8 @@ func (r *Registration) transfer(ctx context.Context, t *Transfer, slots chan str
 			r.report(func() { t.isSent = true })
 			return
 		}
-		if !sleep(ctx, transferRetryDelay) {
+		mayRetry := sleep(ctx, transferRetryDelay)
+		if !mayRetry {
 			if ctx.Err() == context.DeadlineExceeded {
 				r.log.Warn("regfast: a transfer has failed", "receiver", t.ID, "error", err)
 			}

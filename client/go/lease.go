@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	maxRenewalInterval = 5 * time.Second // so that a silent registry is noticed soon, whatever the TTL
+	// maxRenewalInterval lets a member notice a silent registry soon, whatever its TTL.
+	maxRenewalInterval = 5 * time.Second
 	maxStandbyInterval = time.Second
 	maxRetryInterval   = 2 * time.Second
 	releaseTimeout     = 100 * time.Millisecond
@@ -25,6 +26,16 @@ const (
 	writeSettleDelay = 1500 * time.Millisecond
 )
 
+// These are the flags of a REGISTER request.
+const (
+	registerHold = 1 << iota
+	registerWeight
+	registerUnhealthy
+	registerHoldUnconfirmed
+	registerLoad
+)
+
+// These are the results in a reply to REGISTER or DEREGISTER.
 const (
 	resultConfirmed = iota
 	resultUnconfirmed
@@ -46,12 +57,13 @@ type fields struct {
 type write struct {
 	fields   fields
 	sequence uint64
-	sent     time.Time
+	sentAt   time.Time
 	result   uint8
 	message  string
 }
 
-// send counts a final result as Current, and one that other registries should get too as Alone.
+// send makes the request, and returns the write with its result. For the ranking of a search, a final result
+// counts as Current, and one that other registries should get too counts as Alone.
 func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (write, ClusterState, error) {
 	// The kernel retransmits a request even if the process is dead or frozen. Without a time limit, an
 	// old renewal would arrive when a partition ends, and give the member keys for another TTL.
@@ -62,7 +74,8 @@ func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (wr
 	}
 	d := decoder{rest: payload}
 	w.result = d.u8()
-	d.take(8 + 2) // the instance and the TTL
+	// The instance and the TTL are not needed.
+	d.take(8 + 2)
 	w.message = cleanText(string(d.rest))
 	switch {
 	case d.err != nil || w.result > resultInvalid:
@@ -80,7 +93,11 @@ func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (wr
 func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, ClusterState, error) {
 	for {
 		w, state, err := r.putOnce(ctx, cn, hold)
-		if !errors.Is(err, ErrLimit) || !r.fallBack(w.fields.Weights, err) {
+		if !errors.Is(err, ErrLimit) {
+			return w, state, err
+		}
+		hasFallback := r.fallBack(w.fields.Weights, err)
+		if !hasFallback {
 			return w, state, err
 		}
 	}
@@ -92,7 +109,7 @@ func (r *Registration) fallBack(refused lifecycle.Weights, err error) bool {
 	defer r.mu.Unlock()
 	wasRefused := r.life.IsRefused()
 	r.life.Refused(refused)
-	r.refusal = err
+	r.weightErr = err
 	r.stepLocked()
 	if r.life.IsRefused() && !wasRefused {
 		r.tasks.Go(func() { r.log.Warn("regfast: the member keeps its previous weight", "error", err) })
@@ -102,39 +119,54 @@ func (r *Registration) fallBack(refused lifecycle.Weights, err error) bool {
 
 // putOnce sends the latest fields with the next sequence number.
 func (r *Registration) putOnce(ctx context.Context, cn *conn, hold bool) (write, ClusterState, error) {
-	const holdFlag, weightFlag, unhealthyFlag, holdUnconfirmedFlag, loadFlag = 1, 2, 4, 8, 16
-	s := &r.service
-	if r.guess != nil {
+	if r.addrDetector != nil {
 		r.updateAddr(cn)
 	}
 	r.mu.Lock()
 	r.sequence++
-	w := write{fields: r.fields, sequence: r.sequence, sent: time.Now()}
+	w := write{fields: r.fields, sequence: r.sequence, sentAt: time.Now()}
 	r.mu.Unlock()
+	return w.send(ctx, cn, opRegister, r.encodeRegister(w, hold))
+}
 
-	flags := uint8(holdUnconfirmedFlag)
+func (f fields) registerFlags(hold bool) uint8 {
+	flags := uint8(registerHoldUnconfirmed)
 	if hold {
-		flags |= holdFlag
+		flags |= registerHold
 	}
-	if w.fields.Load != 0 || w.fields.Disabled != "" {
-		flags |= loadFlag
+	if f.Load != 0 || f.Disabled != "" {
+		flags |= registerLoad
 	}
-	if w.fields.Weight != lifecycle.Default {
-		flags |= weightFlag
+	if f.Weight != lifecycle.Default {
+		flags |= registerWeight
 	}
-	if w.fields.IsUnhealthy {
-		flags |= unhealthyFlag
+	if f.IsUnhealthy {
+		flags |= registerUnhealthy
 	}
-	b := append(le.AppendUint64(r.encodeIdentity(w.fields.addr), w.sequence), flags)
+	return flags
+}
+
+// encodeRegister returns the payload of a REGISTER request. With hold, the registry takes the end of the
+// connection for a crash of the member.
+func (r *Registration) encodeRegister(w write, hold bool) []byte {
+	s := &r.service
+	flags := w.fields.registerFlags(hold)
+	b := r.encodeIdentity(w.fields.addr)
+	b = le.AppendUint64(b, w.sequence)
+	b = append(b, flags)
 	b = le.AppendUint16(b, uint16(max(w.fields.Weight, 0)))
 	b = le.AppendUint16(b, uint16(s.TTL/time.Second))
 	b = le.AppendUint16(b, uint16(s.CloseGrace/time.Second))
-	b = append(b, make([]byte, 4+4+1+1)...) // the settings of a check by the registry, which is off
-	b = appendNames(append(b, uint8(w.fields.Failure)), "", s.Placement, s.HashKey, w.fields.Output)
-	if flags&loadFlag != 0 {
-		b = append(le.AppendUint16(le.AppendUint64(b, w.fields.Load), uint16(len(w.fields.Disabled))), w.fields.Disabled...)
+	// The registry makes no health check of its own, so the settings for one are zero.
+	b = append(b, make([]byte, 4+4+1+1)...)
+	b = append(b, uint8(w.fields.Failure))
+	b = appendNames(b, "", s.Placement, s.HashKey, w.fields.Output)
+	if flags&registerLoad != 0 {
+		b = le.AppendUint64(b, w.fields.Load)
+		b = le.AppendUint16(b, uint16(len(w.fields.Disabled)))
+		b = append(b, w.fields.Disabled...)
 	}
-	return w.send(ctx, cn, opRegister, append(b, w.fields.encodeMeta(s.Meta)...))
+	return append(b, w.fields.encodeMeta(s.Meta)...)
 }
 
 // encodeMeta adds the library's own pairs to those of the application.
@@ -174,8 +206,11 @@ func addOptional(meta map[string]string, key, value string) {
 	}
 }
 
+// encodeIdentity returns the fields with which REGISTER and DEREGISTER begin.
 func (r *Registration) encodeIdentity(addr string) []byte {
-	return appendNames(le.AppendUint64(appendNames(nil, r.service.Group, r.service.ID), r.instance), addr)
+	b := appendNames(nil, r.service.Group, r.service.ID)
+	b = le.AppendUint64(b, r.instance)
+	return appendNames(b, addr)
 }
 
 // newSearch returns a search that starts with the holder, and reaches all registries within a period.
@@ -196,29 +231,26 @@ func (r *Registration) renew() {
 		return
 	}
 	if r.service.Rebalance {
-		r.inherit()
+		r.inheritDisabledPoints()
 	}
 	expiry := time.AfterFunc(r.service.TTL, func() { r.mu.update(r.checkExpiry) })
 	defer expiry.Stop()
-	var logged error
+	var previousErr error
 	for failures := 0; r.ctx.Err() == nil; {
 		r.mu.Lock()
 		tried := r.fields
 		r.mu.Unlock()
-		r.followToken()
-		o, isRefusedByAll := r.round()
+		r.refreshToken()
+		o, isRefusedByAll := r.renewOnce()
 		var err error
 		r.report(func() {
 			r.record(o, isRefusedByAll)
-			expiry.Reset(time.Until(r.expiry))
-			r.tried, err = tried, r.err
+			expiry.Reset(time.Until(r.leaseExpiry))
+			r.attemptedFields = tried
+			err = r.err
 		})
-		if err != nil && err != ErrClosed && (logged == nil || isRefusal(err) != isRefusal(logged)) {
-			r.log.Warn("regfast: the member is not registered", "error", err)
-		} else if err == nil && logged != nil {
-			r.log.Info("regfast: the member is registered", "registry", o.addr)
-		}
-		logged = err
+		r.logLeaseChange(previousErr, err, o.addr)
+		previousErr = err
 
 		interval := min(r.service.TTL/3, maxRenewalInterval)
 		if errors.Is(err, ErrStandby) {
@@ -232,8 +264,9 @@ func (r *Registration) renew() {
 		}
 		switch {
 		case o.err == nil:
-			r.awaitChange(o.value.fields, o.value.sent.Add(interval), o.conn.ctx)
-		case errors.Is(o.err, ErrLimit): // a lower weight may fit the quota
+			r.awaitChange(o.value.fields, o.value.sentAt.Add(interval), o.conn.ctx)
+		case errors.Is(o.err, ErrLimit):
+			// A lower weight may fit the quota, so a change is sent at once.
 			r.awaitChange(tried, time.Now().Add(interval), r.ctx)
 		default:
 			sleep(r.ctx, interval)
@@ -241,68 +274,98 @@ func (r *Registration) renew() {
 	}
 }
 
+// logLeaseChange logs when renewals begin to fail, fail in another way, or succeed again.
+func (r *Registration) logLeaseChange(previousErr, err error, registry string) {
+	if err == nil {
+		if previousErr != nil {
+			r.log.Info("regfast: the member is registered", "registry", registry)
+		}
+		return
+	}
+	isNewFailure := previousErr == nil || isRefusal(err) != isRefusal(previousErr)
+	if isNewFailure && err != ErrClosed {
+		r.log.Warn("regfast: the member is not registered", "error", err)
+	}
+}
+
 // awaitChange returns when the fields differ from old, at the deadline, or when the connection ends.
 func (r *Registration) awaitChange(old fields, deadline time.Time, connection context.Context) {
 	ctx, cancel := context.WithDeadline(r.ctx, deadline)
 	defer cancel()
-	defer context.AfterFunc(connection, cancel)()
-	_ = r.mu.await(ctx, func() bool { return r.fields != old }) // either way a write is due
+	stop := context.AfterFunc(connection, cancel)
+	defer stop()
+	// A write is due however the wait ends.
+	_ = r.mu.await(ctx, func() bool { return r.fields != old })
 }
 
-// followToken moves the held connection to a replaced token, once the registry knows that.
-func (r *Registration) followToken() {
-	cn, token := r.holder, r.client.credentials.currentToken()
-	if !cn.isOpen() || cn.token == token {
+// refreshToken authenticates the holder again after the token has been replaced. The holder keeps the previous
+// token while its registry refuses the new one.
+func (r *Registration) refreshToken() {
+	cn := r.holder
+	token := r.client.credentials.currentToken()
+	if !cn.isOpen() || cn.acceptedToken == token {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, min(r.service.TTL/6, time.Second))
 	defer cancel()
-	if isRefusal(cn.authenticate(ctx, token)) {
-		_ = cn.authenticate(ctx, cn.token) // the next write shows a failure
+	err := cn.authenticate(ctx, token)
+	if isRefusal(err) {
+		// If the previous token is refused too, the next write reports that.
+		_ = cn.authenticate(ctx, cn.acceptedToken)
 	}
 }
 
-// round renews the lease at the best registry, whose connection becomes the holder.
+// renewOnce renews the lease at the best registry, whose connection becomes the holder.
 //
 // A registry takes the end of a held connection for a crash, unless a write with a greater sequence
 // number has followed. So new connections compete without holding the lease, and can be closed
 // freely. The winner then repeats the write, to hold the lease with the greatest number, even if it has
 // no majority. The previous holder may never learn that number, so its lease is released first.
-func (r *Registration) round() (o outcome[write], isRefusedByAll bool) {
+func (r *Registration) renewOnce() (o outcome[write], isRefusedByAll bool) {
 	s := r.newSearch(r.service.TTL / 2)
 	s.try = func(ctx context.Context, cn *conn) (write, ClusterState, error) {
 		return r.put(ctx, cn, cn == r.holder)
 	}
 	o = s.run(r.ctx)
 	isNew := o.conn != r.holder
-	if isNew && r.ctx.Err() != nil { // leave still needs the holder
+	if isNew && r.ctx.Err() != nil {
+		// The holder stays open, because leave still needs it.
 		o.conn.close()
 		o.err = ErrClosed
 		return o, false
 	}
 	if isNew {
-		if r.holder.isOpen() {
-			ctx, cancel := context.WithTimeout(r.ctx, releaseTimeout)
-			_, _, _ = r.put(ctx, r.holder, false) // it only has to precede the close
-			cancel()
-		}
-		r.holder.close()
+		r.releaseHolder()
 		r.holder = o.conn
 	}
 	// Only this goroutine's attempts write the sequence number, and they have ended.
-	if o.err == nil && (isNew || o.value.sequence != r.sequence) {
+	holdsLatestWrite := !isNew && o.value.sequence == r.sequence
+	if o.err == nil && !holdsLatestWrite {
 		o = s.attempt(r.ctx, o.target, o.conn)
 	}
 	return o, s.refusals >= len(r.client.registries.given)
 }
 
-// The caller of hasEnded, isStored, checkExpiry and record holds mu.
+// releaseHolder closes the connection that holds the lease, in a way that its registry does not take for a crash.
+func (r *Registration) releaseHolder() {
+	if r.holder.isOpen() {
+		ctx, cancel := context.WithTimeout(r.ctx, releaseTimeout)
+		// The reply does not matter, because the request only has to precede the close.
+		_, _, _ = r.put(ctx, r.holder, false)
+		cancel()
+	}
+	r.holder.close()
+}
 
+// hasEnded reports whether the registration was closed or deleted. The caller holds mu.
 func (r *Registration) hasEnded() bool { return r.err == ErrClosed || r.err == ErrDeleted }
+
+// isStored reports whether a registry has the lease, possibly as a standby. The caller holds mu.
 func (r *Registration) isStored() bool { return r.err == nil || errors.Is(r.err, ErrStandby) }
 
+// checkExpiry marks the lease as lost if it was not renewed within its TTL. The caller holds mu.
 func (r *Registration) checkExpiry() {
-	if r.isStored() && time.Until(r.expiry) <= 0 {
+	if r.isStored() && time.Until(r.leaseExpiry) <= 0 {
 		r.err = ErrLeaseLost
 		r.life.Lost()
 		r.stepLocked()
@@ -310,30 +373,48 @@ func (r *Registration) checkExpiry() {
 	}
 }
 
+// record applies the outcome of a renewal to the state of the lease. The caller holds mu.
 func (r *Registration) record(o outcome[write], isRefusedByAll bool) {
-	w, err, wasStored := o.value, o.failure(), !r.expiry.IsZero()
-	switch {
-	case r.hasEnded():
-	case err == nil && w.result == resultDeleted:
+	if !r.hasEnded() {
+		if err := o.failure(); err != nil {
+			r.recordFailure(err, isRefusedByAll)
+		} else {
+			r.recordReply(o.value)
+		}
+	}
+	if !r.isStored() {
+		r.life.Lost()
+	}
+}
+
+func (r *Registration) recordReply(w write) {
+	if w.result == resultDeleted {
 		r.err = ErrDeleted
 		r.life.Deleted()
 		r.cancel()
-	case err == nil:
-		r.err, r.stored, r.expiry = nil, w.fields, w.sent.Add(r.service.TTL)
-		if w.result == resultSuperseded || w.result == resultConflict {
-			r.err = fmt.Errorf("%w: %s", ErrStandby, w.message)
-		}
-		r.life.Stored(w.fields.Weights, r.err != nil)
+		return
+	}
+	r.err = nil
+	r.storedFields = w.fields
+	r.leaseExpiry = w.sentAt.Add(r.service.TTL)
+	isStandby := w.result == resultSuperseded || w.result == resultConflict
+	if isStandby {
+		r.err = fmt.Errorf("%w: %s", ErrStandby, w.message)
+	}
+	r.life.Stored(w.fields.Weights, isStandby)
+}
+
+// recordFailure sets the lease's error. An outage of the registries sets none until the lease has expired.
+func (r *Registration) recordFailure(err error, isRefusedByAll bool) {
+	wasStored := !r.leaseExpiry.IsZero()
+	switch {
 	case isRefusal(err) && !wasStored && !isRefusedByAll:
 		// A service must not give up because the registry that would accept it is restarting.
 		r.err = fmt.Errorf("%w: %v", errNotRegistered, err)
 	case isRefusal(err) || errors.Is(err, ErrLimit) || !wasStored:
 		r.err = err
-	case time.Until(r.expiry) <= 0:
+	case time.Until(r.leaseExpiry) <= 0:
 		r.err = fmt.Errorf("%w: %v", ErrLeaseLost, err)
-	}
-	if !r.isStored() {
-		r.life.Lost()
 	}
 }
 
@@ -344,15 +425,17 @@ func (r *Registration) leave() error {
 	r.report(r.life.Close)
 	op := uint8(opDeregister)
 	if r.outcome() == lifecycle.Crashed {
-		op = opDeregisterCrashed // so that the next owners reset the keys at once
+		// After a crash, the next owners reset the keys at once.
+		op = opDeregisterCrashed
 	}
 	var loss error
 	if r.exclusive != nil {
 		loss = r.exclusive.close()
 	}
-	var last error
+	var lastErr error
 	r.mu.update(func() {
-		if last = r.err; last != ErrDeleted {
+		lastErr = r.err
+		if lastErr != ErrDeleted {
 			r.err = ErrClosed
 		}
 	})
@@ -362,9 +445,18 @@ func (r *Registration) leave() error {
 	if w := r.watch.Load(); w != nil {
 		defer w.Close()
 	}
-	if r.sequence == 0 || last == ErrDeleted || r.expiry.IsZero() && isRefusal(last) {
-		return loss // no registry has the lease
+	wasNeverAccepted := r.leaseExpiry.IsZero() && isRefusal(lastErr)
+	if r.sequence == 0 || lastErr == ErrDeleted || wasNeverAccepted {
+		// No registry has the lease.
+		return loss
 	}
+	err := r.deregister(op)
+	return cmp.Or(loss, err)
+}
+
+// deregister ends the lease at the best registry. op is opDeregister or opDeregisterCrashed.
+func (r *Registration) deregister(op uint8) error {
+	c := r.client
 	ctx, cancel := context.WithTimeout(c.ctx, c.options.Timeout)
 	defer cancel()
 	s := r.newSearch(c.options.Timeout)
@@ -373,5 +465,5 @@ func (r *Registration) leave() error {
 	}
 	o := s.run(ctx)
 	o.conn.close()
-	return cmp.Or(loss, o.failure())
+	return o.failure()
 }

@@ -28,26 +28,34 @@ func (c *Client) MatchMany(ctx context.Context, group string, keys []string) ([]
 	owners := make([]Owner, 0, len(keys))
 	for batch := range slices.Chunk(keys, maxBatchKeys) {
 		for len(batch) > 0 {
-			var encoded []byte
-			count := 0
-			for _, key := range batch {
-				if err := checkKey(key); err != nil {
-					return nil, err
-				}
-				if len(encoded)+len(key) > MaxKeySize {
-					break
-				}
-				encoded = appendKey(encoded, key)
-				count++
+			encoded, count, err := encodeKeyBatch(batch)
+			if err != nil {
+				return nil, err
 			}
 			found, err := c.lookup(ctx, query{op: opMatchMany, group: group, count: count, batch: encoded})
 			if err != nil {
 				return nil, err
 			}
-			owners, batch = append(owners, found.owners...), batch[count:]
+			owners = append(owners, found.owners...)
+			batch = batch[count:]
 		}
 	}
 	return owners, nil
+}
+
+// encodeKeyBatch encodes as many of the first keys as fit into one request, and returns their number.
+func encodeKeyBatch(keys []string) (encoded []byte, count int, err error) {
+	for _, key := range keys {
+		if err := checkKey(key); err != nil {
+			return nil, 0, err
+		}
+		if len(encoded)+len(key) > MaxKeySize {
+			break
+		}
+		encoded = appendKey(encoded, key)
+		count++
+	}
+	return encoded, count, nil
 }
 
 // Owners returns the replica set of a key: its owner, followed by the members that would take over.
@@ -122,6 +130,7 @@ func (c *Client) beginCall(ctx context.Context, group string) (_ context.Context
 	}, nil
 }
 
+// unlessClosed returns ErrClosed if the client is closed, and otherwise err.
 func (c *Client) unlessClosed(err error) error {
 	if c.ctx.Err() != nil {
 		return ErrClosed
@@ -133,17 +142,23 @@ func (c *Client) unlessClosed(err error) error {
 type query struct {
 	op    uint8
 	group string
-	count int // of keys or owners; in MATCH_WITH the cost, or 0 for no spreading
+	// count is the number of keys or owners. In MATCH_WITH it is the cost, or 0 for no spreading.
+	count int
 	key   string
-	batch []byte // the encoded keys of MatchMany, instead of key
-	zone  string // of MATCH_WITH
+	// batch has the encoded keys of MatchMany, and replaces key.
+	batch []byte
+	// Only MATCH_WITH has a zone.
+	zone string
 }
 
+// An answer is the decoded reply to a query.
 type answer struct {
-	owner   Owner   // of Match and MatchWith
-	owners  []Owner // of the other lookups
-	zone    string  // of MATCH_WITH
-	isOwner bool    // of MATCH_WITH
+	// Match and MatchWith set owner. The other lookups set owners.
+	owner  Owner
+	owners []Owner
+	// Only MatchWith sets zone and isOwner.
+	zone    string
+	isOwner bool
 }
 
 func (q query) appendTo(b []byte) []byte {
@@ -172,15 +187,18 @@ func (q query) decode(payload []byte, state ClusterState, err error) (a answer, 
 	token := fencingToken(d.u64())
 	switch {
 	case q.op == opMatchWith:
-		a.isOwner, a.owner = d.u8() == 1, d.owner(token, state)
-		a.zone, d.rest = string(d.rest), nil
+		a.isOwner = d.u8() == 1
+		a.owner = d.owner(token, state)
+		a.zone = string(d.rest)
+		d.rest = nil
 		d.require(isZone(a.zone))
 	case q.op == opMatchMany && q.batch == nil:
 		d.require(d.u16() == 1)
 		a.owner = d.owner(token, state)
 	default:
 		count := d.u16()
-		d.require(count == q.count || q.op != opMatchMany && 0 < count && count < q.count)
+		isShortReplicaSet := q.op != opMatchMany && 0 < count && count < q.count
+		d.require(count == q.count || isShortReplicaSet)
 		a.owners = make([]Owner, min(count, q.count))
 		for i := range a.owners {
 			a.owners[i] = d.owner(token, state)
@@ -192,22 +210,24 @@ func (q query) decode(payload []byte, state ClusterState, err error) (a answer, 
 	return a, state, nil
 }
 
-// A settlement records a search that found no current registry, so that not every lookup repeats it.
-type settlement struct {
-	rank  int
-	err   error // if it has left no connection to ask
-	until time.Time
+// An outage records a search that found no current registry, so that not every lookup repeats the search.
+type outage struct {
+	bestRank int
+	// err is the result of lookups if the search has left no connection to ask.
+	err error
+	// retryAt is the time from which a lookup starts another search.
+	retryAt time.Time
 }
 
-// Beyond maxSettlements groups, all others share one settlement.
+// Beyond maxOutages groups, all others share one outage.
 const (
-	maxSettlements = 8
-	otherGroups    = ""
+	maxOutages  = 8
+	otherGroups = ""
 )
 
 // isRecent reports whether the outage that the search has found may still last. The search is then
 // repeated in the background, because it waits for dead hosts and will probably find nothing better.
-func (s settlement) isRecent() bool { return time.Since(s.until) < time.Minute }
+func (o outage) isRecent() bool { return time.Since(o.retryAt) < time.Minute }
 
 // lookup sends a query on the shared connection. If the answer is late or not current, it has the
 // client search for a better connection, and sends the query again.
@@ -216,33 +236,37 @@ func (c *Client) lookup(ctx context.Context, q query) (answer, error) {
 		return answer{}, err
 	}
 	now := time.Now()
-	deadline := now.Add(c.options.Timeout) // a derived context would cost more than the lookup
+	// A context with this deadline would cost more than the lookup.
+	deadline := now.Add(c.options.Timeout)
 	for ; ; now = time.Now() {
 		c.mu.Lock()
-		cn, settled := c.conn, cmp.Or(c.settled[q.group], c.settled[otherGroups])
-		isClosed, isSearching := c.isClosed, c.searching != nil
+		cn := c.conn
+		known := cmp.Or(c.outageByGroup[q.group], c.outageByGroup[otherGroups])
+		isClosed := c.isClosed
+		isSearching := c.searching != nil
 		c.mu.Unlock()
 		if isClosed {
 			return answer{}, ErrClosed
 		}
-		isSettled := now.Before(settled.until)
+		isBackingOff := now.Before(known.retryAt)
 		o := outcome[answer]{target: c.registries.given[0]}
 		if cn.isOpen() {
 			o.target = cn.target
 			o.value, o.state, o.err = c.sendHedged(ctx, cn, q, now, deadline)
-			isBestKnown := settled.rank > rankNoReply && o.rank() >= settled.rank
+			isBestKnown := known.bestRank > rankNoReply && o.rank() >= known.bestRank
+			needsNoSearch := isBackingOff || isSearching
 			switch {
 			case o.state == Current:
-				c.unsettle(q.group, settled)
+				c.clearOutage(q.group, known)
 				return o.value, o.failure()
-			case isBestKnown && (isSettled || isSearching):
+			case isBestKnown && needsNoSearch:
 				return o.value, o.failure()
-			case isBestKnown && settled.rank >= rankAnswer && settled.isRecent():
-				c.replace(cn, q)
+			case isBestKnown && known.bestRank >= rankAnswer && known.isRecent():
+				c.replaceConn(cn, q)
 				return o.value, o.failure()
 			}
-		} else if isSettled && settled.err != nil {
-			return answer{}, c.unlessClosed(settled.err)
+		} else if isBackingOff && known.err != nil {
+			return answer{}, c.unlessClosed(known.err)
 		}
 		if err := c.awaitReplacement(ctx, cn, q, deadline); err != nil {
 			if o.state == Unavailable && !isRefusal(o.err) {
@@ -264,17 +288,18 @@ func (c *Client) sendHedged(ctx context.Context, cn *conn, q query, now, deadlin
 	call.request = q.appendTo(call.request)
 	payload, state, err := call.await(ctx, now.Add(delay))
 	if errors.Is(err, context.DeadlineExceeded) {
-		c.replace(cn, q)
+		c.replaceConn(cn, q)
 		payload, state, err = call.await(ctx, deadline)
 	}
 	return q.decode(payload, state, err)
 }
 
-// awaitReplacement waits for the search that replace starts. It fails if the lookup has no time left.
+// awaitReplacement waits for the search that replaceConn starts. It fails if the lookup has no time left.
 func (c *Client) awaitReplacement(ctx context.Context, old *conn, q query, deadline time.Time) error {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	if searching := c.replace(old, q); searching != nil {
+	searching := c.replaceConn(old, q)
+	if searching != nil {
 		select {
 		case <-searching:
 		case <-ctx.Done():
@@ -284,9 +309,9 @@ func (c *Client) awaitReplacement(ctx context.Context, old *conn, q query, deadl
 	return cmp.Or(ctx.Err(), c.ctx.Err())
 }
 
-// replace searches for a better connection than old, and returns a channel that is closed afterwards,
+// replaceConn searches for a better connection than old, and returns a channel that is closed afterwards,
 // or nil if old is already replaced. The search outlives callers whose deadlines are too short for it.
-func (c *Client) replace(old *conn, q query) <-chan struct{} {
+func (c *Client) replaceConn(old *conn, q query) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -298,46 +323,52 @@ func (c *Client) replace(old *conn, q query) <-chan struct{} {
 		c.searching = make(chan struct{})
 		s := search[answer]{client: c, previous: old, timeout: c.options.Timeout, try: q.send}
 		s.stagger = min(hedgeDelay, s.timeout/8)
-		c.tasks.Go(func() { c.settle(q.group, s.run(c.ctx)) })
+		c.tasks.Go(func() { c.finishSearch(q.group, s.run(c.ctx)) })
 	}
 	return c.searching
 }
 
-// unsettle forgets the group's settlement, so that a lookup waits for the first search of a new outage.
-func (c *Client) unsettle(group string, settled settlement) {
-	if settled.until.IsZero() {
+// clearOutage forgets the group's outage, so that a lookup waits for the first search of a new outage.
+func (c *Client) clearOutage(group string, known outage) {
+	if known.retryAt.IsZero() {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.settled, group)
+	delete(c.outageByGroup, group)
 }
 
-// settle ends a search, and keeps its connection for the following lookups.
-func (c *Client) settle(group string, o outcome[answer]) {
+// finishSearch ends a search, and keeps its connection for the following lookups.
+func (c *Client) finishSearch(group string, o outcome[answer]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	close(c.searching)
+	c.searching = nil
 	if o.conn != c.conn {
 		c.conn.close()
 	}
-	c.conn, c.searching = o.conn, nil
-
-	now, period := time.Now(), 100*time.Millisecond
+	c.conn = o.conn
 	if o.rank() == rankNoReply {
 		o.conn.close()
-	} else if o.conn != nil {
-		period = 2 * time.Second
 	}
-	maps.DeleteFunc(c.settled, func(g string, s settlement) bool { return g == group || !s.isRecent() })
-	if len(c.settled) >= maxSettlements {
+	maps.DeleteFunc(c.outageByGroup, func(g string, old outage) bool { return g == group || !old.isRecent() })
+	if o.state != Current {
+		c.recordOutage(group, o)
+	}
+}
+
+// recordOutage remembers the best outcome of a search that found no current registry. The caller holds mu.
+func (c *Client) recordOutage(group string, o outcome[answer]) {
+	retryDelay := 100 * time.Millisecond
+	if o.rank() != rankNoReply && o.conn != nil {
+		retryDelay = 2 * time.Second
+	}
+	found := outage{bestRank: o.rank(), retryAt: time.Now().Add(retryDelay)}
+	if !o.conn.isOpen() {
+		found.err = o.failure()
+	}
+	if len(c.outageByGroup) >= maxOutages {
 		group = otherGroups
 	}
-	if o.state != Current {
-		settled := settlement{rank: o.rank(), until: now.Add(period)}
-		if !o.conn.isOpen() {
-			settled.err = o.failure()
-		}
-		c.settled[group] = settled
-	}
+	c.outageByGroup[group] = found
 }

@@ -37,10 +37,14 @@ func (r *Registration) CheckOwner(ctx context.Context, key string, accept ...Acc
 	return err
 }
 
+// checkRing implements CheckOwner for a member that is not exclusive.
 func (r *Registration) checkRing(ctx context.Context, key string, accept []Accept) error {
 	ownership, err := r.Ownership(ctx, key)
-	if err != nil || ownership.Mine || r.isAccepted(ctx, key, accept) {
+	if err != nil {
 		return err
+	}
+	if ownership.Mine || r.isAccepted(ctx, key, accept) {
+		return nil
 	}
 	return fmt.Errorf("%w: the key belongs to %q at %s; retry", ErrMisdirected, ownership.ID, ownership.Addr)
 }
@@ -84,7 +88,8 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 	if member.IsExclusive() && len(accept) > 0 {
 		panic("regfast: Middleware cannot accept other keys at an exclusive member, because their writes would be lost; remove AcceptZone and AcceptSpread")
 	}
-	_, _ = member.Watch() // starts it ahead of the requests, which report any error
+	// The watch starts ahead of the requests, which report any error.
+	_, _ = member.Watch()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if member.exclusive != nil && r.Method == http.MethodPost && r.URL.EscapedPath() == handoverPath {
 			member.exclusive.serveHTTP(w, r)
@@ -95,19 +100,25 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			next.ServeHTTP(w, r)
 			return
 		}
-		// The replies name no address, since a proxy may pass them to a visitor.
-		switch err := member.serveKey(admittedWriter{w}, r, key, next, accept); {
-		case err == nil:
-		case errors.Is(err, errKeyTooLong):
-			http.Error(w, err.Error(), http.StatusBadRequest)
-		case isNotOwner(err):
-			w.Header().Set(misdirectedHeader, "1")
-			w.Header().Set("Cache-Control", "no-store")
-			http.Error(w, "regfast: this member does not own the key; retry at its owner", http.StatusMisdirectedRequest)
-		default:
-			http.Error(w, "regfast: this member cannot find the owner of the key; see its log", http.StatusServiceUnavailable)
+		if err := member.serveKey(admittedWriter{w}, r, key, next, accept); err != nil {
+			writeRefusal(w, err)
 		}
 	})
+}
+
+// writeRefusal answers a request that was not admitted. The replies name no address, since a proxy may pass
+// them to a visitor.
+func writeRefusal(w http.ResponseWriter, err error) {
+	switch {
+	case errors.Is(err, errKeyTooLong):
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	case isNotOwner(err):
+		w.Header().Set(misdirectedHeader, "1")
+		w.Header().Set("Cache-Control", "no-store")
+		http.Error(w, "regfast: this member does not own the key; retry at its owner", http.StatusMisdirectedRequest)
+	default:
+		http.Error(w, "regfast: this member cannot find the owner of the key; see its log", http.StatusServiceUnavailable)
+	}
 }
 
 // serveKey calls next if the request is admitted.
@@ -150,12 +161,14 @@ func (w admittedWriter) CloseNotify() <-chan bool {
 	return nil
 }
 
-// isNotOwner includes a member whose copy has an empty ring, and one whose registration has ended.
+// isNotOwner reports whether the client should retry at another member. That includes the errors of an empty
+// ring, and of a registration that has ended.
 func isNotOwner(err error) bool {
 	return errors.Is(err, ErrMisdirected) || errors.Is(err, ErrNotFound) ||
 		errors.Is(err, ErrClosed) || errors.Is(err, ErrDeleted)
 }
 
+// isRefused reports whether Middleware has refused a request, which therefore has had no effect.
 func isRefused(response *http.Response) bool {
 	return response.StatusCode == http.StatusMisdirectedRequest && response.Header.Get(misdirectedHeader) == "1"
 }

@@ -18,7 +18,8 @@ func proxyError(addr, proxy string) error {
 		"or use a Base without Proxy", errProxy, addr, proxy)
 }
 
-func losesOwner(scheme string, proxy *url.URL) bool {
+// routesByHost reports whether a proxy would route by the Host header, and so ignore the member's address.
+func routesByHost(scheme string, proxy *url.URL) bool {
 	return scheme == "http" && proxy != nil && !strings.HasPrefix(proxy.Scheme, "socks")
 }
 
@@ -26,7 +27,7 @@ func losesOwner(scheme string, proxy *url.URL) bool {
 // the proxy of a Base that wraps an [http.Transport].
 func isEnvironmentProxy(scheme, addr, peer string) bool {
 	proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: scheme, Host: addr}})
-	return losesOwner(scheme, proxy) && proxy.Hostname() == (&url.URL{Host: peer}).Hostname()
+	return routesByHost(scheme, proxy) && proxy.Hostname() == (&url.URL{Host: peer}).Hostname()
 }
 
 // baseFor returns what sends a request to the member at addr. A group that is exempt from the proxy of
@@ -42,10 +43,10 @@ func (t *Transport) baseFor(request *http.Request, addr string) (http.RoundTripp
 	if err != nil || proxy == nil {
 		return base, err
 	}
-	if ofGroup, err := base.Proxy(request); err == nil && ofGroup == nil {
+	if groupProxy, err := base.Proxy(request); err == nil && groupProxy == nil {
 		return t.direct, nil
 	}
-	if losesOwner(request.URL.Scheme, proxy) {
+	if routesByHost(request.URL.Scheme, proxy) {
 		return nil, proxyError(addr, proxy.Host)
 	}
 	return base, nil

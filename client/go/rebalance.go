@@ -47,14 +47,16 @@ func (r *Registration) Served(key string, cost int) {
 	if m == nil {
 		m = r.meter()
 	}
-	if cost > 0 {
-		position, cost := ring.Position(false, key), uint64(min(cost, maxServedCost))
-		m.Add(position, cost)
-		m.Largest.Add(key, position, cost)
+	if cost <= 0 {
+		return
 	}
+	position := ring.Position(false, key)
+	cappedCost := uint64(min(cost, maxServedCost))
+	m.Add(position, cappedCost)
+	m.Largest.Add(key, position, cappedCost)
 }
 
-// meter creates the meter on first use. It also starts the rounds, unless inherit does that.
+// meter creates the meter on first use. It also starts the rounds, unless inheritDisabledPoints does that.
 func (r *Registration) meter() *balance.Member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,8 +64,8 @@ func (r *Registration) meter() *balance.Member {
 		return m
 	}
 	s := &r.service
-	hold := cmp.Or(int((s.RebalanceHold+s.LoadInterval-1)/s.LoadInterval), defaultHoldRounds)
-	m := balance.NewMember(hold, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	holdRounds := cmp.Or(int((s.RebalanceHold+s.LoadInterval-1)/s.LoadInterval), defaultHoldRounds)
+	m := balance.NewMember(holdRounds, rand.New(rand.NewPCG(rand.Uint64(), 0)))
 	r.balance.Store(m)
 	if !r.hasEnded() && !s.Rebalance {
 		r.tasks.Go(func() { r.runRounds(m) })
@@ -71,11 +73,12 @@ func (r *Registration) meter() *balance.Member {
 	return m
 }
 
-// inherit takes over the disabled points of an earlier instance, before the first write replaces its listing.
-func (r *Registration) inherit() {
+// inheritDisabledPoints takes over the disabled points of an earlier instance, before the first write replaces its listing.
+func (r *Registration) inheritDisabledPoints() {
 	w, err := r.Watch()
 	if err != nil {
-		return // the registration is being closed
+		// The registration is being closed.
+		return
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, inheritTimeout)
 	defer cancel()
@@ -88,6 +91,7 @@ func (r *Registration) inherit() {
 	r.tasks.Go(func() { r.runRounds(m) })
 }
 
+// runRounds measures and reports the load once in each LoadInterval, until the registration ends.
 func (r *Registration) runRounds(m *balance.Member) {
 	for start := time.Now(); sleep(r.ctx, r.service.LoadInterval); {
 		var g balance.Group
@@ -97,7 +101,8 @@ func (r *Registration) runRounds(m *balance.Member) {
 		now := time.Now()
 		minutes := now.Sub(start).Minutes()
 		m.Round(minutes, g)
-		if m.Largest.Round(float64(m.Report) * minutes) {
+		hasNewResult := m.Largest.Round(float64(m.Report) * minutes)
+		if hasNewResult {
 			r.log.Info("regfast: the largest key has much of this member's load", "key", m.Largest.Key, "percent", m.Largest.Percent)
 		}
 		start = now
@@ -116,6 +121,7 @@ func (r *Registration) reportLoad(m *balance.Member) {
 	r.stepLocked()
 }
 
+// groupOfRound summarizes the copy of the group for a round of rebalancing.
 func (r *Registration) groupOfRound() (g balance.Group) {
 	v := r.watch.Load().view()
 	s := cmp.Or(v.snapshot, &Snapshot{})
@@ -124,13 +130,15 @@ func (r *Registration) groupOfRound() (g balance.Group) {
 		return g
 	}
 	g.IsCurrent = v.stateNow() == Current && r.isSelf(self) && r.isRegistered()
-	g.IsOff, g.Disabled = self.RebalancingOff, self.DisabledPoints
-	g.IsMoving = r.exclusive != nil && !r.exclusive.isSettled() ||
-		slices.ContainsFunc(s.Members, func(m *Member) bool { return m.NextWeight >= 0 })
+	g.IsOff = self.RebalancingOff
+	g.Disabled = self.DisabledPoints
+	isTransferring := r.exclusive != nil && !r.exclusive.isSettled()
+	g.IsMoving = isTransferring || slices.ContainsFunc(s.Members, func(m *Member) bool { return m.NextWeight >= 0 })
 	if !self.InRing || s.Placement != "v2" {
 		return g
 	}
-	g.Ring, g.Pins = s.owners.ring, self.Pins
+	g.Ring = s.owners.ring
+	g.Pins = self.Pins
 	for _, m := range s.Members {
 		if m == self {
 			g.Self = len(g.Reports)

@@ -61,23 +61,31 @@ func isRefusal(err error) bool {
 		errors.Is(err, ErrTLS) || errors.Is(err, ErrInvalid)
 }
 
-// Limits of a request to a registry.
+// These are the limits of a request to a registry.
 const (
-	MaxKeySize = 65264 // bytes of a key
-	MaxOwners  = 1024  // members of a replica set
-	MaxWeight  = 65535 // weight of a member
-	MaxCost    = 65535 // cost of a request
+	// MaxKeySize is the largest size of a key, in bytes.
+	MaxKeySize = 65264
+	// MaxOwners is the largest number of members in a replica set.
+	MaxOwners = 1024
+	// MaxWeight is the largest weight of a member.
+	MaxWeight = 65535
+	// MaxCost is the largest cost of a request.
+	MaxCost = 65535
 )
 
 // A ClusterState says how far an answer can be trusted.
 type ClusterState uint8
 
-// The cluster states, from worst to best.
+// The cluster states are ordered from worst to best.
 const (
-	Unavailable ClusterState = iota // there is no answer
-	Stale                           // the answer may miss members, or list dead ones
-	Alone                           // the registry has no majority, and lists the members that it hears
-	Current                         // the registry hears a majority of the registries
+	// Unavailable means that there is no answer.
+	Unavailable ClusterState = iota
+	// Stale means that the answer may miss members, or list dead ones.
+	Stale
+	// Alone means that the registry has no majority, and lists only the members that it can reach.
+	Alone
+	// Current means that the registry is connected to a majority of the registries.
+	Current
 )
 
 // String returns the state's name in lower case.
@@ -87,8 +95,9 @@ func (s ClusterState) String() string {
 
 // An Owner is the member to which a key is mapped.
 type Owner struct {
-	ID   string
-	Addr string // as the member has registered it, usually HOST:PORT
+	ID string
+	// Addr is the address that the member has registered, usually HOST:PORT.
+	Addr string
 
 	// FencingToken stands for one membership of a group in etcd, and is greater for later ones. A
 	// store that refuses lower tokens keeps former owners from writing. It is 0 if there is none.
@@ -100,33 +109,50 @@ type Owner struct {
 
 // A Member is one instance of a service. Snapshots share their members, so do not modify one.
 type Member struct {
-	ID         string
-	Addr       string
-	Weight     int
-	NextWeight int    // the weight that it has announced for a handover, or -1
-	State      string // "alive", "leaving", "left", "failed" or "draining"
-	Reason     string // for its state and health, such as "registered" or "check_failed"
-	Since      time.Time
-	InRing     bool // whether it can own keys
-	Healthy    bool
-	Failure    string // if it is unhealthy: "error", "timeout" or "never_passed"
-	Output     string // of its failed check
-	HashKey    string // empty if the placement hashes the id
-	Meta       map[string]string
-	Source     string        // "gossip", "lease", "etcd", "kubernetes" or "etcd_import"
-	Instance   uint64        // of its lease, or 0
-	TTL        time.Duration // of its lease, or 0
+	ID     string
+	Addr   string
+	Weight int
+	// NextWeight is the weight that the member has announced for a handover, or -1.
+	NextWeight int
+	// State is "alive", "leaving", "left", "failed" or "draining".
+	State string
+	// Reason explains the state and the health. Examples are "registered" and "check_failed".
+	Reason string
+	Since  time.Time
+	// InRing says whether the member can own keys.
+	InRing  bool
+	Healthy bool
+	// Failure is "error", "timeout" or "never_passed" if the member is unhealthy, and otherwise empty.
+	Failure string
+	// Output is the text of the failed health check.
+	Output string
+	// HashKey is empty if the placement hashes the id.
+	HashKey string
+	Meta    map[string]string
+	// Source is "gossip", "lease", "etcd", "kubernetes" or "etcd_import".
+	Source string
+	// Instance and TTL are those of the member's lease. They are 0 if it has none.
+	Instance uint64
+	TTL      time.Duration
 
-	// These are described in docs/reference/rebalancing.md and docs/reference/placements.md.
-	Load           uint64   // the cost that it serves per minute, or 0 without a report
-	DisabledPoints string   // a bitmap in hexadecimal digits, or empty
-	Pins           []uint64 // the positions of the keys that an operator has pinned to it, ascending
-	MarkedWeight   int      // that an operator has set, or 0; Weight already follows it
-	RebalancingOff bool     // by an operator, in the whole group
+	// docs/reference/rebalancing.md and docs/reference/placements.md describe the following fields.
 
-	zone   string
-	size   int64  // in a copy
-	digest uint64 // its term of the group's digest
+	// Load is the cost that the member serves per minute, or 0 without a report.
+	Load uint64
+	// DisabledPoints is a bitmap in hexadecimal digits, or empty.
+	DisabledPoints string
+	// Pins has the positions of the keys that an operator has pinned to the member, in ascending order.
+	Pins []uint64
+	// MarkedWeight is the weight that an operator has set, or 0. Weight already reflects it.
+	MarkedWeight int
+	// RebalancingOff is set if an operator has turned rebalancing off in the whole group.
+	RebalancingOff bool
+
+	zone string
+	// size is the approximate number of bytes that the member takes in a copy of the group.
+	size int64
+	// digest is the member's term in the sum from which the group's digest is computed.
+	digest uint64
 }
 
 // Zone returns the member's metadata "zone". Members without it share one unnamed zone.
@@ -137,6 +163,7 @@ func (m *Member) isActive() bool { return m.State == "alive" || m.State == "leav
 
 func (m *Member) isRunning() bool { return m.State != "left" && m.State != "failed" }
 
+// nameOf returns the name of an enumeration's value, or "unknown".
 func nameOf(value uint8, names ...string) string {
 	if int(value) < len(names) {
 		return names[value]

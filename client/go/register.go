@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -96,8 +95,9 @@ type Service struct {
 	LoadInterval time.Duration
 }
 
+// check returns the first mistake in a service whose defaults have been filled in.
 func (s *Service) check() error {
-	errs := []error{
+	return cmp.Or(
 		checkName("Group", s.Group),
 		checkName("ID", s.ID),
 		checkName("Addr", s.Addr),
@@ -111,72 +111,124 @@ func (s *Service) check() error {
 		s.checkRebalancing(),
 		checkRange("DrainDelay", s.DrainDelay, 0, time.Hour),
 		checkRange("HandoverTimeout", s.HandoverTimeout, 0, time.Hour),
+		s.checkPort(),
+		checkWholeSeconds("TTL", s.TTL),
+		checkWholeSeconds("CloseGrace", s.CloseGrace),
+		s.checkHandoverPlacement(),
+		s.checkMeta(),
+	)
+}
+
+func (s *Service) checkPort() error {
+	_, port, err := net.SplitHostPort(s.Addr)
+	if err != nil || !isPort(port) {
+		return fmt.Errorf("%w: Addr %q: expected HOST:PORT, with a port of 1 to 65535", ErrInvalid, s.Addr)
 	}
-	invalid := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...)))
+	return nil
+}
+
+func checkWholeSeconds(what string, value time.Duration) error {
+	if value%time.Second != 0 {
+		return fmt.Errorf("%w: %s %v: expected whole seconds", ErrInvalid, what, value)
 	}
-	_, port, _ := net.SplitHostPort(s.Addr) // after an error the port is empty
-	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 {
-		invalid("Addr %q: expected HOST:PORT, with a port of 1 to 65535", s.Addr)
+	return nil
+}
+
+func (s *Service) handsOver() bool { return s.Handover != nil || s.Exclusive != nil }
+
+func (s *Service) checkHandoverPlacement() error {
+	if s.handsOver() && s.Placement != "" && !ring.Supports(s.Placement) {
+		return fmt.Errorf("%w: Placement %q: a handover needs v2 or crc32", ErrInvalid, s.Placement)
 	}
-	if s.TTL%time.Second != 0 || s.CloseGrace%time.Second != 0 {
-		invalid("TTL %v and CloseGrace %v: expected whole seconds", s.TTL, s.CloseGrace)
-	}
-	handsOver := s.Handover != nil || s.Exclusive != nil
-	if handsOver && s.Placement != "" && !ring.Supports(s.Placement) {
-		invalid("Placement %q: a handover needs v2 or crc32", s.Placement)
-	}
-	pairs, size := len(s.Meta), 0
-	if s.Handover != nil { // the next weight is sent as metadata
-		pairs, size = pairs+1, len(nextWeightKey+"65535")
+	return nil
+}
+
+// checkMeta checks that the metadata is valid, and leaves room for the pairs that a handover adds later.
+func (s *Service) checkMeta() error {
+	pairs := len(s.Meta)
+	size := 0
+	if s.Handover != nil {
+		pairs++
+		size += len(nextWeightKey + "65535")
 	}
 	if s.Exclusive != nil {
-		pairs, size = pairs+2, size+len(exclusiveKey+lifecycle.StatusJoining+problemKey)+exclusive.MaxProblemSize
+		pairs += 2
+		size += len(exclusiveKey+lifecycle.StatusJoining+problemKey) + exclusive.MaxProblemSize
 	}
 	for key, value := range s.Meta {
-		size += len(key) + len(value)
-		if key == "" || key == nextWeightKey || strings.Contains(key, "=") || strings.ContainsFunc(key+value, isControl) {
-			invalid("Meta[%q]: expected no control characters, and a key without '=' other than %q", key, nextWeightKey)
+		if err := checkMetaPair(key, value); err != nil {
+			return err
 		}
+		size += len(key) + len(value)
 	}
-	errs = append(errs, checkRange("the number of pairs in Meta", pairs, 0, 256), checkRange("the size of Meta", size, 0, 4096))
-	return cmp.Or(errs...)
+	return cmp.Or(
+		checkRange("the number of pairs in Meta", pairs, 0, maxMetaPairs),
+		checkRange("the size of Meta", size, 0, maxMetaText),
+	)
+}
+
+func checkMetaPair(key, value string) error {
+	switch {
+	case key == "":
+		return fmt.Errorf("%w: Meta[%q]: expected a key that is not empty", ErrInvalid, key)
+	case key == nextWeightKey:
+		return fmt.Errorf("%w: Meta[%q]: the library reserves this key; choose another", ErrInvalid, key)
+	case strings.Contains(key, "="):
+		return fmt.Errorf("%w: Meta[%q]: expected a key without '='", ErrInvalid, key)
+	case strings.ContainsFunc(key+value, isControl):
+		return fmt.Errorf("%w: Meta[%q]: expected no control characters in the key or the value", ErrInvalid, key)
+	}
+	return nil
 }
 
 // A Registration keeps this process in a group by renewing a lease. It holds a connection to one
 // registry, which therefore notices a crash at once, and fails over without moving a key.
 type Registration struct {
-	client    *Client
-	service   Service
-	instance  uint64
-	started   time.Time
-	log       *slog.Logger
-	ctx       context.Context // ends with the registration
-	cancel    context.CancelFunc
-	tasks     sync.WaitGroup
-	close     func() error
-	exclusive *exclusiveMember      // nil without Service.Exclusive
-	guess     *guess                // nil if Addr has a host
-	holder    *conn                 // belongs to renew, and afterwards to leave
-	watch     atomic.Pointer[Watch] // is opened on first use, with mu held
-	weighing  chan struct{}         // is held during a change of the weight
+	client   *Client
+	service  Service
+	instance uint64
+	started  time.Time
+	log      *slog.Logger
+	// ctx ends with the registration.
+	ctx    context.Context
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+	close  func() error
 
-	balance atomic.Pointer[balance.Member] // is created on first use, with mu held
+	// exclusive is nil without Service.Exclusive.
+	exclusive *exclusiveMember
+	// addrDetector is nil if Service.Addr has a host.
+	addrDetector *addrDetector
+	// holder is the connection that holds the lease. Only renew uses it, and afterwards leave.
+	holder *conn
+	// weightLock serializes the calls of SetWeight. It is a channel, so that a context can end the wait for it.
+	weightLock chan struct{}
+
+	// watch and balance are created on first use, with mu held.
+	watch   atomic.Pointer[Watch]
+	balance atomic.Pointer[balance.Member]
 
 	mu        monitor
 	life      *lifecycle.Machine
 	stepTimer *time.Timer
-	fields    fields // that the member should have
-	stored    fields // that a registry has last stored
-	tried     fields // that the last round has started with
-	sequence  uint64
-	expiry    time.Time // of the lease; zero until a registry has stored it
-	err       error     // of the lease
-	refusal   error     // of the weight; valid while life.IsRefused
+	// fields are what the member should publish now.
+	fields fields
+	// storedFields are what a registry has last stored.
+	storedFields fields
+	// attemptedFields are what the last finished renewal began with.
+	attemptedFields fields
+	sequence        uint64
+	// leaseExpiry is zero until a registry has stored the lease.
+	leaseExpiry time.Time
+	// err says why the member is not registered, or is nil.
+	err error
+	// weightErr says why the registries refuse the weight. It is valid while life.IsRefused is true.
+	weightErr error
 	handover  handoverState
-	slowStart *slowStart // nil without Service.SlowStart
-
-	hasRecovered bool // from a failed check, and updateAddr has not noted that yet
+	// slowStart is nil without Service.SlowStart.
+	slowStart *slowStart
+	// hasRecovered is set when the member becomes healthy again, until updateAddr has seen that.
+	hasRecovered bool
 }
 
 var lastInstance struct {
@@ -184,7 +236,8 @@ var lastInstance struct {
 	value uint64
 }
 
-// newInstance increases within a process, since a deleted instance cannot be used again.
+// newInstance returns the instance number of a new lease. The numbers increase within a process, since a
+// deleted instance cannot be used again.
 func newInstance() uint64 {
 	lastInstance.Lock()
 	defer lastInstance.Unlock()
@@ -213,24 +266,27 @@ func (c *Client) Register(s Service) (*Registration, error) {
 		return nil, err
 	}
 	r := &Registration{
-		client:   c,
-		service:  s,
-		instance: newInstance(),
-		log:      c.options.Logger.With("group", s.Group, "id", s.ID),
-		weighing: make(chan struct{}, 1),
-		started:  time.Now(),
-		life:     lifecycle.New(s.lifecycleOptions()),
-		fields:   fields{addr: s.Addr},
-		guess:    newGuess(s.Addr),
-		err:      errNotRegistered,
+		client:       c,
+		service:      s,
+		instance:     newInstance(),
+		log:          c.options.Logger.With("group", s.Group, "id", s.ID),
+		weightLock:   make(chan struct{}, 1),
+		started:      time.Now(),
+		life:         lifecycle.New(s.lifecycleOptions()),
+		fields:       fields{addr: s.Addr},
+		addrDetector: newGuess(s.Addr),
+		err:          errNotRegistered,
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.isClosed {
 		return nil, ErrClosed
 	}
-	if x := s.Exclusive; x != nil && x.Map != nil && x.Map.encoded().isClaimed.Swap(true) {
-		return nil, fmt.Errorf("%w: Exclusive: Map has been registered before; create one for each registration", ErrInvalid)
+	if x := s.Exclusive; x != nil && x.Map != nil {
+		wasClaimed := x.Map.encoded().isClaimed.Swap(true)
+		if wasClaimed {
+			return nil, fmt.Errorf("%w: Exclusive: Map has been registered before; create one for each registration", ErrInvalid)
+		}
 	}
 	c.registrations[r] = true
 	r.ctx, r.cancel = context.WithCancel(c.ctx)
@@ -252,7 +308,7 @@ func (r *Registration) start() {
 		r.tasks.Go(r.slowStart.run)
 	}
 	r.tasks.Go(r.renew)
-	if r.guess != nil {
+	if r.addrDetector != nil {
 		r.tasks.Go(r.awaitServer)
 	}
 }
@@ -266,7 +322,7 @@ func (r *Registration) Err() error {
 	defer r.mu.Unlock()
 	r.checkExpiry()
 	if r.err == nil && r.life.IsRefused() {
-		return r.refusal
+		return r.weightErr
 	}
 	return r.err
 }
@@ -294,15 +350,20 @@ func (r *Registration) Wait(ctx context.Context) error {
 	return r.wait(ctx, func() bool {
 		// A successor is a standby until its trial has passed, for which its server must be running.
 		isOnTrial := r.fields.IsUnhealthy && r.life.IsHealthy()
-		isStored := r.err == nil || isOnTrial && errors.Is(r.err, ErrStandby)
-		return isStored && r.stored == r.fields && (!r.life.IsStarting() || r.fields.IsUnhealthy)
+		isStandbyOnTrial := isOnTrial && errors.Is(r.err, ErrStandby)
+		isStored := r.err == nil || isStandbyOnTrial
+		awaitsFirstWeight := r.life.IsStarting() && !r.fields.IsUnhealthy
+		return isStored && r.storedFields == r.fields && !awaitsFirstWeight
 	})
 }
 
+// wait calls isDone with mu held until it returns true. It fails if ctx or the registration ends, or if the
+// registries refuse the latest fields.
 func (r *Registration) wait(ctx context.Context, isDone func() bool) (err error) {
 	ctxErr := r.mu.await(ctx, func() bool {
-		if r.checkExpiry(); r.isStored() && r.life.IsRefused() {
-			err = r.refusal
+		r.checkExpiry()
+		if r.isStored() && r.life.IsRefused() {
+			err = r.weightErr
 			return true
 		}
 		if isDone() {
@@ -310,8 +371,12 @@ func (r *Registration) wait(ctx context.Context, isDone func() bool) (err error)
 			return true
 		}
 		err = cmp.Or(r.err, ErrUnavailable)
-		hasTried := r.tried == r.fields || r.life.Phase() == lifecycle.Reading
-		return r.hasEnded() || hasTried && (isRefusal(err) || errors.Is(err, ErrLimit))
+		if r.hasEnded() {
+			return true
+		}
+		hasTried := r.attemptedFields == r.fields || r.life.Phase() == lifecycle.Reading
+		isRejected := isRefusal(err) || errors.Is(err, ErrLimit)
+		return hasTried && isRejected
 	})
 	if ctxErr != nil {
 		return fmt.Errorf("%w: %w", err, ctxErr)
@@ -342,7 +407,9 @@ func (r *Registration) SetHealth(err error) {
 		if r.slowStart != nil && r.fields.IsUnhealthy != health.IsUnhealthy {
 			r.slowStart.changeHealth(health.IsUnhealthy)
 		}
-		r.hasRecovered = r.hasRecovered || r.fields.IsUnhealthy && !health.IsUnhealthy
+		if r.fields.IsUnhealthy && !health.IsUnhealthy {
+			r.hasRecovered = true
+		}
 		r.life.SetHealth(health)
 	})
 }
@@ -360,8 +427,8 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 		return err
 	}
 	select {
-	case r.weighing <- struct{}{}:
-		defer func() { <-r.weighing }()
+	case r.weightLock <- struct{}{}:
+		defer func() { <-r.weightLock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -370,8 +437,15 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 	}
 	isTaken := func() bool { return r.life.Phase() != lifecycle.Announcing || r.life.IsRefused() }
 	if err := r.mu.await(ctx, isTaken); err != nil {
-		return cmp.Or(r.requestWeight(weight, false), err) // the end of ctx ends the handover
+		// The end of ctx ends the handover, so the member takes its weight at once.
+		requestErr := r.requestWeight(weight, false)
+		return cmp.Or(requestErr, err)
 	}
+	return r.awaitStoredWeight(ctx, weight)
+}
+
+// awaitStoredWeight waits until a registry has stored a weight, for at most the client's timeout.
+func (r *Registration) awaitStoredWeight(ctx context.Context, weight int) error {
 	ctx, cancel := context.WithTimeout(ctx, r.client.options.Timeout)
 	defer cancel()
 	var closed error
@@ -380,14 +454,16 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 			closed = r.whyClosed()
 			return true
 		}
-		return r.isStored() && r.stored.Weights == lifecycle.Weights{Weight: weight, NextWeight: lifecycle.None}
+		return r.isStored() && r.storedFields.Weights == lifecycle.Weights{Weight: weight, NextWeight: lifecycle.None}
 	})
 	return cmp.Or(closed, err)
 }
 
+// requestWeight passes a new weight to the lifecycle. With mayAnnounce, a handover may precede the change.
 func (r *Registration) requestWeight(weight int, mayAnnounce bool) (err error) {
 	r.report(func() {
-		if r.life.SetWeight(weight, mayAnnounce) != nil {
+		err = r.life.SetWeight(weight, mayAnnounce)
+		if err != nil {
 			err = r.whyClosed()
 		}
 	})
@@ -477,12 +553,15 @@ func (r *Registration) Ownership(ctx context.Context, key string) (Ownership, er
 // Member returns this member as the copy in Watch lists it. It is nil if the copy lacks the member, or
 // has another process under its id.
 func (r *Registration) Member() *Member {
-	if w, err := r.Watch(); err == nil {
-		if m := cmp.Or(w.Snapshot(), &Snapshot{}).Member(r.service.ID); m != nil && m.Addr == r.Addr() {
-			return m
-		}
+	w, err := r.Watch()
+	if err != nil {
+		return nil
 	}
-	return nil
+	m := cmp.Or(w.Snapshot(), &Snapshot{}).Member(r.service.ID)
+	if m == nil || m.Addr != r.Addr() {
+		return nil
+	}
+	return m
 }
 
 // Track is like [Watch.Track] for this member. It loses all keys when another process takes its id.

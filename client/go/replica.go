@@ -18,43 +18,59 @@ const (
 	// snapshotTimeout limits a whole first update. The client's timeout applies to each of its pages.
 	snapshotTimeout = 5 * time.Minute
 
-	// The limits of a registry's own wait for members.
-	minMembersWait, maxMembersWait = 3 * time.Second, time.Minute
+	// A replica waits for missing members within the same limits as a registry does.
+	minMembersWait = 3 * time.Second
+	maxMembersWait = time.Minute
 )
 
 // A subscription is a WATCH on a connection of its own, since it ends only with its connection.
 type subscription struct {
 	stream
-	conn      *conn
-	frames    chan frame   // pages and replies to heartbeats, in order
-	state     ClusterState // of the last update; Unavailable if it cannot be used
-	confirmed time.Time    // when the last request was sent that has been answered
+	conn *conn
+	// frames has the pages and the replies to heartbeats, in order.
+	frames chan frame
+	// state is that of the last update, or Unavailable if that update cannot be used.
+	state ClusterState
+	// confirmedAt is the time at which the last answered request was sent.
+	confirmedAt time.Time
 }
 
 // subscribe finds the best registry for a group, and reads its first update. The registry that has
 // sent the known snapshot sends only what has changed.
 func (c *Client) subscribe(ctx context.Context, known *Snapshot, previous *conn) outcome[*subscription] {
-	request := le.AppendUint64(le.AppendUint64(appendNames(nil, known.Group), known.instance), known.version)
+	request := appendNames(nil, known.Group)
+	request = le.AppendUint64(request, known.instance)
+	request = le.AppendUint64(request, known.version)
 	s := search[*subscription]{client: c, previous: previous, stagger: hedgeDelay, timeout: snapshotTimeout}
 	s.try = func(ctx context.Context, cn *conn) (*subscription, ClusterState, error) {
-		sub := &subscription{conn: cn, frames: make(chan frame, 16), confirmed: time.Now()}
-		sub.received, sub.maxSize = known, int64(c.options.MaxCopyMemory)
+		sub := &subscription{conn: cn, frames: make(chan frame, 16), confirmedAt: time.Now()}
+		sub.received = known
+		sub.maxSize = int64(c.options.MaxCopyMemory)
 		cn.send(opWatch, request, cn.into(sub.frames))
-		var err error
-		for isComplete := false; err == nil && !isComplete; {
-			var f frame
-			pageCtx, cancel := context.WithTimeout(ctx, c.options.Timeout)
-			if f, err = cn.receive(pageCtx, sub.frames); err == nil {
-				isComplete, err = sub.take(f, known)
-			}
-			cancel()
-		}
+		err := sub.readFirstUpdate(ctx, known, c.options.Timeout)
 		if err != nil {
-			sub.stream = stream{received: known} // the search keeps its best failure
+			// The search keeps its best failure, which must not keep a partial update in memory.
+			sub.stream = stream{received: known}
 		}
 		return sub, sub.state, err
 	}
 	return s.run(ctx)
+}
+
+// readFirstUpdate applies pages until an update is complete.
+func (s *subscription) readFirstUpdate(ctx context.Context, known *Snapshot, pageTimeout time.Duration) error {
+	for {
+		pageCtx, cancel := context.WithTimeout(ctx, pageTimeout)
+		f, err := s.conn.receive(pageCtx, s.frames)
+		cancel()
+		if err != nil {
+			return err
+		}
+		isComplete, err := s.applyPage(f, known)
+		if err != nil || isComplete {
+			return err
+		}
+	}
 }
 
 var (
@@ -62,31 +78,38 @@ var (
 	errNotSynchronized = errors.New("not synchronized")
 )
 
-// take applies a page. After a complete update it sets the state, given the published snapshot.
-func (s *subscription) take(f frame, published *Snapshot) (isComplete bool, err error) {
+// applyPage adds a page to the stream. After a complete update it sets the state, given the published snapshot.
+func (s *subscription) applyPage(f frame, published *Snapshot) (isComplete bool, err error) {
 	state, err := f.result()
 	if err != nil {
 		return false, err
 	}
-	if isComplete, err = s.apply(f.payload); err != nil {
+	isComplete, err = s.apply(f.payload)
+	if err != nil {
 		return false, fmt.Errorf("%w: %w", errOutOfSync, err)
-	} else if !isComplete {
+	}
+	if !isComplete {
 		return false, nil
 	}
-	isEmpty := len(s.received.Members) == 0
-	isOther := published.owners != nil && published.instance != s.received.instance
-	gossips := func(m *Member) bool { return m.InRing && m.Source == "gossip" }
-	switch {
-	case state == Stale && (isEmpty || isOther):
-		// A stale registry may know less than the one from which the copy came.
-		state = Unavailable
-	case isEmpty && isOther && slices.ContainsFunc(published.Members, gossips):
-		// Members that gossip stay listed after they have gone. So this registry has never met
-		// them, as after a restart without a data directory.
-		state = Unavailable
-	}
 	s.state = state
+	if s.mayKnowLessThan(published) {
+		s.state = Unavailable
+	}
 	return true, nil
+}
+
+// mayKnowLessThan reports whether the received update must not replace the published snapshot.
+func (s *subscription) mayKnowLessThan(published *Snapshot) bool {
+	isEmpty := len(s.received.Members) == 0
+	isOtherRegistry := published.owners != nil && published.instance != s.received.instance
+	if s.state == Stale {
+		// A stale registry may know less than the one from which the copy came.
+		return isEmpty || isOtherRegistry
+	}
+	// Members that gossip stay listed after they have gone. So a registry that lists none has never met
+	// them, as after a restart without a data directory.
+	gossips := func(m *Member) bool { return m.InRing && m.Source == "gossip" }
+	return isEmpty && isOtherRegistry && slices.ContainsFunc(published.Members, gossips)
 }
 
 func (s *subscription) notSynchronized() error {
@@ -96,14 +119,19 @@ func (s *subscription) notSynchronized() error {
 
 // A view is what the readers of a replica see. It never changes.
 type view struct {
-	snapshot *Snapshot // nil before the first one, and after the replica has ended
+	// snapshot is nil before the first update, and after the replica has ended.
+	snapshot *Snapshot
 	state    ClusterState
-	expiry   time.Time // of the state
-	err      error     // why there is no registry to follow
-	source   *conn     // that last made the copy current; nil if its registry has not stayed current
+	// expiry is the time at which the state becomes Stale.
+	expiry time.Time
+	// err says why there is no registry to follow, or is nil.
+	err error
+	// source is the connection that last made the copy current. It is nil if its registry has not stayed current.
+	source *conn
 }
 
-// stateNow does not rely on the timer of the replica, which may be late after a pause.
+// stateNow returns the state according to the clock. The replica's timer may be late after a pause of this
+// process.
 func (v *view) stateNow() ClusterState {
 	if time.Until(v.expiry) <= 0 {
 		return min(v.state, Stale)
@@ -116,23 +144,32 @@ type replica struct {
 	pools  poolCache
 	client *Client
 	group  string
-	refs   int // guarded by the client's mu
+	// refs counts the open watches. The client's mu guards it.
+	refs   int
 	cancel context.CancelFunc
 	done   chan struct{}
 	expiry *time.Timer
 
-	membersWaited time.Duration // see waitForMembers; belongs to run
+	// membersWaited is the time that waitForMembers has counted. Only the goroutine of run uses it.
+	membersWaited time.Duration
 
-	mu       monitor
-	view     atomic.Pointer[view] // is written with mu held
+	mu monitor
+	// view is written with mu held, and read without it.
+	view     atomic.Pointer[view]
 	trackers map[*Tracker]bool
 	waiters  map[*failureWaiter]bool
 }
 
 func (c *Client) startReplica(group string) *replica {
 	ctx, cancel := context.WithCancel(c.ctx)
-	r := &replica{client: c, group: group, cancel: cancel, done: make(chan struct{}), trackers: map[*Tracker]bool{}}
-	r.waiters = map[*failureWaiter]bool{}
+	r := &replica{
+		client:   c,
+		group:    group,
+		cancel:   cancel,
+		done:     make(chan struct{}),
+		trackers: map[*Tracker]bool{},
+		waiters:  map[*failureWaiter]bool{},
+	}
 	r.view.Store(&view{})
 	r.expiry = time.AfterFunc(c.options.StaleAfter, func() { r.change(func(*view) {}) })
 	c.tasks.Go(func() {
@@ -157,7 +194,8 @@ func (r *replica) change(edit func(*view)) *view {
 		t.record(old, &v)
 	}
 	r.view.Store(&v)
-	if v.snapshot != old.snapshot || v.state != old.state || v.state != old.stateNow() || v.err != old.err {
+	hasNewState := v.state != old.state || v.state != old.stateNow()
+	if v.snapshot != old.snapshot || hasNewState || v.err != old.err {
 		maps.DeleteFunc(r.waiters, func(w *failureWaiter, _ bool) bool { return w.check(&v) })
 		r.mu.broadcast()
 	}
@@ -172,6 +210,7 @@ func (r *replica) published() *Snapshot {
 	return &Snapshot{Group: r.group}
 }
 
+// run follows one registry after another until ctx ends.
 func (r *replica) run(ctx context.Context) {
 	var previous *conn
 	var err error
@@ -179,12 +218,15 @@ func (r *replica) run(ctx context.Context) {
 		known := r.published()
 		if errors.Is(err, errOutOfSync) {
 			resync := *known
-			resync.instance, resync.version = 0, 0
+			resync.instance = 0
+			resync.version = 0
 			known = &resync
 		}
 		o := r.client.subscribe(ctx, known, previous)
-		previous, err = o.conn, o.failure()
-		if started := time.Now(); err == nil {
+		previous = o.conn
+		err = o.failure()
+		if err == nil {
+			started := time.Now()
 			err = r.follow(ctx, o.value)
 			r.client.options.Logger.Debug("regfast: a watch leaves its registry",
 				"group", r.group, "registry", o.addr, "reason", err)
@@ -198,24 +240,34 @@ func (r *replica) run(ctx context.Context) {
 			r.report(err)
 		}
 		previous.close()
-		pause := backoff(failures, 10*time.Millisecond, 2*time.Second)
-		if errors.Is(err, ErrLimit) { // each attempt downloads the group
-			pause = backoff(failures, 500*time.Millisecond, 30*time.Second)
+		if failures > 0 {
+			sleep(ctx, resubscribeDelay(failures, err))
 		}
-		if ctx.Err() != nil || failures > 0 && !sleep(ctx, pause) {
+		if ctx.Err() != nil {
 			return
 		}
 	}
 }
 
+func resubscribeDelay(failures int, err error) time.Duration {
+	if errors.Is(err, ErrLimit) {
+		// Each attempt downloads a group that is probably still too large.
+		return backoff(failures, 500*time.Millisecond, 30*time.Second)
+	}
+	return backoff(failures, 10*time.Millisecond, 2*time.Second)
+}
+
 // report records why no registry can be followed.
 func (r *replica) report(err error) {
 	old := r.change(func(v *view) {
-		if v.err = err; isRefusal(err) || errors.Is(err, ErrLimit) {
-			v.state, v.source = min(v.state, Stale), nil
+		v.err = err
+		if isRefusal(err) || errors.Is(err, ErrLimit) {
+			v.state = min(v.state, Stale)
+			v.source = nil
 		}
 	})
-	if old.err == nil || isRefusal(err) != isRefusal(old.err) || errors.Is(err, ErrLimit) != errors.Is(old.err, ErrLimit) {
+	isSameKind := isRefusal(err) == isRefusal(old.err) && errors.Is(err, ErrLimit) == errors.Is(old.err, ErrLimit)
+	if old.err == nil || !isSameKind {
 		r.client.options.Logger.Warn("regfast: cannot watch the group", "group", r.group, "error", err)
 	}
 }
@@ -231,7 +283,8 @@ func (r *replica) follow(ctx context.Context, s *subscription) error {
 		probing.Go(func() { r.probe(probeCtx, better) })
 	}
 	ticks := time.Tick(r.client.options.StaleAfter / heartbeatsUntilStale)
-	var pinged time.Time // zero if no heartbeat is outstanding
+	// pingSentAt is zero if no heartbeat is outstanding.
+	var pingSentAt time.Time
 	silentTicks := 0
 	err := r.publish(s)
 	for err == nil {
@@ -240,17 +293,20 @@ func (r *replica) follow(ctx context.Context, s *subscription) error {
 			silentTicks = 0
 			if f.op == opPing {
 				// This counts from the request, since the reply may have waited through a pause.
-				s.confirmed, pinged = pinged, time.Time{}
+				s.confirmedAt = pingSentAt
+				pingSentAt = time.Time{}
 			}
-			if err = r.handle(s, f); s.state == Current {
+			err = r.handle(s, f)
+			if s.state == Current {
 				stopProbing()
 			}
 		case <-ticks:
 			// The last interval is left for the failover, so that the copy stays current.
-			if silentTicks++; silentTicks >= heartbeatsUntilStale-1 && len(s.frames) == 0 {
+			silentTicks++
+			if silentTicks >= heartbeatsUntilStale-1 && len(s.frames) == 0 {
 				err = errors.New("no reply to a heartbeat")
-			} else if pinged.IsZero() {
-				pinged = time.Now()
+			} else if pingSentAt.IsZero() {
+				pingSentAt = time.Now()
 				s.conn.send(opPing, nil, s.conn.into(s.frames))
 			}
 		case state := <-better:
@@ -266,22 +322,27 @@ func (r *replica) follow(ctx context.Context, s *subscription) error {
 	return err
 }
 
+// handle processes a page or the reply to a heartbeat. An error ends the subscription.
 func (r *replica) handle(s *subscription, f frame) error {
 	before := s.state
 	if f.op != opPing {
-		if _, err := s.take(f, r.published()); err != nil {
+		if _, err := s.applyPage(f, r.published()); err != nil {
 			return err
 		}
 	}
 	switch {
-	case s.base != nil: // in the middle of an update
+	case s.base != nil:
+		// More pages of this update will follow.
 		return nil
 	case s.state < before:
 		// Its members are used only if no other registry is better. The copy stays current during that
 		// search, as it does if a registry is silent.
 		return fmt.Errorf("the registry has become %v", s.state)
-	case f.op == opPing && r.waitForMembers(s):
-		return errors.New("the registry is alone, and lacks members")
+	case f.op == opPing:
+		hasWaitEnded := r.waitForMembers(s)
+		if hasWaitEnded {
+			return errors.New("the registry is alone, and lacks members")
+		}
 	}
 	return r.publish(s)
 }
@@ -327,10 +388,19 @@ func (r *replica) waitForMembers(s *subscription) bool {
 	return r.membersWaited >= ttl
 }
 
+// publish shows the subscription's last update to the readers. If that update cannot be trusted yet, it keeps
+// the previous copy and marks it as stale.
 func (r *replica) publish(s *subscription) error {
-	old, ttl := r.published(), r.missingTTL(s)
-	if s.state == Unavailable || s.state == Stale && ttl > 0 || ttl > r.membersWaited {
-		r.change(func(v *view) { v.state, v.err, v.source = min(v.state, Stale), s.notSynchronized(), nil })
+	old := r.published()
+	ttl := r.missingTTL(s)
+	isStaleAndIncomplete := s.state == Stale && ttl > 0
+	awaitsMembers := ttl > r.membersWaited
+	if s.state == Unavailable || isStaleAndIncomplete || awaitsMembers {
+		r.change(func(v *view) {
+			v.state = min(v.state, Stale)
+			v.err = s.notSynchronized()
+			v.source = nil
+		})
 		return nil
 	}
 	if s.received.owners == nil {
@@ -338,7 +408,7 @@ func (r *replica) publish(s *subscription) error {
 			return err
 		}
 	}
-	expiry := s.confirmed.Add(r.client.options.StaleAfter)
+	expiry := s.confirmedAt.Add(r.client.options.StaleAfter)
 	r.membersWaited = 0
 	r.change(func(v *view) {
 		*v = view{snapshot: s.received, state: s.state, expiry: expiry, source: v.source}
@@ -350,7 +420,8 @@ func (r *replica) publish(s *subscription) error {
 	})
 	r.expiry.Reset(time.Until(expiry))
 	if old.owners != s.received.owners {
-		old.owners.dropCache() // trackers may keep the ring for a long time
+		// Trackers may keep the old ring for a long time, but do not need its tables.
+		old.owners.dropCache()
 	}
 	return nil
 }

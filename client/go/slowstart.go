@@ -14,21 +14,24 @@ import (
 )
 
 const (
-	readInterval     = time.Second
-	failedReadFactor = 10 // a member that is listed as unhealthy reads that much less often
+	readInterval = time.Second
+	// A member that is listed as unhealthy reads less often by failedReadFactor.
+	failedReadFactor = 10
 )
 
 // checkSlowStart reports whether the service can start slowly in a group with this placement.
 func (s *Service) checkSlowStart(placement string) error {
 	var problem string
-	switch name, _, _ := strings.Cut(placement, ":"); {
+	name, _, _ := strings.Cut(placement, ":")
+	defaultsToWeight1 := s.Weight == 0 && !ring.Supports(placement)
+	switch {
 	case s.SlowStart == 0:
 		return nil
-	case s.Handover != nil || s.Exclusive != nil:
+	case s.handsOver():
 		problem = "Handover or Exclusive: a member that receives its entries does not start cold; choose one of them"
 	case name == "ketama" || name == "ring_hash":
 		problem = "placement " + placement + ": each step would move keys between the other members; turn it off, or use another placement"
-	case s.Weight == 1 || s.Weight == 0 && !ring.Supports(placement):
+	case s.Weight == 1 || defaultsToWeight1:
 		problem = "weight 1: there is no lower weight to start from; multiply the weights of all members by 10"
 	default:
 		return nil
@@ -46,23 +49,27 @@ func (s *Service) checkSlowStart(placement string) error {
 // The registration's mu guards the fields. The caller of the methods holds mu, except for run and read.
 type slowStart struct {
 	*Registration
-	first       map[string]*Member // the other members that had keys; nil if they are yet to be read
-	established map[string]bool
-	isDue       bool // the health has changed since the last read
+	// initialOwners has the other members that had keys at the first read, by id. It is nil before that read.
+	initialOwners map[string]*Member
+	established   map[string]bool
+	// isReadDue is set if the health has changed since the last read.
+	isReadDue bool
 }
 
 func (p *slowStart) changeHealth(isUnhealthy bool) {
-	if p.isDue = true; isUnhealthy {
-		p.first = nil
+	p.isReadDue = true
+	if isUnhealthy {
+		p.initialOwners = nil
 	}
 }
 
-// serves is false for the members that only panic mode keeps in the ring, which cannot take more load.
+// serves reports whether a member can take more load. One that only panic mode keeps in the ring cannot.
 func serves(m *Member) bool { return m.InRing && m.Healthy }
 
-// takeFirst notes the other owners, which count as established from then on.
-func (p *slowStart) takeFirst(group *Snapshot) (lifecycle.Peers, error) {
-	first, migrated := map[string]*Member{}, 0
+// recordInitialOwners notes the other owners, which count as established from then on.
+func (p *slowStart) recordInitialOwners(group *Snapshot) (lifecycle.Peers, error) {
+	first := map[string]*Member{}
+	migrated := 0
 	for _, m := range group.Members {
 		if serves(m) && m.ID != p.service.ID {
 			first[m.ID] = m
@@ -80,29 +87,34 @@ func (p *slowStart) takeFirst(group *Snapshot) (lifecycle.Peers, error) {
 	if err := p.service.checkSlowStart(group.Placement); err != nil {
 		return lifecycle.PeersDenied, err
 	}
-	p.first, p.established = first, map[string]bool{}
+	p.initialOwners = first
+	p.established = map[string]bool{}
 	return lifecycle.PeersEstablished, nil
 }
 
-// areMostEstablished counts a member that the group lacks as it did before: a restarted registry may not
-// know it yet.
-func (p *slowStart) areMostEstablished(group *Snapshot) bool {
-	newcomers, zoneNewcomers, zoneEstablished := 0, 0, 0
+// updateEstablished applies a read, and reports whether most other owners are established. A member that the
+// group lacks counts as it did before, because a restarted registry may not know it yet.
+func (p *slowStart) updateEstablished(group *Snapshot) bool {
+	newcomers := 0
+	zoneNewcomers := 0
+	zoneEstablished := 0
 	for _, m := range group.Members {
 		delete(p.established, m.ID)
-		switch before, hadKeys := p.first[m.ID]; {
-		case m.ID == p.service.ID:
-		case serves(m) && hadKeys && !p.hasStartedAgain(before, m):
+		if m.ID == p.service.ID || !serves(m) {
+			continue
+		}
+		before, hadKeys := p.initialOwners[m.ID]
+		if hadKeys && !p.hasStartedAgain(before, m) {
 			p.established[m.ID] = true
-		case serves(m):
-			newcomers++
-			if p.sharesZone(m) {
-				zoneNewcomers++
-			}
+			continue
+		}
+		newcomers++
+		if p.sharesZone(m) {
+			zoneNewcomers++
 		}
 	}
 	for id := range p.established {
-		if p.sharesZone(p.first[id]) {
+		if p.sharesZone(p.initialOwners[id]) {
 			zoneEstablished++
 		}
 	}
@@ -116,12 +128,14 @@ func (p *slowStart) sharesZone(m *Member) bool {
 	return m.zone != "" && m.zone == p.service.Meta["zone"]
 }
 
-// hasStartedAgain does not rely on Since alone, because that can also change with the registry.
+// hasStartedAgain reports whether another member has begun a slow start of its own. Since alone does not show
+// that, because it can also change with the registry.
 func (p *slowStart) hasStartedAgain(before, now *Member) bool {
-	return now.Weight < before.Weight || !now.Since.Equal(before.Since) && now.Weight <= p.life.StepWeight()
+	hasRejoinedWithLowWeight := !now.Since.Equal(before.Since) && now.Weight <= p.life.StepWeight()
+	return now.Weight < before.Weight || hasRejoinedWithLowWeight
 }
 
-// classify returns an error only with PeersDenied.
+// classify interprets a read of the group for the lifecycle. It returns an error only with PeersDenied.
 func (p *slowStart) classify(group *Snapshot, err error) (lifecycle.Peers, error) {
 	switch {
 	case errors.Is(err, ErrNotFound):
@@ -131,34 +145,40 @@ func (p *slowStart) classify(group *Snapshot, err error) (lifecycle.Peers, error
 	case err != nil:
 		return lifecycle.PeersUnavailable, nil
 	}
-	if p.first == nil || p.fields.IsUnhealthy {
-		if peers, err := p.takeFirst(group); peers != lifecycle.PeersEstablished {
+	if p.initialOwners == nil || p.fields.IsUnhealthy {
+		peers, err := p.recordInitialOwners(group)
+		if peers != lifecycle.PeersEstablished {
 			return peers, err
 		}
 	}
-	if !p.areMostEstablished(group) {
+	areMostEstablished := p.updateEstablished(group)
+	if !areMostEstablished {
 		return lifecycle.PeersNew, nil
 	}
 	return lifecycle.PeersEstablished, nil
 }
 
-// read returns the time until the next read.
+// read fetches the group, reports it to the lifecycle, and returns the time until the next read.
 func (p *slowStart) read() time.Duration {
 	var read lifecycle.Read
-	pause, isListedUnhealthy := readInterval, false
+	pause := readInterval
+	isListedUnhealthy := false
 	group, err := p.client.snapshot(p.ctx, p.service.Group)
 	if err == nil {
-		pause += time.Duration(len(group.Members)) * time.Millisecond // bounds the traffic
+		// A larger group is read less often, which bounds the traffic.
+		pause += time.Duration(len(group.Members)) * time.Millisecond
 		read.Members = len(group.Members)
 		if self := group.Member(p.service.ID); self != nil {
 			isListedUnhealthy = !self.Healthy
-			read.IsDrained, read.IsKept = self.Reason == "drained", isListedUnhealthy && self.InRing
+			read.IsDrained = self.Reason == "drained"
+			read.IsKept = isListedUnhealthy && self.InRing
 		}
 	}
 	p.report(func() {
 		read.Peers, err = p.classify(group, err)
 		p.life.SetRead(read)
-		if p.isDue = false; isListedUnhealthy && p.fields.IsUnhealthy {
+		p.isReadDue = false
+		if isListedUnhealthy && p.fields.IsUnhealthy {
 			pause *= failedReadFactor
 		}
 	})
@@ -168,16 +188,21 @@ func (p *slowStart) read() time.Duration {
 	return pause
 }
 
+// run reads the group whenever the lifecycle needs that, until the registration ends.
 func (p *slowStart) run() {
 	needsReads := func() bool {
 		if !p.life.NeedsReads() {
-			p.first, p.established = nil, nil // they can be large
+			// The maps can be large, so they are released between slow starts.
+			p.initialOwners = nil
+			p.established = nil
 		}
 		return p.life.NeedsReads()
 	}
 	for p.mu.await(p.ctx, needsReads) == nil {
-		ctx, cancel := context.WithTimeout(p.ctx, p.read())
-		_ = p.mu.await(ctx, func() bool { return p.isDue }) // either way a read is due
+		pause := p.read()
+		ctx, cancel := context.WithTimeout(p.ctx, pause)
+		// A read is due however the wait ends.
+		_ = p.mu.await(ctx, func() bool { return p.isReadDue })
 		cancel()
 	}
 }

@@ -16,30 +16,39 @@ import (
 
 // A Snapshot is one version of a group. It never changes, and must not be modified.
 type Snapshot struct {
-	Group        string
-	Placement    string    // the algorithm that maps keys to members, such as "v2", also if that has exceptions
-	Members      []*Member // sorted by id, including those that have recently left or failed
-	Digest       uint64    // equal digests mean equal owners
-	FencingToken uint64    // as in Owner
+	Group string
+	// Placement is the algorithm that maps keys to members. It is "v2" also if that ring has exceptions.
+	Placement string
+	// Members is sorted by id, and includes those that have recently left or failed.
+	Members []*Member
+	// Two snapshots with the same Digest give each key the same owner.
+	Digest uint64
+	// FencingToken is described at [Owner].
+	FencingToken uint64
 
-	instance, version uint64 // of the registry that has sent it
-	listedPlacement   string // as the registry has named it
-	maxSize           int64  // see stream
-	owners            *owners
-	nextOwners        func() (*owners, error) // those of the next ring, computed on first use
+	// instance identifies the registry that has sent the snapshot, and version is the group's version there.
+	instance, version uint64
+	// listedPlacement is the registry's name for the placement, which may be withExceptions.
+	listedPlacement string
+	// maxSize limits the bytes of the members, and separately those of their ring.
+	maxSize int64
+	owners  *owners
+	// nextOwners returns the ring after the announced handovers, which it computes on first use.
+	nextOwners func() (*owners, error)
 }
 
 // owners has the members in a ring. Snapshots share it while no key changes its owner.
 type owners struct {
 	placement string
 	members   []*Member
-	ring      *ring.Ring // nil if it is empty, or only a registry can compute the placement
+	// ring is nil if there are no members, or only a registry can compute the placement.
+	ring *ring.Ring
 
 	// next has the last next ring that was derived from this ring, so that its tables can be released.
 	next atomic.Pointer[owners]
 }
 
-// newOwners returns previous if that is equivalent. previous may be nil.
+// newOwners builds the ring of the members, or returns previous if that is equivalent. previous may be nil.
 func newOwners(placement string, members []*Member, previous *owners) (*owners, error) {
 	var previousRing *ring.Ring
 	if previous != nil && previous.placement == placement {
@@ -80,8 +89,12 @@ func (o *owners) setNext(next *owners) {
 	}
 }
 
+// isSameOwner reports whether two records describe the same process with the same place in the ring.
 func isSameOwner(a, b *Member) bool {
-	return a == b || a.ID == b.ID && a.Addr == b.Addr && a.Weight == b.Weight &&
+	if a == b {
+		return true
+	}
+	return a.ID == b.ID && a.Addr == b.Addr && a.Weight == b.Weight &&
 		a.HashKey == b.HashKey && a.Instance == b.Instance && a.zone == b.zone &&
 		a.DisabledPoints == b.DisabledPoints && slices.Equal(a.Pins, b.Pins)
 }
@@ -111,9 +124,12 @@ func (s *Snapshot) prepare(previous *owners) (err error) {
 // nextMembers returns the members that will be in the ring once all have their next weights.
 func nextMembers(members []*Member) []*Member {
 	var next []*Member
-	hasHealthy, willHaveHealthy := false, false
+	hasHealthy := false
+	willHaveHealthy := false
 	for _, m := range members {
-		hasHealthy = hasHealthy || m.Healthy && m.InRing
+		if m.Healthy && m.InRing {
+			hasHealthy = true
+		}
 		if m.NextWeight > 0 {
 			changed := *m
 			changed.Weight = cmp.Or(m.MarkedWeight, m.NextWeight)
@@ -125,13 +141,17 @@ func nextMembers(members []*Member) []*Member {
 		next = append(next, m)
 	}
 	// The change may start or end panic mode, which keeps unhealthy members in the ring.
-	return slices.DeleteFunc(next, func(m *Member) bool {
-		isKept := m.InRing || hasHealthy && m.Reason == "check_failed"
-		if willHaveHealthy {
-			isKept = m.InRing && hasHealthy
+	willBeInRing := func(m *Member) bool {
+		if m.Healthy {
+			return true
 		}
-		return !m.Healthy && !isKept
-	})
+		if willHaveHealthy {
+			return m.InRing && hasHealthy
+		}
+		entersByPanicMode := hasHealthy && m.Reason == "check_failed"
+		return m.InRing || entersByPanicMode
+	}
+	return slices.DeleteFunc(next, func(m *Member) bool { return !willBeInRing(m) })
 }
 
 // Match returns the owner of a key in this version of the group, so it is always one of Members. It fails
@@ -157,7 +177,8 @@ func (s *Snapshot) ownerAmong(o *owners, key string) (*Member, error) {
 		return nil, fmt.Errorf("regfast: finding an owner in a snapshot with the placement %q: %w; use v2 or crc32",
 			s.Placement, errors.ErrUnsupported)
 	}
-	return s.Member(o.of(key).ID), nil // the ring may have an older record of the member
+	// The ring may have an older record of the member than this snapshot.
+	return s.Member(o.of(key).ID), nil
 }
 
 // Member returns the member with an id, or nil.

@@ -16,78 +16,117 @@ import (
 // defaultCopyMemory admits every ring that a registry admits with its own default.
 const defaultCopyMemory = 256 << 20
 
-// The approximate bytes that a copy needs beside the texts.
+// These are the approximate bytes that a copy needs beside the texts.
 const (
 	changeOverhead = 64
 	memberOverhead = 384
-	metaOverhead   = 320 // for the smallest map
-	pairOverhead   = 80
-	pointSize      = 13
+	// metaOverhead is the size of the smallest map.
+	metaOverhead = 320
+	pairOverhead = 80
+	pointSize    = 13
 )
 
 // A stream assembles the pages of a WATCH into snapshots. It does no I/O.
 type stream struct {
-	received *Snapshot          // the last complete update; at first only its Group is set
-	base     *Snapshot          // to which the changes apply; nil between updates
-	changes  map[string]*Member // by id; nil removes a member
-	size     int64              // of the changes
-	maxSize  int64              // of the members, and of their ring; 0: the default
+	// received is the last complete update. At first only its Group is set.
+	received *Snapshot
+	// base is the snapshot to which the changes apply. It is nil between updates.
+	base *Snapshot
+	// changes has the new records by id. A nil record removes its member.
+	changes     map[string]*Member
+	changeBytes int64
+	// maxSize limits the bytes of the members, and separately those of their ring. 0 selects the default.
+	maxSize int64
 }
 
 // apply takes one page, and reports whether it has completed an update. An error ends the stream.
 func (s *stream) apply(page []byte) (isComplete bool, err error) {
 	d := decoder{rest: page}
-	next := &Snapshot{Group: s.received.Group, instance: d.u64(), version: d.u64(), Digest: d.u64()}
-	isSnapshot, hasMore, count := d.flag(), d.flag(), d.u16()
-	next.maxSize = cmp.Or(s.maxSize, defaultCopyMemory)
-	next.listedPlacement, next.FencingToken = d.name(), fencingToken(next.version)
-	if next.Placement = next.listedPlacement; next.Placement == withExceptions {
+	next := &Snapshot{Group: s.received.Group, maxSize: cmp.Or(s.maxSize, defaultCopyMemory)}
+	next.instance = d.u64()
+	next.version = d.u64()
+	next.Digest = d.u64()
+	isSnapshot := d.flag()
+	hasMore := d.flag()
+	count := d.u16()
+	next.listedPlacement = d.name()
+
+	next.FencingToken = fencingToken(next.version)
+	next.Placement = next.listedPlacement
+	if next.Placement == withExceptions {
 		next.Placement = "v2"
 	}
 	if isSnapshot {
-		s.base, s.changes, s.size = next, map[string]*Member{}, 0
+		s.beginUpdate(next)
 	} else if s.base == nil {
-		s.base, s.changes, s.size = s.received, map[string]*Member{}, 0
+		s.beginUpdate(s.received)
 	}
 	d.require(next.instance == s.base.instance && next.listedPlacement == s.base.listedPlacement)
 	for ; count > 0 && d.err == nil; count-- {
-		if s.size > next.maxSize {
-			return false, next.tooLarge(s.size, "members", "less metadata")
-		}
-		if isRemoval := d.flag(); isRemoval {
-			id := d.name()
-			s.changes[id] = nil
-			s.size += changeOverhead + int64(len(id))
-			continue
-		}
-		record := d.take(d.u16())
-		m, err := decodeMember(record)
-		if err != nil {
+		if err := s.readChange(&d, next); err != nil {
 			return false, err
 		}
-		m.zone = m.Meta["zone"]
-		m.digest = next.digestOf(m)
-		m.size = int64(memberOverhead + len(record) + min(len(m.Meta), 1)*metaOverhead + len(m.Meta)*pairOverhead)
-		s.changes[m.ID] = m
-		s.size += m.size
 	}
-	if err := d.end(); err != nil || hasMore {
+	if err := d.end(); err != nil {
 		return false, err
 	}
+	if hasMore {
+		return false, nil
+	}
+	err = s.finishUpdate(next)
+	return err == nil, err
+}
+
+func (s *stream) beginUpdate(base *Snapshot) {
+	s.base = base
+	s.changes = map[string]*Member{}
+	s.changeBytes = 0
+}
+
+// readChange adds a member's record or its removal to the update that will become next.
+func (s *stream) readChange(d *decoder, next *Snapshot) error {
+	if s.changeBytes > next.maxSize {
+		return next.tooLarge(s.changeBytes, "members", "less metadata")
+	}
+	isRemoval := d.flag()
+	if isRemoval {
+		id := d.name()
+		s.changes[id] = nil
+		s.changeBytes += changeOverhead + int64(len(id))
+		return nil
+	}
+	record := d.take(d.u16())
+	m, err := decodeMember(record)
+	if err != nil {
+		return err
+	}
+	m.zone = m.Meta["zone"]
+	m.digest = next.digestOf(m)
+	m.size = int64(memberOverhead + len(record))
+	if len(m.Meta) > 0 {
+		m.size += int64(metaOverhead + len(m.Meta)*pairOverhead)
+	}
+	s.changes[m.ID] = m
+	s.changeBytes += m.size
+	return nil
+}
+
+// finishUpdate gives next its members, verifies it, and makes it the received snapshot unless nothing has changed.
+func (s *stream) finishUpdate(next *Snapshot) error {
 	next.Members = merge(s.base.Members, s.changes)
 	if err := next.checkSize(); err != nil {
-		return false, err
+		return err
 	}
 	if digest := next.computeDigest(); digest != next.Digest {
-		return false, fmt.Errorf("group %q has the digest %016x, but its members give %016x",
-			next.Group, next.Digest, digest)
+		return fmt.Errorf("group %q has the digest %016x, but its members give %016x", next.Group, next.Digest, digest)
 	}
 	isRepeated := s.base == s.received && len(s.changes) == 0 && next.version == s.base.version
 	if !isRepeated {
 		s.received = next
 	}
-	s.base, s.changes = nil, nil
-	return true, nil
+	s.base = nil
+	s.changes = nil
+	return nil
 }
 
 func (s *Snapshot) tooLarge(size int64, part, remedy string) error {
@@ -112,21 +151,24 @@ func (s *Snapshot) checkRing(members []*Member) error {
 	for _, m := range members {
 		weight += int64(m.Weight)
 	}
+	exceedsRingLimits := weight > ring.MaxWeight || len(members) > ring.MaxMembers
 	switch {
 	case s.Placement == "crc32" && weight*pointSize > s.maxSize:
 		return s.tooLarge(weight*pointSize, "ring", "smaller weights")
-	case ring.Supports(s.Placement) && (weight > ring.MaxWeight || len(members) > ring.MaxMembers):
+	case ring.Supports(s.Placement) && exceedsRingLimits:
 		return fmt.Errorf("%w: group %q is too large: its ring has %d members with a weight of %d, allowed %d and %d; check the registry",
 			ErrLimit, s.Group, len(members), weight, ring.MaxMembers, ring.MaxWeight)
 	}
 	return nil
 }
 
+// merge returns a copy of the members with the changes applied. Both lists are sorted by id.
 func merge(members []*Member, changes map[string]*Member) []*Member {
 	merged := make([]*Member, 0, len(members)+len(changes))
 	for _, id := range slices.Sorted(maps.Keys(changes)) {
 		i, found := findMember(members, id)
-		merged, members = append(merged, members[:i]...), members[i:]
+		merged = append(merged, members[:i]...)
+		members = members[i:]
 		if found {
 			members = members[1:]
 		}
@@ -137,12 +179,14 @@ func merge(members []*Member, changes map[string]*Member) []*Member {
 	return append(merged, members...)
 }
 
+// digestOf returns a member's term of the group's digest, as docs/reference/binary-protocol.md defines it.
 func (s *Snapshot) digestOf(m *Member) uint64 {
 	if !m.InRing {
 		return 0
 	}
 	b := le.AppendUint32(appendNames(nil, s.Group, m.ID, m.Addr), uint32(m.Weight))
-	if !ring.Supports(s.Placement) { // only v2 and crc32 have no hash keys
+	// All placements except v2 and crc32 have hash keys.
+	if !ring.Supports(s.Placement) {
 		b = appendNames(b, cmp.Or(m.HashKey, m.ID))
 	}
 	if m.zone != "" {

@@ -26,12 +26,15 @@ type Tracker struct {
 	id     string
 	isSelf func(*Member) bool
 
-	// These are guarded by the replica's mu.
-	history    []*owners // the ring of the last result, and all later ones
-	hasSkipped bool      // history has overflowed
-	state      ClusterState
-	wasStale   bool
-	since      time.Time // of the member
+	// The replica's mu guards the following fields.
+
+	// history has the ring of the last result, and all later ones.
+	history []*owners
+	// hasOverflowed is set if rings have been dropped from the history, so that all keys count as moved.
+	hasOverflowed bool
+	state         ClusterState
+	wasStale      bool
+	memberSince   time.Time
 }
 
 // A Move describes the keys that have moved to or from one other member.
@@ -39,7 +42,8 @@ type Move struct {
 	// ID and Addr are those of the other member. They are empty if there is none or it is unknown, as
 	// with the first copy, an empty ring or a new placement.
 	ID, Addr string
-	Share    float64 // of all the group's keys, 0 to 1
+	// Share is the fraction of all the group's keys that has moved, from 0 to 1.
+	Share float64
 }
 
 // Moves says what has happened since the previous result of a [Tracker]. A key that went away and
@@ -49,16 +53,19 @@ type Move struct {
 // All keys count as moved if the placement is neither v2 nor crc32, or if the tracker was not read
 // for 64 changes, or fewer in a very large group.
 type Moves struct {
-	Lost, Gained []Move       // sorted by id
-	State        ClusterState // of the copy
-	FencingToken uint64       // of the copy after these moves
+	// Lost and Gained are sorted by id.
+	Lost, Gained []Move
+	// State and FencingToken are those of the copy after these moves.
+	State        ClusterState
+	FencingToken uint64
 
 	// WasStale is set if the copy has become current again after a gap, in which some keys may have gone
 	// and come back unseen. That is no loss: every outage of the registries causes it. It stays false
 	// after a failover in time, and after a pause of this process during which the updates have waited.
 	WasStale bool
 
-	lost, gained []keySet // one for each change of the ring
+	// lost and gained have one set for each change of the ring.
+	lost, gained []keySet
 }
 
 // IsLost reports whether the key is among those lost.
@@ -91,41 +98,51 @@ func (t *Tracker) Close() error {
 	return nil
 }
 
-// record only remembers the ring. The reader compares the rings, so that no update is delayed.
+// record adds the ring of a new view to the history. The reader compares the rings, so that no update is
+// delayed.
 func (t *Tracker) record(old, v *view) {
-	// During a pause of this process, the updates have waited in the connection.
-	if old.snapshot != nil && old.stateNow() != Current && v.state == Current && v.source != old.source {
+	// If the connection is still the same, this process has only paused, and the updates have waited for it.
+	isCurrentAgain := old.snapshot != nil && old.stateNow() != Current && v.state == Current
+	if isCurrentAgain && v.source != old.source {
 		t.wasStale = true
 	}
 	if v.snapshot == nil {
 		return
 	}
-	if t.noteSince(cmp.Or(old.snapshot, &Snapshot{}), v.snapshot) {
-		t.remember(&owners{}) // an empty ring stands for the version that was missed
+	wasAbsent := t.noteSince(cmp.Or(old.snapshot, &Snapshot{}), v.snapshot)
+	if wasAbsent {
+		// An empty ring stands for the version that was missed.
+		t.remember(&owners{})
 	}
 	t.remember(v.snapshot.owners)
 }
 
 // noteSince reports whether the member's Since shows that it was out of the ring between two snapshots.
 func (t *Tracker) noteSince(old, next *Snapshot) (wasAbsent bool) {
-	before, after, known := old.Member(t.id), next.Member(t.id), t.since
+	before := old.Member(t.id)
+	after := next.Member(t.id)
+	known := t.memberSince
 	if after == nil {
 		return false
 	}
-	t.since = after.Since
+	t.memberSince = after.Since
 	if before == nil || before.State != after.State || before.Healthy != after.Healthy {
 		return false
 	}
 	// Each registry has its own times, except for those that come with a lease.
-	isShared := after.Instance != 0 && (after.Reason == "registered" || after.Reason == "replaced")
+	isRegistrationTime := after.Reason == "registered" || after.Reason == "replaced"
+	isShared := after.Instance != 0 && isRegistrationTime
 	isGuess := after.Since.Before(known) || uint64(after.Since.UnixMilli()) == after.Instance
 	if isShared && isGuess && before.Instance == after.Instance {
-		t.since = known // a restarted registry has guessed, and the true time may return
+		// A restarted registry has guessed the time, and the true time may return.
+		t.memberSince = known
 		return false
 	}
-	return after.Since.After(known) && (old.instance == next.instance || isShared)
+	areTimesComparable := old.instance == next.instance || isShared
+	return areTimesComparable && after.Since.After(known)
 }
 
+// remember appends a ring to the history. A history that has become too large keeps only its last ring.
 func (t *Tracker) remember(next *owners) {
 	if next == t.history[len(t.history)-1] {
 		return
@@ -136,8 +153,9 @@ func (t *Tracker) remember(next *owners) {
 			size += o.ring.Size()
 		}
 	}
-	if t.hasSkipped || len(t.history) > maxTrackedRings || size > maxTrackedBytes {
-		t.history, t.hasSkipped = nil, true
+	if t.hasOverflowed || len(t.history) > maxTrackedRings || size > maxTrackedBytes {
+		t.history = nil
+		t.hasOverflowed = true
 	}
 	t.history = append(t.history, next)
 }
@@ -147,7 +165,8 @@ func (t *Tracker) remember(next *owners) {
 func (t *Tracker) Next(ctx context.Context) (*Moves, error) {
 	for {
 		changed := t.watch.Changed()
-		if moves, err := t.Poll(); moves != nil || err != nil {
+		moves, err := t.Poll()
+		if moves != nil || err != nil {
 			return moves, err
 		}
 		select {
@@ -163,27 +182,21 @@ func (t *Tracker) Poll() (*Moves, error) {
 	r := t.watch.replica
 	r.mu.Lock()
 	v := t.watch.view()
-	state, before := v.stateNow(), *t
+	state := v.stateNow()
+	before := *t
 	isClosed := !r.trackers[t] || v.err == ErrClosed
 	if len(t.history) > 1 {
 		t.history = []*owners{t.history[len(t.history)-1]}
 	}
-	t.state, t.wasStale, t.hasSkipped = state, false, false
+	t.state = state
+	t.wasStale = false
+	t.hasOverflowed = false
 	r.mu.Unlock()
 	if isClosed {
 		return nil, ErrClosed
 	}
 
-	var lost, gained []keySet
-	if before.hasSkipped {
-		lost, gained = []keySet{allKeys}, []keySet{allKeys}
-	}
-	for i, next := range before.history[1:] {
-		out, in := compare(before.history[i], next, t.isSelf)
-		if len(out.arcs)+len(in.arcs) > 0 {
-			lost, gained = append(lost, out), append(gained, in)
-		}
-	}
+	lost, gained := before.compareHistory()
 	if lost == nil && state == before.state && !before.wasStale {
 		return nil, nil
 	}
@@ -198,12 +211,32 @@ func (t *Tracker) Poll() (*Moves, error) {
 	}, nil
 }
 
-// A keySet has the keys that one change moves in one direction.
-type keySet struct {
-	ring *ring.Ring // hashes the keys; nil if the set is empty or has all keys
-	arcs []arc      // in ascending order
+// compareHistory returns the keys that each change in the history has moved. That takes time, so Poll calls it
+// on a copy of the tracker, without the lock.
+func (t *Tracker) compareHistory() (lost, gained []keySet) {
+	if t.hasOverflowed {
+		lost = []keySet{allKeys}
+		gained = []keySet{allKeys}
+	}
+	for i, next := range t.history[1:] {
+		out, in := compare(t.history[i], next, t.isSelf)
+		if len(out.arcs)+len(in.arcs) > 0 {
+			lost = append(lost, out)
+			gained = append(gained, in)
+		}
+	}
+	return lost, gained
 }
 
+// A keySet has the keys that one change moves in one direction.
+type keySet struct {
+	// ring hashes the keys. It is nil if the set is empty or has all keys.
+	ring *ring.Ring
+	// arcs is in ascending order.
+	arcs []arc
+}
+
+// An arc is a range of positions that moves to or from one other member.
 type arc struct {
 	ring.Arc
 	other *Member
@@ -216,11 +249,15 @@ var (
 
 // compare returns the keys that a member loses and gains between two rings.
 func compare(from, to *owners, isSelf func(*Member) bool) (lost, gained keySet) {
-	before, after := slices.IndexFunc(from.members, isSelf), slices.IndexFunc(to.members, isSelf)
-	if from.ring == nil || to.ring == nil || from.placement != to.placement || before < 0 && after < 0 {
+	before := slices.IndexFunc(from.members, isSelf)
+	after := slices.IndexFunc(to.members, isSelf)
+	areComparable := from.ring != nil && to.ring != nil && from.placement == to.placement
+	isInEitherRing := before >= 0 || after >= 0
+	if !areComparable || !isInEitherRing {
 		return from.keysOf(before), to.keysOf(after)
 	}
-	lost.ring, gained.ring = to.ring, to.ring
+	lost.ring = to.ring
+	gained.ring = to.ring
 	for a := range ring.Arcs(from.ring, to.ring) {
 		if a.From == before && a.To != after {
 			lost.arcs = append(lost.arcs, arc{a, to.members[a.To]})
@@ -265,6 +302,7 @@ func containsKey(sets []keySet, key string) bool {
 	return slices.ContainsFunc(sets, func(s keySet) bool { return s.find(key) != nil })
 }
 
+// summarize adds up the shares that move to or from each other member, sorted by id.
 func summarize(sets ...keySet) []Move {
 	moves := map[string]Move{}
 	for _, set := range sets {

@@ -74,8 +74,9 @@ type Transport struct {
 	// [http.Transport] whose Proxy exempts the group's name, as by NO_PROXY, reaches the members directly.
 	Base http.RoundTripper
 
-	once   sync.Once
-	direct *http.Transport // the default Base, or a copy of Base without its proxy; may be nil
+	once sync.Once
+	// direct is the default Base, or a copy of Base without its proxy. It is nil if neither is needed.
+	direct *http.Transport
 }
 
 func (t *Transport) base() http.RoundTripper {
@@ -117,13 +118,17 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 		closeBody(request.Body)
 		return nil, err
 	}
-	ctx, body := request.Context(), request.Body
+	ctx := request.Context()
+	body := request.Body
 	var refusals refusals
-	for deliveries := 0; ; {
-		var base http.RoundTripper
-		if r.Choice, err = t.Watch.MatchWith(ctx, r.key, r.options); err == nil {
-			base, err = t.baseFor(request, r.Addr)
+	deliveries := 0
+	for {
+		r.Choice, err = t.Watch.MatchWith(ctx, r.key, r.options)
+		if err != nil {
+			closeBody(body)
+			return nil, err
 		}
+		base, err := t.baseFor(request, r.Addr)
 		if err != nil {
 			closeBody(body)
 			return nil, err
@@ -140,11 +145,19 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 				}
 				return nil, err
 			}
-		} else if !isRefused(response) || a.body != nil || !refusals.wait(ctx, r, response) {
-			return response, nil
+		} else {
+			hasConsumedBody := a.body != nil
+			if !isRefused(response) || hasConsumedBody {
+				return response, nil
+			}
+			shouldRepeat := refusals.wait(ctx, r, response)
+			if !shouldRepeat {
+				return response, nil
+			}
 		}
 		if hasBody(request) && request.GetBody != nil {
-			if body, err = request.GetBody(); err != nil {
+			body, err = request.GetBody()
+			if err != nil {
 				return nil, fmt.Errorf("regfast: cannot repeat the request: GetBody: %w", err)
 			}
 		}
@@ -153,13 +166,22 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 
 // mayRepeat reports whether a request should go to another member after an error.
 func (a *attempt) mayRepeat(request *http.Request, err error) bool {
-	if request.Context().Err() != nil || a.body != nil && !a.body.isIntact() {
+	if request.Context().Err() != nil {
 		return false
 	}
-	isSafe := a.isUnsent() || a.abandoned() != nil && isIdempotent(request)
-	return isSafe && (errors.Is(err, errMoved) || a.hasMoved(request.Context()))
+	if a.body != nil && !a.body.isIntact() {
+		return false
+	}
+	if !a.isUnsent() {
+		mayRunTwice := a.abandoned() != nil && isIdempotent(request)
+		if !mayRunTwice {
+			return false
+		}
+	}
+	return errors.Is(err, errMoved) || a.hasMoved(request.Context())
 }
 
+// isIdempotent applies the rule by which net/http decides whether it may repeat a request.
 func isIdempotent(request *http.Request) bool {
 	_, hasKey := request.Header["Idempotency-Key"]
 	_, hasOldKey := request.Header["X-Idempotency-Key"]
@@ -179,18 +201,24 @@ const maxOwnersTried = 16
 
 // refusals paces the repetitions of one request while its client and a member disagree about the owner.
 type refusals struct {
-	addr     string // that has refused
-	owners   int    // that have refused so far
-	count    int
-	deadline time.Time
+	ownersTried int
+	// ownerAddr is the latest owner to refuse the request. count and deadline start again with each owner.
+	ownerAddr string
+	count     int
+	deadline  time.Time
 }
 
 // wait discards a refusal, and waits until either copy of the group may have caught up. It returns false,
 // and leaves the response alone, once they have disagreed for longer than a current copy can lag.
 func (f *refusals) wait(ctx context.Context, r route, response *http.Response) bool {
 	// The request may have waited for its key at the previous owner, and that was no disagreement.
-	if f.count == 0 || f.addr != r.Addr && r.IsOwner && !r.options.Spread && f.owners < maxOwnersTried {
-		*f = refusals{addr: r.Addr, owners: f.owners + 1, deadline: time.Now().Add(r.watch.replica.client.options.StaleAfter)}
+	hasNewOwner := f.ownerAddr != r.Addr && r.IsOwner && !r.options.Spread
+	mayStartAgain := hasNewOwner && f.ownersTried < maxOwnersTried
+	if f.count == 0 || mayStartAgain {
+		f.ownersTried++
+		f.ownerAddr = r.Addr
+		f.count = 0
+		f.deadline = time.Now().Add(r.watch.replica.client.options.StaleAfter)
 	}
 	left := time.Until(f.deadline)
 	if left <= 0 {
@@ -199,7 +227,8 @@ func (f *refusals) wait(ctx context.Context, r route, response *http.Response) b
 	ctx, cancel := context.WithTimeout(ctx, min(left, backoff(f.count, 4*time.Millisecond, time.Second)))
 	defer cancel()
 	f.count++
-	_, _ = io.CopyN(io.Discard, response.Body, 4096) // so that the connection can be used again
+	// The connection can be used again only if the body has been read.
+	_, _ = io.CopyN(io.Discard, response.Body, 4096)
 	response.Body.Close()
 	r.awaitMove(ctx)
 	return true
@@ -222,8 +251,10 @@ func (t *Transport) newRoute(request *http.Request) (route, error) {
 	if t.Key == nil {
 		return r, fmt.Errorf("%w: the request has no key; use WithKey, or set Transport.Key", ErrInvalid)
 	}
-	if r.key = t.Key(request); r.key == "" {
-		r.key = strconv.FormatUint(rand.Uint64(), 36) // a random key respects weights and zones
+	r.key = t.Key(request)
+	if r.key == "" {
+		// A random key chooses a member in a way that respects weights and zones.
+		r.key = strconv.FormatUint(rand.Uint64(), 36)
 	}
 	return r, nil
 }
@@ -232,7 +263,10 @@ func (t *Transport) newRoute(request *http.Request) (route, error) {
 func (r route) hasMoved(ctx context.Context) bool {
 	if r.IsOwner {
 		owner, err := r.watch.MatchWith(ctx, r.key, MatchOptions{Zone: r.options.Zone})
-		return errors.Is(err, ErrNotFound) || err == nil && owner.Addr != r.Addr
+		if err != nil {
+			return errors.Is(err, ErrNotFound)
+		}
+		return owner.Addr != r.Addr
 	}
 	// A hot key has no single member, and looking it up again would count as load.
 	s := r.watch.Snapshot()
@@ -242,7 +276,8 @@ func (r route) hasMoved(ctx context.Context) bool {
 	if m := s.Member(r.ID); m != nil {
 		return !m.InRing || m.Addr != r.Addr
 	}
-	return s.owners.ring != nil // otherwise a registry has chosen the member, and may know more than the copy
+	// Without a local ring, a registry has chosen the member, and may know more than the copy.
+	return s.owners.ring != nil
 }
 
 // awaitMove reports whether the key has moved before ctx ended.

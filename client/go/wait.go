@@ -43,7 +43,8 @@ func (m *monitor) update(change func()) {
 func (m *monitor) await(ctx context.Context, isDone func() bool) error {
 	for {
 		m.Lock()
-		done, changed := isDone(), m.changed()
+		done := isDone()
+		changed := m.changed()
 		m.Unlock()
 		if done {
 			return nil

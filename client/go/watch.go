@@ -41,10 +41,12 @@ func (c *Client) Watch(group string) (*Watch, error) {
 
 // Close ends the watch and its trackers. It always returns nil.
 func (w *Watch) Close() error {
-	if w.isClosed.Swap(true) {
+	wasClosed := w.isClosed.Swap(true)
+	if wasClosed {
 		return nil
 	}
-	r, c := w.replica, w.replica.client
+	r := w.replica
+	c := w.replica.client
 	r.mu.update(func() {
 		maps.DeleteFunc(r.trackers, func(t *Tracker, _ bool) bool { return t.watch == w })
 	})
@@ -115,7 +117,7 @@ func (w *Watch) next(ctx context.Context, previous *Snapshot) (v *view, err erro
 	return nil, cmp.Or(err, v.err)
 }
 
-// await returns a view with a snapshot.
+// await returns a view with a snapshot. It waits for the first one for at most the client's timeout.
 func (w *Watch) await(ctx context.Context) (*view, error) {
 	if v := w.view(); v.snapshot != nil {
 		return v, nil
@@ -173,7 +175,8 @@ func (w *Watch) owners(ctx context.Context, op uint8, key string, n int) ([]Owne
 	if err != nil {
 		return nil, err
 	}
-	s, ring := v.snapshot, v.snapshot.owners.ring
+	s := v.snapshot
+	ring := v.snapshot.owners.ring
 	switch {
 	case len(s.owners.members) == 0:
 		return nil, s.emptyRing()

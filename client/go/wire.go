@@ -20,18 +20,20 @@ import (
 )
 
 const (
-	preface        = "\xabRFB\x01\x00\x00\x00"
-	headerSize     = 12
-	maxReplySize   = 1<<20 - headerSize
-	maxNameSize    = 255
-	maxMetaPairs   = 256
-	maxMetaText    = 4096
-	maxMetaSize    = maxMetaText + 2*maxMetaPairs // with "=" and a newline for each pair
-	maxBatchKeys   = 1024
-	maxPins        = 1000
-	nextWeightKey  = "next-weight"
-	slowStartKey   = "slow-start-percent"
-	withExceptions = "v2_exceptions" // the name of v2 while a member has disabled points or pins
+	preface      = "\xabRFB\x01\x00\x00\x00"
+	headerSize   = 12
+	maxReplySize = 1<<20 - headerSize
+	maxNameSize  = 255
+	maxMetaPairs = 256
+	maxMetaText  = 4096
+	// maxMetaSize includes "=" and a newline for each pair.
+	maxMetaSize   = maxMetaText + 2*maxMetaPairs
+	maxBatchKeys  = 1024
+	maxPins       = 1000
+	nextWeightKey = "next-weight"
+	slowStartKey  = "slow-start-percent"
+	// withExceptions is the name of v2 while a member has disabled points or pins.
+	withExceptions = "v2_exceptions"
 )
 
 const (
@@ -65,6 +67,7 @@ var (
 	errMalformed = errors.New("malformed reply")
 )
 
+// A frame is one request or reply. A reply has the id of its request.
 type frame struct {
 	op, status uint8
 	id         uint32
@@ -92,15 +95,17 @@ func readFrame(r *bufio.Reader) (frame, error) {
 	if size > maxReplySize || le.Uint16(header[6:]) != 0 {
 		return frame{}, errMalformed
 	}
-	f := frame{header[4], header[5], le.Uint32(header[8:]), make([]byte, size)}
-	r.Discard(headerSize) // cannot fail after Peek
+	f := frame{op: header[4], status: header[5], id: le.Uint32(header[8:]), payload: make([]byte, size)}
+	// Discard cannot fail after Peek.
+	r.Discard(headerSize)
 	_, err = io.ReadFull(r, f.payload)
 	return f, err
 }
 
 // result interprets the status. ErrNotFound is an answer too, so it comes with a state.
 func (f frame) result() (ClusterState, error) {
-	state, kind := Unavailable, ErrUnavailable
+	state := Unavailable
+	kind := ErrUnavailable
 	switch f.status {
 	case statusOK:
 		return Current, nil
@@ -109,9 +114,11 @@ func (f frame) result() (ClusterState, error) {
 	case statusStale:
 		return Stale, nil
 	case statusNotFound:
-		state, kind = Current, ErrNotFound
+		state = Current
+		kind = ErrNotFound
 	case statusNotFoundAlone:
-		state, kind = Alone, ErrNotFound
+		state = Alone
+		kind = ErrNotFound
 	case statusTooLarge:
 		kind = ErrLimit
 	case statusUnauthenticated:
@@ -142,6 +149,7 @@ func checkName(what, name string) error {
 	return nil
 }
 
+// appendNames appends each name after one byte with its length.
 func appendNames(b []byte, names ...string) []byte {
 	for _, name := range names {
 		b = append(append(b, byte(len(name))), name...)
@@ -167,6 +175,7 @@ type decoder struct {
 	err  error
 }
 
+// require marks the payload as malformed unless ok is true.
 func (d *decoder) require(ok bool) {
 	if !ok {
 		d.err = errMalformed
@@ -174,7 +183,8 @@ func (d *decoder) require(ok bool) {
 }
 
 func (d *decoder) take(size int) []byte {
-	if d.require(size <= len(d.rest)); d.err != nil {
+	d.require(size <= len(d.rest))
+	if d.err != nil {
 		return make([]byte, size)
 	}
 	b := d.rest[:size]
@@ -210,6 +220,7 @@ func (d *decoder) owner(token uint64, state ClusterState) Owner {
 	return owner
 }
 
+// end returns an error if the payload was malformed, or has bytes left.
 func (d *decoder) end() error {
 	d.require(len(d.rest) == 0)
 	return d.err
@@ -217,22 +228,12 @@ func (d *decoder) end() error {
 
 // decodeMember reads a member record. It skips fields that a newer registry has appended.
 func decodeMember(record []byte) (*Member, error) {
-	const stateMask, draining, unhealthyFlag, panicFlag, rebalancingOffFlag = 0x0f, 4, 0x10, 0x20, 0x40
 	d := decoder{rest: record}
-	m := &Member{ID: d.name(), Addr: d.name(), Weight: d.u16(), NextWeight: -1}
-
-	status := d.u8()
-	state, inPanic := status&stateMask, status&panicFlag != 0
-	if state > draining { // unknown to this version
-		state, inPanic = draining, false
-	}
-	m.State = nameOf(state, "alive", "leaving", "left", "failed", "draining")
-	m.Healthy = status&unhealthyFlag == 0
-	m.RebalancingOff = status&rebalancingOffFlag != 0
-	m.InRing = m.isActive() && (m.Healthy || inPanic)
-	d.require(!inPanic || m.isActive() && !m.Healthy)
-	d.require(!m.isActive() || m.Weight > 0)
-
+	m := &Member{NextWeight: -1}
+	m.ID = d.name()
+	m.Addr = d.name()
+	m.Weight = d.u16()
+	m.decodeStatus(&d)
 	m.HashKey = d.text()
 	m.Source = nameOf(d.u8(), "gossip", "lease", "etcd", "kubernetes", "etcd_import")
 	m.Reason = nameOf(d.u8(), "registered", "replaced", "recovered", "draining", "stopped",
@@ -241,15 +242,65 @@ func decodeMember(record []byte) (*Member, error) {
 	m.Since = time.UnixMilli(int64(d.u64()))
 	m.Instance = d.u64()
 	m.Output = d.text()
+	if err := m.decodeMeta(&d); err != nil {
+		return nil, err
+	}
+	m.decodeFailure(&d)
+	if len(d.rest) > 0 {
+		m.decodeMarks(&d)
+	}
+	if len(d.rest) > 0 {
+		m.Load = d.u64()
+		m.DisabledPoints = string(d.take(d.u16()))
+		d.require(ring.IsValidSet(m.DisabledPoints))
+	}
+	return m, d.err
+}
+
+// decodeStatus reads the byte with the member's state and flags. The weight must have been read.
+func (m *Member) decodeStatus(d *decoder) {
+	const (
+		stateMask          = 0x0f
+		stateDraining      = 4
+		unhealthyFlag      = 0x10
+		panicFlag          = 0x20
+		rebalancingOffFlag = 0x40
+	)
+	status := d.u8()
+	state := status & stateMask
+	inPanic := status&panicFlag != 0
+	if state > stateDraining {
+		// A state that this version does not know keeps the member out of the ring.
+		state = stateDraining
+		inPanic = false
+	}
+	m.State = nameOf(state, "alive", "leaving", "left", "failed", "draining")
+	m.Healthy = status&unhealthyFlag == 0
+	m.RebalancingOff = status&rebalancingOffFlag != 0
+	if m.isActive() {
+		m.InRing = m.Healthy || inPanic
+		d.require(m.Weight > 0)
+	}
+	if inPanic {
+		d.require(m.isActive() && !m.Healthy)
+	}
+}
+
+func (m *Member) decodeMeta(d *decoder) error {
 	meta := string(d.take(d.u16()))
 	if len(meta) > maxMetaSize || strings.Count(meta, "\n") > maxMetaPairs {
-		return nil, errMalformed
+		return errMalformed
 	}
 	for line := range strings.Lines(meta) {
 		key, value, ok := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		d.require(ok)
 		m.addMeta(key, value)
 	}
+	return nil
+}
+
+// decodeFailure reads why the member is unhealthy. An unknown value counts as "error".
+func (m *Member) decodeFailure(d *decoder) {
 	failure := d.u8()
 	if failure > uint8(lifecycle.FailureNeverPassed) {
 		failure = uint8(lifecycle.FailureError)
@@ -257,16 +308,9 @@ func decodeMember(record []byte) (*Member, error) {
 	if !m.Healthy {
 		m.Failure = nameOf(failure, "error", "timeout", "never_passed")
 	}
-	if len(d.rest) > 0 {
-		m.decodeMarks(&d)
-	}
-	if len(d.rest) > 0 {
-		m.Load, m.DisabledPoints = d.u64(), string(d.take(d.u16()))
-		d.require(ring.IsValidSet(m.DisabledPoints))
-	}
-	return m, d.err
 }
 
+// decodeMarks reads the weight and the pins that an operator has set.
 func (m *Member) decodeMarks(d *decoder) {
 	m.MarkedWeight = d.u16()
 	count := d.u16()
@@ -277,6 +321,7 @@ func (m *Member) decodeMarks(d *decoder) {
 	}
 }
 
+// addMeta stores a pair of metadata. A valid next weight goes into NextWeight instead of Meta.
 func (m *Member) addMeta(key, value string) {
 	if key == nextWeightKey {
 		if weight, err := strconv.ParseUint(value, 10, 16); err == nil {
