@@ -30,7 +30,8 @@ func NewRing(ctx context.Context, watch *regfast.Watch, options redis.RingOption
 	ring := redis.NewRing(&options)
 	go func() {
 		for changed := watch.Changed(); watch.Snapshot() != nil; changed = watch.Changed() {
-			if s := watch.Snapshot(); s != nil && current.Swap(s) != s {
+			if s := watch.Snapshot(); s != nil && s != current.Load() {
+				current.Store(s)
 				ring.SetAddrs(shardsOf(s))
 			}
 			<-changed
@@ -58,7 +59,8 @@ type shardPicker struct {
 func (p shardPicker) Get(key string) string {
 	owner, err := p.snapshot.Match(key)
 	if err != nil || !slices.Contains(p.live, owner.Addr) {
-		return "" // the command fails, instead of going to another shard
+		// The command fails, instead of going to another shard.
+		return ""
 	}
 	return owner.Addr
 }

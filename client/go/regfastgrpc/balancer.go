@@ -39,6 +39,7 @@ type ownerBalancer struct {
 	picker
 }
 
+// A backend is the connection to one member.
 type backend struct {
 	member *regfast.Member
 	conn   balancer.SubConn
@@ -47,8 +48,10 @@ type backend struct {
 
 // serves reports whether m is the same process. A new one must not inherit the old one's backoff.
 func (b *backend) serves(m *regfast.Member) bool {
-	return b.member.Addr == m.Addr && b.member.Instance == m.Instance &&
-		(b.member.Since.Equal(m.Since) || b.state.Load().ConnectivityState != connectivity.TransientFailure)
+	if b.member.Addr != m.Addr || b.member.Instance != m.Instance {
+		return false
+	}
+	return b.member.Since.Equal(m.Since) || b.state.Load().ConnectivityState != connectivity.TransientFailure
 }
 
 func (b *ownerBalancer) UpdateClientConnState(state balancer.ClientConnState) error {
@@ -59,27 +62,41 @@ func (b *ownerBalancer) UpdateClientConnState(state balancer.ClientConnState) er
 	}
 	old := b.backends
 	b.picker = picker{g, cmp.Or(g.watch.Snapshot(), g.lastCopy), map[string]*backend{}}
-	if b.snapshot != nil {
-		for _, m := range b.snapshot.Members {
-			if !m.InRing {
-				continue
-			}
-			if kept := old[m.ID]; kept != nil && kept.serves(m) {
-				b.backends[m.ID] = kept
-			} else if err := b.add(m); err != nil {
-				return err // the channel is closing
-			}
-		}
+	if err := b.addBackends(old); err != nil {
+		return err
 	}
 	b.publish()
 	for id, be := range old {
 		if b.backends[id] != be {
-			be.conn.Shutdown() // its calls may finish
+			// Shutdown lets the calls in progress finish.
+			be.conn.Shutdown()
 		}
 	}
 	return nil
 }
 
+// addBackends gives each member in the ring a backend, and reuses the old ones where it can. It fails only
+// if the channel is closing.
+func (b *ownerBalancer) addBackends(old map[string]*backend) error {
+	if b.snapshot == nil {
+		return nil
+	}
+	for _, m := range b.snapshot.Members {
+		if !m.InRing {
+			continue
+		}
+		if kept := old[m.ID]; kept != nil && kept.serves(m) {
+			b.backends[m.ID] = kept
+			continue
+		}
+		if err := b.add(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add creates an idle backend for a member.
 func (b *ownerBalancer) add(m *regfast.Member) (err error) {
 	be := &backend{member: m}
 	be.state.Store(&balancer.SubConnState{ConnectivityState: connectivity.Idle})
@@ -116,7 +133,8 @@ func (b *ownerBalancer) publish() {
 	}
 	state := states.CurrentState()
 	if state == connectivity.Idle {
-		idle.conn.Connect() // so that the channel becomes ready without a call
+		// One connection lets the channel become ready without a call.
+		idle.conn.Connect()
 	}
 	if b.snapshot == nil && b.watch.Err() == nil {
 		state = connectivity.Connecting
@@ -138,14 +156,17 @@ func (b *ownerBalancer) Close() {
 	}
 }
 
-// A picker never changes once it is published.
+// A picker chooses the backend of each call. It never changes once it is published.
 type picker struct {
 	group
-	snapshot *regfast.Snapshot   // from which backends was made; may be nil
-	backends map[string]*backend // by id
+	// snapshot is the copy from which the backends were made. It may be nil.
+	snapshot *regfast.Snapshot
+	// backends is indexed by the member's id.
+	backends map[string]*backend
 }
 
-// match blocks only for a placement that a registry must compute, and then delays only this call.
+// match returns the member for a key. It blocks only for a placement that a registry must compute, and then
+// delays only this call.
 func (p *picker) match(ctx context.Context, key string) (regfast.Owner, error) {
 	if p.snapshot != p.lastCopy {
 		choice, err := p.watch.MatchWith(ctx, key, regfast.MatchOptionsFromContext(ctx))
@@ -176,12 +197,14 @@ func (p *picker) Pick(info balancer.PickInfo) (result balancer.PickResult, err e
 	}
 	be := p.backends[owner.ID]
 	if be == nil || be.member.Addr != owner.Addr {
-		if p.watch.Snapshot() != p.snapshot { // the next picker is on its way
+		if p.watch.Snapshot() != p.snapshot {
+			// The next picker is about to be published.
 			return result, balancer.ErrNoSubConnAvailable
 		}
 		return result, fmt.Errorf("regfast: the owner %q is not in the copy of the group yet", owner.ID)
 	}
-	switch state := be.state.Load(); state.ConnectivityState {
+	state := be.state.Load()
+	switch state.ConnectivityState {
 	case connectivity.Ready:
 		return balancer.PickResult{SubConn: be.conn}, nil
 	case connectivity.TransientFailure:

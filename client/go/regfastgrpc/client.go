@@ -55,8 +55,9 @@ func WithResolver(client *regfast.Client) grpc.DialOption {
 // gRPC closes a resolver in the same way whether its channel is closed or idle. So the resolver always
 // ends its watch, and leaves the last copy in the builder, which is freed with the channels.
 type resolverBuilder struct {
-	client     *regfast.Client
-	lastCopies sync.Map // *regfast.Snapshot by group
+	client *regfast.Client
+	// lastCopies maps the name of a group to its *regfast.Snapshot.
+	lastCopies sync.Map
 }
 
 func (*resolverBuilder) Scheme() string { return Name }
@@ -83,6 +84,7 @@ func (b *resolverBuilder) Build(target resolver.Target, cc resolver.ClientConn, 
 	return r, nil
 }
 
+// A groupResolver owns the goroutine that follows a group for one channel.
 type groupResolver struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -100,8 +102,9 @@ const resumeTimeout = 500 * time.Millisecond
 
 // A group is what the resolver passes to the balancer. gRPC would replace addresses with that of a proxy.
 type group struct {
-	watch    *regfast.Watch
-	lastCopy *regfast.Snapshot // stands in until the watch has a copy; may be nil
+	watch *regfast.Watch
+	// lastCopy is used until the watch has a copy. It may be nil.
+	lastCopy *regfast.Snapshot
 }
 
 type groupKey struct{}
@@ -120,7 +123,8 @@ func follow(ctx context.Context, watch *regfast.Watch, lastCopy *regfast.Snapsho
 			lastCopy = nil
 		}
 		state := resolver.State{ServiceConfig: config, Attributes: attributes.New(groupKey{}, group{watch, lastCopy})}
-		_ = cc.UpdateState(state) // the balancer accepts every state
+		// The balancer accepts every state.
+		_ = cc.UpdateState(state)
 		select {
 		case <-changed:
 		case <-ctx.Done():

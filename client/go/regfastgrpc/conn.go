@@ -18,7 +18,8 @@ import (
 // The handshake is the one place where gRPC shows it the connection itself.
 type bundle struct {
 	transport credentials.TransportCredentials
-	perCall   credentials.PerRPCCredentials // may be nil
+	// perCall may be nil.
+	perCall credentials.PerRPCCredentials
 }
 
 func newBundle(options balancer.BuildOptions, watch *regfast.Watch, m *regfast.Member) bundle {
@@ -36,6 +37,7 @@ func (b bundle) PerRPCCredentials() credentials.PerRPCCredentials { return b.per
 
 func (b bundle) NewWithMode(string) (credentials.Bundle, error) { return b, nil }
 
+// memberCredentials wraps each connection that it secures in a memberConn.
 type memberCredentials struct {
 	credentials.TransportCredentials
 	watch  *regfast.Watch
@@ -51,7 +53,8 @@ func (c memberCredentials) ClientHandshake(ctx context.Context, authority string
 	conn := &memberConn{Conn: secured}
 	conn.stopWaiting = c.watch.AfterFailure(c.member.ID, c.member.Addr, func(cause error) {
 		conn.failure.Store(&cause)
-		raw.Close() // closing TLS could wait for the peer
+		// Closing the TLS connection instead could wait for the peer.
+		raw.Close()
 	})
 	return conn, info, nil
 }

@@ -24,7 +24,8 @@ const sendGrace = 250 * time.Millisecond
 // noRetry keeps a client from repeating a call that has been executed, whatever its status (gRFC A6).
 var noRetry = metadata.Pairs("grpc-retry-pushback-ms", "-1")
 
-// refusal lets the client retry, unless the key itself is at fault.
+// refusal returns the status of a call that was not admitted. It lets the client retry, unless the key itself
+// is at fault.
 func refusal(err error) error {
 	if errors.Is(err, regfast.ErrInvalid) {
 		return status.Error(codes.InvalidArgument, err.Error())
@@ -32,6 +33,7 @@ func refusal(err error) error {
 	return status.Error(codes.Unavailable, err.Error())
 }
 
+// admitCall runs a unary handler while the member holds the key.
 func admitCall(ctx context.Context, member *regfast.Registration, key string, request any, handler grpc.UnaryHandler) (any, error) {
 	ctx, admission, err := member.AcquireContext(ctx, key, false)
 	if err != nil {
@@ -41,7 +43,8 @@ func admitCall(ctx context.Context, member *regfast.Registration, key string, re
 	member.Served(key, 1)
 	reply, err := handler(ctx, request)
 	if err != nil {
-		_ = grpc.SetTrailer(ctx, noRetry) // it fails only for a call that has ended
+		// SetTrailer fails only for a call that has ended.
+		_ = grpc.SetTrailer(ctx, noRetry)
 	}
 	return reply, err
 }
@@ -49,21 +52,24 @@ func admitCall(ctx context.Context, member *regfast.Registration, key string, re
 // An admittedStream keeps its key at the member until the handler returns.
 type admittedStream struct {
 	grpc.ServerStream
-	member    *regfast.Registration
-	keyOf     KeyFunc
-	ctx       context.Context
-	cancel    context.CancelCauseFunc
-	admission atomic.Pointer[regfast.Admission] // nil until the key is known; see ended
+	member *regfast.Registration
+	keyOf  KeyFunc
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	// admission is nil until the key is known. It is set to ended when the handler returns.
+	admission atomic.Pointer[regfast.Admission]
 }
 
 // ended replaces the admission when the handler returns, since one of its goroutines may still be receiving.
 var ended = new(regfast.Admission)
 
+// serve runs the handler, and then releases the key.
 func (s *admittedStream) serve(server any, handler grpc.StreamHandler) error {
 	s.ctx, s.cancel = context.WithCancelCause(s.ServerStream.Context())
 	defer s.cancel(nil)
 	defer func() {
-		if admission := s.admission.Swap(ended); admission != nil {
+		admission := s.admission.Swap(ended)
+		if admission != nil {
 			admission.Release()
 		}
 	}()
@@ -97,23 +103,25 @@ func (s *admittedStream) RecvMsg(m any) error {
 	}
 }
 
+// reason returns the status of a stream whose context has ended.
 func (s *admittedStream) reason() error {
 	return unlessLost(s.ctx, status.FromContextError(s.ctx.Err()).Err())
 }
 
+// admit acquires the key of a message, if it has one. The stream then ends when that key has to move.
 func (s *admittedStream) admit(m any) error {
 	key, ok := s.keyOf(s.ctx, m)
 	if !ok {
 		return nil
 	}
 	ctx, admission, err := s.member.AcquireContext(s.ctx, key, true)
-	if err == nil && !s.admission.CompareAndSwap(nil, &admission) {
-		admission.Release()
-		err = regfast.ErrClosed
-	}
 	if err != nil {
-		s.cancel(refusal(err))
-		return s.reason()
+		return s.refuse(err)
+	}
+	isHandlerRunning := s.admission.CompareAndSwap(nil, &admission)
+	if !isHandlerRunning {
+		admission.Release()
+		return s.refuse(regfast.ErrClosed)
 	}
 	s.member.Served(key, 1)
 	context.AfterFunc(ctx, func() {
@@ -122,6 +130,12 @@ func (s *admittedStream) admit(m any) error {
 		}
 	})
 	return nil
+}
+
+// refuse ends a stream that was not admitted, and returns its status.
+func (s *admittedStream) refuse(err error) error {
+	s.cancel(refusal(err))
+	return s.reason()
 }
 
 func (s *admittedStream) SendMsg(m any) error {

@@ -34,12 +34,15 @@ func RegisterHandover(server grpc.ServiceRegistrar, member *regfast.Registration
 	}, member)
 }
 
+// receive is the handler of handoverMethod.
 func receive(member any, stream grpc.ServerStream) error {
 	message := &chunkReader{stream: stream, deadline: time.NewTimer(math.MaxInt64)}
 	defer message.deadline.Stop()
-	return stream.SendMsg(wrapperspb.String(member.(*regfast.Registration).Receive(message)))
+	reply := member.(*regfast.Registration).Receive(message)
+	return stream.SendMsg(wrapperspb.String(reply))
 }
 
+// A chunkReader reads the chunks of a stream as one message.
 type chunkReader struct {
 	stream   grpc.ServerStream
 	deadline *time.Timer
@@ -57,7 +60,8 @@ func (r *chunkReader) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// next needs a goroutine, because only the handler's return interrupts RecvMsg.
+// next waits for a chunk until the deadline. It needs a goroutine, because only the handler's return
+// interrupts RecvMsg.
 func (r *chunkReader) next() ([]byte, error) {
 	var chunk wrapperspb.BytesValue
 	result := make(chan error, 1)
@@ -103,17 +107,27 @@ func Sender(options ...grpc.DialOption) func(ctx context.Context, group, addr st
 	}
 }
 
+// send writes a message in chunks, and returns the reply.
 func send(stream grpc.ClientStream, message io.Reader) (string, error) {
-	for buffer := make([]byte, chunkSize); ; {
+	buffer := make([]byte, chunkSize)
+	for {
 		n, err := message.Read(buffer)
-		if n > 0 && stream.SendMsg(wrapperspb.Bytes(bytes.Clone(buffer[:n]))) != nil || err == io.EOF {
-			break // after an error, RecvMsg has the reason or an early reply
+		if n > 0 {
+			chunk := wrapperspb.Bytes(bytes.Clone(buffer[:n]))
+			if err := stream.SendMsg(chunk); err != nil {
+				// RecvMsg returns the reason, or an early reply.
+				break
+			}
+		}
+		if err == io.EOF {
+			break
 		}
 		if err != nil {
 			return "", err
 		}
 	}
-	_ = stream.CloseSend() // it cannot fail
+	// CloseSend cannot fail.
+	_ = stream.CloseSend()
 	var reply wrapperspb.StringValue
 	err := stream.RecvMsg(&reply)
 	return reply.Value, err

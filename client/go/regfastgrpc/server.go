@@ -60,7 +60,8 @@ func checkOwner(ctx context.Context, member *regfast.Registration, key string, a
 // With [regfast.Exclusive] it admits calls by [regfast.Registration.AcquireContext]. Clients do not retry
 // an admitted call that returns an error, whatever its status.
 func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.UnaryServerInterceptor {
-	_, _ = member.Watch() // starts it ahead of the calls, which report any error
+	// The watch starts ahead of the calls, which report any error.
+	_, _ = member.Watch()
 	accept := acceptOf(member, options)
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		key, ok := keyOf(ctx, request)
@@ -84,7 +85,8 @@ func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options
 // with the client's next message. With [regfast.Exclusive] that Recv fails at once, and a blocked Send soon
 // afterwards. The key waits until the handler has returned.
 func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.StreamServerInterceptor {
-	watch, _ := member.Watch() // after an error, checkOwner fails before the watch is used
+	// After an error, checkOwner fails before the watch is used.
+	watch, _ := member.Watch()
 	accept := acceptOf(member, options)
 	return func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		if info != nil && info.FullMethod == handoverMethod {
@@ -106,7 +108,8 @@ type ownedStream struct {
 	grpc.ServerStream
 	member *regfast.Registration
 	watch  *regfast.Watch
-	keyOf  KeyFunc // nil once the key is known
+	// keyOf is nil once the key is known.
+	keyOf  KeyFunc
 	accept []regfast.Accept
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -120,8 +123,14 @@ func (s *ownedStream) check(key string) bool {
 	return s.ctx.Err() == nil
 }
 
+// follow checks the key after each change of the group, until the stream ends.
 func (s *ownedStream) follow(key string) {
-	for changed := s.watch.Changed(); s.check(key); changed = s.watch.Changed() {
+	for {
+		changed := s.watch.Changed()
+		isOpen := s.check(key)
+		if !isOpen {
+			return
+		}
 		select {
 		case <-changed:
 		case <-s.ctx.Done():
@@ -129,6 +138,7 @@ func (s *ownedStream) follow(key string) {
 	}
 }
 
+// unlessLost returns the status with which an interceptor has ended the stream of ctx, or else err.
 func unlessLost(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); status.Code(cause) == codes.Unavailable || status.Code(cause) == codes.InvalidArgument {
 		return cause
@@ -140,17 +150,19 @@ func (s *ownedStream) Context() context.Context { return s.ctx }
 
 func (s *ownedStream) RecvMsg(m any) error {
 	err := s.ServerStream.RecvMsg(m)
-	if err == nil && s.keyOf != nil {
-		if key, ok := s.keyOf(s.ctx, m); ok {
-			if !s.check(key) {
-				return context.Cause(s.ctx)
-			}
-			s.keyOf = nil
-			s.member.Served(key, 1)
-			go s.follow(key)
-		}
+	if err != nil || s.keyOf == nil {
+		return unlessLost(s.ctx, err)
 	}
-	return unlessLost(s.ctx, err)
+	if key, ok := s.keyOf(s.ctx, m); ok {
+		isOpen := s.check(key)
+		if !isOpen {
+			return context.Cause(s.ctx)
+		}
+		s.keyOf = nil
+		s.member.Served(key, 1)
+		go s.follow(key)
+	}
+	return unlessLost(s.ctx, nil)
 }
 
 func (s *ownedStream) SendMsg(m any) error {

@@ -23,10 +23,12 @@ func limitSilence(conn net.Conn) {
 	if err != nil {
 		return
 	}
-	hasLimit := false // from the channel's keepalive parameters
+	// The channel's keepalive parameters may already have set a limit.
+	hasLimit := false
 	_ = raw.Control(func(fd uintptr) {
 		limit, _ := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT)
-		if hasLimit = limit != 0; !hasLimit {
+		hasLimit = limit != 0
+		if !hasLimit {
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(maxSilence.Milliseconds()))
 		}
 	})

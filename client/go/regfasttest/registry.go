@@ -49,7 +49,8 @@ func StartRegistry(t testing.TB, args ...string) *Registry {
 	}
 	r := &Registry{process: cmd.Process, exited: make(chan struct{})}
 	go func() {
-		_ = cmd.Wait() // its log has the reason
+		// The registry's log has the reason for its exit.
+		_ = cmd.Wait()
 		close(r.exited)
 	}()
 	t.Cleanup(func() {
@@ -58,7 +59,8 @@ func StartRegistry(t testing.TB, args ...string) *Registry {
 			fmt.Fprintf(t.Output(), "The log of the registry:\n%s", readLog(log.Name()))
 		}
 	})
-	if r.Addr, err = r.awaitAddr(log.Name()); err != nil {
+	r.Addr, err = r.awaitAddr(log.Name())
+	if err != nil {
 		t.Fatalf("regfasttest: %s: %v", cmd, err)
 	}
 	return r
@@ -66,7 +68,8 @@ func StartRegistry(t testing.TB, args ...string) *Registry {
 
 // Stop kills the registry, as for a test of an outage, and waits for its end. Further calls do nothing.
 func (r *Registry) Stop() {
-	_ = r.process.Kill() // it fails only for a process that has ended
+	// Kill fails only for a process that has ended.
+	_ = r.process.Kill()
 	<-r.exited
 }
 
@@ -80,6 +83,7 @@ func command(args []string) *exec.Cmd {
 	return cmd
 }
 
+// awaitAddr waits until the registry has logged its port, and returns its address.
 func (r *Registry) awaitAddr(logPath string) (string, error) {
 	timeout := time.After(startTimeout)
 	for {

@@ -26,8 +26,10 @@ type Listener struct {
 
 // Listen returns a listener that ends with the test.
 func Listen(t testing.TB, addr string) *Listener {
-	config := net.ListenConfig{KeepAlive: -1} // a dead host sends no probes
-	config.SetMultipathTCP(false)             // it has no socket filters
+	// A dead host sends no keepalive probes.
+	config := net.ListenConfig{KeepAlive: -1}
+	// Multipath TCP supports no socket filters.
+	config.SetMultipathTCP(false)
 	l := &Listener{TCPListener: Must(config.Listen(t.Context(), "tcp", addr)).(*net.TCPListener)}
 	t.Cleanup(func() { l.Close() })
 	return l
@@ -62,7 +64,8 @@ func (l *Listener) DropAll() {
 
 func dropPackets(socket syscall.Conn) {
 	filter := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}}
-	_ = Must(socket.SyscallConn()).Control(func(fd uintptr) { // it fails for a closed socket
+	// Control fails only for a closed socket, which needs no filter.
+	_ = Must(socket.SyscallConn()).Control(func(fd uintptr) {
 		Check(unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &filter))
 	})
 }

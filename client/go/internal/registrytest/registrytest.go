@@ -79,10 +79,11 @@ func Until(t testing.TB, what string, isDone func() bool) {
 
 // A Cluster has registries that end with the test.
 type Cluster struct {
-	Addrs   []string
-	Gossip  []string
-	Dir     string
-	Options regfast.Options // of new clients
+	Addrs  []string
+	Gossip []string
+	Dir    string
+	// Options configures the clients that are created afterwards.
+	Options regfast.Options
 
 	t         testing.TB
 	args      []string
@@ -102,7 +103,8 @@ func StartSecure(t testing.TB, count int) *Cluster {
 	c := newCluster(t)
 	c.Secure("init", "-hosts", "127.0.0.1")
 	c.Secure("token", "root", "read:*", "register:*")
-	c.Options.CAFile, c.Options.TokenFile = c.Dir+"/ca.pem", c.Dir+"/root.token"
+	c.Options.CAFile = c.Dir + "/ca.pem"
+	c.Options.TokenFile = c.Dir + "/root.token"
 	return c.start(count, "-secure-dir", c.Dir+"/registry")
 }
 
@@ -114,7 +116,8 @@ func newCluster(t testing.TB) *Cluster {
 }
 
 func (c *Cluster) start(count int, args ...string) *Cluster {
-	c.args, c.processes = args, make([]*exec.Cmd, count)
+	c.args = args
+	c.processes = make([]*exec.Cmd, count)
 	ip := NewIP()
 	for i := range count {
 		c.Addrs = append(c.Addrs, fmt.Sprintf("%s:%d", ip, 19800+i))

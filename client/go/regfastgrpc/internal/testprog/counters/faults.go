@@ -15,8 +15,12 @@ import (
 
 // addFaults wraps the application's functions with the faults that the environment asks for.
 func addFaults(options *regfast.Exclusive) {
-	pack, install, reset := options.Pack, options.Install, options.Reset
-	format, oversizedKey, crash := os.Getenv("FORMAT"), os.Getenv("OVERSIZED_KEY"), os.Getenv("INSTALL_CRASH")
+	pack := options.Pack
+	install := options.Install
+	reset := options.Reset
+	format := os.Getenv("FORMAT")
+	oversizedKey := os.Getenv("OVERSIZED_KEY")
+	crash := os.Getenv("INSTALL_CRASH")
 	options.Pack = func(keys regfast.Keys, add func(string, []byte) error) error {
 		time.Sleep(duration("PACK_TIME", 0))
 		return pack(keys, func(key string, value []byte) error {

@@ -80,7 +80,8 @@ func tlsConfig() *tls.Config {
 	if !isSet("TLS_CERT") {
 		return nil
 	}
-	certificate, pool := must(tls.LoadX509KeyPair(os.Getenv("TLS_CERT"), os.Getenv("TLS_KEY"))), x509.NewCertPool()
+	certificate := must(tls.LoadX509KeyPair(os.Getenv("TLS_CERT"), os.Getenv("TLS_KEY")))
+	pool := x509.NewCertPool()
 	pool.AddCert(certificate.Leaf)
 	return &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: pool}
 }
@@ -104,10 +105,12 @@ func addByGRPC(client *regfast.Client) adder {
 }
 
 func addByHTTP(client *regfast.Client) adder {
-	transport, scheme := &regfast.Transport{Watch: must(client.Watch(group))}, "http"
+	transport := &regfast.Transport{Watch: must(client.Watch(group))}
+	scheme := "http"
 	if config := tlsConfig(); config != nil {
 		config.ServerName = group
-		transport.Base, scheme = &http.Transport{TLSClientConfig: config, MaxIdleConnsPerHost: 64}, "https"
+		transport.Base = &http.Transport{TLSClientConfig: config, MaxIdleConnsPerHost: 64}
+		scheme = "https"
 	}
 	return func(ctx context.Context, key string) (string, error) {
 		response, err := transport.RoundTrip(must(http.NewRequestWithContext(ctx, "POST", scheme+"://"+group+"/"+key, nil)))
@@ -124,7 +127,8 @@ func addByHTTP(client *regfast.Client) adder {
 }
 
 func send(stopping context.Context, add adder) {
-	timeout, slots := duration("TIMEOUT", time.Minute), make(chan bool, maxInFlight)
+	timeout := duration("TIMEOUT", time.Minute)
+	slots := make(chan bool, maxInFlight)
 	request := func(key string) {
 		slots <- true
 		defer func() { <-slots }()
@@ -147,7 +151,8 @@ func send(stopping context.Context, add adder) {
 		senders.Go(func() {
 			for isLast := false; !isLast; time.Sleep(pause) {
 				isLast = stopping.Err() != nil
-				if request(keyOf(i)); isLast {
+				request(keyOf(i))
+				if isLast {
 					return
 				}
 				if i >= activeKeys {

@@ -35,7 +35,8 @@ type store struct {
 }
 
 func (s *store) add(key string) string {
-	time.Sleep(time.Millisecond) // so that keys stop during requests
+	// The delay makes it likely that a key begins to move during a request.
+	time.Sleep(time.Millisecond)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	count, _ := strconv.Atoi(string(s.entries[key]))
@@ -146,7 +147,8 @@ func serve(stopping context.Context, client *regfast.Client, id, addr string) {
 		Secret: os.Getenv("HANDOVER_SECRET"), SecondSecret: os.Getenv("SECOND_SECRET")}
 	start := s.serveHTTP
 	if isSet("GRPC") {
-		start, options.Send = s.serveGRPC, regfastgrpc.Sender(grpc.WithTransportCredentials(grpcCredentials()))
+		start = s.serveGRPC
+		options.Send = regfastgrpc.Sender(grpc.WithTransportCredentials(grpcCredentials()))
 	} else {
 		options.TLS = tlsConfig()
 	}
