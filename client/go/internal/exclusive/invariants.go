@@ -29,5 +29,8 @@ func (m *Machine) CheckInvariants() error {
 			return errors.New("a batch is stopped before the previous one has ended")
 		}
 	}
+	if !m.hasLeft && len(m.recentlySent) > 0 && m.now > m.recentlySent[0].at+m.timeout {
+		return errors.New("sent keys are remembered for too long")
+	}
 	return nil
 }

@@ -267,7 +267,8 @@ func (m *Machine) forgetPeers() {
 		if p.State == Running {
 			p.lastSeenAt = m.now
 		}
-		if p.hasOpenExchange() || m.now-p.lastSeenAt <= peerLifetimeTimeouts*m.timeout {
+		isInUse := p.hasOpenExchange() || p == m.fallbackReceiver || p == m.sampleSource
+		if isInUse || m.now-p.lastSeenAt <= peerLifetimeTimeouts*m.timeout {
 			remaining = append(remaining, p)
 		} else {
 			delete(m.peersByName, p.Name)

@@ -76,6 +76,9 @@ var (
 		"lone placement": {founders: 1, events: []string{"placement"}, count: 2, gap: limit / 5},
 		"unpackable":     {prepare: failToPack, lasts: 8 * limit, mayFailRequests: true},
 		"holder leaves":  {prepare: leaveDuringRound, lasts: 2 * limit},
+		"quick restart":  {prepare: restartUnnoticed, lasts: limit, hasFaults: true},
+		"paused leaver":  {prepare: pauseLeaver, mayFailRequests: true},
+		"late sample":    {founders: 1, prepare: sendSampleBesideTransfer},
 		"late answer":    {prepare: answerLate, lasts: 2 * limit},
 
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
@@ -172,6 +175,47 @@ func restartAtTheSameAddress(w *world) {
 	m.life.SetHealth(lifecycle.Health{IsUnhealthy: true})
 	m.step()
 	w.after(limit/2, nil, func() { m.life.SetHealth(lifecycle.Health{}) })
+}
+
+// restartUnnoticed replaces a crashed member at its address before any registry lists it as failed.
+func restartUnnoticed(w *world) {
+	old := w.holding(0)[0]
+	old.crash(ttl)
+	m := w.startAt(old.ID, old.addr)
+	// A watch may skip the rings in which other members own the keys in between.
+	m.pretend(old)
+	w.after(limit/5, nil, func() { m.pretend(nil) })
+	w.after(limit*6/10, nil, func() { w.check(m.holds(0), "a restarted member waits for its predecessor") })
+}
+
+// pauseLeaver pauses a member that has begun to leave, for longer than it would try to hand over.
+func pauseLeaver(w *world) {
+	m := w.holding(0)[0]
+	m.leave()
+	m.pauseEnd = w.endOfFault((giveUpTimeouts + 1) * limit)
+}
+
+// sendSampleBesideTransfer lets a sample begin before, during and after a transfer of the same keys to a member
+// on trial. The sample must never touch the entries of the transfer.
+func sendSampleBesideTransfer(w *world) {
+	m := w.start(w.ids[1])
+	m.isolatedEnd = w.endOfFault(limit / 5)
+	keys := lastPositions(1)
+	source := m.visit(nil)
+	sample := Envelope{Kind: Sample, Keys: Keys{Ranges: keys}}
+	checkSample := func(a *Arrival) {
+		w.check(!m.rules.Wants(a, keys[0].First), "a sample overwrites a transferred key")
+		m.rules.End(a, false)
+	}
+	before, _ := source.begin(sample)
+	m.visit(keys).transfer(labelAll(keys, Label{Generation: 1, FrozenAt: NotFrozen, IsAuthoritative: true}), func(a *Arrival) {
+		checkSample(before)
+		during, _ := source.begin(sample)
+		checkSample(during)
+		m.rules.End(a, true)
+		after, _ := source.begin(sample)
+		checkSample(after)
+	})
 }
 
 // dodge moves all keys to and fro, while a member whose watch has stopped asks for them.
