@@ -28,7 +28,8 @@ func (h *sizedHost) Clock() uint64            { return 0 }
 
 // newSender returns a member that holds all keys, which belong to others in equal parts.
 func newSender(h *sizedHost, receivers int) *Machine {
-	m, ring := New(h, Options{Timeout: limit, BatchBudget: BatchBudget}), &Ring{}
+	m := New(h, Options{Timeout: limit, BatchBudget: BatchBudget})
+	ring := &Ring{}
 	for i := range receivers {
 		ring.Members = append(ring.Members, Member{Name: Name{ID: fmt.Sprintf("m%03d", i)}, State: Running, Version: Version2})
 		ring.Lasts = append(ring.Lasts, math.MaxUint64-math.MaxUint64/uint64(receivers)*uint64(receivers-1-i))
@@ -42,9 +43,11 @@ func newSender(h *sizedHost, receivers int) *Machine {
 // exchange lets all receivers accept, and take the transfers that the member then starts.
 func (h *sizedHost) exchange(m *Machine) []*Message {
 	for _, p := range m.peers {
-		p.out.isAuthenticated, p.out.hasAccepted = true, true
+		p.out.isAuthenticated = true
+		p.out.hasAccepted = true
 	}
-	h.sent, m.cleanups = nil, nil
+	h.sent = nil
+	m.cleanups = nil
 	m.handOver()
 	for _, message := range h.sent {
 		share := message.Ranges.Share()
@@ -58,8 +61,10 @@ func TestBatchesDoNotGrowWithTheState(t *testing.T) {
 	const target = BatchBudget / minBatchDivisor
 	for _, size := range []Size{{}, {100, 1e4}, {1e6, 1e6}, {16e6, 16e8}, {1e4, 1e9}} {
 		for isKnown, extra := range map[bool]float64{true: 1, false: 5} {
-			h, cost := &sizedHost{size: size, isKnown: isKnown}, float64(size.Bytes+entryCost*size.Entries)
-			count, largest := 0.0, 0.0
+			h := &sizedHost{size: size, isKnown: isKnown}
+			cost := float64(size.Bytes + entryCost*size.Entries)
+			count := 0.0
+			largest := 0.0
 			for m := newSender(h, 1); len(m.stored) > 0; count++ {
 				largest = max(largest, cost*h.exchange(m)[0].Ranges.Share())
 			}

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// In a chaotic scenario all events happen at multiples of chaosTick, so that times often equal their deadlines.
+// In a chaotic scenario all events runEvent at multiples of chaosTick, so that times often equal their deadlines.
 const chaosTick = 25 * time.Millisecond
 
 // strikes reports true with a probability in percent, and only in a chaotic scenario.

@@ -25,17 +25,17 @@ type member struct {
 	life        *lifecycle.Machine
 	group       lifecycle.Group
 	record      record
-	isReplacing bool // it is one of two instances with its id
+	isReplacing bool // The member is one of two instances with its id.
 	wakeAt      time.Duration
 
 	version     Version
-	skew        time.Duration // of its wall clock
-	isBroken    bool          // it can install nothing
-	isCanary    bool          // it is broken, or isolated from its start
+	skew        time.Duration // The wall clock is ahead by this time.
+	isBroken    bool          // A broken member can install nothing.
+	isCanary    bool          // A canary is broken or isolated from its start.
 	wasFailed   bool
 	hasClosed   bool
-	blockedEnd  time.Duration // until then its cleanups hang
-	isolatedEnd time.Duration // until then it reaches only the registries
+	blockedEnd  time.Duration // Cleanups hang until this time.
+	isolatedEnd time.Duration // The member reaches only the registries until this time.
 
 	// If imaginedOwner is set, this member's ring gives all keys to that one, whatever the registries say.
 	imaginedOwner *member
@@ -54,7 +54,8 @@ func (w *world) start(id string) *member { return w.startAt(id, "") }
 // startAt chooses a new address unless one is given.
 func (w *world) startAt(id, addr string) *member {
 	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, isAborted: map[*Message]bool{}}
-	m.version, m.skew = Version2, w.between(0, time.Hour)
+	m.version = Version2
+	m.skew = w.between(0, time.Hour)
 	m.knowsItsSize = w.IntN(2) == 0
 	options := Options{Group: "group", Self: m.Name, Timeout: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget}
 	w.varyOptions(&options)
@@ -64,7 +65,9 @@ func (w *world) startAt(id, addr string) *member {
 		m.rules.ExpectReturns()
 	}
 	m.life = lifecycle.New(lifecycle.Options{Weight: in.weight(), Handover: lifecycle.Exclusive, Limit: limit})
-	m.addr, m.onChange, w.members = cmp.Or(addr, fmt.Sprint(id, ":", m.Instance)), m.observe, append(w.members, m)
+	m.addr = cmp.Or(addr, fmt.Sprint(id, ":", m.Instance))
+	m.onChange = m.observe
+	w.members = append(w.members, m)
 	m.observe()
 	return m
 }
@@ -72,7 +75,9 @@ func (w *world) startAt(id, addr string) *member {
 func (m *member) isServing() bool { return m.life.Phase() == lifecycle.Serving }
 
 func (m *member) breakDown() {
-	if m.isCanary, m.isBroken = true, m.IntN(2) == 0; !m.isBroken {
+	m.isCanary = true
+	m.isBroken = m.IntN(2) == 0
+	if !m.isBroken {
 		m.isolatedEnd = forever
 	}
 }
@@ -82,9 +87,10 @@ func (m *member) repair() {
 	if m.isCanary && m.downtime != 0 {
 		m.check(m.machine.Ready() != nil && m.life.Fields().Problem != "", "a canary does not report its fault")
 	}
-	m.isBroken, m.isolatedEnd = false, 0
+	m.isBroken = false
+	m.isolatedEnd = 0
 	m.pretend(nil)
-	m.write() // a renewal tells a standby that it is listed by now
+	m.write() // A renewal tells a standby that it is listed by now.
 }
 
 // publish writes the lifecycle's fields if they have changed.
@@ -97,11 +103,13 @@ func (m *member) publish() {
 		return
 	}
 	if m.life.Phase() == lifecycle.Left {
-		if r.state = Left; m.life.Outcome() == lifecycle.Crashed {
+		r.state = Left
+		if m.life.Outcome() == lifecycle.Crashed {
 			r.state = Failed
 			m.check(m.hasFaults, "a member has left with keys")
 		}
-		hadOnlyCopy, isLast := m.die(), m.machine.isLastMember()
+		hadOnlyCopy := m.die()
+		isLast := m.machine.isLastMember()
 		m.check(m.rules.Leave() || !hadOnlyCopy || isLast && m.hasFaults, "leaving has hidden a loss")
 	}
 	if r != m.record {
@@ -136,13 +144,14 @@ func (m *member) leave() {
 	})
 }
 
-func (m *member) suffer(kind string) {
+func (m *member) runMemberEvent(kind string) {
 	m.trace(m.addr, kind)
 	switch kind {
 	case "points":
-		_ = m.changePoints() // it is not leaving
-	case "failover": // its copy may go backwards
-		m.registry, m.watcher.version = m.IntN(3), 0
+		_ = m.changePoints() // Only a member that is leaving would fail.
+	case "failover": // The member's copy of the group may go backwards.
+		m.registry = m.IntN(3)
+		m.watcher.version = 0
 		m.notify()
 	case "replace", "rollback":
 		m.replace(kind == "rollback")
@@ -190,10 +199,15 @@ func (m *member) suffer(kind string) {
 // replace starts another instance with the member's id, and stops one of the two when that is listed.
 func (m *member) replace(isRolledBack bool) {
 	successor := m.start(m.ID)
-	m.isReplacing, successor.isReplacing = true, true
-	leaver, stayer, wait := m, successor, time.Duration(0)
+	m.isReplacing = true
+	successor.isReplacing = true
+	leaver := m
+	stayer := successor
+	wait := time.Duration(0)
 	if isRolledBack {
-		leaver, stayer, wait = successor, m, m.between(0, limit/5)
+		leaver = successor
+		stayer = m
+		wait = m.between(0, limit/5)
 	}
 	m.until(nil, func() bool { return m.table[m.ID].member == successor }, forever, func() { m.after(wait, leaver.watcher, leaver.leave) })
 	m.until(nil, func() bool { return leaver.isDead }, forever, func() { stayer.isReplacing = false })
@@ -233,7 +247,9 @@ func (m *member) expire(from, until time.Duration) {
 	if from < until {
 		m.after(from, nil, func() {
 			failed := m.record
-			failed.stamp, failed.state, m.wasFailed = m.next(), Failed, true
+			failed.stamp = m.next()
+			failed.state = Failed
+			m.wasFailed = true
 			m.store(m.ID, failed, nil, nil)
 		})
 		m.after(until, m.watcher, m.write)
@@ -287,7 +303,8 @@ func (m *member) observe() {
 	for _, id := range m.ids {
 		if r, ok := m.table[id]; ok {
 			m.view.Members = append(m.view.Members, m.listing(r))
-			isRunning, isDrained := r.state == Running, m.table["drain "+r.member.ID].mark != ""
+			isRunning := r.state == Running
+			isDrained := m.table["drain "+r.member.ID].mark != ""
 			m.group.Add(lifecycle.Member{HasOwnID: r.member.ID == m.ID, IsSelf: r.member == m, IsHealthy: r.isHealthy,
 				InRing: isRunning && !isDrained && r.shape != out, IsDrained: isDrained, NextWeight: lifecycle.None})
 		}
@@ -310,7 +327,7 @@ func (m *member) step() {
 		if m.machine.authoritative.Contains(position) && !before.Contains(position) {
 			m.checkReset(key)
 		}
-		if m.holds(key) || !m.machine.owned.Contains(position) {
+		if m.serves(key) || !m.machine.owned.Contains(position) {
 			m.lacksSince[key] = m.now
 		}
 	}
@@ -318,7 +335,8 @@ func (m *member) step() {
 	if m.rules.Follow(m.life.IsHealthy(), m.life.Phase() >= lifecycle.Leaving) {
 		at = m.now
 	}
-	if m.publish(); at < m.wakeAt || m.wakeAt <= m.now {
+	m.publish()
+	if at < m.wakeAt || m.wakeAt <= m.now {
 		m.wakeAt = at
 		m.after(at-m.now, m.watcher, func() {
 			if m.wakeAt == at {
@@ -328,7 +346,7 @@ func (m *member) step() {
 	}
 }
 
-func (m *member) holds(key int) bool { return m.admitted.Ranges.Contains(positionOf(key)) }
+func (m *member) serves(key int) bool { return m.admitted.Ranges.Contains(positionOf(key)) }
 
 func (m *member) awaits(key int) bool {
 	return m.machine.Awaits(func(Placement) uint64 { return positionOf(key) })
@@ -346,9 +364,11 @@ func (m *member) serve(key int, duration time.Duration, then func()) {
 		if next.previous != nil {
 			next.length = next.previous.length + 1
 		}
-		m.entries[key], h.writes = next, append(h.writes, next)
+		m.entries[key] = next
+		h.writes = append(h.writes, next)
 		m.used = m.used.union(m.tracked.intersect(pointOf(key)))
-		if m.requests[key]--; !m.holds(key) {
+		m.requests[key]--
+		if !m.serves(key) {
 			m.step()
 		}
 	})
@@ -377,7 +397,8 @@ func (m *member) Awaited() (keys Set) {
 }
 
 func (m *member) TakeUsed() (used Set) {
-	used, m.used = m.used, nil
+	used = m.used
+	m.used = nil
 	return used
 }
 
@@ -399,14 +420,14 @@ func (m *member) Busy(keys Set) (busy Set) {
 
 func (m *member) Clear(c *Cleanup) {
 	m.trace(m.addr, "clears", numbersOf(c.Ranges), c.Reason)
-	isHarmless := c.Reason == Conflict || len(numbersOf(c.Ranges)) == 0 // a transfer without entries leaves no keys in doubt
+	isHarmless := c.Reason == Conflict || len(numbersOf(c.Ranges)) == 0 // A transfer without entries leaves no keys in doubt.
 	m.check(c.Reason == "" || c.Reason == NewGroup || m.hasFaults || m.mayConflict && isHarmless, "a needless reset or conflict")
 	m.after(max(m.blockedEnd-m.now, m.delay()/4), m.watcher, func() {
 		for key := range keyCount {
 			if !c.Ranges.Contains(positionOf(key)) {
 				continue
 			}
-			m.check(!m.holds(key) && m.requests[key] == 0, "a key is dropped while it is served")
+			m.check(!m.serves(key) && m.requests[key] == 0, "a key is dropped while it is served")
 			if c.Reason != Conflict {
 				m.entries[key] = nil
 			}

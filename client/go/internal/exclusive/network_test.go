@@ -12,16 +12,17 @@ import (
 type stream struct {
 	*Message
 	sender, receiver *member
-	duration         time.Duration // of its entries
+	duration         time.Duration // Sending the entries takes this time.
 	entries          [keyCount]*write
 	hugeKey          int
 	isPacked         bool
 	hasReply         bool
-	breaksAt         int // the key in whose place it breaks off; the end mark counts as keyCount
+	breaksAt         int // The message breaks off before this key. The end mark counts as keyCount.
 }
 
 func (s *stream) isConnected() bool {
-	from, to := s.sender, s.receiver
+	from := s.sender
+	to := s.receiver
 	return to != nil && !to.isDead && from.now >= max(from.isolatedEnd, to.isolatedEnd, from.links[[2]*member{from, to}])
 }
 
@@ -37,11 +38,12 @@ func (m *member) Send(message *Message) {
 			s.receiver = other
 		}
 	}
-	if m.hasTrouble() {
+	if m.hasNetworkFault() {
 		s.breaksAt = m.IntN(keyCount + 1)
 	}
 	if message.Kind.HasEntries() {
-		if s.duration = m.transferTime; m.hasTrouble() {
+		s.duration = m.transferTime
+		if m.hasNetworkFault() {
 			s.duration += drainDelay * 3 / 2
 		}
 		m.after(m.delay(), m.watcher, s.pack)
@@ -50,32 +52,35 @@ func (m *member) Send(message *Message) {
 	if len(message.AskedKeys) > 0 && m.IntN(2) == 0 {
 		latency += m.questionDelay
 	}
-	if m.hasTrouble() {
+	if m.hasNetworkFault() {
 		latency += m.between(0, 60*hop)
 		s.reply(NoReply, 10*hop)
 	}
 	if !s.isConnected() {
-		if m.IntN(2) == 0 { // otherwise the call hangs
+		if m.IntN(2) == 0 { // Otherwise the call hangs.
 			s.reply(NoReply, m.delay())
 		}
 		return
 	}
 	m.after(latency, s.receiver.watcher, s.arrive)
-	if m.hasTrouble() {
+	if m.hasNetworkFault() {
 		m.after(latency+m.between(0, 2*limit), s.receiver.watcher, s.arrive)
 	}
 }
 
 func (s *stream) pack() {
-	m, result := s.sender, PackResult{HasFailed: s.sender.hasTrouble()}
+	m := s.sender
+	result := PackResult{HasFailed: s.sender.hasNetworkFault()}
 	for key, last := range m.entries {
 		if last == nil || !s.Ranges.Contains(positionOf(key)) {
 			continue
 		}
 		result.Entries++
 		result.Bytes += last.size()
-		if s.entries[key] = last; key == m.hugeKey {
-			s.hugeKey, result.Oversized = key, pointOf(key)
+		s.entries[key] = last
+		if key == m.hugeKey {
+			s.hugeKey = key
+			result.Oversized = pointOf(key)
 		}
 	}
 	if m.badPackKey != noKey && s.Ranges.Contains(positionOf(m.badPackKey)) {
@@ -90,7 +95,7 @@ func (s *stream) pack() {
 
 func (s *stream) reply(reply Reply, wait time.Duration) {
 	m := s.sender
-	if m.hasTrouble() {
+	if m.hasNetworkFault() {
 		reply = NoReply
 	}
 	if m.strikes(5) {
@@ -107,7 +112,8 @@ func (s *stream) reply(reply Reply, wait time.Duration) {
 }
 
 func (s *stream) arrive() {
-	m, envelope := s.receiver, s.Envelope
+	m := s.receiver
+	envelope := s.Envelope
 	if !envelope.Kind.HasEntries() && s.breaksAt <= keyCount {
 		s.reply(NoReply, m.delay())
 		return
@@ -126,7 +132,8 @@ func (s *stream) arrive() {
 	if reply == Invalid {
 		m.rules.Refused()
 	}
-	if m.step(); a == nil {
+	m.step()
+	if a == nil {
 		s.reply(reply, m.delay())
 		return
 	}
@@ -140,7 +147,7 @@ func (s *stream) install(a *Arrival, key int) {
 	m := s.receiver
 	// A short message is in the receiver's buffer already.
 	if s.duration > 0 && !s.isConnected() {
-		return // it stalls
+		return // The message stalls.
 	}
 	isBroken := key == s.breaksAt || s.duration > 0 && (s.sender.isDead || s.sender.isAborted[s.Message])
 	if isBroken || key == keyCount {
@@ -179,7 +186,7 @@ func (s *stream) installEntry(a *Arrival, key int) {
 		return
 	}
 	m.check(m.entries[key] == nil, "an entry is installed beside an old one")
-	isStored := !m.isBroken && key != m.badKey && m.IntN(100) >= m.installErrors
+	isStored := !m.isBroken && key != m.badKey && m.IntN(100) >= m.installErrorPercent
 	m.rules.Installed(a, position, isStored)
 	if isStored {
 		m.entries[key] = s.entries[key]

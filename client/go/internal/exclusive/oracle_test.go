@@ -17,9 +17,9 @@ type write struct {
 	at        time.Duration
 	member    *member
 	placement Placement
-	isFinal   bool // the key has it in the end
-	hasDied   bool // with a member
-	isHidden  bool // that member was one of two holders, so nobody can report it
+	isFinal   bool // The key has this write in the end.
+	hasDied   bool // A member has died with this write.
+	isHidden  bool // The dead member was one of two holders, so nobody can report the loss.
 }
 
 // size returns the bytes of the entry that ends with this write.
@@ -35,9 +35,9 @@ func (w *write) includes(other *write) bool {
 // A history is what has happened to one key.
 type history struct {
 	writes      []*write
-	reportedAt  time.Duration // by the last reset or conflict
+	reportedAt  time.Duration // This is the time of the last reset or conflict.
 	availableAt time.Duration
-	isSplit     bool // it was reset for a good reason while another member had it
+	isSplit     bool // The key was reset for a good reason while another member had it.
 }
 
 func (w *world) trace(words ...any) {
@@ -67,19 +67,20 @@ func (w *world) living() []*member {
 }
 
 func (w *world) holding(key int) []*member {
-	return slices.DeleteFunc(w.living(), func(m *member) bool { return !m.holds(key) })
+	return slices.DeleteFunc(w.living(), func(m *member) bool { return !m.serves(key) })
 }
 
-func (m *member) keeps(key int) bool {
+func (m *member) stores(key int) bool {
 	return m.machine.stored.Contains(positionOf(key)) || m.machine.arrivingKeys().Contains(positionOf(key))
 }
 
 // checkReset follows a step in which the member has begun to hold a key.
 func (m *member) checkReset(key int) {
-	h, position := &m.histories[key], positionOf(key)
+	h := &m.histories[key]
+	position := positionOf(key)
 	isCrash := slices.ContainsFunc(m.machine.missing, func(g missingKeys) bool { return g.reason == Crash && g.keys.Contains(position) })
 	for _, other := range m.living() {
-		if other == m || !other.keeps(key) && !other.machine.expectedKeys().Contains(position) {
+		if other == m || !other.stores(key) && !other.machine.expectedKeys().Contains(position) {
 			continue
 		}
 		listed := m.view.find(other.Name)
@@ -87,7 +88,7 @@ func (m *member) checkReset(key int) {
 		if m.hasFaults && (listed.State != Running || listed.IsJoining || mayBeSilent) {
 			h.isSplit = true
 		}
-		m.check(h.isSplit || !other.holds(key), "a key is reset while a running member holds it")
+		m.check(h.isSplit || !other.serves(key), "a key is reset while a running member holds it")
 	}
 }
 
@@ -95,13 +96,14 @@ func (m *member) checkReset(key int) {
 func (m *member) die() (hadOnlyCopy bool) {
 	m.isDead = true
 	for key, last := range m.entries {
-		if !m.keeps(key) {
+		if !m.stores(key) {
 			continue
 		}
-		isElsewhere := func(o *member) bool { return o.keeps(key) && o.entries[key].includes(last) }
-		hadOnlyCopy = hadOnlyCopy || last != nil && m.holds(key) && !slices.ContainsFunc(m.living(), isElsewhere)
+		isElsewhere := func(o *member) bool { return o.stores(key) && o.entries[key].includes(last) }
+		hadOnlyCopy = hadOnlyCopy || last != nil && m.serves(key) && !slices.ContainsFunc(m.living(), isElsewhere)
 		for w := last; w != nil; w = w.previous {
-			w.hasDied, w.isHidden = true, w.isHidden || m.histories[key].isSplit
+			w.hasDied = true
+			w.isHidden = w.isHidden || m.histories[key].isSplit
 		}
 	}
 	return hadOnlyCopy
@@ -109,9 +111,10 @@ func (m *member) die() (hadOnlyCopy bool) {
 
 func (w *world) watchAvailability() {
 	for key := range keyCount {
-		owner, h := w.owner(w.tables[0], key), &w.histories[key]
+		owner := w.owner(w.tables[0], key)
+		h := &w.histories[key]
 		isExcused := key == w.badKey || key == w.hugeKey || key == w.busyKey || owner.isDead || owner.isolatedEnd > w.now
-		if isExcused || owner.holds(key) || h.availableAt == 0 {
+		if isExcused || owner.serves(key) || h.availableAt == 0 {
 			h.availableAt = w.now
 		}
 		w.check(w.now-h.availableAt <= w.downtime, "a key is unavailable for too long")
@@ -150,7 +153,7 @@ func (w *world) judge() {
 	for _, m := range w.living() {
 		w.check(m.machine.Ready() == nil || w.tables[0][m.ID].member != m, "a sound member is not ready")
 		for key, last := range m.entries {
-			w.check(last == nil || m.holds(key), "entries are left behind")
+			w.check(last == nil || m.serves(key), "entries are left behind")
 		}
 	}
 }

@@ -194,7 +194,7 @@ func (r *recorder) Step() time.Duration {
 	wakeAt := r.machine.Step(r.now)
 	waitingKeys := 0
 	for key := range keyCount {
-		if r.isRecorded && !r.holds(key) && r.awaits(key) {
+		if r.isRecorded && !r.serves(key) && r.awaits(key) {
 			waitingKeys |= 1 << key
 		}
 	}

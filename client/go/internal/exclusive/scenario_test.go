@@ -13,17 +13,17 @@ import (
 )
 
 type scenario struct {
-	founders int // 4 by default
-	events   []string
-	count    int
-	middle   string        // an event after half of the others
-	gap      time.Duration // the longest time between two events; by default they overlap
-	prepare  func(*world)  // precedes the events
-	lasts    time.Duration // from the last event until all faults are repaired
+	initialMembers int // The default is 4.
+	events         []string
+	count          int
+	middle         string        // This event follows half of the others.
+	gap            time.Duration // This is the longest time between two events. By default they overlap.
+	prepare        func(*world)  // This function precedes the events.
+	lasts          time.Duration // This time passes from the last event until all faults are repaired.
 
-	trouble        int  // the percentage of messages that are late, repeated or broken, and of lost replies
-	installErrors  int  // a percentage
-	hasFirstCopies bool // Some transfers arrive as a first copy of regfast 0.3, or rely on one.
+	faultPercent        int  // This percentage of the messages is late, repeated or broken, or loses its reply.
+	installErrorPercent int  // This percentage of the entries fails to install.
+	hasFirstCopies      bool // Some transfers arrive as a first copy of regfast 0.3, or rely on one.
 
 	hasArcForEachMember bool // Otherwise the ring has one arc for each key, and so at most eight members.
 	isChaotic           bool // Inputs are falsified, and no oracle applies. It runs with three times the seeds.
@@ -33,10 +33,10 @@ type scenario struct {
 	// These say which oracles apply.
 	hasNoProblems   bool
 	mayFailRequests bool
-	mayConflict     bool          // a transfer may end without an outcome
-	hasFaults       bool          // members may die, or be listed as failed
-	losesNothing    bool          // despite those faults
-	downtime        time.Duration // for which a key may be unavailable; 0 is unlimited
+	mayConflict     bool          // A transfer may end without an outcome.
+	hasFaults       bool          // Members may die, or be listed as failed.
+	losesNothing    bool          // No write is lost despite the faults.
+	downtime        time.Duration // A key may be unavailable for this time. With 0 there is no limit.
 }
 
 var (
@@ -51,47 +51,47 @@ var (
 	scenarios = map[string]scenario{
 		"one":    {events: planned[:3], count: 4, gap: 180 * hop, hasNoProblems: true},
 		"many":   {events: planned, count: 20},
-		"marks":  {events: marks, count: 20, trouble: 2, installErrors: 5},
-		"copies": {events: marks, count: 20, trouble: 2, hasFirstCopies: true},
-		"ten":    {founders: 10, events: []string{"leave"}, count: 9, gap: hop, trouble: 2},
-		"pause":  {events: marks, count: 20, middle: "pause", trouble: 1},
-		"outage": {events: marks, count: 20, middle: "outage", trouble: 2, mayFailRequests: true},
+		"marks":  {events: marks, count: 20, faultPercent: 2, installErrorPercent: 5},
+		"copies": {events: marks, count: 20, faultPercent: 2, hasFirstCopies: true},
+		"ten":    {initialMembers: 10, events: []string{"leave"}, count: 9, gap: hop, faultPercent: 2},
+		"pause":  {events: marks, count: 20, middle: "pause", faultPercent: 1},
+		"outage": {events: marks, count: 20, middle: "outage", faultPercent: 2, mayFailRequests: true},
 
-		"network": {events: network, count: 25, gap: limit / 3, trouble: 10, installErrors: 10, mayFailRequests: true},
-		"storm":   {events: []string{"points", "points", "drain", "pin", "lag", "link"}, count: 80, gap: limit / 10, trouble: 20, mayFailRequests: true},
-		"crashes": {events: append([]string{"crash", "join", "drain"}, planned...), count: 40, gap: limit / 10, trouble: 4, hasFaults: true},
-		"returns": {events: append([]string{"join", "drain", "points", "points"}, returns...), count: 25, gap: limit / 2, trouble: 4, hasFaults: true},
-		"faults":  {events: faults, count: 30, gap: limit / 5, middle: "outage", trouble: 10, installErrors: 5, hasFirstCopies: true, hasFaults: true},
+		"network": {events: network, count: 25, gap: limit / 3, faultPercent: 10, installErrorPercent: 10, mayFailRequests: true},
+		"storm":   {events: []string{"points", "points", "drain", "pin", "lag", "link"}, count: 80, gap: limit / 10, faultPercent: 20, mayFailRequests: true},
+		"crashes": {events: append([]string{"crash", "join", "drain"}, planned...), count: 40, gap: limit / 10, faultPercent: 4, hasFaults: true},
+		"returns": {events: append([]string{"join", "drain", "points", "points"}, returns...), count: 25, gap: limit / 2, faultPercent: 4, hasFaults: true},
+		"faults":  {events: faults, count: 30, gap: limit / 5, middle: "outage", faultPercent: 10, installErrorPercent: 5, hasFirstCopies: true, hasFaults: true},
 
-		"placement":   {events: marks, count: 20, middle: "placement", trouble: 2, hasFaults: true},
-		"chaos":       {events: chaos, count: 40, gap: limit / 3, trouble: 5, installErrors: 5, hasFirstCopies: true, hasFaults: true, isChaotic: true},
-		"small chaos": {founders: 1, events: chaos, count: 20, gap: limit, middle: "outage", trouble: 5, hasFaults: true, isChaotic: true},
+		"placement":   {events: marks, count: 20, middle: "placement", faultPercent: 2, hasFaults: true},
+		"chaos":       {events: chaos, count: 40, gap: limit / 3, faultPercent: 5, installErrorPercent: 5, hasFirstCopies: true, hasFaults: true, isChaotic: true},
+		"small chaos": {initialMembers: 1, events: chaos, count: 20, gap: limit, middle: "outage", faultPercent: 5, hasFaults: true, isChaotic: true},
 
-		"tour":           {founders: 2, prepare: joinLeaveAndCrash, hasFaults: true},
-		"end":            {founders: 3, prepare: endGroup, lasts: limit, hasFaults: true},
-		"crowd":          {founders: 40, prepare: leaveAndCrash, lasts: limit / 2, hasArcForEachMember: true, hasFaults: true, isCostly: true},
-		"labels":         {founders: 2, prepare: useTooManyKeys, hasFaults: true, isCostly: true},
-		"fragments":      {founders: 1, prepare: receiveTooManyLabels, isCostly: true},
-		"failures":       {founders: 1, prepare: failTooManyKeys, hasFaults: true, losesNothing: true, isCostly: true},
-		"lone placement": {founders: 1, events: []string{"placement"}, count: 2, gap: limit / 5},
+		"tour":           {initialMembers: 2, prepare: joinLeaveAndCrash, hasFaults: true},
+		"end":            {initialMembers: 3, prepare: endGroup, lasts: limit, hasFaults: true},
+		"crowd":          {initialMembers: 40, prepare: leaveAndCrash, lasts: limit / 2, hasArcForEachMember: true, hasFaults: true, isCostly: true},
+		"labels":         {initialMembers: 2, prepare: useTooManyKeys, hasFaults: true, isCostly: true},
+		"fragments":      {initialMembers: 1, prepare: receiveTooManyLabels, isCostly: true},
+		"failures":       {initialMembers: 1, prepare: failTooManyKeys, hasFaults: true, losesNothing: true, isCostly: true},
+		"lone placement": {initialMembers: 1, events: []string{"placement"}, count: 2, gap: limit / 5},
 		"unpackable":     {prepare: failToPack, lasts: 8 * limit, mayFailRequests: true},
 		"holder leaves":  {prepare: leaveDuringRound, lasts: 2 * limit},
 		"quick restart":  {prepare: restartUnnoticed, lasts: limit, hasFaults: true},
 		"paused leaver":  {prepare: pauseLeaver, mayFailRequests: true},
-		"late sample":    {founders: 1, prepare: sendSampleBesideTransfer},
+		"late sample":    {initialMembers: 1, prepare: sendSampleBesideTransfer},
 		"late answer":    {prepare: answerLate, lasts: 2 * limit},
 
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
 		"cut group":  {prepare: cutGroup, hasFaults: true, losesNothing: true},
-		"standby":    {founders: 1, events: []string{"replace", "rollback"}, count: 1, hasNoProblems: true},
+		"standby":    {initialMembers: 1, events: []string{"replace", "rollback"}, count: 1, hasNoProblems: true},
 		"slow":       {events: []string{"join", "leave", "replace"}, count: 1, prepare: slowLinks, lasts: 5 * limit, mayFailRequests: true},
 		"stuck":      {prepare: stuckKeys, lasts: 5 * limit, downtime: limit / 2, mayFailRequests: true},
 		"canary":     {events: []string{"canary"}, count: 3, lasts: 2 * limit, downtime: hop},
 		"blocked":    {prepare: blockReceiver, lasts: 6 * limit, downtime: 7 * limit / 2, mayFailRequests: true},
 		"old member": {prepare: listOldMember, mayFailRequests: true},
-		"forgotten":  {founders: 2, prepare: leaveWithoutListedPeers, lasts: limit},
-		"reborn":     {founders: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
-		"frozen":     {founders: 1, prepare: freezeReceiver, lasts: 6 * limit, hasFaults: true, losesNothing: true},
+		"forgotten":  {initialMembers: 2, prepare: leaveWithoutListedPeers, lasts: limit},
+		"reborn":     {initialMembers: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
+		"frozen":     {initialMembers: 1, prepare: freezeReceiver, lasts: 6 * limit, hasFaults: true, losesNothing: true},
 		"outdated":   {prepare: deliverOutdatedEnvelope},
 		"successor":  {events: []string{"replace"}, count: 1, hasNoProblems: true},
 		"dodge":      {prepare: dodge, lasts: 5 * limit, mayFailRequests: true},
@@ -112,7 +112,9 @@ func slowLinks(w *world) { w.transferTime = 2 * limit }
 
 // stuckKeys drains a member that has a key which cannot be installed, an oversized one, and a busy one.
 func stuckKeys(w *world) {
-	w.badKey, w.hugeKey, w.busyKey = 0, 1, 2
+	w.badKey = 0
+	w.hugeKey = 1
+	w.busyKey = 2
 	w.holding(w.busyKey)[0].serve(w.busyKey, 4*limit, func() {})
 	stuckKey := []int{w.hugeKey, w.badKey, w.busyKey}[w.seed%3]
 	w.mark("drain "+w.holding(stuckKey)[0].ID, "on")
@@ -127,17 +129,18 @@ func blockReceiver(w *world) {
 
 // freezeReceiver lets a joiner's lease expire while its first transfer is on the way.
 func freezeReceiver(w *world) {
-	giver, m := w.members[0], w.start(w.ids[1])
+	sender := w.members[0]
+	m := w.start(w.ids[1])
 	w.pinAll(m)
 	var poll func()
 	poll = func() {
-		if len(giver.machine.sendingKeys()) == 0 {
+		if len(sender.machine.sendingKeys()) == 0 {
 			w.after(hop/10, nil, poll)
 			return
 		}
 		m.pauseEnd = w.endOfFault(ttl + limit)
 		m.expire(ttl, ttl+limit)
-		w.after(ttl, nil, func() { w.cutLink(giver, m, 2*limit) }) // so that no newer transfer overtakes it
+		w.after(ttl, nil, func() { w.cutLink(sender, m, 2*limit) }) // No newer transfer may overtake the first.
 	}
 	poll()
 }
@@ -185,7 +188,7 @@ func restartUnnoticed(w *world) {
 	// A watch may skip the rings in which other members own the keys in between.
 	m.pretend(old)
 	w.after(limit/5, nil, func() { m.pretend(nil) })
-	w.after(limit*6/10, nil, func() { w.check(m.holds(0), "a restarted member waits for its predecessor") })
+	w.after(limit*6/10, nil, func() { w.check(m.serves(0), "a restarted member waits for its predecessor") })
 }
 
 // pauseLeaver pauses a member that has begun to leave, for longer than it would try to hand over.
@@ -220,7 +223,8 @@ func sendSampleBesideTransfer(w *world) {
 
 // dodge moves all keys to and fro, while a member whose watch has stopped asks for them.
 func dodge(w *world) {
-	w.members[0].lagEnd, w.questionDelay = w.now+5*limit, limit/8
+	w.members[0].lagEnd = w.now + 5*limit
+	w.questionDelay = limit / 8
 	w.members[0].pretend(w.members[1])
 	w.after(limit/5, nil, func() { w.members[0].pretend(w.members[0]) })
 	for at := time.Duration(0); at < 5*limit; at += limit / 10 {
@@ -230,11 +234,12 @@ func dodge(w *world) {
 
 // loseOutcome keeps a member that leaves from hearing one of its receivers, at some point of their exchange.
 func loseOutcome(w *world) {
-	giver, receiver := w.holding(0)[0], w.members[w.IntN(4)]
-	giver.leave()
+	sender := w.holding(0)[0]
+	receiver := w.members[w.IntN(4)]
+	sender.leave()
 	w.after(w.between(2*hop, 8*hop), nil, func() {
-		w.cutLink(receiver, giver, 3*limit)
-		w.cutLink(giver, receiver, 3*limit)
+		w.cutLink(receiver, sender, 3*limit)
+		w.cutLink(sender, receiver, 3*limit)
 	})
 }
 

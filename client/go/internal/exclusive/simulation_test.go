@@ -96,7 +96,7 @@ func TestSimulationOfACrashAmong300(t *testing.T) {
 		t.Skip("it runs with -seeds=100 or more")
 	}
 	s := scenarios["crash"]
-	s.founders = 300
+	s.initialMembers = 300
 	s.run(t, "crash", 1, nil)
 }
 

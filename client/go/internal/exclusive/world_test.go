@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	hop        = 20 * time.Millisecond // the mean delay of a message
+	hop        = 20 * time.Millisecond // This is the mean delay of a message.
 	limit      = 10 * time.Second
 	drainDelay = time.Second
 	ttl        = 3 * limit
 	keyCount   = 8
-	spareIDs   = 8 // besides those of the founders
+	spareIDs   = 8 // This many ids are left for members that join later.
 	noKey      = -1
 )
 
@@ -65,7 +65,8 @@ func pinOf(key int) string { return "pin " + string(rune('0'+key)) }
 
 // owner ranks the members in a fixed order for each key, apart from pins and disabled points.
 func (w *world) owner(t table, key int) (owner *member) {
-	best, pinned := math.MaxInt, t[pinOf(key)].mark
+	best := math.MaxInt
+	pinned := t[pinOf(key)].mark
 	for rank, id := range w.order[key] {
 		r := t[w.ids[id]]
 		if r.state != Running || !r.isHealthy || r.shape == out || t["drain "+r.member.ID].mark != "" {
@@ -74,8 +75,10 @@ func (w *world) owner(t table, key int) (owner *member) {
 		if pinned == r.member.ID {
 			return r.member
 		}
-		if rank += int(r.shape) >> key & 1 * len(w.ids); rank < best {
-			best, owner = rank, r.member
+		rank += int(r.shape) >> key & 1 * len(w.ids)
+		if rank < best {
+			best = rank
+			owner = r.member
 		}
 	}
 	return owner
@@ -84,7 +87,7 @@ func (w *world) owner(t table, key int) (owner *member) {
 type event struct {
 	at     time.Duration
 	number uint64
-	actor  *watcher // may be nil
+	actor  *watcher // The actor may be nil.
 	run    func()
 }
 
@@ -98,7 +101,8 @@ func (q queue) Less(i, j int) bool {
 }
 
 func (q *queue) Pop() (e any) {
-	e, *q = (*q)[len(*q)-1], (*q)[:len(*q)-1]
+	e = (*q)[len(*q)-1]
+	*q = (*q)[:len(*q)-1]
 	return e
 }
 
@@ -107,21 +111,21 @@ type world struct {
 	*rand.Rand
 	seed                      uint64
 	now, outageEnd, busyUntil time.Duration
-	repairAt                  time.Duration // the end of the faults, and of the requests
-	faultsEnd                 time.Duration // of those that end by themselves
+	repairAt                  time.Duration // All faults and requests end at this time.
+	faultsEnd                 time.Duration // The temporary faults have ended by this time.
 	queue                     queue
 	counter                   uint64
 	ids                       []string
 	tables                    [3]table
-	versions                  [3]int                // of the tables
-	leases                    [3]map[*member]record // including the standbys
+	versions                  [3]int                // Each change of a table raises its version.
+	leases                    [3]map[*member]record // Unlike the tables, the leases include the standbys.
 	order                     [keyCount][]int
 	watchers                  []*watcher
 	members                   []*member
 	batchBudget               int
 	awaitedAt                 [keyCount]*member
 
-	links                       map[[2]*member]time.Duration // are cut in one direction until then
+	links                       map[[2]*member]time.Duration // Each link is cut in one direction until its time.
 	transferTime, questionDelay time.Duration
 	badKey, hugeKey, busyKey    int
 	badPackKey                  int
@@ -144,7 +148,7 @@ func (w *world) delay() time.Duration {
 	return w.between(hop/5, hop*7/5)
 }
 
-func (w *world) hasTrouble() bool { return w.IntN(100) < w.trouble }
+func (w *world) hasNetworkFault() bool { return w.IntN(100) < w.faultPercent }
 
 // endOfFault returns the end of a fault that begins now.
 func (w *world) endOfFault(duration time.Duration) time.Duration {
@@ -181,9 +185,11 @@ func (w *world) until(actor *watcher, isDone func() bool, timeout time.Duration,
 
 // store writes to one registry, which passes the record on. A writer gets a reply with the listed record.
 func (w *world) store(name string, r record, writer *watcher, reply func(record)) {
-	first, start := w.IntN(3), w.outageEnd
+	first := w.IntN(3)
+	start := w.outageEnd
 	if writer != nil {
-		first, start = writer.registry, max(start, writer.cutEnd)
+		first = writer.registry
+		start = max(start, writer.cutEnd)
 	}
 	w.after(max(start-w.now, 0)+w.delay(), nil, func() {
 		w.apply(first, name, r)
@@ -197,7 +203,8 @@ func (w *world) store(name string, r record, writer *watcher, reply func(record)
 }
 
 func (w *world) apply(registry int, name string, r record) {
-	t, leases := w.tables[registry], w.leases[registry]
+	t := w.tables[registry]
+	leases := w.leases[registry]
 	if r.member == nil && r.stamp <= t[name].stamp || r.stamp <= leases[r.member].stamp {
 		return
 	}
@@ -232,7 +239,7 @@ type watcher struct {
 	registry              int
 	table                 table
 	version               int
-	lagEnd                time.Duration // until then its copy stays behind, although it seems current
+	lagEnd                time.Duration // The copy stays behind until this time, although it seems current.
 	isCurrent, isUpdating bool
 	isDead                bool
 	pauseEnd, cutEnd      time.Duration
@@ -241,7 +248,8 @@ type watcher struct {
 
 func (w *world) watch() *watcher {
 	x := &watcher{world: w, registry: w.IntN(3), isCurrent: w.now >= w.outageEnd, onChange: func() {}}
-	x.table, w.watchers = maps.Clone(w.tables[x.registry]), append(w.watchers, x)
+	x.table = maps.Clone(w.tables[x.registry])
+	w.watchers = append(w.watchers, x)
 	x.notify()
 	return x
 }
@@ -251,13 +259,19 @@ func (x *watcher) notify() {
 		return
 	}
 	x.isUpdating = true
-	sent, version, sentAt := maps.Clone(x.tables[x.registry]), x.versions[x.registry], x.now
+	sent := maps.Clone(x.tables[x.registry])
+	version := x.versions[x.registry]
+	sentAt := x.now
 	x.after(max(x.outageEnd, x.cutEnd, x.lagEnd, x.now)-x.now+x.delay(), x, func() {
-		if x.now > sentAt+limit/5 { // it has connected again
-			sent, version = maps.Clone(x.tables[x.registry]), x.versions[x.registry]
+		if x.now > sentAt+limit/5 { // The watcher has connected again.
+			sent = maps.Clone(x.tables[x.registry])
+			version = x.versions[x.registry]
 		}
-		if x.isUpdating, x.isCurrent = false, x.now >= max(x.outageEnd, x.cutEnd); x.isCurrent {
-			x.table, x.version = sent, version
+		x.isUpdating = false
+		x.isCurrent = x.now >= max(x.outageEnd, x.cutEnd)
+		if x.isCurrent {
+			x.table = sent
+			x.version = version
 		}
 		x.onChange()
 		x.notify()
@@ -276,7 +290,7 @@ func (w *world) client(key int, x *watcher) {
 	if w.now < w.busyUntil {
 		pause = 4 * hop
 	}
-	if w.hasFaults && key%4 == 0 { // so that it often stays unused after a reset
+	if w.hasFaults && key%4 == 0 { // These keys should often stay unused after a reset.
 		pause = 8 * limit
 	}
 	if w.now < w.repairAt {
@@ -296,18 +310,18 @@ func (w *world) request(key int, x *watcher, start time.Duration) {
 	retry := func() { w.after(w.delay()+(w.now-start)/10, nil, func() { w.request(key, x, start) }) }
 	t := x.table
 	if i := slices.IndexFunc(w.members, func(m *member) bool { return m.cutEnd > w.now }); i >= 0 && w.IntN(3) == 0 {
-		t = w.members[i].table // a client on its side of the partition
+		t = w.members[i].table // The client is on that member's side of the partition.
 	}
 	m := w.owner(t, key)
 	isAvailable := func() bool { return m != nil && !m.isDead && m.pauseEnd <= w.now }
 	isDecided := func() bool {
-		return !isAvailable() || m.holds(key) || !m.awaits(key)
+		return !isAvailable() || m.serves(key) || !m.awaits(key)
 	}
 	w.after(w.delay(), nil, func() {
 		w.awaitedAt[key] = m
 		w.until(nil, isDecided, 25*hop, func() {
 			w.awaitedAt[key] = nil
-			if isAvailable() && m.holds(key) {
+			if isAvailable() && m.serves(key) {
 				m.serve(key, w.between(1, 2*w.delay()), func() { w.client(key, x) })
 			} else {
 				retry()
@@ -320,7 +334,7 @@ func (w *world) isRunning(id string) bool {
 	return slices.ContainsFunc(w.members, func(m *member) bool { return m.ID == id && !m.isDead })
 }
 
-func (w *world) happen(kind string) {
+func (w *world) runEvent(kind string) {
 	idle := slices.DeleteFunc(w.living(), func(m *member) bool {
 		keepsRing := !w.isChaotic && m.ID == w.ids[0] && slices.Contains([]string{"leave", "restart", "drain", "crash"}, kind)
 		return keepsRing || !m.isServing() || m.isReplacing || max(m.pauseEnd, m.cutEnd) > w.now-hop
@@ -332,7 +346,7 @@ func (w *world) happen(kind string) {
 		}
 	case kind == "canary":
 		// A replaced instance that is cut off counts as failed.
-		if !w.isRunning(id) || w.hasFaults || w.trouble == 0 {
+		if !w.isRunning(id) || w.hasFaults || w.faultPercent == 0 {
 			w.start(id).breakDown()
 		}
 	case kind == "pin":
@@ -352,12 +366,12 @@ func (w *world) happen(kind string) {
 		for _, x := range w.watchers {
 			x.disconnect()
 		}
-		w.happen("leave")
+		w.runEvent("leave")
 	case len(idle) == 0:
 	case kind == "drain":
 		w.mark("drain "+idle[w.IntN(len(idle))].ID, []string{"", "on", "on"}[w.IntN(3)])
 	default:
-		idle[w.IntN(len(idle))].suffer(kind)
+		idle[w.IntN(len(idle))].runMemberEvent(kind)
 	}
 }
 
@@ -366,13 +380,13 @@ func (w *world) script(done int) {
 		w.repairAt = max(w.now+w.lasts, w.faultsEnd) + limit/2
 		return
 	}
-	w.happen(w.events[w.IntN(len(w.events))])
+	w.runEvent(w.events[w.IntN(len(w.events))])
 	wait := []time.Duration{hop / 2, 2 * hop, 5 * hop, 20 * hop}[w.IntN(4)]
 	if w.gap != 0 {
 		wait = w.between(0, w.gap)
 	}
 	if done == w.count/2 && w.middle != "" {
-		w.happen(w.middle)
+		w.runEvent(w.middle)
 	}
 	w.after(max(wait, w.outageEnd-w.now), nil, func() { w.script(done + 1) })
 }
@@ -383,7 +397,8 @@ func (w *world) runUntil(isDone func() bool) {
 		end := w.now + time.Second/2
 		for len(w.queue) > 0 && w.queue[0].at <= end {
 			e := heap.Pop(&w.queue).(event)
-			if w.now = e.at; e.actor == nil || !e.actor.isDead && e.actor.pauseEnd <= w.now {
+			w.now = e.at
+			if e.actor == nil || !e.actor.isDead && e.actor.pauseEnd <= w.now {
 				e.run()
 			} else if !e.actor.isDead {
 				w.after(e.actor.pauseEnd-w.now+w.delay(), e.actor, e.run)
@@ -395,7 +410,8 @@ func (w *world) runUntil(isDone func() bool) {
 
 // settle waits until the group has been at rest for a second, so that no change is still on its way.
 func (w *world) settle() {
-	end, unsettledAt := w.now+20*limit, w.now
+	end := w.now + 20*limit
+	unsettledAt := w.now
 	if w.isChaotic { // The group may never come to rest.
 		end = w.now + limit/2
 	}
@@ -407,16 +423,16 @@ func (w *world) settle() {
 	})
 }
 
-// found starts the first members and the clients, and waits until each key has a write.
-func (w *world) found() {
-	founders := cmp.Or(w.founders, 4)
-	for i := range founders + spareIDs {
+// bootstrap starts the first members and the clients, and waits until each key has a write.
+func (w *world) bootstrap() {
+	initialMembers := cmp.Or(w.initialMembers, 4)
+	for i := range initialMembers + spareIDs {
 		w.ids = append(w.ids, fmt.Sprintf("m%03d", i))
 	}
 	if w.isChaotic { // The text of a problem cuts this id within a character.
 		w.ids[1] += "-" + strings.Repeat("é", maxPeerSize/2)
 	}
-	for _, i := range w.Perm(founders) {
+	for _, i := range w.Perm(initialMembers) {
 		w.after(w.between(0, 10*hop), nil, func() { w.start(w.ids[i]) })
 	}
 	for key := range keyCount {
@@ -434,10 +450,15 @@ func (w *world) found() {
 
 func simulate(s scenario, seed uint64) *world {
 	w := &world{scenario: s, seed: seed, Rand: rand.New(rand.NewPCG(seed, 0)), repairAt: forever, errors: map[string]bool{}}
-	w.tables, w.leases, w.links = [3]table{{}, {}, {}}, [3]map[*member]record{{}, {}, {}}, map[[2]*member]time.Duration{}
-	w.badKey, w.hugeKey, w.busyKey, w.batchBudget = noKey, noKey, noKey, []int{0, 2 * entryCost * minBatchDivisor}[seed%2]
+	w.tables = [3]table{{}, {}, {}}
+	w.leases = [3]map[*member]record{{}, {}, {}}
+	w.links = map[[2]*member]time.Duration{}
+	w.badKey = noKey
+	w.hugeKey = noKey
+	w.busyKey = noKey
+	w.batchBudget = []int{0, 2 * entryCost * minBatchDivisor}[seed%2]
 	w.badPackKey = noKey
-	w.found()
+	w.bootstrap()
 	w.busyUntil = w.now + limit/2
 	if s.prepare != nil {
 		s.prepare(w)
@@ -448,7 +469,12 @@ func simulate(s scenario, seed uint64) *world {
 	w.script(0)
 	w.runUntil(func() bool { return w.now >= w.repairAt })
 
-	w.badKey, w.hugeKey, w.trouble, w.installErrors, w.transferTime, w.questionDelay = noKey, noKey, 0, 0, 0, 0
+	w.badKey = noKey
+	w.hugeKey = noKey
+	w.faultPercent = 0
+	w.installErrorPercent = 0
+	w.transferTime = 0
+	w.questionDelay = 0
 	w.badPackKey = noKey
 	for _, m := range w.living() {
 		m.repair()
