@@ -46,8 +46,8 @@ type addrDetector struct {
 	serverIP netip.Addr
 }
 
-// newGuess returns the detector for a valid address, or nil if the address already has a host.
-func newGuess(addr string) *addrDetector {
+// newAddrDetector returns the detector for a valid address, or nil if the address already has a host.
+func newAddrDetector(addr string) *addrDetector {
 	host, port, _ := net.SplitHostPort(addr)
 	if host != "" && !net.ParseIP(host).IsUnspecified() {
 		return nil

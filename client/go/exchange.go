@@ -58,7 +58,7 @@ func (r *Registration) serveExclusive(w admittedWriter, request *http.Request, k
 		isGet:          request.Method == http.MethodGet,
 		isStream:       isUpgrade(request.Header),
 	}
-	x.admission, err = r.exclusive.await(ctx, key, nil, &admitted{cancel: x.stop, isStream: x.isStream})
+	x.admission, err = r.exclusive.await(ctx, key, nil, &admittedRequest{cancel: x.stop, isStream: x.isStream})
 	if err != nil {
 		return err
 	}

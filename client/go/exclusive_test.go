@@ -154,7 +154,7 @@ func TestExclusiveOptionsAreChecked(t *testing.T) {
 	client := Must(regfast.NewClient(registries, nil))
 	defer client.Close()
 	for text, change := range map[string]func(*regfast.Service){
-		"Drop are required":  func(s *regfast.Service) { s.Exclusive.Drop = nil },
+		"Drop is required":   func(s *regfast.Service) { s.Exclusive.Drop = nil },
 		"at least 16 bytes":  func(s *regfast.Service) { s.Exclusive.SecondSecret = "short" },
 		"either it or":       func(s *regfast.Service) { s.Handover = func(context.Context, *regfast.Transfer) error { return nil } },
 		"SlowStart with":     func(s *regfast.Service) { s.SlowStart = time.Second },

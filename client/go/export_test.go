@@ -22,7 +22,7 @@ func (w *Watch) CountWaiters() int {
 
 // CountKeysInUse returns how many keys have a lock, a request or a waiting task.
 func (m *Map[V]) CountKeysInUse() int {
-	g := &m.member.Load().gate
+	g := &m.host.Load().gate
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	g.mu.Lock()

@@ -56,8 +56,8 @@ type plan struct {
 // A handoverState has the progress of Service.Handover. The registration's mu guards it.
 type handoverState struct {
 	plan
-	// obstacle says why there can be no handover, or is nil.
-	obstacle error
+	// whyUnusable says why there can be no handover, or is nil.
+	whyUnusable error
 	// received has the ids of the members whose transfers have arrived since the next weight was announced.
 	received map[string]bool
 }
@@ -96,16 +96,16 @@ func (r *Registration) followGroup() {
 	for r.ctx.Err() == nil {
 		changed := w.Changed()
 		v := w.view()
-		obstacle := v.checkHandover()
+		whyUnusable := v.checkHandover()
 		if v.snapshot != nil && v.snapshot != current.snapshot {
 			next := r.makePlan(v.snapshot)
 			r.replaceTransfers(current.outgoing, next.outgoing, slots)
 			current = next
 		}
-		current.group.IsUnusable = obstacle != nil
+		current.group.IsUnusable = whyUnusable != nil
 		r.report(func() {
 			r.handover.plan = current
-			r.handover.obstacle = obstacle
+			r.handover.whyUnusable = whyUnusable
 		})
 		select {
 		case <-changed:

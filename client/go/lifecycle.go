@@ -48,7 +48,10 @@ func (r *Registration) step() {
 
 // stepLocked takes a step of the lifecycle, and passes its fields to the renewer. The caller holds mu.
 func (r *Registration) stepLocked() {
-	now, phase, incomplete, neededReads := r.now(), r.life.Phase(), r.life.Incomplete(), r.life.NeedsReads()
+	now := r.now()
+	phase := r.life.Phase()
+	incomplete := r.life.Incomplete()
+	neededReads := r.life.NeedsReads()
 	if phase == lifecycle.Left {
 		return
 	}
@@ -65,8 +68,9 @@ func (r *Registration) stepLocked() {
 	}
 	next := r.life.Fields()
 	if r.life.Incomplete() != incomplete {
-		reason := cmp.Or(r.handover.obstacle, context.DeadlineExceeded)
-		r.tasks.Go(func() { // the logger belongs to the application, so it is not called with mu held
+		reason := cmp.Or(r.handover.whyUnusable, context.DeadlineExceeded)
+		// The logger belongs to the application, so it is not called with mu held.
+		r.tasks.Go(func() {
 			r.log.Warn("regfast: the member takes its weight although the copies of its handover are incomplete", "error", reason)
 		})
 	}
@@ -91,7 +95,8 @@ func (r *Registration) reportUnreadable(err error) {
 // describeGroup summarizes a copy of the group for the lifecycle.
 func (r *Registration) describeGroup(s *Snapshot) lifecycle.Group {
 	g := lifecycle.Group{HasCopy: true, Registry: s.instance, DefaultWeight: lifecycle.UsualWeight}
-	active, migrated := 0, 0
+	active := 0
+	migrated := 0
 	for _, m := range s.Members {
 		g.Add(lifecycle.Member{
 			HasOwnID: m.ID == r.service.ID, IsSelf: r.isSelf(m), IsHealthy: m.Healthy,

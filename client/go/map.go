@@ -46,7 +46,8 @@ type AnyMap interface{ encoded() *encodedMap }
 // language in the group. If it fails or panics for an arriving value, that key stays with its sender.
 func NewMap[V any](encode func(V) ([]byte, error), decode func([]byte) (V, error)) *Map[V] {
 	m := &Map[V]{encode: encode, decode: decode}
-	m.entries, m.locks = store.New(), map[string]*keyLock{}
+	m.entries = store.New()
+	m.locks = map[string]*keyLock{}
 	m.validate = func(value []byte) error {
 		_, err := decode(value)
 		return err
@@ -87,7 +88,8 @@ func (m *Map[V]) Update(ctx context.Context, key string, change func(value V, ex
 		if err != nil {
 			return err
 		}
-		if value, err = change(value, exists); err != nil {
+		value, err = change(value, exists)
+		if err != nil {
 			return err
 		}
 		if err := m.save(placement, key, value); err != nil {
@@ -131,7 +133,8 @@ func (m *Map[V]) save(placement exclusive.Placement, key string, value V) error 
 	case len(encoded) > exclusive.MaxValueSize:
 		return fmt.Errorf("%w: the value of the key %q has %d bytes, and only %d can move; divide it among several keys",
 			ErrInvalid, cleanText(key), len(encoded), exclusive.MaxValueSize)
-	case m.member.Load().hasLeft.Load(): // during the update
+	// The member may have left during the update.
+	case m.host.Load().hasLeft.Load():
 		return errMapIsClosed
 	}
 	m.entries.Put(placement, key, encoded)
@@ -143,22 +146,27 @@ type encodedMap struct {
 	entries     *store.Store
 	validate    func(value []byte) error
 	lockTimeout time.Duration
-	isClaimed   atomic.Bool // by a registration
-	member      atomic.Pointer[exclusiveMember]
+	// isClaimed is set by the first registration with this map.
+	isClaimed atomic.Bool
+	host      atomic.Pointer[machineHost]
 
-	mu    sync.Mutex
-	locks map[string]*keyLock // of the keys that are being written
+	mu sync.Mutex
+	// locks has a lock for each key that is being written.
+	locks map[string]*keyLock
 }
 
 type keyLock struct {
-	turn  chan struct{} // is full while the lock is held
-	users int           // that hold it or wait for it
+	// turn is full while the lock is held.
+	turn chan struct{}
+	// users counts the writers that hold the lock or wait for it.
+	users int
 }
 
 // attach supplies the functions of a member that has not started yet.
-func (m *encodedMap) attach(e *exclusiveMember) {
-	m.lockTimeout, e.holds = 2*e.limit, map[string]hold{}
-	x := &e.options
+func (m *encodedMap) attach(h *machineHost) {
+	m.lockTimeout = 2 * h.timeout
+	h.holds = map[string]hold{}
+	x := &h.options
 	x.Pack = func(keys Keys, add func(string, []byte) error) error { return m.entries.Pack(keys.keys, add) }
 	x.Drop = func(keys Keys) { m.entries.Drop(keys.keys) }
 	x.Install = func(key string, value []byte) error { return m.entries.Install(key, value, m.validate) }
@@ -166,23 +174,23 @@ func (m *encodedMap) attach(e *exclusiveMember) {
 }
 
 // StoredSize is part of [exclusive.Host].
-func (e *exclusiveMember) StoredSize() (exclusive.Size, bool) {
-	if e.options.Map == nil {
-		return exclusive.Size{}, e.options.Pack == nil
+func (h *machineHost) StoredSize() (exclusive.Size, bool) {
+	if h.options.Map == nil {
+		return exclusive.Size{}, h.options.Pack == nil
 	}
-	return e.options.Map.encoded().entries.Size(), true
+	return h.options.Map.encoded().entries.Size(), true
 }
 
 func (m *encodedMap) admit(ctx context.Context, key string) (a Admission, err error) {
-	e := m.member.Load()
-	if e == nil {
+	h := m.host.Load()
+	if h == nil {
 		return a, errMapHasNoMember
 	}
-	if len(key) <= exclusive.MaxKeySize && e.gate.enter(key, &a) {
+	if len(key) <= exclusive.MaxKeySize && h.gate.enter(key, &a) {
 		return a, nil
 	}
-	a, err = e.await(ctx, key, nil, &admitted{isAccess: true})
-	if err != nil && e.hasLeft.Load() {
+	a, err = h.await(ctx, key, nil, &admittedRequest{isAccess: true})
+	if err != nil && h.hasLeft.Load() {
 		return a, errMapIsClosed
 	}
 	return a, err
@@ -195,7 +203,8 @@ func (m *encodedMap) write(ctx context.Context, key string, apply func(exclusive
 		return err
 	}
 	defer admission.Release()
-	e, lock := m.member.Load(), m.retainLock(key)
+	h := m.host.Load()
+	lock := m.retainLock(key)
 	defer m.releaseLock(key, lock)
 	// The context does not end this wait, because a canceled request must still be able to save its work.
 	if !lock.acquire(m.lockTimeout) {
@@ -203,7 +212,7 @@ func (m *encodedMap) write(ctx context.Context, key string, apply func(exclusive
 			cleanText(key), m.lockTimeout, context.DeadlineExceeded)
 	}
 	defer func() { <-lock.turn }()
-	if e.hasLeft.Load() {
+	if h.hasLeft.Load() {
 		return errMapIsClosed
 	}
 	return apply(admission.state.placement)
@@ -224,7 +233,8 @@ func (m *encodedMap) retainLock(key string) *keyLock {
 func (m *encodedMap) releaseLock(key string, lock *keyLock) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if lock.users--; lock.users == 0 {
+	lock.users--
+	if lock.users == 0 {
 		delete(m.locks, key)
 	}
 }
@@ -233,7 +243,8 @@ func (l *keyLock) acquire(timeout time.Duration) bool {
 	select {
 	case l.turn <- struct{}{}:
 		return true
-	default: // only a wait needs a timer
+	// Only a wait needs a timer.
+	default:
 	}
 	select {
 	case l.turn <- struct{}{}:

@@ -17,52 +17,54 @@ import (
 	"regfast/internal/exclusive"
 )
 
-// maxUnproven bounds the messages that have not proved the secret. A valid MAC may have been recorded, so only
+// maxUnauthenticated bounds the messages that have not proved the secret. A valid MAC may have been recorded, so only
 // the machine proves a message, by accepting its entries.
-const maxUnproven = 64
+const maxUnauthenticated = 64
 
 var errEvicted = errors.New("too many messages have not proved the secret")
 
 type deadliner interface{ SetReadDeadline(time.Time) error }
 
-// A budget evicts the oldest unproven messages, so that idle visitors cannot crowd out the members.
-type budget struct {
+// unauthenticatedMessages evicts its oldest messages, so that idle visitors cannot crowd out the members.
+type unauthenticatedMessages struct {
 	mu       sync.Mutex
 	messages []*incoming
 }
 
-func (b *budget) add(in *incoming) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.messages) == maxUnproven {
-		b.messages[0].setDeadline(time.Now())
-		b.messages = slices.Delete(b.messages, 0, 1)
+func (u *unauthenticatedMessages) add(in *incoming) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if len(u.messages) == maxUnauthenticated {
+		u.messages[0].setDeadline(time.Now())
+		u.messages = slices.Delete(u.messages, 0, 1)
 	}
-	b.messages = append(b.messages, in)
+	u.messages = append(u.messages, in)
 }
 
-func (b *budget) has(in *incoming) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Contains(b.messages, in)
+func (u *unauthenticatedMessages) has(in *incoming) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Contains(u.messages, in)
 }
 
-func (b *budget) remove(in *incoming) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.messages = slices.DeleteFunc(b.messages, func(other *incoming) bool { return other == in })
+func (u *unauthenticatedMessages) remove(in *incoming) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.messages = slices.DeleteFunc(u.messages, func(other *incoming) bool { return other == in })
 }
 
 // An incoming message limits the reads from its source.
 type incoming struct {
-	member  *exclusiveMember
-	source  io.Reader
-	arrival *exclusive.Arrival // nil unless entries are being installed
+	host   *machineHost
+	source io.Reader
+	// arrival is nil unless entries are being installed.
+	arrival *exclusive.Arrival
 }
 
 func (in *incoming) setDeadline(t time.Time) {
 	if source, ok := in.source.(deadliner); ok {
-		_ = source.SetReadDeadline(t) // without deadlines, the machine still cancels the message
+		// Without deadlines, the machine still cancels the message.
+		_ = source.SetReadDeadline(t)
 	}
 }
 
@@ -70,7 +72,7 @@ func (in *incoming) Read(p []byte) (int, error) {
 	if in.arrival != nil {
 		in.setReading(true)
 		defer in.setReading(false)
-	} else if !in.member.unproven.has(in) {
+	} else if !in.host.unauthenticated.has(in) {
 		return 0, errEvicted
 	}
 	return in.source.Read(p)
@@ -78,14 +80,15 @@ func (in *incoming) Read(p []byte) (int, error) {
 
 // setReading lets the time limit run only while the sender is awaited, because the application may be slow.
 func (in *incoming) setReading(isReading bool) {
-	e, deadline := in.member, time.Time{}
+	h := in.host
+	deadline := time.Time{}
 	if isReading {
-		deadline = time.Now().Add(e.limit)
+		deadline = time.Now().Add(h.timeout)
 	}
 	in.setDeadline(deadline)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	in.arrival.Reading(e.now(), isReading)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	in.arrival.Reading(h.now(), isReading)
 }
 
 // Receive takes one message of the exclusive handover from another member, and returns the reply. Call it
@@ -102,55 +105,56 @@ func (r *Registration) Receive(message io.Reader) (reply string) {
 }
 
 // receive returns an error besides the reply if it has not read the whole message.
-func (e *exclusiveMember) receive(source io.Reader) (exclusive.Reply, error) {
-	in := &incoming{member: e, source: source}
-	in.setDeadline(time.Now().Add(e.limit))
-	e.unproven.add(in)
-	defer e.unproven.remove(in)
-	entries, t, err := exclusive.NewReader(in, e.options.Secret, cmp.Or(e.options.SecondSecret, e.options.Secret))
-	if err == nil && !t.Kind.HasEntries() {
+func (h *machineHost) receive(source io.Reader) (exclusive.Reply, error) {
+	in := &incoming{host: h, source: source}
+	in.setDeadline(time.Now().Add(h.timeout))
+	h.unauthenticated.add(in)
+	defer h.unauthenticated.remove(in)
+	entries, envelope, err := exclusive.NewReader(in, h.options.Secret, cmp.Or(h.options.SecondSecret, h.options.Secret))
+	if err == nil && !envelope.Kind.HasEntries() {
 		err = entries.Skip()
 	}
 	if err != nil {
-		return e.refuse(err), err
+		return h.refuse(err), err
 	}
 	var reply exclusive.Reply
-	e.report(func() { in.arrival, reply = e.machine.Begin(e.now(), t) })
+	h.report(func() { in.arrival, reply = h.machine.Begin(h.now(), envelope) })
 	switch {
 	case reply == exclusive.Invalid:
-		err = fmt.Errorf("%w: it comes from %q in the group %q", exclusive.ErrMalformed, t.Sender.ID, t.Group)
+		err = fmt.Errorf("%w: it comes from %q in the group %q", exclusive.ErrMalformed, envelope.Sender.ID, envelope.Group)
 	case in.arrival != nil:
-		e.unproven.remove(in)
+		h.unauthenticated.remove(in)
 		in.setDeadline(time.Time{})
-		err = e.install(entries, t, in.arrival)
-		e.report(func() { reply = e.machine.End(e.now(), in.arrival, err == nil) })
-	case t.Kind.HasEntries():
-		return reply, entries.Skip() // only so that the sender gets the reply
+		err = h.install(entries, envelope, in.arrival)
+		h.report(func() { reply = h.machine.End(h.now(), in.arrival, err == nil) })
+	case envelope.Kind.HasEntries():
+		// The entries are read only so that the sender gets the reply.
+		return reply, entries.Skip()
 	}
 	if err != nil {
-		return e.refuse(err), err
+		return h.refuse(err), err
 	}
 	return reply, nil
 }
 
 // refuse returns the reply to a message that cannot be read.
-func (e *exclusiveMember) refuse(err error) exclusive.Reply {
+func (h *machineHost) refuse(err error) exclusive.Reply {
 	reply := exclusive.Invalid
 	if errors.Is(err, exclusive.ErrProof) {
 		reply = exclusive.Denied
 	} else if !errors.Is(err, exclusive.ErrMalformed) {
 		return exclusive.Retry
 	}
-	e.warnRarely("regfast: a message of the exclusive handover was refused", "error", err)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.machine.Refused()
+	h.warnRarely("regfast: a message of the exclusive handover was refused", "error", err)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.machine.Refused()
 	return reply
 }
 
 // install returns nil at the end mark.
-func (e *exclusiveMember) install(entries *exclusive.Reader, t *exclusive.Envelope, a *exclusive.Arrival) error {
-	if err := e.mu.await(e.ctx, a.IsReady); err != nil {
+func (h *machineHost) install(entries *exclusive.Reader, envelope *exclusive.Envelope, a *exclusive.Arrival) error {
+	if err := h.mu.await(h.ctx, a.IsReady); err != nil {
 		return err
 	}
 	for {
@@ -160,51 +164,53 @@ func (e *exclusiveMember) install(entries *exclusive.Reader, t *exclusive.Envelo
 		case err != nil:
 			return err
 		case entry.IsOversized:
-			e.mu.update(func() { a.Skip(entry.Position) })
+			h.mu.update(func() { a.Skip(entry.Position) })
 		default:
-			if err := e.installEntry(a, positionOf(t.Placement, entry.Key), entry); err != nil {
-				e.warnRarely("regfast: Install has failed", "sender", t.Sender.ID, "key", cleanText(entry.Key), "error", err)
+			if err := h.installEntry(a, positionOf(envelope.Placement, entry.Key), entry); err != nil {
+				h.warnRarely("regfast: Install has failed", "sender", envelope.Sender.ID, "key", cleanText(entry.Key), "error", err)
 			}
 		}
 	}
 }
 
-func (e *exclusiveMember) installEntry(a *exclusive.Arrival, position uint64, entry exclusive.Entry) error {
-	e.calling.Lock()
-	defer e.calling.Unlock()
-	e.mu.Lock()
+func (h *machineHost) installEntry(a *exclusive.Arrival, position uint64, entry exclusive.Entry) error {
+	h.callbackMu.Lock()
+	defer h.callbackMu.Unlock()
+	h.mu.Lock()
 	isWanted := a.Wants(position)
-	e.mu.Unlock()
+	h.mu.Unlock()
 	if !isWanted {
 		return nil
 	}
 	err := guarded(func() error {
-		if e.options.Install == nil {
+		if h.options.Install == nil {
 			return errors.New("this member has no Install; give it one that discards the entry if that is intended")
 		}
-		return e.options.Install(entry.Key, entry.Value)
+		return h.options.Install(entry.Key, entry.Value)
 	})
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	a.Installed(e.now(), position, err == nil)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	a.Installed(h.now(), position, err == nil)
 	return err
 }
 
-func (e *exclusiveMember) serveHTTP(w http.ResponseWriter, r *http.Request) {
+func (h *machineHost) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	// The deadlines replace the server's limits for ordinary requests.
 	control := http.NewResponseController(w)
 	_ = control.SetWriteDeadline(time.Time{})
-	reply, err := e.receive(struct {
+	reply, err := h.receive(struct {
 		io.Reader
 		deadliner
 	}{r.Body, control})
-	deadline := time.Now().Add(e.limit)
+	deadline := time.Now().Add(h.timeout)
 	_ = control.SetWriteDeadline(deadline)
-	if err != nil && r.ProtoMajor == 1 { // the server would wait for the rest of the body
+	// The server would wait for the rest of the body.
+	if err != nil && r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close")
 		deadline = time.Now()
 	}
 	_ = control.SetReadDeadline(deadline)
 	w.WriteHeader(replyStatuses[reply])
-	_, _ = io.WriteString(w, string(reply)) // the sender repeats a message without a reply
+	// The sender copes with a lost reply.
+	_, _ = io.WriteString(w, string(reply))
 }

@@ -196,7 +196,7 @@ type Registration struct {
 	close  func() error
 
 	// exclusive is nil without Service.Exclusive.
-	exclusive *exclusiveMember
+	exclusive *machineHost
 	// addrDetector is nil if Service.Addr has a host.
 	addrDetector *addrDetector
 	// holder is the connection that holds the lease. Only renew uses it, and afterwards leave.
@@ -274,7 +274,7 @@ func (c *Client) Register(s Service) (*Registration, error) {
 		started:      time.Now(),
 		life:         lifecycle.New(s.lifecycleOptions()),
 		fields:       fields{addr: s.Addr},
-		addrDetector: newGuess(s.Addr),
+		addrDetector: newAddrDetector(s.Addr),
 		err:          errNotRegistered,
 	}
 	c.mu.Lock()

@@ -33,7 +33,8 @@ func (r *Registration) Run(ctx context.Context, key string, task func(context.Co
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
 	for r.exclusive.awaitServed(waiting, key) {
-		if hasEndedEarly := r.exclusive.runTask(ctx, key, task); hasEndedEarly {
+		hasEndedEarly := r.exclusive.runTask(ctx, key, task)
+		if hasEndedEarly {
 			sleep(waiting, taskRestartDelay)
 		}
 	}
@@ -44,7 +45,7 @@ func (r *Registration) Run(ctx context.Context, key string, task func(context.Co
 func (g *gate) runTask(ctx context.Context, key string, task func(context.Context)) bool {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	admission := g.add(key, &admitted{cancel: cancel, isStream: true})
+	admission := g.add(key, &admittedRequest{cancel: cancel, isStream: true})
 	if admission.gate == nil {
 		return false
 	}

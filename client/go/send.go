@@ -32,39 +32,40 @@ var replyStatuses = map[exclusive.Reply]int{
 
 // Send and Abort are part of [exclusive.Host].
 
-func (e *exclusiveMember) Send(m *exclusive.Message) {
-	ctx, cancel := context.WithCancel(e.ctx)
-	e.messages[m] = cancel
-	e.tasks.Go(func() {
+func (h *machineHost) Send(m *exclusive.Message) {
+	ctx, cancel := context.WithCancel(h.ctx)
+	h.messages[m] = cancel
+	h.tasks.Go(func() {
 		var reply string
 		err := guarded(func() (err error) {
-			reply, err = e.options.Send(ctx, m.Group, m.To, e.encode(ctx, m))
+			reply, err = h.options.Send(ctx, m.Group, m.To, h.encode(ctx, m))
 			return err
 		})
 		if err != nil && ctx.Err() == nil && m.Kind != exclusive.Answer {
-			e.warnRarely("regfast: a message of the exclusive handover has failed", "receiver", m.Receiver.ID, "addr", m.To, "error", err)
+			h.warnRarely("regfast: a message of the exclusive handover has failed", "receiver", m.Receiver.ID, "addr", m.To, "error", err)
 		}
 		cancel()
-		e.report(func() {
-			delete(e.messages, m)
-			e.machine.Replied(e.now(), m, exclusive.Reply(reply))
+		h.report(func() {
+			delete(h.messages, m)
+			h.machine.Replied(h.now(), m, exclusive.Reply(reply))
 		})
 	})
 }
 
-func (e *exclusiveMember) Abort(m *exclusive.Message) { e.messages[m]() }
+func (h *machineHost) Abort(m *exclusive.Message) { h.messages[m]() }
 
 // encode returns the bytes of a message. Its entries are packed as they are read.
-func (e *exclusiveMember) encode(ctx context.Context, m *exclusive.Message) io.Reader {
+func (h *machineHost) encode(ctx context.Context, m *exclusive.Message) io.Reader {
 	if !m.Kind.HasEntries() {
 		var b bytes.Buffer
-		_ = exclusive.NewWriter(&b, &m.Envelope, e.options.Secret).Close() // a buffer cannot fail
+		// A buffer cannot fail.
+		_ = exclusive.NewWriter(&b, &m.Envelope, h.options.Secret).Close()
 		return &b
 	}
 	in, out := io.Pipe()
 	context.AfterFunc(ctx, func() { out.CloseWithError(ctx.Err()) })
-	e.tasks.Go(func() {
-		p := packer{member: e, message: m, out: exclusive.NewWriter(out, &m.Envelope, e.options.Secret), oversized: map[uint64]bool{}}
+	h.tasks.Go(func() {
+		p := packer{host: h, message: m, out: exclusive.NewWriter(out, &m.Envelope, h.options.Secret), oversized: map[uint64]bool{}}
 		out.CloseWithError(p.run())
 	})
 	return in
@@ -72,22 +73,25 @@ func (e *exclusiveMember) encode(ctx context.Context, m *exclusive.Message) io.R
 
 // A packer writes the entries of one message.
 type packer struct {
-	member     *exclusiveMember
+	host       *machineHost
 	message    *exclusive.Message
 	out        *exclusive.Writer
 	flushedAt  time.Duration
 	size       exclusive.Size
 	valueBytes int64
 	oversized  map[uint64]bool
-	err        error // that add has returned, even if Pack ignores it
+	// err is the first error that add has returned, which counts even if Pack ignores it.
+	err error
 }
 
 func (p *packer) run() error {
-	e, m := p.member, p.message
+	h := p.host
+	m := p.message
 	var packErr error
-	if p.err = p.flush(); p.err == nil && len(m.Ranges) > 0 && e.options.Pack != nil {
+	p.err = p.flush()
+	if p.err == nil && len(m.Ranges) > 0 && h.options.Pack != nil {
 		keys := Keys{keys: m.Keys, isCopy: m.Kind != exclusive.Transfer}
-		packErr = guarded(func() error { return e.options.Pack(keys, p.add) })
+		packErr = guarded(func() error { return h.options.Pack(keys, p.add) })
 	}
 	switch {
 	case p.err == errSampleIsFull:
@@ -95,11 +99,11 @@ func (p *packer) run() error {
 	case p.err != nil:
 		return p.err
 	case packErr != nil:
-		e.warnRarely("regfast: Pack has failed", "receiver", m.Receiver.ID, "error", packErr)
+		h.warnRarely("regfast: Pack has failed", "receiver", m.Receiver.ID, "error", packErr)
 	}
 	result := exclusive.PackResult{HasFailed: packErr != nil, Size: p.size, Oversized: exclusive.SetOf(p.oversized)}
 	var mayEnd bool
-	e.report(func() { mayEnd = e.machine.Packed(m, result) })
+	h.report(func() { mayEnd = h.machine.Packed(m, result) })
 	if !mayEnd {
 		return errors.New("its entries could not all be packed")
 	}
@@ -107,7 +111,7 @@ func (p *packer) run() error {
 }
 
 func (p *packer) flush() error {
-	p.flushedAt = p.member.now()
+	p.flushedAt = p.host.now()
 	return p.out.Flush()
 }
 
@@ -128,17 +132,19 @@ func (p *packer) write(key string, value []byte) error {
 	p.size.Entries++
 	p.size.Bytes += int64(len(key) + len(value))
 	p.valueBytes += int64(len(value))
-	if p.message.Kind == exclusive.Sample && (p.size.Entries == exclusive.SampleEntries || p.valueBytes >= exclusive.SampleSize) {
+	fillsSample := p.size.Entries == exclusive.SampleEntries || p.valueBytes >= exclusive.SampleSize
+	if p.message.Kind == exclusive.Sample && fillsSample {
 		return errSampleIsFull
 	}
-	if p.member.now()-p.flushedAt > p.member.limit/10 { // the receiver must see the progress of a slow Pack
+	// The receiver must see the progress of a slow Pack.
+	if p.host.now()-p.flushedAt > p.host.timeout/10 {
 		return p.flush()
 	}
 	return nil
 }
 
 func (p *packer) leaveOut(key string, valueSize int) error {
-	p.member.warnRarely("regfast: a key cannot move, because an entry is too large; split its value into several entries",
+	p.host.warnRarely("regfast: a key cannot move, because an entry is too large; split its value into several entries",
 		"key", cleanText(key), "key_size", len(key), "value_size", valueSize,
 		"max_key_size", exclusive.MaxKeySize, "max_value_size", exclusive.MaxValueSize)
 	position := positionOf(p.message.Placement, key)
@@ -148,23 +154,23 @@ func (p *packer) leaveOut(key string, valueSize int) error {
 	return p.out.MarkOversized(position)
 }
 
-func (e *exclusiveMember) useHTTP(group string) {
-	e.http = &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: e.limit}).DialContext,
-		TLSClientConfig:     e.options.TLS.Clone(),
-		TLSHandshakeTimeout: e.limit,
+func (h *machineHost) useHTTP(group string) {
+	h.http = &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: h.timeout}).DialContext,
+		TLSClientConfig:     h.options.TLS.Clone(),
+		TLSHandshakeTimeout: h.timeout,
 		ForceAttemptHTTP2:   true,
-		IdleConnTimeout:     e.limit,
+		IdleConnTimeout:     h.timeout,
 	}
-	if config := e.http.TLSClientConfig; config != nil {
+	if config := h.http.TLSClientConfig; config != nil {
 		config.ServerName = cmp.Or(config.ServerName, group)
 	}
-	e.options.Send = e.sendHTTP
+	h.options.Send = h.sendHTTP
 }
 
-func (e *exclusiveMember) sendHTTP(ctx context.Context, _, addr string, message io.Reader) (string, error) {
+func (h *machineHost) sendHTTP(ctx context.Context, _, addr string, message io.Reader) (string, error) {
 	scheme := "http://"
-	if e.options.TLS != nil {
+	if h.options.TLS != nil {
 		scheme = "https://"
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, scheme+addr+handoverPath, message)
@@ -172,7 +178,7 @@ func (e *exclusiveMember) sendHTTP(ctx context.Context, _, addr string, message 
 		return "", err
 	}
 	request.Header.Set("Content-Type", "application/octet-stream")
-	response, err := e.http.RoundTrip(request)
+	response, err := h.http.RoundTrip(request)
 	if err != nil {
 		return "", err
 	}

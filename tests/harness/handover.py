@@ -19,8 +19,8 @@ ALL = [(0, 2**64 - 1)]
 LONG_LIMIT = "300s"  # of a handover: longer than any wait of a test
 END_MARK, OVERSIZED_MARK, INFINITE = 0xFFFFFFFF, 0xFFFFFFFE, 2**64 - 1
 MAGIC, FRAME_SIZE = b"RFH2", 65536
-FLAGS = ("leaving", "ended", "heir", "sample", "accepted", "standby")
-# The fields of a ticket's body in version 2, and the layout of the elements of those that are lists.
+FLAGS = ("leaving", "ended", "fallback", "sample", "accepted", "standby")
+# The fields of an envelope's body in version 2, and the layout of the elements of those that are lists.
 BODIES = {
     "offer": ("transfer", "ranges", "asked"),
     "answer": ("transfer", "arriving", "coverage", "ranges", "claimed", "awaited"),
@@ -69,7 +69,7 @@ class Message:
     placement: str = "v2"
     group: str = GROUP
     version: int = 2  # With 1, a test plays a member of regfast 0.2.
-    suffix: bytes = b""  # further bytes of the ticket
+    suffix: bytes = b""  # further bytes of the envelope
     # Only version 2 has these.
     addr: str = ""
     nonce: int = 0
@@ -79,7 +79,7 @@ class Message:
     transfer: int = 0
     arriving: int = 0
     coverage: int = 0
-    labels: list = ()  # the first and last position, born, cut, and whether the keys are held
+    labels: list = ()  # the first and last position, generation, frozen_at, and whether the keys are authoritative
     asked: list = ()
     claimed: list = ()
     awaited: list = ()
@@ -118,34 +118,34 @@ class Message:
 
     @classmethod
     def decode(cls, data, secret=SECRET):
-        ticket, stream = authenticate(data, secret)
-        version, kind, placement = ticket.take("BBB")
+        envelope, stream = authenticate(data, secret)
+        version, kind, placement = envelope.take("BBB")
         group, sender, receiver = (
-            ticket.name(),
-            (ticket.name(), *ticket.take("<Q")),
-            (ticket.name(), *ticket.take("<Q")),
+            envelope.name(),
+            (envelope.name(), *envelope.take("<Q")),
+            (envelope.name(), *envelope.take("<Q")),
         )
         message = cls(
             KINDS[kind],
             sender,
             receiver,
-            *ticket.take("<Q"),
+            *envelope.take("<Q"),
             entries=[],
             placement=PLACEMENTS[placement],
             group=group,
             version=version,
         )
         if version == 2:
-            message.addr, message.nonce, message.echo, message.time, flags = ticket.name(), *ticket.take("<QQQB")
+            message.addr, message.nonce, message.echo, message.time, flags = envelope.name(), *envelope.take("<QQQB")
             message.flags = {flag for bit, flag in enumerate(FLAGS) if flags >> bit & 1}
         for field in message.body_fields():
             value = (
-                [ticket.take(LISTS[field]) for _ in range(*ticket.take("<I"))]
+                [envelope.take(LISTS[field]) for _ in range(*envelope.take("<I"))]
                 if field in LISTS
-                else ticket.take("<Q")[0]
+                else envelope.take("<Q")[0]
             )
             setattr(message, field, value)
-        message.bitmap, message.suffix = ticket.read(8192 if message.copy else 0), ticket.read()
+        message.bitmap, message.suffix = envelope.read(8192 if message.copy else 0), envelope.read()
         while (sizes := stream.take("<II"))[0] != END_MARK:
             message.entries.append(
                 (None, *stream.take("<Q")) if sizes[0] == OVERSIZED_MARK else stream.take("%ds%ds" % sizes)
@@ -155,14 +155,14 @@ class Message:
 
 
 def authenticate(data, secret):
-    """Returns the ticket, and what follows it."""
+    """Returns the envelope, and what follows it."""
     stream, frames = Input(data), []
     if not data.startswith(MAGIC):
-        ticket, proof = stream.sized(), *stream.take("32s")
-        assert ticket[0] == 1 and proof == hmac.digest(secret.encode(), ticket, "sha256"), (
+        envelope, proof = stream.sized(), *stream.take("32s")
+        assert envelope[0] == 1 and proof == hmac.digest(secret.encode(), envelope, "sha256"), (
             "the message has a wrong version or proof"
         )
-        return Input(ticket), stream
+        return Input(envelope), stream
     stream.seek(len(MAGIC))
     while not frames or stream.tell() < len(data):
         frames.append(stream.sized())

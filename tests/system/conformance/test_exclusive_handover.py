@@ -174,8 +174,8 @@ class Group:
         return until(acceptance, "the offer is accepted")
 
 
-def labels(ranges, born=1):
-    return [(*each, born, INFINITE, 1) for each in ranges]
+def labels(ranges, generation=1):
+    return [(*each, generation, INFINITE, 1) for each in ranges]
 
 
 @pytest.fixture
@@ -386,9 +386,11 @@ def test_only_the_outcome_drops_keys(group):
 
     transfer, offer = group.accept()
     assert len(transfer.entries) == len(moving) and group.add(moving[0]) is None
-    assert [(first == last, born > 0) for first, last, born, cut, _ in transfer.labels if cut == INFINITE] == [
-        (True, True)
-    ] * len(moving)
+    assert [
+        (first == last, generation > 0)
+        for first, last, generation, frozen_at, _ in transfer.labels
+        if frozen_at == INFINITE
+    ] == [(True, True)] * len(moving)
     group.answer(offer, transfer=transfer.number)  # nothing was taken, although the reply was ok
     assert group.await_count(moving[0]) == 3
 
@@ -399,7 +401,7 @@ def test_only_the_outcome_drops_keys(group):
     assert group.ask(1, asked=ALL).claimed == ALL  # it has only just given them away
 
 
-def test_the_spares_of_a_crashed_receiver_keep_their_entries(group):
+def test_keys_in_doubt_after_a_crash_of_their_receiver_keep_their_entries(group):
     group.peer.register()
     transfer, _ = group.accept()
     group.peer.crash()
@@ -426,7 +428,9 @@ def test_a_transfer_needs_the_nonce_and_begins_only_once(group):
     assert (answer.transfer, answer.ranges, send(group.addr, transfer(2, 10).encode())) == (2, [], "gone")
     assert send(group.addr, transfer(4, 20).encode().replace(b"unused20", b"unused21")) == "denied"
     assert send(group.addr, transfer(5, 20).encode(frame_size=7)[:-1]) == "retry"
-    assert group.add(KEYS[1]) == 2 and "may lack writes" not in group.member.log()  # its ticket may have been outdated
+    assert (
+        group.add(KEYS[1]) == 2 and "may lack writes" not in group.member.log()
+    )  # its envelope may have been outdated
     assert [send(group.addr, transfer(6, 30).encode(frame_size=7)) for _ in range(2)] == ["ok", "gone"]
     group.member.wait_for("may lack writes")
     assert group.ask(7, ALL, transfer=6, flags={"ended"}).ranges == ALL
@@ -442,12 +446,12 @@ def test_a_newcomer_passes_its_trial_and_takes_each_key_separately(cluster, prog
     assert (group.listing()["health"], group.listing()["in_ring"], group.is_ready()) == ("unhealthy", False, False)
     assert group.send("sample", 1, ALL, (KEYS[0], 9), echo=offer.nonce) == "ok"
     until(lambda: group.listing()["in_ring"], "the member takes its weight")
-    assert "accepted" in group.ask(2, ALL, flags={"heir"}).flags and not group.is_ready()
+    assert "accepted" in group.ask(2, ALL, flags={"fallback"}).flags and not group.is_ready()
 
     transfer = group.message("transfer", 3, (), (KEYS[1], 5), labels=labels(ALL), echo=offer.nonce)
     transfer.entries.insert(0, (None, 1000))
     assert send(group.addr, transfer.encode()) == "ok"
-    assert group.ask(4, ALL, transfer=3, flags={"ended", "heir"}).ranges == [(0, 999), (1001, INFINITE)]
+    assert group.ask(4, ALL, transfer=3, flags={"ended", "fallback"}).ranges == [(0, 999), (1001, INFINITE)]
     assert [group.add(KEYS[0]), group.add(KEYS[1])] == [1, 6]
     assert group.send("transfer", 5, (), labels=labels([(1000, 1000)]), echo=offer.nonce) == "ok"
     until(group.is_ready, "the member is ready")
@@ -497,6 +501,6 @@ def test_the_last_owner_leaves_its_keys_to_a_member_outside_the_ring(group):
     group.peer.register(status="empty", weight=0)
     group.member.terminate()
     transfer, offer = group.accept()
-    assert offer.flags == {"leaving", "heir", "ended"} and len(transfer.entries) == len(KEYS)
+    assert offer.flags == {"leaving", "fallback", "ended"} and len(transfer.entries) == len(KEYS)
     group.answer(offer, ALL, transfer=transfer.number)
     assert group.member.wait() == 0

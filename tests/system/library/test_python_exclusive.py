@@ -25,7 +25,7 @@ def offer_all(cluster, registry, member):
     """Offers all keys to the member "a". Returns their transfer, which has no entries and loses against any write."""
     peer = Peer(cluster, registry, version=2)
     receiver = ("a", registry.members(GROUP)["a"]["instance"])
-    offer = Message("offer", ("peer", 1), receiver, 1, ALL, addr=peer.addr, flags={"heir"}, version=2)
+    offer = Message("offer", ("peer", 1), receiver, 1, ALL, addr=peer.addr, flags={"fallback"}, version=2)
     assert send_message(member.addr, offer.encode()) == "ok"
     nonce = peer.await_message("answer").nonce
     labels = [(first, last, 1, INFINITE, True) for first, last in ALL]

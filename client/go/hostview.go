@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+// This file translates a watch's snapshots for the rules of the exclusive handover.
+
+import (
+	"log/slog"
+
+	"regfast/internal/exclusive"
+	"regfast/internal/lifecycle"
+	"regfast/internal/ring"
+)
+
+// A viewConverter turns snapshots into the machine's views, and keeps a ring that has not changed.
+type viewConverter struct {
+	snapshot *Snapshot
+	owners   *owners
+	view     exclusive.View
+}
+
+func (c *viewConverter) convert(s *Snapshot, log *slog.Logger) exclusive.View {
+	if s == nil || s == c.snapshot {
+		return c.view
+	}
+	isNewPlacement := c.snapshot == nil || c.snapshot.Placement != s.Placement
+	if isNewPlacement && !ring.Supports(s.Placement) {
+		log.Warn("regfast: the exclusive handover moves no keys, because it needs the placement v2 or crc32", "placement", s.Placement)
+	}
+	c.snapshot = s
+	c.view.Members = convertMembers(s.Members)
+	if s.owners != c.owners {
+		c.owners = s.owners
+		c.view.Ring = convertRing(s.owners)
+	}
+	return c.view
+}
+
+func convertMembers(members []*Member) []exclusive.Member {
+	converted := make([]exclusive.Member, len(members))
+	for i, m := range members {
+		progress, isExclusive := m.Meta[exclusiveKey]
+		converted[i] = exclusive.Member{
+			Name: exclusive.Name{ID: m.ID, Instance: m.Instance}, Addr: m.Addr, State: exclusive.Running,
+			IsJoining: progress == lifecycle.StatusJoining, IsHealthy: m.Healthy,
+		}
+		if isExclusive && m.Meta[versionKey] != "" {
+			converted[i].Version = exclusive.Version2
+		} else if isExclusive {
+			converted[i].Version = exclusive.Version1
+		}
+		switch m.State {
+		case "left":
+			converted[i].State = exclusive.Left
+		case "failed":
+			converted[i].State = exclusive.Failed
+		}
+	}
+	return converted
+}
+
+func convertRing(o *owners) *exclusive.Ring {
+	if o.ring == nil {
+		return nil
+	}
+	converted := &exclusive.Ring{Placement: placementOf(o.placement), Members: convertMembers(o.members)}
+	converted.Lasts, converted.Owners = o.ring.Table()
+	return converted
+}
