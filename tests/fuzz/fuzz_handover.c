@@ -5,7 +5,7 @@
  */
 #include <stdlib.h>
 
-#include "client/c/member/exclusive/rules/message.h"
+#include "client/c/member/exclusive/codec/message.h"
 #include "core/base/assert.h"
 #include "core/encoding/bytes.h"
 
@@ -39,30 +39,31 @@ static void check_set(struct rf_heap *heap, const struct rf_set *set)
     RF_ASSERT(rf_set_equal(rf_set_minus(all, rest), set));
 }
 
-static struct rf_slice encode(const struct rf_ticket *ticket)
+static struct rf_slice encode(const struct rf_handover_envelope *envelope)
 {
-    const size_t size = rf_ticket_encode_header(ticket, NULL) + rf_ticket_encode_body(ticket, NULL);
+    const size_t size =
+        rf_envelope_encode_header(envelope, NULL) + rf_envelope_encode_body(envelope, NULL);
     uint8_t *bytes = rf_calloc_waiting(size);
-    (void)rf_ticket_encode_body(ticket, bytes + rf_ticket_encode_header(ticket, bytes));
+    (void)rf_envelope_encode_body(envelope, bytes + rf_envelope_encode_header(envelope, bytes));
     return rf_slice(bytes, size);
 }
 
 /* The decoder ignores some bytes and merges labels, so this compares two encodings of its own. */
-static void check_ticket(const struct rf_ticket *ticket)
+static void check_envelope(const struct rf_handover_envelope *envelope)
 {
     struct rf_heap heap = {0};
-    const struct rf_slice encoded = encode(ticket);
-    struct rf_ticket copy = {0};
+    const struct rf_slice encoded = encode(envelope);
+    struct rf_handover_envelope copy = {0};
     struct rf_slice input = encoded;
     const bool is_valid =
-        rf_ticket_decode_header(&copy, &input) && rf_ticket_decode_body(&copy, &input, &heap);
+        rf_envelope_decode_header(&copy, &input) && rf_envelope_decode_body(&copy, &input, &heap);
     RF_ASSERT(is_valid && input.size == 0);
     const struct rf_slice again = encode(&copy);
     RF_ASSERT(rf_slice_equal(encoded, again));
     check_set(&heap, copy.keys.ranges);
-    check_set(&heap, copy.asked);
-    check_set(&heap, copy.claimed);
-    check_set(&heap, copy.awaited);
+    check_set(&heap, copy.asked_keys);
+    check_set(&heap, copy.claimed_keys);
+    check_set(&heap, copy.awaited_keys);
     RF_ASSERT(rf_labels_without(copy.labels, copy.keys.ranges) == NULL);
     free((void *)encoded.data);
     free((void *)again.data);
@@ -80,8 +81,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct rf_slice input = rf_slice(message, size);
     int event;
     while ((event = rf_parser_next(&parser, &input)) > RF_PARSED_NOTHING) {
-        if (event == RF_PARSED_TICKET) {
-            check_ticket(&parser.ticket);
+        if (event == RF_PARSED_ENVELOPE) {
+            check_envelope(&parser.envelope);
         }
     }
     RF_ASSERT(event != RF_EDENIED);

@@ -191,7 +191,7 @@ REGFAST_API int regfast_permit_is_stopped(const struct regfast_permit *permit);
 REGFAST_API void regfast_release(struct regfast_permit *permit);
 
 /*
- * Succeeds once the member has founded its group or has received its keys, and from then on until
+ * Succeeds once the member has bootstrapped its group or has received its keys, and from then on until
  * it has left, also while no registry is reachable. It does not wait. Use it for a readiness probe,
  * so that a broken deployment stops. Never pass its result to regfast_set_healthy, because an
  * unhealthy member gets no keys.
@@ -280,7 +280,7 @@ REGFAST_API void regfast_message_on_abort(struct regfast_message *message,
                                           void (*on_abort)(void *context), void *context);
 
 /*
- * Takes in one message. It keeps the ticket, 64 KiB and one entry at a time in memory.
+ * Takes in one message. It keeps the envelope, 64 KiB and one entry at a time in memory.
  * Threads: one at a time. Different receivers are independent.
  */
 struct regfast_receiver;

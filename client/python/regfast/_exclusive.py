@@ -183,7 +183,7 @@ class Exclusive:
         """Admits a request, for programs without ASGIMiddleware: `with state.acquire(key): ...`.
         Read and change the key's state only in that block. If the key is on its way here, entering
         waits for `timeout` seconds, by default twice `handover_timeout`."""
-        return Permit(self._gate, key_of(key), 2 * self._gate.limit if timeout is None else timeout)
+        return Permit(self._gate, key_of(key), 2 * self._gate.handover_timeout if timeout is None else timeout)
 
     async def run(self, key: bytes | str, task: Callable[[], Awaitable[object]]) -> None:
         """Awaits `task()` whenever this member holds the key. Call it on every member, once for each key,
@@ -228,7 +228,7 @@ class Exclusive:
         return receiver
 
     def check_ready(self) -> None:
-        """Succeeds if the member has founded its group or has received its keys, and from then on until
+        """Succeeds if the member has bootstrapped its group or has received its keys, and from then on until
         it has left, also while no registry is reachable. Otherwise it raises Error with the name
         "REGFAST_ENOTREADY" and the reason. It never waits.
 
@@ -300,7 +300,7 @@ class Exclusive:
             raise ValueError("exclusive: it has been used for a registration; create another one")
         self._client = client
         self._watch = client.watch(text_of(options.group))
-        self._gate.limit = options.handover_timeout_ms / 1000 or self._gate.limit
+        self._gate.handover_timeout = options.handover_timeout_ms / 1000 or self._gate.handover_timeout
         options.handover_watch = self._watch._handle
         options.exclusive.contents = self._options
 

@@ -102,7 +102,7 @@ class Gate:
     """Knows the permits of one member. Several of them can share a permit of the library."""
 
     def __init__(self) -> None:
-        self.limit = 10.0  # the time limit of the handover, in seconds
+        self.handover_timeout = 10.0  # The unit is seconds.
         self.registration: int | None = None
         self.guard = Guard("the registration", is_exclusive=False)
         self.is_started = threading.Event()

@@ -100,7 +100,7 @@ class Map(Generic[V]):
             raise error_of(ENOTREADY, "the map has no member; pass the map to regfast.Exclusive")
         if not self._gate.is_started.is_set():
             raise error_of(ENOTREADY, "the map has no member yet; pass its Exclusive to regfast.register")
-        return Access(self._gate, key_of(key), 2 * self._gate.limit)
+        return Access(self._gate, key_of(key), 2 * self._gate.handover_timeout)
 
     @contextmanager
     def _writing(self, key: bytes | str) -> Iterator[Access]:

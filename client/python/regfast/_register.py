@@ -37,7 +37,7 @@ class RegistrationState(Constant):
     JOINING = "joining"  # it has not reached a registry or another member yet, or no registry accepts its lease
     JOINED = "joined"  # this process is a member of its group
     WAITING = "waiting"  # another member has this id; the library waits until that member is gone
-    LEFT = "left"  # The member has left., or was rejected or deleted
+    LEFT = "left"  # the member has left, or was rejected or deleted
     LOST = "lost"  # no registry has renewed its lease for a whole TTL; the library keeps trying
     UNKNOWN = "unknown"  # a value of a newer library
 

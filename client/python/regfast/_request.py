@@ -31,7 +31,7 @@ class Request(Work):
         self.is_closed_websocket = False
 
     def grace(self) -> float | None:
-        limit = self._gate.limit
+        limit = self._gate.handover_timeout
         if self._bytes_left <= 0:  # background tasks do what the response has promised, but a client must not stall
             return limit / 2 if self._is_sending else None
         if self.is_closed_websocket:  # its handler is cleaning up, or has not noticed

@@ -15,7 +15,7 @@ static void call_new(struct host *host, struct reader *in)
     read_text(in, options.group);
     read_text(in, options.self.id);
     options.self.instance = read_number(in);
-    options.limit_ns = read_number(in);
+    options.timeout_ns = read_number(in);
     options.first_nonce = read_number(in);
     options.batch_budget = read_number(in);
     options.is_stateless = read_bool(in);
@@ -57,6 +57,10 @@ static void call_step(struct host *host, struct reader *in)
 {
     (void)in;
     const uint64_t wake_ns = rf_machine_step(&host->machine, host->now_ns);
+    const char *violation = rf_machine_check_invariants(&host->machine);
+    if (violation != NULL) {
+        fail("a step breaks an invariant: %s", violation);
+    }
     write_word(&host->results, "wake");
     write_number(&host->results, wake_ns);
     write_word(&host->results, "waits");
@@ -96,8 +100,9 @@ static void call_follow(struct host *host, struct reader *in)
 {
     const bool is_healthy = read_bool(in);
     const bool is_leaving = read_bool(in);
-    const bool is_news = rf_machine_follow(&host->machine, host->now_ns, is_healthy, is_leaving);
-    write_number(&host->results, is_news);
+    const bool has_changed =
+        rf_machine_follow(&host->machine, host->now_ns, is_healthy, is_leaving);
+    write_number(&host->results, has_changed);
 }
 
 static void call_cleared(struct host *host, struct reader *in)
@@ -120,7 +125,7 @@ static void call_leave(struct host *host, struct reader *in)
 static void call_packed(struct host *host, struct reader *in)
 {
     const struct rf_outgoing *message = table_get(&host->messages, read_number(in));
-    struct rf_packing packing = {0};
+    struct rf_pack_result packing = {0};
     packing.has_failed = read_bool(in);
     packing.size.count = read_number(in);
     packing.size.bytes = read_number(in);
@@ -147,9 +152,9 @@ static void call_refused(struct host *host, struct reader *in)
 
 static void call_begin(struct host *host, struct reader *in)
 {
-    const struct rf_ticket ticket = read_ticket(in, &host->heap);
+    const struct rf_handover_envelope envelope = read_envelope(in, &host->heap);
     struct rf_arrival *arrival = NULL;
-    const enum rf_reply reply = rf_machine_begin(&host->machine, host->now_ns, &ticket, &arrival);
+    const enum rf_reply reply = rf_machine_begin(&host->machine, host->now_ns, &envelope, &arrival);
     if (arrival == NULL) {
         write_word(&host->results, rf_reply_word(reply));
         return;

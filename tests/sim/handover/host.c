@@ -102,7 +102,7 @@ static void send_message(void *context, struct rf_outgoing *message)
     table_add(&host->messages, message);
     write_word(&host->results, "send");
     write_quoted(&host->results, message->to);
-    write_ticket(&host->results, &message->ticket);
+    write_envelope(&host->results, &message->envelope);
 }
 
 static void abort_message(void *context, struct rf_outgoing *message)
@@ -136,9 +136,9 @@ const struct rf_machine_host host_functions = {
     .delay = delay,
     .busy = busy,
     .awaited = awaited,
-    .stored = stored,
+    .stored_size = stored,
     .track = track,
-    .used = used,
+    .take_used = used,
     .send = send_message,
     .abort = abort_message,
     .clear = clear,

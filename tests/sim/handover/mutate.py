@@ -14,7 +14,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-RULES = Path(__file__).resolve().parents[3] / "client/c/member/exclusive/rules"
+EXCLUSIVE = Path(__file__).resolve().parents[3] / "client/c/member/exclusive"
 MEMORY_LIMIT = 1 << 30  # This many bytes bound a mutant that allocates in an endless loop.
 
 # Each operator is a pattern within one line, and its replacement.
@@ -38,8 +38,8 @@ OPERATORS = [
     (r"\brf_set_minus\b", "rf_set_intersect"),
 ]
 
-# The codec and the heap make no decisions. Only their files contain these texts.
-CODEC_OR_HEAP = re.compile(r"core/encoding/|rf_heap_sweep")
+# These files make no decisions.
+IGNORED_FILES = {"heap.c", "invariants.c", "memory.c"}
 
 # Comments, strings, assertions, functions that check invariants, and calls of free are never changed.
 IGNORED_CODE = re.compile(
@@ -66,7 +66,7 @@ class Mutant:
 
 def mutants_of(path):
     source = path.read_text()
-    if CODEC_OR_HEAP.search(source):
+    if path.name in IGNORED_FILES:
         return
     lines = source.split("\n")
     masked_source = IGNORED_CODE.sub(lambda match: re.sub(r".", "#", match[0]), source)
@@ -79,7 +79,8 @@ def mutants_of(path):
 
 def draw_mutants(seed):
     """Returns all possible mutants, in an order that depends only on the seed and the sources."""
-    mutants = [mutant for path in sorted(RULES.glob("*.c")) for mutant in mutants_of(path)]
+    paths = sorted([*EXCLUSIVE.glob("rules/*.c"), *EXCLUSIVE.glob("values/*.c")])
+    mutants = [mutant for path in paths for mutant in mutants_of(path)]
     random.Random(seed).shuffle(mutants)
     return mutants
 

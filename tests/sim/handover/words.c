@@ -95,7 +95,7 @@ static void decode_hex(struct rf_slice hex, uint8_t *ret_bytes)
     }
 }
 
-struct rf_ticket read_ticket(struct reader *in, struct rf_heap *heap)
+struct rf_handover_envelope read_envelope(struct reader *in, struct rf_heap *heap)
 {
     const struct rf_slice header = read_word(in);
     const struct rf_slice body = read_word(in);
@@ -104,15 +104,15 @@ struct rf_ticket read_ticket(struct reader *in, struct rf_heap *heap)
     decode_hex(header, bytes);
     decode_hex(body, bytes + header.size / 2);
 
-    struct rf_ticket ticket = {0};
+    struct rf_handover_envelope envelope = {0};
     struct rf_slice rest = rf_slice(bytes, size);
-    const bool has_header = rf_ticket_decode_header(&ticket, &rest);
-    const bool has_body = rf_ticket_decode_body(&ticket, &rest, heap);
+    const bool has_header = rf_envelope_decode_header(&envelope, &rest);
+    const bool has_body = rf_envelope_decode_body(&envelope, &rest, heap);
     if (!has_header || !has_body) {
-        fail("C cannot decode the ticket with the header %.*s", (int)header.size, header.data);
+        fail("C cannot decode the envelope with the header %.*s", (int)header.size, header.data);
     }
     free(bytes);
-    return ticket;
+    return envelope;
 }
 
 struct rf_listed *read_members(struct reader *in, size_t *ret_count)
@@ -194,12 +194,12 @@ void write_keys(struct writer *out, struct rf_keys keys)
     write_set(out, keys.ranges);
 }
 
-static void write_encoded(struct writer *out, const struct rf_ticket *ticket,
-                          size_t (*encode)(const struct rf_ticket *, uint8_t *))
+static void write_encoded(struct writer *out, const struct rf_handover_envelope *envelope,
+                          size_t (*encode)(const struct rf_handover_envelope *, uint8_t *))
 {
     static const char digits[] = "0123456789abcdef";
-    uint8_t *bytes = rf_calloc_waiting(encode(ticket, NULL));
-    const size_t size = encode(ticket, bytes);
+    uint8_t *bytes = rf_calloc_waiting(encode(envelope, NULL));
+    const size_t size = encode(envelope, bytes);
     char *word = add_word(out, 2 * size);
     for (size_t i = 0; i < size; i++) {
         word[2 * i] = digits[bytes[i] / 16];
@@ -208,8 +208,8 @@ static void write_encoded(struct writer *out, const struct rf_ticket *ticket,
     free(bytes);
 }
 
-void write_ticket(struct writer *out, const struct rf_ticket *ticket)
+void write_envelope(struct writer *out, const struct rf_handover_envelope *envelope)
 {
-    write_encoded(out, ticket, rf_ticket_encode_header);
-    write_encoded(out, ticket, rf_ticket_encode_body);
+    write_encoded(out, envelope, rf_envelope_encode_header);
+    write_encoded(out, envelope, rf_envelope_encode_body);
 }

@@ -5,7 +5,7 @@
 #ifndef RF_TESTS_SIM_HANDOVER_WORDS_H
 #define RF_TESTS_SIM_HANDOVER_WORDS_H
 
-#include "client/c/member/exclusive/rules/ticket.h"
+#include "client/c/member/exclusive/codec/envelope.h"
 #include "core/base/error.h"
 
 /* Prints a message, and ends the program with the status 1. */
@@ -22,7 +22,7 @@ bool read_bool(struct reader *in);
 void read_text(struct reader *in, char ret_text[RF_NAME_SIZE_MAX + 1]);
 enum rf_placement read_placement(struct reader *in);
 const struct rf_set *read_set(struct reader *in, struct rf_heap *heap);
-struct rf_ticket read_ticket(struct reader *in, struct rf_heap *heap);
+struct rf_handover_envelope read_envelope(struct reader *in, struct rf_heap *heap);
 
 /* The caller frees the result. */
 struct rf_listed *read_members(struct reader *in, size_t *ret_count);
@@ -39,6 +39,6 @@ void write_quoted(struct writer *out, const char *text);
 void write_number(struct writer *out, uint64_t number);
 void write_set(struct writer *out, const struct rf_set *set);
 void write_keys(struct writer *out, struct rf_keys keys);
-void write_ticket(struct writer *out, const struct rf_ticket *ticket);
+void write_envelope(struct writer *out, const struct rf_handover_envelope *envelope);
 
 #endif

@@ -275,7 +275,7 @@ def assert_is_aborted(connection):
     assert b"connection: close" in response.lower() and response.endswith(b"retry")
 
 
-def test_unproven_messages_take_no_thread_and_the_oldest_is_evicted(cluster, registry, start):
+def test_unauthenticated_messages_take_no_thread_and_the_oldest_is_evicted(cluster, registry, start):
     a = start("a", limit=3600).fill(b"1")
     before = set(threading.enumerate())
     oldest = begin_message(cluster, a, MAGIC)
@@ -291,7 +291,7 @@ def test_unproven_messages_take_no_thread_and_the_oldest_is_evicted(cluster, reg
 def test_a_stalled_message_ends(cluster, registry, start):
     a = start("a", limit=2, reset=None).fill(b"1")
     transfer = offer_all(cluster, registry, a)
-    without_end = transfer.encode(frame_size=8)[:-8]  # The frames of its ticket are complete.
+    without_end = transfer.encode(frame_size=8)[:-8]  # The frames of its envelope are complete.
     for connection in [begin_message(cluster, a, data) for data in (b"", MAGIC, without_end)]:
         assert_is_aborted(connection)
     assert a.fill(b"2").entries == dict.fromkeys(KEYS, [b"1", b"2"])

@@ -83,7 +83,7 @@ class Service:
         if has_inner_middleware:  # it runs the handler in another task
             app.middleware("http")(login)
         self.member = start("a", app=lambda member: behind_login(member, app)).await_keys()
-        self.member.state._gate.limit = limit  # only for requests
+        self.member.state._gate.handover_timeout = limit  # only for requests
         cluster.defer(self.may_end.set)
 
     def work(self, key):

@@ -106,7 +106,7 @@ def test_a_failed_update_stores_nothing(regfast, start, new_map):
         asyncio.run(a.map.aupdate("key", lambda _: a.map.adelete("key")))
     with pytest.raises(RuntimeError, match="its own update"):
         a.map.update("key", lambda _: asyncio.run(a.map.adelete("key")))
-    a.state._gate.limit = 0.01
+    a.state._gate.handover_timeout = 0.01
     with pytest.raises(regfast.UnavailableError, match="do not nest"):
         asyncio.run(a.map.aupdate("key", lambda _: asyncio.to_thread(a.map.delete, "key")))
     with pytest.raises(regfast.UnavailableError, match="do not nest"):

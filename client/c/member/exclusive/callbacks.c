@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * callbacks.c - calls the application on two threads, so that the rules never wait for it. One does
- * the cleanups. The other has the news, which thus arrive even while a cleanup hangs.
+ * the cleanups. The other delivers the notifications, which thus arrive even while a cleanup hangs.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -11,7 +11,7 @@
 #include "client/c/member/exclusive/private.h"
 
 enum {
-    LINES_MAX = 4096, /* that wait for the application */
+    LINES_MAX = 4096, /* At most so many lines of the log wait for the application. */
     WARNING_PERIOD_S = 10,
     WARNING_SIZE = 512,
     CLEANUP_RETRY_MS = 1000,
@@ -19,7 +19,8 @@ enum {
 
 void rf_abort_signal_raise(struct rf_abort_signal *signal)
 {
-    if (!atomic_exchange(&signal->is_raised, true) && signal->notify != NULL) {
+    const bool was_raised = atomic_exchange(&signal->is_raised, true);
+    if (!was_raised && signal->notify != NULL) {
         signal->notify(signal->context);
     }
 }
@@ -34,7 +35,7 @@ void rf_abort_signal_connect(struct rf_abort_signal *signal, void (*notify)(void
     }
 }
 
-/* ---- news ---- */
+/* ---- notifications ---- */
 
 struct line {
     struct rf_list_link link;
@@ -47,7 +48,7 @@ void rf_exclusive_queue_line(void *context, enum rf_log_level level, const char 
     struct rf_exclusive *exclusive = context;
     void (*log)(void *, const char *) =
         level == RF_LOG_INFO ? exclusive->options.log_info : exclusive->options.log;
-    if (log == NULL || exclusive->ends_news || exclusive->lines_count == LINES_MAX) {
+    if (log == NULL || exclusive->ends_notifications || exclusive->lines_count == LINES_MAX) {
         return;
     }
     struct line *queued = rf_calloc_waiting(sizeof(*queued) + strlen(line) + 1);
@@ -55,14 +56,15 @@ void rf_exclusive_queue_line(void *context, enum rf_log_level level, const char 
     strcpy(queued->text, line);
     rf_list_append(&exclusive->lines, &queued->link);
     exclusive->lines_count++;
-    (void)pthread_cond_signal(&exclusive->has_news);
+    (void)pthread_cond_signal(&exclusive->has_notifications);
 }
 
 void rf_exclusive_warn(struct rf_exclusive *exclusive, enum rf_warning warning, const char *format,
                        ...)
 {
     struct rf_log_limit *limit = &exclusive->log_limits[warning];
-    if (!rf_log_admit(limit, rf_clock_ns(), 1, WARNING_PERIOD_S)) {
+    const bool may_log = rf_log_admit(limit, rf_clock_ns(), 1, WARNING_PERIOD_S);
+    if (!may_log) {
         return;
     }
     char text[WARNING_SIZE];
@@ -77,12 +79,12 @@ void rf_exclusive_notify_change(struct rf_exclusive *exclusive)
 {
     if (exclusive->options.on_change != NULL) {
         exclusive->has_gate_changed = true;
-        (void)pthread_cond_signal(&exclusive->has_news);
+        (void)pthread_cond_signal(&exclusive->has_notifications);
     }
 }
 
-/* It releases the mutex meanwhile. Returns false if there are no news. */
-static bool deliver_news(struct rf_exclusive *exclusive)
+/* Releases the mutex while it calls the application. Returns false if there is no notification. */
+static bool deliver_notifications(struct rf_exclusive *exclusive)
 {
     const bool has_gate_changed = exclusive->has_gate_changed;
     struct line *line = RF_LIST_POP(&exclusive->lines, struct line, link);
@@ -90,7 +92,9 @@ static bool deliver_news(struct rf_exclusive *exclusive)
         return false;
     }
     exclusive->has_gate_changed = false;
-    exclusive->lines_count -= line != NULL;
+    if (line != NULL) {
+        exclusive->lines_count--;
+    }
     (void)pthread_mutex_unlock(&exclusive->mutex);
     if (has_gate_changed) {
         exclusive->options.on_change(exclusive->options.context);
@@ -103,19 +107,20 @@ static bool deliver_news(struct rf_exclusive *exclusive)
     return true;
 }
 
-void *rf_exclusive_run_news(void *context)
+void *rf_exclusive_run_notifications(void *context)
 {
     struct rf_exclusive *exclusive = context;
-    (void)pthread_setname_np(pthread_self(), "rf-news"); /* cosmetic */
+    (void)pthread_setname_np(pthread_self(), "rf-notify");
     (void)pthread_mutex_lock(&exclusive->mutex);
     for (;;) {
-        if (deliver_news(exclusive)) {
+        const bool has_delivered = deliver_notifications(exclusive);
+        if (has_delivered) {
             continue;
         }
-        if (exclusive->ends_news) {
+        if (exclusive->ends_notifications) {
             break;
         }
-        (void)pthread_cond_wait(&exclusive->has_news, &exclusive->mutex);
+        (void)pthread_cond_wait(&exclusive->has_notifications, &exclusive->mutex);
     }
     (void)pthread_mutex_unlock(&exclusive->mutex);
     return NULL;
@@ -149,7 +154,7 @@ void rf_exclusive_clear(void *context, struct rf_cleanup *cleanup)
     (void)pthread_cond_signal(&exclusive->has_cleanups);
 }
 
-/* Returns whether it has succeeded. */
+/* Calls the application's functions for a cleanup, and returns whether they have succeeded. */
 static bool clean(const struct regfast_exclusive_options *options, const struct rf_cleanup *cleanup)
 {
     bool has_failed = false;
@@ -170,7 +175,7 @@ static bool clean(const struct regfast_exclusive_options *options, const struct 
     return !has_failed;
 }
 
-/* It releases the mutex meanwhile. */
+/* Releases the mutex while it calls the application. */
 static void run_task(struct rf_exclusive *exclusive, struct task *task)
 {
     (void)pthread_mutex_unlock(&exclusive->mutex);
@@ -207,7 +212,7 @@ static struct task *earliest_task(const struct rf_exclusive *exclusive)
 void *rf_exclusive_run_cleanups(void *context)
 {
     struct rf_exclusive *exclusive = context;
-    (void)pthread_setname_np(pthread_self(), "rf-cleanup"); /* cosmetic */
+    (void)pthread_setname_np(pthread_self(), "rf-cleanup");
     (void)pthread_mutex_lock(&exclusive->mutex);
     while (exclusive->cleanups.first != NULL || !exclusive->ends_cleanups) {
         struct task *task = earliest_task(exclusive);

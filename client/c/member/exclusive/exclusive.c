@@ -13,11 +13,11 @@
 
 enum {
     SECRET_SIZE_MIN = 16,
-    WATCH_WAIT_MS = 100, /* bounds the delay of rf_exclusive_stop */
+    WATCH_WAIT_MS = 100, /* This bounds the delay of rf_exclusive_stop. */
 };
 
 /* The threads start in this order, and end in the reverse one. */
-enum { NEWS_THREAD, CLEANUP_THREAD, WATCH_THREAD, STEP_THREAD, THREADS_COUNT };
+enum { NOTIFY_THREAD, CLEANUP_THREAD, WATCH_THREAD, STEP_THREAD, THREADS_COUNT };
 
 /* ---- steps; the caller holds the mutex ---- */
 
@@ -37,16 +37,17 @@ static void observe(struct rf_exclusive *exclusive)
 {
     /* The status comes first: a view that is older than the status could seem current. */
     struct regfast_watch_status status = {.size = sizeof(status)};
-    (void)regfast_watch_status(exclusive->watch, &status); /* the arguments are valid */
+    (void)regfast_watch_status(exclusive->watch, &status); /* The arguments are valid. */
     struct rf_group_snapshot *old = exclusive->snapshot;
-    struct rf_group_snapshot *spare = &exclusive->snapshots[old == &exclusive->snapshots[0]];
-    spare->source =
-        rf_view_of(rf_hazard_enter(rf_replica_views(exclusive->watch->replica), spare->record));
-    if (spare->source->kind != RF_VIEW_UNKNOWN && (old == NULL || spare->source != old->source)) {
-        rf_group_snapshot_fill(spare, &exclusive->machine.options.self);
-        report_placement(exclusive, spare->source);
-        exclusive->snapshot = spare;
-        spare = old;
+    struct rf_group_snapshot *unused = &exclusive->snapshots[old == &exclusive->snapshots[0]];
+    unused->source =
+        rf_view_of(rf_hazard_enter(rf_replica_views(exclusive->watch->replica), unused->record));
+    const bool is_new = old == NULL || unused->source != old->source;
+    if (unused->source->kind != RF_VIEW_UNKNOWN && is_new) {
+        rf_group_snapshot_fill(unused, &exclusive->machine.options.self);
+        report_placement(exclusive, unused->source);
+        exclusive->snapshot = unused;
+        unused = old;
     }
     char addr[RF_NAME_SIZE_MAX + 1];
     exclusive->lease_error.code =
@@ -54,13 +55,13 @@ static void observe(struct rf_exclusive *exclusive)
     if (exclusive->snapshot != NULL) {
         struct rf_group_view *view = &exclusive->snapshot->view;
         view->is_current = status.state == REGFAST_WATCH_LIVE;
-        strcpy(view->own_addr, addr[0] != ':' ? addr : ""); /* its host may not be known yet */
+        strcpy(view->own_addr, addr[0] != ':' ? addr : ""); /* Its host may not be known yet. */
         rf_machine_observe(&exclusive->machine, rf_clock_ns(), view);
     } else if (rf_replica_has_met_unsure(exclusive->watch->replica)) {
         rf_machine_expect_returns(&exclusive->machine);
     }
-    if (spare != NULL) {
-        rf_group_snapshot_clear(spare);
+    if (unused != NULL) {
+        rf_group_snapshot_clear(unused);
     }
 }
 
@@ -75,9 +76,9 @@ static void follow_lifecycle(struct rf_exclusive *exclusive)
         rf_exclusive_leave(exclusive);
         return;
     }
-    const bool has_news = rf_machine_follow(&exclusive->machine, rf_clock_ns(), is_healthy,
-                                            phase == RF_PHASE_LEAVING);
-    if (has_news) {
+    const bool has_changed = rf_machine_follow(&exclusive->machine, rf_clock_ns(), is_healthy,
+                                               phase == RF_PHASE_LEAVING);
+    if (has_changed) {
         rf_exclusive_wake(exclusive);
     }
 }
@@ -104,6 +105,14 @@ static void report_problem(struct rf_exclusive *exclusive, const char *problem)
     strcpy(exclusive->logged_problem, problem);
 }
 
+static void open_gate(struct rf_exclusive *exclusive)
+{
+    const bool has_changed = rf_gate_open(&exclusive->gate);
+    if (has_changed) {
+        rf_exclusive_notify_change(exclusive);
+    }
+}
+
 /* Returns the time of the next step. */
 static uint64_t step(struct rf_exclusive *exclusive)
 {
@@ -118,10 +127,9 @@ static uint64_t step(struct rf_exclusive *exclusive)
     rf_exclusive_log_moves(exclusive, rf_clock_ns());
     step_lifecycle(exclusive, &transfers);
     follow_lifecycle(exclusive);
-    /* Requests wait for a group to be founded, because no other member could serve them. */
-    if ((transfers.is_founded || machine->view.ring != NULL || machine->has_left) &&
-        rf_gate_open(&exclusive->gate)) {
-        rf_exclusive_notify_change(exclusive);
+    /* Requests wait for a group to be bootstrapped, because no other member could serve them. */
+    if (transfers.is_founded || machine->view.ring != NULL || machine->has_left) {
+        open_gate(exclusive);
     }
     atomic_store(&exclusive->is_moving, !rf_machine_is_settled(machine));
     (void)pthread_cond_broadcast(&exclusive->has_stepped);
@@ -133,7 +141,7 @@ static uint64_t step(struct rf_exclusive *exclusive)
 static void *run_steps(void *context)
 {
     struct rf_exclusive *exclusive = context;
-    (void)pthread_setname_np(pthread_self(), "rf-exclusive"); /* cosmetic */
+    (void)pthread_setname_np(pthread_self(), "rf-exclusive");
     for (;;) {
         const bool is_stopping = atomic_load(&exclusive->is_stopping);
         (void)pthread_mutex_lock(&exclusive->mutex);
@@ -144,6 +152,7 @@ static void *run_steps(void *context)
         }
         (void)rf_semaphore_wait(&exclusive->has_work, wake_ns);
         while (sem_trywait(&exclusive->has_work) == 0) {
+            /* One step serves all requests for a step that have been made so far. */
         }
     }
 }
@@ -151,16 +160,16 @@ static void *run_steps(void *context)
 static void *follow_watch(void *context)
 {
     struct rf_exclusive *exclusive = context;
-    (void)pthread_setname_np(pthread_self(), "rf-exclusive"); /* cosmetic */
+    (void)pthread_setname_np(pthread_self(), "rf-exclusive");
     struct regfast_watch_status status = {.size = sizeof(status)};
     while (!atomic_load(&exclusive->is_stopping)) {
         const int code =
             regfast_watch_wait(exclusive->watch, status.updates, WATCH_WAIT_MS, NULL, 0);
         if (code == 0) {
-            (void)regfast_watch_status(exclusive->watch, &status); /* the arguments are valid */
+            (void)regfast_watch_status(exclusive->watch, &status); /* The arguments are valid. */
             rf_exclusive_wake(exclusive);
         } else if (code != -ETIMEDOUT) {
-            rf_clock_sleep(WATCH_WAIT_MS * RF_MS); /* it may not have waited */
+            rf_clock_sleep(WATCH_WAIT_MS * RF_MS); /* It may not have waited. */
         }
     }
     return NULL;
@@ -187,15 +196,23 @@ static int check_flag(const char *name, uint64_t value, struct rf_error *err)
     return 0;
 }
 
+/* A malformed placement is not unsupported, because the registration reports that error. */
+static bool is_unsupported_placement(const char *placement)
+{
+    struct rf_placement_spec spec = {0};
+    const int code = rf_placement_spec_parse(placement, &spec, NULL);
+    return code == 0 && !rf_placement_is_by_id(spec.placement);
+}
+
 static int check_options(const struct regfast_register_options *options,
                          const struct regfast_exclusive_options *exclusive, struct rf_error *err)
 {
-    struct rf_placement_spec spec = {0};
     if (exclusive->send == NULL) {
         return rf_error_set(err, -EINVAL, "exclusive: `send` is required");
     }
-    if ((exclusive->pack != NULL && exclusive->install == NULL) ||
-        (exclusive->install != NULL && exclusive->drop == NULL)) {
+    const bool lacks_install = exclusive->pack != NULL && exclusive->install == NULL;
+    const bool lacks_drop = exclusive->install != NULL && exclusive->drop == NULL;
+    if (lacks_install || lacks_drop) {
         return rf_error_set(err, -EINVAL,
                             "exclusive: `pack` needs `install`, and `install` needs `drop`");
     }
@@ -211,9 +228,7 @@ static int check_options(const struct regfast_register_options *options,
         return rf_error_set(err, -EINVAL, "exclusive with %s: choose one of them",
                             options->slow_start_ms > 0 ? "slow start" : "the cache handover");
     }
-    if (options->placement != NULL &&
-        rf_placement_spec_parse(options->placement, &spec, NULL) == 0 &&
-        !rf_placement_is_by_id(spec.placement)) {
+    if (options->placement != NULL && is_unsupported_placement(options->placement)) {
         return rf_error_set(err, -EINVAL, "exclusive: placement %s, allowed v2, crc32",
                             RF_QUOTED(options->placement));
     }
@@ -230,10 +245,11 @@ static void copy_options(struct rf_exclusive *exclusive,
                          const struct regfast_exclusive_options *options)
 {
     exclusive->options = *options;
-    exclusive->options.secret =
-        strcpy(exclusive->secrets[0], options->secret != NULL ? options->secret : "");
+    strcpy(exclusive->secrets[0], options->secret != NULL ? options->secret : "");
+    exclusive->options.secret = exclusive->secrets[0];
     if (options->second_secret != NULL) {
-        exclusive->options.second_secret = strcpy(exclusive->secrets[1], options->second_secret);
+        strcpy(exclusive->secrets[1], options->second_secret);
+        exclusive->options.second_secret = exclusive->secrets[1];
     }
     exclusive->log = (struct rf_log){
         .level_max = RF_LOG_INFO, .write = rf_exclusive_queue_line, .context = exclusive};
@@ -241,8 +257,9 @@ static void copy_options(struct rf_exclusive *exclusive,
 
 static void init_machine(struct rf_exclusive *exclusive, const char *id)
 {
+    const struct rf_lifecycle *life = rf_runner_lock(exclusive->runner);
     struct rf_machine_options options = {
-        .limit_ns = rf_runner_lock(exclusive->runner)->options.limit_ns,
+        .timeout_ns = life->options.limit_ns,
         .batch_budget = exclusive->options.batches != 0 ? RF_BATCH_BUDGET : 0,
         .entry_cost = exclusive->options.entry_cost,
         .is_stateless = exclusive->options.pack == NULL,
@@ -267,13 +284,14 @@ int rf_exclusive_new(const struct regfast_register_options *options, struct rf_r
     }
     copy_options(exclusive, options->exclusive);
     exclusive->watch = options->handover_watch;
-    (void)sem_init(&exclusive->has_work, 0, 0);        /* cannot fail with these arguments */
-    (void)pthread_mutex_init(&exclusive->mutex, NULL); /* nor these */
+    /* These initializations cannot fail with such arguments. */
+    (void)sem_init(&exclusive->has_work, 0, 0);
+    (void)pthread_mutex_init(&exclusive->mutex, NULL);
     (void)pthread_mutex_init(&exclusive->calling, NULL);
     rf_cond_init(&exclusive->has_stepped);
     rf_cond_init(&exclusive->has_sent);
     rf_cond_init(&exclusive->has_cleanups);
-    rf_cond_init(&exclusive->has_news);
+    rf_cond_init(&exclusive->has_notifications);
     rf_gate_init(&exclusive->gate, &exclusive->has_work);
     exclusive->runner = runner;
     init_machine(exclusive, options->id);
@@ -303,7 +321,7 @@ int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *
     exclusive->lease = lease;
     exclusive->machine.options.self.instance = rf_lease_renewer_instance(lease);
     void *(*const functions[THREADS_COUNT])(void *) = {
-        rf_exclusive_run_news, rf_exclusive_run_cleanups, follow_watch, run_steps};
+        rf_exclusive_run_notifications, rf_exclusive_run_cleanups, follow_watch, run_steps};
     for (; exclusive->threads_count < THREADS_COUNT; exclusive->threads_count++) {
         const size_t i = exclusive->threads_count;
         const int code = rf_thread_start(&exclusive->threads[i], functions[i], exclusive);
@@ -343,7 +361,7 @@ void rf_exclusive_get_status(struct rf_exclusive *exclusive,
     (void)pthread_mutex_lock(&exclusive->mutex);
     const struct rf_machine *machine = &exclusive->machine;
     *ret_status = (struct regfast_exclusive_status){
-        .held_share = rf_set_share(machine->admitted.ranges),
+        .held_share = rf_set_share(machine->served.ranges),
         .pending_share = rf_machine_pending_share(machine),
         .transfers_sent = machine->stats.sent,
         .transfers_received = machine->stats.received,
@@ -388,7 +406,8 @@ bool rf_exclusive_is_moving(struct rf_exclusive *exclusive)
 static void join_threads(struct rf_exclusive *exclusive, size_t first)
 {
     while (exclusive->threads_count > first) {
-        (void)pthread_join(exclusive->threads[--exclusive->threads_count], NULL);
+        exclusive->threads_count--;
+        (void)pthread_join(exclusive->threads[exclusive->threads_count], NULL);
     }
 }
 
@@ -409,10 +428,10 @@ bool rf_exclusive_stop(struct rf_exclusive *exclusive)
 
     (void)pthread_mutex_lock(&exclusive->mutex);
     rf_exclusive_log_moves(exclusive, UINT64_MAX);
-    exclusive->ends_news = true;
-    (void)pthread_cond_signal(&exclusive->has_news);
+    exclusive->ends_notifications = true;
+    (void)pthread_cond_signal(&exclusive->has_notifications);
     (void)pthread_mutex_unlock(&exclusive->mutex);
-    join_threads(exclusive, NEWS_THREAD);
+    join_threads(exclusive, NOTIFY_THREAD);
     return exclusive->has_left_with_keys;
 }
 
@@ -449,7 +468,7 @@ void rf_exclusive_free(struct rf_exclusive *exclusive)
     (void)pthread_cond_destroy(&exclusive->has_stepped);
     (void)pthread_cond_destroy(&exclusive->has_sent);
     (void)pthread_cond_destroy(&exclusive->has_cleanups);
-    (void)pthread_cond_destroy(&exclusive->has_news);
+    (void)pthread_cond_destroy(&exclusive->has_notifications);
     (void)pthread_mutex_destroy(&exclusive->calling);
     (void)pthread_mutex_destroy(&exclusive->mutex);
     (void)sem_destroy(&exclusive->has_work);

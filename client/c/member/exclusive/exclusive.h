@@ -44,13 +44,13 @@ void rf_exclusive_get_status(struct rf_exclusive *exclusive,
 
 /* The functions below accept NULL. */
 
-/* Whether keys are on their way from or to this member. Threads: any. */
+/* Returns whether keys are on their way from or to this member. Threads: any. */
 bool rf_exclusive_is_moving(struct rf_exclusive *exclusive);
 
 /* Ends the threads, after rf_runner_close. Returns whether the member has left with keys. */
 bool rf_exclusive_stop(struct rf_exclusive *exclusive);
 
-/* It follows rf_exclusive_stop. Errors: REGFAST_ESTATELOST. */
+/* Call it after rf_exclusive_stop. Errors: REGFAST_ESTATELOST. */
 RF_NODISCARD int rf_exclusive_check_loss(const struct rf_exclusive *exclusive,
                                          struct rf_error *err);
 

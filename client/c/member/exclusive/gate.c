@@ -21,9 +21,9 @@ struct regfast_permit {
 void rf_gate_init(struct rf_gate *gate, sem_t *on_release)
 {
     gate->on_release = on_release;
-    gate->admitted.placement = RF_PLACEMENT_V2;
+    gate->served.placement = RF_PLACEMENT_V2;
     gate->multiplier = rf_random_seed() | 1;
-    (void)pthread_mutex_init(&gate->mutex, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&gate->mutex, NULL); /* It cannot fail without attributes. */
     rf_cond_init(&gate->has_changed);
 }
 
@@ -39,8 +39,8 @@ void rf_gate_fini(struct rf_gate *gate)
 static int try_to_admit(struct rf_gate *gate, const void *key, size_t key_size,
                         struct regfast_permit *permit)
 {
-    permit->position = rf_placement_hash(gate->admitted.placement, key, key_size);
-    if (rf_set_contains(gate->admitted.ranges, permit->position)) {
+    permit->position = rf_placement_hash(gate->served.placement, key, key_size);
+    if (rf_set_contains(gate->served.ranges, permit->position)) {
         rf_list_append(&gate->permits, &permit->link);
         gate->permits_count++;
         return 0;
@@ -48,7 +48,8 @@ static int try_to_admit(struct rf_gate *gate, const void *key, size_t key_size,
     if (gate->is_open && !rf_set_contains(gate->delayed, permit->position)) {
         return REGFAST_EMISDIRECTED;
     }
-    gate->awaited[gate->awaited_count++ % RF_AWAITED_MAX] = permit->position;
+    gate->awaited[gate->awaited_count % RF_AWAITED_MAX] = permit->position;
+    gate->awaited_count++;
     return -ETIMEDOUT;
 }
 
@@ -64,8 +65,11 @@ int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint
     int code = try_to_admit(gate, key, key_size, permit);
     if (code == -ETIMEDOUT && timeout_ms > 0) {
         const struct timespec end = rf_clock_timespec(rf_clock_ns() + timeout_ms * RF_MS);
-        while (code == -ETIMEDOUT &&
-               pthread_cond_timedwait(&gate->has_changed, &gate->mutex, &end) == 0) {
+        while (code == -ETIMEDOUT) {
+            const int wait_error = pthread_cond_timedwait(&gate->has_changed, &gate->mutex, &end);
+            if (wait_error != 0) {
+                break;
+            }
             code = try_to_admit(gate, key, key_size, permit);
         }
     }
@@ -81,8 +85,8 @@ int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint
 int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size)
 {
     (void)pthread_mutex_lock(&gate->mutex);
-    const uint64_t position = rf_placement_hash(gate->admitted.placement, key, key_size);
-    const bool is_served = rf_set_contains(gate->admitted.ranges, position);
+    const uint64_t position = rf_placement_hash(gate->served.placement, key, key_size);
+    const bool is_served = rf_set_contains(gate->served.ranges, position);
     (void)pthread_mutex_unlock(&gate->mutex);
     return atomic_load(&gate->has_left) ? -ESHUTDOWN : is_served;
 }
@@ -106,7 +110,8 @@ static void note_use(struct rf_gate *gate, uint64_t position)
 {
     uint32_t *slot = find_use(gate, position);
     if (*slot == 0 && gate->used_count <= RF_USED_MAX) {
-        gate->used[gate->used_count++] = position;
+        gate->used[gate->used_count] = position;
+        gate->used_count++;
         *slot = (uint32_t)gate->used_count;
     }
 }
@@ -124,7 +129,7 @@ void regfast_release(struct regfast_permit *permit)
         note_use(gate, permit->position);
     }
     if (atomic_load(&permit->is_stopped)) {
-        (void)sem_post(gate->on_release); /* fails only if it has been posted very often */
+        (void)sem_post(gate->on_release); /* It fails only if it has been posted very often. */
     }
     (void)pthread_mutex_unlock(&gate->mutex);
     free(permit);
@@ -147,7 +152,7 @@ bool rf_gate_open(struct rf_gate *gate)
 void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys)
 {
     (void)pthread_mutex_lock(&gate->mutex);
-    gate->admitted = keys;
+    gate->served = keys;
     RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
         if (!rf_set_contains(keys.ranges, permit->position)) {
             atomic_store(&permit->is_stopped, true);
@@ -192,7 +197,8 @@ const struct rf_set *rf_gate_busy(struct rf_gate *gate, struct rf_heap *heap)
     uint64_t *positions = lock_with_array(gate, &gate->permits_count);
     size_t count = 0;
     RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
-        positions[count++] = permit->position;
+        positions[count] = permit->position;
+        count++;
     }
     (void)pthread_mutex_unlock(&gate->mutex);
     const struct rf_set *busy = rf_set_of(heap, positions, count);
@@ -210,14 +216,15 @@ const struct rf_set *rf_gate_awaited(struct rf_gate *gate, struct rf_heap *heap)
     return rf_set_of(heap, positions, count);
 }
 
-const struct rf_set *rf_gate_used(struct rf_gate *gate, struct rf_heap *heap)
+const struct rf_set *rf_gate_take_used(struct rf_gate *gate, struct rf_heap *heap)
 {
     uint64_t *positions = lock_with_array(gate, &gate->used_count);
     const size_t count = gate->used_count;
     memcpy(positions, gate->used, count * sizeof(positions[0]));
     /* In reverse order, each search still passes the slots that it passed when it inserted. */
     while (gate->used_count > 0) {
-        *find_use(gate, gate->used[--gate->used_count]) = 0;
+        gate->used_count--;
+        *find_use(gate, gate->used[gate->used_count]) = 0;
     }
     (void)pthread_mutex_unlock(&gate->mutex);
     const struct rf_set *used =

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * gate.h - admits requests for the keys that a member holds, and knows which have not finished.
+ * gate.h - admits requests for the keys that a member serves, and knows which have not finished.
  *
  * It has a lock of its own, so that no request waits for a step of the rules, or for memory.
  */
@@ -17,8 +17,8 @@
 struct rf_gate {
     pthread_mutex_t mutex;
     pthread_cond_t has_changed;
-    sem_t *on_release; /* is posted when a request for a stopped key finishes */
-    struct rf_keys admitted;
+    sem_t *on_release; /* It is posted when a request for a stopped key finishes. */
+    struct rf_keys served;
     const struct rf_set *delayed;
     const struct rf_set *tracked;
     bool is_open;
@@ -26,22 +26,24 @@ struct rf_gate {
     struct rf_list permits;
     size_t permits_count;
 
-    uint64_t awaited[RF_AWAITED_MAX]; /* of the latest requests that had to wait */
-    size_t awaited_count;             /* ever */
+    /* This ring buffer has the positions of the latest requests that had to wait. */
+    uint64_t awaited[RF_AWAITED_MAX];
+    size_t awaited_count; /* The count includes the positions that have been overwritten. */
 
-    /* The tracked positions whose requests have finished. The arrays are allocated beforehand,
+    /* Requests for these tracked positions have finished. The arrays are allocated beforehand,
      * because a release cannot fail. Their pages take memory only once they are used. */
     uint64_t used[RF_USED_MAX + 1];
     size_t used_count;
-    uint32_t used_index[2 * RF_USED_MAX]; /* a hash table of 1 + an index in `used`; 0 is free */
-    uint64_t multiplier;                  /* of its hash function */
+    /* Each slot of this hash table has 1 + an index in `used`, or 0 if it is free. */
+    uint32_t used_index[2 * RF_USED_MAX];
+    uint64_t multiplier;
 };
 
 /* The gate starts zeroed. All permits must be released before rf_gate_fini. */
 void rf_gate_init(struct rf_gate *gate, sem_t *on_release);
 void rf_gate_fini(struct rf_gate *gate);
 
-/* Until then no request is refused. Returns whether that is a change. */
+/* Lets the gate refuse requests, all of which wait until then. Returns whether that is a change. */
 bool rf_gate_open(struct rf_gate *gate);
 
 /* Implements regfast_acquire, whose arguments are valid. Threads: any. */
@@ -57,6 +59,6 @@ void rf_gate_delay(struct rf_gate *gate, const struct rf_set *keys);
 void rf_gate_track(struct rf_gate *gate, const struct rf_set *keys);
 const struct rf_set *rf_gate_busy(struct rf_gate *gate, struct rf_heap *heap);
 const struct rf_set *rf_gate_awaited(struct rf_gate *gate, struct rf_heap *heap);
-const struct rf_set *rf_gate_used(struct rf_gate *gate, struct rf_heap *heap);
+const struct rf_set *rf_gate_take_used(struct rf_gate *gate, struct rf_heap *heap);
 
 #endif

@@ -5,13 +5,13 @@
 #ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_KEYS_H
 #define RF_CLIENT_C_MEMBER_EXCLUSIVE_KEYS_H
 
-#include "client/c/member/exclusive/rules/set.h"
+#include "client/c/member/exclusive/values/set.h"
 
 struct regfast_keys {
     struct rf_keys keys;
     bool is_copy;
-    bool *has_failed;    /* for regfast_keys_fail; NULL in `pack` */
-    struct rf_heap heap; /* owns the ranges of regfast_keys_new */
+    bool *has_failed;    /* regfast_keys_fail sets this flag. It is NULL in `pack`. */
+    struct rf_heap heap; /* The heap owns the ranges of regfast_keys_new. */
 };
 
 #endif

@@ -16,7 +16,7 @@
 
 enum { RF_SECRET_SIZE_MAX = 1024 };
 
-/* Each has its own rate limit. */
+/* Each warning has its own rate limit. */
 enum rf_warning {
     RF_WARN_MESSAGE_FAILED,
     RF_WARN_MESSAGE_REFUSED,
@@ -32,46 +32,48 @@ struct rf_exclusive {
     char secrets[2][RF_SECRET_SIZE_MAX + 1];
     struct regfast_watch *watch;
     struct rf_runner *runner;
-    struct rf_lease_renewer *lease; /* until rf_exclusive_stop */
+    struct rf_lease_renewer *lease; /* The lease is valid until rf_exclusive_stop. */
     sem_t has_work;
     atomic_bool is_stopping;
     atomic_bool is_moving;
     pthread_t threads[4];
     size_t threads_count;
 
-    pthread_mutex_t calling; /* is held during `install`, `drop`, `reset` and `conflict` */
+    pthread_mutex_t calling; /* It serializes `install`, `drop`, `reset` and `conflict`. */
 
-    pthread_mutex_t mutex; /* guards the fields below */
+    pthread_mutex_t mutex; /* It guards the fields below. */
     pthread_cond_t has_stepped;
     struct rf_machine machine;
     struct rf_group_snapshot snapshots[2];
-    struct rf_group_snapshot *snapshot; /* the one that the machine has, or NULL */
+    struct rf_group_snapshot *snapshot; /* The machine uses this one. It is NULL at first. */
     struct rf_error lease_error;
     char logged_problem[RF_HANDOVER_PROBLEM_SIZE];
     bool has_reported_placement;
     bool has_left_with_keys, has_lost_state;
-    struct rf_list moves; /* that have not been logged, oldest first */
+    /* These moves have not been logged yet. The oldest comes first. */
+    struct rf_list moves;
     struct rf_list senders;
-    pthread_cond_t has_sent;  /* one of them is done */
-    struct rf_list receivers; /* that are not aborted, oldest first */
-    size_t unproven_count;    /* of those receivers */
+    pthread_cond_t has_sent; /* It is signaled when a sender is done. */
+    /* These receivers are not aborted. The oldest comes first. */
+    struct rf_list receivers;
+    size_t unauthenticated_count;
 
-    /* For the threads that call the application. */
-    pthread_cond_t has_cleanups, has_news;
+    /* The threads that call the application take their work from these fields. */
+    pthread_cond_t has_cleanups, has_notifications;
     struct rf_list cleanups, lines;
     size_t lines_count;
     bool has_gate_changed;
-    bool ends_cleanups, ends_news;
-    struct rf_log log; /* appends to `lines` */
+    bool ends_cleanups, ends_notifications;
+    struct rf_log log; /* The log appends to `lines`. */
     struct rf_log_limit log_limits[RF_WARNINGS_COUNT];
 
-    struct rf_gate gate; /* has its own lock */
+    struct rf_gate gate; /* The gate has its own lock. */
 };
 
 /* Asks for a step. */
 static inline void rf_exclusive_wake(struct rf_exclusive *exclusive)
 {
-    (void)sem_post(&exclusive->has_work); /* fails only if it has been posted very often */
+    (void)sem_post(&exclusive->has_work); /* It fails only if it has been posted very often. */
 }
 
 /* The caller of the functions below holds the mutex, unless they are the body of a thread. */
@@ -93,7 +95,7 @@ void rf_exclusive_queue_line(void *context, enum rf_log_level level, const char 
 void rf_exclusive_warn(struct rf_exclusive *exclusive, enum rf_warning warning, const char *format,
                        ...) RF_PRINTF(3, 4);
 void rf_exclusive_notify_change(struct rf_exclusive *exclusive);
-void *rf_exclusive_run_news(void *context);
+void *rf_exclusive_run_notifications(void *context);
 
 void rf_exclusive_clear(void *context, struct rf_cleanup *cleanup);
 void *rf_exclusive_run_cleanups(void *context);
@@ -111,7 +113,7 @@ void rf_exclusive_free_senders(struct rf_exclusive *exclusive, bool must_wait);
 /* Aborts the messages whose bytes are overdue. */
 void rf_exclusive_expire_receivers(struct rf_exclusive *exclusive);
 
-/* ---- host.c ---- */
+/* ---- machine_host.c ---- */
 
 extern const struct rf_machine_host rf_exclusive_host;
 

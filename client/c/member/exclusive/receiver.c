@@ -10,42 +10,43 @@
 #include "core/base/text.h"
 
 /* This bounds the messages that have not proved the secret. A valid MAC may have been recorded, so
- * only the machine proves a message, by accepting its entries. */
-enum { UNPROVEN_MAX = 64 };
+ * only the machine authenticates a message, by accepting its entries. */
+enum { UNAUTHENTICATED_MAX = 64 };
 
 struct regfast_receiver {
     struct rf_exclusive *exclusive;
     struct rf_parser parser;
-    enum rf_reply reply; /* if the message ends as it should */
-    int code;            /* the first error */
+    enum rf_reply reply; /* This reply applies only if the message is complete. */
+    int code;            /* This is the first error. */
     bool has_valid_mac;
     bool is_complete;
 
     /* The mutex guards these. */
     struct rf_list_link link;
     struct rf_abort_signal abort;
-    struct rf_arrival *arrival; /* NULL unless entries are being installed */
-    bool is_unproven;           /* The message counts toward UNPROVEN_MAX. */
+    struct rf_arrival *arrival; /* It is NULL unless entries are being installed. */
+    bool is_unauthenticated;    /* The message counts toward UNAUTHENTICATED_MAX. */
     uint64_t deadline_ns;
 };
 
 /* ---- limits; the caller holds the mutex ---- */
 
-static void release_unproven_slot(struct regfast_receiver *receiver)
+static void release_unauthenticated_slot(struct regfast_receiver *receiver)
 {
-    if (receiver->is_unproven) {
-        receiver->is_unproven = false;
-        receiver->exclusive->unproven_count--;
+    if (receiver->is_unauthenticated) {
+        receiver->is_unauthenticated = false;
+        receiver->exclusive->unauthenticated_count--;
     }
 }
 
 static void remove_receiver(struct regfast_receiver *receiver)
 {
-    release_unproven_slot(receiver);
+    release_unauthenticated_slot(receiver);
     rf_list_set(&receiver->exclusive->receivers, &receiver->link, false);
 }
 
-/* It also evicts the oldest unproven messages, so that idle visitors cannot crowd out members. */
+/* The oldest unauthenticated messages are evicted too, so that idle visitors cannot crowd out
+ * members. */
 void rf_exclusive_expire_receivers(struct rf_exclusive *exclusive)
 {
     const uint64_t now_ns = rf_clock_ns();
@@ -54,25 +55,26 @@ void rf_exclusive_expire_receivers(struct rf_exclusive *exclusive)
     while (next != NULL) {
         struct regfast_receiver *receiver = next;
         next = RF_LIST_NEXT(receiver, struct regfast_receiver, link);
-        if (now_ns >= receiver->deadline_ns ||
-            (receiver->is_unproven && exclusive->unproven_count > UNPROVEN_MAX)) {
+        const bool is_evicted =
+            receiver->is_unauthenticated && exclusive->unauthenticated_count > UNAUTHENTICATED_MAX;
+        if (is_evicted || now_ns >= receiver->deadline_ns) {
             remove_receiver(receiver);
             rf_abort_signal_raise(&receiver->abort);
         }
     }
 }
 
-/* Once the message is proven, the time limit runs only while the sender is awaited, because the
- * application may be slow. */
+/* Once the message is authenticated, the time limit runs only while the sender is awaited, because
+ * the application may be slow. */
 static void set_reading(struct regfast_receiver *receiver, bool is_reading)
 {
-    if (receiver->arrival == NULL && receiver->is_unproven) {
+    if (receiver->arrival == NULL && receiver->is_unauthenticated) {
         return;
     }
     const uint64_t now_ns = rf_clock_ns();
-    release_unproven_slot(receiver);
+    release_unauthenticated_slot(receiver);
     receiver->deadline_ns =
-        is_reading ? now_ns + receiver->exclusive->machine.options.limit_ns : UINT64_MAX;
+        is_reading ? now_ns + receiver->exclusive->machine.timeout_ns : UINT64_MAX;
     if (receiver->arrival != NULL) {
         rf_arrival_reading(receiver->arrival, now_ns, is_reading);
     }
@@ -84,11 +86,12 @@ static void set_reading(struct regfast_receiver *receiver, bool is_reading)
  * Any thread may take the step in which the lifecycle leaves. So that must either have happened
  * before a message is accepted, or wait for the machine's next report.
  */
-static void begin(struct regfast_receiver *receiver)
+static void begin_message(struct regfast_receiver *receiver)
 {
     struct rf_exclusive *exclusive = receiver->exclusive;
     struct rf_lifecycle *life = rf_runner_lock(exclusive->runner);
-    life->transfers.has_keys = life->transfers.is_trying = true;
+    life->transfers.has_keys = true;
+    life->transfers.is_trying = true;
     const bool has_left = life->phase == RF_PHASE_LEFT;
     (void)rf_machine_follow(&exclusive->machine, rf_clock_ns(), !life->health.is_unhealthy,
                             life->phase >= RF_PHASE_LEAVING);
@@ -96,12 +99,12 @@ static void begin(struct regfast_receiver *receiver)
     if (has_left) {
         rf_exclusive_leave(exclusive);
     }
-    receiver->reply = rf_machine_begin(&exclusive->machine, rf_clock_ns(), &receiver->parser.ticket,
-                                       &receiver->arrival);
+    receiver->reply = rf_machine_begin(&exclusive->machine, rf_clock_ns(),
+                                       &receiver->parser.envelope, &receiver->arrival);
     rf_exclusive_wake(exclusive);
 }
 
-/* It releases the mutex meanwhile. */
+/* Releases the mutex while it calls the application. */
 static void install(struct regfast_receiver *receiver, uint64_t position)
 {
     struct rf_exclusive *exclusive = receiver->exclusive;
@@ -123,18 +126,18 @@ static void install(struct regfast_receiver *receiver, uint64_t position)
         memcpy(start, parser->key.data, MIN(parser->key.size, sizeof(start) - 1));
         rf_exclusive_warn(exclusive, RF_WARN_INSTALL_FAILED,
                           "install_failed member=%s error='%s' key=%s",
-                          RF_QUOTED(parser->ticket.sender.id), error, RF_QUOTED(start));
+                          RF_QUOTED(parser->envelope.sender.id), error, RF_QUOTED(start));
     }
 }
 
-/* It releases the mutex meanwhile, because `calling` precedes that. */
-static void take_entry(struct regfast_receiver *receiver)
+/* Releases the mutex for a while, because `calling` must be locked first. */
+static void handle_entry(struct regfast_receiver *receiver)
 {
     struct rf_exclusive *exclusive = receiver->exclusive;
     const struct rf_parser *parser = &receiver->parser;
     (void)pthread_mutex_unlock(&exclusive->mutex);
     const uint64_t position =
-        rf_placement_hash(parser->ticket.keys.placement, parser->key.data, parser->key.size);
+        rf_placement_hash(parser->envelope.keys.placement, parser->key.data, parser->key.size);
     (void)pthread_mutex_lock(&exclusive->calling);
     (void)pthread_mutex_lock(&exclusive->mutex);
     if (rf_arrival_wants(receiver->arrival, position)) {
@@ -143,7 +146,7 @@ static void take_entry(struct regfast_receiver *receiver)
     (void)pthread_mutex_unlock(&exclusive->calling);
 }
 
-static void end(struct regfast_receiver *receiver, bool has_end_mark)
+static void end_arrival(struct regfast_receiver *receiver, bool has_end_mark)
 {
     receiver->reply = rf_machine_end(&receiver->exclusive->machine, rf_clock_ns(),
                                      receiver->arrival, has_end_mark);
@@ -158,25 +161,25 @@ static void continue_arrival(struct regfast_receiver *receiver, int event)
         (void)pthread_cond_wait(&exclusive->has_stepped, &exclusive->mutex);
     }
     if (event == RF_PARSED_END) {
-        end(receiver, true);
+        end_arrival(receiver, true);
     } else if (event == RF_PARSED_OVERSIZED) {
         rf_machine_skip(&exclusive->machine, receiver->arrival, receiver->parser.position);
     } else if (!receiver->arrival->is_canceled) {
-        take_entry(receiver);
+        handle_entry(receiver);
     }
 }
 
-static int take_event(struct regfast_receiver *receiver, int event)
+static int handle_event(struct regfast_receiver *receiver, int event)
 {
     if (atomic_load(&receiver->abort.is_raised)) {
         return -ECANCELED;
     }
-    receiver->has_valid_mac = rf_parser_unproven_size(&receiver->parser) == 0;
+    receiver->has_valid_mac = rf_parser_unauthenticated_size(&receiver->parser) == 0;
     set_reading(receiver, event == RF_PARSED_NOTHING);
     /* An offer or an answer counts only with its end mark. */
-    const bool has_entries = rf_ticket_has_entries(&receiver->parser.ticket);
-    if (event == (has_entries ? RF_PARSED_TICKET : RF_PARSED_END)) {
-        begin(receiver);
+    const bool has_entries = rf_envelope_has_entries(&receiver->parser.envelope);
+    if (event == (has_entries ? RF_PARSED_ENVELOPE : RF_PARSED_END)) {
+        begin_message(receiver);
         set_reading(receiver, false);
     } else if (event != RF_PARSED_NOTHING && receiver->arrival != NULL) {
         continue_arrival(receiver, event);
@@ -198,7 +201,7 @@ static enum rf_reply refuse(struct regfast_receiver *receiver)
     rf_machine_refused(&receiver->exclusive->machine);
     rf_exclusive_warn(receiver->exclusive, RF_WARN_MESSAGE_REFUSED,
                       "message_refused member=%s error='%s'",
-                      RF_QUOTED(receiver->parser.ticket.sender.id),
+                      RF_QUOTED(receiver->parser.envelope.sender.id),
                       is_denied ? "a wrong proof; give all members the same secret"
                                 : "it is malformed, or has another version or group");
     return is_denied ? RF_REPLY_DENIED : RF_REPLY_INVALID;
@@ -218,10 +221,10 @@ int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
         .parser = {.secrets = {exclusive->options.secret, exclusive->options.second_secret}},
     };
     (void)pthread_mutex_lock(&exclusive->mutex);
-    receiver->deadline_ns = rf_clock_ns() + exclusive->machine.options.limit_ns;
+    receiver->deadline_ns = rf_clock_ns() + exclusive->machine.timeout_ns;
     rf_list_append(&exclusive->receivers, &receiver->link);
-    receiver->is_unproven = true;
-    exclusive->unproven_count++;
+    receiver->is_unauthenticated = true;
+    exclusive->unauthenticated_count++;
     rf_exclusive_expire_receivers(exclusive);
     (void)pthread_mutex_unlock(&exclusive->mutex);
     *ret_receiver = receiver;
@@ -246,9 +249,9 @@ size_t regfast_receiver_nonblocking_size(const struct regfast_receiver *receiver
         return SIZE_MAX;
     }
     if (!receiver->has_valid_mac) {
-        return rf_parser_unproven_size(&receiver->parser);
+        return rf_parser_unauthenticated_size(&receiver->parser);
     }
-    return rf_ticket_has_entries(&receiver->parser.ticket) ? 0 : SIZE_MAX;
+    return rf_envelope_has_entries(&receiver->parser.envelope) ? 0 : SIZE_MAX;
 }
 
 int regfast_receiver_write(struct regfast_receiver *receiver, const void *data, size_t size)
@@ -261,7 +264,7 @@ int regfast_receiver_write(struct regfast_receiver *receiver, const void *data, 
     for (bool has_more = size > 0; has_more && receiver->code == 0;) {
         const int event = rf_parser_next(&receiver->parser, &input);
         (void)pthread_mutex_lock(&exclusive->mutex);
-        receiver->code = event < 0 ? event : take_event(receiver, event);
+        receiver->code = event < 0 ? event : handle_event(receiver, event);
         (void)pthread_mutex_unlock(&exclusive->mutex);
         has_more = event != RF_PARSED_NOTHING;
     }
@@ -277,7 +280,7 @@ int regfast_receiver_finish(struct regfast_receiver *receiver, const char **ret_
     (void)pthread_mutex_lock(&exclusive->mutex);
     remove_receiver(receiver);
     if (receiver->arrival != NULL) {
-        end(receiver, false);
+        end_arrival(receiver, false);
     }
     const enum rf_reply reply = receiver->is_complete ? receiver->reply : refuse(receiver);
     (void)pthread_mutex_unlock(&exclusive->mutex);

@@ -11,9 +11,9 @@
 #include "core/base/text.h"
 #include "core/base/thread.h"
 
-/* The state of regfast_message_write. */
+/* A packer has the state of regfast_message_write. */
 struct packer {
-    int code; /* the first error of regfast_message_add, even if `pack` ignores it */
+    int code; /* This is the first error of regfast_message_add, even if `pack` ignores it. */
     bool is_sample_full;
     uint64_t flushed_ns;
     struct rf_entries_size size;
@@ -26,7 +26,7 @@ struct sender {
     struct regfast_message message;
     struct rf_exclusive *exclusive;
     struct rf_outgoing *outgoing;
-    struct packer *packer; /* during `pack`, otherwise NULL */
+    struct packer *packer; /* It is NULL unless `pack` is running. */
     bool is_written;
 
     /* The mutex guards these. */
@@ -49,11 +49,11 @@ static int flush(struct packer *packer)
     return rf_message_flush(&packer->writer);
 }
 
-static int leave_out(struct sender *sender, struct rf_slice key, size_t value_size)
+static int mark_oversized(struct sender *sender, struct rf_slice key, size_t value_size)
 {
     struct rf_exclusive *exclusive = sender->exclusive;
     struct packer *packer = sender->packer;
-    const struct rf_ticket *ticket = &sender->outgoing->ticket;
+    const struct rf_handover_envelope *envelope = &sender->outgoing->envelope;
     char start[RF_QUOTE_SIZE] = "";
     if (key.size > 0) {
         memcpy(start, key.data, MIN(key.size, sizeof(start) - 1));
@@ -66,14 +66,15 @@ static int leave_out(struct sender *sender, struct rf_slice key, size_t value_si
                       RF_QUOTED(start), key.size, value_size, REGFAST_KEY_SIZE_MAX,
                       REGFAST_VALUE_SIZE_MAX);
     (void)pthread_mutex_unlock(&exclusive->mutex);
-    const uint64_t position = rf_placement_hash(ticket->keys.placement, key.data, key.size);
+    const uint64_t position = rf_placement_hash(envelope->keys.placement, key.data, key.size);
     if (packer->oversized_count < RF_FAILED_KEYS_MAX) {
-        packer->oversized[packer->oversized_count++] = position;
+        packer->oversized[packer->oversized_count] = position;
+        packer->oversized_count++;
     }
     return rf_message_mark_oversized(&packer->writer, position);
 }
 
-static int add(struct sender *sender, struct rf_slice key, struct rf_slice value)
+static int add_entry(struct sender *sender, struct rf_slice key, struct rf_slice value)
 {
     struct packer *packer = sender->packer;
     if ((key.data == NULL && key.size > 0) || (value.data == NULL && value.size > 0)) {
@@ -83,7 +84,7 @@ static int add(struct sender *sender, struct rf_slice key, struct rf_slice value
         return -ECANCELED;
     }
     if (key.size > REGFAST_KEY_SIZE_MAX || value.size > REGFAST_VALUE_SIZE_MAX) {
-        return leave_out(sender, key, value.size);
+        return mark_oversized(sender, key, value.size);
     }
     const int code = rf_message_add(&packer->writer, key, value);
     if (code < 0) {
@@ -92,13 +93,14 @@ static int add(struct sender *sender, struct rf_slice key, struct rf_slice value
     packer->size.count++;
     packer->size.bytes += key.size + value.size;
     packer->values_size += value.size;
-    if (sender->outgoing->ticket.kind == RF_MESSAGE_SAMPLE &&
-        (packer->size.count == RF_SAMPLE_ENTRIES || packer->values_size >= RF_SAMPLE_SIZE)) {
+    const bool fills_sample =
+        packer->size.count == RF_SAMPLE_ENTRIES || packer->values_size >= RF_SAMPLE_SIZE;
+    if (sender->outgoing->envelope.kind == RF_MESSAGE_SAMPLE && fills_sample) {
         packer->is_sample_full = true;
         return -ECANCELED;
     }
     /* The receiver must see the progress of a slow `pack`. */
-    const uint64_t due_ns = packer->flushed_ns + sender->exclusive->machine.options.limit_ns / 10;
+    const uint64_t due_ns = packer->flushed_ns + sender->exclusive->machine.timeout_ns / 10;
     return rf_clock_ns() > due_ns ? flush(packer) : 0;
 }
 
@@ -110,7 +112,8 @@ int regfast_message_add(struct regfast_message *message, const void *key, size_t
     }
     struct sender *sender = sender_of(message);
     if (sender->packer->code == 0) {
-        sender->packer->code = add(sender, rf_slice(key, key_size), rf_slice(value, value_size));
+        sender->packer->code =
+            add_entry(sender, rf_slice(key, key_size), rf_slice(value, value_size));
     }
     return sender->packer->code;
 }
@@ -118,12 +121,12 @@ int regfast_message_add(struct regfast_message *message, const void *key, size_t
 static int call_pack(struct sender *sender, struct packer *packer)
 {
     const struct regfast_exclusive_options *options = &sender->exclusive->options;
-    const struct rf_ticket *ticket = &sender->outgoing->ticket;
-    if (ticket->keys.ranges == NULL || options->pack == NULL) {
+    const struct rf_handover_envelope *envelope = &sender->outgoing->envelope;
+    if (envelope->keys.ranges == NULL || options->pack == NULL) {
         return 0;
     }
-    const struct regfast_keys keys = {.keys = ticket->keys,
-                                      .is_copy = ticket->kind != RF_MESSAGE_TRANSFER};
+    const struct regfast_keys keys = {.keys = envelope->keys,
+                                      .is_copy = envelope->kind != RF_MESSAGE_TRANSFER};
     sender->packer = packer;
     const int code = options->pack(options->context, &keys, &sender->message);
     sender->packer = NULL;
@@ -137,11 +140,13 @@ static int call_pack(struct sender *sender, struct packer *packer)
 static int write_entries(struct sender *sender, struct packer *packer)
 {
     struct rf_exclusive *exclusive = sender->exclusive;
-    int code = flush(packer); /* the receiver drops its old entries while the new ones are packed */
+    /* The flush lets the receiver drop its old entries while the new ones are packed. */
+    int code = flush(packer);
     if (code == 0) {
         code = atomic_load(&sender->abort.is_raised) ? -ECANCELED : call_pack(sender, packer);
     }
-    if (code < 0 && (packer->writer.code < 0 || atomic_load(&sender->abort.is_raised))) {
+    const bool has_broken_off = packer->writer.code < 0 || atomic_load(&sender->abort.is_raised);
+    if (code < 0 && has_broken_off) {
         return code;
     }
     (void)pthread_mutex_lock(&exclusive->mutex);
@@ -149,7 +154,7 @@ static int write_entries(struct sender *sender, struct packer *packer)
         rf_exclusive_warn(exclusive, RF_WARN_PACK_FAILED, "pack_failed member=%s error='%s'",
                           RF_QUOTED(sender->message.id), regfast_strerror(code));
     }
-    const struct rf_packing result = {
+    const struct rf_pack_result result = {
         .has_failed = code < 0,
         .size = packer->size,
         .oversized =
@@ -172,11 +177,12 @@ int regfast_message_write(struct regfast_message *message,
     if (packer == NULL) {
         return -ENOMEM;
     }
-    memset(packer, 0, offsetof(struct packer, oversized)); /* most messages need few pages */
-    const struct rf_ticket *ticket = &sender->outgoing->ticket;
-    int code = rf_message_begin(&packer->writer, ticket, sender->exclusive->options.secret, write,
+    /* The large arrays stay untouched, because most messages need only a few of their pages. */
+    memset(packer, 0, offsetof(struct packer, oversized));
+    const struct rf_handover_envelope *envelope = &sender->outgoing->envelope;
+    int code = rf_message_begin(&packer->writer, envelope, sender->exclusive->options.secret, write,
                                 context);
-    if (code == 0 && rf_ticket_has_entries(ticket)) {
+    if (code == 0 && rf_envelope_has_entries(envelope)) {
         code = write_entries(sender, packer);
     }
     if (code == 0) {
@@ -211,7 +217,7 @@ static void report_reply(struct sender *sender)
     const bool has_failed =
         reply == RF_REPLY_NONE || reply == RF_REPLY_DENIED || reply == RF_REPLY_INVALID;
     if (has_failed && !atomic_load(&sender->abort.is_raised) &&
-        sender->outgoing->ticket.kind != RF_MESSAGE_ANSWER) {
+        sender->outgoing->envelope.kind != RF_MESSAGE_ANSWER) {
         rf_exclusive_warn(sender->exclusive, RF_WARN_MESSAGE_FAILED,
                           "message_failed member=%s error='%s%s' addr=%s", RF_QUOTED(message->id),
                           message->reply,
@@ -222,17 +228,17 @@ static void report_reply(struct sender *sender)
     sender->is_done = true;
 }
 
-static void *run(void *context)
+static void *run_sender(void *context)
 {
     struct sender *sender = context;
     struct rf_exclusive *exclusive = sender->exclusive;
-    (void)pthread_setname_np(pthread_self(), "rf-transfer"); /* cosmetic */
+    (void)pthread_setname_np(pthread_self(), "rf-transfer");
     exclusive->options.send(exclusive->options.context, &sender->message);
     (void)pthread_mutex_lock(&exclusive->mutex);
     report_reply(sender);
     rf_exclusive_wake(exclusive);
     (void)pthread_cond_signal(&exclusive->has_sent);
-    (void)pthread_mutex_unlock(&exclusive->mutex); /* the member may be freed from now on */
+    (void)pthread_mutex_unlock(&exclusive->mutex); /* The member may be freed from now on. */
     return NULL;
 }
 
@@ -240,7 +246,7 @@ void rf_exclusive_send(void *context, struct rf_outgoing *message)
 {
     struct rf_exclusive *exclusive = context;
     struct sender *sender = rf_calloc_waiting(sizeof(*sender));
-    sender->message.id = message->ticket.receiver.id;
+    sender->message.id = message->envelope.receiver.id;
     sender->message.addr = message->to;
     sender->message.timeout_ms =
         (uint32_t)rf_timeout_ms(message->deadline_ns, exclusive->machine.now_ns);
@@ -249,14 +255,14 @@ void rf_exclusive_send(void *context, struct rf_outgoing *message)
     message->context = sender;
     rf_list_append(&exclusive->senders, &sender->link);
     pthread_t thread;
-    sender->has_thread = rf_thread_start(&thread, run, sender) == 0;
+    sender->has_thread = rf_thread_start(&thread, run_sender, sender) == 0;
     if (!sender->has_thread) {
         strcpy(sender->message.reply, "no memory or thread");
         rf_exclusive_wake(exclusive);
         return;
     }
     /* Leaving does not wait for `send`, and no thread remains that could join this one. */
-    (void)pthread_detach(thread); /* cannot fail for a new thread */
+    (void)pthread_detach(thread); /* It cannot fail for a new thread. */
 }
 
 void rf_exclusive_abort(void *context, struct rf_outgoing *message)

@@ -85,7 +85,8 @@ void rf_group_snapshot_fill(struct rf_group_snapshot *snapshot, const struct rf_
         rf_calloc_waiting((source->group->members_count + 1) * sizeof(members[0]));
     view->members = members;
     RF_GROUP_EACH(member, source->group) {
-        struct rf_listed *listed = &members[view->members_count++];
+        struct rf_listed *listed = &members[view->members_count];
+        view->members_count++;
         convert_member(member, listed);
         rf_lifecycle_group_add(&snapshot->group, member, strcmp(member->id, self->id) == 0,
                                rf_process_equal(&listed->name, self));

@@ -5,12 +5,12 @@
 #ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_SNAPSHOT_H
 #define RF_CLIENT_C_MEMBER_EXCLUSIVE_SNAPSHOT_H
 
-#include "client/c/member/exclusive/rules/view.h"
+#include "client/c/member/exclusive/values/view.h"
 #include "client/c/member/lifecycle/lifecycle.h"
 #include "client/c/replica/view.h"
 
 struct rf_group_snapshot {
-    struct rf_hazard_record *record; /* keeps `source` alive */
+    struct rf_hazard_record *record; /* The record keeps `source` alive. */
     const struct rf_view *source;
     struct rf_group_view view;
     struct rf_lifecycle_group group;

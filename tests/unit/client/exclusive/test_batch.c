@@ -24,18 +24,19 @@ static bool stored(void *context, struct rf_entries_size *ret_size)
 
 static void check_batches(struct store store, uint64_t entry_cost)
 {
-    const struct rf_machine_host host = {.stored = stored};
+    const struct rf_machine_host host = {.stored_size = stored};
     const struct rf_machine_options options = {.batch_budget = RF_BATCH_BUDGET,
                                                .entry_cost = entry_cost};
     struct rf_machine machine;
     rf_machine_init(&machine, &options, &host, &store);
-    machine.kept = rf_set_all(&machine.heap);
+    machine.stored = rf_set_all(&machine.heap);
     uint64_t awaited = UINT64_MAX;
-    struct rf_outbound out = {.awaited = rf_set_of(&machine.heap, &awaited, 1)};
+    struct rf_outbound out = {.awaited_keys = rf_set_of(&machine.heap, &awaited, 1)};
     const double ideal_count =
         (double)(store.size.bytes + entry_cost * store.size.count) / (1024 * 1024);
-    for (unsigned count = 1; machine.kept != NULL; count++) {
-        const struct rf_set *batch = rf_machine_take_batch(&machine, &out, machine.kept);
+    for (unsigned count = 1; machine.stored != NULL; count++) {
+        out.pending_keys = machine.stored;
+        const struct rf_set *batch = rf_machine_take_next_batch(&machine, &out);
         const double share = rf_set_share(batch);
         assert_true(share * ideal_count <= 1.1);
         assert_true(count <= 1.1 * ideal_count + (store.is_known ? 1 : 5));
@@ -43,7 +44,7 @@ static void check_batches(struct store store, uint64_t entry_cost)
         const struct rf_entries_size packed = {(uint64_t)(share * (double)store.size.count),
                                                (uint64_t)(share * (double)store.size.bytes)};
         out.batch_share = rf_machine_next_batch_share(&machine, batch, packed);
-        machine.kept = rf_set_minus(machine.kept, batch);
+        machine.stored = rf_set_minus(machine.stored, batch);
     }
     rf_machine_fini(&machine);
 }

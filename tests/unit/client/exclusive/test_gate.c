@@ -93,7 +93,7 @@ static const struct rf_set *use_twice(int count)
     for (int i = 0; i < 2 * count; i++) {
         assert_int_equal(request(i % count), 0);
     }
-    return rf_gate_used(&gate, &heap);
+    return rf_gate_take_used(&gate, &heap);
 }
 
 static void the_uses_of_tracked_keys_are_exact_up_to_a_limit(void **state)

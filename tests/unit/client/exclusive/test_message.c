@@ -8,7 +8,7 @@
 #include <jansson.h>
 #include <openssl/crypto.h>
 
-#include "client/c/member/exclusive/rules/message.h"
+#include "client/c/member/exclusive/codec/message.h"
 #include "client/c/regfast.h"
 #include "core/base/assert.h"
 
@@ -62,50 +62,51 @@ static void assert_set(const struct rf_set *set, const json_t *vector, const cha
     }
 }
 
-static void assert_exchange_fields(const struct rf_ticket *ticket, const json_t *vector)
+static void assert_exchange_fields(const struct rf_handover_envelope *envelope,
+                                   const json_t *vector)
 {
-    assert_string_equal(ticket->addr, text_of(vector, "addr"));
-    assert_int_equal(ticket->nonce, number_of(vector, "nonce"));
-    assert_int_equal(ticket->echo, number_of(vector, "echo"));
-    assert_int_equal(ticket->time, number_of(vector, "time"));
-    assert_int_equal(ticket->transfer, number_of(vector, "transfer"));
-    assert_int_equal(ticket->arriving, number_of(vector, "arriving"));
-    assert_int_equal(ticket->coverage_ms, number_of(vector, "coverage"));
-    assert_int_equal(ticket->is_leaving | ticket->has_ended << 1 | ticket->is_for_anyone << 2 |
-                         ticket->wants_sample << 3 | ticket->is_accepted << 4 |
-                         ticket->is_standby << 5,
+    assert_string_equal(envelope->sender_addr, text_of(vector, "addr"));
+    assert_int_equal(envelope->nonce, number_of(vector, "nonce"));
+    assert_int_equal(envelope->echoed_nonce, number_of(vector, "echo"));
+    assert_int_equal(envelope->timestamp, number_of(vector, "time"));
+    assert_int_equal(envelope->transfer_number, number_of(vector, "transfer"));
+    assert_int_equal(envelope->arriving_number, number_of(vector, "arriving"));
+    assert_int_equal(envelope->coverage_ms, number_of(vector, "coverage"));
+    assert_int_equal(envelope->is_leaving | envelope->has_transfer_ended << 1 |
+                         envelope->is_fallback << 2 | envelope->wants_sample << 3 |
+                         envelope->is_accepted << 4 | envelope->is_standby << 5,
                      number_of(vector, "flags"));
-    assert_set(ticket->asked, vector, "asked");
-    assert_set(ticket->claimed, vector, "claimed");
-    assert_set(ticket->awaited, vector, "awaited");
-    assert_int_equal(rf_labels_count(ticket->labels),
+    assert_set(envelope->asked_keys, vector, "asked");
+    assert_set(envelope->claimed_keys, vector, "claimed");
+    assert_set(envelope->awaited_keys, vector, "awaited");
+    assert_int_equal(rf_labels_count(envelope->labels),
                      json_array_size(json_object_get(vector, "labels")));
-    for (size_t i = 0; i < rf_labels_count(ticket->labels); i++) {
-        const struct rf_span span = ticket->labels->spans[i];
-        const uint64_t parts[] = {span.range.first, span.range.last, span.label.born,
-                                  span.label.cut, span.label.is_held};
+    for (size_t i = 0; i < rf_labels_count(envelope->labels); i++) {
+        const struct rf_span span = envelope->labels->spans[i];
+        const uint64_t parts[] = {span.range.first, span.range.last, span.label.generation,
+                                  span.label.frozen_at, span.label.is_authoritative};
         for (size_t part = 0; part < 5; part++) {
             assert_int_equal(parts[part], hex_of(vector, "labels", i, part));
         }
     }
 }
 
-static void assert_ticket(const struct rf_ticket *ticket, const json_t *vector)
+static void assert_envelope(const struct rf_handover_envelope *envelope, const json_t *vector)
 {
     static const char *const kinds[] = {"", "offer", "transfer", "copy", "answer", "sample"};
-    assert_string_equal(kinds[ticket->kind], text_of(vector, "kind"));
-    assert_string_equal(rf_placement_name(ticket->keys.placement), text_of(vector, "placement"));
-    assert_string_equal(ticket->group, text_of(vector, "group"));
-    assert_string_equal(ticket->sender.id, text_of(vector, "sender_id"));
-    assert_int_equal(ticket->sender.instance, number_of(vector, "sender_instance"));
-    assert_string_equal(ticket->receiver.id, text_of(vector, "receiver_id"));
-    assert_int_equal(ticket->receiver.instance, number_of(vector, "receiver_instance"));
-    assert_int_equal(ticket->number, number_of(vector, "number"));
-    assert_int_equal(ticket->copy, number_of(vector, "copy"));
-    if (ticket->labels == NULL) {
-        assert_set(ticket->keys.ranges, vector, "ranges");
+    assert_string_equal(kinds[envelope->kind], text_of(vector, "kind"));
+    assert_string_equal(rf_placement_name(envelope->keys.placement), text_of(vector, "placement"));
+    assert_string_equal(envelope->group, text_of(vector, "group"));
+    assert_string_equal(envelope->sender.id, text_of(vector, "sender_id"));
+    assert_int_equal(envelope->sender.instance, number_of(vector, "sender_instance"));
+    assert_string_equal(envelope->receiver.id, text_of(vector, "receiver_id"));
+    assert_int_equal(envelope->receiver.instance, number_of(vector, "receiver_instance"));
+    assert_int_equal(envelope->number, number_of(vector, "number"));
+    assert_int_equal(envelope->first_copy_number, number_of(vector, "copy"));
+    if (envelope->labels == NULL) {
+        assert_set(envelope->keys.ranges, vector, "ranges");
     }
-    assert_exchange_fields(ticket, vector);
+    assert_exchange_fields(envelope, vector);
 }
 
 /* A vector has at most one mark. Returns 0 without one. */
@@ -138,7 +139,7 @@ static int parse(struct rf_parser *parser, struct rf_slice message, size_t piece
         }
     }
     if (vector != NULL) {
-        assert_ticket(&parser->ticket, vector);
+        assert_envelope(&parser->envelope, vector);
         assert_int_equal(count, json_array_size(json_object_get(vector, "entries")));
     }
     return last;
@@ -161,11 +162,11 @@ static int collect(void *output, const void *data, size_t size)
     return rf_collect(output, SIZE_MAX, &piece);
 }
 
-static void assert_encoding(const struct rf_ticket *ticket, const json_t *vector)
+static void assert_encoding(const struct rf_handover_envelope *envelope, const json_t *vector)
 {
     struct rf_collector output = {0};
-    assert_int_equal(rf_message_begin(&writer, ticket, text_of(vector, "secret"), collect, &output),
-                     0);
+    assert_int_equal(
+        rf_message_begin(&writer, envelope, text_of(vector, "secret"), collect, &output), 0);
     for (size_t i = 0; i < json_array_size(json_object_get(vector, "entries")); i++) {
         const struct rf_slice key = bytes_of(item_of(vector, "entries", i, 0));
         const struct rf_slice value = bytes_of(item_of(vector, "entries", i, 1));
@@ -192,8 +193,8 @@ static void the_vectors_are_parsed_in_any_pieces_and_encoded(void **state)
             struct rf_parser parser = {.secrets = {text_of(vector, "secret")}};
             assert_int_equal(parse(&parser, message, piece_size, vector), RF_PARSED_END);
             /* Only regfast 0.3 sends the bitmap of a transfer that relies on a first copy. */
-            if (parser.ticket.copy == 0) {
-                assert_encoding(&parser.ticket, vector);
+            if (parser.envelope.first_copy_number == 0) {
+                assert_encoding(&parser.envelope, vector);
             }
             rf_parser_fini(&parser);
         }
@@ -205,9 +206,9 @@ static void the_vectors_are_parsed_in_any_pieces_and_encoded(void **state)
 static int parse_one_entry(size_t key_size, uint32_t entries_count)
 {
     static const uint8_t key[REGFAST_KEY_SIZE_MAX + 1];
-    const struct rf_ticket ticket = {.kind = RF_MESSAGE_SAMPLE, .number = 1};
+    const struct rf_handover_envelope envelope = {.kind = RF_MESSAGE_SAMPLE, .number = 1};
     struct rf_collector output = {0};
-    (void)rf_message_begin(&writer, &ticket, "", collect, &output);
+    (void)rf_message_begin(&writer, &envelope, "", collect, &output);
     (void)rf_message_add(&writer, rf_slice(key, key_size), rf_slice_text("value"));
     writer.entries_count = entries_count;
     assert_int_equal(rf_message_end(&writer), 0);
@@ -263,21 +264,21 @@ static void a_large_value_spans_frames_and_follows_the_proof(void **state)
     for (size_t i = 0; i < sizeof(value); i++) {
         value[i] = (uint8_t)(i % 251);
     }
-    const struct rf_ticket ticket = {.kind = RF_MESSAGE_SAMPLE, .number = 1};
+    const struct rf_handover_envelope envelope = {.kind = RF_MESSAGE_SAMPLE, .number = 1};
     struct rf_collector output = {0};
-    (void)rf_message_begin(&writer, &ticket, "", collect, &output);
+    (void)rf_message_begin(&writer, &envelope, "", collect, &output);
     (void)rf_message_add(&writer, rf_slice_text("key"), rf_slice(value, sizeof(value)));
     assert_int_equal(rf_message_end(&writer), 0);
 
     struct rf_parser parser = {.secrets = {""}};
     struct rf_slice input = rf_slice(output.bytes, output.size);
-    for (size_t size; (size = rf_parser_unproven_size(&parser)) > 0;) {
+    for (size_t size; (size = rf_parser_unauthenticated_size(&parser)) > 0;) {
         assert_int_equal(parse(&parser, rf_slice(input.data, size), size, NULL), RF_PARSED_NOTHING);
         input = rf_slice_after(input, size);
     }
     assert_int_equal(output.size - input.size,
-                     8 + rf_ticket_encode_header(&ticket, NULL) + RF_MAC_SIZE);
-    assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_TICKET);
+                     8 + rf_envelope_encode_header(&envelope, NULL) + RF_MAC_SIZE);
+    assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_ENVELOPE);
     assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_ENTRY);
     assert_true(rf_slice_equal(parser.value, rf_slice(value, sizeof(value))));
     assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_END);

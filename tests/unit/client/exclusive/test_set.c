@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "client/c/member/exclusive/rules/labels.h"
+#include "client/c/member/exclusive/values/labels.h"
 
 enum { PIECES = 6 };
 
@@ -52,12 +52,13 @@ static void check_pair(unsigned a, unsigned b)
     assert_int_equal(rf_set_covers(set_of(a), set_of(b)), (a & b) == b);
     assert_int_equal(rf_set_equal(set_of(a), set_of(b)), a == b);
 
-    const struct rf_labels *held = rf_label_all(set_of(a), (struct rf_label){.is_held = true});
+    const struct rf_labels *authoritative =
+        rf_label_all(set_of(a), (struct rf_label){.is_authoritative = true});
     const struct rf_labels *both =
-        rf_labels_with(held, rf_label_all(set_of(b), (struct rf_label){0}));
+        rf_labels_with(authoritative, rf_label_all(set_of(b), (struct rf_label){0}));
     assert_set(rf_labels_keys(both), a | b);
-    assert_set(rf_labels_where(both, rf_label_is_held), a & ~b);
-    assert_set(rf_labels_keys(rf_labels_within(held, set_of(b))), a & b);
+    assert_set(rf_labels_where(both, rf_label_is_authoritative), a & ~b);
+    assert_set(rf_labels_keys(rf_labels_within(authoritative, set_of(b))), a & b);
 }
 
 static void operations_agree_with_masks(void **state)

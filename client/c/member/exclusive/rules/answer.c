@@ -1,111 +1,126 @@
 /* SPDX-License-Identifier: MIT
  *
- * answer.c - takes offers, and answers them.
+ * answer.c - handles offers, and answers them.
  */
 #include "client/c/member/exclusive/rules/private.h"
 
-enum { LINGER_INTERVALS = 10 }; /* a receiver waits so long for a silent sender before it leaves */
+/* A receiver waits this many retry intervals for a silent sender before it leaves. */
+enum { LINGER_INTERVALS = 10 };
 
-static bool accepts(const struct rf_machine *machine, const struct rf_ticket *ticket)
+static bool accepts(const struct rf_machine *machine, const struct rf_handover_envelope *offer)
 {
-    return !machine->is_leaving &&
-           (ticket->is_for_anyone || rf_set_overlaps(ticket->keys.ranges, machine->owned));
+    if (machine->is_leaving) {
+        return false;
+    }
+    return offer->is_fallback || rf_set_overlaps(offer->keys.ranges, machine->owned);
 }
 
-enum rf_reply rf_machine_take_offer(struct rf_machine *machine, struct rf_counterpart *peer,
-                                    const struct rf_ticket *ticket)
+/* Decides that nothing is taken from a transfer that has not begun here, even if it arrives later.
+ * Any message that is still arriving from the peer is an older one. */
+static void fence_transfer(struct rf_machine *machine, struct rf_handover_peer *peer,
+                           uint64_t number)
+{
+    rf_machine_cancel_arrival(machine, peer->in.arrival);
+    peer->in.fenced_through = number;
+    peer->in.last_outcome = (struct rf_transfer_outcome){.transfer_number = number};
+}
+
+enum rf_reply rf_machine_handle_offer(struct rf_machine *machine, struct rf_handover_peer *peer,
+                                      const struct rf_handover_envelope *offer)
 {
     struct rf_inbound *in = &peer->in;
-    if (ticket->number <= in->offer_number) {
+    if (offer->number <= in->last_offer_number) {
         return RF_REPLY_RETRY;
     }
-    in->offer_number = ticket->number;
-    in->offered_ns = machine->now_ns;
-    in->expected = accepts(machine, ticket) ? ticket->keys.ranges : NULL;
-    if (in->expected != NULL || ticket->transfer != 0) {
-        in->needed_until_ns = machine->now_ns + LINGER_INTERVALS * machine->interval_ns;
-    } else if (ticket->keys.ranges == NULL) {
-        in->needed_until_ns = 0;
+    in->last_offer_number = offer->number;
+    in->last_offer_at_ns = machine->now_ns;
+    in->unanswered_offer = rf_realloc_waiting(in->unanswered_offer, sizeof(*offer));
+    *in->unanswered_offer = *offer;
+    in->is_standby = offer->is_standby;
+    peer->out.wants_sample = offer->wants_sample;
+
+    in->expected_keys = accepts(machine, offer) ? offer->keys.ranges : NULL;
+    if (in->expected_keys != NULL || offer->transfer_number != 0) {
+        in->linger_until_ns = machine->now_ns + LINGER_INTERVALS * machine->retry_interval_ns;
+    } else if (offer->keys.ranges == NULL) {
+        in->linger_until_ns = 0;
     }
-    if (ticket->has_ended && ticket->transfer > in->begun) {
-        /* It must not begin late, because its outcome is final. */
-        rf_machine_cancel(machine, in->arrival);
-        in->begun = in->ended = ticket->transfer;
-        in->taken = NULL;
+    const bool has_never_begun = offer->transfer_number > in->fenced_through;
+    if (offer->has_transfer_ended && has_never_begun) {
+        fence_transfer(machine, peer, offer->transfer_number);
     }
-    if (ticket->transfer == in->ended) {
-        in->expected = rf_set_minus(in->expected, in->taken);
+    /* The sender keeps offering the keys of a transfer until it learns that they were taken. */
+    if (offer->transfer_number == in->last_outcome.transfer_number) {
+        in->expected_keys = rf_set_minus(in->expected_keys, in->last_outcome.taken_keys);
     }
-    if (!rf_counterpart_is_running(peer) && strcmp(peer->member.addr, ticket->addr) != 0) {
-        strcpy(peer->member.addr, ticket->addr);
-        peer->out.is_proven = false;
+    /* The view has no current address for a peer that is not listed as running. */
+    if (!rf_handover_peer_is_running(peer) && strcmp(peer->member.addr, offer->sender_addr) != 0) {
+        strcpy(peer->member.addr, offer->sender_addr);
+        peer->out.is_authenticated = false;
     }
-    in->offer = rf_realloc_waiting(in->offer, sizeof(*ticket));
-    *in->offer = *ticket;
-    in->is_standby = ticket->is_standby;
-    peer->out.wants_sample = ticket->wants_sample;
     return RF_REPLY_OK;
 }
 
-static void send_answer(struct rf_machine *machine, struct rf_counterpart *peer)
+static void send_answer(struct rf_machine *machine, struct rf_handover_peer *peer)
 {
     struct rf_inbound *in = &peer->in;
-    struct rf_ticket ticket = {
-        .kind = RF_MESSAGE_ANSWER, .number = in->offer->number, .echo = in->offer->nonce};
-    rf_machine_claim(machine, in->offer->asked, &ticket);
-    if (in->expected != NULL && machine->now_ns >= machine->receive_ns) {
-        ticket.is_accepted = true;
-        ticket.awaited = rf_set_intersect(machine->host->awaited(machine->context, &machine->heap),
-                                          in->expected);
+    const struct rf_handover_envelope *offer = in->unanswered_offer;
+    struct rf_handover_envelope answer = {
+        .kind = RF_MESSAGE_ANSWER, .number = offer->number, .echoed_nonce = offer->nonce};
+    rf_machine_claim(machine, offer->asked_keys, &answer);
+    if (in->expected_keys != NULL && machine->now_ns >= machine->receive_again_at_ns) {
+        answer.is_accepted = true;
+        answer.awaited_keys = rf_set_intersect(
+            machine->host->awaited(machine->context, &machine->heap), in->expected_keys);
     }
-    if (in->offer->transfer == in->ended) {
-        ticket.transfer = in->ended;
-        ticket.keys.ranges = in->taken;
+    /* A transfer that is still being installed has no outcome yet, so its sender will ask again. */
+    if (offer->transfer_number == in->last_outcome.transfer_number) {
+        answer.transfer_number = in->last_outcome.transfer_number;
+        answer.keys.ranges = in->last_outcome.taken_keys;
     }
     if (in->arrival != NULL) {
-        ticket.arriving = in->arrival->number;
+        answer.arriving_number = in->arrival->number;
     }
-    in->answer = rf_machine_send(machine, peer, in->offer->addr, &ticket,
-                                 RF_REPLY_INTERVALS * machine->interval_ns);
+    in->answer_message = rf_machine_send(machine, peer, offer->sender_addr, &answer,
+                                         RF_REPLY_INTERVALS * machine->retry_interval_ns);
     rf_inbound_forget_offer(in);
 }
 
-/* It repeats nothing, because the peer repeats its offer. */
+/* An answer is never repeated, because the peer repeats its offer. */
 void rf_machine_send_answers(struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
         struct rf_inbound *in = &peer->in;
-        if (in->answer != NULL && rf_machine_is_due(machine, in->answer->deadline_ns)) {
-            rf_machine_abort(machine, &in->answer);
+        if (in->answer_message != NULL &&
+            rf_machine_is_due(machine, in->answer_message->deadline_ns)) {
+            rf_machine_abort(machine, &in->answer_message);
         }
-        if (in->offer != NULL && in->answer == NULL) {
+        if (in->unanswered_offer != NULL && in->answer_message == NULL) {
             send_answer(machine, peer);
         }
     }
 }
 
-static void expire_offer(struct rf_machine *machine, struct rf_counterpart *peer)
+static bool has_offer_expired(struct rf_machine *machine, const struct rf_handover_peer *peer)
 {
-    struct rf_inbound *in = &peer->in;
-    /* A returning member may still be listed as failed. */
-    if (rf_counterpart_has_departed(peer) &&
-        rf_machine_is_due(machine, in->offered_ns + machine->window_ns)) {
-        if (peer->member.state == RF_LISTED_FAILED) {
-            rf_machine_add_missing(machine, in->expected, RF_RESET_CRASH, 0);
-        }
-        in->expected = NULL;
-    } else if (rf_machine_is_due(machine, in->offered_ns + machine->options.limit_ns)) {
-        in->expected = NULL;
+    /* Even a departed peer gets some time, because one that returns may still be listed as failed.
+     */
+    if (rf_handover_peer_has_departed(peer)) {
+        return rf_machine_is_due(machine, peer->in.last_offer_at_ns + machine->silence_timeout_ns);
     }
+    return rf_machine_is_due(machine, peer->in.last_offer_at_ns + machine->timeout_ns);
 }
 
-void rf_machine_expire(struct rf_machine *machine)
+void rf_machine_expire_expected_keys(struct rf_machine *machine)
 {
-    rf_machine_cancel_expired(machine);
     RF_PEERS_EACH(peer, machine) {
-        if (peer->in.expected != NULL) {
-            expire_offer(machine, peer);
+        struct rf_inbound *in = &peer->in;
+        if (in->expected_keys != NULL && has_offer_expired(machine, peer)) {
+            if (peer->member.state == RF_LISTED_FAILED) {
+                rf_machine_add_missing(machine, in->expected_keys, RF_RESET_CRASH, 0);
+            }
+            in->expected_keys = NULL;
         }
-        peer->in.stopped = rf_set_intersect(peer->in.stopped, peer->in.expected);
+        in->stopped_keys = rf_set_intersect(in->stopped_keys, in->expected_keys);
     }
 }

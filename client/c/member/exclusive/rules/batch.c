@@ -1,28 +1,37 @@
 /* SPDX-License-Identifier: MIT
  *
- * batch.c - sizes batches. Keys are spread evenly over the positions, so each batch predicts the
+ * batch.c - chooses batches. Keys are spread evenly over the positions, so each batch predicts the
  * size of the next.
  */
 #include "client/c/member/exclusive/rules/private.h"
 
 enum {
+    /* An entry counts for so many bytes, besides its key and its value. */
     DEFAULT_ENTRY_COST = 128,
-    LABEL_COST = 32, /* bytes that a batch may have for each label, since those slow each step */
+    /* A batch may have so many bytes for each label, because a step's work grows with those. */
+    LABEL_COST = 32,
 
     /* The budget is divided by the number of members, within these bounds. */
-    DIVISOR_MIN = 8,
-    DIVISOR_MAX = 32,
+    BATCH_DIVISOR_MIN = 8,
+    BATCH_DIVISOR_MAX = 32,
 
-    FIRST_BATCH_PARTS = 4096, /* of the receiver's keys, if the host does not know its size */
+    /* This and `halved_share_min` bound the halving of batches that keep breaking off. */
+    FAILED_BATCHES_MAX = 64,
 };
 
-static const double growth_min = 0.5;
-static const double growth_max = 8;
+static const double halved_share_min = 1.0 / (1 << 20);
+
+/* The first batch has this fraction of the receiver's keys if the host does not know its size. */
+static const double first_batch_fraction = 1.0 / 4096;
+
+static const double batch_growth_min = 0.5;
+static const double batch_growth_max = 8;
 
 /* Returns how many times a size fits into one batch. */
 static double fits_in_batch(const struct rf_machine *machine, struct rf_entries_size size)
 {
-    const size_t divisor = MIN(MAX(machine->view.members_count, DIVISOR_MIN), DIVISOR_MAX);
+    const size_t divisor =
+        MIN(MAX(machine->view.members_count, BATCH_DIVISOR_MIN), BATCH_DIVISOR_MAX);
     const size_t target =
         MAX(machine->options.batch_budget / divisor, LABEL_COST * rf_labels_count(machine->labels));
     const uint64_t entry_cost =
@@ -34,27 +43,74 @@ static double fits_in_batch(const struct rf_machine *machine, struct rf_entries_
 static double first_batch_share(const struct rf_machine *machine, const struct rf_set *keys)
 {
     struct rf_entries_size stored = {0};
-    if (machine->host->stored(machine->context, &stored)) {
-        return rf_set_share(machine->kept) * fits_in_batch(machine, stored);
+    const bool is_known = machine->host->stored_size(machine->context, &stored);
+    if (is_known) {
+        return rf_set_share(machine->stored) * fits_in_batch(machine, stored);
     }
-    return rf_set_share(keys) / FIRST_BATCH_PARTS;
+    return rf_set_share(keys) * first_batch_fraction;
 }
 
-const struct rf_set *rf_machine_take_batch(const struct rf_machine *machine,
-                                           struct rf_outbound *out, const struct rf_set *keys)
+const struct rf_set *rf_machine_take_next_batch(struct rf_machine *machine, struct rf_outbound *out)
 {
-    const double share = out->batch_share > 0 ? out->batch_share : first_batch_share(machine, keys);
-    if (share >= rf_set_share(keys)) {
-        return keys;
+    struct rf_timed_keys_list *failed = &out->failed_batches;
+    const struct rf_set *untried = rf_set_minus(out->pending_keys, out->stopped_keys);
+    for (size_t i = 0; i < failed->count; i++) {
+        untried = rf_set_minus(untried, failed->items[i].keys);
     }
-    /* Unless it gets packed, so that a lasting failure causes few batches. */
+    if (untried == NULL && failed->count > 0 && rf_machine_is_due(machine, out->backoff_until_ns)) {
+        const struct rf_set *batch = failed->items[0].keys;
+        failed->items[0].keys = NULL;
+        rf_timed_keys_remove_empty(failed);
+        return batch;
+    }
+    if (untried == NULL || machine->options.batch_budget == 0) {
+        return untried;
+    }
+    const double share =
+        out->batch_share > 0 ? out->batch_share : first_batch_share(machine, untried);
+    if (share >= rf_set_share(untried)) {
+        return untried;
+    }
+    /* rf_machine_packed replaces this value. If packing keeps failing, the doubling keeps the
+     * number of batches small. */
     out->batch_share = 2 * share;
-    return rf_set_union(rf_set_prefix(keys, share), rf_set_intersect(keys, out->awaited));
+    return rf_set_union(rf_set_prefix(untried, share),
+                        rf_set_intersect(untried, out->awaited_keys));
 }
 
 double rf_machine_next_batch_share(const struct rf_machine *machine, const struct rf_set *keys,
                                    struct rf_entries_size packed)
 {
     const double growth = fits_in_batch(machine, packed);
-    return rf_set_share(keys) * MIN(MAX(growth, growth_min), growth_max);
+    return rf_set_share(keys) * MIN(MAX(growth, batch_growth_min), batch_growth_max);
+}
+
+void rf_outbound_add_failed_batch(struct rf_outbound *out, const struct rf_set *keys)
+{
+    const bool may_halving_help =
+        out->last_failure == RF_CAUSE_INTERRUPTED || out->last_failure == RF_CAUSE_PACK_FAILS;
+    const double share = rf_set_share(keys);
+    if (may_halving_help && out->failed_batches.count < FAILED_BATCHES_MAX &&
+        share > halved_share_min) {
+        const struct rf_set *half = rf_set_prefix(keys, share / 2);
+        rf_timed_keys_append(&out->failed_batches, (struct rf_timed_keys){.keys = half});
+        keys = rf_set_minus(keys, half);
+    }
+    rf_timed_keys_append(&out->failed_batches, (struct rf_timed_keys){.keys = keys});
+}
+
+void rf_outbound_trim_batches(struct rf_outbound *out)
+{
+    out->stopped_keys = rf_set_intersect(out->stopped_keys, out->pending_keys);
+    if (out->pending_keys == NULL) {
+        out->batch_share = 0;
+    }
+    if (!out->is_authenticated || !out->has_accepted) {
+        out->is_draining = false;
+    }
+    for (size_t i = 0; i < out->failed_batches.count; i++) {
+        struct rf_timed_keys *batch = &out->failed_batches.items[i];
+        batch->keys = rf_set_intersect(batch->keys, out->pending_keys);
+    }
+    rf_timed_keys_remove_empty(&out->failed_batches);
 }

@@ -1,14 +1,18 @@
 /* SPDX-License-Identifier: MIT
  *
- * join.c - decides when a member may take its first weight: after it has founded its group, or
- * passed a trial.
+ * join.c - decides when a member may take its first weight. The first member bootstraps the group,
+ * by resetting all keys. Each later one must pass a trial, in which it installs a sample of another
+ * member's entries.
  */
 #include "client/c/member/exclusive/rules/private.h"
 
 enum {
-    FOUNDING_DELAY_MS = 1000, /* lets members that start together see each other */
-    RETURN_DELAY_MS = 3000,   /* lets running members register again */
-    EMPTY_SAMPLES = 3,        /* that show that the group has no entries to try */
+    /* The usual delay lets members that start together see each other. */
+    USUAL_BOOTSTRAP_DELAY_MS = 1000,
+    /* The long delay lets running members register again with a registry that has just started. */
+    LONG_BOOTSTRAP_DELAY_MS = 3000,
+    /* This many empty samples show that the group has no entries to try. */
+    ENOUGH_EMPTY_SAMPLES = 3,
 };
 
 void rf_machine_expect_returns(struct rf_machine *machine)
@@ -21,38 +25,44 @@ static bool is_candidate(const struct rf_listed *member)
     return member->state == RF_LISTED_RUNNING && member->is_healthy;
 }
 
-static void found(struct rf_machine *machine)
+/* Resets all keys after the delay, if this member is the healthy one with the least id. */
+static void bootstrap_group(struct rf_machine *machine)
 {
     const struct rf_listed *self = rf_group_view_find(&machine->view, &machine->options.self);
-    if (!machine->view.is_current || !is_candidate(self) || rf_machine_is_busy(machine)) {
-        machine->found_ns = 0;
+    if (!machine->view.is_current || !is_candidate(self) ||
+        rf_machine_has_keys_in_transit(machine)) {
+        machine->bootstrap_at_ns = 0;
         return;
     }
-    if (machine->found_ns == 0) {
-        const uint64_t delay_ms = machine->expects_returns ? RETURN_DELAY_MS : FOUNDING_DELAY_MS;
-        machine->found_ns = machine->now_ns + delay_ms * RF_MS;
+    if (machine->bootstrap_at_ns == 0) {
+        const uint64_t delay_ms =
+            machine->expects_returns ? LONG_BOOTSTRAP_DELAY_MS : USUAL_BOOTSTRAP_DELAY_MS;
+        machine->bootstrap_at_ns = machine->now_ns + delay_ms * RF_MS;
     }
-    const struct rf_listed *first = machine->view.members;
-    while (!is_candidate(first)) {
-        first++;
+    const struct rf_listed *first_candidate = machine->view.members;
+    while (!is_candidate(first_candidate)) {
+        first_candidate++;
     }
-    if (rf_machine_is_due(machine, machine->found_ns) && first == self) {
-        machine->is_founder = true;
+    if (rf_machine_is_due(machine, machine->bootstrap_at_ns) && first_candidate == self) {
+        machine->is_first_member = true;
         rf_machine_reset(machine, rf_set_all(&machine->heap), RF_RESET_NEW_GROUP);
     }
 }
 
 /* Iterates over the members of the ring that have a version, run at other addresses, and have sent
  * no empty sample. *slot starts at 0. */
-static struct rf_counterpart *next_owner(const struct rf_machine *machine,
-                                         enum rf_handover_version version, size_t *slot)
+static struct rf_handover_peer *next_other_owner(const struct rf_machine *machine,
+                                                 enum rf_handover_version version, size_t *slot)
 {
     const struct rf_ownership *ring = machine->view.ring;
     while (ring != NULL && *slot < ring->slots_count) {
-        const struct rf_listed *member = ring->members[(*slot)++];
-        struct rf_counterpart *peer =
-            member != NULL ? rf_machine_find_peer(machine, &member->name) : NULL;
-        if (peer != NULL && peer->member.version == version && !peer->has_empty_sample &&
+        const struct rf_listed *member = ring->members[*slot];
+        (*slot)++;
+        if (member == NULL) {
+            continue;
+        }
+        struct rf_handover_peer *peer = rf_machine_find_peer(machine, &member->name);
+        if (peer != NULL && peer->member.version == version && !peer->is_empty_source &&
             rf_machine_is_elsewhere(machine, peer)) {
             return peer;
         }
@@ -60,19 +70,19 @@ static struct rf_counterpart *next_owner(const struct rf_machine *machine,
     return NULL;
 }
 
-struct rf_counterpart *rf_machine_find_owner(const struct rf_machine *machine,
-                                             enum rf_handover_version version)
+struct rf_handover_peer *rf_machine_find_other_owner(const struct rf_machine *machine,
+                                                     enum rf_handover_version version)
 {
     size_t slot = 0;
-    return next_owner(machine, version, &slot);
+    return next_other_owner(machine, version, &slot);
 }
 
-/* It keeps the peer while the cause is the same, so that the metadata does not change with each
- * turn. */
-static void note_failed_turn(struct rf_machine *machine, const struct rf_counterpart *peer)
+/* Names another peer only with another cause, so that the metadata does not change with each
+ * attempt. */
+static void report_missing_sample(struct rf_machine *machine, const struct rf_handover_peer *peer)
 {
     enum rf_cause cause = RF_CAUSE_INTERRUPTED;
-    if (!machine->has_sample && machine->now_ns >= peer->out.silent_since_ns + machine->window_ns) {
+    if (!machine->has_sample_begun && rf_machine_is_silent(machine, peer)) {
         cause = rf_outbound_why_silent(&peer->out);
     }
     if (cause != machine->trial_problem.cause) {
@@ -80,26 +90,26 @@ static void note_failed_turn(struct rf_machine *machine, const struct rf_counter
     }
 }
 
-static void begin_turn(struct rf_machine *machine, size_t owners_count)
+static void ask_for_sample(struct rf_machine *machine, size_t sources_count)
 {
-    machine->turn++;
+    machine->sample_attempts++;
     /* The random start keeps members that join together from all asking one owner. */
-    const size_t index = (machine->options.first_nonce + machine->turn) % owners_count;
+    const size_t index = (machine->options.first_nonce + machine->sample_attempts) % sources_count;
     for (size_t i = 0, slot = 0; i <= index; i++) {
-        machine->sampler = next_owner(machine, RF_HANDOVER_V2, &slot);
+        machine->sample_source = next_other_owner(machine, RF_HANDOVER_V2, &slot);
     }
-    RF_ASSERT(machine->sampler != NULL);
-    machine->sampler->out.offer_ns = 0;
-    machine->has_sample = false;
-    machine->turn_end_ns = machine->now_ns + machine->window_ns;
+    RF_ASSERT(machine->sample_source != NULL);
+    machine->sample_source->out.next_offer_at_ns = 0;
+    machine->has_sample_begun = false;
+    machine->sample_deadline_ns = machine->now_ns + machine->silence_timeout_ns;
 }
 
 /* A member of version 1 cannot hand its keys over, so a member that joined would reset them. */
-static const struct rf_counterpart *find_old_holder(const struct rf_machine *machine)
+static const struct rf_handover_peer *find_old_member(const struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
         const bool is_old = peer->member.version == RF_HANDOVER_V1;
-        if (is_old && rf_counterpart_may_have_keys(peer) &&
+        if (is_old && rf_handover_peer_may_have_keys(peer) &&
             rf_machine_is_elsewhere(machine, peer)) {
             return peer;
         }
@@ -107,62 +117,74 @@ static const struct rf_counterpart *find_old_holder(const struct rf_machine *mac
     return NULL;
 }
 
-/* Asks the owners for a sample in turn. Returns whether none is left to ask. */
-static bool continue_trial(struct rf_machine *machine)
+static void end_trial(struct rf_machine *machine)
 {
-    const struct rf_counterpart *peer = find_old_holder(machine);
-    if (peer != NULL) {
-        machine->sampler = NULL;
-        machine->trial_problem = rf_problem_with(RF_CAUSE_OLD_VERSION, peer);
-        return false;
+    machine->is_on_trial = false;
+    machine->sample_source = NULL;
+}
+
+/* Asks the owners for a sample in turn. The member also passes if they have no entries to try. */
+static void continue_trial(struct rf_machine *machine)
+{
+    const struct rf_handover_peer *old_member = find_old_member(machine);
+    if (old_member != NULL) {
+        machine->sample_source = NULL;
+        machine->trial_problem = rf_problem_with(RF_CAUSE_OLD_VERSION, old_member);
+        return;
     }
-    size_t owners_count = 0;
-    bool has_sampler = false;
-    for (size_t slot = 0; (peer = next_owner(machine, RF_HANDOVER_V2, &slot)) != NULL;) {
-        owners_count++;
-        has_sampler |= peer == machine->sampler;
+    size_t sources_count = 0;
+    bool is_source_valid = false;
+    size_t slot = 0;
+    const struct rf_handover_peer *source = next_other_owner(machine, RF_HANDOVER_V2, &slot);
+    while (source != NULL) {
+        sources_count++;
+        is_source_valid |= source == machine->sample_source;
+        source = next_other_owner(machine, RF_HANDOVER_V2, &slot);
     }
-    if (owners_count == 0 || machine->empty_owners_count >= EMPTY_SAMPLES) {
-        return true;
+    if (sources_count == 0 || machine->empty_sources_count >= ENOUGH_EMPTY_SAMPLES) {
+        machine->has_joined = true;
+        end_trial(machine);
+        return;
     }
-    if (!machine->is_healthy || rf_machine_addr(machine)[0] == '\0') {
-        machine->sampler = NULL; /* its server may not be running yet */
-        return false;
+    /* The server that would receive the sample may not be running yet. */
+    if (!machine->is_healthy || rf_machine_own_addr(machine)[0] == '\0') {
+        machine->sample_source = NULL;
+        return;
     }
-    if (has_sampler) {
-        if (machine->sampler->in.arrival != NULL ||
-            !rf_machine_is_due(machine, machine->turn_end_ns)) {
-            return false;
+    if (is_source_valid) {
+        if (machine->sample_source->in.arrival != NULL ||
+            !rf_machine_is_due(machine, machine->sample_deadline_ns)) {
+            return;
         }
-        note_failed_turn(machine, machine->sampler);
+        report_missing_sample(machine, machine->sample_source);
     }
-    begin_turn(machine, owners_count);
-    return false;
+    ask_for_sample(machine, sources_count);
 }
 
 void rf_machine_join(struct rf_machine *machine)
 {
-    const bool is_joining = !machine->has_joined && !machine->is_founder && !machine->is_leaving;
-    machine->is_on_trial = false;
-    if (is_joining && rf_machine_has_peer(machine, rf_counterpart_may_have_keys)) {
-        machine->found_ns = 0;
-        machine->has_joined = continue_trial(machine);
-        machine->is_on_trial = !machine->has_joined;
-    } else if (is_joining) {
-        found(machine);
+    if (rf_machine_phase(machine) > RF_MACHINE_ON_TRIAL) {
+        end_trial(machine);
+        return;
     }
-    if (!machine->is_on_trial) {
-        machine->sampler = NULL;
+    const bool group_exists = rf_machine_has_peer(machine, rf_handover_peer_may_have_keys);
+    if (!group_exists) {
+        end_trial(machine);
+        bootstrap_group(machine);
+        return;
     }
+    machine->bootstrap_at_ns = 0;
+    machine->is_on_trial = true;
+    continue_trial(machine);
 }
 
-void rf_machine_take_sample(struct rf_machine *machine, struct rf_counterpart *peer,
-                            bool has_entries)
+void rf_machine_handle_sample(struct rf_machine *machine, struct rf_handover_peer *peer,
+                              bool has_entries)
 {
     if (has_entries) {
         machine->has_joined = true;
-    } else if (!peer->has_empty_sample) {
-        peer->has_empty_sample = true;
-        machine->empty_owners_count++;
+    } else if (!peer->is_empty_source) {
+        peer->is_empty_source = true;
+        machine->empty_sources_count++;
     }
 }

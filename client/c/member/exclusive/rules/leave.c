@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * leave.c - finds a receiver for the keys of a member that leaves.
+ * leave.c - decides when a member may leave. If the owners do not take its keys, it gives them all
+ * to a fallback receiver, which passes them on later.
  */
 #include "client/c/member/exclusive/rules/private.h"
 
@@ -11,9 +12,9 @@ bool rf_machine_follow(struct rf_machine *machine, uint64_t now_ns, bool is_heal
         return false;
     }
     if (is_leaving && !machine->is_leaving) {
-        machine->taken_ns = now_ns;
+        machine->last_progress_at_ns = now_ns;
         RF_PEERS_EACH(peer, machine) {
-            peer->out.offer_ns = 0;
+            peer->out.next_offer_at_ns = 0;
         }
     }
     machine->is_healthy = is_healthy;
@@ -21,40 +22,49 @@ bool rf_machine_follow(struct rf_machine *machine, uint64_t now_ns, bool is_heal
     return true;
 }
 
-bool rf_machine_stands_by(const struct rf_machine *machine, const struct rf_counterpart *peer)
+bool rf_machine_is_standby_for(const struct rf_machine *machine,
+                               const struct rf_handover_peer *peer)
 {
     const struct rf_group_view *view = &machine->view;
-    const bool may_be_last = strcmp(peer->member.name.id, machine->options.self.id) == 0 ||
-                             view->ring == NULL || !view->is_current;
-    return may_be_last && machine->has_joined && rf_counterpart_is_running(peer) &&
-           rf_machine_is_elsewhere(machine, peer) &&
+    const bool peer_may_be_last = strcmp(peer->member.name.id, machine->options.self.id) == 0 ||
+                                  view->ring == NULL || !view->is_current;
+    if (!peer_may_be_last || !rf_handover_peer_is_running(peer) ||
+        !rf_machine_is_elsewhere(machine, peer)) {
+        return false;
+    }
+    return machine->has_joined &&
            rf_group_view_find(view, &machine->options.self)->state != RF_LISTED_RUNNING;
 }
 
-/* Whether a process could keep this member's keys. */
-static bool may_inherit(const struct rf_machine *machine, const struct rf_counterpart *peer)
+static bool may_be_alive(const struct rf_machine *machine, const struct rf_handover_peer *peer)
 {
-    if (peer->member.version != RF_HANDOVER_V2 || peer->is_leaving) {
-        return false;
-    }
     const bool is_standby = peer->in.is_standby && peer->member.state != RF_LISTED_LEFT &&
-                            machine->now_ns < peer->in.offered_ns + machine->options.limit_ns;
-    /* A registry that has restarted may not list it yet. */
+                            machine->now_ns < peer->in.last_offer_at_ns + machine->timeout_ns;
+    /* A registry that has restarted may not list the peer yet. */
     const bool has_vanished =
         peer->was_running &&
         rf_group_view_find_id(&machine->view, peer->member.name.id)->state == RF_UNLISTED;
-    return rf_counterpart_is_running(peer) || is_standby || has_vanished;
+    return rf_handover_peer_is_running(peer) || is_standby || has_vanished;
+}
+
+/* Returns whether a peer could store this member's keys. */
+static bool is_fallback_candidate(const struct rf_machine *machine,
+                                  const struct rf_handover_peer *peer)
+{
+    const bool can_take_keys = peer->member.version == RF_HANDOVER_V2 && !peer->is_leaving;
+    return can_take_keys && may_be_alive(machine, peer);
 }
 
 /* Returns the candidate after another one, or the first for NULL. It returns NULL after the last.
  * Joiners come last, because they may be broken. */
-static struct rf_counterpart *next_heir(const struct rf_machine *machine,
-                                        const struct rf_counterpart *previous)
+static struct rf_handover_peer *next_fallback_candidate(const struct rf_machine *machine,
+                                                        const struct rf_handover_peer *previous)
 {
     bool is_next = previous == NULL;
     for (int pass = 0; pass < 2; pass++) {
+        const bool wants_joiners = pass == 1;
         RF_PEERS_EACH(peer, machine) {
-            if (peer->member.is_joining != (pass == 1) || !may_inherit(machine, peer)) {
+            if (peer->member.is_joining != wants_joiners || !is_fallback_candidate(machine, peer)) {
                 continue;
             }
             if (is_next) {
@@ -66,63 +76,71 @@ static struct rf_counterpart *next_heir(const struct rf_machine *machine,
     return NULL;
 }
 
-/* It tries each candidate in turn, and then the owners again. */
-void rf_machine_choose_heir(struct rf_machine *machine)
+/* Tries each candidate in turn, and then the owners again. */
+void rf_machine_choose_fallback_receiver(struct rf_machine *machine)
 {
+    if (!machine->is_leaving) {
+        return;
+    }
     const bool has_ring = machine->view.ring != NULL;
-    if (!machine->is_leaving ||
-        (machine->heir == NULL && has_ring &&
-         !rf_machine_is_due(machine, machine->taken_ns + machine->options.limit_ns))) {
+    const bool is_sending_to_owners = machine->fallback_receiver == NULL && has_ring;
+    if (is_sending_to_owners &&
+        !rf_machine_is_due(machine, machine->last_progress_at_ns + machine->timeout_ns)) {
         return;
     }
-    struct rf_counterpart *first = next_heir(machine, NULL);
-    const bool is_candidate =
-        machine->heir != NULL ? may_inherit(machine, machine->heir) : has_ring || first == NULL;
-    if (is_candidate && !rf_machine_is_due(machine, MAX(machine->taken_ns, machine->heir_ns) +
-                                                        machine->window_ns)) {
+    /* Among the choices, NULL stands for the owners. */
+    struct rf_handover_peer *first = next_fallback_candidate(machine, NULL);
+    const struct rf_handover_peer *current = machine->fallback_receiver;
+    const bool are_owners_a_choice = has_ring || first == NULL;
+    const bool is_still_a_choice =
+        current != NULL ? is_fallback_candidate(machine, current) : are_owners_a_choice;
+    const uint64_t since_ns = MAX(machine->last_progress_at_ns, machine->fallback_chosen_at_ns);
+    if (is_still_a_choice && !rf_machine_is_due(machine, since_ns + machine->silence_timeout_ns)) {
         return;
     }
-    machine->heir = is_candidate ? next_heir(machine, machine->heir) : first;
-    if (machine->heir == NULL && !has_ring) {
-        machine->heir = first;
+    machine->fallback_receiver =
+        is_still_a_choice ? next_fallback_candidate(machine, current) : first;
+    if (machine->fallback_receiver == NULL && !has_ring) {
+        machine->fallback_receiver = first;
     }
-    machine->heir_ns = machine->now_ns;
-    if (machine->heir != NULL) {
-        machine->heir->out.offer_ns = 0;
+    machine->fallback_chosen_at_ns = machine->now_ns;
+    if (machine->fallback_receiver != NULL) {
+        machine->fallback_receiver->out.next_offer_at_ns = 0;
     }
 }
 
 bool rf_machine_has_given_up(struct rf_machine *machine)
 {
-    const uint64_t end_ns = machine->taken_ns + RF_GIVE_UP_LIMITS * machine->options.limit_ns;
+    const uint64_t end_ns =
+        machine->last_progress_at_ns + RF_GIVE_UP_TIMEOUTS * machine->timeout_ns;
     return machine->is_leaving && rf_machine_is_due(machine, end_ns);
 }
 
-static bool is_old_member(const struct rf_counterpart *peer)
+static bool is_old_member(const struct rf_handover_peer *peer)
 {
-    return peer->member.version == RF_HANDOVER_V1 && rf_counterpart_is_running(peer);
+    return peer->member.version == RF_HANDOVER_V1 && rf_handover_peer_is_running(peer);
 }
 
-bool rf_machine_is_last(const struct rf_machine *machine)
+bool rf_machine_is_last_member(const struct rf_machine *machine)
 {
     /* Plain and old members cannot take the keys, but the group goes on with them. */
-    return next_heir(machine, NULL) == NULL &&
-           rf_machine_find_owner(machine, RF_NO_HANDOVER) == NULL &&
+    return next_fallback_candidate(machine, NULL) == NULL &&
+           rf_machine_find_other_owner(machine, RF_NO_HANDOVER) == NULL &&
            !rf_machine_has_peer(machine, is_old_member);
 }
 
-/* Whether members that leave too may hide standbys, whose offers are still on their way. */
+/* Returns whether a standby may still make itself known. The list hides one behind each member with
+ * its id, even if that member is leaving too. */
 static bool awaits_standbys(const struct rf_machine *machine)
 {
-    return machine->is_leaving && rf_machine_has_peer(machine, rf_counterpart_may_have_keys) &&
-           machine->now_ns < machine->empty_since_ns + machine->window_ns;
+    return machine->is_leaving && rf_machine_has_peer(machine, rf_handover_peer_may_have_keys) &&
+           machine->now_ns < machine->ring_empty_since_ns + machine->silence_timeout_ns;
 }
 
 static bool is_withdrawing(const struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
-        if (rf_machine_must_withdraw(machine, peer) &&
-            machine->now_ns < peer->out.silent_since_ns + machine->window_ns) {
+        if (rf_machine_must_withdraw(machine, peer) && !rf_machine_is_silent(machine, peer)) {
             return true;
         }
     }
@@ -134,9 +152,13 @@ bool rf_machine_can_leave(const struct rf_machine *machine)
     if (machine->has_left) {
         return true;
     }
-    if (rf_machine_is_busy(machine) || (machine->is_leaving && is_withdrawing(machine))) {
+    if (rf_machine_has_keys_in_transit(machine)) {
         return false;
     }
-    return machine->kept == NULL ||
-           (machine->view.ring == NULL && rf_machine_is_last(machine) && !awaits_standbys(machine));
+    if (machine->is_leaving && is_withdrawing(machine)) {
+        return false;
+    }
+    const bool ends_group = machine->view.ring == NULL && rf_machine_is_last_member(machine) &&
+                            !awaits_standbys(machine);
+    return machine->stored == NULL || ends_group;
 }

@@ -1,139 +1,153 @@
 /* SPDX-License-Identifier: MIT
  *
- * offer.c - sends offers, and takes their answers. An offer also carries a question, or asks for a
- * sample.
+ * offer.c - sends offers, and handles their answers. An offer is the request of every exchange: it
+ * names the keys for the peer, and can also ask for the outcome of a transfer, for missing keys, or
+ * for a sample.
  */
 #include "client/c/member/exclusive/rules/private.h"
 
-static bool needs_answer(const struct rf_machine *machine, const struct rf_counterpart *peer)
+/* Returns whether this member has any reason to send offers to a peer. */
+static bool needs_answer(const struct rf_machine *machine, const struct rf_handover_peer *peer)
 {
     const struct rf_outbound *out = &peer->out;
     if (peer->member.version != RF_HANDOVER_V2) {
         return false;
     }
-    const bool has_entries = out->keys != NULL || out->owed != NULL || out->transfer.is_open ||
-                             out->message != NULL || out->wants_sample;
-    const bool has_reason = has_entries || rf_machine_must_withdraw(machine, peer) ||
-                            rf_machine_stands_by(machine, peer) ||
-                            rf_question_is_open(&out->question) || peer == machine->sampler;
-    return has_reason && rf_machine_addr(machine)[0] != '\0';
+    const bool has_entries = rf_outbound_is_moving_keys(out) || out->owed_keys != NULL ||
+                             out->wants_sample || rf_outbound_phase(out) == RF_OUT_SENDING_SAMPLE;
+    const bool has_request =
+        out->question.state == RF_QUESTION_OPEN || peer == machine->sample_source;
+    const bool has_reason = has_entries || has_request || rf_machine_must_withdraw(machine, peer) ||
+                            rf_machine_is_standby_for(machine, peer);
+    return has_reason && rf_machine_own_addr(machine)[0] != '\0';
 }
 
-static void send_offer(struct rf_machine *machine, struct rf_counterpart *peer,
+static void send_offer(struct rf_machine *machine, struct rf_handover_peer *peer,
                        const struct rf_set *keys)
 {
     struct rf_outbound *out = &peer->out;
-    const struct rf_ticket ticket = {
+    const uint64_t number = rf_machine_next_message_number(machine);
+    const bool has_question = out->question.state == RF_QUESTION_OPEN;
+    const struct rf_handover_envelope offer = {
         .kind = RF_MESSAGE_OFFER,
-        .number = ++machine->number,
+        .number = number,
         .keys.ranges = keys,
-        .is_for_anyone = peer == machine->heir,
-        .wants_sample = peer == machine->sampler && !machine->has_sample,
-        .is_standby = rf_machine_stands_by(machine, peer),
-        .asked = rf_question_is_open(&out->question) ? machine->asked : NULL,
-        .transfer = out->transfer.number,
-        .has_ended = out->transfer.is_open && out->message == NULL,
+        .is_fallback = peer == machine->fallback_receiver,
+        .wants_sample = peer == machine->sample_source && !machine->has_sample_begun,
+        .is_standby = rf_machine_is_standby_for(machine, peer),
+        .asked_keys = has_question ? machine->unclaimed_keys : NULL,
+        .transfer_number = out->transfer.number,
+        .has_transfer_ended = rf_outbound_phase(out) == RF_OUT_AWAITING_OUTCOME,
     };
     if (keys != NULL) {
-        out->expects_until_ns = machine->now_ns + machine->options.limit_ns;
+        out->peer_expects_until_ns = machine->now_ns + machine->timeout_ns;
     } else {
-        out->is_accepted = false;
-        out->withdrawn = ticket.number;
+        out->has_accepted = false;
+        out->withdrawn_through = offer.number;
     }
-    out->offer_number = ticket.number;
-    out->offered = keys;
-    out->offer_ns = machine->now_ns + machine->interval_ns;
-    if (rf_question_is_open(&out->question) && keys == NULL) {
+    out->last_offer_number = offer.number;
+    out->last_offer_keys = keys;
+    out->next_offer_at_ns = machine->now_ns + machine->retry_interval_ns;
+    if (has_question && keys == NULL) {
         /* After a crash all members ask each other, so an early repetition only adds load. */
-        out->offer_ns += machine->interval_ns / 2;
+        out->next_offer_at_ns += machine->retry_interval_ns / 2;
     }
-    out->offer = rf_machine_send(machine, peer, peer->member.addr, &ticket,
-                                 RF_REPLY_INTERVALS * machine->interval_ns);
+    out->offer_message = rf_machine_send(machine, peer, peer->member.addr, &offer,
+                                         RF_REPLY_INTERVALS * machine->retry_interval_ns);
 }
 
-/* Whether keys need an offer at once. While a transfer is being sent, only new ones do, because an
- * offer follows it. Otherwise each batch would cost two offers. */
-static bool must_announce(const struct rf_outbound *out, const struct rf_set *keys)
+/* Returns whether the keys need a new offer at once. While a transfer is being sent, only further
+ * keys do, because an offer follows the transfer anyway. Otherwise each batch would cost two
+ * offers. */
+static bool is_offer_outdated(const struct rf_outbound *out, const struct rf_set *keys)
 {
-    if (out->transfer.is_open && out->message != NULL) {
-        return !rf_set_covers(out->offered, keys);
+    if (rf_outbound_phase(out) == RF_OUT_SENDING_ENTRIES) {
+        return !rf_set_covers(out->last_offer_keys, keys);
     }
-    return !rf_set_equal(keys, out->offered);
+    return !rf_set_equal(keys, out->last_offer_keys);
 }
 
 void rf_machine_send_offers(struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
         struct rf_outbound *out = &peer->out;
-        if (out->offer != NULL && rf_machine_is_due(machine, out->offer->deadline_ns)) {
-            rf_machine_abort(machine, &out->offer);
-            rf_machine_offer_replied(machine, peer, RF_REPLY_NONE);
+        if (out->offer_message != NULL &&
+            rf_machine_is_due(machine, out->offer_message->deadline_ns)) {
+            rf_machine_abort(machine, &out->offer_message);
+            rf_machine_handle_offer_reply(machine, peer, RF_REPLY_NONE);
         }
         if (!needs_answer(machine, peer)) {
             out->silent_since_ns = machine->now_ns;
-            out->offer_ns = 0;
-            out->refusals = 0;
-            out->is_proven = false;
+            out->next_offer_at_ns = 0;
+            out->offer_retries = 0;
+            out->is_authenticated = false;
+            continue;
+        }
+        if (out->offer_message != NULL) {
             continue;
         }
         const struct rf_set *keys =
-            rf_set_union(rf_set_union(out->keys, out->owed), out->transfer.keys);
-        if (out->offer == NULL &&
-            (must_announce(out, keys) || rf_machine_is_due(machine, out->offer_ns))) {
+            rf_set_union(rf_set_union(out->pending_keys, out->owed_keys), out->transfer.keys);
+        if (is_offer_outdated(out, keys) || rf_machine_is_due(machine, out->next_offer_at_ns)) {
             send_offer(machine, peer, keys);
         }
     }
 }
 
-void rf_machine_offer_replied(struct rf_machine *machine, struct rf_counterpart *peer,
-                              enum rf_reply reply)
+void rf_machine_handle_offer_reply(struct rf_machine *machine, struct rf_handover_peer *peer,
+                                   enum rf_reply reply)
 {
     struct rf_outbound *out = &peer->out;
-    out->reply = reply;
-    if (reply != RF_REPLY_OK && reply != RF_REPLY_RETRY) {
+    out->last_offer_reply = reply;
+    if (reply == RF_REPLY_OK) {
+        return;
+    }
+    if (reply != RF_REPLY_RETRY) {
         machine->stats.messages_failed++;
     }
-    if (reply != RF_REPLY_OK) {
-        out->is_proven = false;
-        rf_machine_offer_soon(machine, peer);
-    }
+    out->is_authenticated = false;
+    rf_machine_retry_offer_soon(machine, peer);
 }
 
-enum rf_reply rf_machine_take_answer(struct rf_machine *machine, struct rf_counterpart *peer,
-                                     const struct rf_ticket *ticket)
+enum rf_reply rf_machine_handle_answer(struct rf_machine *machine, struct rf_handover_peer *peer,
+                                       const struct rf_handover_envelope *answer)
 {
     struct rf_outbound *out = &peer->out;
-    if (ticket->echo != peer->own_nonce || strcmp(ticket->addr, peer->member.addr) != 0 ||
-        ticket->number <= out->answered || ticket->number > out->offer_number) {
+    const bool is_from_peer = answer->echoed_nonce == peer->own_nonce &&
+                              strcmp(answer->sender_addr, peer->member.addr) == 0;
+    const bool is_new =
+        answer->number > out->last_answer_number && answer->number <= out->last_offer_number;
+    if (!is_from_peer || !is_new) {
         return RF_REPLY_GONE;
     }
-    rf_machine_take_claims(machine, peer, ticket);
-    if (out->transfer.is_open && ticket->nonce != out->nonce) {
-        /* It has forgotten this member, and so the outcome. */
-        rf_machine_give_up_transfer(machine, peer);
-    } else if (out->transfer.is_open && ticket->transfer == out->transfer.number) {
-        rf_machine_conclude(machine, peer, ticket->keys.ranges);
+    rf_machine_handle_claims(machine, peer, answer);
+    rf_machine_handle_outcome(machine, peer, answer);
+    if (out->entries_message != NULL &&
+        answer->arriving_number == out->entries_message->envelope.number) {
+        out->entries_message->deadline_ns = machine->now_ns + machine->timeout_ns;
     }
-    if (out->message != NULL && ticket->arriving == out->message->ticket.number) {
-        out->message->deadline_ns = machine->now_ns + machine->options.limit_ns;
-    }
-    out->answered = ticket->number;
-    out->nonce = ticket->nonce;
+
+    out->last_answer_number = answer->number;
+    out->peer_nonce = answer->nonce;
     out->silent_since_ns = machine->now_ns;
-    out->is_proven = true;
-    out->is_accepted = ticket->is_accepted && ticket->number > out->withdrawn;
-    out->awaited = ticket->awaited;
-    if (!ticket->is_accepted) {
-        out->retries.count = 0; /* it takes no keys now, so the failed ones need not go last */
+    out->is_authenticated = true;
+    out->has_accepted = answer->is_accepted && answer->number > out->withdrawn_through;
+    out->awaited_keys = answer->awaited_keys;
+    if (!answer->is_accepted) {
+        /* The peer takes no keys at all now, so the failed batches are no worse than the others. */
+        out->failed_batches.count = 0;
     }
-    if (ticket->number == out->offer_number && out->offered == NULL) {
-        out->expects_until_ns = 0;
+    const bool confirms_withdrawal =
+        answer->number == out->last_offer_number && out->last_offer_keys == NULL;
+    if (confirms_withdrawal) {
+        out->peer_expects_until_ns = 0;
     }
-    if ((!ticket->is_accepted && out->keys != NULL) ||
-        (out->transfer.is_open && out->message == NULL)) {
-        rf_machine_offer_soon(machine, peer);
+
+    const bool is_declined = !answer->is_accepted && out->pending_keys != NULL;
+    if (is_declined || rf_outbound_phase(out) == RF_OUT_AWAITING_OUTCOME) {
+        rf_machine_retry_offer_soon(machine, peer);
     } else {
-        out->refusals = 0;
+        out->offer_retries = 0;
     }
     return RF_REPLY_OK;
 }

@@ -1,46 +1,46 @@
 /* SPDX-License-Identifier: MIT
  *
- * sample.c - sends samples, whose keys are still served.
+ * sample.c - sends samples: a few entries that a member on trial installs and drops. Their keys
+ * stay served here.
  */
 #include "client/c/member/exclusive/rules/private.h"
 
-void rf_machine_supervise_sample(struct rf_machine *machine, struct rf_counterpart *peer)
+void rf_machine_supervise_sample(struct rf_machine *machine, struct rf_handover_peer *peer)
 {
     struct rf_outbound *out = &peer->out;
-    out->wants_sample &= machine->now_ns < peer->in.offered_ns + machine->window_ns;
-    if (out->message != NULL && !out->transfer.is_open && out->keys != NULL) {
-        /* The receiver may have joined with the sample, and its reply may be on the way. */
-        out->message->deadline_ns =
-            MIN(out->message->deadline_ns, machine->now_ns + machine->options.limit_ns / 100);
-        (void)rf_machine_is_due(machine, out->message->deadline_ns);
+    if (machine->now_ns >= peer->in.last_offer_at_ns + machine->silence_timeout_ns) {
+        out->wants_sample = false;
+    }
+    if (rf_outbound_phase(out) == RF_OUT_SENDING_SAMPLE && out->pending_keys != NULL) {
+        /* The peer may have joined because it has the sample, so its reply gets a moment. */
+        out->entries_message->deadline_ns =
+            MIN(out->entries_message->deadline_ns, machine->now_ns + machine->timeout_ns / 100);
+        rf_machine_wake_by(machine, out->entries_message->deadline_ns);
     }
 }
 
-/* The held keys whose entries only requests can change. */
-static const struct rf_set *intact(const struct rf_machine *machine)
+void rf_machine_start_sample(struct rf_machine *machine, struct rf_handover_peer *peer)
 {
-    return rf_set_minus(rf_set_minus(machine->held, rf_machine_sending(machine)),
-                        rf_machine_clearing(machine));
-}
-
-void rf_machine_start_sample(struct rf_machine *machine, struct rf_counterpart *peer)
-{
-    if (!rf_machine_is_due(machine, peer->out.resume_ns) || !peer->out.wants_sample) {
+    if (!rf_machine_is_due(machine, peer->out.backoff_until_ns) || !peer->out.wants_sample) {
         return;
     }
     peer->out.wants_sample = false;
-    struct rf_ticket ticket = {
-        .kind = RF_MESSAGE_SAMPLE, .number = ++machine->number, .keys.ranges = intact(machine)};
-    rf_machine_send_entries(machine, peer, &ticket);
+    const struct rf_set *keys =
+        rf_set_minus(machine->authoritative, rf_machine_sending_keys(machine));
+    keys = rf_set_minus(keys, rf_machine_clearing_keys(machine));
+    const uint64_t number = rf_machine_next_message_number(machine);
+    struct rf_handover_envelope envelope = {
+        .kind = RF_MESSAGE_SAMPLE, .number = number, .keys.ranges = keys};
+    rf_machine_send_entries(machine, peer, &envelope);
 }
 
-void rf_machine_sample_replied(struct rf_machine *machine, struct rf_counterpart *peer,
-                               enum rf_reply reply)
+void rf_machine_handle_sample_reply(struct rf_machine *machine, struct rf_handover_peer *peer,
+                                    enum rf_reply reply)
 {
     peer->out.wants_sample = false;
     if (reply == RF_REPLY_OK) {
-        peer->out.failures = 0;
+        peer->out.failure_count = 0;
     } else {
-        rf_machine_resume_later(machine, peer);
+        rf_machine_back_off(machine, peer);
     }
 }

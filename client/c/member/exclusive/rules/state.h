@@ -7,28 +7,31 @@
 #ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_STATE_H
 #define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_STATE_H
 
-#include "client/c/member/exclusive/rules/message.h"
+#include "client/c/member/exclusive/codec/message.h"
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
 
 enum {
-    RF_USED_MAX = 65536,   /* positions whose use a member remembers; each takes two spans */
-    RF_AWAITED_MAX = 1024, /* keys that an answer lists as awaited */
-    /* The keys that a transfer leaves out for their entries. With more, nothing is taken, because
-     * each such key splits a range. */
+    /* A member remembers the use of at most this many positions. */
+    RF_USED_MAX = 65536,
+    /* An answer lists at most this many keys as awaited. */
+    RF_AWAITED_MAX = 1024,
+    /* A transfer leaves out at most this many keys because of their entries. With more, nothing is
+       taken, because each such key splits a range. */
     RF_FAILED_KEYS_MAX = 1024,
     /* A sample ends when it has this many entries, or bytes in their values. */
     RF_SAMPLE_ENTRIES = 16,
     RF_SAMPLE_SIZE = 1024 * 1024,
-    RF_BATCH_BUDGET = 8 * 1024 * 1024, /* the usual value of the option */
+    RF_BATCH_BUDGET = 8 * 1024 * 1024, /* This is the usual value of `batch_budget`. */
 };
 
+/* A size counts entries, and the bytes of their keys and values. */
 struct rf_entries_size {
     uint64_t count;
-    uint64_t bytes; /* in their keys and values */
+    uint64_t bytes;
 };
 
-/* Why keys may lack writes. */
+/* A reason says why keys may lack writes. */
 enum rf_reset_reason {
     RF_RESET_NONE,
     RF_RESET_NEW_GROUP,
@@ -44,7 +47,7 @@ enum rf_keys_event {
     RF_KEYS_NO_EVENT,
     RF_KEYS_SENT,
     RF_KEYS_RECEIVED,
-    RF_KEYS_KEPT_AS_SPARES,
+    RF_KEYS_KEPT_IN_DOUBT,
     RF_KEYS_GROUP_ENDED,
     RF_KEYS_LOST_TO_PLAIN_MEMBER,
     RF_KEYS_LOST_TO_PLACEMENT,
@@ -68,23 +71,23 @@ enum rf_cause {
     RF_CAUSE_LOST,
 };
 
-/* What keeps keys from moving, or the member from joining. All zero: nothing. */
+/* A problem keeps keys from moving, or the member from joining. A zeroed one is none. */
 struct rf_problem {
     enum rf_cause cause;
-    enum rf_keys_event loss; /* with RF_CAUSE_LOST */
-    char peer[64 + 1];       /* the start of its id */
+    enum rf_keys_event loss; /* Only RF_CAUSE_LOST has a loss. */
+    char peer[64 + 1];       /* The peer's id is shortened, so that the problem's text fits. */
 };
 
-/* struct regfast_exclusive_status describes them. */
+/* struct regfast_exclusive_status describes these counters. */
 struct rf_machine_stats {
     uint64_t sent, received, failed, resets, refused, conflicts, messages_failed;
 };
 
-/* A ticket on its way to an address. Neither changes, so any thread may read them. */
+/* A message is an envelope on its way to an address. Any thread may read those two fields. */
 struct rf_outgoing {
-    struct rf_ticket ticket;
+    struct rf_handover_envelope envelope;
     char to[RF_NAME_SIZE_MAX + 1];
-    void *context; /* for the host */
+    void *context; /* The host may set this field. */
     uint64_t deadline_ns;
     struct rf_list_link link;
 };
@@ -98,130 +101,185 @@ struct rf_outgoing {
 struct rf_cleanup {
     struct rf_keys keys;
     enum rf_reset_reason reason;
-    bool only_waits; /* for the requests */
+    bool is_barrier; /* A barrier only waits for the requests, and never reaches the host. */
     bool is_started;
-    uint64_t started_ns;
+    uint64_t started_at_ns;
     struct rf_list_link link;
 };
 
-/* A message whose entries are being installed. */
+/* An arrival is a transfer or a sample whose entries are being installed. */
 struct rf_arrival {
     struct rf_list_link link;
     enum rf_message_kind kind;
-    struct rf_counterpart *sender;
+    struct rf_handover_peer *sender;
     uint64_t number;
-    const struct rf_set *keys;      /* whose entries are wanted */
-    const struct rf_labels *labels; /* of a transfer */
-    const struct rf_set *beaten;    /* the keys for which this member has the greater label */
-    const struct rf_set *conflicts; /* the keys whose winner may lack writes of the loser */
-    struct rf_cleanup *cleanup;     /* NULL once it has ended */
+    /* Only the entries of these keys are installed. */
+    const struct rf_set *wanted_keys;
+    /* The cleanup drops the old entries of the wanted keys. It is NULL once it has ended. */
+    struct rf_cleanup *cleanup;
 
-    const struct rf_set *failed;
-    size_t failed_count; /* of its positions */
-    bool has_entries;    /* some have been installed */
+    /* Only a transfer has labels. For the superseded keys, this member's own entries win, and the
+     * arriving ones are ignored. For the conflicting keys, the winner may lack writes that the
+     * loser has. */
+    const struct rf_labels *labels;
+    const struct rf_set *superseded_keys;
+    const struct rf_set *conflicting_keys;
+
+    const struct rf_set *failed_positions;
+    size_t failed_positions_count;
+    bool has_installed_entries;
     bool has_install_error;
 
-    bool is_reading; /* the host waits for the network, and not for the application */
-    uint64_t progress_ns;
-    bool is_canceled; /* its pointers are then invalid */
+    bool is_reading; /* The host waits for the network, and not for the application. */
+    uint64_t last_progress_at_ns;
+    bool is_canceled; /* The pointers of a canceled arrival are invalid. */
 };
 
-/* Its keys stay stopped, with their labels, until its outcome is known. All zero: there is none. */
+/* A transfer has keys that stay stored, but are not served, until its outcome is known. All its
+ * fields are zero unless it is open. */
 struct rf_sent_transfer {
     bool is_open;
     uint64_t number;
     const struct rf_set *keys;
-    uint64_t time;          /* in its ticket */
-    bool is_sealed;         /* it has got its end mark, so the receiver may be serving the keys */
-    bool is_empty;          /* the keys have no entries */
-    enum rf_cause obstacle; /* explains the keys that are not taken */
+    uint64_t timestamp;
+    /* The host was allowed to complete the message, so the receiver may be serving the keys. */
+    bool has_end_mark;
+    bool has_no_entries;
+    /* A failure is a reason why keys may not be taken. It never decides the outcome. */
+    enum rf_cause failure;
 };
 
-/* One peer's part in a round. */
+enum rf_question_state { RF_QUESTION_UNASKED, RF_QUESTION_OPEN, RF_QUESTION_ANSWERED };
+
+/* A question is one peer's part in a round. */
 struct rf_question {
-    bool is_needed, is_asked, is_answered;
-    uint64_t asked_ns;
-    uint64_t after; /* only offers with greater numbers have it */
+    bool is_needed; /* The round needs the peer's answer. */
+    enum rf_question_state state;
+    uint64_t asked_at_ns;
+    uint64_t asked_after; /* Only the offers with a greater number carry the question. */
 };
 
-/* Keys that have had the same fate. Only missing keys have a reason and a delay. */
-struct rf_batch {
+/* These keys have been missing, or were sent, at a time. Only missing keys have a reason, and a
+ * delay after which they are due. A failed batch uses only the first field. */
+struct rf_timed_keys {
     const struct rf_set *keys;
     uint64_t since_ns;
     enum rf_reset_reason reason;
-    uint64_t delay_ns; /* until they are due */
+    uint64_t delay_ns;
 };
 
-struct rf_batches {
-    struct rf_batch *items;
+struct rf_timed_keys_list {
+    struct rf_timed_keys *items;
     size_t count, capacity;
 };
 
-/* What a member asks of a peer, and sends to it. */
+/* This is the state of what this member asks of a peer, and sends to it. */
 struct rf_outbound {
-    struct rf_outgoing *offer;    /* that is being sent, or NULL */
-    uint64_t offer_number;        /* of the last one */
-    const struct rf_set *offered; /* by the last one */
-    uint64_t withdrawn;           /* no offer up to this number counts as accepted */
-    uint64_t offer_ns;
-    unsigned refusals;         /* of offers, since the last success */
-    uint64_t expects_until_ns; /* the peer may expect keys until then */
-    enum rf_reply reply;       /* to the last offer */
-    uint64_t silent_since_ns;  /* its last answer, or when none was needed */
+    /* This is the offer that is being sent, or NULL. */
+    struct rf_outgoing *offer_message;
+    uint64_t last_offer_number;
+    const struct rf_set *last_offer_keys;
+    enum rf_reply last_offer_reply;
+    /* The time is 0 if an offer is due at once. */
+    uint64_t next_offer_at_ns;
+    /* So many offers in a row have failed, or have not got the answer that was needed. */
+    unsigned offer_retries;
+    /* An acceptance counts only for an offer with a greater number. */
+    uint64_t withdrawn_through;
+    /* The peer may expect keys from this member until this time. */
+    uint64_t peer_expects_until_ns;
 
-    uint64_t answered; /* the number in its last answer */
-    uint64_t nonce;    /* of the peer */
-    bool is_proven;    /* it has answered from its address since the last message with entries */
-    bool is_accepted;  /* by that answer */
-    const struct rf_set *awaited;
+    uint64_t last_answer_number;
+    /* This is the time of the last answer, or the last time when none was needed. */
+    uint64_t silent_since_ns;
+    uint64_t peer_nonce;
+    /* The peer has proved the secret at its address since the last message with entries. Entries
+     * are packed only then, because another process may have taken the address. */
+    bool is_authenticated;
+    /* The last answer accepts the offered keys. */
+    bool has_accepted;
+    /* These keys have requests that wait at the peer. */
+    const struct rf_set *awaited_keys;
 
     struct rf_question question;
 
-    /* The keys that it owns are offered even while they go elsewhere, so that it waits for them. */
-    const struct rf_set *owed;
-    const struct rf_set *keys;    /* that it should get, apart from those in transfers */
-    const struct rf_set *stopped; /* those of them for the next transfer, once they are idle */
-    double batch_share;           /* of all positions, for the next batch; 0 before the first one */
-    uint64_t last_transfer;       /* its number */
-    bool is_gathering;
-    uint64_t idle_by_ns;
-    struct rf_batches retries; /* those of the keys that it has not taken, oldest first */
-    unsigned failures;         /* of messages with entries, since the last success */
-    uint64_t resume_ns;
-    enum rf_cause obstacle; /* of the last failure */
-    uint64_t stuck_since_ns;
+    /* The owed keys are stored here and owned by the peer. They are offered even while they go to a
+     * fallback receiver, so that the peer does not reset them. */
+    const struct rf_set *owed_keys;
+    /* The pending keys should go to the peer, and are in no transfer yet. */
+    const struct rf_set *pending_keys;
+    /* The next transfer will have these pending keys, once their requests have finished. */
+    const struct rf_set *stopped_keys;
+    /* A batch has been stopped, and waits for its requests until the deadline. */
+    bool is_draining;
+    uint64_t drain_deadline_ns;
+    /* The next batch has this fraction of all positions. It is 0 before the first batch. */
+    double batch_share;
 
-    struct rf_outgoing *message; /* with entries, that is being sent, or NULL */
+    /* This is the transfer or the sample that is being sent, or NULL. */
+    struct rf_outgoing *entries_message;
+    /* A transfer is open until its outcome is known, so it outlives its message. */
     struct rf_sent_transfer transfer;
+    uint64_t last_transfer_number;
     bool wants_sample;
+
+    /* The peer has not taken these pending keys from earlier transfers. The oldest come first. */
+    struct rf_timed_keys_list failed_batches;
+    /* So many transfers and samples have failed in a row. */
+    unsigned failure_count;
+    /* No failed batch and no sample is sent before this time. */
+    uint64_t backoff_until_ns;
+    enum rf_cause last_failure;
+    /* This is when the peer last took a key, or had none to take. */
+    uint64_t stuck_since_ns;
 };
 
-/* What a peer asks of this member, and sends to it. */
+/* An outcome says which keys the receiver has taken from a transfer. It is final. */
+struct rf_transfer_outcome {
+    uint64_t transfer_number;
+    const struct rf_set *taken_keys;
+};
+
+/* This is the state of what a peer asks of this member, and sends to it. */
 struct rf_inbound {
-    uint64_t offer_number;   /* of its last offer */
-    struct rf_ticket *offer; /* until it is answered, or NULL; owned */
-    bool is_standby;         /* by its last offer */
-    uint64_t offered_ns;
-    struct rf_outgoing *answer; /* that is being sent, or NULL */
-    uint64_t needed_until_ns;   /* it may still send a transfer, or ask for an outcome */
-    const struct rf_set *expected;
-    const struct rf_set *stopped; /* those of them that are held here too, and were busy */
+    uint64_t last_offer_number;
+    uint64_t last_offer_at_ns;
+    /* This is an allocated copy of the last offer, or NULL once that has been answered. */
+    struct rf_handover_envelope *unanswered_offer;
+    /* This is the answer that is being sent, or NULL. */
+    struct rf_outgoing *answer_message;
+    /* The peer has offered itself as a fallback receiver. */
+    bool is_standby;
+    /* This member does not leave before this time, because the peer may still need an outcome. */
+    uint64_t linger_until_ns;
 
-    uint64_t begun; /* no message with entries may begin under this number or a lower one */
-    struct rf_arrival *arrival; /* that is incomplete, or NULL */
-    uint64_t ended;             /* the number of its last transfer that has an outcome */
-    const struct rf_set *taken; /* from that transfer */
+    /* The expected keys have been offered and accepted, but not taken yet. */
+    const struct rf_set *expected_keys;
+    /* These expected keys are authoritative here too, and were busy when their transfer arrived. */
+    const struct rf_set *stopped_keys;
+
+    /* A transfer or a sample may begin only with a greater number. So none begins twice, and none
+     * begins after its outcome has been reported. */
+    uint64_t fenced_through;
+    /* This is the transfer or the sample that is being installed, or NULL. */
+    struct rf_arrival *arrival;
+    struct rf_transfer_outcome last_outcome;
 };
 
-/* A peer: another process, with the state of both directions. */
-struct rf_counterpart {
+/* A peer is another process, with the state of the exchanges in both directions. */
+struct rf_handover_peer {
     struct rf_list_link link;
     struct rf_hash_table_link by_name;
+    /* Each message to the peer has this nonce, which the peer must echo. That rules out recorded
+     * messages. */
     uint64_t own_nonce;
     bool is_leaving;
-    bool was_running; /* when it was last listed */
-    bool has_empty_sample;
-    uint64_t seen_ns; /* when it was last listed as running, or sent a message */
+    /* The peer was running when the view last listed it. */
+    bool was_running;
+    /* The peer has sent a sample without entries. */
+    bool is_empty_source;
+    /* This is when the peer was last listed as running, or last sent a message. */
+    uint64_t last_seen_at_ns;
     struct rf_outbound out;
     struct rf_inbound in;
     struct rf_listed member;
@@ -240,11 +298,11 @@ struct rf_machine_host {
     /* Returns the positions for which requests wait, up to RF_AWAITED_MAX. */
     const struct rf_set *(*awaited)(void *context, struct rf_heap *heap);
     /* Returns whether the host knows the size of all entries at this member. */
-    bool (*stored)(void *context, struct rf_entries_size *ret_size);
+    bool (*stored_size)(void *context, struct rf_entries_size *ret_size);
     /* Collects those of these positions whose requests finish from now on. */
     void (*track)(void *context, const struct rf_set *keys);
     /* Returns and forgets those positions. It returns all if there were more than RF_USED_MAX. */
-    const struct rf_set *(*used)(void *context, struct rf_heap *heap);
+    const struct rf_set *(*take_used)(void *context, struct rf_heap *heap);
     /* Starts to send a message. If it has entries, the host calls rf_machine_packed before it
      * writes the end mark. It calls rf_machine_replied afterwards, also after `abort`. */
     void (*send)(void *context, struct rf_outgoing *message);
@@ -258,92 +316,127 @@ struct rf_machine_host {
     uint64_t (*clock)(void *context);
 };
 
-/* They do not change during a member's life. */
+/* The options do not change during a member's life. */
 struct rf_machine_options {
     char group[RF_NAME_SIZE_MAX + 1];
     struct rf_process self;
-    uint64_t limit_ns;
-    uint64_t first_nonce; /* is random */
-    size_t batch_budget;  /* bytes in one batch for each member together; 0: no batches */
-    uint64_t entry_cost;  /* as in struct regfast_exclusive_options */
-    bool is_stateless;    /* the member has no entries to move */
+    /* The handover timeout limits the time without progress. All other times follow from it. */
+    uint64_t timeout_ns;
+    /* The first nonce must be random. */
+    uint64_t first_nonce;
+    /* One batch for each member has so many bytes together. With 0, all keys are sent at once. */
+    size_t batch_budget;
+    /* See struct regfast_exclusive_options. */
+    uint64_t entry_cost;
+    /* The member has no entries to move. */
+    bool is_stateless;
 };
 
 struct rf_machine {
     struct rf_machine_options options;
     const struct rf_machine_host *host;
-    void *context; /* of the host */
+    void *context; /* The host's functions get this argument. */
     struct rf_heap heap;
-    uint64_t window_ns;   /* in which a member that is not silent answers */
-    uint64_t interval_ns; /* after which an offer is repeated */
 
-    uint64_t now_ns, wake_ns;
-    uint64_t clock;  /* is above every time that the member has read or received */
-    uint64_t number; /* of its last message */
-    uint64_t nonce;  /* that it has last drawn */
+    uint64_t timeout_ns;
+    /* An offer is repeated after each retry interval. */
+    uint64_t retry_interval_ns;
+    /* A peer is silent if it has not answered for this time. */
+    uint64_t silence_timeout_ns;
+
+    uint64_t now_ns;
+    /* The next step is due at this time. */
+    uint64_t wake_at_ns;
+    /* The logical clock is at least every time that the member has read from its wall clock or
+     * received in a message. */
+    uint64_t logical_clock;
+    uint64_t last_message_number;
+    uint64_t last_nonce;
 
     struct rf_group_view view;
-    const struct rf_set *owned; /* by the view */
+    /* The placement is that of the last ring, or v2 before the first one. */
     enum rf_placement placement;
-    bool has_ring; /* a ring has set the placement */
+    bool has_seen_ring;
 
+    /* machine.h defines these sets. The stored and authoritative keys follow from the labels. */
     const struct rf_labels *labels;
-    const struct rf_set *kept; /* the keys that have a label */
-    const struct rf_set *held; /* those of them that are not spares */
-    struct rf_keys admitted;
+    const struct rf_set *owned;
+    const struct rf_set *stored;
+    const struct rf_set *authoritative;
+    struct rf_keys served;
+    /* The host borrows these sets from its functions `delay` and `track`. */
     const struct rf_set *delayed;
     const struct rf_set *tracked;
+
     struct rf_list cleanups;
-    uint64_t uses_noted_ns;
+    uint64_t uses_applied_at_ns;
 
     struct rf_list peers;
-    struct rf_hash_table by_name;
+    struct rf_hash_table peers_by_name;
     struct rf_list arrivals;
-    struct rf_list finished; /* the arrivals that the host has yet to end */
-    struct rf_list messages; /* until their replies */
-    uint64_t receive_ns;     /* no transfer begins before */
+    /* These two lists own their elements until the host reports their end. */
+    struct rf_list finished_arrivals;
+    struct rf_list messages;
+    /* The member refuses transfers before this time, which follows a pause of the process. */
+    uint64_t receive_again_at_ns;
 
-    /* missing.c */
-    struct rf_batches missing; /* an earlier element takes precedence */
-    /* The keys that have just moved on. A round could otherwise miss them at both members. */
-    struct rf_batches given;
-    uint64_t current_ns;             /* when the view was last current; 0 if it never was */
-    uint64_t ask_ns;                 /* no round starts before */
-    const struct rf_set *round_keys; /* empty between rounds */
-    const struct rf_set *asked;      /* those of them that are still due, and unclaimed */
-    uint64_t round_start_ns;
-    uint64_t round_pause_ns; /* grows while keys stay due */
+    /* ---- recovery.c ---- */
 
-    /* join.c */
-    bool is_healthy;   /* by the application's own check */
-    bool has_joined;   /* the member may take its weight */
-    uint64_t found_ns; /* 0 unless the member is listed as healthy in a current view */
+    /* If a key is in several elements, the first one counts. */
+    struct rf_timed_keys_list missing;
+    /* These keys have just moved on. A peer's round could otherwise miss them at both members. */
+    struct rf_timed_keys_list recently_sent;
+    /* This is when the view was last current, or 0 if it never was. */
+    uint64_t view_current_at_ns;
+    /* These keys were due when the present round started. The set is empty between rounds. */
+    const struct rf_set *round_keys;
+    /* These keys of the round are still due, and no peer has claimed them. */
+    const struct rf_set *unclaimed_keys;
+    uint64_t round_started_at_ns;
+    uint64_t next_round_at_ns;
+    /* This is the least time from one round to the next. It grows while keys stay due. */
+    uint64_t round_backoff_ns;
+
+    /* ---- join.c ---- */
+
+    bool is_healthy; /* This is the result of the application's own check. */
+    bool has_joined; /* The member may take its weight. */
+    /* The time is 0 unless the member is listed as healthy in a current view. */
+    uint64_t bootstrap_at_ns;
     bool expects_returns;
-    bool is_founder;
+    bool is_first_member;
     bool is_on_trial;
-    struct rf_counterpart *sampler; /* that is asked for a sample, or NULL */
-    bool has_sample;                /* one has begun to arrive in this turn */
-    uint64_t turn;
-    uint64_t turn_pause_ns; /* grows with each failed sample, because packing may be costly */
-    uint64_t turn_end_ns;
-    unsigned empty_owners_count;
+    /* This is the peer that is asked for a sample in the present attempt, or NULL. */
+    struct rf_handover_peer *sample_source;
+    bool has_sample_begun;
+    uint64_t sample_attempts;
+    uint64_t sample_deadline_ns;
+    /* The backoff grows with each sample that fails to install, because packing may be costly. */
+    uint64_t sample_backoff_ns;
+    unsigned empty_sources_count;
     struct rf_problem trial_problem;
 
-    /* leave.c */
+    /* ---- leave.c ---- */
+
     bool is_leaving;
     bool has_left;
-    uint64_t taken_ns;           /* when a key was last taken, or leaving began */
-    struct rf_counterpart *heir; /* gets all keys, whatever the ring says; NULL: their owners do */
-    uint64_t heir_ns;            /* when it was chosen */
-    uint64_t empty_since_ns;     /* of the ring */
+    /* This is when a peer last took a key, or when leaving began. */
+    uint64_t last_progress_at_ns;
+    uint64_t ring_empty_since_ns;
+    /* This peer gets all keys, whatever the ring says. It is NULL while they go to their owners. */
+    struct rf_handover_peer *fallback_receiver;
+    uint64_t fallback_chosen_at_ns;
 
-    /* status.c; the host may read the first three. */
+    /* ---- status.c; the host may read the first three fields ---- */
+
     struct rf_machine_stats stats;
-    struct rf_problem problem;      /* that the last step has found */
-    struct rf_problem last_problem; /* since it began to leave */
-    enum rf_keys_event loss;        /* the last one since it has had exactly its own keys */
+    struct rf_problem problem;
+    /* The last problem follows `problem`, but is not cleared while the member is leaving. */
+    struct rf_problem last_problem;
+    /* A loss is remembered until the member serves exactly its own keys again. */
+    enum rf_keys_event last_loss;
     struct rf_problem install_problem;
-    uint64_t install_error_ns;
+    uint64_t last_install_error_at_ns;
     bool is_ready;
 };
 

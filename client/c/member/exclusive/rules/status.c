@@ -11,7 +11,7 @@ static const char *const events[] = {
     [RF_KEYS_NO_EVENT] = "",
     [RF_KEYS_SENT] = "keys have been handed over",
     [RF_KEYS_RECEIVED] = "keys have been received",
-    [RF_KEYS_KEPT_AS_SPARES] = "a transfer has no outcome, so its entries are kept but not served",
+    [RF_KEYS_KEPT_IN_DOUBT] = "a transfer has no outcome, so its entries are kept but not served",
     [RF_KEYS_GROUP_ENDED] =
         "no other member remains in the group, so the state of this member's keys ends with it",
     [RF_KEYS_LOST_TO_PLAIN_MEMBER] =
@@ -21,7 +21,7 @@ static const char *const events[] = {
         "the member has left without handing over all keys, so they will be reset",
 };
 
-/* Each is a word, and a sentence with the remedy. PEER stands for the other member's id. */
+/* A cause is a word, and a sentence with the remedy. PEER stands for the other member's id. */
 static const char *const causes[] = {
     [RF_CAUSE_NONE] = "",
     [RF_CAUSE_UNREACHABLE] =
@@ -92,68 +92,71 @@ void rf_machine_refused(struct rf_machine *machine)
     machine->stats.messages_failed++;
 }
 
-void rf_machine_note_installation(struct rf_machine *machine, const struct rf_arrival *arrival)
+void rf_machine_report_install_error(struct rf_machine *machine, const struct rf_arrival *arrival)
 {
-    if (!arrival->has_install_error) {
-        return;
-    }
     machine->stats.messages_failed++;
-    machine->install_error_ns = machine->now_ns;
+    machine->last_install_error_at_ns = machine->now_ns;
     if (machine->install_problem.cause == RF_CAUSE_NONE) {
         machine->install_problem = rf_problem_with(RF_CAUSE_INSTALL_FAILS, arrival->sender);
     }
     if (arrival->kind == RF_MESSAGE_SAMPLE) {
-        machine->turn_pause_ns = MIN(machine->turn_pause_ns + machine->window_ns,
-                                     RF_GIVE_UP_LIMITS * machine->options.limit_ns);
-        machine->turn_end_ns = machine->now_ns + machine->turn_pause_ns;
+        machine->sample_backoff_ns = MIN(machine->sample_backoff_ns + machine->silence_timeout_ns,
+                                         RF_GIVE_UP_TIMEOUTS * machine->timeout_ns);
+        machine->sample_deadline_ns = machine->now_ns + machine->sample_backoff_ns;
     }
 }
 
-static enum rf_cause why_stuck(const struct rf_machine *machine, const struct rf_counterpart *peer)
+/* Returns RF_CAUSE_NONE unless keys or a question have waited too long for a peer. */
+static enum rf_cause why_stuck(const struct rf_machine *machine,
+                               const struct rf_handover_peer *peer)
 {
     const struct rf_outbound *out = &peer->out;
-    if (out->keys == NULL && !out->transfer.is_open && !rf_question_is_open(&out->question)) {
+    if (!rf_outbound_is_moving_keys(out) && out->question.state != RF_QUESTION_OPEN) {
         return RF_CAUSE_NONE;
     }
-    if (machine->now_ns >= out->silent_since_ns + machine->window_ns) {
+    if (rf_machine_is_silent(machine, peer)) {
         return rf_outbound_why_silent(out);
     }
-    if (machine->now_ns < out->stuck_since_ns + machine->window_ns) {
+    if (machine->now_ns < out->stuck_since_ns + machine->silence_timeout_ns) {
         return RF_CAUSE_NONE;
     }
     if (peer->member.version == RF_HANDOVER_V1) {
         return RF_CAUSE_OLD_VERSION;
     }
-    if (out->obstacle != RF_CAUSE_NONE || out->transfer.is_open || out->is_gathering) {
-        return out->obstacle;
+    if (out->last_failure != RF_CAUSE_NONE) {
+        return out->last_failure;
     }
-    if (!out->is_accepted) {
+    if (out->transfer.is_open || out->is_draining) {
+        return RF_CAUSE_NONE; /* The batch is slow, but nothing has failed. */
+    }
+    if (!out->has_accepted) {
         return RF_CAUSE_DECLINED;
     }
-    return rf_set_covers(out->stopped, out->keys) ? RF_CAUSE_KEYS_ARE_BUSY : RF_CAUSE_NONE;
+    return rf_set_covers(out->stopped_keys, out->pending_keys) ? RF_CAUSE_KEYS_ARE_BUSY
+                                                               : RF_CAUSE_NONE;
 }
 
 static bool is_blocked(const struct rf_machine *machine)
 {
     RF_LIST_EACH(cleanup, &machine->cleanups, struct rf_cleanup, link) {
-        if (cleanup->is_started &&
-            machine->now_ns > cleanup->started_ns + machine->options.limit_ns) {
+        if (cleanup->is_started && machine->now_ns > cleanup->started_at_ns + machine->timeout_ns) {
             return true;
         }
     }
     RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
         if (!arrival->is_reading &&
-            machine->now_ns > arrival->progress_ns + machine->options.limit_ns) {
+            machine->now_ns > arrival->last_progress_at_ns + machine->timeout_ns) {
             return true;
         }
     }
     return false;
 }
 
+/* Returns the most serious problem. */
 static struct rf_problem find_problem(const struct rf_machine *machine)
 {
-    if (machine->loss != RF_KEYS_NO_EVENT) {
-        return (struct rf_problem){.cause = RF_CAUSE_LOST, .loss = machine->loss};
+    if (machine->last_loss != RF_KEYS_NO_EVENT) {
+        return (struct rf_problem){.cause = RF_CAUSE_LOST, .loss = machine->last_loss};
     }
     if (is_blocked(machine)) {
         return (struct rf_problem){.cause = RF_CAUSE_BLOCKED};
@@ -173,27 +176,34 @@ static struct rf_problem find_problem(const struct rf_machine *machine)
     return (struct rf_problem){0};
 }
 
-void rf_machine_diagnose(struct rf_machine *machine)
+static void forget_solved_problems(struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
-        if (peer->out.keys == NULL && !peer->out.transfer.is_open) {
-            peer->out.obstacle = RF_CAUSE_NONE;
+        if (!rf_outbound_is_moving_keys(&peer->out)) {
+            peer->out.last_failure = RF_CAUSE_NONE;
             peer->out.stuck_since_ns = machine->now_ns;
         }
     }
-    if (machine->has_joined &&
-        (machine->now_ns >= machine->install_error_ns + machine->options.limit_ns ||
-         !rf_machine_is_busy(machine))) {
+    const bool is_install_still_failing =
+        machine->now_ns < machine->last_install_error_at_ns + machine->timeout_ns &&
+        rf_machine_has_keys_in_transit(machine);
+    if (machine->has_joined && !is_install_still_failing) {
         machine->install_problem = (struct rf_problem){0};
     }
-    if (machine->loss != RF_KEYS_NO_EVENT && machine->owned != NULL && !machine->is_leaving &&
+    if (machine->last_loss != RF_KEYS_NO_EVENT && machine->owned != NULL && !machine->is_leaving &&
         rf_machine_is_settled(machine)) {
-        machine->loss = RF_KEYS_NO_EVENT;
+        machine->last_loss = RF_KEYS_NO_EVENT;
     }
+}
+
+void rf_machine_diagnose(struct rf_machine *machine)
+{
+    forget_solved_problems(machine);
     const struct rf_listed *self = rf_group_view_find(&machine->view, &machine->options.self);
-    if (!machine->is_ready && self->state == RF_LISTED_RUNNING && self->is_healthy &&
-        !self->is_joining) {
-        machine->is_ready = rf_set_covers(machine->admitted.ranges, machine->owned);
+    const bool has_weight =
+        self->state == RF_LISTED_RUNNING && self->is_healthy && !self->is_joining;
+    if (!machine->is_ready && has_weight) {
+        machine->is_ready = rf_set_covers(machine->served.ranges, machine->owned);
     }
     machine->problem = find_problem(machine);
     if (machine->problem.cause != RF_CAUSE_NONE || !machine->is_leaving) {
@@ -221,20 +231,21 @@ const char *rf_machine_why_not_ready(const struct rf_machine *machine,
 
 bool rf_machine_is_settled(const struct rf_machine *machine)
 {
-    return !rf_machine_is_busy(machine) && rf_set_equal(machine->kept, machine->owned) &&
-           rf_set_equal(machine->admitted.ranges, machine->owned);
+    return !rf_machine_has_keys_in_transit(machine) &&
+           rf_set_equal(machine->stored, machine->owned) &&
+           rf_set_equal(machine->served.ranges, machine->owned);
 }
 
 double rf_machine_pending_share(const struct rf_machine *machine)
 {
-    return rf_set_share(
-        rf_set_union(rf_set_minus(machine->kept, machine->owned), rf_machine_sending(machine)));
+    return rf_set_share(rf_set_union(rf_set_minus(machine->stored, machine->owned),
+                                     rf_machine_sending_keys(machine)));
 }
 
-/* The value of the metadata for a member that has taken its weight. */
+/* Writes the value of the metadata for a member that has taken its weight. */
 static void format_status(const struct rf_machine *machine, char status[RF_HANDOVER_STATUS_SIZE])
 {
-    if (machine->kept == NULL && !rf_machine_is_busy(machine)) {
+    if (machine->stored == NULL && !rf_machine_has_keys_in_transit(machine)) {
         strcpy(status, RF_HANDOVER_EMPTY);
         return;
     }
@@ -253,12 +264,13 @@ static void format_status(const struct rf_machine *machine, char status[RF_HANDO
 struct rf_lifecycle_transfers rf_machine_transfers(struct rf_machine *machine)
 {
     const bool has_keys = !rf_machine_can_leave(machine);
+    const bool may_still_hand_over =
+        !rf_machine_has_given_up(machine) || rf_machine_sending_keys(machine) != NULL;
     struct rf_lifecycle_transfers transfers = {
         .is_founded = machine->has_joined || machine->is_on_trial,
         .is_on_trial = machine->is_on_trial,
         .has_keys = has_keys,
-        .is_trying =
-            has_keys && (!rf_machine_has_given_up(machine) || rf_machine_sending(machine) != NULL),
+        .is_trying = has_keys && may_still_hand_over,
     };
     format_status(machine, transfers.status);
     (void)rf_problem_format(&machine->problem, transfers.problem);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/c/member/exclusive/rules/frames.h"
+#include "client/c/member/exclusive/codec/frames.h"
 
 #include <errno.h>
 #include <openssl/crypto.h>
@@ -23,8 +23,9 @@ static int compute_mac(struct rf_slice key, struct rf_slice data, uint8_t ret_ma
 static int check_mac(struct rf_slice key, struct rf_slice data)
 {
     uint8_t mac[RF_MAC_SIZE];
-    if (compute_mac(key, data, mac) < 0) {
-        return -ENOMEM;
+    const int code = compute_mac(key, data, mac);
+    if (code < 0) {
+        return code;
     }
     return CRYPTO_memcmp(mac, data.data + data.size, sizeof(mac)) == 0 ? 0 : RF_EDENIED;
 }
@@ -72,7 +73,10 @@ static int check_frame(struct rf_frame_reader *reader, const char *const secrets
     }
     int code = RF_EDENIED;
     for (size_t i = 0; i < 2 && secrets[i] != NULL && code == RF_EDENIED; i++) {
-        code = rf_frame_key(secrets[i], reader->key) < 0 ? -ENOMEM : check_mac(key, covered);
+        code = rf_frame_key(secrets[i], reader->key);
+        if (code == 0) {
+            code = check_mac(key, covered);
+        }
     }
     reader->has_key = code == 0;
     return code;
@@ -83,9 +87,12 @@ int rf_frame_read(struct rf_frame_reader *reader, const char *const secrets[2],
 {
     struct rf_collector *frame = &reader->frame;
     struct rf_slice previous = rf_slice(reader->mac, RF_MAC_SIZE);
-    int code;
-    if ((code = rf_collect(frame, RF_MAC_SIZE, &previous)) <= 0 ||
-        (code = rf_collect(frame, RF_FRAME_PREFIX_SIZE, input)) <= 0) {
+    int code = rf_collect(frame, RF_MAC_SIZE, &previous);
+    if (code <= 0) {
+        return code;
+    }
+    code = rf_collect(frame, RF_FRAME_PREFIX_SIZE, input);
+    if (code <= 0) {
         return code;
     }
     const size_t size = rf_load_le32(frame->bytes + RF_MAC_SIZE);
@@ -93,13 +100,18 @@ int rf_frame_read(struct rf_frame_reader *reader, const char *const secrets[2],
         return RF_EMALFORMED;
     }
     reader->data_size = size;
-    if ((code = rf_collect(frame, RF_FRAME_PREFIX_SIZE + size + RF_MAC_SIZE, input)) <= 0 ||
-        (code = check_frame(reader, secrets)) < 0) {
+    code = rf_collect(frame, RF_FRAME_PREFIX_SIZE + size + RF_MAC_SIZE, input);
+    if (code <= 0) {
+        return code;
+    }
+    code = check_frame(reader, secrets);
+    if (code < 0) {
         return code;
     }
     reader->data = rf_slice(frame->bytes + RF_FRAME_PREFIX_SIZE, size);
     memcpy(reader->mac, reader->data.data + size, RF_MAC_SIZE);
-    frame->size = reader->data_size = 0;
+    frame->size = 0;
+    reader->data_size = 0;
     return 1;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * host.c - what the machine acts through: see struct rf_machine_host.
+ * machine_host.c - what the machine acts through: see struct rf_machine_host.
  */
 #include <stdlib.h>
 
@@ -34,7 +34,7 @@ static const struct rf_set *awaited(void *context, struct rf_heap *heap)
     return rf_gate_awaited(gate_of(context), heap);
 }
 
-static bool stored(void *context, struct rf_entries_size *ret_size)
+static bool stored_size(void *context, struct rf_entries_size *ret_size)
 {
     const struct regfast_exclusive_options *options = &((struct rf_exclusive *)context)->options;
     *ret_size = (struct rf_entries_size){0};
@@ -50,9 +50,9 @@ static void track(void *context, const struct rf_set *keys)
     rf_gate_track(gate_of(context), keys);
 }
 
-static const struct rf_set *used(void *context, struct rf_heap *heap)
+static const struct rf_set *take_used(void *context, struct rf_heap *heap)
 {
-    return rf_gate_used(gate_of(context), heap);
+    return rf_gate_take_used(gate_of(context), heap);
 }
 
 static const char *name_of(enum rf_keys_event event)
@@ -62,7 +62,7 @@ static const char *name_of(enum rf_keys_event event)
         return "transfer_sent";
     case RF_KEYS_RECEIVED:
         return "transfer_received";
-    case RF_KEYS_KEPT_AS_SPARES:
+    case RF_KEYS_KEPT_IN_DOUBT:
         return "transfer_in_doubt";
     case RF_KEYS_GROUP_ENDED:
         return "group_ended";
@@ -127,7 +127,7 @@ static void log_event(void *context, enum rf_keys_event event, const struct rf_l
     const struct move move = {.event = event, .peer = *peer, .share = rf_set_share(keys)};
     if (!is_ordinary) {
         log_move(exclusive, RF_LOG_WARN, &move);
-    } else if (!exclusive->ends_news) {
+    } else if (!exclusive->ends_notifications) {
         add_move(exclusive, &move);
     }
 }
@@ -143,9 +143,9 @@ const struct rf_machine_host rf_exclusive_host = {
     .delay = delay,
     .busy = busy,
     .awaited = awaited,
-    .stored = stored,
+    .stored_size = stored_size,
     .track = track,
-    .used = used,
+    .take_used = take_used,
     .send = rf_exclusive_send,
     .abort = rf_exclusive_abort,
     .clear = rf_exclusive_clear,

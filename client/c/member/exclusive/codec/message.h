@@ -2,21 +2,22 @@
  *
  * message.h - the messages between exclusive members: docs/reference/handover-messages.md.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_MESSAGE_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_MESSAGE_H
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_CODEC_MESSAGE_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_CODEC_MESSAGE_H
 
-#include "client/c/member/exclusive/rules/frames.h"
-#include "client/c/member/exclusive/rules/ticket.h"
+#include "client/c/member/exclusive/codec/envelope.h"
+#include "client/c/member/exclusive/codec/frames.h"
 
 enum { RF_MESSAGE_PIECE_SIZE = 64 * 1024 };
 
+/* A reply is the word with which a receiver ends a message. It is not authenticated. */
 enum rf_reply {
-    RF_REPLY_NONE,
-    RF_REPLY_OK,
-    RF_REPLY_RETRY,
-    RF_REPLY_GONE,
-    RF_REPLY_DENIED,
-    RF_REPLY_INVALID,
+    RF_REPLY_NONE,    /* The transport has failed. The message may have arrived all the same. */
+    RF_REPLY_OK,      /* The message has been processed. That does not say which keys were taken. */
+    RF_REPLY_RETRY,   /* The message has broken off, or cannot be used now. */
+    RF_REPLY_GONE,    /* The receiver will never take this message. */
+    RF_REPLY_DENIED,  /* The message does not prove the secret. */
+    RF_REPLY_INVALID, /* The message is malformed, or is for another group. */
 };
 
 const char *rf_reply_word(enum rf_reply reply);
@@ -36,12 +37,13 @@ struct rf_message_writer {
     int code;
     uint32_t entries_count;
     uint8_t key[RF_MAC_SIZE];
-    size_t piece_at, data_at, end_at; /* in the buffer; `data_at` is that of the open frame */
+    /* These offsets in the buffer locate the next piece, the open frame's data, and their end. */
+    size_t piece_at, data_at, end_at;
     uint8_t buffer[RF_MESSAGE_PIECE_SIZE];
 };
 
-/* Initializes the writer, and writes the ticket. */
-int rf_message_begin(struct rf_message_writer *writer, const struct rf_ticket *ticket,
+/* Initializes the writer, and writes the envelope. */
+int rf_message_begin(struct rf_message_writer *writer, const struct rf_handover_envelope *envelope,
                      const char *secret, rf_piece_fn *write, void *context);
 
 /* The entry is within REGFAST_KEY_SIZE_MAX and REGFAST_VALUE_SIZE_MAX. */
@@ -56,16 +58,16 @@ int rf_message_end(struct rf_message_writer *writer);
 
 /* A parser for one message, which may arrive in any pieces. Set `secrets`, and zero the rest. */
 struct rf_parser {
-    const char *secrets[2]; /* a proof must match one of them; the second may be NULL */
+    const char *secrets[2]; /* A proof must match one of them. The second may be NULL. */
 
-    /* Valid from the event that reports them: the ticket until rf_parser_fini, and the others until
-     * the next call. */
-    struct rf_ticket ticket;
+    /* These fields are valid from the event that reports them: the envelope until rf_parser_fini,
+     * and the others until the next call. */
+    struct rf_handover_envelope envelope;
     struct rf_slice key;
     struct rf_slice value;
     uint64_t position;
 
-    /* private */
+    /* The remaining fields are private. */
     enum {
         RF_AT_START,
         RF_AT_HEADER,
@@ -76,7 +78,7 @@ struct rf_parser {
         RF_AT_MARK,
         RF_AT_END,
     } at;
-    size_t wanted_size; /* of the next part */
+    size_t wanted_size; /* The next part has this size. */
     struct rf_frame_reader frames;
     struct rf_collector part;
     uint32_t entries_count;
@@ -84,23 +86,23 @@ struct rf_parser {
 };
 
 enum rf_parser_event {
-    RF_PARSED_NOTHING, /* the input is used up */
-    RF_PARSED_TICKET,  /* with a valid proof */
+    RF_PARSED_NOTHING,  /* The input is used up. */
+    RF_PARSED_ENVELOPE, /* The envelope has a valid proof. */
     RF_PARSED_ENTRY,
-    RF_PARSED_OVERSIZED, /* the mark for `position` */
+    RF_PARSED_OVERSIZED, /* The key at `position` has an oversized entry. */
     RF_PARSED_END,
 };
 
 /*
  * Consumes `input` up to the next event, and returns that. Memory grows only with the bytes that
- * have arrived, up to the size of one ticket, one frame and one entry.
+ * have arrived, up to the size of one envelope, one frame and one entry.
  * Errors, which are final: RF_EDENIED a wrong proof; RF_EMALFORMED; -ENOMEM.
  */
 int rf_parser_next(struct rf_parser *parser, struct rf_slice *input);
 
-/* A number of further bytes that do not go beyond the first proof. It is 0 once that has been found
- * valid, and the ticket's header is known. Do not call it after an error. */
-size_t rf_parser_unproven_size(const struct rf_parser *parser);
+/* Returns a number of further bytes that do not go beyond the first proof. It is 0 once that has
+ * been found valid, and the envelope's header is known. Do not call it after an error. */
+size_t rf_parser_unauthenticated_size(const struct rf_parser *parser);
 
 void rf_parser_fini(struct rf_parser *parser);
 

@@ -10,8 +10,8 @@
  * whereas a wait is a pause of the member, which the rules allow at any point. So never allocate
  * here under a lock that requests or the lease need, or for a message that has no proof.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_HEAP_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_HEAP_H
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_HEAP_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_HEAP_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -21,14 +21,14 @@ struct rf_heap {
     struct rf_heap_header *values;
 };
 
-/* The first field of each value. */
+/* A header is the first field of each value. */
 struct rf_heap_header {
     struct rf_heap *heap;
     struct rf_heap_header *next;
     bool is_marked;
 };
 
-/* Like realloc and calloc, for a size above 0. */
+/* These work like realloc and calloc, for a size above 0. */
 void *rf_realloc_waiting(void *memory, size_t size) __attribute__((returns_nonnull));
 void *rf_calloc_waiting(size_t size) __attribute__((returns_nonnull));
 

@@ -1,39 +1,42 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/c/member/exclusive/rules/labels.h"
+#include "client/c/member/exclusive/values/labels.h"
 
 #include <sys/param.h>
 
-bool rf_label_beats(struct rf_label label, struct rf_label other)
+bool rf_label_supersedes(struct rf_label label, struct rf_label other)
 {
-    if (label.born != other.born) {
-        return label.born > other.born;
+    if (label.generation != other.generation) {
+        return label.generation > other.generation;
     }
-    if (label.cut != other.cut) {
-        return label.cut > other.cut;
+    if (label.frozen_at != other.frozen_at) {
+        return label.frozen_at > other.frozen_at;
     }
-    return label.is_held && !other.is_held;
+    return label.is_authoritative && !other.is_authoritative;
 }
 
-bool rf_label_is_part_of(struct rf_label loser, struct rf_label winner)
+bool rf_label_includes(struct rf_label winner, struct rf_label loser)
 {
-    return loser.born == 0 || (loser.born == winner.born && loser.cut != RF_CUT_INFINITE);
+    const bool is_earlier_state =
+        loser.generation == winner.generation && loser.frozen_at != RF_NOT_FROZEN;
+    return loser.generation == 0 || is_earlier_state;
 }
 
-bool rf_label_is_held(struct rf_label label)
+bool rf_label_is_authoritative(struct rf_label label)
 {
-    return label.is_held;
+    return label.is_authoritative;
 }
 
 bool rf_label_is_unused(struct rf_label label)
 {
-    return label.is_held && label.cut != RF_CUT_INFINITE;
+    return label.is_authoritative && label.frozen_at != RF_NOT_FROZEN;
 }
 
 static bool continues(const struct rf_span *previous, struct rf_span span)
 {
     return previous->range.last + 1 == span.range.first &&
-           previous->label.born == span.label.born && previous->label.cut == span.label.cut &&
-           previous->label.is_held == span.label.is_held;
+           previous->label.generation == span.label.generation &&
+           previous->label.frozen_at == span.label.frozen_at &&
+           previous->label.is_authoritative == span.label.is_authoritative;
 }
 
 void rf_labels_add(struct rf_labels_builder *builder, struct rf_span span)
@@ -151,11 +154,15 @@ const struct rf_labels *rf_labels_with(const struct rf_labels *labels,
     }
     struct rf_labels_builder result = {0};
     for (size_t i = 0, j = 0; i < rest->count || j < other->count;) {
-        if (j == other->count ||
-            (i < rest->count && rest->spans[i].range.first < other->spans[j].range.first)) {
-            rf_labels_add(&result, rest->spans[i++]);
+        const bool is_own_next =
+            i < rest->count &&
+            (j == other->count || rest->spans[i].range.first < other->spans[j].range.first);
+        if (is_own_next) {
+            rf_labels_add(&result, rest->spans[i]);
+            i++;
         } else {
-            rf_labels_add(&result, other->spans[j++]);
+            rf_labels_add(&result, other->spans[j]);
+            j++;
         }
     }
     return rf_labels_finish(&result, rest->header.heap);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/c/member/exclusive/rules/heap.h"
+#include "client/c/member/exclusive/values/heap.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -13,9 +13,10 @@ void rf_wait_for_memory(void)
 
 void *rf_realloc_waiting(void *memory, size_t size)
 {
-    void *moved;
-    while ((moved = realloc(memory, size)) == NULL) {
+    void *moved = realloc(memory, size);
+    while (moved == NULL) {
         rf_wait_for_memory();
+        moved = realloc(memory, size);
     }
     return moved;
 }

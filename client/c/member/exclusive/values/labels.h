@@ -2,26 +2,32 @@
  *
  * labels.h - orders two members' entries for one key. Lists of labels are values like sets.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_LABELS_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_LABELS_H
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_LABELS_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_LABELS_H
 
-#include "client/c/member/exclusive/rules/set.h"
+#include "client/c/member/exclusive/values/set.h"
 
-/* The cut of entries that nobody is known to have continued elsewhere. */
-#define RF_CUT_INFINITE UINT64_MAX
+/* Entries that are in use have this `frozen_at`. It is above all timestamps. */
+#define RF_NOT_FROZEN UINT64_MAX
 
-/* Its times come from the members' logical clocks. */
+/* A label is the version of a key's entries. If two members have a key, it decides whose entries
+ * survive. Its times come from the members' logical clocks. */
 struct rf_label {
-    uint64_t born; /* when this history of writes began; 0 without a request since the reset */
-    uint64_t cut;  /* when the entries were reset or became a spare, without a request since */
-    bool is_held;  /* otherwise the key is a spare */
+    /* A generation identifies an unbroken history of writes, by the time at which it began. It is 0
+     * if the key has not been used since its reset, so that it loses against entries that return.
+     */
+    uint64_t generation;
+    /* This is when the key was reset or came into doubt, or RF_NOT_FROZEN after a later use. */
+    uint64_t frozen_at;
+    /* A key that is not authoritative is in doubt. */
+    bool is_authoritative;
 };
 
-bool rf_label_beats(struct rf_label label, struct rf_label other);
+bool rf_label_supersedes(struct rf_label label, struct rf_label other);
 
-/* Whether the winner has all the writes of the loser. */
-bool rf_label_is_part_of(struct rf_label loser, struct rf_label winner);
-bool rf_label_is_held(struct rf_label label);
+/* Returns whether the winner has all the writes of the loser. */
+bool rf_label_includes(struct rf_label winner, struct rf_label loser);
+bool rf_label_is_authoritative(struct rf_label label);
 bool rf_label_is_unused(struct rf_label label);
 
 struct rf_span {
@@ -32,7 +38,7 @@ struct rf_span {
 struct rf_labels {
     struct rf_heap_header header;
     size_t count;
-    struct rf_span spans[]; /* ascending; they do not overlap */
+    struct rf_span spans[]; /* The spans ascend, and do not overlap. */
 };
 
 static inline size_t rf_labels_count(const struct rf_labels *labels)
@@ -40,7 +46,7 @@ static inline size_t rf_labels_count(const struct rf_labels *labels)
     return labels != NULL ? labels->count : 0;
 }
 
-/* It starts zeroed, and must be finished. */
+/* A builder starts zeroed, and must be finished. */
 struct rf_labels_builder {
     struct rf_labels *labels;
     size_t capacity;
@@ -64,7 +70,7 @@ const struct rf_set *rf_labels_keys(const struct rf_labels *labels);
 const struct rf_set *rf_labels_where(const struct rf_labels *labels,
                                      bool (*matches)(struct rf_label));
 
-/* A range that two lists have. It starts zeroed, and they are visited in ascending order. */
+/* An overlap is a range that two lists have. Zero it to visit all of them in ascending order. */
 struct rf_overlap {
     struct rf_range range;
     struct rf_label own, other;

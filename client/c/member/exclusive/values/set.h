@@ -4,15 +4,15 @@
  *
  * A result belongs to the heap of the operands, and may be one of them. See heap.h.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_SET_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_SET_H
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_SET_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_SET_H
 
-#include "client/c/member/exclusive/rules/heap.h"
+#include "client/c/member/exclusive/values/heap.h"
 #include "core/placement/placement.h"
 
 enum { RF_MERGER_LEVELS = 32 };
 
-/* Both ends are included. */
+/* A range is an interval of key positions, with both ends included. */
 struct rf_range {
     uint64_t first;
     uint64_t last;
@@ -21,7 +21,7 @@ struct rf_range {
 struct rf_set {
     struct rf_heap_header header;
     size_t count;
-    struct rf_range ranges[]; /* ascending; they neither overlap nor touch */
+    struct rf_range ranges[]; /* The ranges ascend, and neither overlap nor touch. */
 };
 
 static inline size_t rf_set_count(const struct rf_set *set)
@@ -29,7 +29,7 @@ static inline size_t rf_set_count(const struct rf_set *set)
     return set != NULL ? set->count : 0;
 }
 
-/* It starts zeroed, and must be finished. */
+/* A builder starts zeroed, and must be finished. */
 struct rf_set_builder {
     struct rf_set *set;
     size_t capacity;
@@ -51,13 +51,15 @@ const struct rf_set *rf_set_minus(const struct rf_set *a, const struct rf_set *b
 
 /* Unites many sets in pairs, so that each range is copied only a few times. It starts zeroed. */
 struct rf_set_merger {
-    const struct rf_set *levels[RF_MERGER_LEVELS]; /* each is NULL, or the union of 2^index sets */
+    /* Each level is NULL, or the union of 2^index sets. */
+    const struct rf_set *levels[RF_MERGER_LEVELS];
 };
 
 void rf_set_merge(struct rf_set_merger *merger, const struct rf_set *set);
 const struct rf_set *rf_set_merged(const struct rf_set_merger *merger);
 
-/* The lowest positions, up to a share of all that is below 1. It has at least one, if `set` has. */
+/* Returns the lowest positions of a set, and at least one. The share is a fraction of all positions
+ * below 1. */
 const struct rf_set *rf_set_prefix(const struct rf_set *set, double share);
 
 /* These do not allocate. */

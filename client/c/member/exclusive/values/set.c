@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/c/member/exclusive/rules/set.h"
+#include "client/c/member/exclusive/values/set.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -75,10 +75,14 @@ const struct rf_set *rf_set_union(const struct rf_set *a, const struct rf_set *b
     }
     struct rf_set_builder result = {0};
     for (size_t i = 0, j = 0; i < a->count || j < b->count;) {
-        if (j == b->count || (i < a->count && a->ranges[i].first < b->ranges[j].first)) {
-            rf_set_add(&result, a->ranges[i++]);
+        const bool is_a_next =
+            i < a->count && (j == b->count || a->ranges[i].first < b->ranges[j].first);
+        if (is_a_next) {
+            rf_set_add(&result, a->ranges[i]);
+            i++;
         } else {
-            rf_set_add(&result, b->ranges[j++]);
+            rf_set_add(&result, b->ranges[j]);
+            j++;
         }
     }
     return rf_set_finish(&result, a->header.heap);

@@ -3,14 +3,14 @@
  * frames.h - the authenticated frames of a message. Each MAC covers the one before, so no frame can
  * be moved.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_FRAMES_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_FRAMES_H
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_CODEC_FRAMES_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_CODEC_FRAMES_H
 
 #include "core/base/slice.h"
 
 enum {
     RF_MAC_SIZE = 32,
-    RF_FRAME_PREFIX_SIZE = RF_MAC_SIZE + 4, /* the previous MAC, and the size */
+    RF_FRAME_PREFIX_SIZE = RF_MAC_SIZE + 4, /* The prefix has the previous MAC and the size. */
     RF_FIRST_FRAME_SIZE_MAX = 2048,
     RF_FRAME_DATA_SIZE_MAX = 64 * 1024,
 };
@@ -31,11 +31,11 @@ struct rf_collector {
 /* Consumes input until the part has `size` bytes, and then returns 1. Errors: -ENOMEM. */
 int rf_collect(struct rf_collector *part, size_t size, struct rf_slice *input);
 
-/* It starts zeroed. Free `frame.bytes` in the end. */
+/* A reader starts zeroed. Free `frame.bytes` in the end. */
 struct rf_frame_reader {
-    struct rf_slice data; /* of the last frame, which has been checked */
+    struct rf_slice data; /* This is the unread data of the last frame, whose MAC is valid. */
     struct rf_collector frame;
-    size_t data_size; /* of the frame that is arriving; 0 if that is not known yet */
+    size_t data_size; /* This is the size of the arriving frame, or 0 if it is not known yet. */
     bool has_key;
     uint8_t key[RF_MAC_SIZE];
     uint8_t mac[RF_MAC_SIZE];
@@ -46,7 +46,8 @@ struct rf_frame_reader {
 int rf_frame_read(struct rf_frame_reader *reader, const char *const secrets[2],
                   struct rf_slice *input);
 
-/* A positive number of further bytes that certainly belong to the frame that is arriving. */
+/* Returns a positive number of further bytes that certainly belong to the frame that is arriving.
+ */
 size_t rf_frame_missing_size(const struct rf_frame_reader *reader);
 
 #endif

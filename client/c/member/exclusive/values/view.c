@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/c/member/exclusive/rules/view.h"
+#include "client/c/member/exclusive/values/view.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -41,7 +41,8 @@ static void find_arcs(struct rf_ownership *ring, const struct rf_set *keys)
             while (!RF_GROW(arcs, count, capacity)) {
                 rf_wait_for_memory();
             }
-            arcs[count++] = arc;
+            arcs[count] = arc;
+            count++;
             rest.first = arc.range.last + 1;
         } while (arc.range.last < rest.last);
     }
@@ -50,9 +51,10 @@ static void find_arcs(struct rf_ownership *ring, const struct rf_set *keys)
     ring->arcs_count = count;
 }
 
-const struct rf_portion *rf_ownership_split(struct rf_ownership *ring, const struct rf_set *keys)
+const struct rf_owned_keys *rf_ownership_split_by_owner(struct rf_ownership *ring,
+                                                        const struct rf_set *keys)
 {
-    static const struct rf_portion end;
+    static const struct rf_owned_keys end;
     if (ring == NULL || keys == NULL) {
         return &end;
     }
@@ -63,13 +65,14 @@ const struct rf_portion *rf_ownership_split(struct rf_ownership *ring, const str
     }
     struct {
         struct rf_heap_header header;
-        struct rf_portion parts[];
+        struct rf_owned_keys parts[];
     } *result = rf_calloc_waiting(sizeof(*result) + (ring->slots_count + 1) * sizeof(end));
     rf_heap_add(keys->header.heap, result);
     for (size_t slot = 0, count = 0; slot < ring->slots_count; slot++) {
         const struct rf_set *owned = rf_set_finish(&sets[slot], keys->header.heap);
         if (owned != NULL) {
-            result->parts[count++] = (struct rf_portion){ring->members[slot], owned};
+            result->parts[count] = (struct rf_owned_keys){ring->members[slot], owned};
+            count++;
         }
     }
     free(sets);

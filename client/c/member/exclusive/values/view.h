@@ -2,15 +2,15 @@
  *
  * view.h - what the watch of an exclusive member shows, in the form that the rules take.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_VIEW_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_VIEW_H
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_VIEW_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_VIEW_H
 
 #include <string.h>
 
-#include "client/c/member/exclusive/rules/set.h"
+#include "client/c/member/exclusive/values/set.h"
 #include "core/value/member.h"
 
-/* One process of a group. */
+/* This name identifies one process of a group. */
 struct rf_process {
     uint64_t instance;
     char id[RF_NAME_SIZE_MAX + 1];
@@ -27,7 +27,7 @@ enum rf_listed_state { RF_UNLISTED, RF_LISTED_RUNNING, RF_LISTED_LEFT, RF_LISTED
 /* Members of regfast 0.2 have version 1, which this library does not speak, so their keys wait. */
 enum rf_handover_version { RF_NO_HANDOVER, RF_HANDOVER_V1, RF_HANDOVER_V2 };
 
-/* A process as a watch lists it. */
+/* This is a process as a watch lists it. */
 struct rf_listed {
     enum rf_listed_state state;
     enum rf_handover_version version;
@@ -41,17 +41,17 @@ struct rf_owned_arc {
     size_t slot;
 };
 
-/* A ring, which gives every position an owner. The owners never change. */
+/* A ring gives every position an owner. The owners never change. */
 struct rf_ownership {
     enum rf_placement placement;
-    const struct rf_listed **members; /* by slot; NULL for a free one */
+    const struct rf_listed **members; /* The index is the slot. A free slot has NULL. */
     size_t slots_count;
     const void *source;
     /* Returns an arc that begins at `first`. */
     struct rf_owned_arc (*find_arc)(const void *source, uint64_t first);
     const struct rf_set *(*find_keys)(const void *source, size_t slot, struct rf_heap *heap);
 
-    /* The arcs of the last split, which the next step usually needs again. They start zeroed. */
+    /* The next step usually needs the arcs of the last split again. They start zeroed. */
     struct rf_owned_arc *arcs;
     size_t arcs_count;
 };
@@ -59,26 +59,29 @@ struct rf_ownership {
 /* Frees `members` and `arcs`. */
 void rf_ownership_fini(struct rf_ownership *ring);
 
-/* The keys that one member owns. */
-struct rf_portion {
+struct rf_owned_keys {
     const struct rf_listed *owner;
     const struct rf_set *keys;
 };
 
 /* Divides keys among their owners, of which a NULL ring has none. The array belongs to the heap of
  * `keys`, and ends with an element without an owner. */
-const struct rf_portion *rf_ownership_split(struct rf_ownership *ring, const struct rf_set *keys);
+const struct rf_owned_keys *rf_ownership_split_by_owner(struct rf_ownership *ring,
+                                                        const struct rf_set *keys);
 
 const struct rf_set *rf_ownership_keys_of(const struct rf_ownership *ring,
                                           const struct rf_process *name, struct rf_heap *heap);
 
-/* One version of a watch's copy. */
+/* A view is one version of a watch's copy. */
 struct rf_group_view {
     bool is_current;
-    char own_addr[RF_NAME_SIZE_MAX + 1]; /* as registered; empty if it is not known yet */
-    const struct rf_listed *members;     /* sorted by id */
+    /* This member has registered this address. It is empty if that is not known yet. */
+    char own_addr[RF_NAME_SIZE_MAX + 1];
+    /* The members are sorted by id. */
+    const struct rf_listed *members;
     size_t members_count;
-    struct rf_ownership *ring; /* NULL if it is empty, or its placement is not v2 or crc32 */
+    /* The ring is NULL if it is empty, or has another placement than v2 and crc32. */
+    struct rf_ownership *ring;
 };
 
 /* These return a zeroed member if there is none. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/c/member/exclusive/rules/message.h"
+#include "client/c/member/exclusive/codec/message.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "core/encoding/bytes.h"
 
 enum {
-    MAGIC = 0x32484652, /* "RFH2" */
+    MAGIC = 0x32484652, /* These bytes spell "RFH2". */
     BODY_SIZE_MAX = 32 * 1024 * 1024,
-    HEAD_SIZE = 8, /* of an entry or a mark */
+    HEAD_SIZE = 8, /* Each entry and each mark begins with a head. */
 };
 
 /* These stand in place of the size of a key. */
@@ -49,17 +49,20 @@ enum rf_reply rf_reply_parse(const char *text)
 
 /* ---- writing ---- */
 
-static int seal_frame(struct rf_message_writer *writer)
+static void seal_frame(struct rf_message_writer *writer)
 {
     uint8_t *prefix = writer->buffer + writer->data_at - RF_FRAME_PREFIX_SIZE;
     writer->code = rf_frame_seal(writer->key, prefix, writer->end_at - writer->data_at);
     writer->end_at += RF_MAC_SIZE;
-    return writer->code;
 }
 
 int rf_message_flush(struct rf_message_writer *writer)
 {
-    if (writer->code < 0 || writer->end_at == writer->data_at || seal_frame(writer) < 0) {
+    if (writer->code < 0 || writer->end_at == writer->data_at) {
+        return writer->code;
+    }
+    seal_frame(writer);
+    if (writer->code < 0) {
         return writer->code;
     }
     const int code = writer->write(writer->context, writer->buffer + writer->piece_at,
@@ -81,7 +84,7 @@ static void append(struct rf_message_writer *writer, struct rf_slice bytes)
         writer->end_at += size;
         bytes = rf_slice_after(bytes, size);
         if (size == room) {
-            (void)rf_message_flush(writer); /* an error is kept */
+            (void)rf_message_flush(writer); /* The writer remembers an error. */
         }
     }
 }
@@ -93,36 +96,43 @@ static void append_number(struct rf_message_writer *writer, uint64_t number, siz
     append(writer, rf_slice(bytes, size));
 }
 
-static void write_ticket(struct rf_message_writer *writer, const struct rf_ticket *ticket,
-                         const char *secret, uint8_t *scratch)
+static void write_envelope(struct rf_message_writer *writer,
+                           const struct rf_handover_envelope *envelope, const char *secret,
+                           uint8_t *scratch)
 {
     memset(writer->buffer, 0, RF_MAC_SIZE);
-    writer->data_at = writer->end_at = RF_FRAME_PREFIX_SIZE;
-    writer->end_at += rf_ticket_encode_header(ticket, writer->buffer + writer->data_at);
-    if ((writer->code = rf_frame_key(secret, writer->key)) < 0 || seal_frame(writer) < 0) {
+    writer->data_at = RF_FRAME_PREFIX_SIZE;
+    writer->end_at = RF_FRAME_PREFIX_SIZE;
+    writer->end_at += rf_envelope_encode_header(envelope, writer->buffer + writer->data_at);
+    writer->code = rf_frame_key(secret, writer->key);
+    if (writer->code < 0) {
+        return;
+    }
+    seal_frame(writer);
+    if (writer->code < 0) {
         return;
     }
     writer->piece_at = RF_MAC_SIZE - 4;
     rf_store_le32(writer->buffer + writer->piece_at, MAGIC);
-    writer->end_at += 4; /* for the size of the second frame, which shares the piece */
+    writer->end_at += 4; /* The second frame shares the piece, and begins with its size. */
     writer->data_at = writer->end_at;
-    const size_t size = rf_ticket_encode_body(ticket, scratch);
+    const size_t size = rf_envelope_encode_body(envelope, scratch);
     append_number(writer, size, 4);
     append(writer, rf_slice(scratch, size));
 }
 
-int rf_message_begin(struct rf_message_writer *writer, const struct rf_ticket *ticket,
+int rf_message_begin(struct rf_message_writer *writer, const struct rf_handover_envelope *envelope,
                      const char *secret, rf_piece_fn *write, void *context)
 {
     memset(writer, 0, offsetof(struct rf_message_writer, buffer));
     writer->write = write;
     writer->context = context;
-    uint8_t *scratch = malloc(rf_ticket_encode_body(ticket, NULL));
+    uint8_t *scratch = malloc(rf_envelope_encode_body(envelope, NULL));
     if (scratch == NULL) {
         writer->code = -ENOMEM;
         return writer->code;
     }
-    write_ticket(writer, ticket, secret, scratch);
+    write_envelope(writer, envelope, secret, scratch);
     free(scratch);
     return writer->code;
 }
@@ -163,12 +173,20 @@ static void expect(struct rf_parser *parser, int at, size_t size)
 
 static int parse_header(struct rf_parser *parser)
 {
-    if (!rf_ticket_decode_header(&parser->ticket, &parser->frames.data)) {
+    const bool is_valid = rf_envelope_decode_header(&parser->envelope, &parser->frames.data);
+    if (!is_valid) {
         return RF_EMALFORMED;
     }
-    parser->frames.data.size = 0; /* later versions may add fields */
+    parser->frames.data.size = 0; /* Later versions may add fields. */
     expect(parser, RF_AT_BODY_SIZE, 4);
     return RF_PARSED_NOTHING;
+}
+
+static int parse_body(struct rf_parser *parser, struct rf_slice body)
+{
+    expect(parser, RF_AT_HEAD, HEAD_SIZE);
+    const bool is_valid = rf_envelope_decode_body(&parser->envelope, &body, &parser->heap);
+    return is_valid ? RF_PARSED_ENVELOPE : RF_EMALFORMED;
 }
 
 static int parse_head(struct rf_parser *parser, size_t key_size, size_t value_size)
@@ -178,7 +196,7 @@ static int parse_head(struct rf_parser *parser, size_t key_size, size_t value_si
         return RF_PARSED_END;
     }
     parser->entries_count++;
-    if (!rf_ticket_has_entries(&parser->ticket)) {
+    if (!rf_envelope_has_entries(&parser->envelope)) {
         return RF_EMALFORMED;
     }
     if (key_size == OVERSIZED_MARK && value_size == sizeof(parser->position)) {
@@ -205,9 +223,7 @@ static int parse_part(struct rf_parser *parser, struct rf_slice part)
         expect(parser, RF_AT_BODY, rf_load_le32(part.data));
         return parser->wanted_size > BODY_SIZE_MAX ? RF_EMALFORMED : RF_PARSED_NOTHING;
     case RF_AT_BODY:
-        expect(parser, RF_AT_HEAD, HEAD_SIZE);
-        return rf_ticket_decode_body(&parser->ticket, &part, &parser->heap) ? RF_PARSED_TICKET
-                                                                            : RF_EMALFORMED;
+        return parse_body(parser, part);
     case RF_AT_HEAD:
         return parse_head(parser, rf_load_le32(part.data), rf_load_le32(part.data + 4));
     case RF_AT_MARK:
@@ -237,9 +253,12 @@ static int collect_part(struct rf_parser *parser, struct rf_slice *input)
         return rf_collect(&parser->part, part_size(parser), input);
     }
     for (;;) {
-        int code;
-        if ((code = rf_collect(&parser->part, part_size(parser), &parser->frames.data)) != 0 ||
-            (code = rf_frame_read(&parser->frames, parser->secrets, input)) <= 0) {
+        int code = rf_collect(&parser->part, part_size(parser), &parser->frames.data);
+        if (code != 0) {
+            return code;
+        }
+        code = rf_frame_read(&parser->frames, parser->secrets, input);
+        if (code <= 0) {
             return code;
         }
     }
@@ -262,7 +281,7 @@ int rf_parser_next(struct rf_parser *parser, struct rf_slice *input)
     return event;
 }
 
-size_t rf_parser_unproven_size(const struct rf_parser *parser)
+size_t rf_parser_unauthenticated_size(const struct rf_parser *parser)
 {
     if (parser->at == RF_AT_HEADER) {
         return rf_frame_missing_size(&parser->frames);

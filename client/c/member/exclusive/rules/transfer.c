@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * transfer.c - sends transfers, and ends them. The sender is in one of these phases for each peer:
+ *
+ *                          the peer                          their requests
+ *                        accepts keys                        have finished
+ * sending sample <-> idle -----------> draining requests ----------------> sending entries
+ *                    ^  ^                                                      |    |
+ *                    |  +--- the message has ended without an end mark, so ----+    |
+ *                    |       nothing was taken                                      |
+ *                    |                                                              |
+ *                    +------------------------ awaiting outcome <-------------------+
+ *                 an answer has the outcome,                    the message has ended after its
+ *                 or none will come                             end mark, with any reply or none
+ *
+ * An answer with the outcome can also overtake the reply, and then ends "sending entries".
+ */
+#include "client/c/member/exclusive/rules/private.h"
+
+/* A member sends entries to at most this many peers at one time. */
+enum { RECEIVERS_MAX = 16 };
+
+/* Returns whether the peer counts toward RECEIVERS_MAX. */
+static bool is_active_receiver(const struct rf_outbound *out)
+{
+    const enum rf_send_phase phase = rf_outbound_phase(out);
+    return phase != RF_OUT_IDLE && phase != RF_OUT_AWAITING_OUTCOME;
+}
+
+static bool must_abandon_transfer(struct rf_machine *machine, const struct rf_handover_peer *peer)
+{
+    const struct rf_outbound *out = &peer->out;
+    if (rf_handover_peer_has_departed(peer)) {
+        return true;
+    }
+    const bool is_move_undone =
+        !machine->is_leaving && !rf_set_overlaps(out->transfer.keys, out->owed_keys);
+    if (is_move_undone && !out->transfer.has_end_mark) {
+        return true;
+    }
+    /* A member that stays in the group waits for as long as the receiver is listed as running. */
+    if (rf_handover_peer_is_running(peer) && !machine->is_leaving) {
+        return false;
+    }
+    return rf_machine_is_due(machine, out->silent_since_ns + machine->timeout_ns);
+}
+
+/* Aborts a message without progress, and ends a transfer whose outcome is not worth waiting for. */
+static void supervise_transfer(struct rf_machine *machine, struct rf_handover_peer *peer)
+{
+    struct rf_outbound *out = &peer->out;
+    if (out->entries_message != NULL &&
+        rf_machine_is_due(machine, out->entries_message->deadline_ns)) {
+        rf_machine_abort(machine, &out->entries_message);
+        rf_machine_handle_entries_reply(machine, peer, RF_REPLY_NONE);
+    }
+    if (out->transfer.is_open && must_abandon_transfer(machine, peer)) {
+        rf_machine_abandon_transfer(machine, peer);
+    }
+}
+
+/* Drops the keys for a plain member, which serves them without waiting for their entries. The keys
+ * for a member of version 1 stay pending, because that member gets no offers. */
+static void assign_to_owner(struct rf_machine *machine, struct rf_handover_peer *peer,
+                            const struct rf_set *keys)
+{
+    if (peer->member.version == RF_NO_HANDOVER) {
+        rf_machine_report_loss(machine, keys, RF_KEYS_LOST_TO_PLAIN_MEMBER, &peer->member);
+        rf_machine_drop(machine, keys);
+        return;
+    }
+    peer->out.pending_keys = keys;
+}
+
+/* Computes the owed and the pending keys of each peer. */
+static void assign_keys(struct rf_machine *machine)
+{
+    RF_PEERS_EACH(peer, machine) {
+        peer->out.owed_keys = NULL;
+        peer->out.pending_keys = NULL;
+    }
+    if (rf_machine_has_given_up(machine)) {
+        return;
+    }
+    const struct rf_set *sending = rf_machine_sending_keys(machine);
+    const struct rf_owned_keys *owed = rf_ownership_split_by_owner(
+        machine->view.ring, rf_set_minus(machine->stored, machine->owned));
+    for (; owed->owner != NULL; owed++) {
+        struct rf_handover_peer *peer = rf_machine_ensure_peer(machine, &owed->owner->name);
+        peer->out.owed_keys = owed->keys;
+        if (machine->fallback_receiver == NULL) {
+            assign_to_owner(machine, peer, rf_set_minus(owed->keys, sending));
+        }
+    }
+    if (machine->fallback_receiver != NULL) {
+        machine->fallback_receiver->out.pending_keys = rf_set_minus(machine->stored, sending);
+    }
+}
+
+static void send_transfer(struct rf_machine *machine, struct rf_handover_peer *peer,
+                          const struct rf_set *keys)
+{
+    struct rf_outbound *out = &peer->out;
+    rf_machine_apply_uses(machine);
+    const uint64_t number = rf_machine_next_message_number(machine);
+    struct rf_handover_envelope envelope = {
+        .kind = RF_MESSAGE_TRANSFER,
+        .number = number,
+        .keys.ranges = keys,
+        .labels = rf_labels_within(machine->labels, keys),
+    };
+    out->last_transfer_number = envelope.number;
+    out->pending_keys = rf_set_minus(out->pending_keys, keys);
+    rf_machine_send_entries(machine, peer, &envelope);
+    out->transfer = (struct rf_sent_transfer){
+        .is_open = true,
+        .number = envelope.number,
+        .keys = keys,
+        .timestamp = out->entries_message->envelope.timestamp,
+    };
+}
+
+static void stop_next_batch(struct rf_machine *machine, struct rf_outbound *out)
+{
+    const struct rf_set *batch = rf_machine_take_next_batch(machine, out);
+    if (batch == NULL) {
+        return;
+    }
+    out->stopped_keys = rf_set_union(out->stopped_keys, batch);
+    out->is_draining = true;
+    out->drain_deadline_ns = machine->now_ns + machine->retry_interval_ns / 10;
+    rf_machine_update_served_keys(machine);
+}
+
+/* Stops a batch, and sends it when its requests have finished. Keys that are still busy at the
+ * deadline stay stopped, and follow in a later transfer. */
+static void drain_batch(struct rf_machine *machine, struct rf_handover_peer *peer)
+{
+    struct rf_outbound *out = &peer->out;
+    if (rf_outbound_phase(out) == RF_OUT_IDLE) {
+        stop_next_batch(machine, out);
+    }
+    const struct rf_set *busy = rf_machine_busy_keys(machine, out->stopped_keys);
+    busy =
+        rf_set_union(busy, rf_set_intersect(out->stopped_keys, rf_machine_clearing_keys(machine)));
+    if (busy != NULL && !rf_machine_is_due(machine, out->drain_deadline_ns)) {
+        return;
+    }
+    const struct rf_set *drained = rf_set_minus(out->stopped_keys, busy);
+    out->stopped_keys = busy;
+    out->is_draining = false;
+    if (drained != NULL) {
+        send_transfer(machine, peer, drained);
+    }
+}
+
+struct turn {
+    struct rf_handover_peer *peer;
+    size_t index; /* The index keeps the order stable. */
+};
+
+static int compare_turns(const void *a, const void *b)
+{
+    const struct turn *first = a;
+    const struct turn *second = b;
+    if (first->peer->out.last_transfer_number != second->peer->out.last_transfer_number) {
+        return first->peer->out.last_transfer_number < second->peer->out.last_transfer_number ? -1
+                                                                                              : 1;
+    }
+    return (first->index > second->index) - (first->index < second->index);
+}
+
+/* Returns the authenticated peers, in an array that the caller frees. They
+ * take turns, so that none waits for all batches of the others. */
+static struct turn *list_turns(const struct rf_machine *machine, size_t *ret_count)
+{
+    struct turn *turns = NULL;
+    size_t count = 0;
+    RF_PEERS_EACH(peer, machine) {
+        if (peer->out.is_authenticated) {
+            turns = rf_realloc_waiting(turns, (count + 1) * sizeof(turns[0]));
+            turns[count] = (struct turn){peer, count};
+            count++;
+        }
+    }
+    if (count > 1) {
+        qsort(turns, count, sizeof(turns[0]), compare_turns);
+    }
+    *ret_count = count;
+    return turns;
+}
+
+static void start_messages(struct rf_machine *machine)
+{
+    unsigned active_count = 0;
+    RF_PEERS_EACH(peer, machine) {
+        if (is_active_receiver(&peer->out)) {
+            active_count++;
+        }
+    }
+    size_t count;
+    struct turn *turns = list_turns(machine, &count);
+    for (size_t i = 0; i < count; i++) {
+        struct rf_handover_peer *peer = turns[i].peer;
+        const struct rf_outbound *out = &peer->out;
+        const bool may_start =
+            rf_outbound_phase(out) == RF_OUT_IDLE && active_count < RECEIVERS_MAX;
+        const bool may_proceed = may_start || rf_outbound_phase(out) == RF_OUT_DRAINING_REQUESTS;
+        if (!may_proceed) {
+            continue;
+        }
+        if (out->has_accepted) {
+            drain_batch(machine, peer);
+        }
+        if (rf_outbound_phase(out) == RF_OUT_IDLE) {
+            rf_machine_start_sample(machine, peer);
+        }
+        if (may_start && is_active_receiver(out)) {
+            active_count++;
+        }
+    }
+    free(turns);
+}
+
+void rf_machine_hand_over(struct rf_machine *machine)
+{
+    RF_PEERS_EACH(peer, machine) {
+        supervise_transfer(machine, peer);
+    }
+    rf_machine_choose_fallback_receiver(machine);
+    assign_keys(machine);
+    RF_PEERS_EACH(peer, machine) {
+        rf_outbound_trim_batches(&peer->out);
+        rf_machine_supervise_sample(machine, peer);
+    }
+    start_messages(machine);
+}
+
+bool rf_machine_packed(struct rf_machine *machine, const struct rf_outgoing *message,
+                       struct rf_pack_result result)
+{
+    struct rf_handover_peer *peer = rf_machine_find_peer(machine, &message->envelope.receiver);
+    const bool is_aborted = peer == NULL || peer->out.entries_message != message;
+    if (is_aborted) {
+        return false;
+    }
+    struct rf_sent_transfer *transfer = &peer->out.transfer;
+    if (rf_outbound_phase(&peer->out) == RF_OUT_SENDING_SAMPLE) {
+        return !result.has_failed;
+    }
+    if (result.has_failed) {
+        transfer->failure = RF_CAUSE_PACK_FAILS;
+        return false;
+    }
+    if (result.oversized != NULL) {
+        transfer->failure = RF_CAUSE_OVERSIZED;
+    }
+    transfer->has_end_mark = true;
+    transfer->has_no_entries = result.size.count == 0 && result.oversized == NULL;
+    peer->out.batch_share = rf_machine_next_batch_share(machine, transfer->keys, result.size);
+    return true;
+}
+
+static struct rf_sent_transfer close_transfer(struct rf_machine *machine,
+                                              struct rf_handover_peer *peer)
+{
+    const struct rf_sent_transfer transfer = peer->out.transfer;
+    rf_machine_abort(machine, &peer->out.entries_message);
+    peer->out.transfer = (struct rf_sent_transfer){0};
+    return transfer;
+}
+
+static enum rf_cause why_not_taken(const struct rf_sent_transfer *transfer)
+{
+    if (transfer->failure != RF_CAUSE_NONE) {
+        return transfer->failure;
+    }
+    return transfer->has_end_mark ? RF_CAUSE_REJECTED : RF_CAUSE_INTERRUPTED;
+}
+
+/* Drops the keys that the peer has taken. The step then serves the others until their retry. */
+static void finish_transfer(struct rf_machine *machine, struct rf_handover_peer *peer,
+                            const struct rf_set *taken)
+{
+    struct rf_outbound *out = &peer->out;
+    const struct rf_sent_transfer transfer = close_transfer(machine, peer);
+    taken = rf_set_intersect(taken, transfer.keys);
+    if (taken != NULL) {
+        rf_machine_drop_sent_keys(machine, taken);
+        out->failure_count = 0;
+        out->last_failure = RF_CAUSE_NONE;
+        machine->last_progress_at_ns = machine->now_ns;
+        out->stuck_since_ns = machine->now_ns;
+        machine->stats.sent++;
+        machine->host->log(machine->context, RF_KEYS_SENT, &peer->member, taken);
+    }
+    const struct rf_set *rest = rf_set_minus(transfer.keys, taken);
+    if (rest != NULL) {
+        out->last_failure = why_not_taken(&transfer);
+        rf_machine_back_off(machine, peer);
+        rf_outbound_add_failed_batch(out, rest);
+    }
+}
+
+void rf_machine_handle_entries_reply(struct rf_machine *machine, struct rf_handover_peer *peer,
+                                     enum rf_reply reply)
+{
+    peer->out.next_offer_at_ns = 0;
+    peer->out.is_authenticated = false;
+    if (reply != RF_REPLY_OK) {
+        machine->stats.messages_failed++;
+    }
+    struct rf_sent_transfer *transfer = &peer->out.transfer;
+    if (!transfer->is_open) {
+        rf_machine_handle_sample_reply(machine, peer, reply);
+        return;
+    }
+    if (reply != RF_REPLY_OK && transfer->failure == RF_CAUSE_NONE) {
+        transfer->failure = reply == RF_REPLY_GONE ? RF_CAUSE_DECLINED : RF_CAUSE_INTERRUPTED;
+    }
+    if (!transfer->has_end_mark) {
+        finish_transfer(machine, peer, NULL);
+    }
+}
+
+void rf_machine_handle_outcome(struct rf_machine *machine, struct rf_handover_peer *peer,
+                               const struct rf_handover_envelope *answer)
+{
+    if (!peer->out.transfer.is_open) {
+        return;
+    }
+    /* A peer draws a new nonce after it has forgotten this member, and with it the outcome. */
+    if (answer->nonce != peer->out.peer_nonce) {
+        rf_machine_abandon_transfer(machine, peer);
+    } else if (answer->transfer_number == peer->out.transfer.number) {
+        finish_transfer(machine, peer, answer->keys.ranges);
+    }
+}
+
+void rf_machine_abandon_transfer(struct rf_machine *machine, struct rf_handover_peer *peer)
+{
+    if (!peer->out.transfer.has_end_mark) {
+        finish_transfer(machine, peer, NULL);
+        return;
+    }
+    const struct rf_sent_transfer transfer = close_transfer(machine, peer);
+    if (transfer.has_no_entries) {
+        /* Nothing can be lost, and the drop clears any cache that the application has. */
+        rf_machine_drop_sent_keys(machine, transfer.keys);
+        return;
+    }
+    rf_machine_mark_in_doubt(machine, transfer.keys, transfer.timestamp);
+    machine->host->log(machine->context, RF_KEYS_KEPT_IN_DOUBT, &peer->member, transfer.keys);
+}
