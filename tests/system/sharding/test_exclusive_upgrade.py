@@ -26,7 +26,7 @@ def old_command(language, directory):
     libraries = release_tree("0.3.0", "client/libregfast.so") / "build/release/client"
     if language == "c":
         source = with_option(
-            tree / "client/examples/counter.c", ".refuse_version_1 =", '.first_copy = getenv("FIRST_COPY")'
+            tree / "client/examples/counter.c", ".refuse_version_1 =", '.first_copy = getenv("FIRST_COPY") != NULL'
         )
         flags = "-D_GNU_SOURCE", f"-I{tree}/client/c", f"-L{libraries}", f"-Wl,-rpath,{libraries}"
         run("cc", "-o", program, "-xc", "-", *flags, "-lregfast", "-pthread", input=source)
