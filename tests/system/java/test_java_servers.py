@@ -4,12 +4,13 @@
 import concurrent.futures
 import contextlib
 import http.client
+import itertools
 import re
 import socket
 
 import pytest
 from harness import TIMEOUT_S, TOP, refuses, run, until
-from harness.handover import GROUP, SECRET, Message, Peer, post, send
+from harness.handover import ALL, GROUP, SECRET, Message, Peer, post, send
 from harness.java import class_path, counters_program
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime]  # a handover has a time limit
@@ -150,20 +151,38 @@ def test_waiting_requests_leave_a_thread_for_their_transfer(cluster, registry, s
     assert [add(member, key) for key in KEYS] == [1] * len(KEYS)
     peer = Peer(cluster, registry)
     peer.register()
-    transfer = peer.await_message("transfer")
-    key = transfer.entries[0][0]
+    first = peer.await_message("offer")
+    header = dict(sender=first.receiver, receiver=first.sender, addr=peer.addr, nonce=1, echo=first.nonce)
+    numbers = itertools.count(1)
 
-    def message(kind, *entries):
-        return send(
-            member.addr, Message(kind, transfer.receiver, transfer.sender, 1, transfer.ranges, list(entries)).encode()
-        )
+    def tell(kind, number, **fields):
+        return send(member.addr, Message(kind, number=number, **header, **fields).encode())
+
+    def take_keys():
+        """Answers the last offer, and returns whether the member has no further keys for the peer."""
+        offer = peer.of_kind("offer")[-1]
+        outcome = {}
+        if "ended" in offer.flags:
+            outcome = dict(transfer=offer.transfer, ranges=ALL)
+        tell("answer", offer.number, flags={"accepted"}, **outcome)
+        return not offer.ranges
+
+    def offer_keys():
+        """Offers the keys back, and returns whether the member has accepted them."""
+        assert tell("offer", next(numbers), ranges=first.ranges) == "ok"
+        return "accepted" in peer.await_message("answer").flags
+
+    until(take_keys, "the peer has taken its keys")
+    transfer = next(message for message in peer.of_kind("transfer") if message.entries)
+    key = transfer.entries[0][0]
+    returned = dict(labels=transfer.labels, entries=[(key, b"5")])
 
     peer.register(weight=0)
-    until(lambda: message("offer") == "ok", "the offer is accepted")
+    until(offer_keys, "the offer is accepted")
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         requests = [pool.submit(post, member.addr, f"/{key.decode()}") for _ in range(8)]
         until(lambda: sum(request.done() for request in requests) == 6, "all but two requests are refused")
-        until(lambda: message("transfer", (key, b"5")) == "ok", "the transfer is installed")
+        until(lambda: tell("transfer", next(numbers), **returned) == "ok", "the transfer is installed")
         responses = [request.result() for request in requests]
     assert sorted(response.text for response in responses if response.status != 421) == ["member 6\n", "member 7\n"]
 
