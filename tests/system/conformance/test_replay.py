@@ -16,7 +16,7 @@ STORED_RECORDING = TOP / "tests/sim/handover/recording.txt"
 def program(request, build):
     """The command of a program that replays the recording on its standard input."""
     if request.param == "java":
-        return java_program("regfast.internal.exclusive.Replay", "-XX:TieredStopAtLevel=4")
+        return java_program("regfast.internal.exclusive.rules.Replay", "-XX:TieredStopAtLevel=4")
     return [build.dir / "tests/replay_rules"]
 
 

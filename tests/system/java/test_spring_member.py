@@ -134,7 +134,7 @@ def test_the_exclusive_handover_loses_no_write(cluster, boot):
 
     gateway = spring.start(cluster, boot, "gateway-webflux", {"regfast.registries": registry.addr})
     first = start("a")
-    until(lambda: gateway.ready().request("GET", "/echo", "any").status == 200, "the group is founded")
+    until(lambda: gateway.ready().request("GET", "/echo", "any").status == 200, "the group is bootstrapped")
     with spring.Load(
         gateway, lambda n: ("/count-later" if n % 3 else "/count", f"user-{n % 50}"), per_second=100
     ) as load:
@@ -175,7 +175,7 @@ def test_only_the_readiness_probe_fails_until_a_member_has_its_keys(cluster, boo
         return [member.request("GET", path).status for path in paths]
 
     first = start_counter(cluster, boot, registry, "a", settings).ready()
-    until(lambda: statuses(first) == [200] * 4, "the founder is ready")
+    until(lambda: statuses(first) == [200] * 4, "the first member is ready")
     canary = start_counter(
         cluster, boot, registry, "b", settings | {"handover.secret": "the secret of another group"}
     ).ready()
@@ -200,7 +200,7 @@ def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_ser
             "server.tomcat.threads.min-spare": 2,
         },
     ).ready()
-    until(lambda: member.request("POST", "/count", "key").status == 200, "the group is founded")
+    until(lambda: member.request("POST", "/count", "key").status == 200, "the group is bootstrapped")
 
     def begin(start):
         connection = cluster.enter(socket.create_connection(("127.0.0.1", member.port), TIMEOUT_S))
@@ -233,7 +233,7 @@ def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
     member = start_counter(
         cluster, boot, registry, "a", {"spring.profiles.active": "exclusive", "handover.secret": SECRET}
     ).ready()
-    until(lambda: member.request("POST", "/count", "key").status == 200, "the group is founded")
+    until(lambda: member.request("POST", "/count", "key").status == 200, "the group is bootstrapped")
     entries = [(b"key", bytes(1 << 20))] * 24
     receiver = "a", registry.members("counter")["a"]["instance"]
     addr = f"127.0.0.1:{member.port}"
@@ -268,7 +268,7 @@ def test_the_filter_guards_the_path_the_size_of_keys_and_the_header_of_refusals(
             "server.servlet.context-path": "/app",
         },
     ).ready()
-    until(lambda: member.request("POST", "/app/count", "k" * 65264).status == 200, "the group is founded")
+    until(lambda: member.request("POST", "/app/count", "k" * 65264).status == 200, "the group is bootstrapped")
     assert member.request("POST", "/app/count", "k" * 65265).status == 400
     assert member.request("POST", "/app/.regfast/handover").status != 404
     assert member.request("POST", "/app/.regfast/h%61ndover").status == 404

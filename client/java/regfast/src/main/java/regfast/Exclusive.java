@@ -118,7 +118,7 @@ public final class Exclusive {
 
     /** Why keys start without entries, or may lack writes. */
     public enum Reason {
-        /** This member has founded the group. */
+        /** This member has bootstrapped the group. */
         NEW_GROUP,
         /** The member that held them has failed. */
         CRASH,

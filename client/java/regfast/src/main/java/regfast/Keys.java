@@ -4,7 +4,7 @@ package regfast;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.util.List;
-import regfast.internal.exclusive.KeySet;
+import regfast.internal.exclusive.rules.KeySet;
 
 /** A set of keys, whether or not they have entries. It never changes. */
 public interface Keys {

@@ -35,8 +35,8 @@ public interface Registration extends AutoCloseable {
 
     /**
      * Returns why an exclusive member is not ready, with the code {@code NOT_READY}. It is ready
-     * once it has founded its group or has received its keys, and from then on until it has left,
-     * also while no registry is reachable. Use it for a readiness probe, so that a broken
+     * once it has bootstrapped its group or has received its keys, and from then on until it has
+     * left, also while no registry is reachable. Use it for a readiness probe, so that a broken
      * deployment stops. Never pass it to {@link #setUnhealthy}, because an unhealthy member gets no
      * keys.
      *

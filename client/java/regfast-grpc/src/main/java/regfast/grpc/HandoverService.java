@@ -69,7 +69,8 @@ public final class HandoverService implements BindableService {
         return new ServerCall.Listener<>() {
             @Override
             public void onMessage(byte[] chunk) {
-                // A larger chunk ends the message, because the budget does not cover it.
+                // A larger chunk ends the message, so that an unauthenticated sender gets
+                // only a small buffer.
                 chunks.queue.add(
                         chunk.length <= MAX_CHUNK_SIZE ? Optional.of(chunk) : Optional.empty());
             }

@@ -102,7 +102,7 @@ public final class OwnershipGuard {
     }
 
     private static Reply replyOf(String word) {
-        int status = regfast.internal.exclusive.Reply.of(word).httpStatus();
+        int status = regfast.internal.exclusive.rules.Reply.of(word).httpStatus();
         return new Reply(status, Map.of("Content-Type", TEXT), word);
     }
 

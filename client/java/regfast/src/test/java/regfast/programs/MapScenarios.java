@@ -88,12 +88,12 @@ public final class MapScenarios {
 
     private void checkAll() throws Exception {
         assertFails(Code.NOT_READY, () -> first.get("a"));
-        Registration founder = join("counts", 1, first);
+        Registration firstMember = join("counts", 1, first);
         assertThrows(IllegalArgumentException.class, () -> join("counts", 2, first));
         updatesAreAtomic();
-        runEndsAfterItsTask(founder);
-        Registration heir = aTaskSavesBeforeItsKeyMoves(founder);
-        aClosedMapStaysClosed(heir);
+        runEndsAfterItsTask(firstMember);
+        Registration successor = aTaskSavesBeforeItsKeyMoves(firstMember);
+        aClosedMapStaysClosed(successor);
         valuesAreCopiedAndLimited();
     }
 
@@ -137,7 +137,7 @@ public final class MapScenarios {
         first.delete("a");
     }
 
-    private Registration aTaskSavesBeforeItsKeyMoves(Registration founder) throws Exception {
+    private Registration aTaskSavesBeforeItsKeyMoves(Registration firstMember) throws Exception {
         List<String> keys = IntStream.range(0, KEYS).mapToObj(i -> "key-" + i).toList();
         keys.forEach(key -> add(first, key));
         CountDownLatch started = new CountDownLatch(1);
@@ -147,21 +147,24 @@ public final class MapScenarios {
                     addAfterInterrupt("task");
                 };
         Future<?> run =
-                inBackground(() -> assertFails(Code.CLOSED, () -> founder.run("task", task)));
+                inBackground(() -> assertFails(Code.CLOSED, () -> firstMember.run("task", task)));
         started.await();
 
-        Registration heir = join("counts", 2, second);
+        Registration successor = join("counts", 2, second);
         String moved =
-                keys.stream().filter(key -> heir.ownership(key).mine()).findAny().orElseThrow();
+                keys.stream()
+                        .filter(key -> successor.ownership(key).mine())
+                        .findAny()
+                        .orElseThrow();
         assertFails(Code.MISDIRECTED, () -> add(first, moved));
-        founder.shutdown().join();
+        firstMember.shutdown().join();
         run.get();
         assertFails(Code.CLOSED, () -> first.get("task"));
         assertEquals(Optional.of(1L), second.get("task"));
         keys.forEach(key -> assertEquals(Optional.of(1L), second.get(key)));
         assertEquals(List.of(0, KEYS + 1), List.of(first.size(), second.size()));
-        assertTrue(founder.handoverStats().sent() > 2);
-        return heir;
+        assertTrue(firstMember.handoverStats().sent() > 2);
+        return successor;
     }
 
     private void aClosedMapStaysClosed(Registration member) {

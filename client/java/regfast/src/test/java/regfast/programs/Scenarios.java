@@ -184,9 +184,9 @@ public final class Scenarios {
     }
 
     private KeepingMember found() throws InterruptedException {
-        KeepingMember founder = new KeepingMember(client, service("a", 1));
-        until(() -> founder.registration.member().filter(Member::inRing).isPresent());
-        return founder;
+        KeepingMember firstMember = new KeepingMember(client, service("a", 1));
+        until(() -> firstMember.registration.member().filter(Member::inRing).isPresent());
+        return firstMember;
     }
 
     private void successorWithoutServer() throws InterruptedException {

@@ -5,19 +5,22 @@ import java.io.IOException;
 import java.io.OutputStream;
 import regfast.Exclusive;
 import regfast.internal.Interrupter;
+import regfast.internal.exclusive.rules.Envelope;
+import regfast.internal.exclusive.rules.Message;
+import regfast.internal.exclusive.rules.MessageWriter;
 
 /**
  * One attempt to send a message. An abort interrupts the transport, but never the store's own code,
  * whose next write fails instead.
  */
 final class Delivery {
-    private final Keeper keeper;
-    private final Outgoing message;
+    private final MachineHost host;
+    private final Message message;
     private final Exclusive options;
     private final Interrupter interrupter = new Interrupter();
 
-    Delivery(Keeper keeper, Outgoing message, Exclusive options) {
-        this.keeper = keeper;
+    Delivery(MachineHost host, Message message, Exclusive options) {
+        this.host = host;
         this.message = message;
         this.options = options;
     }
@@ -26,7 +29,7 @@ final class Delivery {
     String send() throws IOException, InterruptedException {
         interrupter.enter();
         try {
-            return options.sender().send(message.ticket.group, message.address, this::writeTo);
+            return options.sender().send(message.envelope.group, message.address, this::writeTo);
         } finally {
             interrupter.exit();
         }
@@ -38,11 +41,14 @@ final class Delivery {
 
     private void writeTo(OutputStream transport) throws IOException {
         interrupter.exit();
-        Ticket ticket = message.ticket;
+        Envelope envelope = message.envelope;
         OutputStream out = new AbortableStream(transport);
-        MessageWriter writer = new MessageWriter(out, ticket, options.secrets().get(0));
-        if (ticket.kind.hasEntries() && !keeper.pack(message, writer)) {
-            throw new IOException("its entries could not all be packed");
+        MessageWriter writer = new MessageWriter(out, envelope, options.secrets().get(0));
+        if (envelope.kind.hasEntries()) {
+            boolean mayEnd = host.pack(message, writer);
+            if (!mayEnd) {
+                throw new IOException("its entries could not all be packed");
+            }
         }
         writer.finish();
         interrupter.enter();
@@ -57,8 +63,9 @@ final class Delivery {
 
         @Override
         public void flush() throws IOException {
-            if (!message.ticket.kind.hasEntries()) {
-                return; // the transport may send the whole request at once
+            if (!message.envelope.kind.hasEntries()) {
+                // Without a flush, the transport can send the whole request at once.
+                return;
             }
             interrupter.enter();
             try {

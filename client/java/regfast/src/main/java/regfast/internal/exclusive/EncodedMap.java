@@ -17,17 +17,18 @@ import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.internal.Checks;
 import regfast.internal.Errors;
+import regfast.internal.exclusive.rules.MessageReader;
 import regfast.internal.handover.Admissions;
 
 /** The part of a map that does not depend on the type of its values. */
 public final class EncodedMap implements Exclusive.Store {
-    private record Attachment(Keeper keeper, MapEntries entries, KeyLocks locks) {
+    private record Attachment(MachineHost host, MapEntries entries, KeyLocks locks) {
         Admission admit(byte[] key) {
             if (key.length > Checks.MAX_KEY_SIZE) {
                 throw Errors.keyTooLong(key);
             }
             try {
-                return Admissions.await(keeper.acquire(key, Gate.Use.ACCESS));
+                return Admissions.await(host.acquire(key, Gate.Use.ACCESS));
             } catch (RegfastException refusal) {
                 checkOpen();
                 throw refusal;
@@ -35,7 +36,7 @@ public final class EncodedMap implements Exclusive.Store {
         }
 
         void checkOpen() {
-            if (keeper.gate().hasEnded()) {
+            if (host.gate().hasEnded()) {
                 throw new RegfastException(
                         Code.CLOSED,
                         "the map's member has left its group; retry at the key's owner");
@@ -43,7 +44,7 @@ public final class EncodedMap implements Exclusive.Store {
         }
 
         byte[] load(byte[] key) {
-            byte[] value = entries.get(keeper.gate().placement(), key);
+            byte[] value = entries.get(host.gate().placement(), key);
             return value == null ? null : value.clone();
         }
 
@@ -59,23 +60,27 @@ public final class EncodedMap implements Exclusive.Store {
                         Code.INVALID,
                         text.formatted(name, value.length, MessageReader.MAX_VALUE_SIZE));
             }
-            checkOpen(); // the member may have left during the change
-            entries.set(keeper.gate().placement(), key, value == null ? null : value.clone());
+            // The member may have left during the change.
+            checkOpen();
+            entries.set(host.gate().placement(), key, value == null ? null : value.clone());
         }
     }
 
-    public volatile BiConsumer<Keys, Reason> onReset; // may be null
-    public volatile BiConsumer<Keys, Reason> onConflict; // may be null
+    // These functions are null unless the application has set them.
+    public volatile BiConsumer<Keys, Reason> onReset;
+    public volatile BiConsumer<Keys, Reason> onConflict;
 
     private final ExclusiveMap.Decoder<?> decoder;
-    private volatile Attachment attachment; // null before the registration
+
+    /** The attachment is null before the registration. */
+    private volatile Attachment attachment;
 
     public EncodedMap(ExclusiveMap.Decoder<?> decoder) {
         this.decoder = decoder;
     }
 
     /** Returns the empty store of a new member. */
-    synchronized MapEntries attach(Keeper keeper, Duration limit) {
+    synchronized MapEntries attach(MachineHost host, Duration timeout) {
         if (attachment != null) {
             throw new IllegalArgumentException(
                     "exclusive: the map has been registered before; create one for each"
@@ -87,7 +92,7 @@ public final class EncodedMap implements Exclusive.Store {
                             + " lack writes; set both");
         }
         attachment =
-                new Attachment(keeper, new MapEntries(this), new KeyLocks(limit.multipliedBy(2)));
+                new Attachment(host, new MapEntries(this), new KeyLocks(timeout.multipliedBy(2)));
         return attachment.entries();
     }
 

@@ -8,10 +8,13 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BiConsumer;
+import regfast.internal.exclusive.rules.Event;
+import regfast.internal.exclusive.rules.Peer;
+import regfast.internal.exclusive.rules.Ranges;
 
 /** Logs what happens to keys. The batches for one peer share a line each second. */
 final class EventLog {
-    private static final long INTERVAL = TimeUnit.SECONDS.toNanos(1);
+    private static final long FLUSH_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
     private record Line(Event event, String suffix) {
         String text(double share) {
@@ -33,19 +36,17 @@ final class EventLog {
 
     /** The peer may be null. */
     void add(long now, Event event, Peer peer, Ranges keys) {
-        String suffix = "";
-        if (peer != null) {
-            suffix = ", peer " + peer.name.id() + " at " + peer.address;
-        }
+        String suffix = peer == null ? "" : ", peer " + peer;
         Line line = new Line(event, suffix);
         boolean isMove = event == Event.SENT || event == Event.RECEIVED;
         if (!isMove) {
-            flush(); // keeps the lines in order
+            // The earlier moves come first, so that the lines stay in order.
+            flush();
             log.accept(WARNING, line.text(keys.share()));
             return;
         }
         shares.merge(line, keys.share(), Double::sum);
-        flushAt = Math.min(flushAt, now + INTERVAL);
+        flushAt = Math.min(flushAt, now + FLUSH_INTERVAL_NANOS);
     }
 
     void flushIfDue(long now) {

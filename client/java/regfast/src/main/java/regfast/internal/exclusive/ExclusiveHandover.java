@@ -17,6 +17,8 @@ import regfast.Service;
 import regfast.internal.Errors;
 import regfast.internal.HostPort;
 import regfast.internal.Task;
+import regfast.internal.exclusive.rules.Reply;
+import regfast.internal.exclusive.rules.View;
 import regfast.internal.handover.Listed;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.lease.Lease;
@@ -28,20 +30,20 @@ import regfast.internal.watch.GroupWatch;
 /** Runs the exclusive handover of a member, whose lifecycle joins and leaves for it. */
 public final class ExclusiveHandover {
 
-    /** A copy stops being current without an event. */
+    /** Steps are periodic, because no event says that the watch is no longer current. */
     private static final Duration MAX_STEP_INTERVAL = Duration.ofSeconds(1);
 
     private final Lease lease;
     private final GroupWatch watch;
     private final MemberLog log;
     private final Listed listed;
-    private final Keeper keeper;
+    private final MachineHost host;
     private final Inbox inbox;
     private final Views views;
     private final Runnable closeRegistration;
     private Task following;
 
-    // The last snapshot and its summary belong to that task.
+    // The last snapshot and its summary belong to the task that follows the watch.
     private GroupSnapshot snapshot;
     private Group.Copy copy = Group.Copy.NONE;
 
@@ -57,8 +59,8 @@ public final class ExclusiveHandover {
         this.watch = watch;
         log = new MemberLog(service);
         listed = new Listed(service, lease.instance());
-        keeper = new Keeper(service, lease, watch.threads());
-        inbox = new Inbox(service, keeper);
+        host = new MachineHost(service, lease, watch.threads());
+        inbox = new Inbox(service, host);
         views = new Views(log);
     }
 
@@ -69,13 +71,13 @@ public final class ExclusiveHandover {
                     "the exclusive handover has no secret, so whoever reaches this member can read"
                             + " and replace its state; call Exclusive.Builder.secret");
         }
-        watch.listen(keeper::wake);
+        watch.listen(host::wake);
         following = watch.threads().submit(() -> Errors.repeat(this::follow));
     }
 
     /** Shows the watch to the machine, takes a step, and waits until the next one is due. */
     private boolean follow() throws InterruptedException {
-        if (keeper.isBroken()) {
+        if (host.isBroken()) {
             watch.threads().callbacks().execute(closeRegistration);
             log.log(ERROR, "ends as crashed, because an error has broken its handover; restart it");
             return false;
@@ -89,17 +91,17 @@ public final class ExclusiveHandover {
             snapshot = latest;
         }
         Optional<RegfastException> refusal = watch.error().filter(Errors::isRefusal);
-        String obstacle = refusal.map(Throwable::getMessage).orElse(null);
+        String refusalText = refusal.map(Throwable::getMessage).orElse(null);
         boolean isUnknown = latest == null && watch.isNotSynchronized();
-        long delay = keeper.step(view, new Group(copy, isUnknown, obstacle));
+        long delay = host.step(view, new Group(copy, isUnknown, refusalText));
         refusal.ifPresent(e -> lease.explainDelay("the exclusive handover must read the group", e));
         lease.changed();
         inbox.expire();
-        keeper.awaitStep(Math.min(delay, MAX_STEP_INTERVAL.toNanos()));
+        host.awaitStep(Math.min(delay, MAX_STEP_INTERVAL.toNanos()));
         return true;
     }
 
-    /** Is empty until a missing host has been filled in. */
+    /** Returns an empty string while the address still lacks its host. */
     private String ownAddress() {
         String address = lease.wanted().address();
         return HostPort.parse(address).orElseThrow().isUnspecified() ? "" : address;
@@ -107,40 +109,40 @@ public final class ExclusiveHandover {
 
     /** Reports that the member's health has changed, or that it has begun to leave. */
     public void wake() {
-        keeper.wake();
+        host.wake();
     }
 
     /** Also closes the lifecycle, whose outcome then says whether keys were left behind. */
     public void close() {
         following.stop();
-        keeper.report();
+        host.report();
         lease.report(Lifecycle::close);
         inbox.close();
-        keeper.close();
+        host.close();
     }
 
-    /** Returns whether the member holds exactly the keys that it owns, and none are moving. */
+    /** Returns whether the member serves exactly the keys that it owns, and none are moving. */
     public boolean isSettled() {
-        return keeper.apply(machine -> machine.status.isSettled());
+        return host.apply(machine -> machine.status().isSettled());
     }
 
     /** Returns whether the current thread installs, drops or resets keys. */
     public boolean isCallingStore() {
-        return keeper.isCallingStore();
+        return host.isCallingStore();
     }
 
     public boolean holds(byte[] key) {
-        return keeper.holds(key);
+        return host.holds(key);
     }
 
     /** The future may complete under a lock, so no user code may depend on it directly. */
     public CompletableFuture<Admission> acquire(byte[] key, boolean isStream) {
-        return keeper.acquire(key, isStream ? Gate.Use.STREAM : Gate.Use.REQUEST);
+        return host.acquire(key, isStream ? Gate.Use.STREAM : Gate.Use.REQUEST);
     }
 
-    /** Runs a task whenever its key is held, and returns when the registration has ended. */
+    /** Runs a task whenever its key is served, and returns when the registration has ended. */
     public void run(String key, KeyTask task) throws InterruptedException {
-        TaskRun.repeat(keeper.gate(), key, task);
+        TaskRun.repeat(host.gate(), key, task);
     }
 
     public Reply receive(InputStream message) {
@@ -153,18 +155,18 @@ public final class ExclusiveHandover {
     }
 
     public HandoverStats stats() {
-        return keeper.apply(machine -> machine.status.stats());
+        return host.apply(machine -> machine.status().stats());
     }
 
     public Optional<String> whyNotReady() {
-        if (keeper.isBroken()) {
+        if (host.isBroken()) {
             return Optional.of("an error has broken its handover; restart it");
         }
-        return keeper.apply(machine -> machine.status.whyNotReady());
+        return host.apply(machine -> machine.status().whyNotReady());
     }
 
     /** Returns why a member that has left has lost state, if it has. */
     public Optional<String> loss() {
-        return keeper.loss();
+        return host.loss();
     }
 }

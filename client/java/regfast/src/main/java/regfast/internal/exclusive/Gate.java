@@ -12,65 +12,79 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import regfast.Admission;
+import regfast.internal.exclusive.rules.Host;
+import regfast.internal.exclusive.rules.KeySet;
+import regfast.internal.exclusive.rules.Ranges;
 import regfast.internal.handover.AbstractAdmission;
 import regfast.internal.ring.Placement;
 
 /**
- * Admits the requests for held keys, and knows those in progress. It has its own lock, so that a
+ * Admits the requests for served keys, and knows those in progress. It has its own lock, so that a
  * long step of the machine delays no request.
  */
 final class Gate {
     enum Use {
         REQUEST,
         STREAM,
-        /** An access to the map. */
+        /** An access to the map may belong to a request or a stream that is admitted already. */
         ACCESS
     }
 
     /**
      * Counts the admitted requests for one key, and admits the map's accesses after the key has
-     * stopped. Those do not count, so they cannot keep the key from moving by overlapping each
-     * other.
+     * stopped. The accesses do not count, so they cannot keep the key from moving by overlapping
+     * each other.
      */
-    private record Hold(int requests, long position) {
+    private record AdmittedKey(int requests, long position) {
         /** Returns null if no request remains. */
-        Hold plus(Hold other) {
+        AdmittedKey plus(AdmittedKey other) {
             int sum = requests + other.requests;
-            return sum == 0 ? null : new Hold(sum, position);
+            return sum == 0 ? null : new AdmittedKey(sum, position);
         }
     }
 
     private final boolean hasMap;
-    private final Map<String, Hold> holds = new HashMap<>(); // is empty without a map
-    private final Map<CountDownLatch, byte[]> idleTasks = new HashMap<>();
-    private final CountDownLatch tasksEnded = new CountDownLatch(1);
-    private final long limit;
+
+    /** This is the handover timeout, in nanoseconds. */
+    private final long timeout;
+
     private final Executor callbacks;
     private final Runnable wake;
-    private final Set<Request> requests = new HashSet<>();
 
-    /** The requests whose keys have stopped. */
-    private final Set<Request> stopped = new HashSet<>();
-
-    private volatile KeySet held = new KeySet(Placement.V2, Ranges.NONE);
+    private volatile KeySet served = new KeySet(Placement.V2, Ranges.NONE);
     private volatile boolean isClosed;
     private volatile boolean hasEnded;
+
+    private final Set<Request> requests = new HashSet<>();
+
+    /** The keys of these requests have stopped since they were admitted. */
+    private final Set<Request> stoppedRequests = new HashSet<>();
+
+    /** Only a member with a map counts the requests for each key. */
+    private final Map<String, AdmittedKey> admittedKeys = new HashMap<>();
+
+    /** Each idle task waits for a signal that its key is served. */
+    private final Map<CountDownLatch, byte[]> idleTasks = new HashMap<>();
+
+    private final CountDownLatch tasksEnded = new CountDownLatch(1);
+
+    // The gate collects those of the tracked positions that are used.
     private Ranges tracked = Ranges.NONE;
-    private Set<Long> used = new HashSet<>(); // the tracked positions of finished requests
+    private Set<Long> usedPositions = new HashSet<>();
 
     /** Calls wake when the request of a stopped key has finished. */
-    Gate(long limit, boolean hasMap, Executor callbacks, Runnable wake) {
+    Gate(long timeout, boolean hasMap, Executor callbacks, Runnable wake) {
         this.hasMap = hasMap;
-        this.limit = limit;
+        this.timeout = timeout;
         this.callbacks = callbacks;
         this.wake = wake;
     }
 
-    boolean holds(byte[] key) {
-        return !isClosed && held.includes(key);
+    boolean isServed(byte[] key) {
+        return !isClosed && served.includes(key);
     }
 
-    /** Admits no more requests. It needs no memory. */
+    /** Admits no more requests. It allocates nothing, so it works with a full heap. */
     void close() {
         isClosed = true;
     }
@@ -99,7 +113,7 @@ final class Gate {
     }
 
     Placement placement() {
-        return held.placement();
+        return served.placement();
     }
 
     /**
@@ -107,64 +121,66 @@ final class Gate {
      * does not ask for the key to be sent first.
      */
     boolean awaitServed(byte[] key) throws InterruptedException {
-        CountDownLatch served = new CountDownLatch(1);
+        CountDownLatch signal = new CountDownLatch(1);
         synchronized (this) {
-            idleTasks.put(served, key);
-            wakeTask(served, key);
+            idleTasks.put(signal, key);
+            wakeTask(signal, key);
         }
         try {
-            served.await();
+            signal.await();
         } finally {
             synchronized (this) {
-                idleTasks.remove(served);
+                idleTasks.remove(signal);
             }
         }
         return tasksEnded.getCount() > 0;
     }
 
-    private void wakeTask(CountDownLatch served, byte[] key) {
-        if (tasksEnded.getCount() == 0 || holds(key)) {
-            served.countDown();
+    private void wakeTask(CountDownLatch signal, byte[] key) {
+        if (tasksEnded.getCount() == 0 || isServed(key)) {
+            signal.countDown();
         }
     }
 
-    /** Returns null if the key is not held. */
+    /** Returns null if the key is not served. */
     synchronized Admission enter(byte[] key, Use use) {
-        long position = held.placement().position(key);
-        if (isClosed || !held.contains(position)) {
+        long position = served.placement().position(key);
+        if (isClosed || !served.contains(position)) {
             return use == Use.ACCESS ? enterStopped(key) : null;
         }
-        String hold = hasMap && use != Use.ACCESS ? new String(key, ISO_8859_1) : null;
-        return add(new Request(position, use == Use.STREAM, hold));
+        String mapKey = hasMap && use != Use.ACCESS ? new String(key, ISO_8859_1) : null;
+        return add(new Request(position, use == Use.STREAM, mapKey));
     }
 
     private Admission enterStopped(byte[] key) {
-        Hold hold = holds.get(new String(key, ISO_8859_1));
-        if (hold == null) {
+        AdmittedKey admitted = admittedKeys.get(new String(key, ISO_8859_1));
+        if (admitted == null) {
             return null;
         }
-        Request access = add(new Request(hold.position(), false, null));
-        stopped.add(access);
+        Request access = add(new Request(admitted.position(), false, null));
+        stoppedRequests.add(access);
         return access;
     }
 
     private Request add(Request request) {
         requests.add(request);
-        countHold(request, 1);
+        countRequest(request, 1);
         return request;
     }
 
-    private void countHold(Request request, int change) {
-        if (request.hold != null) {
-            holds.merge(request.hold, new Hold(change, request.position), Hold::plus);
+    private void countRequest(Request request, int change) {
+        if (request.mapKey != null) {
+            admittedKeys.merge(
+                    request.mapKey, new AdmittedKey(change, request.position), AdmittedKey::plus);
         }
     }
 
     synchronized void admit(KeySet keys, long now) {
-        held = keys;
+        served = keys;
         idleTasks.forEach(this::wakeTask);
         for (Request request : requests) {
-            if (!keys.contains(request.position) && stopped.add(request)) {
+            if (!keys.contains(request.position) && !stoppedRequests.contains(request)) {
+                stoppedRequests.add(request);
                 request.stoppedAt = now;
             }
         }
@@ -172,38 +188,45 @@ final class Gate {
 
     /** Cancels the requests whose time is over. Returns when that is due again. */
     synchronized long cancelStopped(long now) {
-        Timers timers = new Timers(limit);
-        timers.now = now;
-        timers.wake = Long.MAX_VALUE;
-        long tenth = limit / 10;
-        for (Request request : stopped) {
-            if (timers.isDue(request.stoppedAt + (request.isStream ? 0 : tenth))) {
-                request.keyMoved();
+        long nextAt = Long.MAX_VALUE;
+        long grace = timeout / 10;
+        for (Request request : stoppedRequests) {
+            long keyMovedAt = request.stoppedAt + (request.isStream ? 0 : grace);
+            // A reply may acknowledge a write, so a request gets more time than a stream.
+            long overdueAt = request.stoppedAt + (request.isStream ? grace : 4 * grace);
+            if (now < keyMovedAt) {
+                nextAt = Math.min(nextAt, keyMovedAt);
+                continue;
             }
-            // A reply may acknowledge a write, so it gets more time.
-            if (timers.isDue(request.stoppedAt + (request.isStream ? tenth : 4 * tenth))) {
-                request.overdue();
+            request.keyMoved();
+            if (now < overdueAt) {
+                nextAt = Math.min(nextAt, overdueAt);
+                continue;
             }
+            request.overdue();
         }
-        return timers.wake;
+        return nextAt;
     }
 
     synchronized Ranges busy(Ranges keys) {
         return Ranges.of(
-                stopped.stream().map(request -> request.position).filter(keys::contains).toList());
+                stoppedRequests.stream()
+                        .map(request -> request.position)
+                        .filter(keys::contains)
+                        .toList());
     }
 
     synchronized void track(Ranges keys) {
         tracked = keys;
     }
 
-    Ranges used() {
+    Ranges takeUsed() {
         Set<Long> positions;
         synchronized (this) {
-            positions = used;
-            used = new HashSet<>();
+            positions = usedPositions;
+            usedPositions = new HashSet<>();
         }
-        return positions.size() > Holding.MAX_USED ? Ranges.ALL : Ranges.of(positions);
+        return positions.size() > Host.MAX_USED ? Ranges.ALL : Ranges.of(positions);
     }
 
     private synchronized Request addCopy(Request request) {
@@ -211,17 +234,17 @@ final class Gate {
             throw new IllegalStateException(
                     "the admission is closed; retain it before the request ends");
         }
-        Request copy = add(new Request(request.position, request.isStream, request.hold));
+        Request copy = add(new Request(request.position, request.isStream, request.mapKey));
         copy.stoppedAt = request.stoppedAt;
-        if (stopped.contains(request)) {
-            stopped.add(copy);
+        if (stoppedRequests.contains(request)) {
+            stoppedRequests.add(copy);
         }
         return copy;
     }
 
     private void wakeIfStopped(Request request) {
         synchronized (this) {
-            if (!stopped.contains(request)) {
+            if (!stoppedRequests.contains(request)) {
                 return;
             }
         }
@@ -230,25 +253,28 @@ final class Gate {
 
     /** Returns whether the key had stopped. */
     private synchronized boolean remove(Request request) {
-        if (used.size() <= Holding.MAX_USED && tracked.contains(request.position)) {
-            used.add(request.position);
+        if (usedPositions.size() <= Host.MAX_USED && tracked.contains(request.position)) {
+            usedPositions.add(request.position);
         }
         requests.remove(request);
-        countHold(request, -1);
-        return !stopped.isEmpty() && stopped.remove(request);
+        countRequest(request, -1);
+        return stoppedRequests.remove(request);
     }
 
     private final class Request extends AbstractAdmission {
         final long position;
-        final String hold; // its key in holds, or null
+
+        /** The request counts for this one of the admitted keys, unless it is null. */
+        final String mapKey;
+
         volatile boolean isStream;
         long stoppedAt;
 
-        Request(long position, boolean isStream, String hold) {
+        Request(long position, boolean isStream, String mapKey) {
             super(callbacks);
             this.position = position;
             this.isStream = isStream;
-            this.hold = hold;
+            this.mapKey = mapKey;
         }
 
         @Override
@@ -266,7 +292,8 @@ final class Gate {
 
         @Override
         protected void release() {
-            if (remove(this)) {
+            boolean wasStopped = remove(this);
+            if (wasStopped) {
                 wake.run();
             }
         }

@@ -22,6 +22,7 @@ import javax.net.ssl.SSLParameters;
 import javax.net.ssl.SSLSocket;
 import regfast.Exclusive;
 import regfast.internal.HostPort;
+import regfast.internal.exclusive.rules.Reply;
 
 /**
  * Sends each message as one HTTP/1.1 request on a new connection. The clients of JDK 17 do not fit:
@@ -39,7 +40,7 @@ public final class HttpSender implements Exclusive.Sender {
     private final Supplier<SSLContext> tls;
     private final String contextPath;
 
-    /** Takes null for plaintext. */
+    /** Creates a sender, which uses plaintext if tls is null. */
     public HttpSender(Supplier<SSLContext> tls, String contextPath) {
         this.tls = tls;
         this.contextPath = contextPath;
@@ -96,27 +97,35 @@ public final class HttpSender implements Exclusive.Sender {
     /** Checks the word too, because a server without the handover may answer 200 to anything. */
     static Reply readReply(InputStream in) throws IOException {
         String status = readLine(in);
-        boolean isChunked = false;
-        int lines = 0;
-        for (String line = readLine(in); !line.isEmpty(); line = readLine(in)) {
-            isChunked |= line.toLowerCase(Locale.ROOT).matches("transfer-encoding:\\s*chunked\\s*");
-            if (++lines > MAX_LINES) {
-                throw new IOException("the response has more than " + MAX_LINES + " headers");
-            }
-        }
+        boolean isChunked = readHeaders(in);
         for (Reply reply : Reply.values()) {
-            if (status.matches("HTTP/1\\.[01] " + reply.httpStatus() + "( .*)?")) {
-                if (isChunked) {
-                    readLine(in);
-                }
-                if (new String(in.readNBytes(reply.word().length()), ISO_8859_1)
-                        .equals(reply.word())) {
-                    return reply;
-                }
+            if (!status.matches("HTTP/1\\.[01] " + reply.httpStatus() + "( .*)?")) {
+                continue;
+            }
+            if (isChunked) {
+                // The size of the first chunk precedes the word.
+                readLine(in);
+            }
+            String word = new String(in.readNBytes(reply.word().length()), ISO_8859_1);
+            if (word.equals(reply.word())) {
+                return reply;
             }
         }
         String shown = status.substring(0, Math.min(status.length(), 40)).replaceAll("[^ -~]", "?");
         throw new IOException("the response '" + shown + "' is no reply to a transfer");
+    }
+
+    /** Reads the headers of a response, and returns whether its body is chunked. */
+    private static boolean readHeaders(InputStream in) throws IOException {
+        boolean isChunked = false;
+        for (int count = 0; count <= MAX_LINES; count++) {
+            String line = readLine(in);
+            if (line.isEmpty()) {
+                return isChunked;
+            }
+            isChunked |= line.toLowerCase(Locale.ROOT).matches("transfer-encoding:\\s*chunked\\s*");
+        }
+        throw new IOException("the response has more than " + MAX_LINES + " headers");
     }
 
     private static String readLine(InputStream in) throws IOException {

@@ -14,22 +14,28 @@ import regfast.Service;
 import regfast.internal.Deadline;
 import regfast.internal.Errors;
 import regfast.internal.Interrupter;
+import regfast.internal.exclusive.rules.Arrival;
+import regfast.internal.exclusive.rules.BeginResult;
+import regfast.internal.exclusive.rules.Envelope;
+import regfast.internal.exclusive.rules.MessageReader;
+import regfast.internal.exclusive.rules.RefusedMessageException;
+import regfast.internal.exclusive.rules.Reply;
 import regfast.internal.handover.MemberLog;
 
 /** Receives the messages of other members. */
 final class Inbox {
-    private final Keeper keeper;
+    private final MachineHost host;
     private final Exclusive options;
-    private final Duration limit;
+    private final Duration timeout;
     private final Warnings warnings;
-    private final Budget unproven = new Budget();
+    private final UnauthenticatedMessages unauthenticated = new UnauthenticatedMessages();
     private final Set<Incoming> messages = ConcurrentHashMap.newKeySet();
     private volatile boolean isClosed;
 
-    Inbox(Service service, Keeper keeper) {
-        this.keeper = keeper;
+    Inbox(Service service, MachineHost host) {
+        this.host = host;
         options = service.exclusive().orElseThrow();
-        limit = service.handoverTimeout();
+        timeout = service.handoverTimeout();
         warnings = new Warnings(new MemberLog(service));
     }
 
@@ -38,7 +44,7 @@ final class Inbox {
         return start(new Incoming(message, false), Runnable::run).join();
     }
 
-    /** Reads a body to its end, and leaves the entries of a proven message to the executor. */
+    /** Reads a body to its end, and leaves the entries of an authentic message to the executor. */
     CompletableFuture<Reply> receiveBody(InputStream body, Executor executor) {
         return start(new Incoming(body, true), executor);
     }
@@ -48,9 +54,8 @@ final class Inbox {
             message.open();
             MessageReader in =
                     new MessageReader(new BufferedInputStream(message), options.secrets());
-            return CompletableFuture.supplyAsync(
-                    () -> finish(in, message),
-                    in.ticket().kind.hasEntries() ? executor : Runnable::run);
+            Executor finisher = in.envelope().kind.hasEntries() ? executor : Runnable::run;
+            return CompletableFuture.supplyAsync(() -> finish(in, message), finisher);
         } catch (IOException | RuntimeException | Error e) {
             message.close();
             return CompletableFuture.completedFuture(refuse(e));
@@ -59,7 +64,7 @@ final class Inbox {
 
     private Reply finish(MessageReader in, Incoming message) {
         try (message) {
-            Reply reply = take(in, message);
+            Reply reply = process(in, message);
             message.awaitEnd();
             return reply;
         } catch (InterruptedException e) {
@@ -70,25 +75,27 @@ final class Inbox {
         }
     }
 
-    private Reply take(MessageReader in, Incoming message)
+    private Reply process(MessageReader in, Incoming message)
             throws IOException, InterruptedException {
-        Ticket ticket = in.ticket();
-        if (!ticket.kind.hasEntries()) {
-            in.skipEntries(); // it counts only with its end mark
+        Envelope envelope = in.envelope();
+        if (!envelope.kind.hasEntries()) {
+            // An offer or an answer counts only with its end mark.
+            in.skipEntries();
         }
-        Receiving.Start start = keeper.begin(ticket);
+        BeginResult start = host.begin(envelope);
         if (start.reply() == Reply.INVALID) {
             String problem =
                     "it comes from '%s' in the group '%s'"
-                            .formatted(ticket.sender.id(), ticket.group);
+                            .formatted(envelope.sender.id(), envelope.group);
             throw new RefusedMessageException(Reply.INVALID, Errors.cleanText(problem));
         }
         if (start.arrival() != null) {
             message.accept(start.arrival());
             return install(in, start.arrival());
         }
-        if (ticket.kind.hasEntries()) {
-            in.skipEntries(); // only so that the sender gets the reply
+        if (envelope.kind.hasEntries()) {
+            // The sender reads the reply only after it has written all entries.
+            in.skipEntries();
         }
         return start.reply();
     }
@@ -98,14 +105,15 @@ final class Inbox {
         boolean hasEndMark = false;
         Reply reply;
         try {
-            if (keeper.await(machine -> arrival.isReady(), Deadline.never())) {
+            boolean isReady = host.await(machine -> arrival.isReady(), Deadline.never());
+            if (isReady) {
                 while (in.next()) {
-                    keeper.install(arrival, in);
+                    host.install(arrival, in);
                 }
                 hasEndMark = true;
             }
         } finally {
-            reply = keeper.end(arrival, hasEndMark);
+            reply = host.end(arrival, hasEndMark);
         }
         return reply;
     }
@@ -115,7 +123,7 @@ final class Inbox {
         if (error instanceof RefusedMessageException refusal) {
             warnings.rarely(
                     "a message of the exclusive handover was refused", refusal.getMessage(), null);
-            keeper.update(machine -> machine.status.refused());
+            host.update(machine -> machine.status().refused());
             return refusal.reply();
         }
         if (!(error instanceof IOException)) {
@@ -127,7 +135,7 @@ final class Inbox {
         return isClosed ? Reply.GONE : Reply.RETRY;
     }
 
-    /** Interrupts the reads that block beyond the limit, so that no sender keeps a thread. */
+    /** Interrupts the reads that block beyond the timeout, so that no sender keeps a thread. */
     void expire() {
         for (Incoming message : messages) {
             if (message.deadline.hasPassed()) {
@@ -146,8 +154,10 @@ final class Inbox {
         private final InputStream source;
         private final boolean isBody;
         volatile Interrupter interrupter = new Interrupter();
-        volatile Deadline deadline = Deadline.after(limit);
-        private Arrival arrival; // null unless entries are being installed
+        volatile Deadline deadline = Deadline.after(timeout);
+
+        /** The arrival is null unless entries are being installed. */
+        private Arrival arrival;
 
         Incoming(InputStream source, boolean isBody) {
             this.source = source;
@@ -156,21 +166,26 @@ final class Inbox {
 
         void open() {
             messages.add(this);
-            unproven.add(interrupter);
+            unauthenticated.add(interrupter);
         }
 
-        /** Ends the limits of an unproven message. A valid MAC alone may have been recorded. */
+        /**
+         * Treats the message as authenticated, because the machine has checked its nonce. A valid
+         * MAC alone may have been recorded.
+         */
         void accept(Arrival accepted) {
             arrival = accepted;
             deadline = Deadline.never();
-            unproven.remove(interrupter);
-            interrupter = new Interrupter(); // it may have been evicted while its proof was checked
+            unauthenticated.remove(interrupter);
+            // The message may have been evicted while its proof was checked.
+            interrupter = new Interrupter();
         }
 
         @Override
         public int read() throws IOException {
             byte[] one = new byte[1];
-            return read(one) < 0 ? -1 : Byte.toUnsignedInt(one[0]);
+            int size = read(one);
+            return size < 0 ? -1 : Byte.toUnsignedInt(one[0]);
         }
 
         @Override
@@ -188,15 +203,15 @@ final class Inbox {
             }
         }
 
-        /** Lets the limit run only while the sender is awaited, because the store may be slow. */
+        /** Lets the timeout run only while the sender is awaited, because the store may be slow. */
         private void setReading(boolean isReading) {
             if (arrival != null) {
-                deadline = isReading ? Deadline.after(limit) : Deadline.never();
-                keeper.update(machine -> arrival.reading(keeper.now(), isReading));
+                deadline = isReading ? Deadline.after(timeout) : Deadline.never();
+                host.update(machine -> arrival.reading(host.now(), isReading));
             }
         }
 
-        /** Lets the server use the connection again. */
+        /** Reads the end of an HTTP body, so that the server can use the connection again. */
         void awaitEnd() {
             try {
                 if (isBody) {
@@ -209,7 +224,7 @@ final class Inbox {
 
         @Override
         public void close() {
-            unproven.remove(interrupter);
+            unauthenticated.remove(interrupter);
             messages.remove(this);
         }
     }

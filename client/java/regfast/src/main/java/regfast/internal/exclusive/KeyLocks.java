@@ -13,12 +13,14 @@ import regfast.internal.Errors;
 
 /** Has a lock for each key that is being written. */
 final class KeyLocks {
-    private static final class Turn {
+    private static final class KeyLock {
         final ReentrantLock lock = new ReentrantLock(true);
-        int users; // that hold the lock or wait for it
+
+        /** Counts the threads that hold the lock or wait for it. */
+        int referenceCount;
     }
 
-    private final Map<String, Turn> turns = new HashMap<>();
+    private final Map<String, KeyLock> locks = new HashMap<>();
     private final Duration timeout;
 
     KeyLocks(Duration timeout) {
@@ -26,28 +28,29 @@ final class KeyLocks {
     }
 
     void withLock(String key, Runnable action) {
-        Turn turn = retain(key);
+        KeyLock keyLock = retain(key);
         try {
-            acquire(key, turn.lock);
+            acquire(key, keyLock.lock);
             try {
                 action.run();
             } finally {
-                turn.lock.unlock();
+                keyLock.lock.unlock();
             }
         } finally {
-            release(key, turn);
+            release(key, keyLock);
         }
     }
 
-    private synchronized Turn retain(String key) {
-        Turn turn = turns.computeIfAbsent(key, unused -> new Turn());
-        turn.users++;
-        return turn;
+    private synchronized KeyLock retain(String key) {
+        KeyLock keyLock = locks.computeIfAbsent(key, unused -> new KeyLock());
+        keyLock.referenceCount++;
+        return keyLock;
     }
 
-    private synchronized void release(String key, Turn turn) {
-        if (--turn.users == 0) {
-            turns.remove(key);
+    private synchronized void release(String key, KeyLock keyLock) {
+        keyLock.referenceCount--;
+        if (keyLock.referenceCount == 0) {
+            locks.remove(key);
         }
     }
 
@@ -56,7 +59,8 @@ final class KeyLocks {
             String text = "the key '%s' is written within its own update; return the value instead";
             throw new IllegalStateException(text.formatted(Errors.cleanText(key)));
         }
-        if (!tryLock(lock, Deadline.after(timeout))) {
+        boolean isLocked = tryLock(lock, Deadline.after(timeout));
+        if (!isLocked) {
             String text = "other updates of the key '%s' have taken %d ms; keep them short";
             throw new RegfastException(
                     Code.UNAVAILABLE, text.formatted(Errors.cleanText(key), timeout.toMillis()));

@@ -11,6 +11,9 @@ import java.util.TreeMap;
 import regfast.Exclusive;
 import regfast.Exclusive.Reason;
 import regfast.Keys;
+import regfast.internal.exclusive.rules.KeySet;
+import regfast.internal.exclusive.rules.Ranges;
+import regfast.internal.exclusive.rules.Size;
 import regfast.internal.ring.Placement;
 
 /**
@@ -19,7 +22,7 @@ import regfast.internal.ring.Placement;
  * the placement changes. It keeps the arrays that it gets, which must never change.
  */
 final class MapEntries implements Exclusive.Store {
-    /** The entries that a scan visits each time that it holds the lock. */
+    /** A scan visits this many entries each time that it holds the lock. */
     private static final int CHUNK_SIZE = 64;
 
     private static final class Key {
@@ -40,7 +43,9 @@ final class MapEntries implements Exclusive.Store {
     private final EncodedMap map;
     private Placement placement = Placement.V2;
     private TreeMap<Key, byte[]> tree = new TreeMap<>(Key::compare);
-    private long bytes; // in all keys and values
+
+    /** Counts the bytes of all keys and values. */
+    private long bytes;
 
     MapEntries(EncodedMap map) {
         this.map = map;
@@ -87,7 +92,8 @@ final class MapEntries implements Exclusive.Store {
     public void install(byte[] key, byte[] value) throws IOException {
         map.validate(value);
         synchronized (this) {
-            if (tree.putIfAbsent(place(placement, key), value) != null) {
+            byte[] existing = tree.putIfAbsent(place(placement, key), value);
+            if (existing != null) {
                 throw new IOException(
                         "the key has several entries, but a map has one value for each key;"
                                 + " let the sender pack one");
@@ -131,7 +137,9 @@ final class MapEntries implements Exclusive.Store {
         private final KeySet keys;
         private final boolean removes;
         private int range;
-        private Key resumeAt; // null at the start of a range
+
+        /** The next chunk begins at this key, which is null at the start of a range. */
+        private Key resumeAt;
 
         Scan(KeySet keys, boolean removes) {
             this.keys = keys;

@@ -5,6 +5,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import regfast.Exclusive;
+import regfast.internal.exclusive.rules.Problem;
 import regfast.internal.lifecycle.Fields;
 
 /** The pairs that the library adds to the metadata of an exclusive member. */

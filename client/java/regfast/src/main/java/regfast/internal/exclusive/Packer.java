@@ -10,35 +10,43 @@ import java.util.Set;
 import regfast.Exclusive;
 import regfast.internal.Deadline;
 import regfast.internal.Errors;
-import regfast.internal.exclusive.Ticket.Kind;
+import regfast.internal.exclusive.rules.Arrival;
+import regfast.internal.exclusive.rules.Envelope;
+import regfast.internal.exclusive.rules.Envelope.Kind;
+import regfast.internal.exclusive.rules.Host;
+import regfast.internal.exclusive.rules.MessageReader;
+import regfast.internal.exclusive.rules.MessageWriter;
+import regfast.internal.exclusive.rules.PackResult;
+import regfast.internal.exclusive.rules.Ranges;
+import regfast.internal.exclusive.rules.Size;
 
 /** Writes the entries of one message. Once a write has failed, the message gets no end mark. */
 final class Packer implements Exclusive.Sink {
-    private final Ticket ticket;
+    private final Envelope envelope;
     private final MessageWriter out;
     private final Duration flushInterval;
     private final Warnings warnings;
     private final Set<Long> oversized = new HashSet<>();
     private Deadline nextFlush;
-    private long count;
+    private long entryCount;
     private long keyBytes;
     private long valueBytes;
     private boolean isBroken;
 
-    Packer(Ticket ticket, MessageWriter out, Duration limit, Warnings warnings) {
-        this.ticket = ticket;
+    Packer(Envelope envelope, MessageWriter out, Duration timeout, Warnings warnings) {
+        this.envelope = envelope;
         this.out = out;
         this.warnings = warnings;
-        flushInterval = limit.dividedBy(10);
+        flushInterval = timeout.dividedBy(10);
     }
 
     /** Throws only if the transport has failed. */
-    Giving.Packing pack(Exclusive.Store store) throws IOException {
+    PackResult pack(Exclusive.Store store) throws IOException {
         flush();
         Throwable error = null;
         try {
-            if (!ticket.ranges.isEmpty()) {
-                store.pack(ticket.keys(), this);
+            if (!envelope.keys().ranges().isEmpty()) {
+                store.pack(envelope.keys(), this);
             }
         } catch (Exception | Error e) {
             error = e;
@@ -49,15 +57,15 @@ final class Packer implements Exclusive.Sink {
         boolean hasFailed = error != null && !isFullSample();
         if (hasFailed) {
             warnings.rarely(
-                    "the store cannot pack its entries", "for " + ticket.receiver.id(), error);
+                    "the store cannot pack its entries", "for " + envelope.receiver.id(), error);
         }
-        return new Giving.Packing(
-                hasFailed, new Size(count, keyBytes + valueBytes), Ranges.of(oversized));
+        return new PackResult(
+                hasFailed, new Size(entryCount, keyBytes + valueBytes), Ranges.of(oversized));
     }
 
     private boolean isFullSample() {
-        return ticket.kind == Kind.SAMPLE
-                && (count >= Sampling.SAMPLE_ENTRIES || valueBytes >= Sampling.SAMPLE_SIZE);
+        return envelope.kind == Kind.SAMPLE
+                && (entryCount >= Host.SAMPLE_ENTRIES || valueBytes >= Host.SAMPLE_SIZE);
     }
 
     @Override
@@ -68,17 +76,21 @@ final class Packer implements Exclusive.Sink {
         if (isFullSample()) {
             throw new IOException("the sample has enough entries");
         }
-        isBroken = true; // stays set after any exception, which the application may swallow
-        if (key.length > MessageReader.MAX_KEY_SIZE
-                || value.length > MessageReader.MAX_VALUE_SIZE) {
+        // The flag stays set after any exception, because the application may swallow that.
+        isBroken = true;
+        boolean isOversized =
+                key.length > MessageReader.MAX_KEY_SIZE
+                        || value.length > MessageReader.MAX_VALUE_SIZE;
+        if (isOversized) {
             leaveOut(key, value.length);
         } else {
             out.add(key, value);
-            count++;
+            entryCount++;
             keyBytes += key.length;
             valueBytes += value.length;
         }
-        if (nextFlush.hasPassed()) { // the receiver must see the progress of a slow store
+        // The receiver must see the progress of a slow store.
+        if (nextFlush.hasPassed()) {
             flush();
         }
         isBroken = false;
@@ -103,8 +115,8 @@ final class Packer implements Exclusive.Sink {
                         + " entries",
                 details,
                 null);
-        long position = ticket.placement.position(key);
-        if (oversized.size() < Arrival.MAX_FAILURES) {
+        long position = envelope.keys().placement().position(key);
+        if (oversized.size() < Arrival.MAX_FAILED_KEYS) {
             oversized.add(position);
         }
         out.markOversized(position);

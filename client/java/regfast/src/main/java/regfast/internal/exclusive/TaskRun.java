@@ -21,7 +21,10 @@ final class TaskRun {
     private static final Duration RESTART_DELAY = Duration.ofSeconds(1);
 
     private final CountDownLatch mustEnd = new CountDownLatch(1);
-    private final CompletableFuture<Throwable> failure = new CompletableFuture<>(); // or null
+
+    /** This future completes when the task ends, with null unless the task has failed. */
+    private final CompletableFuture<Throwable> failure = new CompletableFuture<>();
+
     private final Thread thread;
 
     private TaskRun(String key, KeyTask task) {
@@ -37,10 +40,13 @@ final class TaskRun {
         while (gate.awaitServed(bytes)) {
             boolean hasEndedEarly;
             try (Admission admission = gate.enter(bytes, Gate.Use.STREAM)) {
-                hasEndedEarly = admission != null && new TaskRun(key, task).supervise(admission);
+                if (admission == null) {
+                    continue;
+                }
+                hasEndedEarly = new TaskRun(key, task).supervise(admission);
             }
-            if (hasEndedEarly && gate.awaitEndOfTasks(RESTART_DELAY)) {
-                return;
+            if (hasEndedEarly) {
+                gate.awaitEndOfTasks(RESTART_DELAY);
             }
         }
     }
@@ -71,7 +77,8 @@ final class TaskRun {
     private void stop() {
         thread.interrupt();
         Throwable error = failure.join();
-        if (error != null) { // many libraries report an interrupt with an unchecked exception
+        // Many libraries report an interrupt with an unchecked exception.
+        if (error != null) {
             Threads.LOG.log(WARNING, thread.getName() + " has failed after its interrupt", error);
         }
     }

@@ -7,7 +7,11 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import regfast.Member;
-import regfast.internal.exclusive.Listing.Version;
+import regfast.internal.exclusive.rules.Arcs;
+import regfast.internal.exclusive.rules.Listing;
+import regfast.internal.exclusive.rules.Listing.Version;
+import regfast.internal.exclusive.rules.Name;
+import regfast.internal.exclusive.rules.View;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.lifecycle.Fields;
 import regfast.internal.ring.GroupSnapshot;
@@ -33,7 +37,8 @@ final class Views {
     }
 
     private void convert(GroupSnapshot latest) {
-        if (!latest.isLocal() && (snapshot == null || snapshot.isLocal())) {
+        boolean hasWarned = snapshot != null && !snapshot.isLocal();
+        if (!latest.isLocal() && !hasWarned) {
             log.log(
                     WARNING,
                     "the exclusive handover moves no keys, because it needs the placement v2 or"
@@ -63,15 +68,15 @@ final class Views {
                     case FAILED -> Listing.State.FAILED;
                     default -> Listing.State.RUNNING;
                 };
-        String progress = member.metadata().get(Metadata.STATUS_KEY);
+        String status = member.metadata().get(Metadata.STATUS_KEY);
         boolean isOld = member.metadata().getOrDefault(Metadata.VERSION_KEY, "").isEmpty();
         Version version = isOld ? Version.V1 : Version.V2;
         return new Listing(
                 new Name(member.id(), member.instance()),
                 member.address(),
                 state,
-                progress == null ? Version.NONE : version,
-                Fields.JOINING.equals(progress),
+                status == null ? Version.NONE : version,
+                Fields.JOINING.equals(status),
                 member.healthy());
     }
 }

@@ -22,12 +22,14 @@ final class Warnings {
 
     /** The text must be a constant. The error may be null. */
     void rarely(String text, String details, Throwable error) {
-        if (isDue(text)) {
+        boolean mayLog = tryAcquire(text);
+        if (mayLog) {
             log.log(WARNING, text + " (" + details + ")", error);
         }
     }
 
-    private synchronized boolean isDue(String text) {
+    /** Returns whether a text may be logged now, and if so starts its next interval. */
+    private synchronized boolean tryAcquire(String text) {
         Deadline next = nextLines.get(text);
         if (next != null && !next.hasPassed()) {
             return false;

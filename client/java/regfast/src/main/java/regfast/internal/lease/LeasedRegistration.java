@@ -31,7 +31,7 @@ import regfast.internal.Errors;
 import regfast.internal.Task;
 import regfast.internal.Threads;
 import regfast.internal.exclusive.ExclusiveHandover;
-import regfast.internal.exclusive.Reply;
+import regfast.internal.exclusive.rules.Reply;
 import regfast.internal.handover.Admissions;
 import regfast.internal.handover.Ownerships;
 import regfast.internal.handover.WarmHandover;

@@ -8,6 +8,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import org.junit.jupiter.api.Test;
 import regfast.Admission;
 import regfast.internal.exclusive.Gate.Use;
+import regfast.internal.exclusive.rules.KeySet;
+import regfast.internal.exclusive.rules.Ranges;
 import regfast.internal.ring.Placement;
 
 class GateTest {
@@ -20,7 +22,7 @@ class GateTest {
         assertTrue(gate.awaitServed(KEY));
         gate.endTasks();
         assertFalse(gate.awaitServed(KEY));
-        assertTrue(gate.holds(KEY));
+        assertTrue(gate.isServed(KEY));
     }
 
     @Test

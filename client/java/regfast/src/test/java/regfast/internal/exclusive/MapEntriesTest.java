@@ -21,6 +21,9 @@ import java.util.Set;
 import org.junit.jupiter.api.Test;
 import regfast.Exclusive.Reason;
 import regfast.Keys;
+import regfast.internal.exclusive.rules.KeySet;
+import regfast.internal.exclusive.rules.Ranges;
+import regfast.internal.exclusive.rules.Size;
 import regfast.internal.ring.Placement;
 
 class MapEntriesTest {
@@ -31,9 +34,11 @@ class MapEntriesTest {
     private record Selection(
             String name, String placement, List<List<String>> ranges, Set<String> keys) {
         KeySet toKeys() {
-            Ranges.Builder all = new Ranges.Builder();
-            ranges.forEach(range -> all.add(position(range.get(0)), position(range.get(1))));
-            return new KeySet(Placement.of(placement), all.build());
+            Ranges all = Ranges.NONE;
+            for (List<String> range : ranges) {
+                all = all.union(Ranges.of(position(range.get(0)), position(range.get(1))));
+            }
+            return new KeySet(Placement.of(placement), all);
         }
     }
 

@@ -16,7 +16,17 @@ import regfast.Exclusive;
 import regfast.Exclusive.Reason;
 import regfast.Keys;
 import regfast.Service;
-import regfast.internal.exclusive.Ticket.Kind;
+import regfast.internal.exclusive.rules.Cleanup;
+import regfast.internal.exclusive.rules.Envelope;
+import regfast.internal.exclusive.rules.Envelope.Kind;
+import regfast.internal.exclusive.rules.Host;
+import regfast.internal.exclusive.rules.KeySet;
+import regfast.internal.exclusive.rules.MessageReader;
+import regfast.internal.exclusive.rules.MessageWriter;
+import regfast.internal.exclusive.rules.PackResult;
+import regfast.internal.exclusive.rules.Ranges;
+import regfast.internal.exclusive.rules.Size;
+import regfast.internal.exclusive.rules.TestMessages;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.ring.Placement;
 
@@ -65,7 +75,7 @@ class StoreTest {
 
     private List<String> conflictAt(Exclusive.Store store) {
         calls.clear();
-        Keeper.clean(store, new Cleanup(ALL, Reason.CONFLICT));
+        MachineHost.clean(store, new Cleanup(ALL, Reason.CONFLICT));
         return calls;
     }
 
@@ -84,14 +94,13 @@ class StoreTest {
         assertEquals(List.of("conflict"), conflictAt(new Reconciling()));
     }
 
-    private Giving.Packing pack(Kind kind, Pack pack) throws IOException {
-        Ticket ticket = MessageTest.ticket(kind, Ranges.ALL);
+    private PackResult pack(Kind kind, Pack pack) throws IOException {
+        Envelope envelope = TestMessages.envelope(kind, Ranges.ALL);
         Plain store = new Plain();
         store.pack = pack;
-        MessageWriter writer = new MessageWriter(sent, ticket, "");
+        MessageWriter writer = new MessageWriter(sent, envelope, "");
         Warnings warnings = new Warnings(new MemberLog(Service.builder("web", "a", ":1").build()));
-        Giving.Packing result =
-                new Packer(ticket, writer, Duration.ofHours(1), warnings).pack(store);
+        PackResult result = new Packer(envelope, writer, Duration.ofHours(1), warnings).pack(store);
         writer.finish();
         return result;
     }
@@ -101,9 +110,9 @@ class StoreTest {
         byte[] key = new byte[MessageReader.MAX_KEY_SIZE + 1];
         long position = Placement.V2.position(key);
         assertEquals(
-                new Giving.Packing(false, Size.NONE, Ranges.of(position, position)),
+                new PackResult(false, Size.NONE, Ranges.of(position, position)),
                 pack(Kind.TRANSFER, sink -> sink.add(key, key)));
-        MessageReader reader = MessageTest.open(sent.toByteArray(), "");
+        MessageReader reader = TestMessages.open(sent.toByteArray(), "");
         assertTrue(reader.next() && reader.isOversized());
         assertEquals(position, reader.position());
         assertEquals(List.of("transfer"), calls);
@@ -118,10 +127,10 @@ class StoreTest {
                         calls.add("added");
                     }
                 };
-        Size full = new Size(Sampling.SAMPLE_ENTRIES, 4L * Sampling.SAMPLE_ENTRIES);
-        assertEquals(new Giving.Packing(false, full, Ranges.NONE), pack(Kind.SAMPLE, many));
+        Size full = new Size(Host.SAMPLE_ENTRIES, 4L * Host.SAMPLE_ENTRIES);
+        assertEquals(new PackResult(false, full, Ranges.NONE), pack(Kind.SAMPLE, many));
         assertEquals("copy", calls.get(0));
-        assertEquals(Sampling.SAMPLE_ENTRIES, Collections.frequency(calls, "added"));
+        assertEquals(Host.SAMPLE_ENTRIES, Collections.frequency(calls, "added"));
     }
 
     @Test

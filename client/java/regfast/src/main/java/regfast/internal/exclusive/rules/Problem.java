@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive.rules;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import regfast.internal.Names;
+
+/**
+ * Keeps keys from moving, or the member from joining.
+ *
+ * @param cause null for a loss, and for no problem
+ */
+public record Problem(Cause cause, String text) {
+    public static final Problem NONE = new Problem(null, "");
+
+    /** Bounds the text, in bytes. */
+    public static final int MAX_SIZE = 255;
+
+    private static final int MAX_PEER_SIZE = 64;
+
+    /** A word, and a sentence with the remedy. PEER stands for the other member's id. */
+    enum Cause {
+        UNREACHABLE(
+                "unreachable: messages do not reach PEER; check the firewall, and its address, TLS"
+                        + " and handover path, or drain it"),
+        WRONG_SECRET(
+                "denied: PEER does not accept this member's secret; give all members the same one"),
+        UNANSWERED(
+                "unanswered: PEER cannot reach this member; check the firewall, and this member's"
+                        + " address, secret, TLS and handover path"),
+        DECLINED(
+                "declined: PEER does not accept its keys yet; check that both members reach the"
+                        + " registries"),
+        REJECTED("rejected: PEER does not take some keys; see its log, and repair or drain it"),
+        INTERRUPTED(
+                "interrupted: messages with entries break off between this member and PEER; see"
+                        + " both logs, and check limits on a request's size and time"),
+        INSTALL_FAILS(
+                "install: this member cannot install entries from PEER; see its log, and deploy a"
+                        + " version that reads their format"),
+        PACK_FAILS(
+                "pack: this member cannot pack the entries for PEER; see its log, and undo the move"
+                        + " or pin the key to this member"),
+        OVERSIZED(
+                "oversized: an entry for PEER exceeds 16 MiB; undo the move or pin its key to this"
+                        + " member, and split the value"),
+        KEYS_ARE_BUSY(
+                "busy: keys for PEER wait for requests that do not end; end those, or undo the"
+                        + " move"),
+        BLOCKED(
+                "blocked: the application's install, drop, reset or conflict function hangs or"
+                        + " keeps failing; see this member's log"),
+        OLD_VERSION(
+                "version: PEER runs regfast 0.2, which cannot exchange keys with this release;"
+                        + " stop it, or upgrade it through 0.3");
+
+        private final String text;
+
+        Cause(String text) {
+            this.text = text;
+        }
+    }
+
+    static Problem of(Cause cause, String peerId) {
+        byte[] id = Names.bytes(peerId);
+        String shown = new String(id, 0, Math.min(id.length, MAX_PEER_SIZE), UTF_8);
+        return new Problem(cause, cause.text.replace("PEER", shown.replace("\ufffd", "")));
+    }
+
+    static Problem ofLoss(Event loss) {
+        return new Problem(null, "lost: " + loss.text);
+    }
+
+    public boolean exists() {
+        return !text.isEmpty();
+    }
+}
