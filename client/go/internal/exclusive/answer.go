@@ -27,7 +27,7 @@ type inbound struct {
 
 	// expectedKeys have been offered and accepted, but not taken yet.
 	expectedKeys Set
-	// stoppedKeys are expected keys that are authoritative here too, and were busy when their transfer arrived.
+	// stoppedKeys are expected keys that are authoritative here too, and wait for the peer's entries.
 	stoppedKeys Set
 
 	// A transfer or a sample may begin only with a number above fencedThrough. So none begins twice, and
@@ -82,6 +82,12 @@ func (m *Machine) handleOffer(p *peer, offer *Envelope) Reply {
 	// The sender keeps offering the keys of a transfer until it learns that they were taken.
 	if offer.TransferNumber == in.lastOutcome.transferNumber {
 		in.expectedKeys = in.expectedKeys.minus(in.lastOutcome.takenKeys)
+	}
+	// The peer may have served the keys in this member's absence, so they wait until its entries have arrived.
+	// An offer that a transfer has overtaken does not show that, because it still names the transferred keys.
+	isOvertaken := offer.Number < in.fencedThrough
+	if m.now < m.mayBeOutdatedUntil && !isOvertaken {
+		in.stoppedKeys = in.stoppedKeys.union(in.expectedKeys.intersect(m.authoritative))
 	}
 	// The view has no current address for a peer that is not listed as running.
 	if p.State != Running && p.Addr != offer.SenderAddr {

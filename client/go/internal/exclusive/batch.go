@@ -24,7 +24,10 @@ const (
 	minBatchGrowth     = 0.5
 	maxBatchGrowth     = 8
 
-	// These bound the halving of batches whose transfers keep breaking off.
+	// A batch aims at this number of entries while many fail to install. The margin allows for an uneven spread.
+	limitedEntries = MaxFailedKeys * 7 / 8
+
+	// These bound the halving of batches whose transfers keep failing.
 	maxFailedBatches = 64
 	minHalvedShare   = 1.0 / (1 << 20)
 )
@@ -40,7 +43,7 @@ func (m *Machine) takeNextBatch(out *outbound) Set {
 		out.failedBatches = out.failedBatches[1:]
 		return batch
 	}
-	if m.options.BatchBudget == 0 {
+	if m.options.BatchBudget == 0 && !out.limitsEntries {
 		return untried
 	}
 	share := out.batchShare
@@ -63,8 +66,15 @@ func (m *Machine) firstBatchShare(keys Set) float64 {
 }
 
 // nextBatchShare returns the share of all positions for the batch that follows a packed one.
-func (m *Machine) nextBatchShare(keys Set, packed Size) float64 {
-	return keys.Share() * min(max(m.fitsInBatch(packed), minBatchGrowth), maxBatchGrowth)
+func (m *Machine) nextBatchShare(out *outbound, keys Set, packed Size) float64 {
+	growth := float64(maxBatchGrowth)
+	if m.options.BatchBudget > 0 {
+		growth = min(growth, m.fitsInBatch(packed))
+	}
+	if out.limitsEntries {
+		growth = min(growth, limitedEntries/float64(max(packed.Entries, 1)))
+	}
+	return keys.Share() * max(growth, minBatchGrowth)
 }
 
 // fitsInBatch returns how many times a size fits into one batch.
@@ -91,6 +101,7 @@ func (out *outbound) trimBatches() {
 	out.stoppedKeys = out.stoppedKeys.intersect(out.pendingKeys)
 	if len(out.pendingKeys) == 0 {
 		out.batchShare = 0
+		out.limitsEntries = false
 	}
 	if !out.isAuthenticated || !out.hasAccepted {
 		out.isDraining = false

@@ -33,6 +33,9 @@ func (w *world) varyOptions(o *Options) {
 	if w.strikes(30) {
 		o.Timeout = pick(w, limit/4, 2*limit)
 	}
+	if w.strikes(70) {
+		o.TTL = pick(w, time.Second, limit/2)
+	}
 	if w.strikes(20) {
 		o.BatchBudget = pick(w, 1, BatchBudget)
 	}

@@ -15,8 +15,9 @@
 //   - stored if the member is responsible for its entries, of which there may be none. It then has a [Label];
 //   - authoritative if it is stored, and no other member is known to have it;
 //   - in doubt if it is stored, but another member may have taken it from a transfer whose outcome was never learned;
-//   - stopped if it is authoritative, but admits no new request because it is about to move;
-//   - served if it is authoritative, and neither stopped, nor in a transfer, nor in a [Cleanup].
+//   - stopped if it is authoritative, but admits no new request because it is about to be sent or replaced;
+//   - served if it is authoritative, and neither stopped, nor in a transfer, nor in a [Cleanup]. For a moment after
+//     a long pause of the process, no key is served.
 //
 // A key changes its state at one member like this:
 //

@@ -74,7 +74,7 @@ func (m *Machine) relabel(keys Set, change func(*Label)) {
 	m.setLabels(m.labels.with(changed))
 }
 
-// applyUses writes the requests that have finished into the labels. Afterwards the label of a key is exact if
+// applyUses writes the uses that the host has collected into the labels. Afterwards the label of a key is exact if
 // the key is stopped and not busy.
 func (m *Machine) applyUses() {
 	m.usesAppliedAt = m.now
@@ -112,6 +112,9 @@ func (m *Machine) updateServedKeys() {
 	clearing := m.clearingKeys()
 	compute := func() Set { return m.authoritative.minus(stopped.union(clearing).union(sending)) }
 	served := m.servedMemo.get(compute, m.authoritative, stopped, sending, clearing)
+	if m.now < m.serveAgainAt {
+		served = nil
+	}
 	if m.placement != m.served.Placement || !slices.Equal(served, m.served.Ranges) {
 		m.served = m.keys(served)
 		m.host.Admit(m.served)

@@ -27,7 +27,8 @@ type Host interface {
 	Awaited() Set
 	// StoredSize returns the size of all entries at this member, if the host knows it.
 	StoredSize() (size Size, isKnown bool)
-	// Track collects those of these positions whose requests finish from now on.
+	// Track collects those of these positions that are used from now on. A use is a write if the host can
+	// tell, and otherwise any request. It is collected before its request ceases to be busy.
 	Track(Set)
 	// TakeUsed returns and forgets the collected positions. It returns All if there were more than MaxUsed.
 	TakeUsed() Set
@@ -48,8 +49,10 @@ type Host interface {
 type Options struct {
 	Group string
 	Self  Name
-	// Timeout is the handover timeout, which limits the time without progress. All other times follow from it.
+	// Timeout is the handover timeout, which limits the time without progress.
 	Timeout time.Duration
+	// TTL is that of the member's lease.
+	TTL time.Duration
 	// FirstNonce must be random.
 	FirstNonce uint64
 	// BatchBudget is the size in bytes of one batch for each member together. With 0, all keys are sent at once.
@@ -68,6 +71,10 @@ type peer struct {
 	wasRunning bool
 	// lastSeenAt is when the peer was last listed as running, or last sent a message.
 	lastSeenAt time.Duration
+	// pointsChangedAt is when the peer last entered or left the ring, or changed its points.
+	pointsChangedAt time.Duration
+	// hasSentMessage says that any message from the peer has arrived.
+	hasSentMessage bool
 
 	out outbound
 	in  inbound
@@ -120,6 +127,10 @@ type Machine struct {
 	arrivals    []*Arrival
 	// The member refuses transfers before receiveAgainAt, which follows a pause of the process.
 	receiveAgainAt time.Duration
+	// The member serves no key before serveAgainAt, which follows a long pause.
+	serveAgainAt time.Duration
+	// Before mayBeOutdatedUntil, other members may have newer entries for the keys that are authoritative here.
+	mayBeOutdatedUntil time.Duration
 
 	recovery
 	joining
@@ -181,6 +192,7 @@ func (m *Machine) Step(now time.Duration) time.Duration {
 	if now >= m.usesAppliedAt+m.retryInterval {
 		m.applyUses()
 	}
+	m.wakeBy(m.serveAgainAt)
 	m.join()
 	m.cancelArrivals(m.hasStalled)
 	m.expireExpectedKeys()
@@ -204,6 +216,13 @@ func (m *Machine) Observe(now time.Duration, view View) {
 	m.advance(now)
 	previous := m.view
 	m.view = view
+	self := view.find(m.options.Self)
+	if self.PointsDigest != previous.find(m.options.Self).PointsDigest {
+		m.steadySince = now
+	}
+	if self.State == Failed {
+		m.mayBeOutdatedUntil = now + m.timeout
+	}
 	m.updatePeers()
 	if view.Ring == previous.Ring {
 		return
@@ -224,6 +243,9 @@ func (m *Machine) Observe(now time.Duration, view View) {
 
 func (m *Machine) updatePeers() {
 	for _, p := range m.peers {
+		if p.State == Unlisted {
+			p.PointsDigest = 0
+		}
 		p.State = Unlisted
 	}
 	for _, listed := range m.view.Members {
@@ -239,6 +261,9 @@ func (m *Machine) updatePeers() {
 		if p.Version == Version2 {
 			listed.Version = Version2
 		}
+		if listed.PointsDigest != p.PointsDigest {
+			p.pointsChangedAt = m.now
+		}
 		p.Member = listed
 		p.wasRunning = listed.State == Running
 	}
@@ -251,10 +276,11 @@ func (m *Machine) ensurePeer(name Name) *peer {
 	}
 	m.lastNonce++
 	p := &peer{
-		Member:     Member{Name: name, State: m.view.find(name).State},
-		ownNonce:   m.lastNonce,
-		lastSeenAt: m.now,
-		out:        outbound{silentSince: m.now, stuckSince: m.now},
+		Member:          Member{Name: name, State: m.view.find(name).State},
+		ownNonce:        m.lastNonce,
+		lastSeenAt:      m.now,
+		pointsChangedAt: m.now,
+		out:             outbound{silentSince: m.now, stuckSince: m.now},
 	}
 	m.peersByName[name] = p
 	m.peers = append(m.peers, p)
@@ -288,6 +314,7 @@ func (m *Machine) changePlacement() {
 	m.placement = m.view.Ring.Placement
 	m.missing = nil
 	m.recentlySent = nil
+	m.steadySince = m.now
 	if m.authoritative.covers(All) {
 		// The member has all keys in any placement. It only waits for the requests that it knows by their old positions.
 		m.startGeneration(All)
@@ -322,16 +349,19 @@ func (m *Machine) abandonExchanges() {
 
 // advance sets the time, and restarts the timers that count only while the process runs and its view is current.
 func (m *Machine) advance(now time.Duration) {
-	wasPaused := m.now != 0 && now-m.now > m.silenceTimeout
+	pause := now - m.now
+	wasPaused := m.now != 0 && pause > m.silenceTimeout
 	m.now = now
 	if wasPaused {
-		m.resumeAfterPause()
+		m.resumeAfterPause(pause)
 	}
 	if wasPaused || !m.view.IsCurrent {
 		m.bootstrapAt = 0
+		m.steadySince = now
 		m.restartRecovery()
 	}
 	if !m.view.IsCurrent {
+		m.mayBeOutdatedUntil = now + m.timeout
 		return
 	}
 	// After a long outage, the other members need time to register again before they can be asked.
@@ -341,11 +371,22 @@ func (m *Machine) advance(now time.Duration) {
 	m.viewCurrentAt = now
 }
 
+// LongPause returns the time without a step after which the member may have been listed as failed. The host must
+// admit no request later than that after a step, because a process that resumes may get one before its next step.
+func (m *Machine) LongPause() time.Duration {
+	return max(min(m.timeout, m.options.TTL/2), m.silenceTimeout)
+}
+
 // resumeAfterPause distrusts what was under way when the process stopped running.
-func (m *Machine) resumeAfterPause() {
+func (m *Machine) resumeAfterPause(pause time.Duration) {
 	// This member may have been listed as failed, so the senders of buffered transfers may be serving their keys again.
 	m.cancelArrivals(func(a *Arrival) bool { return a.kind == Transfer })
 	m.receiveAgainAt = m.now + m.retryInterval
+	m.mayBeOutdatedUntil = m.now + m.timeout
+	if pause > m.LongPause() {
+		// Any successors need time to offer their newer entries.
+		m.serveAgainAt = m.receiveAgainAt + m.silenceTimeout
+	}
 	m.lastProgressAt = m.now
 	for _, p := range m.peers {
 		p.lastSeenAt = m.now

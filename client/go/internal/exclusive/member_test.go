@@ -26,6 +26,7 @@ type member struct {
 	group       lifecycle.Group
 	record      record
 	isReplacing bool // The member is one of two instances with its id.
+	steppedAt   time.Duration
 	wakeAt      time.Duration
 
 	version     Version
@@ -57,7 +58,7 @@ func (w *world) startAt(id, addr string) *member {
 	m.version = Version2
 	m.skew = w.between(0, time.Hour)
 	m.knowsItsSize = w.IntN(2) == 0
-	options := Options{Group: "group", Self: m.Name, Timeout: limit, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget}
+	options := Options{Group: "group", Self: m.Name, Timeout: limit, TTL: ttl, FirstNonce: w.Uint64(), BatchBudget: w.batchBudget}
 	w.varyOptions(&options)
 	m.rules = newRecorder(m)
 	m.machine = m.rules.New(options)
@@ -98,7 +99,7 @@ func (m *member) publish() {
 	f := m.life.Fields()
 	m.check(f.Problem == "" || !m.hasNoProblems, "a member reports a problem that does not exist")
 	r := record{stamp: m.record.stamp, member: m, state: Running, isJoining: f.Status == lifecycle.StatusJoining,
-		isHealthy: !f.IsUnhealthy, shape: shapeOf(f.Weight)}
+		isAtRest: IsAtRest(f.Status), isHealthy: !f.IsUnhealthy, shape: shapeOf(f.Weight)}
 	if m.hasClosed {
 		return
 	}
@@ -302,7 +303,10 @@ func (m *member) observe() {
 	m.group = lifecycle.Group{HasCopy: true}
 	for _, id := range m.ids {
 		if r, ok := m.table[id]; ok {
-			m.view.Members = append(m.view.Members, m.listing(r))
+			listed := m.listing(r)
+			listed.IsAtRest = r.isAtRest
+			listed.PointsDigest = m.table.pointsDigest(id)
+			m.view.Members = append(m.view.Members, listed)
 			isRunning := r.state == Running
 			isDrained := m.table["drain "+r.member.ID].mark != ""
 			m.group.Add(lifecycle.Member{HasOwnID: r.member.ID == m.ID, IsSelf: r.member == m, IsHealthy: r.isHealthy,
@@ -319,6 +323,7 @@ func (m *member) observe() {
 func (m *member) step() {
 	before := m.machine.authoritative
 	at := m.rules.Step()
+	m.steppedAt = m.now
 	if err := m.machine.CheckInvariants(); err != nil {
 		m.errors[err.Error()] = true
 	}
@@ -352,21 +357,33 @@ func (m *member) awaits(key int) bool {
 	return m.machine.Awaits(func(Placement) uint64 { return positionOf(key) })
 }
 
-// serve takes a while, and writes at its end.
+func (m *member) admits(key int) bool {
+	return m.serves(key) && m.now-m.steppedAt <= m.machine.LongPause()
+}
+
+type operation int
+
+const (
+	reading operation = iota
+	updating
+	deleting
+)
+
 func (m *member) serve(key int, duration time.Duration, then func()) {
-	h := &m.histories[key]
-	m.check(h.isSplit || len(m.holding(key)) == 1, "two members hold a key")
+	m.execute(updating, key, duration, then)
+}
+
+// execute admits a request, which takes a while, and has its effect at its end.
+func (m *member) execute(op operation, key int, duration time.Duration, then func()) {
+	m.check(m.histories[key].isSplit || len(m.holding(key)) == 1, "two members hold a key")
 	m.requests[key]++
 	placement := m.admitted.Placement
 	m.after(duration, nil, then)
 	m.after(duration, m.watcher, func() {
-		next := &write{previous: m.entries[key], at: m.now, member: m, placement: placement}
-		if next.previous != nil {
-			next.length = next.previous.length + 1
+		// A member without a map must assume that each request writes, so the oracles do that too.
+		if op != reading || !m.hasMap {
+			m.applyWrite(key, &write{at: m.now, member: m, placement: placement, isDeletion: op == deleting})
 		}
-		m.entries[key] = next
-		h.writes = append(h.writes, next)
-		m.used = m.used.union(m.tracked.intersect(pointOf(key)))
 		m.requests[key]--
 		if !m.serves(key) {
 			m.step()
@@ -374,12 +391,22 @@ func (m *member) serve(key int, duration time.Duration, then func()) {
 	})
 }
 
+func (m *member) applyWrite(key int, next *write) {
+	next.previous = m.entries[key]
+	if next.previous != nil {
+		next.length = next.previous.length + 1
+	}
+	m.entries[key] = next
+	m.histories[key].writes = append(m.histories[key].writes, next)
+	m.used = m.used.union(m.tracked.intersect(pointOf(key)))
+}
+
 func pointOf(key int) Set { return Set{{positionOf(key), positionOf(key)}} }
 
 func (m *member) StoredSize() (Size, bool) {
 	var size Size
 	for _, last := range m.entries {
-		if last != nil && m.knowsItsSize {
+		if last.hasValue() && m.knowsItsSize {
 			size.Entries++
 			size.Bytes += last.size()
 		}

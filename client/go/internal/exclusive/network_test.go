@@ -48,6 +48,9 @@ func (m *member) Send(message *Message) {
 		}
 		m.after(m.delay(), m.watcher, s.pack)
 	}
+	if len(message.AskedKeys) > 0 {
+		m.questionCount++
+	}
 	latency := m.delay()
 	if len(message.AskedKeys) > 0 && m.IntN(2) == 0 {
 		latency += m.questionDelay
@@ -75,6 +78,10 @@ func (s *stream) pack() {
 		if last == nil || !s.Ranges.Contains(positionOf(key)) {
 			continue
 		}
+		if last.isDeletion {
+			s.entries[key] = last
+			continue
+		}
 		result.Entries++
 		result.Bytes += last.size()
 		s.entries[key] = last
@@ -83,6 +90,7 @@ func (s *stream) pack() {
 			result.Oversized = pointOf(key)
 		}
 	}
+	result.Entries += int64(len(s.unreadablePositions()))
 	if m.badPackKey != noKey && s.Ranges.Contains(positionOf(m.badPackKey)) {
 		result.HasFailed = true
 	}
@@ -91,6 +99,17 @@ func (s *stream) pack() {
 	if !mayEnd {
 		s.breaksAt = m.IntN(keyCount + 1)
 	}
+}
+
+func (s *stream) unreadablePositions() (positions []uint64) {
+	for key := range keyCount {
+		for i := range s.sender.unreadablePerKey {
+			if position := positionOf(key) + 1 + i; s.Ranges.Contains(position) {
+				positions = append(positions, position)
+			}
+		}
+	}
+	return positions
 }
 
 func (s *stream) reply(reply Reply, wait time.Duration) {
@@ -151,6 +170,9 @@ func (s *stream) install(a *Arrival, key int) {
 	}
 	isBroken := key == s.breaksAt || s.duration > 0 && (s.sender.isDead || s.sender.isAborted[s.Message])
 	if isBroken || key == keyCount {
+		for _, position := range s.unreadablePositions() {
+			m.rules.Installed(a, position, false)
+		}
 		reply := m.rules.End(a, !isBroken)
 		m.step()
 		s.reply(reply, m.delay())
@@ -186,6 +208,10 @@ func (s *stream) installEntry(a *Arrival, key int) {
 		return
 	}
 	m.check(m.entries[key] == nil, "an entry is installed beside an old one")
+	if s.entries[key].isDeletion {
+		m.entries[key] = s.entries[key]
+		return
+	}
 	isStored := !m.isBroken && key != m.badKey && m.IntN(100) >= m.installErrorPercent
 	m.rules.Installed(a, position, isStored)
 	if isStored {

@@ -30,7 +30,10 @@ type outbound struct {
 	offerMessage    *Message
 	lastOfferNumber uint64
 	lastOfferKeys   Set
+	lastOfferAt     time.Duration
 	lastOfferReply  Reply
+	// lastOfferLatency is the time that the last offer took to get its reply, or to fail.
+	lastOfferLatency time.Duration
 	// nextOfferAt is 0 if an offer is due at once.
 	nextOfferAt time.Duration
 	// offerRetries counts the offers in a row that have failed, or have not got the answer that was needed.
@@ -66,6 +69,8 @@ type outbound struct {
 	drainDeadline time.Duration
 	// batchShare is the size of the next batch as a fraction of all positions. It is 0 before the first batch.
 	batchShare float64
+	// limitsEntries says that each batch should have fewer than MaxFailedKeys entries, because many fail to install.
+	limitsEntries bool
 
 	// entriesMessage is the transfer or the sample that is being sent, or nil.
 	entriesMessage *Message
@@ -198,9 +203,10 @@ func (m *Machine) sendOffer(p *peer, keys Set) {
 	}
 	out.lastOfferNumber = number
 	out.lastOfferKeys = keys
+	out.lastOfferAt = m.now
 	out.nextOfferAt = m.now + m.retryInterval
 	if hasQuestion && len(keys) == 0 {
-		// After a crash all members ask each other, so an early repetition only adds load.
+		// After a crash many members may ask each other, so an early repetition only adds load.
 		out.nextOfferAt += m.retryInterval / 2
 	}
 	out.offerMessage = m.send(p, p.Addr, offer, replyIntervals*m.retryInterval)
@@ -227,6 +233,7 @@ func (m *Machine) Replied(now time.Duration, message *Message, reply Reply) {
 
 func (m *Machine) handleOfferReply(p *peer, reply Reply) {
 	p.out.lastOfferReply = reply
+	p.out.lastOfferLatency = m.now - p.out.lastOfferAt
 	if reply == OK {
 		return
 	}

@@ -17,10 +17,14 @@ type write struct {
 	at        time.Duration
 	member    *member
 	placement Placement
-	isFinal   bool // The key has this write in the end.
-	hasDied   bool // A member has died with this write.
-	isHidden  bool // The dead member was one of two holders, so nobody can report the loss.
+	// A deletion leaves no entry. The simulation still carries it along with its key, for the oracles.
+	isDeletion bool
+	isFinal    bool // The key has this write in the end.
+	hasDied    bool // A member has died with this write.
+	isHidden   bool // The dead member was one of two holders, so nobody can report the loss.
 }
+
+func (w *write) hasValue() bool { return w != nil && !w.isDeletion }
 
 // size returns the bytes of the entry that ends with this write.
 func (w *write) size() int64 { return int64(w.length % 64) }
@@ -85,7 +89,8 @@ func (m *member) checkReset(key int) {
 		}
 		listed := m.view.find(other.Name)
 		mayBeSilent := isCrash && m.now-m.lacksSince[key] >= limit
-		if m.hasFaults && (listed.State != Running || listed.IsJoining || mayBeSilent) {
+		isSkipped := m.hasStuckWatch && isCrash && other.imaginedOwner != nil
+		if m.hasFaults && (listed.State != Running || listed.IsJoining || mayBeSilent || isSkipped) {
 			h.isSplit = true
 		}
 		m.check(h.isSplit || !other.serves(key), "a key is reset while a running member holds it")

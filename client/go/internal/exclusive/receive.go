@@ -103,6 +103,8 @@ func (m *Machine) Begin(now time.Duration, e *Envelope) (*Arrival, Reply) {
 	p := m.ensurePeer(e.Sender)
 	p.Version = Version2
 	p.lastSeenAt = now
+	p.hasSentMessage = true
+	m.hasReceivedMessage = true
 	if e.IsLeaving {
 		p.isLeaving = true
 	}

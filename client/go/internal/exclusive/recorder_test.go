@@ -78,7 +78,7 @@ func appendWord(line []byte, value any) []byte {
 	case []Member:
 		line = appendWord(line, len(v))
 		for _, m := range v {
-			line = appendWords(line, m.ID, m.Instance, m.Addr, m.State, m.Version, m.IsJoining, m.IsHealthy)
+			line = appendWords(line, m.ID, m.Instance, m.Addr, m.State, m.Version, m.IsJoining, m.IsHealthy, m.IsAtRest, m.PointsDigest)
 		}
 		return line
 	case *Ring:
@@ -167,9 +167,10 @@ func (r *recorder) Log(event Event, peer Member, keys Set) {
 // The simulation calls the remaining methods.
 
 func (r *recorder) New(o Options) *Machine {
-	r.beginCall("new", o.Group, o.Self.ID, o.Self.Instance, o.Timeout, o.FirstNonce, o.BatchBudget, o.IsStateless)
-	r.endCall()
-	return New(r, o)
+	r.beginCall("new", o.Group, o.Self.ID, o.Self.Instance, o.Timeout, o.TTL, o.FirstNonce, o.BatchBudget, o.IsStateless)
+	m := New(r, o)
+	r.endCall(m.LongPause())
+	return m
 }
 
 func (r *recorder) ExpectReturns() {

@@ -10,8 +10,9 @@ package exclusive
 //	                                    +------------------------+
 //	                              a peer claims it, or the round has become invalid
 //
-// In a round, the member asks each peer that may have keys. The peers answer at different times, so a key could
-// escape by moving from one that has not answered to one that has. A round in which that was possible is invalid.
+// In a round, the member asks each peer that may have the keys: see steady.go. The peers answer at different
+// times, so a key could escape by moving from one that has not answered to one that has.
+// A round in which that was possible is invalid.
 
 import (
 	"slices"
@@ -28,6 +29,8 @@ type recovery struct {
 	recentlySent []sentKeys
 	// viewCurrentAt is when the view was last current, or 0 if it never was.
 	viewCurrentAt time.Duration
+	// steadySince is when this member's points last changed, or when it may last have missed a move of keys.
+	steadySince time.Duration
 
 	// roundKeys were due when the present round started. The set is empty between rounds.
 	roundKeys Set
@@ -108,6 +111,7 @@ func (m *Machine) restartRecovery() {
 
 func (m *Machine) recoverMissingKeys() {
 	m.recentlySent = slices.DeleteFunc(m.recentlySent, func(sent sentKeys) bool { return m.now > sent.at+m.timeout })
+	m.checkSteadiness()
 	due := m.updateMissingKeys()
 	if len(m.roundKeys) > 0 {
 		m.unclaimedKeys = m.unclaimedKeys.intersect(due)
@@ -166,8 +170,10 @@ func (m *Machine) continueRound(due Set) {
 }
 
 func (m *Machine) updateNeededPeers() {
+	isAfterCrash := m.isRoundAfterCrash()
 	for _, p := range m.peers {
-		isNeeded := p.mayHaveKeys() && p.Version == Version2
+		maySkip := isAfterCrash && !p.out.question.isNeeded && m.isSteadyWith(p)
+		isNeeded := p.mayHaveKeys() && p.Version == Version2 && !maySkip
 		// A peer that departs without having answered may have passed keys to one that has answered.
 		if p.out.question.isOutstanding() && !isNeeded {
 			m.invalidateRound()

@@ -28,6 +28,7 @@ type scenario struct {
 	hasArcForEachMember bool // Otherwise the ring has one arc for each key, and so at most eight members.
 	isChaotic           bool // Inputs are falsified, and no oracle applies. It runs with three times the seeds.
 	isCostly            bool // It runs with a twentieth of the seeds.
+	isSteady            bool // The group rests before the events. So does a third of all other histories with faults.
 	isRecorded          bool
 
 	// These say which oracles apply.
@@ -35,6 +36,7 @@ type scenario struct {
 	mayFailRequests bool
 	mayConflict     bool          // A transfer may end without an outcome.
 	hasFaults       bool          // Members may die, or be listed as failed.
+	hasStuckWatch   bool          // A steady member may have the keys of a crashed one, and not be asked.
 	losesNothing    bool          // No write is lost despite the faults.
 	downtime        time.Duration // A key may be unavailable for this time. With 0 there is no limit.
 }
@@ -45,6 +47,8 @@ var (
 	network = []string{"pause", "link", "link", "isolate", "canary", "join", "drain", "drain", "points", "points", "pin"}
 	returns = []string{"hang", "cut", "partition"}
 	faults  = slices.Concat(marks, marks, network, returns, []string{"crash", "crash"})
+
+	steadyFaults = []string{"crash", "crash", "crash", "join", "leave", "leave", "drain", "pin", "points", "isolate", "link", "lag", "cut", "hang"}
 
 	chaos = slices.Concat(faults, []string{"join", "join", "join", "placement", "stranger", "stranger", "bad key", "close", "close", "sick", "block", "busy", "lag"})
 
@@ -67,19 +71,26 @@ var (
 		"chaos":       {events: chaos, count: 40, gap: limit / 3, faultPercent: 5, installErrorPercent: 5, hasFirstCopies: true, hasFaults: true, isChaotic: true},
 		"small chaos": {initialMembers: 1, events: chaos, count: 20, gap: limit, middle: "outage", faultPercent: 5, hasFaults: true, isChaotic: true},
 
-		"tour":           {initialMembers: 2, prepare: joinLeaveAndCrash, hasFaults: true},
-		"end":            {initialMembers: 3, prepare: endGroup, lasts: limit, hasFaults: true},
-		"crowd":          {initialMembers: 40, prepare: leaveAndCrash, lasts: limit / 2, hasArcForEachMember: true, hasFaults: true, isCostly: true},
-		"labels":         {initialMembers: 2, prepare: useTooManyKeys, hasFaults: true, isCostly: true},
-		"fragments":      {initialMembers: 1, prepare: receiveTooManyLabels, isCostly: true},
-		"failures":       {initialMembers: 1, prepare: failTooManyKeys, hasFaults: true, losesNothing: true, isCostly: true},
-		"lone placement": {initialMembers: 1, events: []string{"placement"}, count: 2, gap: limit / 5},
-		"unpackable":     {prepare: failToPack, lasts: 8 * limit, mayFailRequests: true},
-		"holder leaves":  {prepare: leaveDuringRound, lasts: 2 * limit},
-		"quick restart":  {prepare: restartUnnoticed, lasts: limit, hasFaults: true},
-		"paused leaver":  {prepare: pauseLeaver, mayFailRequests: true},
-		"late sample":    {initialMembers: 1, prepare: sendSampleBesideTransfer},
-		"late answer":    {prepare: answerLate, lasts: 2 * limit},
+		"tour":            {initialMembers: 2, prepare: joinLeaveAndCrash, hasFaults: true},
+		"end":             {initialMembers: 3, prepare: endGroup, lasts: limit, hasFaults: true},
+		"crowd":           {initialMembers: 40, prepare: leaveAndCrash, lasts: limit / 2, hasArcForEachMember: true, hasFaults: true, isCostly: true},
+		"labels":          {initialMembers: 2, prepare: useTooManyKeys, hasFaults: true, isCostly: true},
+		"fragments":       {initialMembers: 1, prepare: receiveTooManyLabels, isCostly: true},
+		"failures":        {initialMembers: 1, prepare: failTooManyKeys, hasFaults: true, losesNothing: true, isCostly: true},
+		"lone placement":  {initialMembers: 1, events: []string{"placement"}, count: 2, gap: limit / 5},
+		"unpackable":      {prepare: failToPack, lasts: 8 * limit, mayFailRequests: true},
+		"holder leaves":   {prepare: leaveDuringRound, lasts: 2 * limit},
+		"quick restart":   {prepare: restartUnnoticed, lasts: limit, hasFaults: true},
+		"paused leaver":   {prepare: pauseLeaver, mayFailRequests: true},
+		"late sample":     {initialMembers: 1, prepare: sendSampleBesideTransfer},
+		"steady crash":    {prepare: crashInSteadyGroup, isSteady: true, lasts: limit, downtime: limit / 20, hasFaults: true},
+		"steady moves":    {initialMembers: 8, events: append([]string{"crash", "crash", "crash"}, marks...), count: 6, faultPercent: 4, isSteady: true, hasFaults: true},
+		"steady faults":   {initialMembers: 8, events: steadyFaults, count: 8, gap: limit / 2, faultPercent: 4, isSteady: true, hasFaults: true},
+		"stuck watch":     {prepare: crashBesideStuckWatch, isSteady: true, lasts: limit, hasFaults: true, hasStuckWatch: true},
+		"hidden fallback": {prepare: crashAfterFallback, isSteady: true, lasts: 3 * limit, hasFaults: true, losesNothing: true},
+		"resume":          {prepare: resumeAfterFailure, lasts: 6 * limit, hasFaults: true},
+		"unreadable":      {initialMembers: 2, prepare: drainWithUnreadableEntries, mayFailRequests: true},
+		"late answer":     {prepare: answerLate, lasts: 2 * limit},
 
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
 		"cut group":  {prepare: cutGroup, hasFaults: true, losesNothing: true},
@@ -366,4 +377,70 @@ func crash(w *world) { w.after(limit/4, nil, func() { w.holding(0)[0].crash(2 * 
 func crashBesideSilence(w *world) {
 	crash(w)
 	w.members[w.IntN(4)].isolatedEnd = w.now + 3*limit
+}
+
+// crashInSteadyGroup checks that recovery needs no message, and so does not wait for a silent member.
+func crashInSteadyGroup(w *world) {
+	crashBesideSilence(w)
+	w.after(limit, nil, func() { w.check(w.questionCount == 0, "steady members have asked each other") })
+}
+
+// crashBesideStuckWatch gives all keys to a member that alone believes that it owns them, so that it is at rest.
+// When their true owner crashes, the others reset them without asking. That must end in a reported conflict.
+func crashBesideStuckWatch(w *world) {
+	victim := w.holding(1)[0]
+	stuck := w.members[(slices.Index(w.members, victim)+1)%len(w.members)]
+	stuck.pretend(stuck)
+	victim.pretend(stuck)
+	w.after(limit/5, nil, func() { victim.crash(2 * hop) })
+}
+
+// crashAfterFallback lets a leaving member give its keys to a steady one that cannot publish that, and cannot reach
+// their owner. When that owner crashes, the next ones must still ask.
+func crashAfterFallback(w *world) {
+	leaver := w.members[0]
+	owner := w.members[1]
+	fallback := w.members[2]
+	w.pinAll(leaver)
+	w.after(limit/5, nil, func() {
+		owner.isolatedEnd = forever
+		w.cutLink(leaver, w.members[3], 3*limit)
+		w.pinAll(owner)
+		w.after(10*hop, nil, func() {
+			fallback.cutOff(ttl - limit/5)
+			leaver.leave()
+		})
+	})
+	w.after(limit*5/2, nil, func() { owner.crash(2 * hop) })
+}
+
+// resumeAfterFailure pauses a member until its successors have used its keys. It must never admit a request for
+// a key whose entries are still with them, even if those take long to arrive.
+func resumeAfterFailure(w *world) {
+	m := w.holding(1)[0]
+	m.pauseEnd = w.endOfFault(ttl + limit)
+	m.expire(ttl, ttl+limit)
+	w.transferTime = pick(w, 0, limit/2)
+	checkAdmissions := func() {
+		for key := range keyCount {
+			isElsewhere := func(other *member) bool { return other != m && other.serves(key) }
+			w.check(!m.admits(key) || !slices.ContainsFunc(w.members, isElsewhere), "a resumed member serves outdated entries")
+		}
+	}
+	for at := ttl + limit; at < ttl+3*limit; at += 2 * hop {
+		w.after(at, nil, checkAdmissions)
+	}
+}
+
+// drainWithUnreadableEntries moves keys among more unreadable entries than one transfer may have.
+func drainWithUnreadableEntries(w *world) {
+	w.pinAll(w.members[0])
+	w.settle()
+	w.unreadablePerKey = pick[uint64](w, MaxFailedKeys/keyCount+1, MaxFailedKeys/3)
+	w.pinAll(w.members[1])
+	hasMoved := func() bool { return len(numbersOf(w.members[1].admitted.Ranges)) == keyCount }
+	w.until(nil, hasMoved, limit*4/10, func() {
+		w.check(hasMoved(), "unreadable entries hold up other keys")
+		w.unreadablePerKey = 0
+	})
 }

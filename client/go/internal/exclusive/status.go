@@ -44,9 +44,12 @@ type Cause string
 
 // The word of each cause is part of the metadata that docs/reference/exclusive-handover.md defines.
 const (
-	Unreachable  Cause = "unreachable: messages do not reach PEER; check the firewall, and its address, TLS and handover path, or drain it"
+	Unreachable  Cause = "unreachable: messages to PEER time out, and none has come from it; check the firewall and its address, or drain it"
+	Unresponsive Cause = "unreachable: PEER no longer replies in time; check whether either member is overloaded, paused or cut off"
+	SendFails    Cause = "unreachable: messages to PEER fail; see this member's log, and check that the other one's server runs, with the regfast middleware and the same TLS setting and handover path"
 	WrongSecret  Cause = "denied: PEER does not accept this member's secret; give all members the same one"
-	Unanswered   Cause = "unanswered: PEER cannot reach this member; check the firewall, and this member's address, secret, TLS and handover path"
+	Unanswered   Cause = "unanswered: answers from PEER do not arrive; see its log, check for overload, and keep this member's server running until it has left"
+	NeverReached Cause = "unanswered: neither PEER nor any other member has reached this one; check that its server runs with the regfast middleware, and its address, secret, TLS and handover path"
 	Declined     Cause = "declined: PEER does not accept its keys yet; check that both members reach the registries"
 	Rejected     Cause = "rejected: PEER does not take some keys; see its log, and repair or drain it"
 	Interrupted  Cause = "interrupted: messages with entries break off between this member and PEER; see both logs, and check limits on a request's size and time"
@@ -81,6 +84,7 @@ type diagnosis struct {
 	lastLoss           Event
 	installProblem     Problem
 	lastInstallErrorAt time.Duration
+	hasReceivedMessage bool
 	isReady            bool
 }
 
@@ -127,7 +131,7 @@ func (m *Machine) reportInstallError(a *Arrival) {
 func (m *Machine) reportMissingSample(p *peer) {
 	cause := Interrupted
 	if !m.hasSampleBegun && m.isSilent(p) {
-		cause = p.out.whySilent()
+		cause = m.whySilent(p)
 	}
 	if cause != m.trialProblem.Cause {
 		m.trialProblem = Problem{cause, p.ID}
@@ -136,16 +140,26 @@ func (m *Machine) reportMissingSample(p *peer) {
 
 func (m *Machine) isSilent(p *peer) bool { return m.now >= p.out.silentSince+m.silenceTimeout }
 
-func (out *outbound) whySilent() Cause {
-	switch out.lastOfferReply {
-	case OK:
-		return Unanswered
-	case Denied:
+// whySilent returns the most likely cause. A firewall usually drops packets, and does so from the start.
+func (m *Machine) whySilent(p *peer) Cause {
+	out := &p.out
+	isOfferOverdue := out.offerMessage != nil && m.now-out.lastOfferAt >= m.retryInterval
+	isSlow := isOfferOverdue || out.lastOfferLatency >= m.retryInterval
+	switch {
+	case out.lastOfferReply == Denied:
 		return WrongSecret
-	case Retry:
+	case isSlow && p.hasSentMessage:
+		return Unresponsive
+	case out.lastOfferReply == Retry:
 		return Declined
+	case out.lastOfferReply == OK && m.hasReceivedMessage:
+		return Unanswered
+	case out.lastOfferReply == OK:
+		return NeverReached
+	case isSlow:
+		return Unreachable
 	}
-	return Unreachable
+	return SendFails
 }
 
 // diagnose updates the member's readiness and its problem.
@@ -207,7 +221,7 @@ func (m *Machine) whyStuck(p *peer) Cause {
 	case !out.isMovingKeys() && out.question.state != questionOpen:
 		return ""
 	case m.isSilent(p):
-		return out.whySilent()
+		return m.whySilent(p)
 	case m.now < out.stuckSince+m.silenceTimeout:
 		return ""
 	case p.Version == Version1:
@@ -268,6 +282,9 @@ func (m *Machine) hasKeysInTransit() bool {
 func (m *Machine) IsSettled() bool {
 	return !m.hasKeysInTransit() && slices.Equal(m.stored, m.owned) && slices.Equal(m.served.Ranges, m.owned)
 }
+
+// IsAtRest reports whether a member's published status shows nothing to hand over.
+func IsAtRest(status string) bool { return status == "0" || status == statusEmpty }
 
 // status returns the share of all keys that the member has still to hand over, rounded up to four decimals.
 func (m *Machine) status() string {

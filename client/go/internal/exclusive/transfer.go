@@ -61,8 +61,8 @@ type transfer struct {
 	keys      Set
 	timestamp uint64
 	// hasEndMark says that the host was allowed to complete the message, so the receiver may be serving the keys.
-	hasEndMark   bool
-	hasNoEntries bool
+	hasEndMark bool
+	entryCount int64
 	// failure is empty unless this member has seen a reason why keys may not be taken. It never decides the outcome.
 	failure Cause
 }
@@ -258,8 +258,8 @@ func (m *Machine) Packed(message *Message, result PackResult) bool {
 		t.failure = Oversized
 	}
 	t.hasEndMark = true
-	t.hasNoEntries = result.Entries == 0 && len(result.Oversized) == 0
-	p.out.batchShare = m.nextBatchShare(t.keys, result.Size)
+	t.entryCount = result.Entries
+	p.out.batchShare = m.nextBatchShare(&p.out, t.keys, result.Size)
 	return true
 }
 
@@ -316,11 +316,25 @@ func (m *Machine) finishTransfer(p *peer, taken Set) {
 		m.stats.Sent++
 		m.host.Log(Sent, p.Member, taken)
 	}
-	if rest := t.keys.minus(taken); len(rest) > 0 {
-		out.lastFailure = t.whyNotTaken()
-		m.backOff(p)
-		out.addFailedBatch(rest)
+	rest := t.keys.minus(taken)
+	if len(rest) == 0 {
+		return
 	}
+	out.lastFailure = t.whyNotTaken()
+	if len(taken) == 0 && t.mayHaveTooManyFailedKeys() {
+		// The keys count as untried, so that the sound ones follow at once in smaller batches.
+		out.limitsEntries = true
+		out.batchShare = rest.Share() / 2
+		return
+	}
+	m.backOff(p)
+	out.addFailedBatch(rest)
+}
+
+// mayHaveTooManyFailedKeys reports whether the receiver may have rejected sound keys together with failed ones.
+func (t *transfer) mayHaveTooManyFailedKeys() bool {
+	hasArrived := t.whyNotTaken() == Rejected || t.whyNotTaken() == Oversized
+	return hasArrived && t.entryCount > MaxFailedKeys && t.keys.Share() > minHalvedShare
 }
 
 func (t *transfer) whyNotTaken() Cause {
@@ -348,7 +362,7 @@ func (m *Machine) abandonTransfer(p *peer) {
 	}
 	m.abort(&p.out.entriesMessage)
 	p.out.transfer = nil
-	if t.hasNoEntries {
+	if t.entryCount == 0 && t.failure != Oversized {
 		// Nothing can be lost, and the drop clears any cache that the application has for the keys.
 		m.dropSentKeys(t.keys)
 		return

@@ -50,7 +50,13 @@ type Member struct {
 	State                State
 	Version              Version
 	IsJoining, IsHealthy bool
+	// IsAtRest says that the member's metadata shows nothing to hand over.
+	IsAtRest bool
+	// PointsDigest is 0 outside the ring. Otherwise it is any hash of the member's weight, disabled points and pins.
+	PointsDigest uint64
 }
+
+func (m *Member) isInRing() bool { return m.PointsDigest != 0 }
 
 func (m *Member) hasDeparted() bool { return m.State == Left || m.State == Failed }
 

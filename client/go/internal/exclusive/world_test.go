@@ -42,6 +42,7 @@ type record struct {
 	stamp     uint64
 	member    *member
 	state     State
+	isAtRest  bool
 	isJoining bool
 	isHealthy bool
 	shape     shape
@@ -62,6 +63,21 @@ func (r record) hides(other record) bool {
 type table map[string]record
 
 func pinOf(key int) string { return "pin " + string(rune('0'+key)) }
+
+// pointsDigest has a bit for each disabled point and each pin of a member in the ring.
+func (t table) pointsDigest(id string) uint64 {
+	r := t[id]
+	if r.state != Running || !r.isHealthy || r.shape == out || t["drain "+id].mark != "" {
+		return 0
+	}
+	digest := uint64(r.shape.weight()) << keyCount
+	for key := range keyCount {
+		if t[pinOf(key)].mark == id {
+			digest |= 1 << key
+		}
+	}
+	return digest
+}
 
 // owner ranks the members in a fixed order for each key, apart from pins and disabled points.
 func (w *world) owner(t table, key int) (owner *member) {
@@ -129,7 +145,11 @@ type world struct {
 	transferTime, questionDelay time.Duration
 	badKey, hugeKey, busyKey    int
 	badPackKey                  int
-	hasOneVictim                bool
+	hasMap                      bool // The members can tell writes from reads.
+	questionCount               int
+	// Each key is followed by this many further entries, which no member can install.
+	unreadablePerKey uint64
+	hasOneVictim     bool
 
 	histories [keyCount]history
 	errors    map[string]bool
@@ -284,7 +304,7 @@ func (x *watcher) disconnect() {
 	x.notify()
 }
 
-// client writes to one key, and repeats a request until a member admits it.
+// client reads, updates and deletes one key, and repeats a request until a member admits it.
 func (w *world) client(key int, x *watcher) {
 	pause := 80 * hop
 	if w.now < w.busyUntil {
@@ -315,19 +335,27 @@ func (w *world) request(key int, x *watcher, start time.Duration) {
 	m := w.owner(t, key)
 	isAvailable := func() bool { return m != nil && !m.isDead && m.pauseEnd <= w.now }
 	isDecided := func() bool {
-		return !isAvailable() || m.serves(key) || !m.awaits(key)
+		return !isAvailable() || m.admits(key) || !m.awaits(key)
 	}
 	w.after(w.delay(), nil, func() {
 		w.awaitedAt[key] = m
 		w.until(nil, isDecided, 25*hop, func() {
 			w.awaitedAt[key] = nil
-			if isAvailable() && m.serves(key) {
-				m.serve(key, w.between(1, 2*w.delay()), func() { w.client(key, x) })
+			if isAvailable() && m.admits(key) {
+				m.execute(w.chooseOperation(key), key, w.between(1, 2*w.delay()), func() { w.client(key, x) })
 			} else {
 				retry()
 			}
 		})
 	})
+}
+
+// chooseOperation only reads some keys of a map, so that each of those has one value that nothing may replace.
+func (w *world) chooseOperation(key int) operation {
+	if w.hasMap && key%4 == 2 {
+		return reading
+	}
+	return pick(w, reading, reading, updating, updating, updating, updating, updating, deleting)
 }
 
 func (w *world) isRunning(id string) bool {
@@ -458,7 +486,12 @@ func simulate(s scenario, seed uint64) *world {
 	w.busyKey = noKey
 	w.batchBudget = []int{0, 2 * entryCost * minBatchDivisor}[seed%2]
 	w.badPackKey = noKey
+	w.hasMap = seed%4 != 1
 	w.bootstrap()
+	if s.isSteady || s.hasFaults && !s.isCostly && seed%3 == 2 {
+		steadyAt := w.now + ttl + limit
+		w.runUntil(func() bool { return w.now >= steadyAt })
+	}
 	w.busyUntil = w.now + limit/2
 	if s.prepare != nil {
 		s.prepare(w)
@@ -476,6 +509,7 @@ func simulate(s scenario, seed uint64) *world {
 	w.transferTime = 0
 	w.questionDelay = 0
 	w.badPackKey = noKey
+	w.unreadablePerKey = 0
 	for _, m := range w.living() {
 		m.repair()
 		w.mark("drain "+m.ID, "")
