@@ -72,8 +72,8 @@ func (a *Admission) Release() {
 		return
 	}
 	a.gate = nil
-	state := g.state.Load()
-	if state.tracked.has(a.position) {
+	// A map notes its writes itself. Without one, any request may have written.
+	if g.holds == nil {
 		g.noteUse(a.position)
 	}
 	if a.slot != nil {

@@ -4,12 +4,14 @@ package regfast_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"time"
 
 	"regfast"
 )
@@ -198,4 +200,28 @@ func ExampleRegistration_Run() {
 	// Output:
 	// importing the orders of alice
 	// context canceled
+}
+
+func ExampleMap_expiry() {
+	type room struct {
+		Lines   []string
+		Expires time.Time
+	}
+	encode := func(r room) ([]byte, error) { return json.Marshal(r) }
+	decode := func(text []byte) (r room, err error) {
+		err = json.Unmarshal(text, &r)
+		return r, err
+	}
+	archive := func(key string, r room) error {
+		_, err := fmt.Println(key, r.Lines)
+		return err
+	}
+	rooms := regfast.NewMap(encode, decode)
+	rooms.Due = func(r room) time.Time { return r.Expires }
+	rooms.OnDue = func(key string, r room) (room, error) {
+		if err := archive(key, r); err != nil {
+			return r, err // The room stays, and is tried again later.
+		}
+		return r, regfast.DeleteKey
+	}
 }

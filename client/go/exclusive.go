@@ -124,6 +124,10 @@ type HandoverStats struct {
 	Conflicts uint64
 	// MessagesFailed counts the messages that could not be sent, authenticated or installed. They are repeated.
 	MessagesFailed uint64
+	// TasksFailed counts the panics in tasks of Run.
+	TasksFailed uint64
+	// TimersFailed counts the failures of the map's Due and OnDue.
+	TimersFailed uint64
 }
 
 // HandoverStats returns the counters, which are 0 without [Exclusive].
@@ -134,7 +138,18 @@ func (r *Registration) HandoverStats() HandoverStats {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return HandoverStats(h.machine.Stats())
+	stats := h.machine.Stats()
+	return HandoverStats{
+		Sent:           stats.Sent,
+		Received:       stats.Received,
+		Failed:         stats.Failed,
+		Resets:         stats.Resets,
+		Refused:        stats.Refused,
+		Conflicts:      stats.Conflicts,
+		MessagesFailed: stats.MessagesFailed,
+		TasksFailed:    h.tasksFailed.Load(),
+		TimersFailed:   h.timersFailed.Load(),
+	}
 }
 
 func invalidExclusive(format string, args ...any) error {
@@ -167,8 +182,6 @@ func (x *Exclusive) checkFunctions() error {
 	hasOwnStore := x.Pack != nil || x.Install != nil || x.Drop != nil
 	hasEntries := x.Map != nil || x.Pack != nil
 	switch {
-	case x.Map != nil && x.Map.encoded() == nil:
-		return invalidExclusive("Map must come from NewMap, with an encoder and a decoder")
 	case x.Map != nil && hasOwnStore:
 		return invalidExclusive("Map replaces Pack, Install and Drop; remove them")
 	case x.Pack != nil && x.Install == nil:
@@ -177,6 +190,8 @@ func (x *Exclusive) checkFunctions() error {
 		return invalidExclusive("Drop is required with Install")
 	case hasEntries && x.Reset != nil && x.Conflict == nil:
 		return invalidExclusive("Reset needs Conflict, which learns of entries that may lack writes; set both")
+	case x.Map != nil:
+		return x.Map.check()
 	}
 	return nil
 }

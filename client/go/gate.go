@@ -35,6 +35,12 @@ type gate struct {
 	}
 	// state is written only with mu held.
 	state atomic.Pointer[gateState]
+	// No request is admitted after openUntil, which is a duration since started. Each step moves that time on,
+	// so the gate closes only if the process has been paused.
+	openUntil atomic.Int64
+	started   time.Time
+	// servedChanged wakes the timers of the map.
+	servedChanged chan struct{}
 	// steps wakes the machine.
 	steps chan struct{}
 	// A request that is no stream is canceled when its key has been stopped for the time grace.
@@ -51,7 +57,9 @@ type gate struct {
 	idleTasks map[chan struct{}]string
 }
 
-func (g *gate) init(grace time.Duration) {
+func (g *gate) init(started time.Time, grace time.Duration) {
+	g.started = started
+	g.servedChanged = make(chan struct{}, 1)
 	g.state.Store(&gateState{served: newIndex(nil), tracked: newIndex(nil)})
 	g.steps = make(chan struct{}, 1)
 	g.grace = grace
@@ -122,11 +130,31 @@ func (s *gateState) find(key string) (position uint64, isServed bool) {
 	return position, s.served.has(position)
 }
 
+func (g *gate) now() time.Duration { return time.Since(g.started) }
+
+// isOpen reads the clock first, so that keepOpenUntil wakes every caller that has found the gate closed.
+func (g *gate) isOpen() bool { return g.now() <= time.Duration(g.openUntil.Load()) }
+
+func (g *gate) keepOpenUntil(deadline time.Duration) {
+	previous := time.Duration(g.openUntil.Swap(int64(deadline)))
+	if g.now() > previous {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.wakeTasksAndTimers()
+	}
+}
+
+// serves reports whether a request for a key would be admitted now.
+func (g *gate) serves(key string) bool {
+	_, isServed := g.state.Load().find(key)
+	return isServed && g.isOpen()
+}
+
 // enter admits a request without a lock. It may fail although the key is served.
 func (g *gate) enter(key string, a *Admission) bool {
 	state := g.state.Load()
 	position, isServed := state.find(key)
-	if !isServed || position == 0 {
+	if !isServed || position == 0 || !g.isOpen() {
 		return false
 	}
 	// By the address of its stack, a goroutine keeps using one slot, which so stays in the cache of its CPU.
@@ -157,13 +185,15 @@ func (g *gate) add(key string, request *admittedRequest) Admission {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	state := g.state.Load()
+	isOpen := g.isOpen()
 	if h, ok := g.holds[key]; ok && request.isAccess {
+		isOpen = true
 		state = h.state
 	}
 	position, isServed := state.find(key)
 	request.key = key
 	request.position = position
-	if !isServed {
+	if !isServed || !isOpen {
 		return Admission{}
 	}
 	if g.holds != nil && !request.isAccess {
@@ -207,14 +237,20 @@ func (g *gate) releaseHold(key string) {
 }
 
 // wake asks for a step of the machine.
-func (g *gate) wake() {
+func (g *gate) wake() { notify(g.steps) }
+
+// notify signals a channel with a buffer of one, unless a signal is pending.
+func notify(signals chan struct{}) {
 	select {
-	case g.steps <- struct{}{}:
+	case signals <- struct{}{}:
 	default:
 	}
 }
 
 func (g *gate) noteUse(position uint64) {
+	if !g.state.Load().tracked.has(position) {
+		return
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.used) <= exclusive.MaxUsed {
@@ -257,7 +293,7 @@ func (g *gate) Admit(keys exclusive.Keys) {
 	})
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.wakeTasks()
+	g.wakeTasksAndTimers()
 	for r := range g.requests {
 		if r.cancel == nil || r.timer != nil || served.has(r.position) {
 			continue

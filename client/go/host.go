@@ -47,6 +47,8 @@ type machineHost struct {
 	callbackMu      sync.Mutex
 	unauthenticated unauthenticatedMessages
 	hasLeft         atomic.Bool
+	tasksFailed     atomic.Uint64
+	timersFailed    atomic.Uint64
 
 	// mu guards the remaining fields.
 	mu      monitor
@@ -79,14 +81,14 @@ func (r *Registration) startExclusive() {
 		warnedAt:        map[string]time.Time{},
 		unloggedShares:  map[move]float64{},
 	}
-	h.gate.init(h.timeout / 10)
+	h.gate.init(r.started, h.timeout/10)
 	if m := h.options.Map; m != nil {
 		m.encoded().attach(h)
 		// Accesses of the map may use the host only when it is complete.
-		defer m.encoded().host.Store(h)
+		defer m.start(h)
 	}
 	options := exclusive.Options{
-		Group: s.Group, Self: exclusive.Name{ID: s.ID, Instance: r.instance}, Timeout: h.timeout, FirstNonce: rand.Uint64(),
+		Group: s.Group, Self: exclusive.Name{ID: s.ID, Instance: r.instance}, Timeout: h.timeout, TTL: s.TTL, FirstNonce: rand.Uint64(),
 		IsStateless: h.options.Pack == nil,
 	}
 	if h.options.Batches {
@@ -100,8 +102,6 @@ func (r *Registration) startExclusive() {
 	r.exclusive = h
 	h.tasks.Go(h.run)
 }
-
-func (h *machineHost) now() time.Duration { return h.registration.now() }
 
 // report passes an event to the machine, and has run take the next step.
 func (h *machineHost) report(event func()) {
@@ -146,6 +146,7 @@ func (h *machineHost) run() {
 			}
 			now := h.now()
 			wakeAt := h.machine.Step(now)
+			h.gate.keepOpenUntil(now + h.machine.LongPause())
 			timer.Reset(min(wakeAt-now, maxStepInterval))
 			problem = h.machine.Problem()
 		})
@@ -225,7 +226,10 @@ func (h *machineHost) warnRarely(message string, args ...any) {
 // guarded turns a panic of the application into an error, because the end of the process would lose all keys.
 func guarded(call func() error) (err error) {
 	defer func() {
-		if value := recover(); value != nil {
+		value := recover()
+		if cause, isError := value.(error); isError {
+			err = fmt.Errorf("panic: %w\n%s", cause, debug.Stack())
+		} else if value != nil {
 			err = fmt.Errorf("panic: %v\n%s", value, debug.Stack())
 		}
 	}()

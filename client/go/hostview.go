@@ -5,6 +5,7 @@ package regfast
 // This file translates a watch's snapshots for the rules of the exclusive handover.
 
 import (
+	"hash/maphash"
 	"log/slog"
 
 	"regfast/internal/exclusive"
@@ -43,6 +44,7 @@ func convertMembers(members []*Member) []exclusive.Member {
 		converted[i] = exclusive.Member{
 			Name: exclusive.Name{ID: m.ID, Instance: m.Instance}, Addr: m.Addr, State: exclusive.Running,
 			IsJoining: progress == lifecycle.StatusJoining, IsHealthy: m.Healthy,
+			IsAtRest: exclusive.IsAtRest(progress), PointsDigest: pointsDigest(m),
 		}
 		if isExclusive && m.Meta[versionKey] != "" {
 			converted[i].Version = exclusive.Version2
@@ -57,6 +59,23 @@ func convertMembers(members []*Member) []exclusive.Member {
 		}
 	}
 	return converted
+}
+
+var digestSeed = maphash.MakeSeed()
+
+// pointsDigest returns 0 only for a member outside the ring.
+func pointsDigest(m *Member) uint64 {
+	if !m.InRing {
+		return 0
+	}
+	var digest maphash.Hash
+	digest.SetSeed(digestSeed)
+	maphash.WriteComparable(&digest, m.Weight)
+	maphash.WriteComparable(&digest, m.DisabledPoints)
+	for _, pin := range m.Pins {
+		maphash.WriteComparable(&digest, pin)
+	}
+	return max(digest.Sum64(), 1)
 }
 
 func convertRing(o *owners) *exclusive.Ring {

@@ -4,7 +4,9 @@ package regfast
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"iter"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +19,11 @@ var (
 	errMapHasNoMember = fmt.Errorf("%w: the map has no member; register one with it as Exclusive.Map", ErrNotReady)
 	errMapIsClosed    = fmt.Errorf("%w: the map's member has left its group; retry at the key's owner", ErrClosed)
 )
+
+// DeleteKey makes an update delete its key. Return it as the error from the function of [Map.Update], or from OnDue.
+//
+//lint:ignore ST1012 It is no failure, like fs.SkipDir.
+var DeleteKey = errors.New("regfast: delete the key")
 
 // A Map has one value for each key, and moves the values with their keys. Create it with [NewMap], and set it
 // as [Exclusive.Map] of one registration. It is safe for concurrent use. It is neither replicated nor
@@ -31,14 +38,33 @@ var (
 //
 // An access fails with [ErrNotReady] before the registration, and with [ErrClosed] once the member has left.
 // A request that is still admitted then can only read.
+//
+// If two members have served a key, only a successful Update or Delete makes the newer one's value win.
 type Map[V any] struct {
+	// Due, if set, returns when a value expires by the wall clock, or the zero time for never. It is called
+	// for each value that is stored or arrives, so it must be quick, and depend only on the value. A value
+	// that is due is hidden and deleted. If Due panics, that is logged, and the value stays until a later
+	// call succeeds. Set Due and OnDue before the registration.
+	Due func(value V) time.Time
+
+	// OnDue, if set, replaces the deletion: a due value stays visible, and the member that serves its key
+	// updates it with this function, as by Update. Return a value with a later or no due time, or [DeleteKey].
+	// After an error or a panic, which are logged, and while the value stays due, it is called again after
+	// a delay that doubles from 0.1 s to a minute. Calls for different keys are concurrent. A timer fires
+	// exactly once across planned moves. After a crash or a partition it may fire twice, or never.
+	OnDue func(key string, value V) (V, error)
+
 	encodedMap
 	encode func(V) ([]byte, error)
 	decode func([]byte) (V, error)
 }
 
 // AnyMap is a [Map] with any type of values.
-type AnyMap interface{ encoded() *encodedMap }
+type AnyMap interface {
+	encoded() *encodedMap
+	check() error
+	start(*machineHost)
+}
 
 // NewMap returns an empty map. The two functions are called concurrently, and may keep their arguments.
 //
@@ -48,19 +74,34 @@ func NewMap[V any](encode func(V) ([]byte, error), decode func([]byte) (V, error
 	m := &Map[V]{encode: encode, decode: decode}
 	m.entries = store.New()
 	m.locks = map[string]*keyLock{}
-	m.validate = func(value []byte) error {
-		_, err := decode(value)
-		return err
+	m.inspect = func(key string, encoded []byte) (store.Schedule, error) {
+		value, err := decode(encoded)
+		if err != nil {
+			return store.Schedule{}, err
+		}
+		return m.schedule(key, value, 0), nil
 	}
 	return m
 }
 
-// encoded returns nil for a map that cannot be used.
-func (m *Map[V]) encoded() *encodedMap {
+func (m *Map[V]) encoded() *encodedMap { return &m.encodedMap }
+
+func (m *Map[V]) check() error {
 	if m == nil || m.encode == nil || m.decode == nil {
-		return nil
+		return invalidExclusive("Map must come from NewMap, with an encoder and a decoder")
 	}
-	return &m.encodedMap
+	if m.OnDue != nil && m.Due == nil {
+		return invalidExclusive("the map's OnDue needs Due, which says when to call it; set both")
+	}
+	return nil
+}
+
+// start opens the map for accesses.
+func (m *Map[V]) start(h *machineHost) {
+	m.host.Store(h)
+	if m.Due != nil {
+		h.tasks.Go(func() { m.runTimers(h) })
+	}
 }
 
 // Get returns the value of a key, and whether it has one. It does not wait for an update in progress.
@@ -75,7 +116,8 @@ func (m *Map[V]) Get(ctx context.Context, key string) (value V, exists bool, err
 
 // Update calls change once with the value of a key, or with the zero value and false, and stores and returns
 // the result. If change or the encoder fails or panics, the stored value stays as it was. Update fails with
-// [ErrInvalid] if the encoded value exceeds 16 MiB.
+// [ErrInvalid] if the encoded value exceeds 16 MiB. If change returns [DeleteKey], Update deletes the key, and
+// returns the zero value and no error.
 //
 // Updates and deletions of one key run one at a time, and delay no other key. One that has waited twice the
 // HandoverTimeout for its turn fails with [context.DeadlineExceeded]. Never write the same key from change:
@@ -89,10 +131,14 @@ func (m *Map[V]) Update(ctx context.Context, key string, change func(value V, ex
 			return err
 		}
 		value, err = change(value, exists)
+		if errors.Is(err, DeleteKey) {
+			return m.remove(placement, key)
+		}
 		if err != nil {
 			return err
 		}
-		if err := m.save(placement, key, value); err != nil {
+		schedule := m.schedule(key, value, 0)
+		if err := m.save(placement, key, value, schedule); err != nil {
 			return err
 		}
 		stored = value
@@ -103,10 +149,31 @@ func (m *Map[V]) Update(ctx context.Context, key string, change func(value V, ex
 
 // Delete removes the value of a key, if it has one. It waits for its turn as Update does.
 func (m *Map[V]) Delete(ctx context.Context, key string) error {
-	return m.write(ctx, key, func(placement exclusive.Placement) error {
-		m.entries.Delete(placement, key)
-		return nil
-	})
+	return m.write(ctx, key, func(placement exclusive.Placement) error { return m.remove(placement, key) })
+}
+
+// Keys yields the keys that this member serves and has values for, each at most once and in no useful order.
+// It holds up neither requests nor moves, so the loop may use the map, and a key may have gone by then. Keys that
+// are added or moving meanwhile may be missing. The list ends early if the group changes its placement.
+func (m *Map[V]) Keys() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		h := m.host.Load()
+		if h == nil {
+			return
+		}
+		placement := h.state.Load().placement
+		for key, timer := range m.entries.Keys(placement) {
+			if h.state.Load().placement != placement {
+				return
+			}
+			if !h.serves(key) || m.hasExpired(timer) {
+				continue
+			}
+			if !yield(key) {
+				return
+			}
+		}
+	}
 }
 
 // Len returns the number of values in this member's memory, including those that are arriving or leaving.
@@ -114,8 +181,8 @@ func (m *Map[V]) Len() int { return int(m.entries.Size().Entries) }
 
 func (m *Map[V]) load(placement exclusive.Placement, key string) (V, bool, error) {
 	var zero V
-	encoded, exists := m.entries.Get(placement, key)
-	if !exists {
+	encoded, timer, exists := m.entries.Get(placement, key)
+	if !exists || m.hasExpired(timer) {
 		return zero, false, nil
 	}
 	value, err := m.decode(encoded)
@@ -125,26 +192,35 @@ func (m *Map[V]) load(placement exclusive.Placement, key string) (V, bool, error
 	return value, true, nil
 }
 
-func (m *Map[V]) save(placement exclusive.Placement, key string, value V) error {
+func (m *Map[V]) save(placement exclusive.Placement, key string, value V, schedule store.Schedule) error {
 	encoded, err := m.encode(value)
 	switch {
 	case err != nil:
 		return fmt.Errorf("regfast: cannot encode the value of the key %q: %w", cleanText(key), err)
 	case len(encoded) > exclusive.MaxValueSize:
-		return fmt.Errorf("%w: the value of the key %q has %d bytes, and only %d can move; divide it among several keys",
+		return fmt.Errorf("%w: the value of the key %q has %d bytes, and only %d can move; use Pack instead of a map, which allows many entries for a key",
 			ErrInvalid, cleanText(key), len(encoded), exclusive.MaxValueSize)
 	// The member may have left during the update.
 	case m.host.Load().hasLeft.Load():
 		return errMapIsClosed
 	}
-	m.entries.Put(placement, key, encoded)
+	m.entries.Put(placement, key, encoded, schedule)
+	return nil
+}
+
+func (m *encodedMap) remove(placement exclusive.Placement, key string) error {
+	if m.host.Load().hasLeft.Load() {
+		return errMapIsClosed
+	}
+	m.entries.Delete(placement, key)
 	return nil
 }
 
 // An encodedMap is the part of a map that does not depend on the type of its values.
 type encodedMap struct {
-	entries     *store.Store
-	validate    func(value []byte) error
+	entries *store.Store
+	// inspect decodes an arriving value, and returns its schedule.
+	inspect     func(key string, value []byte) (store.Schedule, error)
 	lockTimeout time.Duration
 	// isClaimed is set by the first registration with this map.
 	isClaimed atomic.Bool
@@ -169,7 +245,7 @@ func (m *encodedMap) attach(h *machineHost) {
 	x := &h.options
 	x.Pack = func(keys Keys, add func(string, []byte) error) error { return m.entries.Pack(keys.keys, add) }
 	x.Drop = func(keys Keys) { m.entries.Drop(keys.keys) }
-	x.Install = func(key string, value []byte) error { return m.entries.Install(key, value, m.validate) }
+	x.Install = func(key string, value []byte) error { return m.entries.Install(key, value, m.inspect) }
 	x.Batches = true
 }
 
@@ -196,13 +272,21 @@ func (m *encodedMap) admit(ctx context.Context, key string) (a Admission, err er
 	return a, err
 }
 
-// write calls apply while the key is admitted and locked.
+// write calls apply while the key is admitted and locked. Its success counts as a use of the key.
 func (m *encodedMap) write(ctx context.Context, key string, apply func(exclusive.Placement) error) error {
 	admission, err := m.admit(ctx, key)
 	if err != nil {
 		return err
 	}
 	defer admission.Release()
+	err = m.withLock(key, func() error { return apply(admission.state.placement) })
+	if err == nil {
+		admission.gate.noteUse(admission.position)
+	}
+	return err
+}
+
+func (m *encodedMap) withLock(key string, apply func() error) error {
 	h := m.host.Load()
 	lock := m.retainLock(key)
 	defer m.releaseLock(key, lock)
@@ -215,7 +299,7 @@ func (m *encodedMap) write(ctx context.Context, key string, apply func(exclusive
 	if h.hasLeft.Load() {
 		return errMapIsClosed
 	}
-	return apply(admission.state.placement)
+	return apply()
 }
 
 func (m *encodedMap) retainLock(key string) *keyLock {

@@ -545,7 +545,7 @@ func (r *Registration) Ownership(ctx context.Context, key string) (Ownership, er
 	o, err := w.Ownership(ctx, r.service.ID, key)
 	o.Mine = o.Mine && o.Addr == r.Addr()
 	if r.exclusive != nil && err == nil {
-		_, o.Mine = r.exclusive.gate.state.Load().find(key)
+		o.Mine = r.exclusive.serves(key)
 	}
 	return o, err
 }

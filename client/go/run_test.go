@@ -21,9 +21,6 @@ func TestRunRestartsItsTaskUntilItEnds(t *testing.T) {
 	wantError(t, plain.Run(ctx, "key", nil), regfast.ErrInvalid)
 	m := startMapper(t, client, s, unchanged, unchanged)
 	wantError(t, m.Run(ctx, strings.Repeat("x", regfast.MaxKeySize+1), nil), regfast.ErrInvalid)
-	if !panics(func() { m.Run(ctx, "key", func(context.Context) { panic("in the task") }) }) {
-		t.Error("the panic has not reached the caller")
-	}
 
 	var starts []time.Time
 	limited, cancel := context.WithCancel(ctx)
@@ -100,4 +97,33 @@ func TestManyTasksMoveWithoutOverlap(t *testing.T) {
 	Check(successor.Shutdown(ctx))
 	runs.Wait()
 	Check(ctx.Err())
+}
+
+func TestAFailedTaskIsRestartedLaterEachTimeAndItsKeyMoves(t *testing.T) {
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	old := startMapper(t, client, s, unchanged, unchanged).ready(t)
+	var starts []time.Time
+	var runs sync.WaitGroup
+	runs.Go(func() {
+		old.Run(ctx, "failing", func(context.Context) {
+			starts = append(starts, time.Now())
+			panic("in the task")
+		})
+	})
+	runs.Go(func() {
+		old.Run(ctx, "canceled", func(ctx context.Context) {
+			<-ctx.Done()
+			panic(ctx.Err())
+		})
+	})
+	Until(t, "the task has failed three times", func() bool { return old.HandoverStats().TasksFailed >= 3 })
+	startMapper(t, client, s, unchanged, unchanged).ready(t)
+	Check(old.Shutdown(ctx))
+	runs.Wait()
+	if starts[1].Sub(starts[0]) < time.Second || starts[2].Sub(starts[1]) < 2*time.Second {
+		t.Error("the task has started at", starts)
+	}
+	if failed := old.HandoverStats().TasksFailed; failed != uint64(len(starts)) {
+		t.Errorf("%d failures were counted for %d panics", failed, len(starts))
+	}
 }

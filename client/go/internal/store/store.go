@@ -21,12 +21,13 @@ const chunkSize = 64
 
 var errSecondEntry = errors.New("the key has several entries, but a map has one value for each key; let the sender pack one")
 
-// An entry has only one pointer, because the garbage collector follows those of millions.
+// An entry without a timer has only one pointer, because the garbage collector follows those of millions.
 type entry struct {
 	position uint64
 	keySize  int
 	// data has the key, followed by the value.
-	data string
+	data  string
+	timer *Timer
 }
 
 func newEntry(key string, value []byte) entry {
@@ -63,11 +64,12 @@ type Store struct {
 	// bytes is the size of all keys and values.
 	bytes int64
 	// hint speeds up transfers, whose entries are in order.
-	hint btree.PathHint
+	hint   btree.PathHint
+	timers timers
 }
 
 // New returns an empty store.
-func New() *Store { return &Store{tree: newTree()} }
+func New() *Store { return &Store{tree: newTree(), timers: newTimers()} }
 
 // lock locks mu, and reorders the entries if the placement has changed.
 func (s *Store) lock(placement exclusive.Placement) {
@@ -96,21 +98,29 @@ func (s *Store) Size() exclusive.Size {
 	return exclusive.Size{Entries: int64(s.tree.Len()), Bytes: s.bytes}
 }
 
-// Get returns the value of a key, and whether it has one.
-func (s *Store) Get(placement exclusive.Placement, key string) ([]byte, bool) {
+// Get returns the value of a key, its timer or nil, and whether the key has a value.
+func (s *Store) Get(placement exclusive.Placement, key string) ([]byte, *Timer, bool) {
 	s.lock(placement)
 	e, exists := s.tree.Get(s.placed(probe(key)))
 	s.mu.Unlock()
-	return []byte(e.value()), exists
+	return []byte(e.value()), e.timer, exists
 }
 
-// Put adds or replaces a value.
-func (s *Store) Put(placement exclusive.Placement, key string, value []byte) {
+// Put adds or replaces a value. A timer that waits for a retry goes on waiting if the value's due time stays the same.
+func (s *Store) Put(placement exclusive.Placement, key string, value []byte, schedule Schedule) {
 	e := newEntry(key, value)
 	s.lock(placement)
 	defer s.mu.Unlock()
-	old, _ := s.tree.Set(s.placed(e))
+	e = s.placed(e)
+	e.timer = s.timers.create(key, schedule)
+	old, _ := s.tree.Set(e)
 	s.bytes += e.size() - old.size()
+	if old.timer != nil && old.timer.Due == schedule.Due && old.timer.Retries > schedule.Retries {
+		s.timers.remove(e.timer)
+		e.timer = s.timers.create(key, old.timer.Schedule)
+		s.tree.Set(e)
+	}
+	s.timers.remove(old.timer)
 }
 
 // Delete removes a value, if the key has one.
@@ -119,19 +129,23 @@ func (s *Store) Delete(placement exclusive.Placement, key string) {
 	defer s.mu.Unlock()
 	old, _ := s.tree.Delete(s.placed(probe(key)))
 	s.bytes -= old.size()
+	s.timers.remove(old.timer)
 }
 
-// Install adds a value that validate accepts, which may modify its argument. It fails if the key has a value.
-func (s *Store) Install(key string, value []byte, validate func([]byte) error) error {
+// Install adds a value that inspect accepts, which may modify its argument. It fails if the key has a value.
+func (s *Store) Install(key string, value []byte, inspect func(key string, value []byte) (Schedule, error)) error {
 	e := newEntry(key, value)
-	if err := validate(value); err != nil {
+	schedule, err := inspect(key, value)
+	if err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	e.timer = s.timers.create(key, schedule)
 	old, exists := s.tree.SetHint(s.placed(e), &s.hint)
 	if exists {
 		s.tree.Set(old)
+		s.timers.remove(e.timer)
 		return errSecondEntry
 	}
 	s.bytes += e.size()
@@ -152,6 +166,19 @@ func (s *Store) Pack(keys exclusive.Keys, add func(key string, value []byte) err
 	return nil
 }
 
+// Keys yields each key with its timer or nil, without the lock.
+func (s *Store) Keys(placement exclusive.Placement) iter.Seq2[string, *Timer] {
+	return func(yield func(string, *Timer) bool) {
+		for chunk := range s.chunks(exclusive.Keys{Placement: placement, Ranges: exclusive.All}) {
+			for _, e := range chunk {
+				if !yield(strings.Clone(e.key()), e.timer) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // Drop removes the values of the keys.
 func (s *Store) Drop(keys exclusive.Keys) {
 	for chunk := range s.chunks(keys) {
@@ -160,6 +187,7 @@ func (s *Store) Drop(keys exclusive.Keys) {
 		for _, e := range slices.Backward(chunk) {
 			old, _ := s.tree.DeleteHint(e, &s.hint)
 			s.bytes -= old.size()
+			s.timers.remove(old.timer)
 		}
 		s.mu.Unlock()
 	}

@@ -49,7 +49,9 @@ func pack(s *store.Store, keys exclusive.Keys) map[string]string {
 	return packed
 }
 
-func accept([]byte) error { return nil }
+var never store.Schedule
+
+func accept(string, []byte) (store.Schedule, error) { return never, nil }
 
 // The selections for crc32 also make the store change its order, and change it back.
 func TestVectors(t *testing.T) {
@@ -88,12 +90,12 @@ func TestVectors(t *testing.T) {
 func TestPackListsEachKeyOnceWhileTheStoreChanges(t *testing.T) {
 	s, packed := store.New(), map[string]int{}
 	for i := range 2000 {
-		s.Put(exclusive.V2, fmt.Sprint("kept-", i), []byte("first"))
-		s.Put(exclusive.V2, fmt.Sprint("deleted-", i), nil)
+		s.Put(exclusive.V2, fmt.Sprint("kept-", i), []byte("first"), never)
+		s.Put(exclusive.V2, fmt.Sprint("deleted-", i), nil, never)
 	}
 	Check(s.Pack(everything, func(key string, _ []byte) error {
 		packed[key]++
-		s.Put(exclusive.V2, key, []byte("the second"))
+		s.Put(exclusive.V2, key, []byte("the second"), never)
 		s.Delete(exclusive.V2, fmt.Sprint("deleted-", len(packed)))
 		return nil
 	}))
@@ -109,14 +111,48 @@ func TestPackListsEachKeyOnceWhileTheStoreChanges(t *testing.T) {
 
 func TestAFailedInstallationChangesNothing(t *testing.T) {
 	s := store.New()
-	Check(s.Install("a", []byte{1}, func(value []byte) error {
+	Check(s.Install("a", []byte{1}, func(_ string, value []byte) (store.Schedule, error) {
 		clear(value)
-		return nil
+		return never, nil
 	}))
-	if s.Install("a", []byte{2}, accept) == nil || s.Install("b", nil, func([]byte) error { return io.EOF }) != io.EOF {
+	if s.Install("a", []byte{2}, accept) == nil || s.Install("b", nil, func(string, []byte) (store.Schedule, error) { return never, io.EOF }) != io.EOF {
 		t.Error("a second entry or an invalid one was accepted")
 	}
 	if got := pack(s, everything); got["a"] != "01" || s.Size() != (exclusive.Size{Entries: 1, Bytes: 2}) {
 		t.Errorf("the store has %q, and the size %+v", got, s.Size())
 	}
+}
+
+func TestEachValueHasOneTimerWhichEndsWithIt(t *testing.T) {
+	s := store.New()
+	put := func(key string, due int64) { s.Put(exclusive.V2, key, nil, store.Schedule{Due: due, FireAt: due}) }
+	parkAll := func(now int64, want ...string) {
+		t.Helper()
+		var keys []string
+		for timer, _ := s.PopTimer(now); timer != nil; timer, _ = s.PopTimer(now) {
+			keys = append(keys, timer.Key)
+			s.Park(timer)
+		}
+		if !slices.Equal(keys, want) {
+			t.Errorf("at %d: got %v, want %v", now, keys, want)
+		}
+	}
+	for _, key := range []string{"later", "deleted", "retried", "kept", "permanent"} {
+		put(key, 1)
+	}
+	put("later", 3)
+	put("permanent", 0)
+	s.Delete(exclusive.V2, "deleted")
+	retried, _ := s.PopTimer(1)
+	s.Reschedule(retried, store.Schedule{Due: 1, FireAt: 4, Retries: 1})
+	s.Reschedule(retried, never)
+	put("retried", 1)
+	parkAll(2, "kept")
+	parkAll(4, "later", "retried")
+	s.Unpark(func(key string) bool { return key == "later" })
+	parkAll(4, "later")
+	put("queued", 1)
+	s.Drop(everything)
+	s.Unpark(func(string) bool { return true })
+	parkAll(4)
 }

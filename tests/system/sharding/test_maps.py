@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: MIT
+"""The map's values through pauses, partitions, restarts and a rollback, in each language that has a map."""
+
+import re
+import time
+
+import pytest
+from counters import language_id, status
+from harness import until
+from maps import LANGUAGES, begin_request, end_request, listed_keys, member_command, request, store
+
+pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]
+
+TTL = 6
+VALUES = {f"key-{number}": f"value-{number}" for number in range(120)}
+
+
+@pytest.fixture(scope="module", params=LANGUAGES, ids=language_id)
+def command(request, tmp_path_factory):
+    return member_command(request.param, tmp_path_factory.mktemp("rooms"))
+
+
+@pytest.fixture
+def start(new_group, command):
+    """start(COUNT, ...) returns a group at rest, and its members."""
+
+    def start(count, **options):
+        group = new_group(languages=["any"], **{"TTL_SECONDS": TTL, "TIMEOUT_SECONDS": 10, "TASKS": 0} | options)
+        group.commands = {"any": command}
+        members = group.start(*(f"member-{number}" for number in range(count)))
+        group.await_rest(*members)
+        return group, members
+
+    return start
+
+
+def read_all(group, keys):
+    return {key: request(group.owner(key), "GET", key) for key in keys}
+
+
+@pytest.mark.parametrize("fault", ["freeze", "cut"])
+def test_reads_and_tasks_at_a_successor_cost_no_value(start, fault):
+    task_keys = set(list(VALUES)[:60])
+    group, members = start(3, has_hosts=fault == "cut", TASKS=len(task_keys))
+    store(members, VALUES)
+    successor, *absent = members
+    absent_keys = set(listed_keys(*absent))
+    earlier_output = len(successor.output())
+
+    def use_absent_keys():
+        group.await_failed(*absent)
+        assert set(read_all(group, absent_keys - task_keys).values()) == {""}
+        until(lambda: absent_keys & task_keys <= set(successor.output()[earlier_output:].split()), "the tasks run")
+
+    if fault == "cut":
+        with group.cut_between([member.host for member in absent], [group.registries[0].host]):
+            use_absent_keys()
+    else:
+        with absent[0].paused(), absent[1].paused():
+            use_absent_keys()
+    group.await_rest(*members)
+    assert read_all(group, VALUES) == VALUES
+    print(f"result: none of {len(absent_keys)} values was lost")
+
+
+def test_a_resumed_member_serves_no_outdated_value(start):
+    """The requests wait in the member's sockets, so they race with its first step."""
+    group, (successor, resumed) = start(2)
+    store([resumed], VALUES)
+    keys = listed_keys(resumed)
+    deleted, written = keys[:10], keys[10:20]
+    with resumed.paused():
+        group.await_failed(resumed)
+        for key in deleted:
+            request(successor, "DELETE", key)
+        store([successor], dict.fromkeys(written, "second"))
+        reads = [begin_request(resumed, "GET", key) for key in deleted]
+        writes = {key: begin_request(resumed, "PUT", key, "third") for key in written}
+    assert not any([end_request(read) for read in reads])
+    expected = {key: "second" if end_request(write) is None else "third" for key, write in writes.items()}
+    group.await_rest(successor, resumed)
+    assert read_all(group, keys) == {key: VALUES[key] for key in keys} | dict.fromkeys(deleted, "") | expected
+
+
+def test_each_timer_fires_once_through_a_rolling_restart(start):
+    group, members = start(3, TTL_SECONDS=30)
+    first_due = int(time.time() * 1000)
+    due = {f"key-{number}": first_due + 3 * number for number in range(10_000)}
+    store(members, {key: f"due {millis}" for key, millis in due.items()})
+    for index, member in enumerate(members):
+        group.stop(member)
+        (members[index],) = group.start(member.id)
+        until(lambda index=index: status(members[index], "GET", "/ready") == 200, "the new member is ready")
+
+    def firings(processes):
+        return [match for member in processes for match in re.findall(r"fired (\S+) (\d+)\n", member.output())]
+
+    time.sleep(max(0, max(due.values()) / 1000 - time.time()))
+    until(lambda: len(firings(group.members)) >= len(due), "all timers have fired")
+    group.await_rest(*members)
+    assert sorted(key for key, _ in firings(group.members)) == sorted(due) == listed_keys(*members)
+    delays = [int(millis) - due[key] for key, millis in firings(group.members)]
+    assert min(delays) >= 0
+    print(f"result: {len(delays)} timers fired once, {len(firings(members))} of them at a restarted member")
+
+
+@pytest.mark.parametrize("count", [6000, pytest.param(60_000, marks=pytest.mark.full)])
+def test_a_rollback_keeps_the_readable_values(start, count):
+    group, (old,) = start(1, TTL_SECONDS=30, OLD_FORMAT=1)
+    group.registries[0].regfast("drain", "counters", old.id, "-force")
+    (canary,) = group.start("canary", OLD_FORMAT=None)
+    group.await_rest(canary)
+    values = {f"key-{number}": ("old", "new")[number % 2] for number in range(count)}
+    store([canary], values)
+    group.registries[0].regfast("undrain", "counters", old.id)
+    canary.terminate()
+    assert canary.wait(600) != 0, "the unreadable values are lost"
+    assert listed_keys(old) == sorted(key for key, value in values.items() if value == "old")
