@@ -17,6 +17,8 @@ line of output is flushed at once. A member serves these requests, each with the
     PUT /         stores the lines "KEY VALUE" of its body, and skips the keys of other members.
     GET /         lists the map's keys, one on each line.
     GET /ready    fails with 503 unless the member is ready.
+
+The member in Go also prints "message" for each message of the handover that it receives.
 """
 
 import contextlib

@@ -15,10 +15,9 @@ from counters import (
     assert_no_loss,
     connect,
     language_id,
-    status,
     unreported_losses,
 )
-from harness import assert_in_time, until
+from crashes import crash_among_forty
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.timeout(3600)]
 full, serial = pytest.mark.full, pytest.mark.serial
@@ -199,31 +198,6 @@ def test_accepting_the_keys_of_a_zone_is_refused(new_group, language):
 
 @serial
 @each_language
-def test_time_after_a_crash_among_forty(new_group, language):
-    languages = (
-        [language] if language in ("go", "c") else [language, *["go"] * 7]
-    )  # the others need much CPU time to start
-    counters = new_group(languages=languages, LIMIT=None)
-    victim, *others = counters.start_under_load(40)
-    keys = counters.keys_of(victim)
-    time.sleep(2)  # keys that have just moved take longer
-    last_seen_running = time.monotonic()
-    victim.kill()
-
-    def has_failed():
-        nonlocal last_seen_running
-        now = time.monotonic()
-        if counters.listing(victim)["state"] == "failed":
-            return True
-        last_seen_running = now
-        return False
-
-    until(has_failed, "the crash is listed")
-    for key in keys:
-        until(lambda key=key: status(counters.owner(key), "POST", f"/{key}") == 200, f"{key} is served")
-    seconds = time.monotonic() - last_seen_running
-    print(f"result: {len(keys)} keys were served within {seconds:.2f} s")
-    counters.await_rest(*others)
-    assert keys
-    assert_no_loss([request for request in counters.finish() if request.key not in keys])
-    assert_in_time(seconds, 2)
+def test_a_crash_among_forty_that_have_just_started(new_group, language):
+    """No member is steady yet, so all ask each other. measure_crash.py has the time."""
+    crash_among_forty(new_group, language, rest_seconds=0)

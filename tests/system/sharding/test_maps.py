@@ -12,6 +12,7 @@ from maps import LANGUAGES, begin_request, end_request, listed_keys, member_comm
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]
 
 TTL = 6
+TIMEOUT = 10
 VALUES = {f"key-{number}": f"value-{number}" for number in range(120)}
 
 
@@ -25,7 +26,7 @@ def start(new_group, command):
     """start(COUNT, ...) returns a group at rest, and its members."""
 
     def start(count, **options):
-        group = new_group(languages=["any"], **{"TTL_SECONDS": TTL, "TIMEOUT_SECONDS": 10, "TASKS": 0} | options)
+        group = new_group(languages=["any"], **{"TTL_SECONDS": TTL, "TIMEOUT_SECONDS": TIMEOUT, "TASKS": 0} | options)
         group.commands = {"any": command}
         members = group.start(*(f"member-{number}" for number in range(count)))
         group.await_rest(*members)
@@ -80,6 +81,34 @@ def test_a_resumed_member_serves_no_outdated_value(start):
     expected = {key: "second" if end_request(write) is None else "third" for key, write in writes.items()}
     group.await_rest(successor, resumed)
     assert read_all(group, keys) == {key: VALUES[key] for key in keys} | dict.fromkeys(deleted, "") | expected
+
+
+@pytest.mark.parametrize("command", ["go"], indirect=True)
+def test_a_crash_in_a_steady_group_needs_no_message(start):
+    group, (victim, *others) = start(30)
+    store([victim], {f"key-{number}": "lost" for number in range(1500)})
+    keys = listed_keys(victim)
+    time.sleep(TTL + TIMEOUT + 2)
+    outputs = [member.output() for member in others]
+    victim.kill()
+    group.await_failed(victim)
+    assert set(read_all(group, keys).values()) == {""}
+    assert all("message" in output for output in outputs)
+    assert [member.output() for member in others] == outputs
+
+
+def test_a_member_that_restarts_beside_an_unreachable_one_serves_its_keys(start):
+    group, (victim, unreachable, other) = start(3, has_hosts=True)
+    store(group.members, VALUES)
+    keys = listed_keys(victim)
+    time.sleep(TTL + TIMEOUT + 2)
+    with group.cut_between([unreachable.host], [victim.host, other.host]):
+        victim.kill()
+        group.await_failed(victim)
+        keys = [key for key in keys if group.owner(key) is other]
+        time.sleep(2)
+        (restarted,) = group.start(victim.id, host=victim.host)
+        assert {request(restarted, "GET", key) for key in keys} == {""}
 
 
 def test_each_timer_fires_once_through_a_rolling_restart(start):

@@ -128,7 +128,13 @@ func main() {
 		DrainDelay:      100 * time.Millisecond,
 		Exclusive:       &regfast.Exclusive{Map: rooms, Secret: os.Getenv("HANDOVER_SECRET")},
 	}))
-	go http.Serve(listener, regfast.Middleware(member, keyOf, server{rooms, member}))
+	handler := regfast.Middleware(member, keyOf, server{rooms, member})
+	go http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/.regfast/handover" {
+			fmt.Println("message")
+		}
+		handler.ServeHTTP(w, r)
+	}))
 	for i := range setting("TASKS") {
 		key := fmt.Sprint("key-", i)
 		go member.Run(context.Background(), key, func(ctx context.Context) {
