@@ -21,7 +21,9 @@
  * unless the group ends with this member.
  *
  * If memory runs out, the handover and the calls that concern it wait for memory. Meanwhile the
- * member keeps its lease and its keys, and regfast_acquire still admits requests for them.
+ * member keeps its lease and its keys, and regfast_acquire still admits requests for them. After
+ * the time limit or half of the TTL, that counts as a pause of the process. Requests then wait,
+ * until a moment after the handover has resumed.
  *
  * The application carries the messages between members: see regfast_message_write. The rules and
  * the messages are defined in docs/reference/exclusive-handover.md.
@@ -96,6 +98,11 @@ struct regfast_exclusive_options {
     /* The bytes that an entry counts for in a batch, besides its key and its value. Raise it if the
      * callbacks need more than a few microseconds for each entry. 0: 128 */
     uint64_t entry_cost;
+    /* 1: the application calls regfast_permit_mark_written for each of its writes. If two members
+     * have served a key, the later one's entries then win only after a write. 0: each admitted
+     * request counts as a write, so even a read at a successor discards the entries of a member
+     * that returns */
+    uint64_t reports_writes;
 };
 
 /*
@@ -184,6 +191,13 @@ REGFAST_API int regfast_exclusive_serves(struct regfast_registration *registrati
  */
 REGFAST_API int regfast_permit_is_stopped(const struct regfast_permit *permit);
 
+/* Reports that the request has changed or deleted the key's entries. With the option
+ * `reports_writes`, call it for each write before the release, even for the deletion of a key
+ * without entries. A write that is not reported can be lost without a conflict. Without the option,
+ * the call is not needed. NULL is allowed. Threads: any.
+ */
+REGFAST_API void regfast_permit_mark_written(struct regfast_permit *permit);
+
 /*
  * Ends the request, and frees the permit. NULL is allowed.
  * Threads: any.
@@ -191,13 +205,12 @@ REGFAST_API int regfast_permit_is_stopped(const struct regfast_permit *permit);
 REGFAST_API void regfast_release(struct regfast_permit *permit);
 
 /*
- * Succeeds once the member has bootstrapped its group or has received its keys, and from then on until
- * it has left, also while no registry is reachable. It does not wait. Use it for a readiness probe,
- * so that a broken deployment stops. Never pass its result to regfast_set_healthy, because an
- * unhealthy member gets no keys.
- * Threads: any, until regfast_registration_free.
- * Errors: REGFAST_ENOTREADY, and the message says why; -EINVAL the registration is NULL, or the
- * member is not exclusive.
+ * Succeeds once the member has bootstrapped its group or has received its keys, and from then on
+ * until it has left, also while no registry is reachable. It does not wait. Use it for a readiness
+ * probe, so that a broken deployment stops. Never pass its result to regfast_set_healthy, because
+ * an unhealthy member gets no keys. Threads: any, until regfast_registration_free. Errors:
+ * REGFAST_ENOTREADY, and the message says why; -EINVAL the registration is NULL, or the member is
+ * not exclusive.
  */
 REGFAST_API int regfast_exclusive_ready(struct regfast_registration *registration, char *errbuf,
                                         size_t errbuf_size);

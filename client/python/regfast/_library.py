@@ -252,6 +252,7 @@ class ExclusiveOptions(Structure):
         ("batches", c_uint64),
         ("measure", Measure),
         ("entry_cost", c_uint64),
+        ("reports_writes", c_uint64),
     ]
 
 
@@ -429,6 +430,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_acquire": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32, POINTER(c_void_p)]),
     "regfast_exclusive_serves": (c_int, [c_void_p, c_char_p, c_size_t]),
     "regfast_permit_is_stopped": (c_int, [c_void_p]),
+    "regfast_permit_mark_written": (None, [c_void_p]),
     "regfast_release": (None, [c_void_p]),
     "regfast_exclusive_ready": (c_int, [c_void_p, *ERRBUF]),
     "regfast_exclusive_status": (c_int, [c_void_p, POINTER(CExclusiveStatus)]),

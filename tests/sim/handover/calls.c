@@ -16,10 +16,12 @@ static void call_new(struct host *host, struct reader *in)
     read_text(in, options.self.id);
     options.self.instance = read_number(in);
     options.timeout_ns = read_number(in);
+    options.ttl_ns = read_number(in);
     options.first_nonce = read_number(in);
     options.batch_budget = read_number(in);
     options.is_stateless = read_bool(in);
     rf_machine_init(&host->machine, &options, &host_functions, host);
+    write_number(&host->results, rf_machine_long_pause_ns(&host->machine));
 }
 
 static void call_expect_returns(struct host *host, struct reader *in)

@@ -132,6 +132,8 @@ struct rf_listed *read_members(struct reader *in, size_t *ret_count)
         member->version = read_number(in);
         member->is_joining = read_bool(in);
         member->is_healthy = read_bool(in);
+        member->is_at_rest = read_bool(in);
+        member->points_digest = read_number(in);
     }
     return members;
 }

@@ -355,6 +355,7 @@ static void check_exclusive(const char *registry)
     CHECK(regfast_acquire(members[0], "k", 1, 0, &permit) == REGFAST_EMISDIRECTED);
     CHECK(regfast_acquire(members[1], "k", 1, TIMEOUT_MS, &permit) == 0);
     CHECK(regfast_exclusive_serves(members[1], "k", 1) == 1);
+    regfast_permit_mark_written(permit);
     regfast_release(permit);
     struct regfast_exclusive_status *status = NEW(regfast_exclusive_status, 1);
     status->size = sizeof(*status);

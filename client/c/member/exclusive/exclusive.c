@@ -105,10 +105,20 @@ static void report_problem(struct rf_exclusive *exclusive, const char *problem)
     strcpy(exclusive->logged_problem, problem);
 }
 
-static void open_gate(struct rf_exclusive *exclusive)
+static void allow_refusals(struct rf_exclusive *exclusive)
 {
-    const bool has_changed = rf_gate_open(&exclusive->gate);
+    const bool has_changed = rf_gate_allow_refusals(&exclusive->gate);
     if (has_changed) {
+        rf_exclusive_notify_change(exclusive);
+    }
+}
+
+static void keep_gate_open(struct rf_exclusive *exclusive)
+{
+    const struct rf_machine *machine = &exclusive->machine;
+    const uint64_t deadline_ns = machine->now_ns + rf_machine_long_pause_ns(machine);
+    const bool was_closed = rf_gate_keep_open_until(&exclusive->gate, deadline_ns);
+    if (was_closed) {
         rf_exclusive_notify_change(exclusive);
     }
 }
@@ -122,6 +132,7 @@ static uint64_t step(struct rf_exclusive *exclusive)
     observe(exclusive);
     follow_lifecycle(exclusive);
     const uint64_t wake_ns = rf_machine_step(machine, rf_clock_ns());
+    keep_gate_open(exclusive);
     const struct rf_lifecycle_transfers transfers = rf_machine_transfers(machine);
     report_problem(exclusive, transfers.problem);
     rf_exclusive_log_moves(exclusive, rf_clock_ns());
@@ -129,7 +140,7 @@ static uint64_t step(struct rf_exclusive *exclusive)
     follow_lifecycle(exclusive);
     /* Requests wait for a group to be bootstrapped, because no other member could serve them. */
     if (transfers.is_founded || machine->view.ring != NULL || machine->has_left) {
-        open_gate(exclusive);
+        allow_refusals(exclusive);
     }
     atomic_store(&exclusive->is_moving, !rf_machine_is_settled(machine));
     (void)pthread_cond_broadcast(&exclusive->has_stepped);
@@ -233,6 +244,7 @@ static int check_options(const struct regfast_register_options *options,
                             RF_QUOTED(options->placement));
     }
     if (check_flag("batches", exclusive->batches, err) < 0 ||
+        check_flag("reports_writes", exclusive->reports_writes, err) < 0 ||
         check_secret("secret", exclusive->secret, err) < 0) {
         return -EINVAL;
     }
@@ -292,7 +304,7 @@ int rf_exclusive_new(const struct regfast_register_options *options, struct rf_r
     rf_cond_init(&exclusive->has_sent);
     rf_cond_init(&exclusive->has_cleanups);
     rf_cond_init(&exclusive->has_notifications);
-    rf_gate_init(&exclusive->gate, &exclusive->has_work);
+    rf_gate_init(&exclusive->gate, &exclusive->has_work, exclusive->options.reports_writes != 0);
     exclusive->runner = runner;
     init_machine(exclusive, options->id);
     bool has_memory = true;
@@ -320,6 +332,7 @@ int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *
     }
     exclusive->lease = lease;
     exclusive->machine.options.self.instance = rf_lease_renewer_instance(lease);
+    exclusive->machine.options.ttl_ns = rf_lease_renewer_ttl_ns(lease);
     void *(*const functions[THREADS_COUNT])(void *) = {
         rf_exclusive_run_notifications, rf_exclusive_run_cleanups, follow_watch, run_steps};
     for (; exclusive->threads_count < THREADS_COUNT; exclusive->threads_count++) {

@@ -18,8 +18,9 @@ struct regfast_permit {
     atomic_bool is_stopped;
 };
 
-void rf_gate_init(struct rf_gate *gate, sem_t *on_release)
+void rf_gate_init(struct rf_gate *gate, sem_t *on_release, bool reports_writes)
 {
+    gate->reports_writes = reports_writes;
     gate->on_release = on_release;
     gate->served.placement = RF_PLACEMENT_V2;
     gate->multiplier = rf_random_seed() | 1;
@@ -35,17 +36,27 @@ void rf_gate_fini(struct rf_gate *gate)
 
 /* ---- requests ---- */
 
+/* The caller holds the mutex. The coarse clock is cheap, and lags by some milliseconds at most. */
+static bool is_open(const struct rf_gate *gate)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &now); /* It cannot fail for this clock. */
+    return (uint64_t)now.tv_sec * RF_S + (uint64_t)now.tv_nsec <= gate->open_until_ns;
+}
+
 /* The caller holds the mutex. Returns 0, or -ETIMEDOUT if the request should wait. */
 static int try_to_admit(struct rf_gate *gate, const void *key, size_t key_size,
                         struct regfast_permit *permit)
 {
     permit->position = rf_placement_hash(gate->served.placement, key, key_size);
-    if (rf_set_contains(gate->served.ranges, permit->position)) {
+    const bool is_served = rf_set_contains(gate->served.ranges, permit->position);
+    if (is_served && is_open(gate)) {
         rf_list_append(&gate->permits, &permit->link);
         gate->permits_count++;
         return 0;
     }
-    if (gate->is_open && !rf_set_contains(gate->delayed, permit->position)) {
+    const bool should_wait = is_served || rf_set_contains(gate->delayed, permit->position);
+    if (gate->may_refuse && !should_wait) {
         return REGFAST_EMISDIRECTED;
     }
     gate->awaited[gate->awaited_count % RF_AWAITED_MAX] = permit->position;
@@ -86,7 +97,7 @@ int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size)
 {
     (void)pthread_mutex_lock(&gate->mutex);
     const uint64_t position = rf_placement_hash(gate->served.placement, key, key_size);
-    const bool is_served = rf_set_contains(gate->served.ranges, position);
+    const bool is_served = rf_set_contains(gate->served.ranges, position) && is_open(gate);
     (void)pthread_mutex_unlock(&gate->mutex);
     return atomic_load(&gate->has_left) ? -ESHUTDOWN : is_served;
 }
@@ -108,12 +119,25 @@ static uint32_t *find_use(struct rf_gate *gate, uint64_t position)
 
 static void note_use(struct rf_gate *gate, uint64_t position)
 {
+    if (!rf_set_contains(gate->tracked, position)) {
+        return;
+    }
     uint32_t *slot = find_use(gate, position);
     if (*slot == 0 && gate->used_count <= RF_USED_MAX) {
         gate->used[gate->used_count] = position;
         gate->used_count++;
         *slot = (uint32_t)gate->used_count;
     }
+}
+
+void regfast_permit_mark_written(struct regfast_permit *permit)
+{
+    if (permit == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&permit->gate->mutex);
+    note_use(permit->gate, permit->position);
+    (void)pthread_mutex_unlock(&permit->gate->mutex);
 }
 
 void regfast_release(struct regfast_permit *permit)
@@ -125,7 +149,7 @@ void regfast_release(struct regfast_permit *permit)
     (void)pthread_mutex_lock(&gate->mutex);
     rf_list_remove(&gate->permits, &permit->link);
     gate->permits_count--;
-    if (rf_set_contains(gate->tracked, permit->position)) {
+    if (!gate->reports_writes) {
         note_use(gate, permit->position);
     }
     if (atomic_load(&permit->is_stopped)) {
@@ -137,16 +161,28 @@ void regfast_release(struct regfast_permit *permit)
 
 /* ---- for the machine ---- */
 
-bool rf_gate_open(struct rf_gate *gate)
+bool rf_gate_allow_refusals(struct rf_gate *gate)
 {
     (void)pthread_mutex_lock(&gate->mutex);
-    const bool is_change = !gate->is_open;
-    gate->is_open = true;
+    const bool is_change = !gate->may_refuse;
+    gate->may_refuse = true;
     if (is_change) {
         (void)pthread_cond_broadcast(&gate->has_changed);
     }
     (void)pthread_mutex_unlock(&gate->mutex);
     return is_change;
+}
+
+bool rf_gate_keep_open_until(struct rf_gate *gate, uint64_t deadline_ns)
+{
+    (void)pthread_mutex_lock(&gate->mutex);
+    const bool was_closed = !is_open(gate);
+    gate->open_until_ns = deadline_ns;
+    if (was_closed) {
+        (void)pthread_cond_broadcast(&gate->has_changed);
+    }
+    (void)pthread_mutex_unlock(&gate->mutex);
+    return was_closed;
 }
 
 void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys)

@@ -21,7 +21,12 @@ struct rf_gate {
     struct rf_keys served;
     const struct rf_set *delayed;
     const struct rf_set *tracked;
-    bool is_open;
+    bool may_refuse;
+    /* No request is admitted after this time. Each step moves it on, so the gate closes only if the
+     * process has been paused. */
+    uint64_t open_until_ns;
+    /* Only regfast_permit_mark_written is a use, instead of each release. */
+    bool reports_writes;
     atomic_bool has_left;
     struct rf_list permits;
     size_t permits_count;
@@ -30,7 +35,7 @@ struct rf_gate {
     uint64_t awaited[RF_AWAITED_MAX];
     size_t awaited_count; /* The count includes the positions that have been overwritten. */
 
-    /* Requests for these tracked positions have finished. The arrays are allocated beforehand,
+    /* These tracked positions have been used. The arrays are allocated beforehand,
      * because a release cannot fail. Their pages take memory only once they are used. */
     uint64_t used[RF_USED_MAX + 1];
     size_t used_count;
@@ -40,11 +45,14 @@ struct rf_gate {
 };
 
 /* The gate starts zeroed. All permits must be released before rf_gate_fini. */
-void rf_gate_init(struct rf_gate *gate, sem_t *on_release);
+void rf_gate_init(struct rf_gate *gate, sem_t *on_release, bool reports_writes);
 void rf_gate_fini(struct rf_gate *gate);
 
 /* Lets the gate refuse requests, all of which wait until then. Returns whether that is a change. */
-bool rf_gate_open(struct rf_gate *gate);
+bool rf_gate_allow_refusals(struct rf_gate *gate);
+
+/* Admits requests until a time of rf_clock_ns. Returns whether the gate had closed. */
+bool rf_gate_keep_open_until(struct rf_gate *gate, uint64_t deadline_ns);
 
 /* Implements regfast_acquire, whose arguments are valid. Threads: any. */
 int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint32_t timeout_ms,

@@ -54,6 +54,22 @@ static struct rf_ownership *convert_ring(const struct rf_group_view *view,
     return ret_ring;
 }
 
+static uint64_t hash_text(const char *text)
+{
+    return text != NULL ? rf_placement_hash(RF_PLACEMENT_V2, text, strlen(text)) : 0;
+}
+
+/* Returns 0 only for a member outside the ring. */
+static uint64_t points_digest(const struct rf_member *member)
+{
+    if (!rf_member_is_in_ring(member)) {
+        return 0;
+    }
+    const uint64_t parts[] = {member->weight, member->replicas_tag,
+                              hash_text(member->disabled_points), hash_text(member->pins)};
+    return rf_placement_hash(RF_PLACEMENT_V2, parts, sizeof(parts)) | 1;
+}
+
 static void convert_member(const struct rf_member *member, struct rf_listed *listed)
 {
     strcpy(listed->name.id, member->id);
@@ -66,6 +82,9 @@ static void convert_member(const struct rf_member *member, struct rf_listed *lis
     }
     const struct rf_slice status = rf_meta_handover_status(member->meta);
     listed->is_joining = rf_slice_equal_text(status, RF_HANDOVER_JOINING);
+    listed->is_at_rest =
+        rf_slice_equal_text(status, "0") || rf_slice_equal_text(status, RF_HANDOVER_EMPTY);
+    listed->points_digest = points_digest(member);
     if (status.data != NULL) {
         listed->version =
             rf_meta_has_handover_version(member->meta) ? RF_HANDOVER_V2 : RF_HANDOVER_V1;

@@ -741,6 +741,11 @@ bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer)
     return is_answered;
 }
 
+uint64_t rf_lease_renewer_ttl_ns(const struct rf_lease_renewer *renewer)
+{
+    return renewer->request.lease.member.ttl_s * RF_S;
+}
+
 uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer)
 {
     return renewer->request.lease.member.instance;

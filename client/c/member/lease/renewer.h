@@ -61,6 +61,7 @@ bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer);
  * weight. An exclusive member's metadata must have room. */
 struct rf_runner_transport rf_lease_renewer_transport(struct rf_lease_renewer *renewer);
 
+uint64_t rf_lease_renewer_ttl_ns(const struct rf_lease_renewer *renewer);
 uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer);
 
 /* Whether it has a token, or uses TLS. */

@@ -43,7 +43,7 @@ static void check_batches(struct store store, uint64_t entry_cost)
         assert_int_equal(rf_set_contains(batch, awaited), count == 1);
         const struct rf_entries_size packed = {(uint64_t)(share * (double)store.size.count),
                                                (uint64_t)(share * (double)store.size.bytes)};
-        out.batch_share = rf_machine_next_batch_share(&machine, batch, packed);
+        out.batch_share = rf_machine_next_batch_share(&machine, &out, batch, packed);
         machine.stored = rf_set_minus(machine.stored, batch);
     }
     rf_machine_fini(&machine);

@@ -16,7 +16,8 @@ static int set_up(void **state)
 {
     (void)state;
     memset(&gate, 0, sizeof(gate));
-    rf_gate_init(&gate, &released);
+    rf_gate_init(&gate, &released, false);
+    (void)rf_gate_keep_open_until(&gate, UINT64_MAX);
     return sem_init(&released, 0, 0);
 }
 
@@ -60,7 +61,7 @@ static void a_request_is_admitted_delayed_or_refused(void **state)
 {
     (void)state;
     assert_int_equal(request(0), -ETIMEDOUT);
-    assert_true(rf_gate_open(&gate));
+    assert_true(rf_gate_allow_refusals(&gate));
     admit(first_keys(1));
     rf_gate_delay(&gate, first_keys(2));
     assert_int_equal(request(0), 0);
@@ -108,6 +109,33 @@ static void the_uses_of_tracked_keys_are_exact_up_to_a_limit(void **state)
     assert_true(rf_set_equal(use_twice(10), first_keys(3)));
 }
 
+static void requests_wait_for_an_overdue_step(void **state)
+{
+    (void)state;
+    const int key = 0;
+    admit(first_keys(1));
+    assert_true(rf_gate_allow_refusals(&gate));
+    assert_false(rf_gate_keep_open_until(&gate, 1));
+    assert_int_equal(request(key), -ETIMEDOUT);
+    assert_int_equal(rf_gate_serves(&gate, &key, sizeof(key)), 0);
+    assert_true(rf_gate_keep_open_until(&gate, UINT64_MAX));
+    assert_int_equal(request(key), 0);
+}
+
+static void only_reported_writes_are_uses_with_that_option(void **state)
+{
+    (void)state;
+    gate.reports_writes = true;
+    admit(first_keys(3));
+    rf_gate_track(&gate, first_keys(3));
+    const int key = 0;
+    struct regfast_permit *permit = NULL;
+    assert_int_equal(rf_gate_acquire(&gate, &key, sizeof(key), 0, &permit), 0);
+    regfast_permit_mark_written(permit);
+    regfast_release(permit);
+    assert_true(rf_set_equal(use_twice(3), first_keys(1)));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -115,6 +143,9 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(a_key_is_busy_until_its_release, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_uses_of_tracked_keys_are_exact_up_to_a_limit, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(requests_wait_for_an_overdue_step, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(only_reported_writes_are_uses_with_that_option, set_up,
                                         tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -53,6 +53,14 @@ enum rf_reply rf_machine_handle_offer(struct rf_machine *machine, struct rf_hand
     if (offer->transfer_number == in->last_outcome.transfer_number) {
         in->expected_keys = rf_set_minus(in->expected_keys, in->last_outcome.taken_keys);
     }
+    /* The peer may have served the keys in this member's absence, so they wait until its entries
+     * have arrived. An offer that a transfer has overtaken does not show that, because it still
+     * names the transferred keys. */
+    const bool is_overtaken = offer->number < in->fenced_through;
+    if (machine->now_ns < machine->may_be_outdated_until_ns && !is_overtaken) {
+        const struct rf_set *outdated = rf_set_intersect(in->expected_keys, machine->authoritative);
+        in->stopped_keys = rf_set_union(in->stopped_keys, outdated);
+    }
     /* The view has no current address for a peer that is not listed as running. */
     if (!rf_handover_peer_is_running(peer) && strcmp(peer->member.addr, offer->sender_addr) != 0) {
         strcpy(peer->member.addr, offer->sender_addr);

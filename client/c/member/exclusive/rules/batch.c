@@ -15,11 +15,13 @@ enum {
     BATCH_DIVISOR_MIN = 8,
     BATCH_DIVISOR_MAX = 32,
 
-    /* This and `halved_share_min` bound the halving of batches that keep breaking off. */
+    /* A batch aims at this number of entries while many fail to install. The margin allows for an
+       uneven spread. */
+    LIMITED_ENTRIES = RF_FAILED_KEYS_MAX * 7 / 8,
+
+    /* This bounds the halving of batches whose transfers keep failing. */
     FAILED_BATCHES_MAX = 64,
 };
-
-static const double halved_share_min = 1.0 / (1 << 20);
 
 /* The first batch has this fraction of the receiver's keys if the host does not know its size. */
 static const double first_batch_fraction = 1.0 / 4096;
@@ -63,7 +65,8 @@ const struct rf_set *rf_machine_take_next_batch(struct rf_machine *machine, stru
         rf_timed_keys_remove_empty(failed);
         return batch;
     }
-    if (untried == NULL || machine->options.batch_budget == 0) {
+    const bool uses_batches = machine->options.batch_budget > 0 || out->limits_entries;
+    if (untried == NULL || !uses_batches) {
         return untried;
     }
     const double share =
@@ -78,11 +81,17 @@ const struct rf_set *rf_machine_take_next_batch(struct rf_machine *machine, stru
                         rf_set_intersect(untried, out->awaited_keys));
 }
 
-double rf_machine_next_batch_share(const struct rf_machine *machine, const struct rf_set *keys,
-                                   struct rf_entries_size packed)
+double rf_machine_next_batch_share(const struct rf_machine *machine, const struct rf_outbound *out,
+                                   const struct rf_set *keys, struct rf_entries_size packed)
 {
-    const double growth = fits_in_batch(machine, packed);
-    return rf_set_share(keys) * MIN(MAX(growth, batch_growth_min), batch_growth_max);
+    double growth = batch_growth_max;
+    if (machine->options.batch_budget > 0) {
+        growth = MIN(growth, fits_in_batch(machine, packed));
+    }
+    if (out->limits_entries) {
+        growth = MIN(growth, LIMITED_ENTRIES / (double)MAX(packed.count, 1));
+    }
+    return rf_set_share(keys) * MAX(growth, batch_growth_min);
 }
 
 void rf_outbound_add_failed_batch(struct rf_outbound *out, const struct rf_set *keys)
@@ -91,7 +100,7 @@ void rf_outbound_add_failed_batch(struct rf_outbound *out, const struct rf_set *
         out->last_failure == RF_CAUSE_INTERRUPTED || out->last_failure == RF_CAUSE_PACK_FAILS;
     const double share = rf_set_share(keys);
     if (may_halving_help && out->failed_batches.count < FAILED_BATCHES_MAX &&
-        share > halved_share_min) {
+        share > RF_HALVED_SHARE_MIN) {
         const struct rf_set *half = rf_set_prefix(keys, share / 2);
         rf_timed_keys_append(&out->failed_batches, (struct rf_timed_keys){.keys = half});
         keys = rf_set_minus(keys, half);
@@ -104,6 +113,7 @@ void rf_outbound_trim_batches(struct rf_outbound *out)
     out->stopped_keys = rf_set_intersect(out->stopped_keys, out->pending_keys);
     if (out->pending_keys == NULL) {
         out->batch_share = 0;
+        out->limits_entries = false;
     }
     if (!out->is_authenticated || !out->has_accepted) {
         out->is_draining = false;

@@ -110,6 +110,7 @@ struct rf_handover_peer *rf_machine_ensure_peer(struct rf_machine *machine,
     peer->member.state = rf_group_view_find(&machine->view, name)->state;
     machine->last_nonce++;
     peer->own_nonce = machine->last_nonce;
+    peer->points_changed_at_ns = machine->now_ns;
     peer->last_seen_at_ns = machine->now_ns;
     peer->out.silent_since_ns = machine->now_ns;
     peer->out.stuck_since_ns = machine->now_ns;
@@ -298,16 +299,26 @@ struct rf_problem rf_problem_with(enum rf_cause cause, const struct rf_handover_
     return problem;
 }
 
-enum rf_cause rf_outbound_why_silent(const struct rf_outbound *out)
+enum rf_cause rf_machine_why_silent(const struct rf_machine *machine,
+                                    const struct rf_handover_peer *peer)
 {
-    switch (out->last_offer_reply) {
-    case RF_REPLY_OK:
-        return RF_CAUSE_UNANSWERED;
-    case RF_REPLY_DENIED:
+    const struct rf_outbound *out = &peer->out;
+    const bool is_offer_overdue =
+        out->offer_message != NULL &&
+        machine->now_ns >= out->last_offer_at_ns + machine->retry_interval_ns;
+    const bool is_slow =
+        is_offer_overdue || out->last_offer_latency_ns >= machine->retry_interval_ns;
+    if (out->last_offer_reply == RF_REPLY_DENIED) {
         return RF_CAUSE_WRONG_SECRET;
-    case RF_REPLY_RETRY:
-        return RF_CAUSE_DECLINED;
-    default:
-        return RF_CAUSE_UNREACHABLE;
     }
+    if (is_slow && peer->has_sent_message) {
+        return RF_CAUSE_UNRESPONSIVE;
+    }
+    if (out->last_offer_reply == RF_REPLY_RETRY) {
+        return RF_CAUSE_DECLINED;
+    }
+    if (out->last_offer_reply == RF_REPLY_OK) {
+        return machine->has_received_message ? RF_CAUSE_UNANSWERED : RF_CAUSE_NEVER_REACHED;
+    }
+    return is_slow ? RF_CAUSE_UNREACHABLE : RF_CAUSE_SEND_FAILS;
 }

@@ -83,7 +83,7 @@ static void report_missing_sample(struct rf_machine *machine, const struct rf_ha
 {
     enum rf_cause cause = RF_CAUSE_INTERRUPTED;
     if (!machine->has_sample_begun && rf_machine_is_silent(machine, peer)) {
-        cause = rf_outbound_why_silent(&peer->out);
+        cause = rf_machine_why_silent(machine, peer);
     }
     if (cause != machine->trial_problem.cause) {
         machine->trial_problem = rf_problem_with(cause, peer);

@@ -125,6 +125,9 @@ void rf_machine_update_served_keys(struct rf_machine *machine)
     rf_set_merge(&stopped, rf_machine_sending_keys(machine));
     rf_set_merge(&stopped, rf_machine_clearing_keys(machine));
     const struct rf_set *served = rf_set_minus(machine->authoritative, rf_set_merged(&stopped));
+    if (machine->now_ns < machine->serve_again_at_ns) {
+        served = NULL;
+    }
     if (machine->placement != machine->served.placement ||
         !rf_set_equal(served, machine->served.ranges)) {
         machine->served = rf_machine_keys(machine, served);

@@ -26,8 +26,13 @@ void rf_machine_init(struct rf_machine *machine, const struct rf_machine_options
     };
 }
 
+uint64_t rf_machine_long_pause_ns(const struct rf_machine *machine)
+{
+    return MAX(MIN(machine->timeout_ns, machine->options.ttl_ns / 2), machine->silence_timeout_ns);
+}
+
 /* Distrusts what was under way when the process stopped running. */
-static void resume_after_pause(struct rf_machine *machine)
+static void resume_after_pause(struct rf_machine *machine, uint64_t pause_ns)
 {
     /* This member may have been listed as failed, so the senders of buffered transfers may be
      * serving their keys again. */
@@ -37,6 +42,11 @@ static void resume_after_pause(struct rf_machine *machine)
         }
     }
     machine->receive_again_at_ns = machine->now_ns + machine->retry_interval_ns;
+    machine->may_be_outdated_until_ns = machine->now_ns + machine->timeout_ns;
+    if (pause_ns > rf_machine_long_pause_ns(machine)) {
+        /* Any successors need time to offer their newer entries. */
+        machine->serve_again_at_ns = machine->receive_again_at_ns + machine->silence_timeout_ns;
+    }
     machine->last_progress_at_ns = machine->now_ns;
     RF_PEERS_EACH(peer, machine) {
         peer->last_seen_at_ns = machine->now_ns;
@@ -51,17 +61,19 @@ static void resume_after_pause(struct rf_machine *machine)
  * current. */
 static void advance(struct rf_machine *machine, uint64_t now_ns)
 {
-    const bool was_paused =
-        machine->now_ns != 0 && now_ns > machine->now_ns + machine->silence_timeout_ns;
+    const uint64_t previous_ns = machine->now_ns;
+    const bool was_paused = previous_ns != 0 && now_ns > previous_ns + machine->silence_timeout_ns;
     machine->now_ns = now_ns;
     if (was_paused) {
-        resume_after_pause(machine);
+        resume_after_pause(machine, now_ns - previous_ns);
     }
     if (was_paused || !machine->view.is_current) {
         machine->bootstrap_at_ns = 0;
+        machine->steady_since_ns = now_ns;
         rf_machine_restart_recovery(machine);
     }
     if (!machine->view.is_current) {
+        machine->may_be_outdated_until_ns = now_ns + machine->timeout_ns;
         return;
     }
     /* After a long outage, the other members need time to register again before they are asked. */
@@ -77,6 +89,9 @@ static void advance(struct rf_machine *machine, uint64_t now_ns)
 static void update_peers(struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
+        if (peer->member.state == RF_UNLISTED) {
+            peer->member.points_digest = 0;
+        }
         peer->member.state = RF_UNLISTED;
     }
     for (size_t i = 0; i < machine->view.members_count; i++) {
@@ -89,6 +104,9 @@ static void update_peers(struct rf_machine *machine)
         struct rf_handover_peer *peer = rf_machine_ensure_peer(machine, &listed->name);
         if (strcmp(listed->addr, peer->member.addr) != 0) {
             peer->out.is_authenticated = false;
+        }
+        if (listed->points_digest != peer->member.points_digest) {
+            peer->points_changed_at_ns = machine->now_ns;
         }
         const bool had_version_2 = peer->member.version == RF_HANDOVER_V2;
         peer->member = *listed;
@@ -156,6 +174,7 @@ static void change_placement(struct rf_machine *machine, enum rf_placement place
     machine->placement = placement;
     machine->missing.count = 0;
     machine->recently_sent.count = 0;
+    machine->steady_since_ns = machine->now_ns;
     const struct rf_set *all = rf_set_all(&machine->heap);
     if (rf_set_covers(machine->authoritative, all)) {
         /* The member has all keys in any placement. It only waits for the requests that it knows by
@@ -184,6 +203,14 @@ void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
     if (machine->has_left) {
         return;
     }
+    const struct rf_listed *self = rf_group_view_find(view, &machine->options.self);
+    const struct rf_listed *previous_self = rf_group_view_find(&previous, &machine->options.self);
+    if (self->points_digest != previous_self->points_digest) {
+        machine->steady_since_ns = now_ns;
+    }
+    if (self->state == RF_LISTED_FAILED) {
+        machine->may_be_outdated_until_ns = now_ns + machine->timeout_ns;
+    }
     update_peers(machine);
     if (view->ring == previous.ring) {
         return;
@@ -207,6 +234,7 @@ static void apply_rules(struct rf_machine *machine)
     if (machine->now_ns >= machine->uses_applied_at_ns + machine->retry_interval_ns) {
         rf_machine_apply_uses(machine);
     }
+    rf_machine_wake_by(machine, machine->serve_again_at_ns);
     rf_machine_join(machine);
     rf_machine_cancel_stalled_arrivals(machine);
     rf_machine_expire_expected_keys(machine);
@@ -308,6 +336,8 @@ enum rf_reply rf_machine_begin(struct rf_machine *machine, uint64_t now_ns,
     struct rf_handover_peer *peer = rf_machine_ensure_peer(machine, &envelope->sender);
     peer->member.version = RF_HANDOVER_V2;
     peer->last_seen_at_ns = now_ns;
+    peer->has_sent_message = true;
+    machine->has_received_message = true;
     peer->is_leaving |= envelope->is_leaving;
     machine->logical_clock = MAX(machine->logical_clock, envelope->timestamp);
     const struct rf_handover_envelope own = rf_envelope_copy(&machine->heap, envelope);

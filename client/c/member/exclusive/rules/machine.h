@@ -16,8 +16,9 @@
  * - authoritative if it is stored, and no other member is known to have it;
  * - in doubt if it is stored, but another member may have taken it from a transfer whose outcome
  *   was never learned. It travels to its owner like any other key, and is still in doubt there;
- * - stopped if it is authoritative, but admits no new request because it is about to move;
- * - served if it is authoritative, and neither stopped, nor in a transfer, nor in a cleanup.
+ * - stopped if it is authoritative, but admits no new request because it will be sent or replaced;
+ * - served if it is authoritative, and neither stopped, nor in a transfer, nor in a cleanup. For a
+ *   moment after a long pause of the process, no key is served.
  *
  *            received or reset           its owner accepts it
  *   absent -------------------> served ----------------------> stopped
@@ -67,6 +68,11 @@ void rf_machine_fini(struct rf_machine *machine);
 
 /* Applies the rules, and returns the time at which it is due again. It sweeps the heap. */
 uint64_t rf_machine_step(struct rf_machine *machine, uint64_t now_ns);
+
+/* Returns the time without a step after which the member may have been listed as failed. The host
+ * must admit no request later than that after a step, because a process that resumes may get one
+ * before its next step. */
+uint64_t rf_machine_long_pause_ns(const struct rf_machine *machine);
 
 /* Returns NULL, or the invariant that the state after a step breaks. Only tests and debug builds
  * call it, because a member that ended itself would lose its state. */

@@ -47,9 +47,10 @@ static void send_offer(struct rf_machine *machine, struct rf_handover_peer *peer
     }
     out->last_offer_number = offer.number;
     out->last_offer_keys = keys;
+    out->last_offer_at_ns = machine->now_ns;
     out->next_offer_at_ns = machine->now_ns + machine->retry_interval_ns;
     if (has_question && keys == NULL) {
-        /* After a crash all members ask each other, so an early repetition only adds load. */
+        /* After a crash many members may ask each other, so an early repetition only adds load. */
         out->next_offer_at_ns += machine->retry_interval_ns / 2;
     }
     out->offer_message = rf_machine_send(machine, peer, peer->member.addr, &offer,
@@ -99,6 +100,7 @@ void rf_machine_handle_offer_reply(struct rf_machine *machine, struct rf_handove
 {
     struct rf_outbound *out = &peer->out;
     out->last_offer_reply = reply;
+    out->last_offer_latency_ns = machine->now_ns - out->last_offer_at_ns;
     if (reply == RF_REPLY_OK) {
         return;
     }

@@ -19,6 +19,9 @@ enum {
     RF_GIVE_UP_TIMEOUTS = 3,
 };
 
+/* A failing batch is halved only while it has more than this fraction of all positions. */
+#define RF_HALVED_SHARE_MIN (1.0 / (1 << 20))
+
 /* These are the states in the diagram of members in machine.h. */
 enum rf_machine_phase {
     RF_MACHINE_STARTING,
@@ -131,7 +134,9 @@ void rf_machine_back_off(struct rf_machine *machine, struct rf_handover_peer *pe
 void rf_machine_report_loss(struct rf_machine *machine, const struct rf_set *keys,
                             enum rf_keys_event event, const struct rf_listed *peer);
 struct rf_problem rf_problem_with(enum rf_cause cause, const struct rf_handover_peer *peer);
-enum rf_cause rf_outbound_why_silent(const struct rf_outbound *out);
+/* Returns the most likely cause. A firewall usually drops packets, and does so from the start. */
+enum rf_cause rf_machine_why_silent(const struct rf_machine *machine,
+                                    const struct rf_handover_peer *peer);
 
 /* ---- keys.c ---- */
 
@@ -141,8 +146,8 @@ void rf_machine_store(struct rf_machine *machine, const struct rf_labels *labels
 void rf_machine_start_generation(struct rf_machine *machine, const struct rf_set *keys);
 void rf_machine_mark_in_doubt(struct rf_machine *machine, const struct rf_set *keys,
                               uint64_t timestamp);
-/* Writes the requests that have finished into the labels. Afterwards the label of a key is exact if
- * the key is stopped and not busy. */
+/* Writes the uses that the host has collected into the labels. Afterwards the label of a key is
+ * exact if the key is stopped and not busy. */
 void rf_machine_apply_uses(struct rf_machine *machine);
 /* Tells the host which keys are served. Call it after stopping keys and before asking which are
  * busy, so that no request can begin after its key has been found idle. */
@@ -163,6 +168,17 @@ void rf_machine_reset(struct rf_machine *machine, const struct rf_set *keys,
 void rf_machine_report_conflict(struct rf_machine *machine, const struct rf_set *keys);
 /* Updates the served keys, and starts the cleanups that have nothing left to wait for. */
 void rf_machine_start_cleanups(struct rf_machine *machine);
+
+/* ---- steady.c ---- */
+
+/* Returns whether a peer is at rest, and neither it nor this member has changed lately. */
+bool rf_machine_is_steady_with(const struct rf_machine *machine,
+                               const struct rf_handover_peer *peer);
+/* Restarts this member's steady time while a peer may choose a fallback receiver, which would move
+ * keys without any change of the ring. */
+void rf_machine_check_steadiness(struct rf_machine *machine);
+/* Returns whether all unclaimed keys are missing because of a crash. */
+bool rf_machine_is_round_after_crash(const struct rf_machine *machine);
 
 /* ---- recovery.c ---- */
 
@@ -228,8 +244,8 @@ void rf_outbound_add_failed_batch(struct rf_outbound *out, const struct rf_set *
 /* Removes the keys that no longer go to the peer, and ends a drain that no transfer can follow. */
 void rf_outbound_trim_batches(struct rf_outbound *out);
 /* Returns the share of all positions for the batch that follows a packed one. */
-double rf_machine_next_batch_share(const struct rf_machine *machine, const struct rf_set *keys,
-                                   struct rf_entries_size packed);
+double rf_machine_next_batch_share(const struct rf_machine *machine, const struct rf_outbound *out,
+                                   const struct rf_set *keys, struct rf_entries_size packed);
 
 /* ---- transfer.c ---- */
 

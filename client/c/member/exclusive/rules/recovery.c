@@ -8,9 +8,9 @@
  *                                    +------------------------+
  *                           a peer claims it, or the round has become invalid
  *
- * In a round, the member asks each peer that may have keys. The peers answer at different times, so
- * a key could escape by moving from one that has not answered to one that has. A round in which
- * that was possible is invalid.
+ * In a round, the member asks each peer that may have the keys: see steady.c. The peers answer at
+ * different times, so a key could escape by moving from one that has not answered to one that has.
+ * A round in which that was possible is invalid.
  */
 #include "client/c/member/exclusive/rules/private.h"
 
@@ -158,9 +158,12 @@ static bool is_question_outstanding(const struct rf_handover_peer *peer)
 
 static void update_needed_peers(struct rf_machine *machine)
 {
+    const bool is_after_crash = rf_machine_is_round_after_crash(machine);
     RF_PEERS_EACH(peer, machine) {
-        const bool is_needed =
-            rf_handover_peer_may_have_keys(peer) && peer->member.version == RF_HANDOVER_V2;
+        const bool may_skip = is_after_crash && !peer->out.question.is_needed &&
+                              rf_machine_is_steady_with(machine, peer);
+        const bool is_needed = rf_handover_peer_may_have_keys(peer) &&
+                               peer->member.version == RF_HANDOVER_V2 && !may_skip;
         /* A peer that departs without an answer may have passed keys to one that has answered. */
         if (is_question_outstanding(peer) && !is_needed) {
             invalidate_round(machine);
@@ -214,6 +217,7 @@ static void forget_sent_keys(struct rf_machine *machine)
 void rf_machine_recover_missing_keys(struct rf_machine *machine)
 {
     forget_sent_keys(machine);
+    rf_machine_check_steadiness(machine);
     const struct rf_set *due = update_missing_keys(machine);
     if (machine->round_keys != NULL) {
         machine->unclaimed_keys = rf_set_intersect(machine->unclaimed_keys, due);

@@ -57,8 +57,11 @@ enum rf_keys_event {
 enum rf_cause {
     RF_CAUSE_NONE,
     RF_CAUSE_UNREACHABLE,
+    RF_CAUSE_UNRESPONSIVE,
+    RF_CAUSE_SEND_FAILS,
     RF_CAUSE_WRONG_SECRET,
     RF_CAUSE_UNANSWERED,
+    RF_CAUSE_NEVER_REACHED,
     RF_CAUSE_DECLINED,
     RF_CAUSE_REJECTED,
     RF_CAUSE_INTERRUPTED,
@@ -144,7 +147,7 @@ struct rf_sent_transfer {
     uint64_t timestamp;
     /* The host was allowed to complete the message, so the receiver may be serving the keys. */
     bool has_end_mark;
-    bool has_no_entries;
+    uint64_t entry_count;
     /* A failure is a reason why keys may not be taken. It never decides the outcome. */
     enum rf_cause failure;
 };
@@ -179,7 +182,10 @@ struct rf_outbound {
     struct rf_outgoing *offer_message;
     uint64_t last_offer_number;
     const struct rf_set *last_offer_keys;
+    uint64_t last_offer_at_ns;
     enum rf_reply last_offer_reply;
+    /* The last offer took this time to get its reply, or to fail. */
+    uint64_t last_offer_latency_ns;
     /* The time is 0 if an offer is due at once. */
     uint64_t next_offer_at_ns;
     /* So many offers in a row have failed, or have not got the answer that was needed. */
@@ -215,6 +221,8 @@ struct rf_outbound {
     uint64_t drain_deadline_ns;
     /* The next batch has this fraction of all positions. It is 0 before the first batch. */
     double batch_share;
+    /* Many entries fail to install, so each batch should have fewer than RF_FAILED_KEYS_MAX. */
+    bool limits_entries;
 
     /* This is the transfer or the sample that is being sent, or NULL. */
     struct rf_outgoing *entries_message;
@@ -255,7 +263,7 @@ struct rf_inbound {
 
     /* The expected keys have been offered and accepted, but not taken yet. */
     const struct rf_set *expected_keys;
-    /* These expected keys are authoritative here too, and were busy when their transfer arrived. */
+    /* These expected keys are authoritative here too, and wait for the peer's entries. */
     const struct rf_set *stopped_keys;
 
     /* A transfer or a sample may begin only with a greater number. So none begins twice, and none
@@ -280,6 +288,10 @@ struct rf_handover_peer {
     bool is_empty_source;
     /* This is when the peer was last listed as running, or last sent a message. */
     uint64_t last_seen_at_ns;
+    /* This is when the peer last entered or left the ring, or changed its points. */
+    uint64_t points_changed_at_ns;
+    /* At least one message from the peer has arrived. */
+    bool has_sent_message;
     struct rf_outbound out;
     struct rf_inbound in;
     struct rf_listed member;
@@ -299,7 +311,8 @@ struct rf_machine_host {
     const struct rf_set *(*awaited)(void *context, struct rf_heap *heap);
     /* Returns whether the host knows the size of all entries at this member. */
     bool (*stored_size)(void *context, struct rf_entries_size *ret_size);
-    /* Collects those of these positions whose requests finish from now on. */
+    /* Collects those of these positions that are used from now on. A use is a write if the host can
+     * tell, and otherwise any request. It is collected before its request ceases to be busy. */
     void (*track)(void *context, const struct rf_set *keys);
     /* Returns and forgets those positions. It returns all if there were more than RF_USED_MAX. */
     const struct rf_set *(*take_used)(void *context, struct rf_heap *heap);
@@ -320,8 +333,10 @@ struct rf_machine_host {
 struct rf_machine_options {
     char group[RF_NAME_SIZE_MAX + 1];
     struct rf_process self;
-    /* The handover timeout limits the time without progress. All other times follow from it. */
+    /* The handover timeout limits the time without progress. */
     uint64_t timeout_ns;
+    /* The TTL is that of the member's lease. */
+    uint64_t ttl_ns;
     /* The first nonce must be random. */
     uint64_t first_nonce;
     /* One batch for each member has so many bytes together. With 0, all keys are sent at once. */
@@ -379,6 +394,10 @@ struct rf_machine {
     struct rf_list messages;
     /* The member refuses transfers before this time, which follows a pause of the process. */
     uint64_t receive_again_at_ns;
+    /* The member serves no key before this time, which follows a long pause. */
+    uint64_t serve_again_at_ns;
+    /* Before this time, other members may have newer entries for the authoritative keys. */
+    uint64_t may_be_outdated_until_ns;
 
     /* ---- recovery.c ---- */
 
@@ -388,6 +407,8 @@ struct rf_machine {
     struct rf_timed_keys_list recently_sent;
     /* This is when the view was last current, or 0 if it never was. */
     uint64_t view_current_at_ns;
+    /* This is when the member's points last changed, or when it may last have missed a move. */
+    uint64_t steady_since_ns;
     /* These keys were due when the present round started. The set is empty between rounds. */
     const struct rf_set *round_keys;
     /* These keys of the round are still due, and no peer has claimed them. */
@@ -437,6 +458,7 @@ struct rf_machine {
     enum rf_keys_event last_loss;
     struct rf_problem install_problem;
     uint64_t last_install_error_at_ns;
+    bool has_received_message;
     bool is_ready;
 };
 

@@ -24,13 +24,20 @@ static const char *const events[] = {
 /* A cause is a word, and a sentence with the remedy. PEER stands for the other member's id. */
 static const char *const causes[] = {
     [RF_CAUSE_NONE] = "",
-    [RF_CAUSE_UNREACHABLE] =
-        ("unreachable: messages do not reach PEER; check the firewall, and its "
-         "address, TLS and handover path, or drain it"),
+    [RF_CAUSE_UNREACHABLE] = ("unreachable: messages to PEER time out, and none has come from it; "
+                              "check the firewall and its address, or drain it"),
+    [RF_CAUSE_UNRESPONSIVE] = ("unreachable: PEER no longer replies in time; check whether either "
+                               "member is overloaded, paused or cut off"),
+    [RF_CAUSE_SEND_FAILS] = ("unreachable: messages to PEER fail; see this member's log, and check "
+                             "that the other one's server runs, with the regfast middleware and "
+                             "the same TLS setting and handover path"),
     [RF_CAUSE_WRONG_SECRET] =
         "denied: PEER does not accept this member's secret; give all members the same one",
-    [RF_CAUSE_UNANSWERED] = ("unanswered: PEER cannot reach this member; check the firewall, and "
-                             "this member's address, secret, TLS and handover path"),
+    [RF_CAUSE_UNANSWERED] = ("unanswered: answers from PEER do not arrive; see its log, check for "
+                             "overload, and keep this member's server running until it has left"),
+    [RF_CAUSE_NEVER_REACHED] =
+        ("unanswered: neither PEER nor any other member has reached this one; check that its "
+         "server runs with the regfast middleware, and its address, secret, TLS and handover path"),
     [RF_CAUSE_DECLINED] =
         "declined: PEER does not accept its keys yet; check that both members reach the registries",
     [RF_CAUSE_REJECTED] =
@@ -115,7 +122,7 @@ static enum rf_cause why_stuck(const struct rf_machine *machine,
         return RF_CAUSE_NONE;
     }
     if (rf_machine_is_silent(machine, peer)) {
-        return rf_outbound_why_silent(out);
+        return rf_machine_why_silent(machine, peer);
     }
     if (machine->now_ns < out->stuck_since_ns + machine->silence_timeout_ns) {
         return RF_CAUSE_NONE;

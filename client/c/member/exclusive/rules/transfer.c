@@ -256,8 +256,9 @@ bool rf_machine_packed(struct rf_machine *machine, const struct rf_outgoing *mes
         transfer->failure = RF_CAUSE_OVERSIZED;
     }
     transfer->has_end_mark = true;
-    transfer->has_no_entries = result.size.count == 0 && result.oversized == NULL;
-    peer->out.batch_share = rf_machine_next_batch_share(machine, transfer->keys, result.size);
+    transfer->entry_count = result.size.count;
+    peer->out.batch_share =
+        rf_machine_next_batch_share(machine, &peer->out, transfer->keys, result.size);
     return true;
 }
 
@@ -278,6 +279,15 @@ static enum rf_cause why_not_taken(const struct rf_sent_transfer *transfer)
     return transfer->has_end_mark ? RF_CAUSE_REJECTED : RF_CAUSE_INTERRUPTED;
 }
 
+/* Returns whether the receiver may have rejected sound keys together with failed ones. */
+static bool may_have_too_many_failed_keys(const struct rf_sent_transfer *transfer)
+{
+    const enum rf_cause cause = why_not_taken(transfer);
+    const bool has_arrived = cause == RF_CAUSE_REJECTED || cause == RF_CAUSE_OVERSIZED;
+    return has_arrived && transfer->entry_count > RF_FAILED_KEYS_MAX &&
+           rf_set_share(transfer->keys) > RF_HALVED_SHARE_MIN;
+}
+
 /* Drops the keys that the peer has taken. The step then serves the others until their retry. */
 static void finish_transfer(struct rf_machine *machine, struct rf_handover_peer *peer,
                             const struct rf_set *taken)
@@ -295,11 +305,18 @@ static void finish_transfer(struct rf_machine *machine, struct rf_handover_peer 
         machine->host->log(machine->context, RF_KEYS_SENT, &peer->member, taken);
     }
     const struct rf_set *rest = rf_set_minus(transfer.keys, taken);
-    if (rest != NULL) {
-        out->last_failure = why_not_taken(&transfer);
-        rf_machine_back_off(machine, peer);
-        rf_outbound_add_failed_batch(out, rest);
+    if (rest == NULL) {
+        return;
     }
+    out->last_failure = why_not_taken(&transfer);
+    if (taken == NULL && may_have_too_many_failed_keys(&transfer)) {
+        /* The keys count as untried, so that the sound ones follow at once in smaller batches. */
+        out->limits_entries = true;
+        out->batch_share = rf_set_share(rest) / 2;
+        return;
+    }
+    rf_machine_back_off(machine, peer);
+    rf_outbound_add_failed_batch(out, rest);
 }
 
 void rf_machine_handle_entries_reply(struct rf_machine *machine, struct rf_handover_peer *peer,
@@ -344,7 +361,7 @@ void rf_machine_abandon_transfer(struct rf_machine *machine, struct rf_handover_
         return;
     }
     const struct rf_sent_transfer transfer = close_transfer(machine, peer);
-    if (transfer.has_no_entries) {
+    if (transfer.entry_count == 0 && transfer.failure != RF_CAUSE_OVERSIZED) {
         /* Nothing can be lost, and the drop clears any cache that the application has. */
         rf_machine_drop_sent_keys(machine, transfer.keys);
         return;

@@ -32,6 +32,11 @@ struct rf_listed {
     enum rf_listed_state state;
     enum rf_handover_version version;
     bool is_joining, is_healthy;
+    /* The member's metadata shows nothing to hand over. */
+    bool is_at_rest;
+    /* The digest is 0 outside the ring. Otherwise it is any hash of the member's weight, disabled
+     * points and pins. */
+    uint64_t points_digest;
     struct rf_process name;
     char addr[RF_NAME_SIZE_MAX + 1];
 };
