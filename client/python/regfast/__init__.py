@@ -32,7 +32,7 @@ from ._handover import Transfer
 from ._keys import Keys, position
 from ._library import DeniedError, Error, ForkedError, MisdirectedError, NotFoundError, RefusedError
 from ._library import StateLostError, TLSError, UnauthenticatedError, UnavailableError, version
-from ._map import Map
+from ._map import DELETE, Deletion, Map
 from ._register import Registration, RegistrationState, register
 from ._scope import key_from_header, key_from_path
 from ._tracker import Move, Moves, Tracker
@@ -47,6 +47,8 @@ __all__ = [
     "Choice",
     "Client",
     "ClusterState",
+    "DELETE",
+    "Deletion",
     "DeniedError",
     "Error",
     "Exclusive",

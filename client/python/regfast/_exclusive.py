@@ -3,7 +3,6 @@
 
 import ctypes
 import errno
-import inspect
 import logging
 import ssl
 import sys
@@ -11,20 +10,22 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import closing, suppress
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
 from . import _library
 from ._client import Client
 from ._connection import Connection
+from ._failures import Failures
 from ._gate import Gate, Permit, check_key
 from ._guard import ClosedError
 from ._keys import Keys
 from ._library import error_of, key_of, lib, secret_of, text_of
 from ._load import Meter
 from ._map import Map
-from ._work import run_task
+from ._threads import check_callbacks
+from ._work import supervise_task
 
 # Each entry counts for this many more bytes in a batch, because it takes several times as long as in C.
 ENTRY_COST = 1024
@@ -38,7 +39,8 @@ logger = logging.getLogger("regfast")
 
 @dataclass(frozen=True)
 class ExclusiveStatus:
-    """The counters of an exclusive member, as in struct regfast_exclusive_status."""
+    """The counters of an exclusive member, as in struct regfast_exclusive_status. `tasks_failed` counts the exceptions
+    of the tasks of `run`, and `timers_failed` those of the map's `due` and `on_due`."""
 
     held_share: float
     pending_share: float
@@ -49,6 +51,8 @@ class ExclusiveStatus:
     resets: int
     messages_refused: int = 0
     conflicts: int = 0
+    tasks_failed: int = 0
+    timers_failed: int = 0
 
 
 class Receiver:
@@ -150,19 +154,22 @@ class Exclusive:
         self._client: Client | None = None
         self._meter: Meter | None = None
         self._gate = Gate()
+        self._map = map
+        self._task_failures = Failures()
         self._receivers: set[Receiver] = set()
         self._next_traceback_at: dict[str, float] = {}
         self._thread_state = threading.local()
         self._options = _library.ExclusiveOptions(
             size=ctypes.sizeof(_library.ExclusiveOptions),
             send=_library.Send(self._callback("send", self._send)),
-            on_change=_library.OnChange(self._callback("on_change", self._gate.notify)),
+            on_change=_library.OnChange(self._callback("on_change", self._notify)),
             log=_library.Log(self._callback("log", lambda line: logger.warning("%s", text_of(line)))),
             log_info=_library.Log(self._callback("log", lambda line: logger.info("%s", text_of(line)))),
             secret=secret_of(secret, "secret"),
             second_secret=secret_of(second_secret, "second_secret"),
             batches=bool(batches),
             entry_cost=ENTRY_COST,
+            reports_writes=map is not None,
         )
         if map is not None:
             map._gate = self._gate
@@ -192,7 +199,9 @@ class Exclusive:
 
         The task is canceled when its key has to move. The key waits until the task has ended, and so have
         its calls in thread pools, such as asyncio.to_thread. Until then they can use the key in a Map. A
-        task that returns by itself starts again after a second. Its exception is raised here.
+        task that returns by itself starts again after a second. An exception is logged, and counted in
+        `status`. The task then starts again after a delay that doubles from a second to a minute, during
+        which the key can move.
 
         The tasks for a key do not overlap in planned moves. They can overlap after a pause, in a
         partition, and if the member leaves at once or gives up on a task that does not end.
@@ -201,7 +210,7 @@ class Exclusive:
             raise TypeError(f"task {task!r}: expected an `async def` without arguments, and not the result of its call")
         data = key_of(key)
         check_key(data)
-        await run_task(self._gate, data, task)
+        await supervise_task(self._gate, data, task, self._task_failures)
 
     def receiver(self, on_abort: Callable[[], object] | None = None) -> Receiver:
         """Begins to receive the body of a request POST /.regfast/handover, for programs without
@@ -251,13 +260,15 @@ class Exclusive:
 
     @property
     def status(self) -> ExclusiveStatus:
-        """The counters, for the application's metrics. All are 0 without a registration."""
+        """The counters, for the application's metrics. Those of libregfast are 0 without a registration."""
         if self._is_in_callback():  # During a callback, the library may hold the lock that this call needs.
             raise RuntimeError("a callback cannot read the status")
         status = _library.CExclusiveStatus(size=ctypes.sizeof(_library.CExclusiveStatus))
         with suppress(ClosedError):
             self._gate.guard.run(lib.regfast_exclusive_status, self._gate.registration, status)
-        return ExclusiveStatus(*(getattr(status, field.name) for field in fields(ExclusiveStatus)))
+        counters = {field[0]: getattr(status, field[0]) for field in status._fields_ if field[0] != "size"}
+        timers_failed = 0 if self._map is None else self._map._timers.failures.count
+        return ExclusiveStatus(**counters, tasks_failed=self._task_failures.count, timers_failed=timers_failed)
 
     # ---- callbacks of the library ----
 
@@ -284,6 +295,11 @@ class Exclusive:
             self._next_traceback_at[name] = now + TRACEBACK_INTERVAL_S
             logger.exception("`%s` of the exclusive handover has failed", name)
 
+    def _notify(self) -> None:
+        self._gate.notify()
+        if self._map is not None:
+            self._map._timers.notify()
+
     def _send(self, message: Any) -> None:
         with closing(Connection(message, self._tls)) as connection:
             on_abort = _library.OnAbort(self._callback("on_abort", connection.abort))
@@ -307,6 +323,8 @@ class Exclusive:
     def _start(self, registration: int | None, meter: Meter | None) -> None:
         self._meter = meter
         self._gate.start(registration)
+        if self._map is not None:
+            self._map._start(self._gate)
 
     def _stop(self) -> None:
         """Call after the member has left, and before its registration is freed."""
@@ -326,14 +344,6 @@ def check_map(map: object, *functions: object) -> None:
         raise TypeError("map replaces pack, install and drop: remove them")
     if map._gate is not None:
         raise ValueError("map: it belongs to another Exclusive; create one for each")
-
-
-def check_callbacks(**callbacks: object) -> None:
-    for name, function in callbacks.items():
-        if function is not None and not callable(function):
-            raise TypeError(f"{name} {function!r}: expected a function")
-        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError(f"{name} {function!r}: expected a plain function, which runs on another thread")
 
 
 def pack_all(pack: Callable[[Keys], Iterable[tuple[bytes | str, bytes]]], handle: int, message: Any) -> int:

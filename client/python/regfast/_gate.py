@@ -85,6 +85,10 @@ class Access(Permit):
     """An access to a map. Any admitted request for its key admits it too, even if the key has stopped. Another access
     does not, so that accesses cannot keep a key from moving by overlapping each other."""
 
+    def mark_written(self) -> None:
+        with self._gate.lock:
+            local.regfast_permit_mark_written(self._handle)
+
     def check_open(self) -> None:
         if self._gate.has_left():
             text = "the map is closed, because its member has left its group; retry at the key's owner"

@@ -2,20 +2,33 @@
 """A map whose values move with their keys."""
 
 import asyncio
+import enum
 import errno
 import inspect
+import math
 import threading
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from contextlib import asynccontextmanager, contextmanager
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, Final, Generic, TypeVar, cast, overload
 
 from ._gate import Access, Gate
 from ._library import ENOTREADY, VALUE_SIZE_MAX, Error, error_of, key_of
-from ._store import Store
-from ._threads import running_loop
+from ._store import Schedule, Store, Timer
+from ._threads import check_callbacks, running_loop
+from ._timers import Timers, retry_schedule
 
 V = TypeVar("V")
+
+
+class Deletion(enum.Enum):
+    """The type of regfast.DELETE, which an update or `on_due` returns to delete its key."""
+
+    DELETE = "delete"
+
+
+DELETE: Final = Deletion.DELETE
 
 
 class Map(Generic[V]):
@@ -37,17 +50,41 @@ class Map(Generic[V]):
 
     Each access is admitted as by Exclusive.acquire, and raises the errors of Permit. While a request or a task is admitted
     for a key, accesses to that key are admitted at once, even if it has to move. An access raises Error with the name
-    "REGFAST_ENOTREADY" before the registration, and with the name "ESHUTDOWN" once the member has left.
+    "REGFAST_ENOTREADY" before the registration, and with the name "ESHUTDOWN" once the member has left. If two members have
+    served a key, only a successful update or deletion makes the later one's value win.
+
+    `due(value)` returns when a value expires, in seconds since 1970 as by time.time, or None for never. It is called for
+    each value that is stored or arrives, so it must be quick, and depend only on the value. A value that is due is hidden
+    and deleted. If `due` raises an exception, that is logged, and the value stays until a later call succeeds.
+
+    `on_due(key, value)` replaces the deletion: a due value stays visible, and the member that serves its key updates it
+    with this function. It gets the key as bytes, and returns a value with a later or no due time, or DELETE. After an
+    exception, which is logged, and while the value stays due, it is called again after a delay that doubles from 0.1 s
+    to a minute. It is a plain function that may block, and runs for different keys on up to 1000 threads. A timer fires
+    exactly once across planned moves. After a crash or a partition it may fire twice, or never.
     """
 
-    def __init__(self, encode: Callable[[V], bytes], decode: Callable[[bytes], V]) -> None:
+    def __init__(
+        self,
+        encode: Callable[[V], bytes],
+        decode: Callable[[bytes], V],
+        *,
+        due: Callable[[V], float | None] | None = None,
+        on_due: Callable[[bytes, V], V | Deletion] | None = None,
+    ) -> None:
         if not callable(encode):
             raise TypeError(f"encode {encode!r}: expected a function from a value to bytes")
         if not callable(decode):
             raise TypeError(f"decode {decode!r}: expected a function from bytes to a value")
+        check_callbacks(due=due, on_due=on_due)
+        if on_due is not None and due is None:
+            raise TypeError("on_due needs due, which says when to call it: pass both")
         self._encode = encode
         self._decode = decode
+        self._due = due
+        self._on_due = on_due
         self._store = Store()
+        self._timers = Timers(self._store, self._fire)
         self._writers = Writers()
         self._gate: Gate | None = None
 
@@ -55,45 +92,70 @@ class Map(Generic[V]):
         """The number of values in this member's memory, including those that are arriving or leaving."""
         return len(self._store)
 
+    def keys(self) -> Iterator[bytes]:
+        """Yields the keys that this member serves and has values for, each at most once and in no useful order. It
+        admits no key and never waits, so an event loop may call it. The loop may use the map, and a key may have gone by
+        then. Keys that are added or moving meanwhile may be missing."""
+        if self._gate is None:
+            return
+        for key in self._store.keys():
+            if self._gate.serves(key) and self._get_visible(key) is not None:
+                yield key
+
     def get(self, key: bytes | str) -> V | None:
         """Returns the value of a key, or None if it has none. It does not wait for an update in progress."""
         check_may_block()
         with self._access(key) as access:
             return self._load(access)
 
-    def update(self, key: bytes | str, change: Callable[[V | None], V]) -> V:
+    @overload
+    def update(self, key: bytes | str, change: Callable[[V | None], V]) -> V: ...
+
+    @overload
+    def update(self, key: bytes | str, change: Callable[[V | None], V | Deletion]) -> V | None: ...
+
+    def update(self, key: bytes | str, change: Callable[[V | None], V | Deletion]) -> V | None:
         """Calls `change` once with the value of a key or None, and stores and returns the result. After an exception the
-        stored value is unchanged. Raises ValueError if the encoded value exceeds 16 MiB.
+        stored value is unchanged. Raises ValueError if the encoded value exceeds 16 MiB. If `change` returns DELETE, the
+        key is deleted, and the result is None. If it returns None, as after a forgotten `return`, that raises TypeError.
 
         The updates and deletions of one key run one at a time, and delay no other key. One that has waited twice
         `handover_timeout` for its turn raises UnavailableError. If `change` itself writes the same key, that raises
         RuntimeError at once. The key cannot move meanwhile.
         """
         with self._writing(key) as access:
-            return self._save(access, change(self._load(access)))
+            return self._write(access, change(self._load(access)))
 
     def delete(self, key: bytes | str) -> None:
         """Removes the value of a key, if it has one. It waits for its turn as `update` does."""
         with self._writing(key) as access:
-            self._store.delete(access._key)
+            self._write(access, DELETE)
 
     async def aget(self, key: bytes | str) -> V | None:
         """Like `get`, for an event loop."""
         async with self._access(key) as access:
             return self._load(access)
 
-    async def aupdate(self, key: bytes | str, change: Callable[[V | None], V | Awaitable[V]]) -> V:
+    @overload
+    async def aupdate(self, key: bytes | str, change: Callable[[V | None], V | Awaitable[V]]) -> V: ...
+
+    @overload
+    async def aupdate(
+        self, key: bytes | str, change: Callable[[V | None], V | Deletion | Awaitable[V | Deletion]]
+    ) -> V | None: ...
+
+    async def aupdate(self, key: bytes | str, change: Callable[[V | None], object]) -> V | None:
         """Like `update`, for an event loop. `change` may be an `async def`. A canceled update stores nothing."""
         async with self._writing_async(key) as access:
             value = change(self._load(access))
             if inspect.isawaitable(value):
                 value = await value
-            return self._save(access, cast(V, value))
+            return self._write(access, cast("V | Deletion", value))
 
     async def adelete(self, key: bytes | str) -> None:
         """Like `delete`, for an event loop."""
         async with self._writing_async(key) as access:
-            self._store.delete(access._key)
+            self._write(access, DELETE)
 
     def _access(self, key: bytes | str) -> Access:
         if self._gate is None:
@@ -127,30 +189,107 @@ class Map(Generic[V]):
                 access.check_open()
                 yield access
 
+    def _get_visible(self, key: bytes) -> bytes | None:
+        encoded, timer = self._store.get_with_timer(key)
+        has_expired = timer is not None and self._on_due is None and timer.schedule.due <= time.time()
+        return None if has_expired else encoded
+
     def _load(self, access: Access) -> V | None:
-        encoded = self._store.get(access._key)
+        encoded = self._get_visible(access._key)
         return None if encoded is None else self._decode(encoded)
 
-    def _save(self, access: Access, value: V) -> V:
-        encoded = bytes(memoryview(self._encode(value)))
-        if len(encoded) > VALUE_SIZE_MAX:
-            raise ValueError(
-                f"the value of the key {access._key[:64]!r} has {len(encoded)} bytes, and only {VALUE_SIZE_MAX} can move; "
-                "divide it among several keys"
-            )
-        access.check_open()  # The member may have left during the update.
-        self._store.put(access._key, encoded)
+    def _write(self, access: Access, value: V | Deletion) -> V | None:
+        """Applies a write of the application, which counts as a use of the key."""
+        if isinstance(value, Deletion):
+            self._remove(access)
+            access.mark_written()
+            return None
+        encoded = self._encode_checked(access._key, value)
+        self._save(access, encoded, self._schedule(access._key, value))
+        access.mark_written()
         return value
 
+    def _encode_checked(self, key: bytes, value: V) -> bytes:
+        if value is None:
+            raise TypeError(
+                f"the update of the key {key[:64]!r} has returned None; return the new value, or regfast.DELETE"
+            )
+        result = self._encode(value)
+        try:
+            encoded = bytes(memoryview(result))
+        except TypeError:
+            remedy = "for JSON, pass `lambda value: json.dumps(value).encode()`"
+            raise TypeError(f"encode must return bytes, not {type(result).__name__}; {remedy}") from None
+        if len(encoded) > VALUE_SIZE_MAX:
+            raise ValueError(
+                f"the value of the key {key[:64]!r} has {len(encoded)} bytes, and only {VALUE_SIZE_MAX} can move; "
+                "use `pack` instead of a map, which allows many entries for a key"
+            )
+        return encoded
+
+    def _save(self, access: Access, encoded: bytes, schedule: Schedule | None) -> None:
+        access.check_open()  # The member may have left during the update.
+        self._store.put(access._key, encoded, schedule)
+
+    def _remove(self, access: Access) -> None:
+        access.check_open()
+        self._store.delete(access._key)
+
+    # ---- timers ----
+
+    def _schedule(self, key: bytes, value: V, retries: int = 0) -> Schedule | None:
+        """Calls `due`. If that fails, the value is not due, and its timer only repeats the call."""
+        if self._due is None:
+            return None
+        try:
+            return schedule_of(self._due(value))
+        except Exception:
+            self._timers.report_failure(key)
+            return retry_schedule(math.inf, retries)
+
+    def _fire(self, gate: Gate, timer: Timer) -> None:
+        """Deletes or updates a due value. That is no use of the key, so that a timer never decides a conflict."""
+        with self._writing(timer.key) as access:
+            encoded, current_timer = self._store.get_with_timer(timer.key)
+            if encoded is None or current_timer is not timer:
+                return
+            if not gate.serves(timer.key):  # The key has stopped while the timer waited for its turn.
+                self._store.reschedule(timer, timer.schedule)
+                return
+            value = self._decode(encoded)
+            schedule = self._schedule(timer.key, value, timer.schedule.retries)
+            if schedule is None or schedule.due > time.time():
+                self._store.reschedule(timer, schedule)
+                return
+            self._call_on_due(access, timer.schedule, value)
+
+    def _call_on_due(self, access: Access, fired: Schedule, value: V) -> None:
+        started_at = time.time()
+        result = DELETE if self._on_due is None else self._on_due(access._key, value)
+        if isinstance(result, Deletion):
+            self._remove(access)
+            return
+        encoded = self._encode_checked(access._key, result)
+        schedule = self._schedule(access._key, result, fired.retries)
+        if schedule is not None and schedule.due <= time.time():
+            # A periodic timer that has fallen behind would never catch up if its delay grew.
+            is_catching_up = fired.due < schedule.due < started_at
+            schedule = retry_schedule(schedule.due, 0 if is_catching_up else fired.retries)
+        self._save(access, encoded, schedule)
+
     # ---- for Exclusive ----
+
+    def _start(self, gate: Gate) -> None:
+        if self._due is not None:
+            self._timers.start(gate)
 
     def _install(self, key: bytes, value: bytes) -> None:
         if self._store.get(key) is not None:
             raise ValueError(
                 "the key has several entries, but a map has one value for each key; let the sender pack one"
             )
-        self._decode(value)
-        self._store.put(key, value)
+        schedule = self._schedule(key, self._decode(value))
+        self._store.put(key, value, schedule)
 
     def _measure(self, entries: Any, size: Any) -> None:
         entries[0] = len(self._store)
@@ -201,6 +340,15 @@ class Writers:
             first = next(iter(queue.values()))
             if first is not None and not first.done():
                 first.set_result(None)
+
+
+def schedule_of(due: object) -> Schedule | None:
+    if due is None:
+        return None
+    # False would count as a time long ago, and so delete the value.
+    if isinstance(due, bool) or not isinstance(due, int | float) or math.isnan(due):
+        raise TypeError(f"due has returned {due!r}; return seconds since 1970, or None")
+    return Schedule(fire_at=due, due=due)
 
 
 def check_may_block() -> None:

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""Keeps the encoded values of a Map, with an index by the positions of their keys."""
+"""Keeps the encoded values of a Map, with indexes by the positions of their keys and by their due times."""
 
 import importlib
+import math
 import threading
 from collections.abc import Iterator
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._keys import Keys, position
 
@@ -30,6 +31,22 @@ def item_of(placement: str, key: bytes) -> bytes:
     return prefix_of(position(placement, key)) + key
 
 
+class Schedule(NamedTuple):
+    """When a value needs attention, in seconds since 1970."""
+
+    fire_at: float  # It differs from `due` after a firing that has not succeeded.
+    due: float  # The application has computed it from the value. It is infinite if that has failed.
+    retries: int = 0
+
+
+class Timer(NamedTuple):
+    """A timer is current until its value is deleted or gets another schedule. A current timer is either in the queue,
+    or parked, or with the caller of Store.pop_timer."""
+
+    schedule: Schedule
+    key: bytes
+
+
 class Store:
     """Thread-safe storage of encoded values. The index has the placement of the latest scan, because a member that
     holds all keys keeps them when the placement changes."""
@@ -41,6 +58,12 @@ class Store:
         self._placement = "v2"
         # Each item is a position followed by its key, because bytes are smaller and faster than tuples.
         self._index = new_index()
+        self._timers: dict[bytes, Timer] = {}
+        self._timer_queue = new_index()
+        self._parked_timers: set[Timer] = set()
+        # The event is set for a timer that fires before the last result of `next_fire_at`.
+        self.wakeup = threading.Event()
+        self._next_fire_at = math.inf
 
     def __len__(self) -> int:
         return len(self._values)
@@ -48,13 +71,28 @@ class Store:
     def get(self, key: bytes) -> bytes | None:
         return self._values.get(key)
 
-    def put(self, key: bytes, value: bytes) -> None:
+    def get_with_timer(self, key: bytes) -> tuple[bytes | None, Timer | None]:
+        with self._lock:
+            return self._values.get(key), self._timers.get(key)
+
+    def keys(self) -> list[bytes]:
+        with self._lock:
+            return list(self._values)
+
+    def put(self, key: bytes, value: bytes, schedule: Schedule | None = None) -> None:
+        """A timer that waits for a retry goes on waiting if the value's due time stays the same."""
         with self._lock:
             if key not in self._values:
                 self._index.add(item_of(self._placement, key))
                 self.size += len(key)
             self.size += len(value) - len(self._values.get(key, b""))
             self._values[key] = value
+            old = self._timers.get(key)
+            if old is not None and schedule is not None:
+                awaits_retry = old.schedule.due == schedule.due and old.schedule.retries > schedule.retries
+                if awaits_retry:
+                    schedule = old.schedule
+            self._set_timer(key, schedule)
 
     def delete(self, key: bytes) -> None:
         with self._lock:
@@ -62,6 +100,7 @@ class Store:
                 self._index.remove(item_of(self._placement, key))
                 value = self._values.pop(key)
                 self.size -= len(key) + len(value)
+                self._set_timer(key, None)
 
     def pack(self, keys: Keys) -> Iterator[tuple[bytes, bytes]]:
         for key in self._scan(keys):
@@ -96,3 +135,47 @@ class Store:
         # The old index stays until the new one is complete, so that a lack of memory hides no entry.
         self._index = index
         self._placement = placement
+
+    # ---- timers ----
+
+    def next_fire_at(self) -> float:
+        with self._lock:
+            self._next_fire_at = self._timer_queue[0].schedule.fire_at if self._timer_queue else math.inf
+            return self._next_fire_at
+
+    def pop_timer(self, now: float) -> Timer | None:
+        """Takes a timer that fires by now out of the queue."""
+        with self._lock:
+            if not self._timer_queue or self._timer_queue[0].schedule.fire_at > now:
+                return None
+            timer: Timer = self._timer_queue.pop(0)
+            return timer
+
+    def reschedule(self, timer: Timer, schedule: Schedule | None) -> None:
+        """Gives the value of a timer another schedule, if the timer is still current."""
+        with self._lock:
+            if self._timers.get(timer.key) is timer:
+                self._set_timer(timer.key, schedule)
+
+    def park(self, timer: Timer) -> None:
+        """Sets a popped timer aside until it is rescheduled, if it is still current."""
+        with self._lock:
+            if self._timers.get(timer.key) is timer:
+                self._parked_timers.add(timer)
+
+    def parked_timers(self) -> list[Timer]:
+        with self._lock:
+            return list(self._parked_timers)
+
+    def _set_timer(self, key: bytes, schedule: Schedule | None) -> None:
+        old = self._timers.pop(key, None)
+        if old is not None:
+            self._timer_queue.discard(old)
+            self._parked_timers.discard(old)
+        if schedule is None:
+            return
+        timer = Timer(schedule, key)
+        self._timers[key] = timer
+        self._timer_queue.add(timer)
+        if schedule.fire_at < self._next_fire_at:
+            self.wakeup.set()

@@ -2,6 +2,7 @@
 """Blocking waits of the library, for asyncio."""
 
 import asyncio
+import inspect
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -35,3 +36,12 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
         return asyncio.get_running_loop()
     except RuntimeError:
         return None
+
+
+def check_callbacks(**callbacks: object) -> None:
+    """Raises TypeError unless each callback is None, or a function that another thread can call."""
+    for name, function in callbacks.items():
+        if function is not None and not callable(function):
+            raise TypeError(f"{name} {function!r}: expected a function")
+        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"{name} {function!r}: expected a plain function, which runs on another thread")

@@ -8,12 +8,14 @@ So their two ways into a thread pool are wrapped, as tracing libraries do. Outsi
 import asyncio
 import functools
 import sys
+import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
 
+from ._failures import LONGEST_RETRY_S, Failures, retry_delay
 from ._gate import Gate, Permit
 from ._threads import running_loop
 
@@ -93,25 +95,55 @@ class Work:
         await asyncio.gather(*calls, return_exceptions=True)
 
 
-async def run_task(gate: Gate, key: bytes, task: Callable[[], Awaitable[object]]) -> None:
+async def supervise_task(gate: Gate, key: bytes, task: Callable[[], Awaitable[object]], failures: Failures) -> None:
     """Implements Exclusive.run."""
+    supervisor = asyncio.current_task()
+    assert supervisor is not None
+    earlier_cancellations = supervisor.cancelling()
+    failure_count = 0
     while not gate.has_left():
         await gate.until(lambda: gate.serves(key) or gate.has_left())
-        permit = Permit(gate, key, 0)
-        code = gate.acquire(permit, 0)
-        if code < 0:
-            continue
-        work = Work(permit)
+        started_at = time.monotonic()
         try:
-            await work.run(task)
-        finally:
-            gate.release(permit)
-            await work.join_threads()
-        if work.is_canceled:
-            continue
-        with suppress(TimeoutError):
-            async with asyncio.timeout(RESTART_DELAY_S):
-                await gate.until(gate.has_left)
+            # A task of its own keeps the application's cancellations apart from those of the supervisor.
+            has_key_stopped = await asyncio.create_task(run_task(gate, key, task))
+            failure_count = 0
+            delay = 0 if has_key_stopped else RESTART_DELAY_S
+        except asyncio.CancelledError:
+            if supervisor.cancelling() > earlier_cancellations:
+                raise
+            delay = RESTART_DELAY_S  # The task has only awaited something that was canceled.
+        except Exception:
+            if time.monotonic() - started_at > LONGEST_RETRY_S:
+                failure_count = 0
+            delay = retry_delay(RESTART_DELAY_S, failure_count)
+            failure_count += 1
+            failures.report(f"the task for the key {key[:64]!r} has failed, and will be started again in {delay:g} s")
+        if supervisor.cancelling() > earlier_cancellations:  # The task has swallowed or replaced the cancellation.
+            raise asyncio.CancelledError
+        await pause(gate, delay)
+
+
+async def run_task(gate: Gate, key: bytes, task: Callable[[], Awaitable[object]]) -> bool:
+    """Awaits the task if its key is still served. Returns whether the key has stopped before the task's end."""
+    permit = Permit(gate, key, 0)
+    code = gate.acquire(permit, 0)
+    if code < 0:
+        return True
+    work = Work(permit)
+    try:
+        await work.run(task)
+    finally:
+        gate.release(permit)
+        await work.join_threads()
+    return work.is_canceled
+
+
+async def pause(gate: Gate, seconds: float) -> None:
+    """Sleeps, but no longer than until the member has left."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await gate.until(gate.has_left)
 
 
 def wrap_thread_pools() -> None:

@@ -6,6 +6,7 @@ import functools
 import json
 import sys
 import threading
+import time
 import types
 from concurrent.futures import ThreadPoolExecutor
 
@@ -31,7 +32,7 @@ def start(regfast, cluster):
 @pytest.fixture
 def new_map(regfast):
     pytest.importorskip("sortedcontainers")
-    return lambda encode=b"%d".__mod__, decode=int: regfast.Map(encode, decode)
+    return lambda encode=b"%d".__mod__, decode=int, **options: regfast.Map(encode, decode, **options)
 
 
 @pytest.fixture
@@ -86,6 +87,12 @@ def test_a_map_names_its_misuse(regfast, new_map, monkeypatch):
     counts._install(b"key", b"1")
     with pytest.raises(ValueError, match="several entries"):
         counts._install(b"key", b"2")
+    with pytest.raises(TypeError, match="on_due needs due"):
+        new_map(on_due=max)
+    with pytest.raises(TypeError, match="plain function"):
+        new_map(due=float, on_due=asyncio.sleep)
+    with pytest.raises(TypeError, match="encode must return bytes, not str"):
+        new_map(json.dumps, json.loads)._encode_checked(b"key", [])
     monkeypatch.setitem(sys.modules, "sortedcontainers", None)
     with pytest.raises(ImportError, match="pip install sortedcontainers"):
         new_map()
@@ -94,9 +101,11 @@ def test_a_map_names_its_misuse(regfast, new_map, monkeypatch):
 def test_a_failed_update_stores_nothing(regfast, start, new_map):
     a = start("a", map=new_map(bytes, bytearray))
     a.map.update("key", lambda _: b"")
+    with pytest.raises(TypeError, match="has returned None"):
+        a.map.update("key", lambda value: value.append(1))
     with pytest.raises(ZeroDivisionError):
         a.map.update("key", lambda value: value.append(1) or 1 / 0)
-    with pytest.raises(ValueError, match="divide it"):
+    with pytest.raises(ValueError, match="use `pack`"):
         a.map.update("key", lambda _: bytes((16 << 20) + 1))
     with pytest.raises(ValueError, match="too long"):
         a.map.get("k" * 65265)
@@ -233,24 +242,143 @@ def test_a_key_waits_for_the_thread_of_its_task(start, new_map):
     until(lambda: not running.is_alive(), "run has returned")
 
 
-def test_a_task_starts_again_until_it_fails_or_is_canceled(regfast, start, monkeypatch):
-    monkeypatch.setattr(regfast._work, "RESTART_DELAY_S", 0)
+def test_a_task_starts_again_until_its_run_is_canceled(regfast, start, monkeypatch, caplog):
     a = start("a", map=None)
-    turns = [1, 2]
+    endings = [OSError("no feed"), TimeoutError(), OSError(), None, asyncio.CancelledError(), OSError()]
+    is_waiting = asyncio.Event()
+    delays = []
+
+    async def pause(gate, seconds):
+        assert not gate._users_by_handle, "the key can move"
+        delays.append(seconds)
 
     async def task():
-        turns.pop()
+        if not endings:
+            await fail_when_canceled()
+        ending = endings.pop(0)
+        if ending is not None:
+            raise ending
+
+    async def fail_when_canceled():
+        is_waiting.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            raise OSError("the progress was not saved")
 
     async def main():
-        with pytest.raises(IndexError):
-            await a.state.run("key", task)
+        running = asyncio.create_task(a.state.run("key", task))
+        await asyncio.wait_for(is_waiting.wait(), TIMEOUT_S)
+        running.cancel()
+        await asyncio.wait([running], timeout=TIMEOUT_S)
+        assert running.cancelled()
         with pytest.raises(ValueError, match="too long"):
             await a.state.run("k" * 65265, task)
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(a.state.run("key", asyncio.Event().wait), 0.01)
 
+    monkeypatch.setattr(regfast._work, "pause", pause)
     asyncio.run(main())
+    assert delays == [1, 2, 4, 1, 1, 1]
+    assert a.state.status.tasks_failed == 5 and "no feed" in caplog.text
     assert not a.state._gate._users_by_handle
+
+
+# In the tests of timers, each value is its own due time.
+PAST = 1
+FUTURE = 1 << 40
+
+
+def put(member, key, value):
+    member.map.update(key, lambda _: value)
+
+
+def test_failing_timers_keep_their_values_and_wait_longer_each_time(start, new_map, caplog):
+    endings = {b"raises": lambda: 1 / 0, b"exits": sys.exit, b"forgets": lambda: None, b"stays due": lambda: PAST}
+    calls = {key: [] for key in endings}
+
+    def on_due(key, _value):
+        calls[key].append(time.time())
+        return endings[key]()
+
+    a = start("a", map=new_map(due=float, on_due=on_due))
+    for key in endings:
+        put(a, key, PAST)
+    until(lambda: all(len(times) >= 2 for times in calls.values()))
+    put(a, "stays due", PAST)  # An update that keeps the due time keeps the delay too.
+    until(lambda: all(len(times) >= 4 for times in calls.values()))
+    for key, times in calls.items():
+        assert all(times[retry + 1] - times[retry] >= 0.1 * 2**retry for retry in range(3))
+        assert a.map.get(key) == PAST
+    assert a.state.status.timers_failed >= 9 and "so the value stays" in caplog.text
+
+
+def test_a_value_stays_until_its_due_function_succeeds(start, new_map):
+    times = {1: False, 2: float("nan"), 3: "1"}
+    a = start("a", map=new_map(due=times.__getitem__))
+    for value in 0, 1, 2, 3:
+        put(a, str(value), value)
+    a.map._install(b"arrived", b"0")
+    until(lambda: a.state.status.timers_failed >= 10)
+    assert len(list(a.map.keys())) == 5
+    times.update({0: PAST, 1: PAST, 2: FUTURE, 3: None})
+    until(lambda: len(a.map) == 2)
+    assert sorted(a.map.keys()) == [b"2", b"3"]
+
+
+def test_timers_that_hang_delay_no_other_key(regfast, start, new_map):
+    may_end = threading.Event()
+
+    def on_due(key, _value):
+        if key != b"quick":
+            may_end.wait()
+        return regfast.DELETE
+
+    a = start("a", map=new_map(due=float, on_due=on_due))
+    for key in KEYS[:40]:
+        put(a, key, PAST)
+    put(a, "quick", PAST + 1)
+    until(lambda: a.map.get("quick") is None)
+    may_end.set()
+    until(lambda: len(a.map) == 0)
+    a.registration.leave()
+    until(lambda: not any(thread.name.startswith("regfast.timer") for thread in threading.enumerate()))
+
+
+def test_a_due_value_is_hidden_and_only_writes_are_uses(regfast, start, new_map, monkeypatch):
+    uses = []
+    monkeypatch.setattr(regfast._gate.Access, "mark_written", lambda access: uses.append(access._key))
+    a = start("a", map=new_map(due=float))
+    with monkeypatch.context() as patch:
+        patch.setattr(regfast._timers, "WORKERS_MAX", 0)
+        put(a, "expired", PAST)
+        put(a, "live", FUTURE)
+        assert len(a.map) == 2 and a.map.get("expired") is None and list(a.map.keys()) == [b"live"]
+    until(lambda: len(a.map) == 1)
+    with pytest.raises(ZeroDivisionError):
+        a.map.update("failed", lambda _: 1 / 0)
+    assert a.map.update("live", lambda _: regfast.DELETE) is None
+    a.map.delete("absent")
+    assert uses == [b"expired", b"live", b"live", b"absent"]
+    assert len(a.map) == 0 and not a.map._store._timer_queue
+
+
+@pytest.mark.extended
+def test_the_timer_of_a_stopped_key_fires_at_its_next_holder(start, new_map):
+    a = start("a", map=new_map(due=float, on_due=lambda *_: FUTURE))
+    put(a, "listed", FUTURE)
+    put(a, "key", FUTURE)
+    listing = a.map.keys()
+    next(listing)  # An unfinished listing must not hold up the move.
+    with a.state.acquire("key"):
+        b = drain(start, a, functools.partial(new_map, due=float, on_due=lambda *_: FUTURE + 1))
+        until(lambda: a.state.status.held_share == 0)
+        put(a, "key", PAST)
+        until(a.map._store.parked_timers)
+        assert list(listing) == []
+    until(lambda: b.map.get("key") == FUTURE + 1)
+    assert b.map.get("listed") == FUTURE
+    until(lambda: not a.map._store.parked_timers())
 
 
 def test_the_helper_ignores_the_environment_and_names_failures(regfast, helper, monkeypatch):
