@@ -429,6 +429,27 @@ static bool waits_only_for_trial(struct regfast_registration *registration)
     return result;
 }
 
+/* An exclusive member reads its group before it sends its lease. Until then, only its watch knows
+ * why no registry has replied. */
+static int explain_exclusive_timeout(struct regfast_registration *registration,
+                                     struct rf_error *err)
+{
+    struct regfast_watch *watch = rf_exclusive_watch(registration->exclusive);
+    int code = rf_handover_watch_refusal(watch, err);
+    if (code < 0) {
+        return code;
+    }
+    const struct rf_lifecycle *life = rf_runner_lock(registration->runner);
+    const bool has_sent_lease = life->phase >= RF_PHASE_JOINING;
+    rf_runner_unlock(registration->runner);
+    if (has_sent_lease) {
+        return -ETIMEDOUT;
+    }
+    char reason[REGFAST_ERROR_SIZE];
+    code = regfast_watch_wait(watch, 0, 0, reason, sizeof(reason));
+    return code < 0 ? rf_error_set(err, code, "not registered yet: %s", reason) : -ETIMEDOUT;
+}
+
 /* With handover a member joins with weight 0, so its real weight may still be rejected. */
 static int check_started(struct regfast_registration *registration, struct rf_error *err)
 {
@@ -437,9 +458,7 @@ static int check_started(struct regfast_registration *registration, struct rf_er
         return 0;
     }
     if (code == -ETIMEDOUT && registration->exclusive != NULL) {
-        const int watch_code =
-            rf_handover_watch_refusal(rf_exclusive_watch(registration->exclusive), err);
-        return watch_code < 0 ? watch_code : code;
+        return explain_exclusive_timeout(registration, err);
     }
     if (code == 0 || (code == -ETIMEDOUT && registration->lease != NULL)) {
         const int ramp_code = rf_slow_start_status(registration->slow_start, err);

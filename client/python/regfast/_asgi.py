@@ -14,6 +14,7 @@ from ._library import Error, MisdirectedError
 from ._load import Meter, meters
 from ._request import SERVICE_RESTART, CutShortError, Request
 from ._scope import KEY_HEADER, Application, Message, Receive, Send, header_values
+from ._startup import is_in_lifespan
 from ._threads import running_loop
 from ._values import Member, WatchState
 from ._watch import Watch
@@ -94,6 +95,8 @@ class ASGIMiddleware:
         self._key = key
         self._accept = accept
         self._exclusive = exclusive
+        if exclusive is not None:
+            exclusive._has_middleware = True
         if watch is not None and id is not None:
             self._watch = watch
             self._id = id
@@ -107,7 +110,9 @@ class ASGIMiddleware:
         if not self._has_been_called:
             self._has_been_called = True
             self._receive_ahead(scope)
-        if scope["type"] not in ("http", "websocket"):
+        if scope["type"] == "lifespan":
+            await run_lifespan(self._app, scope, receive, send)
+        elif scope["type"] not in ("http", "websocket"):
             await self._app(scope, receive, send)
         elif self._exclusive is not None and is_message(scope):
             await receive_message(self._exclusive, scope, receive, send)
@@ -269,6 +274,15 @@ def without_refusal(send: Send) -> Send:
         await send(message)
 
     return filter_and_send
+
+
+async def run_lifespan(app: Application, scope: Message, receive: Receive, send: Send) -> None:
+    token = is_in_lifespan.set(True)
+    try:
+        await app(scope, receive, send)
+    finally:
+        with suppress(ValueError):  # The garbage collector closes an abandoned lifespan in another context.
+            is_in_lifespan.reset(token)
 
 
 async def end_canceled(request: Request, scope: Message, send: Send) -> None:

@@ -83,9 +83,12 @@ class Connection:
             return bytes(lib.regfast_strerror(code))
         if body.isalpha() and body.islower():
             return body
-        return b"HTTP status %d from a server that takes no transfers; let %b bypass its login" % (
-            response.status,
-            PATH.encode(),
+        return (
+            b"HTTP status %d from a server that takes no transfers; add the regfast middleware, and let %b bypass its login"
+            % (
+                response.status,
+                PATH.encode(),
+            )
         )
 
     def _write_chunk(self, _context: int | None, data: int, size: int) -> int:

@@ -155,6 +155,7 @@ class Exclusive:
         self._meter: Meter | None = None
         self._gate = Gate()
         self._map = map
+        self._has_middleware = False
         self._task_failures = Failures()
         self._receivers: set[Receiver] = set()
         self._next_traceback_at: dict[str, float] = {}

@@ -23,6 +23,7 @@ from ._handover import NEEDS_LOOP, Sender, Transfer
 from ._library import FilePath, Registries, bytes_of, call, error_of, lib, registries_of
 from ._library import secret_of, strings_of, text_of
 from ._load import Meter
+from ._startup import check_startup
 from ._threads import in_thread, running_loop
 from ._values import Constant
 
@@ -408,6 +409,8 @@ def register(
     `exclusive` turns on the exclusive handover instead, which loses no write. It implies `lease`, and
     its time limit is `handover_timeout`. The block may start before the member has its keys: see
     Exclusive.check_ready. The end of the block raises StateLostError as Registration.leave does.
+    Unless it starts unhealthy, the member connects to its own `addr`, and logs a warning if that stays
+    closed or has no middleware. So does a registration within an ASGI lifespan, which ends too late.
     """
     if handover is None and exclusive is None and handover_timeout is not None:
         raise ValueError("handover_timeout needs handover or exclusive")
@@ -506,7 +509,11 @@ def register(
         exclusive._attach(options, connect())
     meter = Meter(group, id, connect if rebalance else None) if lease else None
     reporter = StateReporter(id, on_state) if lease or on_state is not None else None
-    return Registration(options, reporter, sender, drain, math.inf if timeout is None else timeout, meter, exclusive)
+    join_timeout = math.inf if timeout is None else timeout
+    registration = Registration(options, reporter, sender, drain, join_timeout, meter, exclusive)
+    if exclusive is not None:
+        check_startup(exclusive, id, addr, expects_server=not starts_unhealthy)
+    return registration
 
 
 def refuse_lease_options(**options: bool) -> None:
