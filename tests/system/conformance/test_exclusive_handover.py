@@ -276,6 +276,8 @@ def test_a_message_needs_the_secret_and_its_receiver(group):
         assert send(group.addr, dataclasses.replace(offer, **fields).encode()) == reply, fields
     assert [send(group.addr, data) for data in (offer.encode()[:-8], offer.encode())] == ["retry", "ok"]
     assert send(group.addr, group.message("transfer", 1, ALL).encode("another secret of enough bytes")) == "denied"
+    # A member that has just started stops the keys that it is offered, until the offer is withdrawn.
+    assert send(group.addr, group.message("offer", 2, ()).encode()) == "ok"
     assert group.add(KEYS[0]) == 2
 
 
