@@ -10,6 +10,10 @@ import regfast.internal.ring.Placement;
 
 /** Parses the first line of a recorded call, from left to right. */
 final class CallLine {
+    // A recording numbers the states and the versions in these orders.
+    private static final List<Listing.State> STATES = List.of(Listing.State.values());
+    private static final List<Listing.Version> VERSIONS = List.of(Listing.Version.values());
+
     private final StringTokenizer words;
 
     CallLine(String line) {
@@ -70,8 +74,8 @@ final class CallLine {
         for (int i = 0; i < count; i++) {
             Name name = readName();
             String address = readText();
-            Listing.State state = Listing.State.values()[readInt()];
-            Listing.Version version = Listing.Version.values()[readInt()];
+            Listing.State state = STATES.get(readInt());
+            Listing.Version version = VERSIONS.get(readInt());
             boolean isJoining = readBoolean();
             boolean isHealthy = readBoolean();
             members.add(new Listing(name, address, state, version, isJoining, isHealthy));
