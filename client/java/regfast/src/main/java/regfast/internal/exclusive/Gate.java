@@ -11,6 +11,7 @@ import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
+import java.util.function.LongSupplier;
 import regfast.Admission;
 import regfast.internal.exclusive.rules.Host;
 import regfast.internal.exclusive.rules.KeySet;
@@ -48,12 +49,19 @@ final class Gate {
     /** This is the handover timeout, in nanoseconds. */
     private final long timeout;
 
+    private final LongSupplier clock;
     private final Executor callbacks;
     private final Runnable wake;
 
     private volatile KeySet served = new KeySet(Placement.V2, Ranges.NONE);
     private volatile boolean isClosed;
     private volatile boolean hasEnded;
+
+    /**
+     * No request is admitted after this time. Each step moves it on, so it passes only if the
+     * process has been paused.
+     */
+    private volatile long openUntil = Long.MAX_VALUE;
 
     private final Set<Request> requests = new HashSet<>();
 
@@ -73,7 +81,8 @@ final class Gate {
     private Set<Long> usedPositions = new HashSet<>();
 
     /** Calls wake when the request of a stopped key has finished. */
-    Gate(long timeout, boolean hasMap, Executor callbacks, Runnable wake) {
+    Gate(long timeout, boolean hasMap, LongSupplier clock, Executor callbacks, Runnable wake) {
+        this.clock = clock;
         this.hasMap = hasMap;
         this.timeout = timeout;
         this.callbacks = callbacks;
@@ -81,7 +90,28 @@ final class Gate {
     }
 
     boolean isServed(byte[] key) {
-        return !isClosed && served.includes(key);
+        return isOpen() && served.includes(key);
+    }
+
+    private boolean isOpen() {
+        return !isClosed && !awaitsStep();
+    }
+
+    /**
+     * Returns whether the last step is too long ago. It reads the clock first, so that {@link
+     * #keepOpenUntil} wakes every caller that has got true.
+     */
+    boolean awaitsStep() {
+        long now = clock.getAsLong();
+        return now > openUntil;
+    }
+
+    synchronized void keepOpenUntil(long deadline) {
+        long previous = openUntil;
+        openUntil = deadline;
+        if (clock.getAsLong() > previous) {
+            idleTasks.forEach(this::wakeTask);
+        }
     }
 
     /** Admits no more requests. It allocates nothing, so it works with a full heap. */
@@ -145,7 +175,7 @@ final class Gate {
     /** Returns null if the key is not served. */
     synchronized Admission enter(byte[] key, Use use) {
         long position = served.placement().position(key);
-        if (isClosed || !served.contains(position)) {
+        if (!isOpen() || !served.contains(position)) {
             return use == Use.ACCESS ? enterStopped(key) : null;
         }
         String mapKey = hasMap && use != Use.ACCESS ? new String(key, ISO_8859_1) : null;

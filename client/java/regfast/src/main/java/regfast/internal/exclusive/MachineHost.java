@@ -123,6 +123,7 @@ final class MachineHost implements Host {
                 new Gate(
                         timeout.toNanos(),
                         options.store() instanceof EncodedMap,
+                        this::now,
                         threads.callbacks(),
                         this::wake);
         Name name = new Name(service.id(), lease.instance());
@@ -131,6 +132,7 @@ final class MachineHost implements Host {
                         service.group(),
                         name,
                         timeout.toNanos(),
+                        service.ttl().toNanos(),
                         new SecureRandom().nextLong(),
                         options.batches() ? Machine.BATCH_BUDGET : 0,
                         options.store() instanceof Exclusive.StatelessStore);
@@ -176,6 +178,7 @@ final class MachineHost implements Host {
             change(() -> machine.observe(now, view));
         }
         long nextStepAt = changeOr(Long.MAX_VALUE, () -> machine.step(now));
+        gate.keepOpenUntil(now + machine.longPause());
         report();
         logProblem();
         events.flushIfDue(now);
@@ -328,7 +331,8 @@ final class MachineHost implements Host {
             return;
         }
         long position = machine.placement().position(waiter.key);
-        boolean mayWait = !isBroken && now() < waiter.deadline && machine.awaits(position);
+        boolean mayBeServedSoon = gate.awaitsStep() || machine.awaits(position);
+        boolean mayWait = !isBroken && !isClosed && now() < waiter.deadline && mayBeServedSoon;
         if (!mayWait) {
             String text = "this member does not hold the key; retry at its owner";
             waiter.result.completeExceptionally(new RegfastException(Code.MISDIRECTED, text));

@@ -3,6 +3,8 @@ package regfast.internal.exclusive;
 
 import static java.lang.System.Logger.Level.WARNING;
 
+import com.dynatrace.hash4j.hashing.HashStream64;
+import com.dynatrace.hash4j.hashing.Hashing;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -11,6 +13,7 @@ import regfast.internal.exclusive.rules.Arcs;
 import regfast.internal.exclusive.rules.Listing;
 import regfast.internal.exclusive.rules.Listing.Version;
 import regfast.internal.exclusive.rules.Name;
+import regfast.internal.exclusive.rules.Status;
 import regfast.internal.exclusive.rules.View;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.lifecycle.Fields;
@@ -77,6 +80,20 @@ final class Views {
                 state,
                 status == null ? Version.NONE : version,
                 Fields.JOINING.equals(status),
-                member.healthy());
+                member.healthy(),
+                Status.isAtRest(status),
+                pointsDigest(member));
+    }
+
+    /** Returns 0 only for a member outside the ring. */
+    private static long pointsDigest(Member member) {
+        if (!member.inRing()) {
+            return 0;
+        }
+        HashStream64 digest = Hashing.xxh3_64().hashStream();
+        digest.putInt(member.weight());
+        digest.putString(member.disabledPoints());
+        member.pins().forEach(digest::putLong);
+        return digest.getAsLong() | 1;
     }
 }

@@ -2,6 +2,7 @@
 package regfast.internal.exclusive;
 
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -15,9 +16,29 @@ import regfast.internal.ring.Placement;
 class GateTest {
     private static final byte[] KEY = {'a'};
 
+    private long now;
+
+    @Test
+    void afterALongPauseOnlyAdmittedRequestsGoOnBeforeTheNextStep() {
+        Gate gate = new Gate(1000, true, () -> now, Runnable::run, () -> {});
+        gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);
+        gate.keepOpenUntil(500);
+        Admission request = gate.enter(KEY, Use.REQUEST);
+
+        now = 501;
+        assertFalse(gate.isServed(KEY));
+        assertNull(gate.enter(KEY, Use.REQUEST));
+        assertNotNull(gate.enter(KEY, Use.ACCESS));
+        request.close();
+        assertNull(gate.enter(KEY, Use.ACCESS));
+
+        gate.keepOpenUntil(1001);
+        assertNotNull(gate.enter(KEY, Use.REQUEST));
+    }
+
     @Test
     void noTaskStartsAtADeletedMember() throws InterruptedException {
-        Gate gate = new Gate(1000, false, Runnable::run, () -> {});
+        Gate gate = new Gate(1000, false, () -> now, Runnable::run, () -> {});
         gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);
         assertTrue(gate.awaitServed(KEY));
         gate.endTasks();
@@ -28,7 +49,7 @@ class GateTest {
     @Test
     void onlyRequestsAdmitAccessesToAStoppedKey() {
         for (Placement next : Placement.values()) {
-            Gate gate = new Gate(1000, true, Runnable::run, () -> {});
+            Gate gate = new Gate(1000, true, () -> now, Runnable::run, () -> {});
             gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);
             Admission request = gate.enter(KEY, Use.REQUEST);
             gate.admit(new KeySet(next, Ranges.NONE), 0);

@@ -57,6 +57,14 @@ final class Answering {
         if (offer.transferNumber == in.lastOutcome.transferNumber()) {
             in.expectedKeys = in.expectedKeys.minus(in.lastOutcome.takenKeys());
         }
+        // The peer may have served the keys in this member's absence, so they wait until its
+        // entries have arrived. An offer that a transfer has overtaken does not show that, because
+        // it still names the transferred keys.
+        boolean isOvertaken = isBelow(offer.number, in.fencedThrough);
+        if (timers.now < machine.mayBeOutdatedUntil && !isOvertaken) {
+            Ranges duplicates = in.expectedKeys.intersect(machine.keys.authoritative);
+            in.stoppedKeys = in.stoppedKeys.union(duplicates);
+        }
         // The view has no current address for a peer that is not listed as running.
         if (!peer.isRunning()) {
             peer.setAddress(offer.senderAddress);

@@ -28,9 +28,15 @@ final class Batches {
     private static final double MIN_BATCH_GROWTH = 0.5;
     private static final double MAX_BATCH_GROWTH = 8;
 
+    /**
+     * A batch aims at this number of entries while many fail to install. The margin allows for an
+     * uneven spread.
+     */
+    private static final int LIMITED_ENTRIES = Arrival.MAX_FAILED_KEYS * 7 / 8;
+
     // These bound the halving of batches whose transfers keep failing.
     private static final int MAX_FAILED_BATCHES = 64;
-    private static final double MIN_HALVED_SHARE = 1.0 / (1 << 20);
+    static final double MIN_HALVED_SHARE = 1.0 / (1 << 20);
 
     private final Machine machine;
 
@@ -46,7 +52,7 @@ final class Batches {
         if (hasOnlyFailedBatches && machine.timers.isDue(out.backoffUntil)) {
             return out.failedBatches.remove(0);
         }
-        if (machine.options.batchBudget() == 0) {
+        if (machine.options.batchBudget() == 0 && !out.limitsEntries) {
             return untried;
         }
         double share = out.batchShare == 0 ? firstBatchShare(untried) : out.batchShare;
@@ -68,8 +74,14 @@ final class Batches {
     }
 
     /** Returns the share of all positions for the batch that follows a packed one. */
-    double nextBatchShare(Ranges keys, Size packed) {
-        double growth = Math.min(fitsInBatch(packed), MAX_BATCH_GROWTH);
+    double nextBatchShare(Outbound out, Ranges keys, Size packed) {
+        double growth = MAX_BATCH_GROWTH;
+        if (machine.options.batchBudget() > 0) {
+            growth = Math.min(growth, fitsInBatch(packed));
+        }
+        if (out.limitsEntries) {
+            growth = Math.min(growth, (double) LIMITED_ENTRIES / Math.max(packed.entries(), 1));
+        }
         return keys.share() * Math.max(growth, MIN_BATCH_GROWTH);
     }
 
@@ -108,6 +120,7 @@ final class Batches {
         out.stoppedKeys = out.stoppedKeys.intersect(out.pendingKeys);
         if (out.pendingKeys.isEmpty()) {
             out.batchShare = 0;
+            out.limitsEntries = false;
         }
         if (!out.isAuthenticated || !out.hasAccepted) {
             out.isDraining = false;

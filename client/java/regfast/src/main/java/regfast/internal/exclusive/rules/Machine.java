@@ -32,9 +32,10 @@ import regfast.internal.ring.Placement;
  *   <li>authoritative if it is stored, and no other member is known to have it;
  *   <li>in doubt if it is stored, but another member may have taken it from a transfer whose
  *       outcome was never learned;
- *   <li>stopped if it is authoritative, but admits no new request because it is about to move;
+ *   <li>stopped if it is authoritative, but admits no new request because it is about to be sent or
+ *       replaced;
  *   <li>served if it is authoritative, and neither stopped, nor in a transfer, nor in a {@link
- *       Cleanup}.
+ *       Cleanup}. For a moment after a long pause of the process, no key is served.
  * </ul>
  *
  * <pre>{@code
@@ -100,6 +101,7 @@ public final class Machine {
      * The options do not change during a member's life.
      *
      * @param timeout the handover timeout, which limits the time without progress
+     * @param ttl the TTL of the member's lease
      * @param firstNonce a random number
      * @param batchBudget the size in bytes of one batch for each member together; with 0, all keys
      *     are sent at once
@@ -109,6 +111,7 @@ public final class Machine {
             String group,
             Name self,
             long timeout,
+            long ttl,
             long firstNonce,
             int batchBudget,
             boolean isStateless) {}
@@ -139,6 +142,7 @@ public final class Machine {
     final Sampling sampling;
     final Receiving receiving;
     final Recovery recovery;
+    final Steadiness steadiness;
     final Joining joining;
     final Leaving leaving;
     final Status status;
@@ -166,6 +170,15 @@ public final class Machine {
     /** The member refuses transfers before this time, which follows a pause of the process. */
     long receiveAgainAt;
 
+    /** The member serves no key before this time, which follows a long pause. */
+    long serveAgainAt;
+
+    /**
+     * Before this time, other members may have newer entries for the keys that are authoritative
+     * here.
+     */
+    long mayBeOutdatedUntil;
+
     /** Creates a member that stores nothing. */
     public Machine(Host host, Options options) {
         this.host = host;
@@ -180,6 +193,7 @@ public final class Machine {
         sampling = new Sampling(this);
         receiving = new Receiving(this);
         recovery = new Recovery(this);
+        steadiness = new Steadiness(this);
         joining = new Joining(this);
         leaving = new Leaving(this);
         status = new Status(this);
@@ -212,6 +226,7 @@ public final class Machine {
         if (now >= keys.usesAppliedAt + timers.retryInterval) {
             keys.applyUses();
         }
+        timers.wakeBy(serveAgainAt);
         joining.join();
         receiving.cancelArrivals(receiving::hasStalled);
         answering.expireExpectedKeys();
@@ -238,6 +253,13 @@ public final class Machine {
         advance(now);
         View previous = view;
         view = next;
+        Listing self = self();
+        if (self.pointsDigest() != previous.find(options.self()).pointsDigest()) {
+            steadiness.steadySince = now;
+        }
+        if (self.state() == State.FAILED) {
+            mayBeOutdatedUntil = now + timers.timeout;
+        }
         updatePeers();
         if (view.ring() == previous.ring()) {
             return;
@@ -257,6 +279,9 @@ public final class Machine {
 
     private void updatePeers() {
         for (Peer peer : peers) {
+            if (peer.state == State.UNLISTED) {
+                peer.pointsDigest = 0;
+            }
             peer.state = State.UNLISTED;
         }
         for (Listing listed : view.members().values()) {
@@ -265,7 +290,7 @@ public final class Machine {
                 continue;
             }
             Peer peer = ensurePeer(listed.name());
-            peer.update(listed);
+            peer.update(listed, timers.now);
         }
     }
 
@@ -308,6 +333,7 @@ public final class Machine {
         placement = view.ring().placement();
         recovery.missing.clear();
         recovery.recentlySent.clear();
+        steadiness.steadySince = timers.now;
         if (keys.authoritative.covers(Ranges.ALL)) {
             // The member has all keys in any placement. It only waits for the requests that it
             // knows by their old positions.
@@ -349,16 +375,19 @@ public final class Machine {
      * current.
      */
     private void advance(long now) {
-        boolean wasPaused = timers.now != 0 && now - timers.now > timers.silenceTimeout;
+        long pause = now - timers.now;
+        boolean wasPaused = timers.now != 0 && pause > timers.silenceTimeout;
         timers.now = now;
         if (wasPaused) {
-            resumeAfterPause();
+            resumeAfterPause(pause);
         }
         if (wasPaused || !view.isCurrent()) {
             joining.bootstrapAt = 0;
+            steadiness.steadySince = now;
             recovery.restartRecovery();
         }
         if (!view.isCurrent()) {
+            mayBeOutdatedUntil = now + timers.timeout;
             return;
         }
         // After a long outage, the other members need time to register again before they are asked.
@@ -368,12 +397,26 @@ public final class Machine {
         recovery.viewCurrentAt = now;
     }
 
+    /**
+     * Returns the time without a step after which the member may have been listed as failed. The
+     * host must admit no request later than that after a step, because a process that resumes may
+     * get one before its next step.
+     */
+    public long longPause() {
+        return Math.max(Math.min(timers.timeout, options.ttl() / 2), timers.silenceTimeout);
+    }
+
     /** Distrusts what was under way when the process stopped running. */
-    private void resumeAfterPause() {
+    private void resumeAfterPause(long pause) {
         // This member may have been listed as failed, so the senders of buffered transfers may be
         // serving their keys again.
         receiving.cancelArrivals(arrival -> arrival.kind == Kind.TRANSFER);
         receiveAgainAt = timers.now + timers.retryInterval;
+        mayBeOutdatedUntil = timers.now + timers.timeout;
+        if (pause > longPause()) {
+            // Any successors need time to offer their newer entries.
+            serveAgainAt = receiveAgainAt + timers.silenceTimeout;
+        }
         leaving.lastProgressAt = timers.now;
         for (Peer peer : peers) {
             peer.lastSeenAt = timers.now;

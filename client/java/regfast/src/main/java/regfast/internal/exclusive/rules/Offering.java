@@ -124,9 +124,10 @@ final class Offering {
         }
         out.lastOfferNumber = number;
         out.lastOfferKeys = keys;
+        out.lastOfferAt = timers.now;
         out.nextOfferAt = timers.now + timers.retryInterval;
         if (out.question.isOpen() && keys.isEmpty()) {
-            // After a crash many members ask each other, so an early repetition only adds load.
+            // After a crash many members may ask each other, so an early repetition only adds load.
             out.nextOfferAt += timers.retryInterval / 2;
         }
         out.offerMessage = send(peer, peer.address, offer, REPLY_INTERVALS * timers.retryInterval);
@@ -150,6 +151,7 @@ final class Offering {
 
     private void handleOfferReply(Peer peer, Reply reply) {
         peer.out.lastOfferReply = reply;
+        peer.out.lastOfferLatency = timers.now - peer.out.lastOfferAt;
         if (reply == Reply.OK) {
             return;
         }

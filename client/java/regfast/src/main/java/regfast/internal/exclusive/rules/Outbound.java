@@ -20,10 +20,14 @@ final class Outbound {
     Message offerMessage;
 
     long lastOfferNumber;
+    long lastOfferAt;
     Ranges lastOfferKeys = Ranges.NONE;
 
     /** The reply is null if the transport has failed. */
     Reply lastOfferReply;
+
+    /** The last offer took this time to get its reply, or to fail. */
+    long lastOfferLatency;
 
     /** The time is 0 if an offer is due at once. */
     long nextOfferAt;
@@ -76,6 +80,12 @@ final class Outbound {
 
     /** The next batch has this fraction of all positions. It is 0 before the first batch. */
     double batchShare;
+
+    /**
+     * Says that each batch should have fewer than {@link Arrival#MAX_FAILED_KEYS} entries, because
+     * many fail to install.
+     */
+    boolean limitsEntries;
 
     /** This is the transfer or the sample that is being sent, or null. */
     Message entriesMessage;

@@ -10,6 +10,8 @@ public final class Peer {
     String address = "";
     State state;
     Version version = Version.NONE;
+    long pointsDigest;
+    boolean isAtRest;
     boolean isJoining;
     boolean isLeaving;
 
@@ -25,6 +27,12 @@ public final class Peer {
     /** The peer was last listed as running, or last sent a message, at this time. */
     long lastSeenAt;
 
+    /** Says that any message from the peer has arrived. */
+    boolean hasSentMessage;
+
+    /** The peer last entered or left the ring, or changed its points, at this time. */
+    long pointsChangedAt;
+
     Outbound out = new Outbound();
     final Inbound in = new Inbound();
 
@@ -33,16 +41,22 @@ public final class Peer {
         this.state = state;
         this.ownNonce = ownNonce;
         lastSeenAt = now;
+        pointsChangedAt = now;
         out.silentSince = now;
         out.stuckSince = now;
     }
 
-    void update(Listing listed) {
+    void update(Listing listed, long now) {
         setAddress(listed.address());
         // A peer keeps its version, so a change of its metadata cannot make this member drop keys.
         if (version != Version.V2) {
             version = listed.version();
         }
+        if (listed.pointsDigest() != pointsDigest) {
+            pointsChangedAt = now;
+        }
+        pointsDigest = listed.pointsDigest();
+        isAtRest = listed.isAtRest();
         state = listed.state();
         isJoining = listed.isJoining();
         wasRunning = listed.isRunning();
@@ -57,6 +71,10 @@ public final class Peer {
 
     boolean isRunning() {
         return state == State.RUNNING;
+    }
+
+    boolean isInRing() {
+        return pointsDigest != 0;
     }
 
     boolean hasDeparted() {

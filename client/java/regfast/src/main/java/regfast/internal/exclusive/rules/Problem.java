@@ -21,12 +21,24 @@ public record Problem(Cause cause, String text) {
     /** A word, and a sentence with the remedy. PEER stands for the other member's id. */
     enum Cause {
         UNREACHABLE(
-                "unreachable: messages do not reach PEER; check the firewall, and its address, TLS"
-                        + " and handover path, or drain it"),
+                "unreachable: messages to PEER time out, and none has come from it;"
+                        + " check the firewall and its address, or drain it"),
+        UNRESPONSIVE(
+                "unreachable: PEER no longer replies in time; check whether either"
+                        + " member is overloaded, paused or cut off"),
+        SEND_FAILS(
+                "unreachable: messages to PEER fail; see this member's log, and check"
+                        + " that the other one's server runs, with the regfast middleware and"
+                        + " the same TLS setting and handover path"),
         WRONG_SECRET(
-                "denied: PEER does not accept this member's secret; give all members the same one"),
+                "denied: PEER does not accept this member's secret; give all members"
+                        + " the same one"),
         UNANSWERED(
-                "unanswered: PEER cannot reach this member; check the firewall, and this member's"
+                "unanswered: answers from PEER do not arrive; see its log, check for"
+                        + " overload, and keep this member's server running until it has left"),
+        NEVER_REACHED(
+                "unanswered: neither PEER nor any other member has reached this one;"
+                        + " check that its server runs with the regfast middleware, and its"
                         + " address, secret, TLS and handover path"),
         DECLINED(
                 "declined: PEER does not accept its keys yet; check that both members reach the"

@@ -53,6 +53,8 @@ final class Receiving {
         Peer peer = machine.ensurePeer(envelope.sender);
         peer.version = Version.V2;
         peer.lastSeenAt = timers.now;
+        peer.hasSentMessage = true;
+        machine.status.hasReceivedMessage = true;
         if (envelope.has(Flag.IS_LEAVING)) {
             peer.isLeaving = true;
         }

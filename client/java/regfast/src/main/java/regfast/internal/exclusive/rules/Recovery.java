@@ -21,9 +21,9 @@ import regfast.internal.exclusive.rules.Listing.Version;
  *                               a peer claims it, or the round has become invalid
  * }</pre>
  *
- * <p>In a round, the member asks each peer that may have keys. The peers answer at different times,
- * so a key could escape by moving from one that has not answered to one that has. A round in which
- * that was possible is invalid.
+ * <p>In a round, the member asks each peer that may have the keys: see {@link Steadiness}. The
+ * peers answer at different times, so a key could escape by moving from one that has not answered
+ * to one that has. A round in which that was possible is invalid.
  */
 final class Recovery {
     /**
@@ -161,6 +161,7 @@ final class Recovery {
 
     void recoverMissingKeys() {
         recentlySent.removeIf(sent -> timers.now > sent.at + timers.timeout);
+        machine.steadiness.checkSteadiness();
         Ranges due = updateMissingKeys();
         if (!roundKeys.isEmpty()) {
             unclaimedKeys = unclaimedKeys.intersect(due);
@@ -224,9 +225,12 @@ final class Recovery {
     }
 
     private void updateNeededPeers() {
+        boolean isAfterCrash = machine.steadiness.isRoundAfterCrash();
         for (Peer peer : machine.peers) {
             Question question = peer.out.question;
-            boolean isNeeded = peer.mayHaveKeys() && peer.version == Version.V2;
+            boolean maySkip =
+                    isAfterCrash && !question.isNeeded && machine.steadiness.isSteadyWith(peer);
+            boolean isNeeded = peer.mayHaveKeys() && peer.version == Version.V2 && !maySkip;
             // A peer that departs without an answer may have passed keys to one that has answered.
             if (question.isOutstanding() && !isNeeded) {
                 invalidateRound();

@@ -36,6 +36,7 @@ public final class Status {
 
     private Problem installProblem = Problem.NONE;
     private long lastInstallErrorAt;
+    boolean hasReceivedMessage;
     boolean isReady;
 
     Status(Machine machine) {
@@ -105,16 +106,27 @@ public final class Status {
         return timers.now >= peer.out.silentSince + timers.silenceTimeout;
     }
 
-    private static Cause whySilent(Peer peer) {
-        if (peer.out.lastOfferReply == null) {
-            return Cause.UNREACHABLE;
+    /**
+     * Returns the most likely cause. A firewall usually drops packets, and does so from the start.
+     */
+    private Cause whySilent(Peer peer) {
+        Outbound out = peer.out;
+        boolean isOfferOverdue =
+                out.offerMessage != null && timers.now - out.lastOfferAt >= timers.retryInterval;
+        boolean isSlow = isOfferOverdue || out.lastOfferLatency >= timers.retryInterval;
+        if (out.lastOfferReply == Reply.DENIED) {
+            return Cause.WRONG_SECRET;
         }
-        return switch (peer.out.lastOfferReply) {
-            case OK -> Cause.UNANSWERED;
-            case DENIED -> Cause.WRONG_SECRET;
-            case RETRY -> Cause.DECLINED;
-            case GONE, INVALID -> Cause.UNREACHABLE;
-        };
+        if (isSlow && peer.hasSentMessage) {
+            return Cause.UNRESPONSIVE;
+        }
+        if (out.lastOfferReply == Reply.RETRY) {
+            return Cause.DECLINED;
+        }
+        if (out.lastOfferReply == Reply.OK) {
+            return hasReceivedMessage ? Cause.UNANSWERED : Cause.NEVER_REACHED;
+        }
+        return isSlow ? Cause.UNREACHABLE : Cause.SEND_FAILS;
     }
 
     /** Updates the member's readiness and its problem. */
@@ -266,6 +278,13 @@ public final class Status {
         return !hasKeysInTransit()
                 && machine.keys.stored.equals(machine.owned)
                 && machine.keys.served.ranges().equals(machine.owned);
+    }
+
+    /**
+     * Returns whether a member's published status, which may be null, shows nothing to hand over.
+     */
+    public static boolean isAtRest(String status) {
+        return "0".equals(status) || STATUS_EMPTY.equals(status);
     }
 
     /**

@@ -105,6 +105,9 @@ final class StoredKeys {
                         machine.peers, peer -> peer.out.stoppedKeys.union(peer.in.stoppedKeys));
         Ranges sending = machine.transferring.sendingKeys();
         Ranges available = authoritative.minus(stopped.union(clearingKeys()).union(sending));
+        if (timers.now < machine.serveAgainAt) {
+            available = Ranges.NONE;
+        }
         KeySet next = machine.keySet(available);
         if (!next.equals(served)) {
             served = next;

@@ -43,7 +43,7 @@ final class Transferring {
          */
         boolean hasEndMark;
 
-        boolean hasNoEntries;
+        long entryCount;
 
         /**
          * The failure is null unless this member has seen a reason why keys may not be taken. It
@@ -55,6 +55,15 @@ final class Transferring {
             number = envelope.number;
             keys = envelope.ranges;
             timestamp = envelope.timestamp;
+        }
+
+        /** Returns whether the receiver may have rejected sound keys together with failed ones. */
+        boolean mayHaveTooManyFailedKeys() {
+            boolean hasArrived =
+                    whyNotTaken() == Cause.REJECTED || whyNotTaken() == Cause.OVERSIZED;
+            return hasArrived
+                    && entryCount > Arrival.MAX_FAILED_KEYS
+                    && keys.share() > Batches.MIN_HALVED_SHARE;
         }
 
         Cause whyNotTaken() {
@@ -261,8 +270,9 @@ final class Transferring {
             transfer.failure = Cause.OVERSIZED;
         }
         transfer.hasEndMark = true;
-        transfer.hasNoEntries = result.size().entries() == 0 && result.oversized().isEmpty();
-        peer.out.batchShare = machine.batches.nextBatchShare(transfer.keys, result.size());
+        transfer.entryCount = result.size().entries();
+        peer.out.batchShare =
+                machine.batches.nextBatchShare(peer.out, transfer.keys, result.size());
         return true;
     }
 
@@ -327,6 +337,12 @@ final class Transferring {
             return;
         }
         out.lastFailure = transfer.whyNotTaken();
+        if (taken.isEmpty() && transfer.mayHaveTooManyFailedKeys()) {
+            // The keys count as untried, so that the sound ones follow at once in smaller batches.
+            out.limitsEntries = true;
+            out.batchShare = rest.share() / 2;
+            return;
+        }
         backOff(peer);
         Batches.addFailedBatch(out, rest);
     }
@@ -349,7 +365,7 @@ final class Transferring {
         }
         abortEntries(peer.out);
         peer.out.transfer = null;
-        if (transfer.hasNoEntries) {
+        if (transfer.entryCount == 0 && transfer.failure != Cause.OVERSIZED) {
             // Nothing can be lost, and the drop clears any cache that the application has.
             machine.recovery.dropSentKeys(transfer.keys);
             return;

@@ -30,7 +30,7 @@ class BatchesTest {
                                 Host.class.getClassLoader(), new Class<?>[] {Host.class}, answers);
         var options =
                 new Machine.Options(
-                        "group", new Name("self", 1), 1000, 0, Machine.BATCH_BUDGET, false);
+                        "group", new Name("self", 1), 1000, 3000, 0, Machine.BATCH_BUDGET, false);
         Machine machine = new Machine(host, options);
         Map<String, Listing> members = new LinkedHashMap<>();
         long[] lasts = new long[receivers];
@@ -38,7 +38,15 @@ class BatchesTest {
             Name name = new Name("m" + i, 1);
             members.put(
                     name.id(),
-                    new Listing(name, "", Listing.State.RUNNING, Listing.Version.V2, false, true));
+                    new Listing(
+                            name,
+                            "",
+                            Listing.State.RUNNING,
+                            Listing.Version.V2,
+                            false,
+                            true,
+                            true,
+                            1));
             lasts[i] = -1 - Long.divideUnsigned(-1, receivers) * (receivers - 1 - i);
         }
         int[] owners = IntStream.range(0, receivers).toArray();

@@ -78,7 +78,18 @@ final class CallLine {
             Listing.Version version = VERSIONS.get(readInt());
             boolean isJoining = readBoolean();
             boolean isHealthy = readBoolean();
-            members.add(new Listing(name, address, state, version, isJoining, isHealthy));
+            boolean isAtRest = readBoolean();
+            long pointsDigest = readLong();
+            members.add(
+                    new Listing(
+                            name,
+                            address,
+                            state,
+                            version,
+                            isJoining,
+                            isHealthy,
+                            isAtRest,
+                            pointsDigest));
         }
         return members;
     }

@@ -71,12 +71,15 @@ final class ReplayedMember {
         String group = call.readText();
         Name self = call.readName();
         long timeout = call.readLong();
+        long ttl = call.readLong();
         long firstNonce = call.readLong();
         int batchBudget = call.readInt();
         boolean isStateless = call.readBoolean();
         var options =
-                new Machine.Options(group, self, timeout, firstNonce, batchBudget, isStateless);
+                new Machine.Options(
+                        group, self, timeout, ttl, firstNonce, batchBudget, isStateless);
         machine = new Machine(host, options);
+        results.add(machine.longPause());
     }
 
     private void observe() {
