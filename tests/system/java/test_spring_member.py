@@ -158,6 +158,8 @@ def test_the_exclusive_handover_loses_no_write(cluster, boot):
     assert all(sorted(seen) == list(range(1, len(seen) + 1)) for seen in counts.values()), counts
     assert second.metric("regfast.handover.events", "event:received") >= 2
     assert second.metric("regfast.handover.events", "event:reset") == 0
+    assert second.metric("regfast.handover.events", "event:task_failed") == 0
+    assert second.metric("regfast.handover.events", "event:timer_failed") == 0
 
 
 @spring.both_boots

@@ -2,14 +2,15 @@
 package regfast;
 
 import java.io.IOException;
-import java.io.UncheckedIOException;
+import java.time.Instant;
+import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.BiConsumer;
+import java.util.function.BiFunction;
 import java.util.function.Function;
+import java.util.function.UnaryOperator;
 import regfast.Exclusive.Reason;
-import regfast.internal.Errors;
 import regfast.internal.exclusive.EncodedMap;
 
 /**
@@ -17,8 +18,8 @@ import regfast.internal.exclusive.EncodedMap;
  * Exclusive#builder(ExclusiveMap)}. It serves only one registration. It is thread-safe. It is
  * neither replicated nor persistent, so a crash loses the member's values.
  *
- * <p>The map stores the values encoded. Each value that it returns is a copy, and only {@link
- * #update} changes the stored one. An IOException of the encoder or the decoder is thrown as an
+ * <p>The map stores the values encoded. Each value that it returns is a copy, and only an update
+ * changes the stored one. An IOException of the encoder or the decoder is thrown as an
  * UncheckedIOException.
  *
  * <p>Each access is admitted as by {@link Registration#acquire(byte[], Accept...)}, and has its
@@ -28,6 +29,9 @@ import regfast.internal.exclusive.EncodedMap;
  *
  * <p>An access fails with {@code NOT_READY} before the registration, and with {@code CLOSED} once
  * the member has left. A request that is still admitted then can only read.
+ *
+ * <p>If two members have served a key, only a successful update or deletion makes the newer
+ * member's value win.
  *
  * @param <V> the type of the values, which are never null
  */
@@ -48,20 +52,16 @@ public final class ExclusiveMap<V> {
         V decode(byte[] bytes) throws IOException;
     }
 
-    private final Encoder<V> encoder;
-    private final Decoder<V> decoder;
-    private final EncodedMap encoded;
+    private final EncodedMap<V> encoded;
 
     /** Creates an empty map. */
     public ExclusiveMap(Encoder<V> encoder, Decoder<V> decoder) {
-        this.encoder = Objects.requireNonNull(encoder, "encoder");
-        this.decoder = Objects.requireNonNull(decoder, "decoder");
-        encoded = new EncodedMap(decoder);
+        encoded = new EncodedMap<>(encoder, decoder);
     }
 
     /** Returns the value of a key, if it has one. It does not wait for an update in progress. */
     public Optional<V> get(String key) {
-        return decode(key, encoded.get(key));
+        return encoded.attached().get(key);
     }
 
     /**
@@ -73,21 +73,73 @@ public final class ExclusiveMap<V> {
      * @throws RegfastException with {@code INVALID} if the encoded value exceeds 16 MiB, or with
      *     {@code UNAVAILABLE} after waiting twice the handover timeout for other updates of the key
      * @throws IllegalStateException if the function updates or deletes the same key
+     * @throws NullPointerException if the function returns null; {@link #updateOrDelete} can delete
      */
     public V update(String key, Function<Optional<V>, V> change) {
-        AtomicReference<V> result = new AtomicReference<>();
-        encoded.write(
-                key,
-                old -> {
-                    result.set(change.apply(decode(key, old)));
-                    return encode(key, result.get());
-                });
-        return result.get();
+        Optional<V> stored = updateOrDelete(key, old -> requireValue(change.apply(old)));
+        return stored.orElseThrow();
+    }
+
+    private Optional<V> requireValue(V value) {
+        Objects.requireNonNull(value, "an update has returned null; use updateOrDelete to delete");
+        return Optional.of(value);
+    }
+
+    /**
+     * Is like {@link #update}, but deletes the key if the function returns an empty result. That
+     * counts as a write even if the key had no value. A null result is an error.
+     */
+    public Optional<V> updateOrDelete(String key, UnaryOperator<Optional<V>> change) {
+        return encoded.attached().update(key, change);
     }
 
     /** Removes the value of a key, if it has one. It waits for its turn as {@link #update} does. */
     public void delete(String key) {
-        encoded.write(key, old -> null);
+        encoded.attached().delete(key);
+    }
+
+    /**
+     * Returns a new list of the keys that this member serves and has values for, in no useful
+     * order. Listing holds up neither requests nor moves, so a key may have gone when you use it,
+     * and keys that are added or moving meanwhile may be missing. The list is empty before the
+     * registration and after the member has left.
+     */
+    public List<String> keys() {
+        return encoded.keys();
+    }
+
+    /**
+     * Lets values expire. The function returns when a value is due by the wall clock, or an empty
+     * result for never. A value that is due is hidden and deleted, unless you call {@link #onDue}.
+     *
+     * <p>The function is called for each value that is stored or arrives, so it must be quick, and
+     * depend only on the value. If it throws or returns null, that is logged and counted in {@link
+     * HandoverStats}, and the value stays until a later call succeeds.
+     *
+     * @throws IllegalStateException after the registration
+     */
+    public void due(Function<V, Optional<Instant>> function) {
+        encoded.setDue(function);
+    }
+
+    /**
+     * Gives each key one timer. A due value then stays visible, and the member that serves its key
+     * updates it with this function, which gets the key and the value. Return a value with a later
+     * or no due time, or an empty result to delete the key. The registration is refused unless you
+     * call {@link #due} too.
+     *
+     * <p>An exception or a null result is logged and counted in {@link HandoverStats}, and changes
+     * nothing. After that, and while the value stays due, the function is called again after a
+     * delay that doubles from 0.1 s to a minute. Up to 1024 calls for different keys run at once,
+     * in threads of the client. A key cannot move until its call returns.
+     *
+     * <p>A timer fires exactly once across planned moves. After a crash or a partition it may fire
+     * twice, or never.
+     *
+     * @throws IllegalStateException after the registration
+     */
+    public void onDue(BiFunction<String, V, Optional<V>> function) {
+        encoded.setOnDue(function);
     }
 
     /**
@@ -116,24 +168,5 @@ public final class ExclusiveMap<V> {
 
     Exclusive.Store store() {
         return encoded;
-    }
-
-    private Optional<V> decode(String key, byte[] bytes) {
-        try {
-            return bytes == null ? Optional.empty() : Optional.of(decoder.decode(bytes));
-        } catch (IOException e) {
-            throw new UncheckedIOException(
-                    "cannot decode the value of the key '" + Errors.cleanText(key) + "'", e);
-        }
-    }
-
-    private byte[] encode(String key, V value) {
-        Objects.requireNonNull(value, "an update has returned null; use delete to remove a value");
-        try {
-            return Objects.requireNonNull(encoder.encode(value), "the result of the encoder");
-        } catch (IOException e) {
-            throw new UncheckedIOException(
-                    "cannot encode the value of the key '" + Errors.cleanText(key) + "'", e);
-        }
     }
 }

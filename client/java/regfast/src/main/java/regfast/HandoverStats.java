@@ -12,6 +12,10 @@ package regfast;
  * @param conflicts times that it has reported entries that may lack writes
  * @param messagesFailed messages that could not be sent, authenticated or installed; they are
  *     repeated
+ * @param tasksFailed times that a task of {@link Registration#run} has thrown, other than for its
+ *     cancellation
+ * @param timersFailed times that a function of {@link ExclusiveMap#due} or {@link
+ *     ExclusiveMap#onDue} has failed
  */
 public record HandoverStats(
         long sent,
@@ -20,7 +24,21 @@ public record HandoverStats(
         long resets,
         long refused,
         long conflicts,
-        long messagesFailed) {
+        long messagesFailed,
+        long tasksFailed,
+        long timersFailed) {
+    /** Creates counters without failed tasks and timers. */
+    public HandoverStats(
+            long sent,
+            long received,
+            long failed,
+            long resets,
+            long refused,
+            long conflicts,
+            long messagesFailed) {
+        this(sent, received, failed, resets, refused, conflicts, messagesFailed, 0, 0);
+    }
+
     /** Creates counters without conflicts and failed messages. */
     public HandoverStats(long sent, long received, long failed, long resets, long refused) {
         this(sent, received, failed, resets, refused, 0, 0);

@@ -131,8 +131,10 @@ public interface Registration extends AutoCloseable {
      *
      * <p>The task gets a new thread, which is interrupted when the key has to move. The key waits
      * until the task has ended, and until then the task can use it in an {@link ExclusiveMap}. A
-     * task that returns by itself starts again after a second. An unchecked exception of the task
-     * is thrown here, but is only logged if it follows the interrupt.
+     * task that returns by itself starts again after a second. An exception of the task is logged
+     * and counted in {@link #handoverStats}, unless the interrupt has caused it. The task then
+     * starts again after a delay that doubles from a second to a minute, during which the key can
+     * move.
      *
      * <p>The tasks for a key do not overlap in planned moves. They can overlap after a pause, in a
      * partition, after {@link #leaveNow}, and when leaving gives up on a task that does not end.

@@ -72,14 +72,18 @@ record RegfastMetrics(Groups groups, RegfastMember member) implements MeterBinde
                         "conflict",
                         HandoverStats::conflicts,
                         "message_failed",
-                        HandoverStats::messagesFailed);
+                        HandoverStats::messagesFailed,
+                        "task_failed",
+                        HandoverStats::tasksFailed,
+                        "timer_failed",
+                        HandoverStats::timersFailed);
         events.forEach(
                 (event, count) ->
                         FunctionCounter.builder(
                                         "regfast.handover.events",
                                         member,
                                         bean -> count.applyAsLong(latest(bean).handoverStats()))
-                                .description("Transfers and resets of the exclusive handover")
+                                .description("Events of the exclusive handover")
                                 .tags("group", group, "event", event)
                                 .register(registry));
     }

@@ -9,6 +9,7 @@ import static regfast.programs.Scenarios.until;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -95,6 +96,7 @@ public final class MapScenarios {
         Registration successor = aTaskSavesBeforeItsKeyMoves(firstMember);
         aClosedMapStaysClosed(successor);
         valuesAreCopiedAndLimited();
+        aFailedTimerIsCountedAndRepeated();
     }
 
     private void updatesAreAtomic() throws Exception {
@@ -119,21 +121,22 @@ public final class MapScenarios {
     }
 
     private void runEndsAfterItsTask(Registration member) {
-        KeyTask failsWhenRestarted =
-                () -> {
-                    if (add(first, "a") == 2) {
-                        throw new ArithmeticException();
-                    }
-                };
-        assertThrows(ArithmeticException.class, () -> member.run("a", failsWhenRestarted));
         Thread caller = Thread.currentThread();
         KeyTask endsItsCaller =
                 () -> {
+                    long run = add(first, "a");
+                    if (run == 1) {
+                        return;
+                    }
+                    if (run == 2) {
+                        throw new ArithmeticException();
+                    }
                     caller.interrupt();
                     addAfterInterrupt("a");
                 };
         assertThrows(InterruptedException.class, () -> member.run("a", endsItsCaller));
-        assertEquals(Optional.of(3L), first.get("a"));
+        assertEquals(Optional.of(4L), first.get("a"));
+        assertEquals(1, member.handoverStats().tasksFailed());
         first.delete("a");
     }
 
@@ -163,6 +166,7 @@ public final class MapScenarios {
         assertEquals(Optional.of(1L), second.get("task"));
         keys.forEach(key -> assertEquals(Optional.of(1L), second.get(key)));
         assertEquals(List.of(0, KEYS + 1), List.of(first.size(), second.size()));
+        assertEquals(KEYS + 1, second.keys().size());
         assertTrue(firstMember.handoverStats().sent() > 2);
         return successor;
     }
@@ -182,6 +186,19 @@ public final class MapScenarios {
         request.close();
         assertThrows(IllegalArgumentException.class, () -> join("again", 3, second));
         assertFails(Code.CLOSED, () -> add(second, "task"));
+    }
+
+    private void aFailedTimerIsCountedAndRepeated() throws InterruptedException {
+        ExclusiveMap<Long> divisors = newCounts();
+        divisors.due(divisor -> divisor < 10 ? Optional.of(Instant.EPOCH) : Optional.empty());
+        divisors.onDue((key, divisor) -> Optional.of(100 / divisor));
+        Registration member = join("divisors", 5, divisors);
+        divisors.update("a", old -> 0L);
+        until(() -> member.handoverStats().timersFailed() > 0);
+        divisors.update("a", old -> 2L);
+        until(() -> divisors.get("a").equals(Optional.of(50L)));
+        divisors.updateOrDelete("a", old -> Optional.empty());
+        assertEquals(List.of(), divisors.keys());
     }
 
     private void valuesAreCopiedAndLimited() throws InterruptedException {

@@ -4,10 +4,16 @@ package regfast.internal.exclusive;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.function.BiConsumer;
-import java.util.function.UnaryOperator;
+import java.util.function.BiFunction;
+import java.util.function.Function;
 import regfast.Admission;
 import regfast.Exclusive;
 import regfast.Exclusive.Reason;
@@ -15,73 +21,52 @@ import regfast.ExclusiveMap;
 import regfast.Keys;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
-import regfast.internal.Checks;
 import regfast.internal.Errors;
 import regfast.internal.exclusive.rules.MessageReader;
-import regfast.internal.handover.Admissions;
 
-/** The part of a map that does not depend on the type of its values. */
-public final class EncodedMap implements Exclusive.Store {
-    private record Attachment(MachineHost host, MapEntries entries, KeyLocks locks) {
-        Admission admit(byte[] key) {
-            if (key.length > Checks.MAX_KEY_SIZE) {
-                throw Errors.keyTooLong(key);
-            }
-            try {
-                return Admissions.await(host.acquire(key, Gate.Use.ACCESS));
-            } catch (RegfastException refusal) {
-                checkOpen();
-                throw refusal;
-            }
-        }
-
-        void checkOpen() {
-            if (host.gate().hasEnded()) {
-                throw new RegfastException(
-                        Code.CLOSED,
-                        "the map's member has left its group; retry at the key's owner");
-            }
-        }
-
-        byte[] load(byte[] key) {
-            byte[] value = entries.get(host.gate().placement(), key);
-            return value == null ? null : value.clone();
-        }
-
-        void change(byte[] key, UnaryOperator<byte[]> change) {
-            checkOpen();
-            byte[] value = change.apply(load(key));
-            if (value != null && value.length > MessageReader.MAX_VALUE_SIZE) {
-                String text =
-                        "the value of the key '%s' has %d bytes, and only %d can move;"
-                                + " divide it among several keys";
-                String name = Errors.cleanText(new String(key, UTF_8));
-                throw new RegfastException(
-                        Code.INVALID,
-                        text.formatted(name, value.length, MessageReader.MAX_VALUE_SIZE));
-            }
-            // The member may have left during the change.
-            checkOpen();
-            entries.set(host.gate().placement(), key, value == null ? null : value.clone());
-        }
-    }
-
+/** The store behind an {@link ExclusiveMap}, with the application's functions. */
+public final class EncodedMap<V> implements Exclusive.Store {
     // These functions are null unless the application has set them.
     public volatile BiConsumer<Keys, Reason> onReset;
     public volatile BiConsumer<Keys, Reason> onConflict;
+    volatile Function<V, Optional<Instant>> due;
+    volatile BiFunction<String, V, Optional<V>> onDue;
 
-    private final ExclusiveMap.Decoder<?> decoder;
+    private final ExclusiveMap.Encoder<V> encoder;
+    private final ExclusiveMap.Decoder<V> decoder;
 
-    /** The attachment is null before the registration. */
-    private volatile Attachment attachment;
+    /** This is null before the registration. */
+    private volatile AttachedMap<V> attached;
 
-    public EncodedMap(ExclusiveMap.Decoder<?> decoder) {
-        this.decoder = decoder;
+    public EncodedMap(ExclusiveMap.Encoder<V> encoder, ExclusiveMap.Decoder<V> decoder) {
+        this.encoder = Objects.requireNonNull(encoder, "encoder");
+        this.decoder = Objects.requireNonNull(decoder, "decoder");
     }
 
-    /** Returns the empty store of a new member. */
-    synchronized MapEntries attach(MachineHost host, Duration timeout) {
-        if (attachment != null) {
+    public synchronized void setDue(Function<V, Optional<Instant>> function) {
+        checkUnregistered("due");
+        due = Objects.requireNonNull(function, "function");
+    }
+
+    public synchronized void setOnDue(BiFunction<String, V, Optional<V>> function) {
+        checkUnregistered("onDue");
+        onDue = Objects.requireNonNull(function, "function");
+    }
+
+    private void checkUnregistered(String method) {
+        if (attached != null) {
+            throw new IllegalStateException(
+                    "the map is registered already; call " + method + " before the registration");
+        }
+    }
+
+    /** Gives the map to a new member. */
+    synchronized AttachedMap<V> attach(
+            Gate gate,
+            Function<byte[], Admission> awaitAdmission,
+            Duration handoverTimeout,
+            Warnings warnings) {
+        if (attached != null) {
             throw new IllegalArgumentException(
                     "exclusive: the map has been registered before; create one for each"
                             + " registration");
@@ -91,61 +76,91 @@ public final class EncodedMap implements Exclusive.Store {
                     "exclusive: the map's onReset needs onConflict, which learns of values that may"
                             + " lack writes; set both");
         }
-        attachment =
-                new Attachment(host, new MapEntries(this), new KeyLocks(timeout.multipliedBy(2)));
-        return attachment.entries();
+        if (onDue != null && due == null) {
+            throw new IllegalArgumentException(
+                    "exclusive: the map's onDue needs due, which says when to call it; set both");
+        }
+        attached = new AttachedMap<>(this, gate, awaitAdmission, handoverTimeout, warnings);
+        return attached;
     }
 
-    private Attachment attached() {
-        if (attachment == null) {
+    public AttachedMap<V> attached() {
+        if (attached == null) {
             throw new RegfastException(
                     Code.NOT_READY,
                     "the map has no member; register one with Exclusive.builder(map)");
         }
-        return attachment;
-    }
-
-    void validate(byte[] value) throws IOException {
-        Objects.requireNonNull(decoder.decode(value.clone()), "the result of the decoder");
+        return attached;
     }
 
     public int size() {
-        return attachment == null ? 0 : (int) attachment.entries().size().entries();
+        return attached == null ? 0 : (int) attached.entries.size().entries();
     }
 
-    /** Returns a copy of a value, or null. */
-    public byte[] get(String key) {
-        Attachment member = attached();
-        byte[] bytes = key.getBytes(UTF_8);
-        Admission admission = member.admit(bytes);
-        try (admission) {
-            return member.load(bytes);
+    public List<String> keys() {
+        return attached == null ? new ArrayList<>() : attached.keys();
+    }
+
+    static String describe(byte[] key) {
+        return "the key '" + Errors.cleanText(new String(key, UTF_8)) + "'";
+    }
+
+    /** Gives the decoder a copy of the bytes, because it may keep and change them. */
+    V decode(byte[] key, byte[] encoded) {
+        try {
+            V value = decoder.decode(encoded.clone());
+            return Objects.requireNonNull(value, "the result of the decoder");
+        } catch (IOException e) {
+            throw new UncheckedIOException("cannot decode the value of " + describe(key), e);
         }
     }
 
-    /** Changes a value while its key is admitted and locked. Null stands for no value. */
-    public void write(String key, UnaryOperator<byte[]> change) {
-        Attachment member = attached();
-        byte[] bytes = key.getBytes(UTF_8);
-        Admission admission = member.admit(bytes);
-        try (admission) {
-            // Strings with unpaired surrogates can have the same bytes, and then need one lock.
-            member.locks().withLock(new String(bytes, UTF_8), () -> member.change(bytes, change));
+    /** Returns a copy of the encoder's bytes, because the application may still change those. */
+    byte[] encode(byte[] key, V value) {
+        byte[] encoded;
+        try {
+            encoded = encoder.encode(value);
+        } catch (IOException e) {
+            throw new UncheckedIOException("cannot encode the value of " + describe(key), e);
         }
+        Objects.requireNonNull(encoded, "the result of the encoder");
+        if (encoded.length > MessageReader.MAX_VALUE_SIZE) {
+            String text =
+                    "the value of %s has %d bytes, and only %d can move; use Exclusive.Store.pack"
+                            + " instead of a map, which allows many entries for a key";
+            throw new RegfastException(
+                    Code.INVALID,
+                    text.formatted(describe(key), encoded.length, MessageReader.MAX_VALUE_SIZE));
+        }
+        return encoded.clone();
     }
 
     @Override
     public void pack(Keys keys, Exclusive.Sink sink) throws IOException {
-        attached().entries().pack(keys, sink);
+        attached().entries.pack(keys, sink);
     }
 
     @Override
     public void install(byte[] key, byte[] value) throws IOException {
-        attached().entries().install(key, value);
+        attached().install(key, value);
     }
 
     @Override
     public void drop(Keys keys) {
-        attached().entries().drop(keys);
+        attached().entries.drop(keys);
+    }
+
+    @Override
+    public void reset(Keys keys, Reason reason) {
+        if (onReset != null) {
+            onReset.accept(keys, reason);
+        }
+    }
+
+    @Override
+    public void conflict(Keys keys, Reason reason) {
+        if (onConflict != null) {
+            onConflict.accept(keys, reason);
+        }
     }
 }

@@ -40,6 +40,7 @@ public final class ExclusiveHandover {
     private final MachineHost host;
     private final Inbox inbox;
     private final Views views;
+    private final TaskSupervisor tasks;
     private final Runnable closeRegistration;
     private Task following;
 
@@ -62,6 +63,7 @@ public final class ExclusiveHandover {
         host = new MachineHost(service, lease, watch.threads());
         inbox = new Inbox(service, host);
         views = new Views(log);
+        tasks = new TaskSupervisor(host.gate(), log);
     }
 
     public void start() {
@@ -71,6 +73,7 @@ public final class ExclusiveHandover {
                     "the exclusive handover has no secret, so whoever reaches this member can read"
                             + " and replace its state; call Exclusive.Builder.secret");
         }
+        host.startTimers();
         watch.listen(host::wake);
         following = watch.threads().submit(() -> Errors.repeat(this::follow));
     }
@@ -142,7 +145,7 @@ public final class ExclusiveHandover {
 
     /** Runs a task whenever its key is served, and returns when the registration has ended. */
     public void run(String key, KeyTask task) throws InterruptedException {
-        TaskRun.repeat(host.gate(), key, task);
+        tasks.supervise(key, task);
     }
 
     public Reply receive(InputStream message) {
@@ -155,7 +158,17 @@ public final class ExclusiveHandover {
     }
 
     public HandoverStats stats() {
-        return host.apply(machine -> machine.status().stats());
+        HandoverStats stats = host.apply(machine -> machine.status().stats());
+        return new HandoverStats(
+                stats.sent(),
+                stats.received(),
+                stats.failed(),
+                stats.resets(),
+                stats.refused(),
+                stats.conflicts(),
+                stats.messagesFailed(),
+                tasks.failureCount(),
+                host.timersFailed());
     }
 
     public Optional<String> whyNotReady() {

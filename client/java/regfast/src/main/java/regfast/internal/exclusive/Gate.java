@@ -52,6 +52,7 @@ final class Gate {
     private final LongSupplier clock;
     private final Executor callbacks;
     private final Runnable wake;
+    private Runnable wakeTimers = () -> {};
 
     private volatile KeySet served = new KeySet(Placement.V2, Ranges.NONE);
     private volatile boolean isClosed;
@@ -110,7 +111,7 @@ final class Gate {
         long previous = openUntil;
         openUntil = deadline;
         if (clock.getAsLong() > previous) {
-            idleTasks.forEach(this::wakeTask);
+            wakeTasksAndTimers();
         }
     }
 
@@ -166,6 +167,16 @@ final class Gate {
         return tasksEnded.getCount() > 0;
     }
 
+    /** Sets the action that wakes the map's timers. It runs under the gate's lock. */
+    synchronized void onServedKeysChanged(Runnable action) {
+        wakeTimers = action;
+    }
+
+    private void wakeTasksAndTimers() {
+        idleTasks.forEach(this::wakeTask);
+        wakeTimers.run();
+    }
+
     private void wakeTask(CountDownLatch signal, byte[] key) {
         if (tasksEnded.getCount() == 0 || isServed(key)) {
             signal.countDown();
@@ -207,7 +218,7 @@ final class Gate {
 
     synchronized void admit(KeySet keys, long now) {
         served = keys;
-        idleTasks.forEach(this::wakeTask);
+        wakeTasksAndTimers();
         for (Request request : requests) {
             if (!keys.contains(request.position) && !stoppedRequests.contains(request)) {
                 stoppedRequests.add(request);
@@ -250,6 +261,14 @@ final class Gate {
         tracked = keys;
     }
 
+    /** Notes that the key of an open admission from this gate has been used. */
+    synchronized void noteUse(Admission admission) {
+        long position = ((Request) admission).position;
+        if (usedPositions.size() <= Host.MAX_USED && tracked.contains(position)) {
+            usedPositions.add(position);
+        }
+    }
+
     Ranges takeUsed() {
         Set<Long> positions;
         synchronized (this) {
@@ -283,8 +302,9 @@ final class Gate {
 
     /** Returns whether the key had stopped. */
     private synchronized boolean remove(Request request) {
-        if (usedPositions.size() <= Host.MAX_USED && tracked.contains(request.position)) {
-            usedPositions.add(request.position);
+        // A map notes its writes itself. Without one, any request may have written.
+        if (!hasMap) {
+            noteUse(request);
         }
         requests.remove(request);
         countRequest(request, -1);

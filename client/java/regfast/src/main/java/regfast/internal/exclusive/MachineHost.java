@@ -52,6 +52,7 @@ import regfast.internal.exclusive.rules.Ranges;
 import regfast.internal.exclusive.rules.Reply;
 import regfast.internal.exclusive.rules.Size;
 import regfast.internal.exclusive.rules.View;
+import regfast.internal.handover.Admissions;
 import regfast.internal.handover.MemberLog;
 import regfast.internal.lease.Lease;
 import regfast.internal.lifecycle.Group;
@@ -103,6 +104,9 @@ final class MachineHost implements Host {
     private final Gate gate;
     private final Machine machine;
 
+    /** The map is null if the application has a store of its own, or none. */
+    private final AttachedMap<?> map;
+
     /** This summary belongs to the last view that the machine has observed. */
     private Group group = Group.UNREAD;
 
@@ -137,11 +141,26 @@ final class MachineHost implements Host {
                         options.batches() ? Machine.BATCH_BUDGET : 0,
                         options.store() instanceof Exclusive.StatelessStore);
         machine = new Machine(this, rules);
-        if (options.store() instanceof EncodedMap map) {
-            store = map.attach(this, timeout);
+        store = options.store();
+        if (store instanceof EncodedMap<?> encoded) {
+            map = encoded.attach(gate, this::awaitAccess, timeout, warnings);
         } else {
-            store = options.store();
+            map = null;
         }
+    }
+
+    private Admission awaitAccess(byte[] key) {
+        return Admissions.await(acquire(key, Gate.Use.ACCESS));
+    }
+
+    void startTimers() {
+        if (map != null) {
+            map.timers.start(threads);
+        }
+    }
+
+    long timersFailed() {
+        return map == null ? 0 : map.timers.failureCount();
     }
 
     Gate gate() {
@@ -446,8 +465,8 @@ final class MachineHost implements Host {
 
     @Override
     public Optional<Size> storedSize() {
-        if (store instanceof MapEntries entries) {
-            return Optional.of(entries.size());
+        if (map != null) {
+            return Optional.of(map.entries.size());
         }
         boolean isStateless = store instanceof Exclusive.StatelessStore;
         return isStateless ? Optional.of(Size.NONE) : Optional.empty();

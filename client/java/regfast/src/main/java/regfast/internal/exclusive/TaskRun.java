@@ -1,98 +1,96 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import static java.lang.System.Logger.Level.WARNING;
-import static java.nio.charset.StandardCharsets.UTF_8;
-
-import java.time.Duration;
+import java.io.InterruptedIOException;
+import java.net.SocketTimeoutException;
+import java.nio.channels.ClosedByInterruptException;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.stream.Stream;
 import regfast.Admission;
 import regfast.KeyTask;
-import regfast.internal.Checks;
 import regfast.internal.Errors;
-import regfast.internal.Threads;
 
 /**
  * One run of a task. It has its own thread, so that the interrupt for a key that has to move is
  * never confused with one that ends the caller.
  */
 final class TaskRun {
-    private static final Duration RESTART_DELAY = Duration.ofSeconds(1);
+    /** The search among an exception's causes is bounded, because they can form a cycle. */
+    private static final int MAX_CAUSES = 32;
 
     private final CountDownLatch mustEnd = new CountDownLatch(1);
-
-    /** This future completes when the task ends, with null unless the task has failed. */
-    private final CompletableFuture<Throwable> failure = new CompletableFuture<>();
-
+    private final CompletableFuture<Void> ended = new CompletableFuture<>();
     private final Thread thread;
+    private volatile boolean wasCanceled;
+    private volatile Throwable failure;
 
-    private TaskRun(String key, KeyTask task) {
+    TaskRun(String key, KeyTask task) {
         thread = new Thread(() -> call(task), "regfast-task " + Errors.cleanText(key));
     }
 
-    /** Runs a task whenever the gate admits its key, until the registration has ended. */
-    static void repeat(Gate gate, String key, KeyTask task) throws InterruptedException {
-        byte[] bytes = key.getBytes(UTF_8);
-        if (bytes.length > Checks.MAX_KEY_SIZE) {
-            throw Errors.keyTooLong(bytes);
-        }
-        while (gate.awaitServed(bytes)) {
-            boolean hasEndedEarly;
-            try (Admission admission = gate.enter(bytes, Gate.Use.STREAM)) {
-                if (admission == null) {
-                    continue;
-                }
-                hasEndedEarly = new TaskRun(key, task).supervise(admission);
-            }
-            if (hasEndedEarly) {
-                gate.awaitEndOfTasks(RESTART_DELAY);
-            }
-        }
+    boolean wasCanceled() {
+        return wasCanceled;
     }
 
-    /** Starts the task, waits for its end, and returns whether it has ended by itself. */
-    private boolean supervise(Admission admission) throws InterruptedException {
+    Optional<Throwable> failure() {
+        return Optional.ofNullable(failure);
+    }
+
+    /**
+     * Starts the task, and always waits for its end. It cancels the task if the key has to move, or
+     * if the calling thread is interrupted.
+     */
+    void runToEnd(Admission admission) throws InterruptedException {
         admission.onKeyMoved(mustEnd::countDown);
         thread.start();
         try {
             mustEnd.await();
-        } catch (InterruptedException e) {
-            stop();
-            throw e;
+        } finally {
+            cancel();
         }
-        if (!failure.isDone()) {
-            stop();
-            return false;
-        }
-        if (failure.join() instanceof RuntimeException unchecked) {
-            throw unchecked;
-        }
-        if (failure.join() instanceof Error error) {
-            throw error;
-        }
-        return true;
     }
 
-    private void stop() {
-        thread.interrupt();
-        Throwable error = failure.join();
-        // Many libraries report an interrupt with an unchecked exception.
-        if (error != null) {
-            Threads.LOG.log(WARNING, thread.getName() + " has failed after its interrupt", error);
+    private void cancel() {
+        if (ended.isDone()) {
+            return;
         }
+        wasCanceled = true;
+        thread.interrupt();
+        ended.join();
     }
 
     private void call(KeyTask task) {
         try {
             task.run();
-        } catch (InterruptedException expected) {
-            // This is the usual end of a task.
-        } catch (RuntimeException | Error e) {
-            failure.complete(e);
+        } catch (Exception | Error e) {
+            boolean isCancellation = wasCanceled && isCausedByInterrupt(e);
+            if (!isCancellation) {
+                failure = e;
+            }
         } finally {
-            failure.complete(null);
+            ended.complete(null);
             mustEnd.countDown();
         }
+    }
+
+    /** Searches the causes too, because many libraries wrap an interrupt in another exception. */
+    private static boolean isCausedByInterrupt(Throwable error) {
+        return Stream.iterate(error, Objects::nonNull, Throwable::getCause)
+                .limit(MAX_CAUSES)
+                .anyMatch(TaskRun::isInterrupt);
+    }
+
+    private static boolean isInterrupt(Throwable error) {
+        boolean isInterruptedIo =
+                error instanceof InterruptedIOException
+                        && !(error instanceof SocketTimeoutException);
+        return isInterruptedIo
+                || error instanceof InterruptedException
+                || error instanceof ClosedByInterruptException
+                || error instanceof CancellationException;
     }
 }

@@ -19,6 +19,15 @@ class GateTest {
     private long now;
 
     @Test
+    void withoutAMapEveryRequestIsAUse() {
+        Gate gate = new Gate(1000, false, () -> now, Runnable::run, () -> {});
+        gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);
+        gate.track(Ranges.ALL);
+        gate.enter(KEY, Use.REQUEST).close();
+        assertTrue(gate.takeUsed().contains(Placement.V2.position(KEY)));
+    }
+
+    @Test
     void afterALongPauseOnlyAdmittedRequestsGoOnBeforeTheNextStep() {
         Gate gate = new Gate(1000, true, () -> now, Runnable::run, () -> {});
         gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);

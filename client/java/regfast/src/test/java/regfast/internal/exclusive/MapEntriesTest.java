@@ -26,8 +26,7 @@ import regfast.internal.exclusive.rules.Ranges;
 import regfast.internal.exclusive.rules.Size;
 import regfast.internal.ring.Placement;
 
-class MapEntriesTest {
-    private static final KeySet ALL = new KeySet(Placement.V2, Ranges.ALL);
+class MapEntriesTest extends GateFixture {
 
     private record Entry(String key, String value, Map<String, String> positions) {}
 
@@ -44,8 +43,8 @@ class MapEntriesTest {
 
     private record Vectors(List<Entry> entries, List<Selection> selections) {}
 
-    private final EncodedMap map = new EncodedMap(bytes -> bytes);
-    private final MapEntries entries = new MapEntries(map);
+    private final EncodedMap<byte[]> map = new EncodedMap<>(bytes -> bytes, bytes -> bytes);
+    private final MapEntries entries = attach(map).entries;
 
     private static long position(String digits) {
         return Long.parseUnsignedLong(digits, 16);
@@ -73,8 +72,7 @@ class MapEntriesTest {
                 assertEquals(
                         position(entry.positions().get(selection.placement())),
                         Keys.position(selection.placement(), entry.key()));
-                entries.install(
-                        entry.key().getBytes(UTF_8), HexFormat.of().parseHex(entry.value()));
+                map.install(entry.key().getBytes(UTF_8), HexFormat.of().parseHex(entry.value()));
                 (selection.keys().contains(entry.key()) ? selected : others)
                         .put(entry.key(), entry.value());
             }
@@ -89,9 +87,10 @@ class MapEntriesTest {
     @Test
     void aScanContinuesAfterEachChunk() throws IOException {
         for (int i = 0; i < 1000; i++) {
-            entries.set(Placement.CRC32, ("key-" + i).getBytes(UTF_8), new byte[1]);
+            entries.put(Placement.CRC32, bytes("key-" + i), new byte[1], Schedule.NEVER);
         }
         assertEquals(1000, pack(ALL).size());
+        assertEquals(1000, map.keys().size());
         entries.drop(ALL);
         assertEquals(Size.NONE, entries.size());
     }
@@ -99,23 +98,26 @@ class MapEntriesTest {
     @Test
     void refusesASecondEntryAndOneThatCannotBeDecoded() throws IOException {
         byte[] key = {'a'};
-        entries.install(key, new byte[] {1});
-        assertThrows(IOException.class, () -> entries.install(key, new byte[] {2}));
+        map.install(key, new byte[] {1});
+        assertThrows(IOException.class, () -> map.install(key, new byte[] {2}));
         assertEquals(Map.of("a", "01"), pack(ALL));
-        var numbers =
-                new MapEntries(new EncodedMap(bytes -> Long.valueOf(new String(bytes, UTF_8))));
+        EncodedMap<Long> numbers =
+                new EncodedMap<>(
+                        number -> bytes(number.toString()),
+                        digits -> Long.valueOf(new String(digits, UTF_8)));
+        MapEntries numberEntries = attach(numbers).entries;
         assertThrows(NumberFormatException.class, () -> numbers.install(key, key));
-        assertEquals(Size.NONE, numbers.size());
+        assertEquals(Size.NONE, numberEntries.size());
     }
 
     @Test
     void aConflictKeepsTheValues() throws IOException {
         List<String> calls = new ArrayList<>();
-        entries.install(new byte[1], new byte[1]);
-        entries.conflict(ALL, Reason.CONFLICT);
+        map.install(new byte[1], new byte[1]);
+        map.conflict(ALL, Reason.CONFLICT);
         map.onReset = (keys, reason) -> calls.add("reset " + entries.size().entries());
         map.onConflict = (keys, reason) -> calls.add("conflict " + entries.size().entries());
-        entries.conflict(ALL, Reason.CONFLICT);
+        map.conflict(ALL, Reason.CONFLICT);
         assertEquals(List.of("conflict 1"), calls);
     }
 

@@ -27,7 +27,10 @@ public interface Host {
     /** Returns the size of all entries at this member, if the host knows it. */
     Optional<Size> storedSize();
 
-    /** Collects those of these positions whose requests finish from now on. */
+    /**
+     * Collects those of these positions that are used from now on. A use is a write if the host can
+     * tell, and otherwise any request. It is collected before its request ceases to be busy.
+     */
     void track(Ranges keys);
 
     /**
