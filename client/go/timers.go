@@ -174,7 +174,7 @@ func (m *Map[V]) callOnDue(placement exclusive.Placement, t *store.Timer, value 
 	isCatchingUp := next.Due > t.Due && next.Due < startedAt
 	if isCatchingUp {
 		next = retrySchedule(next.Due, 0)
-	} else if isDue(next) {
+	} else if isDue(next) || next.Due == t.Due {
 		next = retrySchedule(next.Due, t.Retries)
 	}
 	return m.save(placement, t.Key, value, next)

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -166,4 +167,27 @@ func TestTheTimerOfAStoppedKeyFiresAtItsNextHolder(t *testing.T) {
 	if firings.Load() != 1 || old.HandoverStats().TimersFailed != 0 {
 		t.Errorf("it has fired %d times at the successor, and the old member has %+v", firings.Load(), old.HandoverStats())
 	}
+}
+
+func TestTheTimerOfABusyKeyFires(t *testing.T) {
+	ctx, client := begin(t), Start(t, 1).Client()
+	m := startTimers(t, client, func(string, []byte) ([]byte, error) { return []byte("never"), nil }).ready(t)
+	due := []byte(dueIn(100 * time.Millisecond))
+	keepDueTime := func(value []byte, exists bool) ([]byte, error) {
+		time.Sleep(5 * time.Millisecond)
+		if !exists {
+			return due, nil
+		}
+		return value, nil
+	}
+	var writers sync.WaitGroup
+	for range 4 {
+		writers.Go(func() {
+			for value := due; string(value) != "never" && ctx.Err() == nil; {
+				value = Must(m.Update(ctx, "key", keepDueTime))
+			}
+		})
+	}
+	writers.Wait()
+	Check(ctx.Err())
 }

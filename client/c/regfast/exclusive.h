@@ -208,9 +208,10 @@ REGFAST_API void regfast_release(struct regfast_permit *permit);
  * Succeeds once the member has bootstrapped its group or has received its keys, and from then on
  * until it has left, also while no registry is reachable. It does not wait. Use it for a readiness
  * probe, so that a broken deployment stops. Never pass its result to regfast_set_healthy, because
- * an unhealthy member gets no keys. Threads: any, until regfast_registration_free. Errors:
- * REGFAST_ENOTREADY, and the message says why; -EINVAL the registration is NULL, or the member is
- * not exclusive.
+ * an unhealthy member gets no keys.
+ * Threads: any, until regfast_registration_free.
+ * Errors: REGFAST_ENOTREADY, and the message says why; -EINVAL the registration is NULL, or the
+ * member is not exclusive.
  */
 REGFAST_API int regfast_exclusive_ready(struct regfast_registration *registration, char *errbuf,
                                         size_t errbuf_size);

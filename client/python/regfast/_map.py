@@ -271,7 +271,7 @@ class Map(Generic[V]):
             return
         encoded = self._encode_checked(access._key, result)
         schedule = self._schedule(access._key, result, fired.retries)
-        if schedule is not None and schedule.due <= time.time():
+        if schedule is not None and (schedule.due <= time.time() or schedule.due == fired.due):
             # A periodic timer that has fallen behind would never catch up if its delay grew.
             is_catching_up = fired.due < schedule.due < started_at
             schedule = retry_schedule(schedule.due, 0 if is_catching_up else fired.retries)

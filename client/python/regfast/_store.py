@@ -80,7 +80,8 @@ class Store:
             return list(self._values)
 
     def put(self, key: bytes, value: bytes, schedule: Schedule | None = None) -> None:
-        """A timer that waits for a retry goes on waiting if the value's due time stays the same."""
+        """The value keeps its timer unless the schedule has another due time or is a further retry. So frequent updates
+        neither cancel a timer that is about to fire, nor shorten its delay."""
         with self._lock:
             if key not in self._values:
                 self._index.add(item_of(self._placement, key))
@@ -89,9 +90,8 @@ class Store:
             self._values[key] = value
             old = self._timers.get(key)
             if old is not None and schedule is not None:
-                awaits_retry = old.schedule.due == schedule.due and old.schedule.retries > schedule.retries
-                if awaits_retry:
-                    schedule = old.schedule
+                if old.schedule.due == schedule.due and old.schedule.retries >= schedule.retries:
+                    return
             self._set_timer(key, schedule)
 
     def delete(self, key: bytes) -> None:

@@ -345,6 +345,23 @@ def test_timers_that_hang_delay_no_other_key(regfast, start, new_map):
     until(lambda: not any(thread.name.startswith("regfast.timer") for thread in threading.enumerate()))
 
 
+def test_the_timer_of_a_busy_key_fires(start, new_map):
+    a = start("a", map=new_map(due=float, on_due=lambda _key, _value: 2**40))
+    due = int(time.time()) + 2
+
+    def keep_due_time(value):
+        time.sleep(0.005)
+        return value or due
+
+    def write_until_fired(_):
+        deadline = time.monotonic() + 60
+        while a.map.update("key", keep_due_time) == due:
+            assert time.monotonic() < deadline
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(write_until_fired, range(4)))
+
+
 def test_a_due_value_is_hidden_and_only_writes_are_uses(regfast, start, new_map, monkeypatch):
     uses = []
     monkeypatch.setattr(regfast._gate.Access, "mark_written", lambda access: uses.append(access._key))

@@ -106,21 +106,23 @@ func (s *Store) Get(placement exclusive.Placement, key string) ([]byte, *Timer, 
 	return []byte(e.value()), e.timer, exists
 }
 
-// Put adds or replaces a value. A timer that waits for a retry goes on waiting if the value's due time stays the same.
+// Put adds or replaces a value. The value keeps its timer unless the schedule has another due time or is a further
+// retry. So frequent updates neither cancel a timer that is about to fire, nor shorten its delay.
 func (s *Store) Put(placement exclusive.Placement, key string, value []byte, schedule Schedule) {
 	e := newEntry(key, value)
 	s.lock(placement)
 	defer s.mu.Unlock()
 	e = s.placed(e)
-	e.timer = s.timers.create(key, schedule)
-	old, _ := s.tree.Set(e)
-	s.bytes += e.size() - old.size()
-	if old.timer != nil && old.timer.Due == schedule.Due && old.timer.Retries > schedule.Retries {
-		s.timers.remove(e.timer)
-		e.timer = s.timers.create(key, old.timer.Schedule)
-		s.tree.Set(e)
+	var path btree.PathHint
+	old, _ := s.tree.GetHint(e, &path)
+	e.timer = old.timer
+	keepsTimer := old.timer != nil && old.timer.Due == schedule.Due && old.timer.Retries >= schedule.Retries
+	if !keepsTimer {
+		s.timers.remove(old.timer)
+		e.timer = s.timers.create(key, schedule)
 	}
-	s.timers.remove(old.timer)
+	s.tree.SetHint(e, &path)
+	s.bytes += e.size() - old.size()
 }
 
 // Delete removes a value, if the key has one.
