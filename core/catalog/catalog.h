@@ -24,6 +24,7 @@
 #include "core/metrics/exits.h"
 #include "core/ring/ring.h"
 #include "core/sync/publish.h"
+#include "core/value/handover.h"
 #include "core/value/member.h"
 #include "core/wire/wire.h"
 
@@ -97,6 +98,7 @@ struct rf_group {
     size_t kept_count;                             /* members that have `is_kept` */
     size_t go_weight_count;    /* active members with the weight RF_REPLICAS_GO */
     size_t next_weights_count; /* members that have announced a next weight */
+    uint32_t handover_problem_counts[RF_HANDOVER_PROBLEMS_COUNT]; /* members that report each */
     bool is_panic;       /* the ring has unhealthy members; see rf_member_table_update_panic */
     bool has_exceptions; /* a member in the ring has disabled points or pins */
     char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE]; /* as listed: see RF_V2_EXCEPTIONS_NAME */

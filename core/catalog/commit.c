@@ -116,6 +116,10 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
         group->unhealthy_count += member->is_unhealthy ? sign : 0;
         waits->counts[rf_freshness_wait_s(member->ttl_s)] += (uint32_t)sign;
     }
+    const enum rf_handover_problem problem = rf_member_handover_problem(member);
+    if (problem != RF_HANDOVER_NO_PROBLEM) {
+        group->handover_problem_counts[problem] += (uint32_t)sign;
+    }
     if (rf_member_is_in_ring(member)) {
         group->in_ring_count += sign;
         block->members_sum += sign * rf_digest_member(member);

@@ -50,6 +50,9 @@
     X(GAUGE, regfast_group_next_weight_members, "group",                                           \
       "Members of a group that have announced a next weight, as in a handover. Absent if none "    \
       "has.")                                                                                      \
+    X(GAUGE, regfast_group_handover_problems, "group,kind",                                        \
+      "Running members of a group that report a problem of the exclusive handover: stuck_move, "   \
+      "keys_lost or cannot_receive.")                                                              \
     X(GAUGE, regfast_group_load, "group,kind",                                                     \
       "Cost per minute that the members of a group report, for each 1000 of weight: of the "       \
       "busiest "                                                                                   \

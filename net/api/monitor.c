@@ -310,6 +310,16 @@ static void write_next_weights_count(struct rf_writer *out, const struct rf_grou
     }
 }
 
+/* Zeros are written too, because the alerts take the median of all registries. */
+static void write_handover_problems(struct rf_writer *out, const struct rf_group *group)
+{
+    for (int problem = 0; problem < RF_HANDOVER_PROBLEMS_COUNT; problem++) {
+        write_label(out, "regfast_group_handover_problems{group=", group->name);
+        rf_write_format(out, ",kind=\"%s\"} %u\n", rf_handover_problem_name(problem),
+                        group->handover_problem_counts[problem]);
+    }
+}
+
 /* A series for each member would be unbounded; member lists have those loads. */
 static void write_load(struct rf_writer *out, const struct rf_group *group)
 {
@@ -413,6 +423,7 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
         {RF_METRIC_regfast_group_unhealthy_members, write_unhealthy_count},
         {RF_METRIC_regfast_group_drain_timestamp_seconds, write_drain_time},
         {RF_METRIC_regfast_group_next_weight_members, write_next_weights_count},
+        {RF_METRIC_regfast_group_handover_problems, write_handover_problems},
         {RF_METRIC_regfast_group_load, write_load},
         {RF_METRIC_regfast_group_panic, write_panic},
         {RF_METRIC_regfast_group_largest_share_ratio, write_largest_share},

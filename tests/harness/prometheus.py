@@ -15,17 +15,18 @@ MONITORING = TOP / "tools/packaging/monitoring"
 
 
 class Prometheus:
-    """Scrapes the client addresses `targets` every `seconds`, with the token "root" of `secure`. It listens at `addr`."""
+    """Scrapes the client addresses `targets` every `seconds`, with the token "root" of `secure` if that is given.
+    It listens at `addr`."""
 
-    def __init__(self, cluster, targets, secure, seconds=1, host=None):
+    def __init__(self, cluster, targets, secure=None, seconds=1, host=None):
         need("prometheus")
-        job = {
-            "job_name": "regfast",
-            "scheme": "https",
-            "static_configs": [{"targets": targets}],
-            "tls_config": {"ca_file": str(secure.ca), "server_name": SERVER_NAME},
-            "authorization": {"credentials_file": str(secure.token_file())},
-        }
+        job = {"job_name": "regfast", "static_configs": [{"targets": targets}]}
+        if secure:
+            job |= {
+                "scheme": "https",
+                "tls_config": {"ca_file": str(secure.ca), "server_name": SERVER_NAME},
+                "authorization": {"credentials_file": str(secure.token_file())},
+            }
         config = cluster.dir / "prometheus.yml"
         config.write_text(
             json.dumps(

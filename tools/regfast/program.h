@@ -16,7 +16,9 @@
 #include "core/base/alloc.h"
 #include "core/base/error.h"
 #include "core/value/check_target.h"
+#include "core/value/handover.h"
 #include "core/value/member_filter.h"
+#include "core/value/meta.h"
 #include "tools/common/options.h"
 #include "tools/common/table.h"
 
@@ -173,6 +175,12 @@ const char *rf_cli_health(const struct regfast_member *member);
 /* Add one cell: the reason with the check's output; the metadata as K=V,... or "-". */
 void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *member);
 void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member);
+
+/* Converts a member with its metadata, which is written to `meta`. The result borrows from both. */
+struct rf_member rf_cli_with_meta(const struct regfast_member *member,
+                                  char meta[RF_META_TEXT_SIZE]);
+
+enum rf_handover_problem rf_cli_handover_problem_kind(const struct regfast_member *member);
 
 /* Adds one cell: on a terminal the age of a Unix time, such as "5m"; for a script the time. */
 void rf_cli_add_since(struct rf_table *table, uint64_t since_ms);

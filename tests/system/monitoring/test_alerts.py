@@ -30,6 +30,29 @@ def test_each_alert_has_one_screen_in_the_runbook():
     assert named_by_doctor and set(named_by_doctor) <= set(ALERTS)
 
 
+def critical_checks(source):
+    """The constants of the checks that a source file of doctor can report as critical."""
+    checks = set()
+    for statement in re.findall(r"(?<![=!]= )\bCLI_CRITICAL\b[^;}]*", source.read_text()):
+        named = re.findall(r"CLI_CHECK_(\w+)", statement)
+        assert named, f"{source.name} must name the check right after its severity: {statement}"
+        has_conditional_severity = statement.startswith("CLI_CRITICAL :")
+        checks.update(named[:1] if has_conditional_severity else named)
+    return checks
+
+
+def test_whatever_doctor_calls_critical_has_an_alert():
+    directory = TOP / "tools/regfast/cluster"
+    alert_of = dict(re.findall(r'X\((\w+), "\w+", "(\w+)"', (directory / "findings.h").read_text()))
+    by_file = {source.name: critical_checks(source) for source in directory.glob("*.c") if source.name != "findings.c"}
+    about_registries = by_file.pop("check_registries.c")
+    about_members = {"HOLDS"}.union(*by_file.values())
+    assert about_members >= {"AGREEMENT", "GROUP_DOWN", "PANIC", "KEYS_LOST", "STUCK_MOVE"}
+    assert about_registries | about_members <= set(alert_of)
+    for check in about_members:
+        assert "severity: critical" in ALERTS[alert_of[check]], check
+
+
 def test_a_real_prometheus_runs_the_dashboard_and_the_rules(cluster):
     secure = cluster.secure()
     registry = cluster.registry(*secure.options, "-etcd", cluster.etcd().urls)

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""What drain, members and doctor say about a failing exclusive handover. The tests write the members' leases."""
+"""What drain, members, doctor and the metrics say about a failing exclusive handover. The tests write the members' leases."""
 
 import json
+import re
 import time
 
 import pytest
@@ -111,3 +112,20 @@ def test_doctor_names_the_cause_and_the_way_out(registry):
     publish(registry, "0.5", problem=STUCK, secret="none")
     delete(registry)
     assert not findings("0")
+
+
+KINDS = {"stuck_move": ("0.5", STUCK), "cannot_receive": ("joining", STUCK), "keys_lost": ("joining", LOST)}
+
+
+def test_the_gauge_counts_the_problems_of_running_members(registry):
+    def gauge():
+        text = registry.request("GET", "/metrics").body.decode()
+        return dict(re.findall(r'regfast_group_handover_problems{group="web",kind="(\w+)"} (\d+)', text))
+
+    zeros = dict.fromkeys(KINDS, "0")
+    assert gauge() == zeros
+    for kind, (status, problem) in KINDS.items():
+        publish(registry, status, problem=problem)
+        until(lambda: gauge() == zeros | {kind: "1"}, kind)
+    delete(registry)
+    until(lambda: gauge() == zeros, "a member that has left does not count")

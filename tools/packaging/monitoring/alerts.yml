@@ -217,6 +217,30 @@ groups:
           summary: 'Unhealthy members of {{ $labels.group }} own keys, because too few are healthy.'
           runbook: docs/operations/runbook.md#regfastgrouppanic
 
+      - alert: RegfastMoveStuck
+        expr: quantile by (job, group) (0.5, regfast_group_handover_problems{kind="stuck_move"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Keys of {{ $labels.group }} cannot reach their new owner. Do not stop the member that holds them.'
+          runbook: docs/operations/runbook.md#regfastmovestuck
+
+      # A member often stops soon after its loss, so one sample of one registry is enough.
+      - alert: RegfastKeysLost
+        expr: max by (job, group) (max_over_time(regfast_group_handover_problems{kind="keys_lost"}[10m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'A member of {{ $labels.group }} has dropped keys that nobody received.'
+          runbook: docs/operations/runbook.md#regfastkeyslost
+
+      - alert: RegfastMemberCannotJoin
+        expr: quantile by (job, group) (0.5, regfast_group_handover_problems{kind="cannot_receive"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A new member of {{ $labels.group }} cannot receive keys.'
+          runbook: docs/operations/runbook.md#regfastmembercannotjoin
+
       - alert: RegfastMemberCrashed
         expr: |
           quantile by (job, group, reason) (0.5,

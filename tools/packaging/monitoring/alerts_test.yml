@@ -390,6 +390,49 @@ tests:
         exp_samples:
           - {labels: '{alertname="RegfastGroupPanic",group="web"}', value: 1}
 
+  - name: a stuck move, whose repair one registry misses
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_group_handover_problems{job="regfast",instance="a",group="web",kind="stuck_move"}', values: 0 2 2 0}
+      - {series: 'regfast_group_handover_problems{job="regfast",instance="b",group="web",kind="stuck_move"}', values: 0 2 2 0}
+      - {series: 'regfast_group_handover_problems{job="regfast",instance="c",group="web",kind="stuck_move"}', values: 0 2 2 2}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="RegfastMoveStuck",group="web"}', value: 1}
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+
+  - name: a loss that only one scrape shows
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_group_handover_problems{job="regfast",instance="a",group="web",kind="keys_lost"}', values: 0 1 0x11}
+      - {series: 'regfast_group_handover_problems{job="regfast",instance="b",group="web",kind="keys_lost"}', values: 0x13}
+      - {series: 'regfast_group_handover_problems{job="regfast",instance="c",group="web",kind="keys_lost"}', values: 0x13}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m, exp_samples: []}
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="RegfastKeysLost",group="web"}', value: 1}
+      - {expr: *firing, eval_time: 12m, exp_samples: []}
+
+  - name: a new member that cannot receive keys
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_group_handover_problems{job="regfast",instance="a",group="web",kind="cannot_receive"}', values: 0 1x5 0}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="RegfastMemberCannotJoin",group="web"}', value: 1}
+      - {expr: *firing, eval_time: 7m, exp_samples: []}
+
   - name: a deployment
     interval: 1m
     input_series:

@@ -7,9 +7,9 @@
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/value/handover.h"
 #include "core/value/meta.h"
 #include "tools/regfast/query/api.h"
-#include "tools/regfast/query/handover.h"
 
 enum {
     POLL_MS = 200,
@@ -111,7 +111,7 @@ static int read_progress(const struct cli_options *options, const char *path,
         (void)snprintf(ret_progress->status, sizeof(ret_progress->status), "%s",
                        rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_KEY, ""));
         (void)snprintf(ret_progress->problem, sizeof(ret_progress->problem), "%s",
-                       rf_cli_field(json_object_get(member, "meta"), CLI_PROBLEM_KEY, ""));
+                       rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_PROBLEM_KEY, ""));
         ret_progress->instance = rf_cli_number(member, "instance");
         ret_progress->is_running = strcmp(state, "left") != 0 && strcmp(state, "failed") != 0;
         ret_progress->is_drained = strcmp(rf_cli_field(member, "reason", ""), "drained") == 0;
@@ -129,7 +129,7 @@ static bool holds_nothing(const struct progress *progress)
 /* Returns an exit code. An instance that is deleted with keys is listed as left, not as failed. */
 static int check_for_loss(const char *id, const struct progress *progress, json_int_t instance)
 {
-    if (rf_cli_handover_is_loss(progress->problem)) {
+    if (rf_handover_text_is_loss(rf_slice_text(progress->problem))) {
         return rf_cli_fail(-EIO, "%s has lost keys; it reports \"%s\"", RF_QUOTED(id),
                            progress->problem);
     }

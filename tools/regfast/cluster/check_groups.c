@@ -277,9 +277,9 @@ static void check_members(const struct scan *scan, const char *group,
 /* ---- the exclusive handover ---- */
 
 /* The member's id and its problem are to follow the finding's `problem`. */
-static struct cli_finding classify_problem(const struct regfast_member *member, const char *problem)
+static struct cli_finding finding_for(enum rf_handover_problem kind)
 {
-    if (rf_cli_handover_is_loss(problem)) {
+    if (kind == RF_HANDOVER_KEYS_LOST) {
         return (struct cli_finding){
             .severity = CLI_CRITICAL,
             .check = CLI_CHECK_KEYS_LOST,
@@ -287,7 +287,7 @@ static struct cli_finding classify_problem(const struct regfast_member *member, 
             .advice = "See the member's log, and restore the data if you keep it elsewhere. This "
                       "finding ends when the member stops, or holds its own keys again."};
     }
-    if (rf_cli_handover_is_joining(member)) {
+    if (kind == RF_HANDOVER_CANNOT_RECEIVE) {
         return (struct cli_finding){
             .severity = CLI_WARNING,
             .check = CLI_CHECK_CANNOT_RECEIVE,
@@ -308,11 +308,12 @@ static void check_handover(const struct scan *scan, const char *group,
 {
     for (size_t i = 0, reported = 0; i < list->count && reported < FINDINGS_PER_TOPIC_MAX; i++) {
         const struct regfast_member *member = list->members[i];
-        const char *problem = rf_cli_handover_problem(member);
-        if (problem == NULL) {
+        const enum rf_handover_problem kind = rf_cli_handover_problem_kind(member);
+        if (kind == RF_HANDOVER_NO_PROBLEM) {
             continue;
         }
-        struct cli_finding finding = classify_problem(member, problem);
+        const char *problem = rf_cli_handover_problem(member);
+        struct cli_finding finding = finding_for(kind);
         finding.member = member->id;
         finding.problem = CLI_TEXT("%s: '%s' reports \"%s\"", finding.problem, member->id, problem);
         report(scan, group, finding);

@@ -13,53 +13,54 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
 /*
  * X(constant, name in JSON, section of the runbook, whether it must last). Within a severity,
  * findings are printed in this order: causes before their effects. Members change all the time, so
- * a finding about one must last through all rounds.
+ * a finding about one must last through all rounds. A check that can be critical needs an alert,
+ * whose name is that of its section.
  */
-#define CLI_CHECKS(X)                                                   \
-    X(REACHABLE, "reachable", "RegfastRegistryDown", false)             \
-    X(CERTIFICATE, "certificate", "RegfastCertificateExpires", false)   \
-    X(MAJORITY, "majority", "RegfastNoMajority", false)                 \
-    X(SOURCE, "source", "RegfastSourceAway", false)                     \
-    X(HOLDS, "lease_holds", "RegfastMembersSilent", false)              \
-    X(SOURCES, "sources", "RegfastRegistriesDisagree", false)           \
-    X(PLACEMENT, "placement", "RegfastRegistriesDisagree", false)       \
-    X(AGREEMENT, "agreement", "RegfastRegistriesDisagree", true)        \
-    X(GROUP_DOWN, "group_down", "RegfastGroupDown", true)               \
-    X(PANIC, "panic", "RegfastGroupPanic", true)                        \
-    X(PORTS, "ports", "RegfastRegistryDown", false)                     \
-    X(PEER_STREAMS, "peer_streams", "RegfastPeerStreamMissing", false)  \
-    X(UDP, "udp", "RegfastUdpBlocked", false)                           \
-    X(CLUSTER_SIZE, "cluster_size", "RegfastClusterTooSmall", false)    \
-    X(RELOAD, "reload", "RegfastReloadFailed", false)                   \
-    X(TOKENS, "tokens", "RegfastTokensDiffer", false)                   \
-    X(DATA_DIR, "data_dir", "RegfastDataDirFailing", false)             \
-    X(DESCRIPTORS, "descriptors", "RegfastConnectionsNearLimit", false) \
-    X(MEMORY, "memory", "RegfastMemoryShortage", false)                 \
-    X(RING_MEMORY, "ring_memory", "RegfastRingsEvicted", false)         \
-    X(CLOCK, "clock", "RegfastClockSkew", false)                        \
-    X(HOST_PROBES, "host_probes", NULL, false)                          \
-    X(UNPROVEN_HOSTS, "unproven_hosts", NULL, true)                     \
-    X(HOST_TIMEOUT, "host_timeout", NULL, true)                         \
-    X(DISPLACED, "displaced_members", "RegfastMembersRefused", false)   \
-    X(MALFORMED, "malformed_objects", "RegfastMembersRefused", false)   \
-    X(FENCING_TOKEN, "fencing_token", "RegfastSourceAway", true)        \
-    X(KEYS_LOST, "keys_lost", NULL, true)                               \
-    X(CANNOT_RECEIVE, "cannot_receive", NULL, true)                     \
-    X(STUCK_MOVE, "stuck_move", NULL, true)                             \
-    X(UNREACHABLE, "unreachable_member", NULL, true)                    \
-    X(FAILED, "failed_members", "RegfastMembersFailed", true)           \
-    X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)  \
-    X(DRAINED, "drained_members", "RegfastDrainForgotten", true)        \
-    X(LOOPBACK, "loopback_members", NULL, true)                         \
-    X(HANDOVER_SECRET, "handover_secret", NULL, true)                   \
-    X(SHARES, "shares", "RegfastSharesUneven", true)                    \
-    X(LOAD, "load", NULL, true)                                         \
-    X(PINS, "pins", NULL, true)                                         \
-    X(ZONES, "zones", NULL, true)                                       \
-    X(EMPTY, "empty_group", "RegfastRequestsFailing", true)             \
-    X(VERSIONS, "versions", "RegfastVersionsDiffer", false)             \
-    X(NAMES, "certificate_names", NULL, false)                          \
-    X(GRANTS, "grants", NULL, false)                                    \
+#define CLI_CHECKS(X)                                                    \
+    X(REACHABLE, "reachable", "RegfastRegistryDown", false)              \
+    X(CERTIFICATE, "certificate", "RegfastCertificateExpires", false)    \
+    X(MAJORITY, "majority", "RegfastNoMajority", false)                  \
+    X(SOURCE, "source", "RegfastSourceAway", false)                      \
+    X(HOLDS, "lease_holds", "RegfastMembersSilent", false)               \
+    X(SOURCES, "sources", "RegfastRegistriesDisagree", false)            \
+    X(PLACEMENT, "placement", "RegfastRegistriesDisagree", false)        \
+    X(AGREEMENT, "agreement", "RegfastRegistriesDisagree", true)         \
+    X(GROUP_DOWN, "group_down", "RegfastGroupDown", true)                \
+    X(PANIC, "panic", "RegfastGroupPanic", true)                         \
+    X(PORTS, "ports", "RegfastRegistryDown", false)                      \
+    X(PEER_STREAMS, "peer_streams", "RegfastPeerStreamMissing", false)   \
+    X(UDP, "udp", "RegfastUdpBlocked", false)                            \
+    X(CLUSTER_SIZE, "cluster_size", "RegfastClusterTooSmall", false)     \
+    X(RELOAD, "reload", "RegfastReloadFailed", false)                    \
+    X(TOKENS, "tokens", "RegfastTokensDiffer", false)                    \
+    X(DATA_DIR, "data_dir", "RegfastDataDirFailing", false)              \
+    X(DESCRIPTORS, "descriptors", "RegfastConnectionsNearLimit", false)  \
+    X(MEMORY, "memory", "RegfastMemoryShortage", false)                  \
+    X(RING_MEMORY, "ring_memory", "RegfastRingsEvicted", false)          \
+    X(CLOCK, "clock", "RegfastClockSkew", false)                         \
+    X(HOST_PROBES, "host_probes", NULL, false)                           \
+    X(UNPROVEN_HOSTS, "unproven_hosts", NULL, true)                      \
+    X(HOST_TIMEOUT, "host_timeout", NULL, true)                          \
+    X(DISPLACED, "displaced_members", "RegfastMembersRefused", false)    \
+    X(MALFORMED, "malformed_objects", "RegfastMembersRefused", false)    \
+    X(FENCING_TOKEN, "fencing_token", "RegfastSourceAway", true)         \
+    X(KEYS_LOST, "keys_lost", "RegfastKeysLost", true)                   \
+    X(CANNOT_RECEIVE, "cannot_receive", "RegfastMemberCannotJoin", true) \
+    X(STUCK_MOVE, "stuck_move", "RegfastMoveStuck", true)                \
+    X(UNREACHABLE, "unreachable_member", NULL, true)                     \
+    X(FAILED, "failed_members", "RegfastMembersFailed", true)            \
+    X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)   \
+    X(DRAINED, "drained_members", "RegfastDrainForgotten", true)         \
+    X(LOOPBACK, "loopback_members", NULL, true)                          \
+    X(HANDOVER_SECRET, "handover_secret", NULL, true)                    \
+    X(SHARES, "shares", "RegfastSharesUneven", true)                     \
+    X(LOAD, "load", NULL, true)                                          \
+    X(PINS, "pins", NULL, true)                                          \
+    X(ZONES, "zones", NULL, true)                                        \
+    X(EMPTY, "empty_group", "RegfastRequestsFailing", true)              \
+    X(VERSIONS, "versions", "RegfastVersionsDiffer", false)              \
+    X(NAMES, "certificate_names", NULL, false)                           \
+    X(GRANTS, "grants", NULL, false)                                     \
     X(COVERAGE, "coverage", NULL, false)
 
 #define CLI_CHECK_CONSTANT(constant, name, runbook, must_last) CLI_CHECK_##constant,

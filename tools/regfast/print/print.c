@@ -125,6 +125,25 @@ static void set_field(json_t *object, const struct rf_member *member, const stru
     }
 }
 
+struct rf_member rf_cli_with_meta(const struct regfast_member *member, char meta[RF_META_TEXT_SIZE])
+{
+    struct rf_member whole = rf_member_from_public(member);
+    char *at = meta;
+    for (size_t i = 0; i < member->meta_count; i++) {
+        at = stpcpy(stpcpy(at, member->meta[i].key), "="); /* the library has checked the size */
+        at = stpcpy(stpcpy(at, member->meta[i].value), "\n");
+    }
+    whole.meta = at == meta ? NULL : meta;
+    return whole;
+}
+
+enum rf_handover_problem rf_cli_handover_problem_kind(const struct regfast_member *member)
+{
+    char meta[RF_META_TEXT_SIZE];
+    const struct rf_member whole = rf_cli_with_meta(member, meta);
+    return rf_member_handover_problem(&whole);
+}
+
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
     json_t *object = json_pack("{s:o, s:o, s:I, s:o*, s:s, s:s, s:b}", "id",

@@ -4,25 +4,13 @@
  */
 #include "tools/regfast/query/handover.h"
 
-#include <string.h>
-
 #include "core/base/text.h"
 #include "core/value/meta.h"
 #include "tools/regfast/query/listing.h"
 
 const char *rf_cli_handover_problem(const struct regfast_member *member)
 {
-    return rf_cli_current_meta(member, CLI_PROBLEM_KEY);
-}
-
-bool rf_cli_handover_is_loss(const char *problem)
-{
-    return strncmp(problem, "lost:", strlen("lost:")) == 0;
-}
-
-bool rf_cli_handover_is_joining(const struct regfast_member *member)
-{
-    return rf_text_is_equal(rf_cli_current_meta(member, RF_HANDOVER_KEY), RF_HANDOVER_JOINING);
+    return rf_cli_current_meta(member, RF_HANDOVER_PROBLEM_KEY);
 }
 
 bool rf_cli_handover_lacks_secret(const struct regfast_member *member)

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/c/replica/member_list.h"
 #include "core/balance/load.h"
 #include "core/value/meta.h"
 #include "tools/common/terminal.h"
@@ -25,23 +24,10 @@ enum cli_rank rf_cli_rank(const struct regfast_member *member)
     }
 }
 
-/* The member with its metadata, which is written to `meta`. */
-static struct rf_member with_meta(const struct regfast_member *member, char meta[RF_META_TEXT_SIZE])
-{
-    struct rf_member whole = rf_member_from_public(member);
-    char *at = meta;
-    for (size_t i = 0; i < member->meta_count; i++) {
-        at = stpcpy(stpcpy(at, member->meta[i].key), "="); /* the library has checked the size */
-        at = stpcpy(stpcpy(at, member->meta[i].value), "\n");
-    }
-    whole.meta = at == meta ? NULL : meta;
-    return whole;
-}
-
 bool rf_cli_matches(const struct rf_member_filter *filter, const struct regfast_member *member)
 {
     char meta[RF_META_TEXT_SIZE];
-    const struct rf_member whole = with_meta(member, meta);
+    const struct rf_member whole = rf_cli_with_meta(member, meta);
     return rf_member_filter_matches(filter, &whole);
 }
 
@@ -61,7 +47,7 @@ const char *rf_cli_current_meta(const struct regfast_member *member, const char 
 bool rf_cli_takes_part(const struct regfast_member *member)
 {
     char meta[RF_META_TEXT_SIZE];
-    const struct rf_member whole = with_meta(member, meta);
+    const struct rf_member whole = rf_cli_with_meta(member, meta);
     return rf_load_takes_part(&whole);
 }
 
