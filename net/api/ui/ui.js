@@ -40,8 +40,18 @@ function sectionOf({ state, health, in_ring, reason }) {
 
 const hasDeparted = ({ state }) => state === "failed" || state === "left";
 
-const PROBLEM_KEY = "exclusive-problem";
-const hasHandoverProblem = (member) => !hasDeparted(member) && PROBLEM_KEY in member.meta;
+// By a member's `handover_problem`. In the list of groups, the same names count those members.
+const HANDOVER_PROBLEMS = {
+  keys_lost: { label: "keys lost", title: "Keys were lost", wayOut: "See the member's log, and restore the data if you keep it elsewhere." },
+  stuck_move: {
+    label: "stuck move", title: "A move is stuck",
+    wayOut: "Do not stop the keys' holder. Repair the cause, undrain the holder, pin the keys to it, or drain the receiver.",
+  },
+  cannot_receive: { label: "cannot join", title: "Cannot receive keys", wayOut: "Repair the cause, or stop this member. Keep the others running." },
+};
+const HANDOVER_LABEL = /^exclusive-(handover|problem|secret|version)=/;
+const hasHandoverProblem = (member) => Boolean(member.handover_problem);
+const handoverProblemsOf = (group) => Object.keys(HANDOVER_PROBLEMS).filter((kind) => group[kind]);
 
 // The reasons of the history: [text, tone].
 const CHANGES = {
@@ -210,10 +220,11 @@ const isRefusal = ({ code }) => code === "unauthenticated" || code === "permissi
 const groups = () => data.catalog?.groups ?? [];
 const isDown = (group) => group.panic
   || (!group.in_ring && (group.unhealthy + group.failed > 0 || drains().some((drain) => drain.group === group.name)));
-const isTroubled = (group) => isDown(group) || group.unhealthy + group.failed > 0;
+const isTroubled = (group) => isDown(group) || group.unhealthy + group.failed > 0 || handoverProblemsOf(group).length > 0;
 
 function sortGroups() {
-  const rankOf = (group) => [isDown(group), group.unhealthy, group.failed, group.name !== REGISTRY_GROUP, true].findIndex(Boolean);
+  const rankOf = (group) =>
+    [isDown(group), handoverProblemsOf(group).length, group.unhealthy, group.failed, group.name !== REGISTRY_GROUP, true].findIndex(Boolean);
   const ranks = new Map(groups().map((group) => [group, rankOf(group)]));
   groups().sort((a, b) => ranks.get(a) - ranks.get(b) || naturally(a.name, b.name));
 }
@@ -425,22 +436,25 @@ function loadNote(member) {
   return facts.length && note(facts.join(" · "));
 }
 
-// Returns [title, way out].
-function classifyProblem(meta) {
-  if (meta[PROBLEM_KEY].startsWith("lost:")) return ["Keys were lost", "See the member's log, and restore the data if you keep it elsewhere."];
-  if (meta["exclusive-handover"] === "joining") return ["Cannot receive keys", "Repair the cause, or stop this member. Keep the others running."];
-  return ["A move is stuck", "Do not stop the keys' holder. Repair the cause, undrain the holder, pin the keys to it, or drain the receiver."];
+// The labels of the handover are shown in words.
+function metaNote(member) {
+  const texts = metaTexts(member.meta).filter((text) => !HANDOVER_LABEL.test(text));
+  const pendingShare = Number(member.meta["exclusive-handover"]);
+  if (pendingShare > 0) texts.push(`${percent(pendingShare)} of all keys to hand over`);
+  if (member.meta["exclusive-handover"] === "empty") texts.push("holds no keys");
+  if (member.meta["exclusive-secret"] === "none") texts.push("no handover secret");
+  return texts.length && html("p", { class: "meta" }, texts.map(name));
 }
 
 function handoverNote(member) {
   if (!hasHandoverProblem(member)) return false;
-  const [title, wayOut] = classifyProblem(member.meta);
+  const { title, wayOut } = HANDOVER_PROBLEMS[member.handover_problem];
   return html("div", { class: "handover" },
-    note(html("span", { class: "failed" }, title, " · ", name(member.meta[PROBLEM_KEY]))), note(wayOut));
+    note(html("span", { class: "failed" }, title, " · ", name(member.meta["exclusive-problem"]))), note(wayOut));
 }
 
 function memberRow(member) {
-  const { id, addr, in_ring, weight, next_weight, marked_weight, share, since, source, meta } = member;
+  const { id, addr, in_ring, weight, next_weight, marked_weight, share, since, source } = member;
   const next = next_weight === undefined ? "" : `, next\u00a0${next_weight}`;
   const target = { group: data.group.name, id };
   const isDrained = sectionOf(member) === "drained" || hasMark("drain", target.group, id);
@@ -451,7 +465,7 @@ function memberRow(member) {
     handoverNote(member),
     loadBar(member),
     loadNote(member),
-    Object.keys(meta).length && html("p", { class: "meta" }, metaTexts(meta).map(name))],
+    metaNote(member)],
   html("p", { class: "actions" }, in_ring && [html("span", {}, percent(share)),
     button("simulate", id, text, { class: style, "aria-label": `${text}: ${id}` })],
   view.member && !hasDeparted(member) && markButton({ kind: "weight", ...target, weight: marked_weight ?? weight }, false),
@@ -581,7 +595,8 @@ const sourceWarning = ({ name, state, error }) =>
 
 function groupLink(group) {
   const drained = drains().filter((drain) => drain.group === group.name).length;
-  const faults = [isDown(group) && (group.panic ? "panic" : "no owner"), group.unhealthy && `${group.unhealthy}\u00a0unhealthy`, group.failed && `${group.failed}\u00a0failed`];
+  const faults = [isDown(group) && (group.panic ? "panic" : "no owner"), ...handoverProblemsOf(group).map((kind) => HANDOVER_PROBLEMS[kind].label),
+    group.unhealthy && `${group.unhealthy}\u00a0unhealthy`, group.failed && `${group.failed}\u00a0failed`];
   const node = link({ group: group.name }, bold(name(group.name)),
     note(`${group.in_ring} in ring`, group.cluster_state !== "current" && ` · ${group.cluster_state}`,
       ...faults.map((text) => text && [" · ", html("span", { class: "failed" }, text)]), drained && ` · ${drained}\u00a0drained`));
@@ -652,18 +667,29 @@ function outageRow(group) {
     note(group.panic ? "Unhealthy members have keys." : group.isLost ? "All its members have failed, so lookups fail." : "No member has keys, so lookups fail.")]);
 }
 
+function handoverRow({ group, kind }) {
+  return row([bold(link({ group: group.name }, name(group.name))), " ", badge("bad", HANDOVER_PROBLEMS[kind].label),
+    note(`Reported by ${counted(group[kind], "member")}. Open the group for the cause and the remedy.`)]);
+}
+
+function anyProblemRow(item) {
+  if (item.kind) return handoverRow(item);
+  return item.id ? problemRow(item) : outageRow(item);
+}
+
 function drawProblems() {
   const members = [...data.problems].flatMap(([group, { members }]) => (members ?? []).map((member) => ({ ...member, group })))
     .filter((member) => member.state !== "draining" || hasHandoverProblem(member)) // a draining member's check is expected to fail
     .sort((a, b) => hasDeparted(a) - hasDeparted(b) || inOrder(a, b));
   const lost = (data.status?.lost_groups ?? []).map((name) => ({ name, isLost: true }));
-  const items = [...groups().filter(isDown), ...lost, ...members];
+  const handovers = groups().flatMap((group) => handoverProblemsOf(group).map((kind) => ({ group, kind })));
+  const items = [...groups().filter(isDown), ...lost, ...handovers, ...members];
   const troubled = groups().filter(isTroubled);
   const totals = ["unhealthy", "failed"].map((state) => [troubled.reduce((sum, group) => sum + group[state], 0), state]);
   $("problems-card").hidden = !items.length;
   fill("problems-summary", [...totals.filter(([count]) => count).map((total) => total.join(" ")), counted(troubled.length + lost.length, "group")].join(" · "),
     troubled.length > PROBLEM_GROUPS_MAX && `, of which the worst ${PROBLEM_GROUPS_MAX} are shown`);
-  fill("problems", firstRows("problems", items, (item) => item.id ? problemRow(item) : outageRow(item)));
+  fill("problems", firstRows("problems", items, anyProblemRow));
 }
 
 const disabledCount = ({ disabled_points = "" }) => BigInt(`0x0${disabled_points}`).toString(2).replaceAll("0", "").length;

@@ -88,6 +88,10 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
         }
     }
     rf_v1_write_pins(out, member->pins);
+    const char *problem = rf_handover_problem_name(rf_member_handover_problem(member));
+    if (problem != NULL) {
+        rf_write_json(out, ",\"handover_problem\":", problem);
+    }
     write_meta(out, member->meta);
 }
 
@@ -434,6 +438,16 @@ static void write_state(struct rf_writer *out, enum rf_cluster_state state)
     rf_write_json(out, ",\"cluster_state\":", rf_cluster_state_name(state));
 }
 
+static void write_handover_problems(struct rf_writer *out, const struct rf_group *group)
+{
+    for (int problem = 0; problem < RF_HANDOVER_PROBLEMS_COUNT; problem++) {
+        const uint32_t count = group->handover_problem_counts[problem];
+        if (count > 0) {
+            rf_write_format(out, ",\"%s\":%u", rf_handover_problem_name(problem), count);
+        }
+    }
+}
+
 static void encode_groups(struct rf_writer *out, const struct rf_body_view *view)
 {
     const struct rf_catalog *catalog = view->catalog;
@@ -454,6 +468,7 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
                         group->state_counts[RF_MEMBER_FAILED], group->unhealthy_count);
         write_group_head(out, view, group);
         write_state(out, rf_catalog_state(catalog, group));
+        write_handover_problems(out, group);
         rf_write(out, "}");
     }
     rf_write(out, "]}\n");

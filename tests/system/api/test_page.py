@@ -123,15 +123,19 @@ class TestPage:
         for number in range(10):  # they would fill the first rows
             registry.write("PUT", f"/v1/groups/web/members/a{number}", {"addr": "h:80", "ttl": 600})
         self.open(registry)
-        for status, problem, title, way_out in (
-            ("0.25", "oversized: <b>an entry</b>", "A move is stuck", "undrain"),
-            ("empty", "lost: a1 has taken nothing", "Keys were lost", "restore"),
-            ("joining", "denied: a1 has another secret", "Cannot receive keys", "stop this member"),
+        for status, problem, title, way_out, mark in (
+            ("0.25", "oversized: <b>an entry</b>", "A move is stuck", "undrain", "stuck move"),
+            ("empty", "lost: a1 has taken nothing", "Keys were lost", "restore", "keys lost"),
+            ("joining", "denied: a1 has another secret", "Cannot receive keys", "stop this member", "cannot join"),
         ):
             lease = {"addr": "h:80", "ttl": 600, "meta": {"exclusive-handover": status, "exclusive-problem": problem}}
             registry.write("PUT", "/v1/groups/web/members/z", lease)
             self.see("#members .handover .failed", f"{title} · {problem}")
             self.see_part("#members .handover", way_out)
+            self.see("#problems .badge", mark)
+            self.see("#groups .failed", mark)
+            (members,) = self.browser.texts("#members")
+            assert members.count(problem) == 1 and "exclusive-" not in members
         registry.write(
             "PUT", "/v1/groups/web/members/z", lease | {"weight": 0, "healthy": False, "failure": "never_passed"}
         )

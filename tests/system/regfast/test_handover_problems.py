@@ -129,3 +129,12 @@ def test_the_gauge_counts_the_problems_of_running_members(registry):
         until(lambda: gauge() == zeros | {kind: "1"}, kind)
     delete(registry)
     until(lambda: gauge() == zeros, "a member that has left does not count")
+
+
+def test_lists_name_the_kind_of_a_problem(registry):
+    for kind, (status, problem) in KINDS.items():
+        publish(registry, status, problem=problem)
+        group = registry.get("/v1/groups")["groups"][-1]
+        assert {name: group[name] for name in KINDS if name in group} == {kind: 1}
+        for listing in registry.get("/v1/groups/web"), json.loads(registry.regfast("members", "web", "-json").stdout):
+            assert [member.get("handover_problem") for member in listing["members"]] == [kind, None]

@@ -165,6 +165,10 @@ json_t *rf_cli_json_member(const struct regfast_member *member)
         }
         (void)json_object_set_new(object, "pins", pins);
     }
+    const char *problem = rf_handover_problem_name(rf_cli_handover_problem_kind(member));
+    if (problem != NULL) {
+        (void)json_object_set_new(object, "handover_problem", json_string(problem));
+    }
     json_t *meta = json_object();
     for (size_t i = 0; i < member->meta_count; i++) {
         (void)json_object_set_new(meta, member->meta[i].key,
