@@ -8,6 +8,7 @@
 
 #include "core/base/text.h"
 #include "core/encoding/address.h"
+#include "core/value/handover.h"
 
 /* A tombstone (the record of a DELETE) is retained for this extra time, so that it also rejects a
  * PUT that was still in transit during the DELETE. */
@@ -155,8 +156,10 @@ static void set_reason(struct rf_lease *lease, const struct rf_lease_facts *fact
     } else if (facts->listed != NULL && facts->listed->member.instance < member->instance) {
         member->reason = RF_REASON_REPLACED;
     } else {
-        member->reason =
-            before != NULL && before->is_unhealthy ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
+        /* A joining member is unhealthy during its trial, although nothing has failed. */
+        const bool has_recovered =
+            before != NULL && before->is_unhealthy && !rf_member_is_joining(before);
+        member->reason = has_recovered ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
     }
 }
 

@@ -36,3 +36,8 @@ enum rf_handover_problem rf_member_handover_problem(const struct rf_member *memb
     }
     return has_joining_status(member) ? RF_HANDOVER_CANNOT_RECEIVE : RF_HANDOVER_STUCK_MOVE;
 }
+
+bool rf_member_is_joining(const struct rf_member *member)
+{
+    return member->reason == RF_REASON_DRAINING && has_joining_status(member);
+}

@@ -27,4 +27,9 @@ bool rf_handover_text_is_loss(struct rf_slice text);
 /* A member that has left or failed has no problem, whatever it published last. */
 enum rf_handover_problem rf_member_handover_problem(const struct rf_member *member);
 
+/* Whether an exclusive member waits for its first keys. Its state in the APIs is "draining",
+ * because it has the weight 0, but people are shown "joining". An operator's drain takes
+ * precedence. */
+bool rf_member_is_joining(const struct rf_member *member);
+
 #endif

@@ -14,6 +14,7 @@
 #include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/security/tokens.h"
+#include "core/value/handover.h"
 
 enum { SCAN_MAX = 10000 }; /* bounds the time for which a reader holds the lock */
 
@@ -238,6 +239,11 @@ static bool is_running(const struct rf_member *member)
     return member != NULL && rf_member_state_is_running(member->state);
 }
 
+static const char *own_reason_of(const struct rf_member *member)
+{
+    return rf_member_is_joining(member) ? "joining" : rf_member_reason_name(member->reason);
+}
+
 /* Either member may be NULL. Returns NULL for a change that is not worth an entry. */
 static const char *reason_of(const struct rf_member *before, const struct rf_member *after)
 {
@@ -248,7 +254,7 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
         return "removed";
     }
     if (!is_running(before) || !is_running(after)) {
-        return rf_member_reason_name(after->reason);
+        return own_reason_of(after);
     }
     if ((before->reason == RF_REASON_DRAINED) != (after->reason == RF_REASON_DRAINED)) {
         return after->reason == RF_REASON_DRAINED ? "drained" : "undrained";
@@ -259,13 +265,16 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
         return "replaced";
     }
     if (before->is_unhealthy != after->is_unhealthy) {
+        if (rf_member_is_joining(before)) {
+            return own_reason_of(after);
+        }
         return after->is_unhealthy                          ? "check_failed"
                : before->failure == RF_FAILURE_NEVER_PASSED ? "check_passed"
                                                             : "recovered";
     }
     if (before->state != after->state ||
         (before->reason != after->reason && after->reason == RF_REASON_CHECK_FAILED)) {
-        return rf_member_reason_name(after->reason);
+        return own_reason_of(after);
     }
     if (before->in_panic != after->in_panic) {
         return after->in_panic ? "panic" : "panic_ended";

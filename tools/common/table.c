@@ -120,7 +120,8 @@ static const char *colour_of(enum rf_column_kind kind, const char *cell)
         const char *colour;
     } states[] = {{"alive", "\x1b[32m"}, {"agrees", "\x1b[32m"}, {"left", "\x1b[2m"},
                   {"failed", red},       {"differs", red},       {"no answer", red},
-                  {"leaving", yellow},   {"draining", yellow},   {"unhealthy", red}};
+                  {"leaving", yellow},   {"draining", yellow},   {"joining", yellow},
+                  {"unhealthy", red}};
     if (kind == RF_FAULTS) {
         return strcmp(cell, "0") != 0 ? red : NULL;
     }

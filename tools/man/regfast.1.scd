@@ -59,6 +59,7 @@ In a pipe, lists are tab-separated and have no header.
 	Prints the members of a group. A member's share of the keys is proportional to its WEIGHT. STATE is one of:
 
 	```
+	  joining   waits for its first keys; -state and -json call it draining
 	  alive     running
 	  leaving   announced its leave, and still owns keys
 	  draining  finishing its work; owns no keys

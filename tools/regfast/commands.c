@@ -56,6 +56,7 @@ static const struct cli_command commands[] = {
         .summary = "list the members of a group",
         .help = "Prints the members of a group. A member's share of the keys is proportional to\n"
                 "its WEIGHT. STATE is one of:\n"
+                "  joining   waits for its first keys; -state and -json call it draining\n"
                 "  alive     running\n"
                 "  leaving   announced its leave, and still owns keys\n"
                 "  draining  finishing its work; owns no keys\n"

@@ -181,6 +181,12 @@ struct rf_member rf_cli_with_meta(const struct regfast_member *member,
                                   char meta[RF_META_TEXT_SIZE]);
 
 enum rf_handover_problem rf_cli_handover_problem_kind(const struct regfast_member *member);
+bool rf_cli_is_joining(const struct regfast_member *member);
+
+/* A member's state and reason for tables and messages. Unlike those in JSON, they can be "joining".
+ */
+const char *rf_cli_state(const struct regfast_member *member);
+const char *rf_cli_reason(const struct regfast_member *member);
 
 /* Adds one cell: on a terminal the age of a Unix time, such as "5m"; for a script the time. */
 void rf_cli_add_since(struct rf_table *table, uint64_t since_ms);

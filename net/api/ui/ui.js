@@ -26,13 +26,18 @@ const STATES = {
   failed: { tone: "bad", hint: "no keys" },
   drained: { tone: "warn", hint: "by an operator: no keys" },
   draining: { tone: "warn", hint: "runs, and has no keys" },
+  joining: { tone: "warn", hint: "waits for its first keys" },
   leaving: { tone: "warn", hint: "still has keys" },
   alive: { tone: "good" },
   left: { tone: "", hint: "no keys" },
 };
 
+const isJoining = ({ reason, meta }) => reason === "draining" && meta["exclusive-handover"] === "joining";
+
 // The entry of STATES under which a member is shown.
-function sectionOf({ state, health, in_ring, reason }) {
+function sectionOf(member) {
+  const { state, health, in_ring, reason } = member;
+  if (isJoining(member)) return "joining";
   if (state === "draining" && reason === "drained") return "drained";
   if (health === "healthy" || !["alive", "leaving"].includes(state)) return state;
   return in_ring ? "panic" : "unhealthy";
@@ -55,7 +60,7 @@ const handoverProblemsOf = (group) => Object.keys(HANDOVER_PROBLEMS).filter((kin
 
 // The reasons of the history: [text, tone].
 const CHANGES = {
-  registered: ["joined"], replaced: ["was replaced"], updated: ["changed its weight, zone or hash key"],
+  joining: ["is joining"], registered: ["joined"], replaced: ["was replaced"], updated: ["changed its weight, zone or hash key"],
   check_failed: ["is unhealthy", "bad"], check_passed: ["passed its first check"], recovered: ["is healthy"],
   panic: ["keeps its keys in panic mode", "bad"], panic_ended: ["is out of panic mode"],
   draining: ["is draining"], drained: ["was drained", "warn"], undrained: ["was undrained"],
@@ -411,7 +416,11 @@ function drawAnswer(out) {
 }
 
 const metaTexts = (meta) => Object.entries(meta).map(([key, value]) => `${key}=${value}`);
-const cause = ({ reason, output }) => [reason.replace("_", " "), output && ": ", output && name(output)];
+
+function cause(member) {
+  const reason = isJoining(member) ? "joining" : member.reason.replace("_", " ");
+  return member.output ? [reason, ": ", name(member.output)] : [reason];
+}
 
 // The limits are those of regfast doctor. The mean is a third of the bar.
 const LOAD_LOW = 0.25, LOAD_HIGH = 1.4, LOAD_MAX = 3;

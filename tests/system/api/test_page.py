@@ -140,6 +140,8 @@ class TestPage:
             "PUT", "/v1/groups/web/members/z", lease | {"weight": 0, "healthy": False, "failure": "never_passed"}
         )
         self.see_part("#problems", "Cannot receive keys")
+        self.see("#joining h3 .badge", "1 joining")
+        assert "draining" not in self.browser.texts("#members")[0]
         self.check("handover")
 
     def test_a_group_whose_members_have_all_failed_stays_a_problem(self):

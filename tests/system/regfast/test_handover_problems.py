@@ -138,3 +138,17 @@ def test_lists_name_the_kind_of_a_problem(registry):
         assert {name: group[name] for name in KINDS if name in group} == {kind: 1}
         for listing in registry.get("/v1/groups/web"), json.loads(registry.regfast("members", "web", "-json").stdout):
             assert [member.get("handover_problem") for member in listing["members"]] == [kind, None]
+
+
+def test_a_new_member_is_shown_as_joining_and_then_as_registered(registry):
+    def state_and_reason():
+        cells = registry.regfast("members", "web").stdout.splitlines()[0].split("\t")
+        return cells[3], cells[6]
+
+    on_trial = {"weight": 0, "healthy": False, "failure": "never_passed", "meta": {"exclusive-handover": "joining"}}
+    registry.write("PUT", PATH, {"addr": "holder.test:80", "ttl": 3600, "instance": INSTANCE} | on_trial)
+    assert state_and_reason() == ("joining", "joining")
+    assert registry.get(PATH)["state"] == "draining"
+    assert json.loads(registry.regfast("members", "web", "-json").stdout)["members"][0]["state"] == "draining"
+    publish(registry, "0")
+    assert state_and_reason() == ("alive", "registered")

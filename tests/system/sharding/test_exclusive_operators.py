@@ -39,3 +39,15 @@ def test_a_stuck_move_fires_an_alert_until_its_repair(cluster, new_group):
     print(f"results: it ended {time.monotonic() - repaired_at:.0f} s after the repair")
     counters.await_rest(*members)
     assert_no_loss(counters.finish())
+
+
+def test_new_members_are_joining_and_then_registered(new_group):
+    counters = new_group()
+    (registry,) = counters.registries
+    members = counters.start("founder") + counters.start("second")
+    counters.await_rest(*members)
+    for member in members:
+        rows = [line.split("\t") for line in registry.regfast("history", GROUP, member.id).stdout.splitlines()]
+        *earlier, last = [(row[3], row[5].split(":")[0]) for row in rows if row[1] == member.id]
+        assert set(earlier) == {("joining", "joining")} and last == ("alive", "registered")
+    assert "member_draining" not in registry.log() and "member_unhealthy" not in registry.log()

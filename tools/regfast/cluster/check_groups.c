@@ -212,10 +212,10 @@ static void report_members(const struct scan *scan, const char *group,
                     ? NULL
                     : rf_cli_text(command, "regfast undrain %s%s %s", dashes_for(group, member->id),
                                   CLI_WORD(group), CLI_WORD(member->id));
-            finding.problem = rf_cli_text(
-                problem, "%s: %zu of %zu, such as '%s' at %s (%s%s%s)", what, count, total,
-                member->id, member->addr, regfast_reason_name(member->reason),
-                member->output != NULL ? ": " : "", member->output != NULL ? member->output : "");
+            finding.problem = rf_cli_text(problem, "%s: %zu of %zu, such as '%s' at %s (%s%s%s)",
+                                          what, count, total, member->id, member->addr,
+                                          rf_cli_reason(member), member->output != NULL ? ": " : "",
+                                          member->output != NULL ? member->output : "");
             report(scan, group, finding);
             reported++;
         }

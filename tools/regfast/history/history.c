@@ -45,7 +45,8 @@ static void add_change(struct rf_table *table, const json_t *change)
     rf_table_add(table, "%s", rf_cli_field(change, "id", "-"));
     if (table->columns_count > NARROW_COLUMNS_COUNT) {
         rf_table_add(table, "%s", rf_cli_field(member, "addr", "-"));
-        rf_table_add(table, "%s", rf_cli_field(after, "state", "-"));
+        const bool is_joining = strcmp(rf_cli_field(change, "reason", ""), "joining") == 0;
+        rf_table_add(table, "%s", is_joining ? "joining" : rf_cli_field(after, "state", "-"));
     }
     rf_table_add(table, "%s",
                  !json_is_object(member)                           ? "-"

@@ -144,6 +144,23 @@ enum rf_handover_problem rf_cli_handover_problem_kind(const struct regfast_membe
     return rf_member_handover_problem(&whole);
 }
 
+bool rf_cli_is_joining(const struct regfast_member *member)
+{
+    char meta[RF_META_TEXT_SIZE];
+    const struct rf_member whole = rf_cli_with_meta(member, meta);
+    return rf_member_is_joining(&whole);
+}
+
+const char *rf_cli_state(const struct regfast_member *member)
+{
+    return rf_cli_is_joining(member) ? "joining" : regfast_member_state_name(member->state);
+}
+
+const char *rf_cli_reason(const struct regfast_member *member)
+{
+    return rf_cli_is_joining(member) ? "joining" : regfast_reason_name(member->reason);
+}
+
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
     json_t *object = json_pack("{s:o, s:o, s:I, s:o*, s:s, s:s, s:b}", "id",
@@ -184,7 +201,7 @@ void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *memb
     if (member->next_weight >= 0) {
         (void)snprintf(next, sizeof(next), ", next weight %d", member->next_weight);
     }
-    rf_table_add(table, "%s%s%s%s%s%s", regfast_reason_name(member->reason), next,
+    rf_table_add(table, "%s%s%s%s%s%s", rf_cli_reason(member), next,
                  member->marked_weight != 0 ? ", weight set" : "",
                  member->pins != NULL ? ", pins" : "", member->output != NULL ? ": " : "",
                  member->output != NULL ? member->output : "");

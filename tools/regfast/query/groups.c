@@ -276,7 +276,7 @@ static void add_members(struct rf_table *table, const struct entry *entry, enum 
         rf_table_add(table, "%s", is_tty && i > 0 ? "" : entry->group->name);
         rf_table_add(table, "%s", member->id);
         rf_table_add(table, "%s", member->addr);
-        rf_table_add(table, "%s", regfast_member_state_name(member->state));
+        rf_table_add(table, "%s", rf_cli_state(member));
         rf_table_add(table, "%s", rf_cli_health(member));
         add_cause(table, member);
     }

@@ -18,7 +18,7 @@ enum cli_rank rf_cli_rank(const struct regfast_member *member)
     case REGFAST_MEMBER_LEFT:
         return CLI_RANK_LEFT;
     case REGFAST_MEMBER_DRAINING:
-        return CLI_RANK_DRAINING;
+        return rf_cli_is_joining(member) ? CLI_RANK_JOINING : CLI_RANK_DRAINING;
     default:
         return member->health == REGFAST_UNHEALTHY ? CLI_RANK_UNHEALTHY : CLI_RANK_ALIVE;
     }
@@ -138,7 +138,8 @@ json_t *rf_cli_json_omitted(const struct cli_listing *listing)
 /* "7 unhealthy, 993 alive". Returns their sum. */
 static size_t format_counts(const size_t counts[CLI_RANKS_COUNT], char *text, size_t size)
 {
-    static const char *const names[] = {"unhealthy", "failed", "draining", "alive", "left"};
+    static const char *const names[] = {"unhealthy", "failed", "joining",
+                                        "draining",  "alive",  "left"};
     size_t sum = 0;
     size_t used = 0;
     for (size_t i = 0; i < CLI_RANKS_COUNT; i++) {

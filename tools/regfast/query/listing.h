@@ -11,6 +11,7 @@
 enum cli_rank {
     CLI_RANK_UNHEALTHY, /* and not draining, which explains a failing check */
     CLI_RANK_FAILED,
+    CLI_RANK_JOINING,
     CLI_RANK_DRAINING,
     CLI_RANK_ALIVE, /* or leaving */
     CLI_RANK_LEFT,

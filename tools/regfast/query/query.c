@@ -124,7 +124,7 @@ static int print_members(const struct regfast_member_list *list, const struct cl
         rf_table_add(&table, "%s", member->id);
         rf_table_add(&table, "%s", member->addr);
         rf_table_add(&table, "%" PRIu32, member->weight);
-        rf_table_add(&table, "%s", regfast_member_state_name(member->state));
+        rf_table_add(&table, "%s", rf_cli_state(member));
         rf_table_add(&table, "%s", rf_cli_health(member));
         rf_table_add(&table, "%s", member->in_ring ? "yes" : "no");
         rf_cli_add_reason(&table, member);

@@ -68,7 +68,7 @@ static void add_change(struct watcher *watcher, const char *change,
     rf_table_add(table, "%s", member->id);
     rf_table_add(table, "%s", member->addr);
     rf_table_add(table, "%" PRIu32, member->weight);
-    rf_table_add(table, "%s", regfast_member_state_name(member->state));
+    rf_table_add(table, "%s", rf_cli_state(member));
     rf_table_add(table, "%s", rf_cli_health(member));
     rf_table_add(table, "%s", member->in_ring ? "yes" : "no");
     if (table->columns_count > NARROW_COLUMNS_COUNT) {

@@ -123,7 +123,7 @@ static int check_present(const struct plan *plan, const char *id)
                            plan->ring.group, id,
                            rf_member_state_is_active((enum rf_member_state)member->state)
                                ? regfast_health_name(member->health)
-                               : regfast_member_state_name(member->state));
+                               : rf_cli_state(member));
     }
     return CLI_OK;
 }
