@@ -314,6 +314,13 @@ def test_an_address_that_the_certificate_lacks(cluster):
     assert cluster.ip in expect(registry, "notice certificate_names registry-1")[0]["problem"]
 
 
+def test_a_wrong_advertised_port_is_not_blamed_on_the_firewall(cluster):
+    a, _ = cluster.registries(2, *FAST)
+    cluster.registry(*FAST, "-advertise", f"127.0.0.1:{cluster.reserve_port()}", join=a)
+    advice = expect(a, "critical ports registry-3")[0]["advice"]
+    assert "-advertise" in advice and "firewall" not in advice
+
+
 def send_token(registry, connection):
     """A connection without a token would make room for doctor. Those beyond the limit fail."""
     client = registry.cluster.enter(contextlib.closing(http.client.HTTPConnection(registry.addr)))

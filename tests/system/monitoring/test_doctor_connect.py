@@ -31,6 +31,7 @@ def test_each_member_that_refuses_is_named_until_it_is_drained(cluster, registry
     assert doctor(registry, "-timeout", "20s") == []
     findings = doctor(registry, *PATIENT)
     assert unreachable(findings).keys() == {("web", "-b"), ("web", "c")}
+    assert "listens" in findings[0]["advice"] and "firewall" not in findings[0]["advice"]
 
     listener.setblocking(False)
     assert cluster.enter(listener.accept()[0]).recv(1) == b""
@@ -86,5 +87,6 @@ def test_silent_members_are_tried_together_and_for_a_limited_time(cluster):
     findings = json.loads(result.stdout)["findings"]
     named = unreachable(findings)
     assert len(named) >= 256 and all("timed out" in problem for problem in named.values())
+    assert all("firewall" in one["advice"] for one in findings if one["check"] == "unreachable_member")
     assert len(named) + int(re.search(r"(\d+) members were not tried", result.stdout)[1]) == count
     assert_in_time(elapsed, 20)

@@ -34,6 +34,7 @@ struct cli_target {
     char *addr;
     bool was_tried;
     char *failure; /* NULL: none */
+    int failure_code;
 };
 
 struct attempts {
@@ -130,6 +131,7 @@ static void *run_attempts(void *context)
         struct rf_error err = {0};
         const int code = try_member(target->addr, attempts->timeout_ms, &err);
         target->was_tried = code != -EMFILE && code != -ENFILE;
+        target->failure_code = code;
         target->failure = code < 0 ? rf_strdup(err.text) : NULL;
     }
     return NULL;
@@ -157,15 +159,31 @@ static void run_in_parallel(struct attempts *attempts)
 
 /* ---- reporting ---- */
 
-static void report_unreachable(const struct cli_target *target, const char *failure,
+static const char *remedy_for(int failure_code)
+{
+    switch (failure_code) {
+    case -ECONNREFUSED:
+        return "Check that it listens on that address and port";
+    case -ETIMEDOUT:
+    case -EHOSTUNREACH:
+    case -EACCES:
+    case -EPERM:
+        return "Check that its host has that address, and that no firewall blocks it";
+    default:
+        return "Check that its address is right, and that this host can resolve and route it";
+    }
+}
+
+/* `tried` is the target with the same address for which the attempt was made. */
+static void report_unreachable(const struct cli_target *target, const struct cli_target *tried,
                                struct cli_findings *findings)
 {
     struct cli_finding finding = finding_about(target->group, target->id);
     finding.problem =
         CLI_TEXT("Group '%s' gives keys to '%s' at %s, which this host cannot reach: %s.",
-                 target->group, target->id, target->addr, failure);
-    finding.advice = "Check that it listens on that address, and that no firewall blocks it. If "
-                     "its clients cannot reach it either, drain it meanwhile.";
+                 target->group, target->id, target->addr, tried->failure);
+    finding.advice = CLI_TEXT("%s. If its clients cannot reach it either, drain it meanwhile.",
+                              remedy_for(tried->failure_code));
     finding.command =
         CLI_TEXT("regfast drain -- %s %s", CLI_WORD(target->group), CLI_WORD(target->id));
     rf_cli_findings_add(findings, finding);
@@ -183,7 +201,7 @@ static bool report(const struct cli_targets *targets, struct cli_findings *findi
         if (!first->was_tried) {
             untried_count++;
         } else if (first->failure != NULL) {
-            report_unreachable(&targets->items[i], first->failure, findings);
+            report_unreachable(&targets->items[i], first, findings);
         }
     }
     if (untried_count == 0) {

@@ -5,6 +5,7 @@
  * Gossip ports are judged by what the registries report about one another. A probe from here would
  * test the wrong path: firewalls rightly keep an operator's host away from those ports.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -102,6 +103,12 @@ static void check_client_port(const struct round *round, const struct cli_regist
                "descriptors (accept_paused in its log), it is overloaded, or the network loses "
                "packets.",
                WARNINGS);
+    } else if (strstr(registry->error, rf_strerror(-ECONNREFUSED)) != NULL) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
+               CLI_TEXT("It runs, since the others hear it, but probably does not listen at %s. "
+                        "Compare its -addr with its -advertise.",
+                        registry->addr),
+               "ss -ltn");
     } else {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
                CLI_TEXT("It runs, since the others hear it. Possible causes: its -addr or "
