@@ -41,7 +41,9 @@
  * Threads: Use a client or a registration from one thread at a time, unless the client has the
  * option `background`. Different clients are independent. The library does not print, install
  * signal handlers or exit. Its only global state is the lists of registrations and watches, which
- * it needs after a fork.
+ * it needs after a fork. No function is a cancellation point: pthread_cancel(3) takes effect at the
+ * thread's next cancellation point after the call has returned. So call pthread_testcancel(3) in a
+ * loop that calls only this library. Asynchronous cancellation is not supported.
  * Fork: A forked child may use a client without `background`, which then gets its own connection.
  * The child may close all inherited descriptors, as a daemon does. Watches, readers, trackers,
  * registrations and `background` clients stay with the parent: in the child their functions fail

@@ -5,10 +5,12 @@
 #include <unistd.h>
 
 #include "core/base/assert.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 
 uint64_t rf_random_seed(void)
 {
+    RF_DEFER_CANCELLATION();
     uint64_t seed;
     if (getrandom(&seed, sizeof(seed), GRND_NONBLOCK) != (ssize_t)sizeof(seed)) {
         /* Early in boot the entropy pool is not ready. Use the clock, ASLR and the pid. */

@@ -9,6 +9,7 @@
 
 #include "client/c/calls/request.h"
 #include "client/c/replica/member_list.h"
+#include "core/base/cancellation.h"
 #include "core/base/text.h"
 #include "core/catalog/catalog.h"
 
@@ -234,6 +235,7 @@ static void *make_members(const struct pages *pages)
 int regfast_members(struct regfast_client *client, const char *group,
                     struct regfast_member_list **ret_list, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     static const struct kind kind = {decode_members, make_members, "members"};
     struct rf_request request = {
         .op = RF_WIRE_MEMBERS, .client = client, .ret = ret_list, .group = group};
@@ -301,6 +303,7 @@ static void *make_groups(const struct pages *pages)
 int regfast_groups(struct regfast_client *client, struct regfast_group_list **ret_list,
                    char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     static const struct kind kind = {decode_groups, make_groups, "groups"};
     struct rf_request request = {.op = RF_WIRE_GROUPS, .client = client, .ret = ret_list};
     void *list = NULL;
@@ -363,6 +366,7 @@ static int take_info(struct rf_call *call, const uint8_t *payload, size_t size,
 int regfast_info(struct regfast_client *client, struct regfast_info_list **ret_list, char *errbuf,
                  size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_request request = {.op = RF_WIRE_INFO, .client = client, .ret = ret_list};
     struct info_call info = {.call.take = take_info};
     int code = rf_request_do(&request, &info.call, errbuf, errbuf_size);

@@ -6,6 +6,7 @@
 
 #include "client/c/calls/match.h"
 #include "core/base/assert.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 
 static void copy_name(char name[REGFAST_NAME_SIZE], struct rf_slice bytes)
@@ -40,6 +41,7 @@ int regfast_match(struct regfast_client *client, const char *group, const void *
                   size_t key_size, struct regfast_owner *ret_owner, char *errbuf,
                   size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_request request = {.op = RF_WIRE_MATCH,
                                  .client = client,
                                  .ret = ret_owner,
@@ -66,6 +68,7 @@ int regfast_match_with(struct regfast_client *client, const char *group, const v
                        size_t key_size, const struct regfast_match_options *options,
                        struct regfast_choice *ret_choice, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_request request = {.op = RF_WIRE_MATCH_WITH,
                                  .client = client,
                                  .ret = ret_choice,
@@ -101,6 +104,7 @@ int regfast_match_many(struct regfast_client *client, const char *group,
                        const struct regfast_key *keys, size_t keys_count,
                        struct regfast_owner *ret_owners, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     struct rf_request request = {.op = RF_WIRE_MATCH_MANY,
                                  .client = client,
@@ -145,6 +149,7 @@ int regfast_owners(struct regfast_client *client, const char *group, const void 
                    size_t key_size, size_t count, struct regfast_owner *ret_owners, char *errbuf,
                    size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     return find_owners(RF_WIRE_OWNERS, client, group, key, key_size, count, ret_owners, errbuf,
                        errbuf_size);
 }
@@ -153,6 +158,7 @@ int regfast_owners_across_zones(struct regfast_client *client, const char *group
                                 size_t key_size, size_t count, struct regfast_owner *ret_owners,
                                 char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     return find_owners(RF_WIRE_OWNERS_ACROSS_ZONES, client, group, key, key_size, count, ret_owners,
                        errbuf, errbuf_size);
 }
@@ -179,6 +185,7 @@ static int take_ping(struct rf_call *call, const uint8_t *payload, size_t size,
 int regfast_ping(struct regfast_client *client, uint64_t *ret_time_ns, char *errbuf,
                  size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct ping_call ping = {.call.take = take_ping};
     struct rf_request request = {
         .op = RF_WIRE_PING, .client = client, .ret = &ping, .key = {ping.sent, sizeof(ping.sent)}};

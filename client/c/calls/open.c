@@ -6,6 +6,7 @@
 #include "client/c/calls/match.h"
 #include "client/c/calls/open.h"
 #include "client/c/connection/watches.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
 
@@ -140,6 +141,7 @@ static int open_client(const char *registries, const struct regfast_options *opt
 int regfast_open(const char *registries, const struct regfast_options *options,
                  struct regfast_client **ret_client, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     const int code = ret_client == NULL ? rf_error_set(&err, -EINVAL, "ret_client is NULL")
                                         : open_client(registries, options, true, ret_client, &err);
@@ -155,6 +157,7 @@ int rf_client_open_plaintext(const char *registries, struct regfast_client **ret
 
 void regfast_close(struct regfast_client *client)
 {
+    RF_DEFER_CANCELLATION();
     if (client == NULL) {
         return;
     }

@@ -21,6 +21,7 @@
 #include "client/c/member/slow_start.h"
 #include "client/c/regfast.h"
 #include "client/c/replica/member_list.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 #include "core/base/error.h"
 #include "core/base/text.h"
@@ -79,6 +80,7 @@ static void state_set(void *context, enum rf_gossip_state gossip_state)
 
 int regfast_registration_state(struct regfast_registration *registration)
 {
+    RF_DEFER_CANCELLATION();
     const int code = check_handle(registration, NULL);
     if (code < 0) {
         return code;
@@ -174,6 +176,7 @@ static bool is_key(const void *key, size_t key_size)
 int regfast_acquire(struct regfast_registration *registration, const void *key, size_t key_size,
                     uint32_t timeout_ms, struct regfast_permit **ret_permit)
 {
+    RF_DEFER_CANCELLATION();
     if (!is_key(key, key_size)) {
         return -EINVAL;
     }
@@ -196,6 +199,7 @@ int regfast_exclusive_serves(struct regfast_registration *registration, const vo
 int regfast_receiver_new(struct regfast_registration *registration,
                          struct regfast_receiver **ret_receiver)
 {
+    RF_DEFER_CANCELLATION();
     const int code = check_exclusive(registration, ret_receiver);
     return code < 0 ? code : rf_exclusive_receiver_new(registration->exclusive, ret_receiver);
 }
@@ -262,6 +266,7 @@ static int registration_new(const struct regfast_register_options *options,
 
 void regfast_registration_free(struct regfast_registration *registration)
 {
+    RF_DEFER_CANCELLATION();
     if (check_handle(registration, NULL) == 0) {
         rf_runner_close(registration->runner);
         rf_reporter_free(registration->reporter);
@@ -345,6 +350,7 @@ int regfast_register(const struct regfast_register_options *options,
                      struct regfast_registration **ret_registration, char *errbuf,
                      size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     struct regfast_register_options known = {0};
     struct regfast_gossip_options gossip;
@@ -480,6 +486,7 @@ static int check_started(struct regfast_registration *registration, struct rf_er
 int regfast_registration_wait(struct regfast_registration *registration, uint32_t timeout_ms,
                               char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     const uint64_t deadline_ns = rf_clock_ns() + timeout_ms * RF_MS;
     struct rf_error err = {0};
     int code;
@@ -493,6 +500,7 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
 int regfast_set_weight(struct regfast_registration *registration, uint32_t weight, char *errbuf,
                        size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     int code = rf_register_check_weight(weight, 0, &err);
     if (code < 0) {
@@ -508,6 +516,7 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
 int regfast_set_next_weight(struct regfast_registration *registration, int32_t next_weight,
                             char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     int code = next_weight < RF_NO_NEXT_WEIGHT || next_weight > RF_REPLICAS_MAX
                    ? rf_error_set(&err, -EINVAL, "next weight %d, allowed 0..%d, or -1 for none",
@@ -522,6 +531,7 @@ int regfast_set_next_weight(struct regfast_registration *registration, int32_t n
 int regfast_handover(struct regfast_registration *registration, uint32_t weight, char *errbuf,
                      size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     int code = rf_register_check_weight(weight, 0, &err);
     if (code < 0) {
@@ -543,6 +553,7 @@ int regfast_handover(struct regfast_registration *registration, uint32_t weight,
 
 void regfast_handover_received(struct regfast_registration *registration, const char *id)
 {
+    RF_DEFER_CANCELLATION();
     rf_handover_received(check_handle(registration, NULL) == 0 ? registration->handover : NULL, id);
 }
 
@@ -563,6 +574,7 @@ static int set_health(struct regfast_registration *registration, struct rf_own_h
 int regfast_set_healthy(struct regfast_registration *registration, int is_healthy, char *errbuf,
                         size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     const struct rf_own_health health = {.is_unhealthy = is_healthy == 0};
     return set_health(registration, health, NULL, errbuf, errbuf_size);
 }
@@ -577,6 +589,7 @@ int rf_registration_set_failure(struct regfast_registration *registration, enum 
 int regfast_set_unhealthy(struct regfast_registration *registration, const char *output,
                           char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     return rf_registration_set_failure(registration, RF_FAILURE_ERROR, output, errbuf, errbuf_size);
 }
 
@@ -670,6 +683,7 @@ static int report_leave(const struct regfast_registration *registration, int cod
 int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms, char *errbuf,
                   size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     const int code = check_handle(registration, &err);
     return code < 0
@@ -680,6 +694,7 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
 int regfast_drain_and_leave(struct regfast_registration *registration, uint32_t drain_ms,
                             uint32_t leave_timeout_ms, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     const int code = check_handle(registration, &err);
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size)

@@ -9,6 +9,7 @@
 #include "client/c/calls/match.h"
 #include "client/c/connection/loop.h"
 #include "core/base/assert.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 
 enum {
@@ -219,6 +220,7 @@ int regfast_timeout_ms(struct regfast_client *client)
 
 int regfast_process(struct regfast_client *client, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     struct rf_request request = {.op = RF_WIRE_NONE, .client = client, .ret = &err};
     int code = rf_request_enter(&request, &err);

@@ -5,6 +5,7 @@
 #include "client/c/calls/request.h"
 #include "client/c/connection/watches.h"
 #include "client/c/replica/tracker.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
@@ -26,12 +27,14 @@ static int start_watch(struct regfast_client *client, const char *group,
 int regfast_watch(struct regfast_client *client, const char *group,
                   struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     return start_watch(client, group, NULL, ret_watch, errbuf, errbuf_size);
 }
 
 int regfast_watch_after_fork(struct regfast_client *client, const struct regfast_watch *inherited,
                              struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     if (inherited == NULL || !rf_replica_is_inherited(inherited->replica)) {
         struct rf_error err;
         const int code = rf_error_set(
@@ -43,6 +46,7 @@ int regfast_watch_after_fork(struct regfast_client *client, const struct regfast
 
 void regfast_watch_close(struct regfast_watch *watch)
 {
+    RF_DEFER_CANCELLATION();
     if (watch == NULL) {
         return;
     }
@@ -113,6 +117,7 @@ int regfast_reader_new(struct regfast_watch *watch, struct regfast_reader **ret_
 int regfast_tracker_new(struct regfast_watch *watch, const char *id,
                         struct regfast_tracker **ret_tracker, char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     const size_t id_size = id == NULL ? 0 : strlen(id);
     int code = id_size < 1 || id_size > RF_NAME_SIZE_MAX
@@ -189,6 +194,7 @@ static int wait_in_use(struct regfast_watch *watch, uint64_t updates_seen, uint6
 int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates_seen, uint32_t timeout_ms,
                        char *errbuf, size_t errbuf_size)
 {
+    RF_DEFER_CANCELLATION();
     struct rf_error err = {0};
     int code = check_watch(watch, &err, &err);
     if (code < 0) {

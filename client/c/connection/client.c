@@ -6,6 +6,7 @@
 #include "client/c/connection/loop.h"
 #include "client/c/connection/pending.h"
 #include "core/base/assert.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 
@@ -33,6 +34,7 @@ static int check_process(struct regfast_client *client, struct rf_error *err)
             err, REGFAST_EFORKED,
             "a background client cannot be used in a child process: open another client");
     }
+    RF_DEFER_CANCELLATION();
     const int code = rf_link_after_fork(&client->link, err);
     if (code == 0) {
         client->process = rf_process_id();

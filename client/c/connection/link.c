@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/base/assert.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 
 enum { EVENTS_MAX = 2 };
@@ -149,6 +150,7 @@ void rf_link_wait(struct rf_link *link, int timeout_ms)
 
 void rf_link_wake(const struct rf_link *link)
 {
+    RF_DEFER_CANCELLATION();
     (void)eventfd_write(link->event_fd, 1); /* fails only if it is readable already */
 }
 

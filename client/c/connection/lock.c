@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "core/base/assert.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 
@@ -31,6 +32,7 @@ struct rf_lock {
 
 static void wait_until(struct rf_lock *lock, pthread_cond_t *condition, uint64_t deadline_ns)
 {
+    RF_DEFER_CANCELLATION();
     const struct timespec deadline = rf_clock_timespec(deadline_ns);
     if (deadline_ns == UINT64_MAX) {
         (void)pthread_cond_wait(condition, &lock->mutex); /* cannot fail */

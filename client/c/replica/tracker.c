@@ -9,6 +9,7 @@
 
 #include "client/c/replica/moves.h"
 #include "client/c/replica/private.h"
+#include "core/base/cancellation.h"
 #include "core/base/clock.h"
 #include "core/catalog/digest.h"
 
@@ -134,6 +135,7 @@ int rf_tracker_new(struct rf_replica *replica, const char *id, struct regfast_tr
 
 void regfast_tracker_free(struct regfast_tracker *tracker)
 {
+    RF_DEFER_CANCELLATION();
     /* In a forked child the mutex may be locked for ever, and the descriptor closed and reused. */
     if (tracker == NULL || tracker->process != getpid()) {
         return;
@@ -170,6 +172,7 @@ static int take_news(struct regfast_tracker *tracker, uint64_t now_ns,
 
 int regfast_tracker_next(struct regfast_tracker *tracker, struct regfast_moves **ret_moves)
 {
+    RF_DEFER_CANCELLATION();
     if (tracker == NULL || ret_moves == NULL) {
         return -EINVAL;
     }

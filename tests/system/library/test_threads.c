@@ -165,6 +165,101 @@ static void an_event_loop_on_the_same_client_loses_no_wakeup(void **state)
     served_stop(&served);
 }
 
+static void canceled_callers_finish_their_calls(void **state)
+{
+    (void)state;
+    const int fd = open_unanswered_client(10 * TIMEOUT_MS);
+    queue_callers();
+    rf_client_leave(client);
+    for (size_t i = 0; i < CALLERS_COUNT; i++) {
+        assert_int_equal(pthread_cancel(callers[i].thread), 0);
+    }
+    regfast_close(client);
+    expect_results(-ESHUTDOWN);
+    close(fd);
+}
+
+static void use_a_watch(void)
+{
+    struct regfast_watch *watch;
+    struct regfast_tracker *tracker;
+    struct regfast_reader *reader;
+    struct regfast_moves *moves = NULL;
+    assert_int_equal(regfast_watch(client, "web", &watch, NULL, 0), 0);
+    assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, NULL, 0), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
+    regfast_reader_free(reader);
+    assert_int_equal(regfast_tracker_new(watch, "m", &tracker, NULL, 0), 0);
+    assert_true(regfast_tracker_next(tracker, &moves) >= 0);
+    regfast_moves_free(moves);
+    regfast_tracker_free(tracker);
+    regfast_watch_close(watch);
+}
+
+static void use_a_client(bool has_thread)
+{
+    const struct regfast_options options = {
+        .size = sizeof(options), .background = has_thread, .call_timeout_ms = TIMEOUT_MS};
+    struct regfast_owner owner;
+    struct regfast_member_list *members;
+    struct regfast_completion completion;
+    assert_int_equal(regfast_open(served.addr, &options, &client, NULL, 0), 0);
+    assert_int_equal(regfast_match(client, "web", "a", 1, &owner, NULL, 0), 0);
+    assert_int_equal(regfast_members(client, "web", &members, NULL, 0), 0);
+    regfast_member_list_free(members);
+    assert_int_equal(regfast_submit_match(client, "web", "a", 1, &owner, NULL, NULL, 0), 0);
+    while (regfast_next_completion(client, &completion) == 0) {
+        assert_true(regfast_process(client, NULL, 0) >= 0);
+        sched_yield();
+    }
+    use_a_watch();
+    regfast_close(client);
+}
+
+/* No registry answers, so the calls have to wait. */
+static void use_a_registration(void)
+{
+    const struct regfast_lease_options lease = {.size = sizeof(lease)};
+    const struct regfast_register_options options = {.size = sizeof(options),
+                                                     .group = "web",
+                                                     .id = "m",
+                                                     .addr = "127.0.0.1:1",
+                                                     .registries = "127.0.0.1:1",
+                                                     .lease = &lease};
+    struct regfast_registration *registration;
+    assert_int_equal(regfast_register(&options, &registration, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, 20, NULL, 0), -ETIMEDOUT);
+    assert_int_equal(regfast_registration_state(registration), REGFAST_REGISTRATION_JOINING);
+    assert_int_equal(regfast_served(registration, "a", 1, 1), 0);
+    assert_int_equal(regfast_set_healthy(registration, 0, NULL, 0), 0);
+    (void)regfast_leave(registration, 20, NULL, 0);
+    regfast_registration_free(registration);
+}
+
+static void *call_while_canceled(void *ret_cancel_state)
+{
+    assert_int_equal(pthread_cancel(pthread_self()), 0);
+    use_a_client(false);
+    use_a_client(true);
+    use_a_registration();
+    assert_int_equal(pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, ret_cancel_state), 0);
+    return NULL;
+}
+
+static void calls_are_not_cancellation_points(void **state)
+{
+    (void)state;
+    pthread_t thread;
+    void *result;
+    int cancel_state = PTHREAD_CANCEL_DISABLE;
+    served_begin(&served, NULL);
+    assert_int_equal(pthread_create(&thread, NULL, call_while_canceled, &cancel_state), 0);
+    assert_int_equal(pthread_join(thread, &result), 0);
+    assert_null(result);
+    assert_int_equal(cancel_state, PTHREAD_CANCEL_ENABLE);
+    served_stop(&served);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -172,6 +267,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(queued_calls_time_out_while_the_client_is_locked),
         cmocka_unit_test(closing_fails_queued_and_pending_calls),
         cmocka_unit_test(an_event_loop_on_the_same_client_loses_no_wakeup),
+        cmocka_unit_test(calls_are_not_cancellation_points),
+        cmocka_unit_test(canceled_callers_finish_their_calls),
     };
     served_choose_io(argc, argv);
     return cmocka_run_group_tests(tests, NULL, NULL);
