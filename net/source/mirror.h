@@ -8,9 +8,9 @@
  * group by itself.
  *
  * A fencing token is an increasing number that identifies a group's membership
- * (docs/guides/fencing.md). A group's members and its fencing token always change together, in one
- * catalog. If a group is put several times between two catalogs, only the newest value is
- * published.
+ * (docs/reference/fencing-tokens.md). A group's members and its fencing token always change
+ * together, in one catalog. If a group is put several times between two catalogs, only the newest
+ * value is published.
  */
 #ifndef RF_NET_SOURCE_MIRROR_H
 #define RF_NET_SOURCE_MIRROR_H

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The SQL of docs/guides/fencing.md. That for fencing tokens runs in SQLite."""
+"""The SQL of docs/guides/fencing.md and docs/reference/fencing-tokens.md. The latter runs in SQLite."""
 
 import contextlib
 import random
@@ -9,9 +9,13 @@ import sqlite3
 import pytest
 from harness import TOP
 
-*EXAMPLE_BLOCKS, TOKEN_BLOCK = re.findall(
-    r"(?s)```sql\n(.*?)\n```", (TOP / "docs/guides/fencing.md").read_text(encoding="utf-8")
-)
+
+def sql_blocks(page):
+    return re.findall(r"(?s)```sql\n(.*?)\n```", (TOP / page).read_text(encoding="utf-8"))
+
+
+EXAMPLE_BLOCKS = sql_blocks("docs/guides/fencing.md")
+(TOKEN_BLOCK,) = sql_blocks("docs/reference/fencing-tokens.md")
 CLAIM, WRITE = TOKEN_BLOCK.splitlines()
 INSERT = "INSERT INTO carts VALUES ('alice', '', 0, 0)"
 

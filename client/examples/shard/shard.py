@@ -6,7 +6,7 @@
     echo alice 5 | shard.py 127.0.0.1:9800                   # adds 5 to alice
     echo alice | shard.py 127.0.0.1:9800                     # reads the owner's copy
 
-The registries need -etcd, and Redis needs shard.lua. docs/guides/fencing.md explains why no confirmed
+The registries need -etcd, and Redis needs shard.lua. docs/reference/fencing-tokens.md explains why no confirmed
 update is lost or applied twice.
 
 A connection has one request, "GET KEY" or "ADD KEY AMOUNT REQUEST_ID", and one reply, "OK VALUE" or

@@ -40,7 +40,7 @@ func connect(t *testing.T) *pgxpool.Pool {
 }
 
 func openStore(t *testing.T) *store {
-	return must(newStore(t.Context(), connect(t), &freshness{state: func() regfast.ClusterState { return regfast.Current }}))
+	return must(newStore(t.Context(), connect(t), &freshness{state: func() regfast.ClusterState { return regfast.Current }}, true))
 }
 
 func add(t *testing.T, s *store, key, text string) {

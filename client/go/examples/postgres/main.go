@@ -2,6 +2,7 @@
 
 // A service that keeps shopping carts in PostgreSQL, and caches each at its owner. docs/guides/fencing.md explains why
 // it loses no acknowledged write. The variables PGHOST, PGUSER, PGPASSWORD and PGDATABASE name the database.
+// CLAIMS=off turns claims off.
 package main
 
 import (

@@ -24,7 +24,7 @@ const (
 	group          = "carts"
 	maxCartSize    = 16 << 10
 	purgeInterval  = time.Hour
-	requestTimeout = 2 * time.Second // well below the TTL, so that no request outlives the member's keys
+	requestTimeout = 2 * time.Second // Together with writeTimeout it is well below the TTL, so that no request outlives the member's keys.
 )
 
 var (
@@ -77,7 +77,7 @@ func reply(w http.ResponseWriter, cart []byte, err error) {
 		w.Write(cart)
 	case errors.Is(err, errFull):
 		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
-	case errors.Is(err, errClaimed):
+	case errors.Is(err, errClaimed), errors.Is(err, errBusy):
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	default:
 		log.Print(err)
@@ -103,7 +103,7 @@ func serve(stopping context.Context, client *regfast.Client, db *pgxpool.Pool, i
 		return err
 	}
 	defer watch.Close()
-	carts, err := newStore(stopping, db, &freshness{state: watch.State})
+	carts, err := newStore(stopping, db, &freshness{state: watch.State}, os.Getenv("CLAIMS") != "off")
 	if err != nil {
 		return err
 	}
