@@ -13,6 +13,8 @@ install(FILES ${sources} counter.py test_counter.py hub.js DESTINATION ${CMAKE_I
 install(DIRECTORY hocuspocus DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples COMPONENT development)
 install(FILES shard/shard.lua shard/shard.py DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples/shard
         COMPONENT development)
+install(FILES postgres/carts.py postgres/stored_map.py postgres/test_stored_map.py
+        DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples/postgres COMPONENT development)
 # The Go modules, with their examples. A program names this directory in a replace line of its go.mod.
 install(DIRECTORY ../go DESTINATION ${CMAKE_INSTALL_DOCDIR}/client COMPONENT development
         REGEX "(_test\\.go|/bench|/cmd|/testprog|/registrytest)$" EXCLUDE)

@@ -59,3 +59,9 @@ def test_a_former_owner_cannot_write_to_a_row_that_was_inserted_again(database):
 def test_the_page_shows_the_statements_of_the_example():
     source = (TOP / "client/go/examples/postgres/store.go").read_text(encoding="utf-8")
     assert sorted(EXAMPLE_BLOCKS) == sorted(re.findall(r"SQL = `\n([^`]*)`", source))
+
+
+def test_the_example_in_python_has_the_same_statements():
+    source = (TOP / "client/examples/postgres/carts.py").read_text(encoding="utf-8")
+    with_named_arguments = re.sub(r"%\((\w+)\)s", r"@\1", source)
+    assert sorted(EXAMPLE_BLOCKS) == sorted(re.findall(r'SQL = """\n([^"]*)"""', with_named_arguments))

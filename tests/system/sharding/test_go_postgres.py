@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""client/go/examples/postgres, with real registries and a real PostgreSQL."""
+"""client/go/examples/postgres and its counterpart in Python, with real registries and a real PostgreSQL."""
 
 import collections
 import concurrent.futures
@@ -10,6 +10,7 @@ import json
 import random
 import re
 import signal
+import sys
 import tempfile
 import threading
 import time
@@ -20,9 +21,11 @@ from harness import TOP, need, run, until
 from harness.go import MODULE, go, go_test
 from harness.handover import SECRET
 
-pytestmark = [pytest.mark.unsanitized, pytest.mark.extended]
+pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.usefixtures("regfast")]
+each_language = pytest.mark.parametrize("language", ["go", "python"], ids="lang_{}".format)
 
 EXAMPLE = MODULE / "examples/postgres"
+PYTHON_EXAMPLE = TOP / "client/examples/postgres"
 PORT = 8080
 KEYS = [f"key-{number}" for number in range(200)]
 HOT_KEYS = KEYS[:10]
@@ -63,7 +66,8 @@ class Postgres:
 
 
 def request(host, method, path, body=""):
-    """Asks a member from its own host, which no partition prevents. The status is 421 if it is down, and 500 without a reply."""
+    """Asks a member from its own host, which no partition prevents. The status is 421 if it is down, and 500 if the outcome
+    is unknown."""
     with contextlib.closing(http.client.HTTPConnection(host.ip)) as connection:
         connection.sock = host.socket()
         connection.sock.settimeout(3)
@@ -72,7 +76,9 @@ def request(host, method, path, body=""):
         try:
             connection.request(method, path, body)
             response = connection.getresponse()
-            return response.status, response.read().decode()
+            reply = response.read().decode()
+            was_canceled = response.status == 503 and "the request was canceled" in reply
+            return 500 if was_canceled else response.status, reply
         except (OSError, http.client.HTTPException):
             return 500, ""
 
@@ -145,11 +151,17 @@ def not_linearizable(programs, history):
     return run(programs / "linearizable", input=text, timeout=600).stdout.splitlines()
 
 
+def member_command(programs, language, name, addr, registries):
+    if language == "python":
+        return sys.executable, "-B", PYTHON_EXAMPLE / "carts.py", name, addr, registries
+    return programs / "postgres", registries, "serve", name, addr
+
+
 class Service:
     """Three hosts, each with a registry and a member. The methods from rolling_restart on are the faults."""
 
-    def __init__(self, cluster, programs):
-        self.cluster, self.program = cluster, programs / "postgres"
+    def __init__(self, cluster, programs, language):
+        self.cluster, self.programs, self.language = cluster, programs, language
         self.database = Postgres(cluster)
         self.registries = cluster.registries(3, "-allow-leases", "-workers", 1, "-busy-poll", 0, hosts=True)
         self.hosts = [registry.host for registry in self.registries]
@@ -162,11 +174,7 @@ class Service:
     def start(self, number):
         host, registries = self.hosts[number], ",".join(registry.addr for registry in self.registries)
         self.members[number] = self.cluster.start(
-            self.program,
-            registries,
-            "serve",
-            f"c{number}",
-            f"{host.ip}:{PORT}",
+            *member_command(self.programs, self.language, f"c{number}", f"{host.ip}:{PORT}", registries),
             host=host,
             name=f"c{number}",
             env=self.database.env | {"HANDOVER_SECRET": SECRET},
@@ -219,14 +227,40 @@ def test_its_own_tests(build, cluster):
     )
 
 
+def test_its_own_tests_in_lang_python(cluster):
+    run(sys.executable, "-B", PYTHON_EXAMPLE / "test_stored_map.py", env=Postgres(cluster).env, timeout=300)
+
+
 @pytest.mark.realtime
-def test_the_commands_of_the_guide(cluster, programs):
+@each_language
+def test_without_claims_reads_write_nothing_and_two_holders_lose_no_write(cluster, programs, language):
+    """Each member has a registry of its own, so both hold all keys."""
+    database = Postgres(cluster)
+    hosts = [cluster.host(), cluster.host()]
+    for host in hosts:
+        registry = cluster.registry("-allow-leases", host=host)
+        command = member_command(programs, language, "c1", f"{host.ip}:{PORT}", registry.addr)
+        cluster.start(*command, host=host, env=database.env | {"CLAIMS": "off"})
+    for host in hosts:
+        until(lambda: request(host, "GET", "/carts/alice") == (200, ""), "the member serves")
+    assert "INSERT" not in database.process.log()
+    for host, item in zip(hosts * 2, "abcd"):
+        assert request(host, "POST", "/carts/alice", item) == (200, "")
+    assert request(hosts[1], "POST", "/carts/alice", "x" * 16380)[0] == 413
+    assert request(hosts[1], "POST", "/carts/a%20b", "x")[0] == 400
+    assert request(hosts[1], "GET", "/carts/alice") == (200, "a\nb\nc\nd\n")
+
+
+@pytest.mark.realtime
+@each_language
+def test_the_commands_of_the_guide(cluster, programs, language):
+    """The first member and the client are always in Go."""
     registry, database = cluster.registry("-allow-leases"), Postgres(cluster)
     members = {}
-    for name in "c1", "c2":
-        members[name] = cluster.start(
-            programs / "postgres", registry.addr, "serve", name, f"{cluster.ip}:0", env=database.env
-        )
+    for name, member_language in ("c1", "go"), ("c2", language):
+        addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+        command = member_command(programs, member_language, name, addr, registry.addr)
+        members[name] = cluster.start(*command, env=database.env)
         registry.await_state("carts", name, "alive")
     steps = re.findall(r"(?m)^\$ (kill -9|\./carts) \S+ (.*)\n([^$`]*)", (TOP / "docs/guides/fencing.md").read_text())
     assert len(steps) == 5
@@ -256,8 +290,9 @@ def test_the_checker_finds_an_outdated_read(programs):
         *(pytest.param(name, marks=pytest.mark.full) for name in ("freeze", "registry_outage", "database_crash")),
     ],
 )
-def test_no_write_is_lost_and_no_read_is_outdated(cluster, programs, fault):
-    service = Service(cluster, programs)
+@each_language
+def test_no_write_is_lost_and_no_read_is_outdated(cluster, programs, language, fault):
+    service = Service(cluster, programs, language)
     load = service.load
     with load.running():
         time.sleep(2)
@@ -273,9 +308,10 @@ def test_no_write_is_lost_and_no_read_is_outdated(cluster, programs, fault):
 
 @pytest.mark.full
 @pytest.mark.realtime
-def test_a_steady_load_needs_few_statements(cluster, programs):
+@each_language
+def test_a_steady_load_needs_few_statements(cluster, programs, language):
     """A stateless service needs at least one statement for a read, and two for a write."""
-    service = Service(cluster, programs)
+    service = Service(cluster, programs, language)
     service.load.results.clear()
     before = service.database.statements()
     with service.load.running():
