@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/c/regfast.h"
+#include "core/base/cancellation.h"
 
 static enum rf_placement placement_of(const char *name)
 {
@@ -66,6 +67,7 @@ void regfast_keys_fail(const struct regfast_keys *keys)
 int regfast_keys_new(const struct regfast_key *keys, size_t keys_count,
                      struct regfast_keys **ret_keys)
 {
+    RF_DEFER_CANCELLATION();
     if (ret_keys == NULL || (keys == NULL && keys_count > 0)) {
         return -EINVAL;
     }

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "client/c/member/exclusive/private.h"
+#include "core/base/cancellation.h"
 #include "core/base/text.h"
 
 /* This bounds the messages that have not proved the secret. A valid MAC may have been recorded, so
@@ -234,6 +235,7 @@ int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
 void regfast_receiver_on_abort(struct regfast_receiver *receiver, void (*on_abort)(void *context),
                                void *context)
 {
+    RF_DEFER_CANCELLATION();
     if (receiver == NULL) {
         return;
     }
@@ -256,6 +258,7 @@ size_t regfast_receiver_nonblocking_size(const struct regfast_receiver *receiver
 
 int regfast_receiver_write(struct regfast_receiver *receiver, const void *data, size_t size)
 {
+    RF_DEFER_CANCELLATION();
     if (receiver == NULL || (data == NULL && size > 0)) {
         return -EINVAL;
     }
@@ -273,6 +276,7 @@ int regfast_receiver_write(struct regfast_receiver *receiver, const void *data, 
 
 int regfast_receiver_finish(struct regfast_receiver *receiver, const char **ret_reply)
 {
+    RF_DEFER_CANCELLATION();
     if (receiver == NULL || ret_reply == NULL) {
         return -EINVAL;
     }

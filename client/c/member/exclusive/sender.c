@@ -8,6 +8,7 @@
 
 #include "client/c/member/exclusive/keys.h"
 #include "client/c/member/exclusive/private.h"
+#include "core/base/cancellation.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
 
@@ -107,6 +108,7 @@ static int add_entry(struct sender *sender, struct rf_slice key, struct rf_slice
 int regfast_message_add(struct regfast_message *message, const void *key, size_t key_size,
                         const void *value, size_t value_size)
 {
+    RF_DEFER_CANCELLATION();
     if (message == NULL || sender_of(message)->packer == NULL) {
         return -EINVAL;
     }
@@ -168,6 +170,7 @@ static int write_entries(struct sender *sender, struct packer *packer)
 int regfast_message_write(struct regfast_message *message,
                           int (*write)(void *context, const void *data, size_t size), void *context)
 {
+    RF_DEFER_CANCELLATION();
     if (message == NULL || write == NULL || sender_of(message)->is_written) {
         return -EINVAL;
     }
@@ -196,6 +199,7 @@ int regfast_message_write(struct regfast_message *message,
 void regfast_message_on_abort(struct regfast_message *message, void (*on_abort)(void *context),
                               void *context)
 {
+    RF_DEFER_CANCELLATION();
     if (message == NULL) {
         return;
     }
