@@ -22,7 +22,7 @@ import psycopg
 import psycopg_pool
 import uvicorn
 from fastapi.responses import PlainTextResponse
-from stored_map import DELETE, TIMEOUT_S, RefusedError, StoredMap, new_version
+from stored_map import TIMEOUT_S, RefusedError, StoredMap, new_version
 
 import regfast
 
@@ -166,7 +166,7 @@ def create_app(carts, state):
 
     @app.delete("/carts/{key}")
     async def delete(key: str):
-        await carts.update(key, lambda cart: DELETE)
+        await carts.update(key, lambda cart: regfast.DELETE)
 
     @app.get("/ready")
     async def ready():

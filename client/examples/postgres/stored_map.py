@@ -26,8 +26,6 @@ MAX_PAUSE_S = 2  # A longer gap between two observations of the member list may 
 RECOVERY_DELAY_S = 5  # In this time, the other members learn that this one is back.
 NEVER_CURRENT_S = 1e9  # A list that has never been current counts as older than any claim.
 
-DELETE = object()  # An update returns it to delete its key.
-
 _Copy = collections.namedtuple("_Copy", "data version loaded_at")
 
 
@@ -72,7 +70,7 @@ class StoredMap:
         return self._value_of(copy.data)
 
     async def update(self, key, change):
-        """Commits and returns `change(value)`, which gets None for a missing key, and may return DELETE.
+        """Commits and returns `change(value)`, which gets None for a missing key, and may return regfast.DELETE.
 
         Updates that wait for the same key share one write. `change` may be called several times and by another task, so it
         must have no side effects. Its exception fails only this update, and changes nothing, as does RefusedError. After
@@ -138,10 +136,10 @@ class StoredMap:
         return None if data is None else self._decode(data)
 
     def _data_of(self, value):
-        if value is DELETE:
+        if value is regfast.DELETE:
             return None
         if value is None:
-            raise TypeError("the update returned None; return the new value, or DELETE")
+            raise TypeError("the update returned None; return the new value, or regfast.DELETE")
         data = self._encode(value)
         if not isinstance(data, bytes):
             raise TypeError(f"encode must return bytes, but returned {type(data).__name__}")

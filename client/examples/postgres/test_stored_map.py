@@ -11,7 +11,7 @@ from unittest import mock
 import psycopg_pool
 import stored_map
 from carts import SCHEMA, Table
-from stored_map import DELETE, RefusedError, StoredMap
+from stored_map import RefusedError, StoredMap
 
 import regfast
 
@@ -97,7 +97,7 @@ class StoredMapTest(unittest.IsolatedAsyncioTestCase):
     async def test_a_lost_condition_repeats_all_updates(self):
         tasks = await self.enqueue(appending(b"b"), appending(b"c"))
         await self.expect_next_write(b"abc")
-        await self.other_map.update(self.key, lambda value: DELETE)
+        await self.other_map.update(self.key, lambda value: regfast.DELETE)
         await self.expect_next_write(b"bc")
         await self.finish(tasks, [b"b", b"bc"], b"bc")
 
