@@ -79,7 +79,7 @@ class Message:
     transfer: int = 0
     arriving: int = 0
     coverage: int = 0
-    labels: list = ()  # the first and last position, generation, frozen_at, and whether the keys are authoritative
+    labels: list = ()  # the first and last position, generation, unused_since, and whether the keys are authoritative
     asked: list = ()
     claimed: list = ()
     awaited: list = ()

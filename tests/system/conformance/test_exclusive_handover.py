@@ -390,8 +390,8 @@ def test_only_the_outcome_drops_keys(group):
     assert len(transfer.entries) == len(moving) and group.add(moving[0]) is None
     assert [
         (first == last, generation > 0)
-        for first, last, generation, frozen_at, _ in transfer.labels
-        if frozen_at == INFINITE
+        for first, last, generation, unused_since, _ in transfer.labels
+        if unused_since == INFINITE
     ] == [(True, True)] * len(moving)
     group.answer(offer, transfer=transfer.number)  # nothing was taken, although the reply was ok
     assert group.await_count(moving[0]) == 3

@@ -76,7 +76,7 @@ func (m *Machine) handleOffer(p *peer, offer *Envelope) Reply {
 		in.lingerUntil = 0
 	}
 	hasNeverBegun := offer.TransferNumber > in.fencedThrough
-	if offer.HasTransferEnded && hasNeverBegun {
+	if offer.HasMessageEnded && hasNeverBegun {
 		m.fenceTransfer(p, offer.TransferNumber)
 	}
 	// The sender keeps offering the keys of a transfer until it learns that they were taken.

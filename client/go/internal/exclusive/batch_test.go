@@ -35,7 +35,7 @@ func newSender(h *sizedHost, receivers int) *Machine {
 		ring.Lasts = append(ring.Lasts, math.MaxUint64-math.MaxUint64/uint64(receivers)*uint64(receivers-1-i))
 		ring.Owners = append(ring.Owners, int32(i))
 	}
-	m.store(labelAll(All, Label{Generation: 1, FrozenAt: NotFrozen, IsAuthoritative: true}))
+	m.store(labelAll(All, Label{Generation: 1, UnusedSince: InUse, IsAuthoritative: true}))
 	m.Observe(0, View{Members: ring.Members, Ring: ring})
 	return m
 }

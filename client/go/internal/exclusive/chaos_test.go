@@ -64,7 +64,7 @@ func (w *world) falsifyEnvelope(t *Envelope) {
 	case 11:
 		t.CoverageMillis = uint64(chaosTick.Milliseconds()) * w.Uint64N(8)
 	case 12:
-		t.Labels = labelAll(w.randomKeys(), Label{Generation: pick(w, 0, t.Timestamp), FrozenAt: pick(w, t.Timestamp, NotFrozen), IsAuthoritative: w.IntN(2) == 0})
+		t.Labels = labelAll(w.randomKeys(), Label{Generation: pick(w, 0, t.Timestamp), UnusedSince: pick(w, t.Timestamp, InUse), IsAuthoritative: w.IntN(2) == 0})
 	}
 }
 

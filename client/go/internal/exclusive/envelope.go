@@ -52,8 +52,8 @@ type Envelope struct {
 
 	// The next fields belong to an offer.
 
-	// HasTransferEnded says that the transfer is no longer being sent.
-	HasTransferEnded bool
+	// HasMessageEnded says that the transfer's message is no longer being sent.
+	HasMessageEnded bool
 	// IsFallback asks the receiver to accept the keys even if it does not own them.
 	IsFallback  bool
 	WantsSample bool
@@ -82,7 +82,7 @@ type Envelope struct {
 
 // flags returns the flags in the order of their bits.
 func (e *Envelope) flags() []*bool {
-	return []*bool{&e.IsLeaving, &e.HasTransferEnded, &e.IsFallback, &e.WantsSample, &e.IsAccepted, &e.IsStandby}
+	return []*bool{&e.IsLeaving, &e.HasMessageEnded, &e.IsFallback, &e.WantsSample, &e.IsAccepted, &e.IsStandby}
 }
 
 type encoder []byte
@@ -128,7 +128,7 @@ func (b *encoder) sets(sets ...Set) {
 func (b *encoder) labels(labels Labels) {
 	b.u32(len(labels))
 	for _, span := range labels {
-		b.u64(span.First, span.Last, span.Generation, span.FrozenAt)
+		b.u64(span.First, span.Last, span.Generation, span.UnusedSince)
 		b.flags(&span.IsAuthoritative)
 	}
 }
@@ -224,7 +224,7 @@ func (d *decoder) labels() (labels Labels) {
 	for count := d.u32(); count > 0 && !d.isMalformed; count-- {
 		span := Span{Range: d.keyRange()}
 		span.Generation = d.u64()
-		span.FrozenAt = d.u64()
+		span.UnusedSince = d.u64()
 		d.flags(&span.IsAuthoritative)
 		d.require(len(labels) == 0 || labels[len(labels)-1].Last < span.First)
 		labels = append(labels, span)

@@ -60,7 +60,7 @@ func (m *Machine) store(labels Labels) {
 // startGeneration gives keys one label that supersedes all earlier ones.
 func (m *Machine) startGeneration(keys Set) {
 	generation := m.nextTimestamp()
-	m.store(labelAll(keys, Label{Generation: generation, FrozenAt: NotFrozen, IsAuthoritative: true}))
+	m.store(labelAll(keys, Label{Generation: generation, UnusedSince: InUse, IsAuthoritative: true}))
 }
 
 func (m *Machine) relabel(keys Set, change func(*Label)) {
@@ -90,17 +90,17 @@ func (m *Machine) applyUses() {
 // compactLabels treats all keys of the oldest reset as used, because the member that had them before is the
 // least likely to return. If no key is unused, it merges all authoritative labels.
 func (m *Machine) compactLabels() {
-	oldest := uint64(NotFrozen)
+	oldest := uint64(InUse)
 	for _, span := range m.labels {
 		if span.isUnused() {
-			oldest = min(oldest, span.FrozenAt)
+			oldest = min(oldest, span.UnusedSince)
 		}
 	}
-	if oldest == NotFrozen {
+	if oldest == InUse {
 		m.startGeneration(m.authoritative)
 		return
 	}
-	keys := m.labels.where(func(l Label) bool { return l.FrozenAt == oldest })
+	keys := m.labels.where(func(l Label) bool { return l.UnusedSince == oldest })
 	m.relabel(keys, (*Label).markUsed)
 }
 
@@ -157,7 +157,7 @@ func (m *Machine) reset(keys Set, reason Reason) {
 		return
 	}
 	resetAt := m.nextTimestamp()
-	m.store(labelAll(absent, Label{FrozenAt: resetAt, IsAuthoritative: true}))
+	m.store(labelAll(absent, Label{UnusedSince: resetAt, IsAuthoritative: true}))
 	m.addCleanup(&Cleanup{Keys: m.keys(absent), Reason: reason})
 	if reason != NewGroup {
 		m.stats.Resets++

@@ -4,8 +4,8 @@ package exclusive
 
 import "math"
 
-// NotFrozen is the FrozenAt of entries that are in use. It is above all timestamps.
-const NotFrozen = math.MaxUint64
+// InUse is the UnusedSince of entries that are in use. It is above all timestamps.
+const InUse = math.MaxUint64
 
 // A Label is the version of a key's entries. If two members have a key, it decides whose entries survive.
 // Its times come from the members' logical clocks.
@@ -13,8 +13,8 @@ type Label struct {
 	// Generation identifies an unbroken history of writes, by the time at which it began. It is 0 if the key
 	// has not been used since it was reset, so such a key loses against any entries that return.
 	Generation uint64
-	// FrozenAt is when the key was reset or came into doubt. It is NotFrozen once the key has been used again.
-	FrozenAt uint64
+	// UnusedSince is when the key was reset or came into doubt. It is InUse once the key has been used again.
+	UnusedSince uint64
 	// IsAuthoritative is false for a key in doubt.
 	IsAuthoritative bool
 }
@@ -23,26 +23,26 @@ func (l Label) supersedes(other Label) bool {
 	if l.Generation != other.Generation {
 		return l.Generation > other.Generation
 	}
-	if l.FrozenAt != other.FrozenAt {
-		return l.FrozenAt > other.FrozenAt
+	if l.UnusedSince != other.UnusedSince {
+		return l.UnusedSince > other.UnusedSince
 	}
 	return l.IsAuthoritative && !other.IsAuthoritative
 }
 
 // includes reports whether the entries with this label have all the writes of those that lose against them.
 func (l Label) includes(loser Label) bool {
-	isEarlierState := loser.Generation == l.Generation && loser.FrozenAt != NotFrozen
+	isEarlierState := loser.Generation == l.Generation && loser.UnusedSince != InUse
 	return loser.Generation == 0 || isEarlierState
 }
 
 func (l Label) isInDoubt() bool { return !l.IsAuthoritative }
-func (l Label) isUnused() bool  { return l.IsAuthoritative && l.FrozenAt != NotFrozen }
+func (l Label) isUnused() bool  { return l.IsAuthoritative && l.UnusedSince != InUse }
 
 // markUsed starts a generation with the first use, because another member may have continued the previous one.
 func (l *Label) markUsed() {
 	if l.isUnused() {
-		l.Generation = l.FrozenAt
-		l.FrozenAt = NotFrozen
+		l.Generation = l.UnusedSince
+		l.UnusedSince = InUse
 	}
 }
 

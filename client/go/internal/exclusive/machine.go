@@ -55,7 +55,8 @@ type Options struct {
 	TTL time.Duration
 	// FirstNonce must be random.
 	FirstNonce uint64
-	// BatchBudget is the size in bytes of one batch for each member together. With 0, all keys are sent at once.
+	// BatchBudget gives the bytes of a batch when it is divided by the number of members.
+	// With 0, all keys are sent at once.
 	BatchBudget int
 	// IsStateless says that the member has no entries to move.
 	IsStateless bool

@@ -257,7 +257,7 @@ func (v *visitor) transfer(labels Labels, finish func(*Arrival)) {
 	number := v.number
 	m.until(m.watcher, func() bool { return m.rules.IsReady(a) }, forever, func() {
 		finish(a)
-		v.begin(Envelope{Kind: Offer, TransferNumber: number, HasTransferEnded: true})
+		v.begin(Envelope{Kind: Offer, TransferNumber: number, HasMessageEnded: true})
 		v.begin(Envelope{Kind: Offer})
 	})
 }

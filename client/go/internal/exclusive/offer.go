@@ -49,6 +49,7 @@ type outbound struct {
 	peerNonce   uint64
 	// isAuthenticated says that the peer has proved the secret at its address since the last message with
 	// entries. Entries are packed only then, because another process may have taken the address.
+	// So each message with entries clears the field, and needs an answer of its own.
 	isAuthenticated bool
 	// hasAccepted says that the last answer accepts the offered keys.
 	hasAccepted bool
@@ -193,7 +194,7 @@ func (m *Machine) sendOffer(p *peer, keys Set) {
 	}
 	if out.transfer != nil {
 		offer.TransferNumber = out.transfer.number
-		offer.HasTransferEnded = out.phase() == awaitingOutcome
+		offer.HasMessageEnded = out.phase() == awaitingOutcome
 	}
 	if len(keys) > 0 {
 		out.peerExpectsUntil = m.now + m.timeout

@@ -10,6 +10,8 @@ package exclusive
 //	                                    +------------------------+
 //	                              a peer claims it, or the round has become invalid
 //
+// A reset makes a key authoritative. It starts empty, unless it is in doubt here, and then keeps its entries.
+//
 // In a round, the member asks each peer that may have the keys: see steady.go. The peers answer at different
 // times, so a key could escape by moving from one that has not answered to one that has.
 // A round in which that was possible is invalid.

@@ -222,7 +222,7 @@ func sendSampleBesideTransfer(w *world) {
 		m.rules.End(a, false)
 	}
 	before, _ := source.begin(sample)
-	m.visit(keys).transfer(labelAll(keys, Label{Generation: 1, FrozenAt: NotFrozen, IsAuthoritative: true}), func(a *Arrival) {
+	m.visit(keys).transfer(labelAll(keys, Label{Generation: 1, UnusedSince: InUse, IsAuthoritative: true}), func(a *Arrival) {
 		checkSample(before)
 		during, _ := source.begin(sample)
 		checkSample(during)
@@ -343,7 +343,7 @@ func receiveTooManyLabels(w *world) {
 	var labels Labels
 	for i := range uint64(2 * MaxUsed) {
 		position := keys[0].First + i
-		labels = append(labels, Span{Range{position, position}, Label{Generation: 1 + i%2, FrozenAt: NotFrozen, IsAuthoritative: true}})
+		labels = append(labels, Span{Range{position, position}, Label{Generation: 1 + i%2, UnusedSince: InUse, IsAuthoritative: true}})
 	}
 	m.visit(keys).transfer(labels, func(a *Arrival) { m.rules.End(a, true) })
 	w.after(limit*4/10, nil, func() {
@@ -356,7 +356,7 @@ func receiveTooManyLabels(w *world) {
 func failTooManyKeys(w *world) {
 	m := w.members[0]
 	keys := lastPositions(2 * MaxFailedKeys)
-	labels := labelAll(keys, Label{Generation: 1, FrozenAt: NotFrozen, IsAuthoritative: true})
+	labels := labelAll(keys, Label{Generation: 1, UnusedSince: InUse, IsAuthoritative: true})
 	for _, failures := range []uint64{MaxFailedKeys + 1, MaxFailedKeys} {
 		m.visit(keys).transfer(labels, func(a *Arrival) {
 			for i := range failures {

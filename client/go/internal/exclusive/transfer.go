@@ -60,9 +60,9 @@ type transfer struct {
 	number    uint64
 	keys      Set
 	timestamp uint64
-	// hasEndMark says that the host was allowed to complete the message, so the receiver may be serving the keys.
-	hasEndMark bool
-	entryCount int64
+	// mayBeComplete says that the host was allowed to write the end mark, so the receiver may be serving the keys.
+	mayBeComplete bool
+	entryCount    int64
 	// failure is empty unless this member has seen a reason why keys may not be taken. It never decides the outcome.
 	failure Cause
 }
@@ -109,13 +109,14 @@ func (m *Machine) mustAbandonTransfer(p *peer) bool {
 		return true
 	}
 	isMoveUndone := !m.isLeaving && !p.out.transfer.keys.overlaps(p.out.owedKeys)
-	if isMoveUndone && !p.out.transfer.hasEndMark {
+	if isMoveUndone && !p.out.transfer.mayBeComplete {
 		return true
 	}
 	// A member that stays in the group waits without a time limit while the receiver is listed as running.
 	if p.State == Running && !m.isLeaving {
 		return false
 	}
+	// The receiver is unlisted or has been replaced, or this member is leaving.
 	return m.isDue(p.out.silentSince + m.timeout)
 }
 
@@ -257,7 +258,7 @@ func (m *Machine) Packed(message *Message, result PackResult) bool {
 	if len(result.Oversized) > 0 {
 		t.failure = Oversized
 	}
-	t.hasEndMark = true
+	t.mayBeComplete = true
 	t.entryCount = result.Entries
 	p.out.batchShare = m.nextBatchShare(&p.out, t.keys, result.Size)
 	return true
@@ -281,7 +282,7 @@ func (m *Machine) handleEntriesReply(p *peer, reply Reply) {
 	} else if reply != OK {
 		t.failure = cmp.Or(t.failure, Interrupted)
 	}
-	if !t.hasEndMark {
+	if !t.mayBeComplete {
 		m.finishTransfer(p, nil)
 	}
 }
@@ -295,7 +296,8 @@ func (m *Machine) handleOutcome(p *peer, answer *Envelope) {
 	if answer.Nonce != p.out.peerNonce {
 		m.abandonTransfer(p)
 	} else if answer.TransferNumber == p.out.transfer.number {
-		m.finishTransfer(p, answer.Ranges)
+		taken := answer.Ranges
+		m.finishTransfer(p, taken)
 	}
 }
 
@@ -333,15 +335,15 @@ func (m *Machine) finishTransfer(p *peer, taken Set) {
 
 // mayHaveTooManyFailedKeys reports whether the receiver may have rejected sound keys together with failed ones.
 func (t *transfer) mayHaveTooManyFailedKeys() bool {
-	hasArrived := t.whyNotTaken() == Rejected || t.whyNotTaken() == Oversized
-	return hasArrived && t.entryCount > MaxFailedKeys && t.keys.Share() > minHalvedShare
+	wasProbablyRejected := t.whyNotTaken() == Rejected || t.whyNotTaken() == Oversized
+	return wasProbablyRejected && t.entryCount > MaxFailedKeys && t.keys.Share() > minHalvedShare
 }
 
 func (t *transfer) whyNotTaken() Cause {
 	switch {
 	case t.failure != "":
 		return t.failure
-	case t.hasEndMark:
+	case t.mayBeComplete:
 		return Rejected
 	}
 	return Interrupted
@@ -356,7 +358,7 @@ func (m *Machine) backOff(p *peer) {
 // doubt from now on: this member neither serves them nor deletes their entries.
 func (m *Machine) abandonTransfer(p *peer) {
 	t := p.out.transfer
-	if !t.hasEndMark {
+	if !t.mayBeComplete {
 		m.finishTransfer(p, nil)
 		return
 	}
@@ -368,7 +370,7 @@ func (m *Machine) abandonTransfer(p *peer) {
 		return
 	}
 	m.relabel(t.keys, func(l *Label) {
-		l.FrozenAt = min(l.FrozenAt, t.timestamp)
+		l.UnusedSince = min(l.UnusedSince, t.timestamp)
 		l.IsAuthoritative = false
 	})
 	m.host.Log(KeptInDoubt, p.Member, t.keys)

@@ -72,7 +72,7 @@ static void assert_exchange_fields(const struct rf_handover_envelope *envelope,
     assert_int_equal(envelope->transfer_number, number_of(vector, "transfer"));
     assert_int_equal(envelope->arriving_number, number_of(vector, "arriving"));
     assert_int_equal(envelope->coverage_ms, number_of(vector, "coverage"));
-    assert_int_equal(envelope->is_leaving | envelope->has_transfer_ended << 1 |
+    assert_int_equal(envelope->is_leaving | envelope->has_message_ended << 1 |
                          envelope->is_fallback << 2 | envelope->wants_sample << 3 |
                          envelope->is_accepted << 4 | envelope->is_standby << 5,
                      number_of(vector, "flags"));
@@ -84,7 +84,7 @@ static void assert_exchange_fields(const struct rf_handover_envelope *envelope,
     for (size_t i = 0; i < rf_labels_count(envelope->labels); i++) {
         const struct rf_span span = envelope->labels->spans[i];
         const uint64_t parts[] = {span.range.first, span.range.last, span.label.generation,
-                                  span.label.frozen_at, span.label.is_authoritative};
+                                  span.label.unused_since, span.label.is_authoritative};
         for (size_t part = 0; part < 5; part++) {
             assert_int_equal(parts[part], hex_of(vector, "labels", i, part));
         }

@@ -86,7 +86,7 @@ static void put_labels(struct encoder *out, const struct rf_labels *labels)
         const struct rf_span *span = &labels->spans[i];
         put_range(out, span->range);
         put_number(out, span->label.generation, 8);
-        put_number(out, span->label.frozen_at, 8);
+        put_number(out, span->label.unused_since, 8);
         put_number(out, span->label.is_authoritative, 1);
     }
 }
@@ -94,7 +94,7 @@ static void put_labels(struct encoder *out, const struct rf_labels *labels)
 static unsigned flags_of(const struct rf_handover_envelope *envelope)
 {
     return (envelope->is_leaving ? IS_LEAVING : 0) |
-           (envelope->has_transfer_ended ? HAS_TRANSFER_ENDED : 0) |
+           (envelope->has_message_ended ? HAS_TRANSFER_ENDED : 0) |
            (envelope->is_fallback ? IS_FALLBACK : 0) | (envelope->wants_sample ? WANTS_SAMPLE : 0) |
            (envelope->is_accepted ? IS_ACCEPTED : 0) | (envelope->is_standby ? IS_STANDBY : 0);
 }
@@ -213,7 +213,7 @@ static const struct rf_labels *take_labels(struct decoder *in)
     for (size_t i = 0; i < count && !in->is_malformed; i++) {
         struct rf_span span = {.range = take_range(in)};
         span.label.generation = take_number(in, 8);
-        span.label.frozen_at = take_number(in, 8);
+        span.label.unused_since = take_number(in, 8);
         span.label.is_authoritative = (take_number(in, 1) & 1) != 0;
         require(in, i == 0 || last < span.range.first);
         if (!in->is_malformed) {
@@ -228,7 +228,7 @@ static void take_flags(struct decoder *in, struct rf_handover_envelope *envelope
 {
     const uint64_t flags = take_number(in, 1);
     envelope->is_leaving = (flags & IS_LEAVING) != 0;
-    envelope->has_transfer_ended = (flags & HAS_TRANSFER_ENDED) != 0;
+    envelope->has_message_ended = (flags & HAS_TRANSFER_ENDED) != 0;
     envelope->is_fallback = (flags & IS_FALLBACK) != 0;
     envelope->wants_sample = (flags & WANTS_SAMPLE) != 0;
     envelope->is_accepted = (flags & IS_ACCEPTED) != 0;

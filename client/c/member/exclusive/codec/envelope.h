@@ -42,7 +42,7 @@ struct rf_handover_envelope {
     /* ---- in an offer ---- */
 
     /* The transfer is no longer being sent. */
-    bool has_transfer_ended;
+    bool has_message_ended;
     /* The receiver should accept the keys even if it does not own them. */
     bool is_fallback;
     bool wants_sample;

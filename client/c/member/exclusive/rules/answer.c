@@ -46,7 +46,7 @@ enum rf_reply rf_machine_handle_offer(struct rf_machine *machine, struct rf_hand
         in->linger_until_ns = 0;
     }
     const bool has_never_begun = offer->transfer_number > in->fenced_through;
-    if (offer->has_transfer_ended && has_never_begun) {
+    if (offer->has_message_ended && has_never_begun) {
         fence_transfer(machine, peer, offer->transfer_number);
     }
     /* The sender keeps offering the keys of a transfer until it learns that they were taken. */

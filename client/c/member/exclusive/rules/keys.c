@@ -37,7 +37,7 @@ void rf_machine_start_generation(struct rf_machine *machine, const struct rf_set
 {
     const uint64_t generation = rf_machine_next_timestamp(machine);
     const struct rf_label label = {
-        .generation = generation, .frozen_at = RF_NOT_FROZEN, .is_authoritative = true};
+        .generation = generation, .unused_since = RF_IN_USE, .is_authoritative = true};
     rf_machine_store(machine, rf_label_all(keys, label));
 }
 
@@ -59,11 +59,11 @@ static void relabel(struct rf_machine *machine, const struct rf_set *keys,
 }
 
 /* The first use starts a generation, because another member may have continued the previous one. */
-static void mark_used(struct rf_label *label, uint64_t latest_frozen_at)
+static void mark_used(struct rf_label *label, uint64_t latest_unused_since)
 {
-    if (rf_label_is_unused(*label) && label->frozen_at <= latest_frozen_at) {
-        label->generation = label->frozen_at;
-        label->frozen_at = RF_NOT_FROZEN;
+    if (rf_label_is_unused(*label) && label->unused_since <= latest_unused_since) {
+        label->generation = label->unused_since;
+        label->unused_since = RF_IN_USE;
     }
 }
 
@@ -75,7 +75,7 @@ static void mark_authoritative(struct rf_label *label, uint64_t timestamp)
 
 static void mark_in_doubt(struct rf_label *label, uint64_t timestamp)
 {
-    label->frozen_at = MIN(label->frozen_at, timestamp);
+    label->unused_since = MIN(label->unused_since, timestamp);
     label->is_authoritative = false;
 }
 
@@ -89,14 +89,14 @@ void rf_machine_mark_in_doubt(struct rf_machine *machine, const struct rf_set *k
  * likely to return. If no key is unused, it merges all authoritative labels. */
 static void compact_labels(struct rf_machine *machine)
 {
-    uint64_t oldest = RF_NOT_FROZEN;
+    uint64_t oldest = RF_IN_USE;
     for (size_t i = 0; i < machine->labels->count; i++) {
         const struct rf_label label = machine->labels->spans[i].label;
         if (rf_label_is_unused(label)) {
-            oldest = MIN(oldest, label.frozen_at);
+            oldest = MIN(oldest, label.unused_since);
         }
     }
-    if (oldest == RF_NOT_FROZEN) {
+    if (oldest == RF_IN_USE) {
         rf_machine_start_generation(machine, machine->authoritative);
         return;
     }
@@ -109,7 +109,7 @@ void rf_machine_apply_uses(struct rf_machine *machine)
     /* The labels of the keys in a transfer must stay as the receiver gets them. */
     const struct rf_set *sending = rf_machine_sending_keys(machine);
     const struct rf_set *used = machine->host->take_used(machine->context, &machine->heap);
-    relabel(machine, rf_set_minus(used, sending), mark_used, RF_NOT_FROZEN);
+    relabel(machine, rf_set_minus(used, sending), mark_used, RF_IN_USE);
     if (rf_labels_count(machine->labels) > LABELS_MAX && sending == NULL) {
         compact_labels(machine);
     }
@@ -194,7 +194,7 @@ void rf_machine_reset(struct rf_machine *machine, const struct rf_set *keys,
         return;
     }
     const uint64_t reset_at = rf_machine_next_timestamp(machine);
-    const struct rf_label label = {.frozen_at = reset_at, .is_authoritative = true};
+    const struct rf_label label = {.unused_since = reset_at, .is_authoritative = true};
     rf_machine_store(machine, rf_label_all(absent, label));
     rf_machine_add_cleanup(machine, (struct rf_cleanup){.keys.ranges = absent, .reason = reason});
     if (reason != RF_RESET_NEW_GROUP) {

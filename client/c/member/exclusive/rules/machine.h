@@ -26,7 +26,7 @@
  *     |                          |  |    outcome: not taken       v
  *     |                          |  +----------------------- in a transfer
  *     |                          |                              |     |
- *     |       owned here again,  |                   no outcome |     | outcome: taken
+ *     |       owned here again,  |         the receiver is gone |     | outcome: taken
  *     |    and nobody claims it  +-------- in doubt <-----------+     |
  *     +---------------------------------------------------------------+
  *

@@ -37,7 +37,7 @@ static void send_offer(struct rf_machine *machine, struct rf_handover_peer *peer
         .is_standby = rf_machine_is_standby_for(machine, peer),
         .asked_keys = has_question ? machine->unclaimed_keys : NULL,
         .transfer_number = out->transfer.number,
-        .has_transfer_ended = rf_outbound_phase(out) == RF_OUT_AWAITING_OUTCOME,
+        .has_message_ended = rf_outbound_phase(out) == RF_OUT_AWAITING_OUTCOME,
     };
     if (keys != NULL) {
         out->peer_expects_until_ns = machine->now_ns + machine->timeout_ns;

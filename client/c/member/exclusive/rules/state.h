@@ -146,7 +146,7 @@ struct rf_sent_transfer {
     const struct rf_set *keys;
     uint64_t timestamp;
     /* The host was allowed to complete the message, so the receiver may be serving the keys. */
-    bool has_end_mark;
+    bool may_be_complete;
     uint64_t entry_count;
     /* A failure is a reason why keys may not be taken. It never decides the outcome. */
     enum rf_cause failure;

@@ -35,7 +35,7 @@ static bool must_abandon_transfer(struct rf_machine *machine, const struct rf_ha
     }
     const bool is_move_undone =
         !machine->is_leaving && !rf_set_overlaps(out->transfer.keys, out->owed_keys);
-    if (is_move_undone && !out->transfer.has_end_mark) {
+    if (is_move_undone && !out->transfer.may_be_complete) {
         return true;
     }
     /* A member that stays in the group waits for as long as the receiver is listed as running. */
@@ -255,7 +255,7 @@ bool rf_machine_packed(struct rf_machine *machine, const struct rf_outgoing *mes
     if (result.oversized != NULL) {
         transfer->failure = RF_CAUSE_OVERSIZED;
     }
-    transfer->has_end_mark = true;
+    transfer->may_be_complete = true;
     transfer->entry_count = result.size.count;
     peer->out.batch_share =
         rf_machine_next_batch_share(machine, &peer->out, transfer->keys, result.size);
@@ -276,15 +276,15 @@ static enum rf_cause why_not_taken(const struct rf_sent_transfer *transfer)
     if (transfer->failure != RF_CAUSE_NONE) {
         return transfer->failure;
     }
-    return transfer->has_end_mark ? RF_CAUSE_REJECTED : RF_CAUSE_INTERRUPTED;
+    return transfer->may_be_complete ? RF_CAUSE_REJECTED : RF_CAUSE_INTERRUPTED;
 }
 
 /* Returns whether the receiver may have rejected sound keys together with failed ones. */
 static bool may_have_too_many_failed_keys(const struct rf_sent_transfer *transfer)
 {
     const enum rf_cause cause = why_not_taken(transfer);
-    const bool has_arrived = cause == RF_CAUSE_REJECTED || cause == RF_CAUSE_OVERSIZED;
-    return has_arrived && transfer->entry_count > RF_FAILED_KEYS_MAX &&
+    const bool was_probably_rejected = cause == RF_CAUSE_REJECTED || cause == RF_CAUSE_OVERSIZED;
+    return was_probably_rejected && transfer->entry_count > RF_FAILED_KEYS_MAX &&
            rf_set_share(transfer->keys) > RF_HALVED_SHARE_MIN;
 }
 
@@ -335,7 +335,7 @@ void rf_machine_handle_entries_reply(struct rf_machine *machine, struct rf_hando
     if (reply != RF_REPLY_OK && transfer->failure == RF_CAUSE_NONE) {
         transfer->failure = reply == RF_REPLY_GONE ? RF_CAUSE_DECLINED : RF_CAUSE_INTERRUPTED;
     }
-    if (!transfer->has_end_mark) {
+    if (!transfer->may_be_complete) {
         finish_transfer(machine, peer, NULL);
     }
 }
@@ -356,7 +356,7 @@ void rf_machine_handle_outcome(struct rf_machine *machine, struct rf_handover_pe
 
 void rf_machine_abandon_transfer(struct rf_machine *machine, struct rf_handover_peer *peer)
 {
-    if (!peer->out.transfer.has_end_mark) {
+    if (!peer->out.transfer.may_be_complete) {
         finish_transfer(machine, peer, NULL);
         return;
     }

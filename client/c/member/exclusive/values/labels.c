@@ -8,8 +8,8 @@ bool rf_label_supersedes(struct rf_label label, struct rf_label other)
     if (label.generation != other.generation) {
         return label.generation > other.generation;
     }
-    if (label.frozen_at != other.frozen_at) {
-        return label.frozen_at > other.frozen_at;
+    if (label.unused_since != other.unused_since) {
+        return label.unused_since > other.unused_since;
     }
     return label.is_authoritative && !other.is_authoritative;
 }
@@ -17,7 +17,7 @@ bool rf_label_supersedes(struct rf_label label, struct rf_label other)
 bool rf_label_includes(struct rf_label winner, struct rf_label loser)
 {
     const bool is_earlier_state =
-        loser.generation == winner.generation && loser.frozen_at != RF_NOT_FROZEN;
+        loser.generation == winner.generation && loser.unused_since != RF_IN_USE;
     return loser.generation == 0 || is_earlier_state;
 }
 
@@ -28,14 +28,14 @@ bool rf_label_is_authoritative(struct rf_label label)
 
 bool rf_label_is_unused(struct rf_label label)
 {
-    return label.is_authoritative && label.frozen_at != RF_NOT_FROZEN;
+    return label.is_authoritative && label.unused_since != RF_IN_USE;
 }
 
 static bool continues(const struct rf_span *previous, struct rf_span span)
 {
     return previous->range.last + 1 == span.range.first &&
            previous->label.generation == span.label.generation &&
-           previous->label.frozen_at == span.label.frozen_at &&
+           previous->label.unused_since == span.label.unused_since &&
            previous->label.is_authoritative == span.label.is_authoritative;
 }
 

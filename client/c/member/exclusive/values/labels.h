@@ -7,8 +7,8 @@
 
 #include "client/c/member/exclusive/values/set.h"
 
-/* Entries that are in use have this `frozen_at`. It is above all timestamps. */
-#define RF_NOT_FROZEN UINT64_MAX
+/* Entries that are in use have this `unused_since`. It is above all timestamps. */
+#define RF_IN_USE UINT64_MAX
 
 /* A label is the version of a key's entries. If two members have a key, it decides whose entries
  * survive. Its times come from the members' logical clocks. */
@@ -17,8 +17,8 @@ struct rf_label {
      * if the key has not been used since its reset, so that it loses against entries that return.
      */
     uint64_t generation;
-    /* This is when the key was reset or came into doubt, or RF_NOT_FROZEN after a later use. */
-    uint64_t frozen_at;
+    /* This is when the key was reset or came into doubt, or RF_IN_USE after a later use. */
+    uint64_t unused_since;
     /* A key that is not authoritative is in doubt. */
     bool is_authoritative;
 };

@@ -69,7 +69,7 @@ final class EnvelopeCodec {
         for (Span span : labels.spans()) {
             Label label = span.label();
             out.u64(span.first()).u64(span.last());
-            out.u64(label.generation()).u64(label.frozenAt()).u8(label.isAuthoritative() ? 1 : 0);
+            out.u64(label.generation()).u64(label.unusedSince()).u8(label.isAuthoritative() ? 1 : 0);
         }
     }
 
@@ -144,9 +144,9 @@ final class EnvelopeCodec {
             require(!isBelow(last, first));
             require(spans.isEmpty() || isBelow(spans.get(spans.size() - 1).last(), first));
             long generation = in.getLong();
-            long frozenAt = in.getLong();
+            long unusedSince = in.getLong();
             boolean isAuthoritative = (in.get() & 1) != 0;
-            spans.add(new Span(first, last, new Label(generation, frozenAt, isAuthoritative)));
+            spans.add(new Span(first, last, new Label(generation, unusedSince, isAuthoritative)));
         }
         return new Labels(spans);
     }

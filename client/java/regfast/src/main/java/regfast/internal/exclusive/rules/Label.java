@@ -10,16 +10,16 @@ import static regfast.internal.exclusive.rules.Ranges.isBelow;
  * @param generation identifies an unbroken history of writes, by the time at which it began. It is
  *     0 if the key has not been used since it was reset, so such a key loses against any entries
  *     that return.
- * @param frozenAt when the key was reset or came into doubt. It is {@link #NOT_FROZEN} once the key
+ * @param unusedSince when the key was reset or came into doubt. It is {@link #IN_USE} once the key
  *     has been used again.
  * @param isAuthoritative false for a key in doubt
  */
-record Label(long generation, long frozenAt, boolean isAuthoritative) {
+record Label(long generation, long unusedSince, boolean isAuthoritative) {
     /** As an unsigned number, this is above all timestamps. */
-    static final long NOT_FROZEN = -1;
+    static final long IN_USE = -1;
 
     static Label ofGeneration(long timestamp) {
-        return new Label(timestamp, NOT_FROZEN, true);
+        return new Label(timestamp, IN_USE, true);
     }
 
     static Label ofReset(long timestamp) {
@@ -30,20 +30,20 @@ record Label(long generation, long frozenAt, boolean isAuthoritative) {
         if (generation != other.generation) {
             return isBelow(other.generation, generation);
         }
-        if (frozenAt != other.frozenAt) {
-            return isBelow(other.frozenAt, frozenAt);
+        if (unusedSince != other.unusedSince) {
+            return isBelow(other.unusedSince, unusedSince);
         }
         return isAuthoritative && !other.isAuthoritative;
     }
 
     /** Returns whether these entries have all the writes of those that lose against them. */
     boolean includes(Label loser) {
-        boolean isEarlierState = loser.generation == generation && loser.frozenAt != NOT_FROZEN;
+        boolean isEarlierState = loser.generation == generation && loser.unusedSince != IN_USE;
         return loser.generation == 0 || isEarlierState;
     }
 
     boolean isUnused() {
-        return isAuthoritative && frozenAt != NOT_FROZEN;
+        return isAuthoritative && unusedSince != IN_USE;
     }
 
     /**
@@ -51,14 +51,14 @@ record Label(long generation, long frozenAt, boolean isAuthoritative) {
      * one.
      */
     Label asUsed() {
-        return isUnused() ? ofGeneration(frozenAt) : this;
+        return isUnused() ? ofGeneration(unusedSince) : this;
     }
 
     Label asAuthoritative() {
-        return new Label(generation, frozenAt, true);
+        return new Label(generation, unusedSince, true);
     }
 
     Label asInDoubt(long timestamp) {
-        return new Label(generation, isBelow(frozenAt, timestamp) ? frozenAt : timestamp, false);
+        return new Label(generation, isBelow(unusedSince, timestamp) ? unusedSince : timestamp, false);
     }
 }

@@ -45,7 +45,7 @@ import regfast.internal.ring.Placement;
  *   |                          |  |    outcome: not taken       v
  *   |                          |  +----------------------- in a transfer
  *   |                          |                              |     |
- *   |       owned here again,  |                   no outcome |     | outcome: taken
+ *   |       owned here again,  |         the receiver is gone |     | outcome: taken
  *   |    and nobody claims it  +-------- in doubt <-----------+     |
  *   +---------------------------------------------------------------+
  * }</pre>
@@ -103,7 +103,7 @@ public final class Machine {
      * @param timeout the handover timeout, which limits the time without progress
      * @param ttl the TTL of the member's lease
      * @param firstNonce a random number
-     * @param batchBudget the size in bytes of one batch for each member together; with 0, all keys
+     * @param batchBudget the bytes of a batch, times the number of members; with 0, all keys
      *     are sent at once
      * @param isStateless whether the member has no entries to move
      */

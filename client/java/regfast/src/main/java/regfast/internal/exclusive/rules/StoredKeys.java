@@ -85,14 +85,14 @@ final class StoredKeys {
                 labels.spans().stream()
                         .map(Span::label)
                         .filter(Label::isUnused)
-                        .map(Label::frozenAt)
+                        .map(Label::unusedSince)
                         .min(Long::compareUnsigned)
-                        .orElse(Label.NOT_FROZEN);
-        if (oldest == Label.NOT_FROZEN) {
+                        .orElse(Label.IN_USE);
+        if (oldest == Label.IN_USE) {
             startGeneration(authoritative);
             return;
         }
-        relabel(labels.where(label -> label.frozenAt() == oldest), Label::asUsed);
+        relabel(labels.where(label -> label.unusedSince() == oldest), Label::asUsed);
     }
 
     /**

@@ -41,7 +41,7 @@ final class Transferring {
          * Says that the host was allowed to complete the message, so the receiver may be serving
          * the keys.
          */
-        boolean hasEndMark;
+        boolean mayBeComplete;
 
         long entryCount;
 
@@ -59,9 +59,9 @@ final class Transferring {
 
         /** Returns whether the receiver may have rejected sound keys together with failed ones. */
         boolean mayHaveTooManyFailedKeys() {
-            boolean hasArrived =
+            boolean wasProbablyRejected =
                     whyNotTaken() == Cause.REJECTED || whyNotTaken() == Cause.OVERSIZED;
-            return hasArrived
+            return wasProbablyRejected
                     && entryCount > Arrival.MAX_FAILED_KEYS
                     && keys.share() > Batches.MIN_HALVED_SHARE;
         }
@@ -70,7 +70,7 @@ final class Transferring {
             if (failure != null) {
                 return failure;
             }
-            return hasEndMark ? Cause.REJECTED : Cause.INTERRUPTED;
+            return mayBeComplete ? Cause.REJECTED : Cause.INTERRUPTED;
         }
     }
 
@@ -126,7 +126,7 @@ final class Transferring {
         Outbound out = peer.out;
         boolean isLeaving = machine.leaving.isLeaving;
         boolean isMoveUndone = !isLeaving && !out.transfer.keys.overlaps(out.owedKeys);
-        if (isMoveUndone && !out.transfer.hasEndMark) {
+        if (isMoveUndone && !out.transfer.mayBeComplete) {
             return true;
         }
         // A member that stays in the group waits for as long as the receiver is listed as running.
@@ -269,7 +269,7 @@ final class Transferring {
         if (!result.oversized().isEmpty()) {
             transfer.failure = Cause.OVERSIZED;
         }
-        transfer.hasEndMark = true;
+        transfer.mayBeComplete = true;
         transfer.entryCount = result.size().entries();
         peer.out.batchShare =
                 machine.batches.nextBatchShare(peer.out, transfer.keys, result.size());
@@ -294,7 +294,7 @@ final class Transferring {
         if (reply != Reply.OK && transfer.failure == null) {
             transfer.failure = reply == Reply.GONE ? Cause.DECLINED : Cause.INTERRUPTED;
         }
-        if (!transfer.hasEndMark) {
+        if (!transfer.mayBeComplete) {
             finishTransfer(peer, Ranges.NONE);
         }
     }
@@ -359,7 +359,7 @@ final class Transferring {
      */
     void abandonTransfer(Peer peer) {
         Transfer transfer = peer.out.transfer;
-        if (!transfer.hasEndMark) {
+        if (!transfer.mayBeComplete) {
             finishTransfer(peer, Ranges.NONE);
             return;
         }
