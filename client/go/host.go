@@ -151,7 +151,9 @@ func (h *machineHost) run() {
 			problem = h.machine.Problem()
 		})
 		if problem != logged && problem.Cause != "" {
-			h.log.Warn("regfast: the exclusive handover has a problem", "problem", problem.String())
+			// A logger that blocks must not hold up the steps, without which the gate closes.
+			text := problem.String()
+			h.tasks.Go(func() { h.log.Warn("regfast: the exclusive handover has a problem", "problem", text) })
 		}
 		logged = problem
 		if group.IsUnusable {

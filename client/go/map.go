@@ -39,7 +39,8 @@ var DeleteKey = errors.New("regfast: delete the key")
 // An access fails with [ErrNotReady] before the registration, and with [ErrClosed] once the member has left.
 // A request that is still admitted then can only read.
 //
-// If two members have served a key, only a successful Update or Delete makes the newer one's value win.
+// If two members have served a key, only a successful Update or Delete makes the newer one's value win. That
+// includes the deletion of a key without a value, so return an error from an update that should change nothing.
 type Map[V any] struct {
 	// Due, if set, returns when a value expires by the wall clock, or the zero time for never. It is called
 	// for each value that is stored or arrives, so it must be quick, and depend only on the value. A value

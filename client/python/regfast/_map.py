@@ -51,7 +51,8 @@ class Map(Generic[V]):
     Each access is admitted as by Exclusive.acquire, and raises the errors of Permit. While a request or a task is admitted
     for a key, accesses to that key are admitted at once, even if it has to move. An access raises Error with the name
     "REGFAST_ENOTREADY" before the registration, and with the name "ESHUTDOWN" once the member has left. If two members have
-    served a key, only a successful update or deletion makes the later one's value win.
+    served a key, only a successful update or deletion makes the later one's value win. That includes the deletion of a key
+    without a value, so raise an exception in an update that should change nothing.
 
     `due(value)` returns when a value expires, in seconds since 1970 as by time.time, or None for never. It is called for
     each value that is stored or arrives, so it must be quick, and depend only on the value. A value that is due is hidden

@@ -35,8 +35,9 @@ func (l Label) includes(loser Label) bool {
 	return loser.Generation == 0 || isEarlierState
 }
 
-func (l Label) isInDoubt() bool { return !l.IsAuthoritative }
-func (l Label) isUnused() bool  { return l.IsAuthoritative && l.UnusedSince != InUse }
+func (l Label) hasGeneration() bool { return l.Generation != 0 }
+func (l Label) isInDoubt() bool     { return !l.IsAuthoritative }
+func (l Label) isUnused() bool      { return l.IsAuthoritative && l.UnusedSince != InUse }
 
 // markUsed starts a generation with the first use, because another member may have continued the previous one.
 func (l *Label) markUsed() {

@@ -90,6 +90,7 @@ var (
 		"hidden fallback": {prepare: crashAfterFallback, isSteady: true, lasts: 3 * limit, hasFaults: true, losesNothing: true},
 		"resume":          {prepare: resumeAfterFailure, lasts: 6 * limit, hasFaults: true},
 		"unreadable":      {initialMembers: 2, prepare: drainWithUnreadableEntries, mayFailRequests: true},
+		"lost deletion":   {initialMembers: 2, prepare: abandonDeletion, lasts: limit, hasFaults: true, losesNothing: true},
 		"late answer":     {prepare: answerLate, lasts: 2 * limit},
 
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
@@ -381,6 +382,13 @@ func crashBesideSilence(w *world) {
 
 // crashInSteadyGroup checks that recovery needs no message, and so does not wait for a silent member.
 func crashInSteadyGroup(w *world) {
+	// A plain member outside the ring publishes no status, but has no keys either.
+	plain := w.ids[len(w.ids)-1]
+	w.mark("drain "+plain, "on")
+	w.settle()
+	w.listStranger(plain, NoHandover, 2*limit)
+	listedAt := w.now
+	w.runUntil(func() bool { return w.now > listedAt+limit })
 	crashBesideSilence(w)
 	w.after(limit, nil, func() { w.check(w.questionCount == 0, "steady members have asked each other") })
 }
@@ -443,4 +451,19 @@ func drainWithUnreadableEntries(w *world) {
 		w.check(hasMoved(), "unreadable entries hold up other keys")
 		w.unreadablePerKey = 0
 	})
+}
+
+// abandonDeletion moves only a deleted key, to a member that crashes before it has taken the key.
+func abandonDeletion(w *world) {
+	const key = 2
+	sender := w.members[0]
+	receiver := w.members[1]
+	w.hasMap = true
+	w.pinAll(sender)
+	w.settle()
+	sender.execute(deleting, key, 0, func() {})
+	w.transferTime = limit / 5
+	w.mark(pinOf(key), receiver.ID)
+	isArriving := func() bool { return receiver.machine.arrivingKeys().Contains(positionOf(key)) }
+	w.until(nil, isArriving, limit, func() { receiver.crash(limit / 10) })
 }

@@ -25,7 +25,7 @@ func (m *Machine) isSteadyWith(p *peer) bool {
 func (m *Machine) checkSteadiness() {
 	mayChooseFallback := func(p *peer) bool {
 		isDraining := p.mayHaveKeys() && !p.isInRing() && !p.IsAtRest
-		return isDraining && m.now > p.pointsChangedAt+m.timeout/2
+		return p.Version == Version2 && isDraining && m.now > p.pointsChangedAt+m.timeout/2
 	}
 	if slices.ContainsFunc(m.peers, mayChooseFallback) {
 		m.steadySince = m.now

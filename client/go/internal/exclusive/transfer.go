@@ -355,7 +355,7 @@ func (m *Machine) backOff(p *peer) {
 }
 
 // abandonTransfer ends a transfer without its outcome. If the receiver may have taken the keys, they are in
-// doubt from now on: this member neither serves them nor deletes their entries.
+// doubt from now on: this member neither serves them nor deletes their entries. It drops only keys without any state.
 func (m *Machine) abandonTransfer(p *peer) {
 	t := p.out.transfer
 	if !t.mayBeComplete {
@@ -364,7 +364,7 @@ func (m *Machine) abandonTransfer(p *peer) {
 	}
 	m.abort(&p.out.entriesMessage)
 	p.out.transfer = nil
-	if t.entryCount == 0 && t.failure != Oversized {
+	if !m.hasState(t) {
 		// Nothing can be lost, and the drop clears any cache that the application has for the keys.
 		m.dropSentKeys(t.keys)
 		return
@@ -374,4 +374,13 @@ func (m *Machine) abandonTransfer(p *peer) {
 		l.IsAuthoritative = false
 	})
 	m.host.Log(KeptInDoubt, p.Member, t.keys)
+}
+
+// hasState reports whether a transfer has entries, or a used key. The label of such a key is the only record that
+// its entries were deleted, without which older ones could return.
+func (m *Machine) hasState(t *transfer) bool {
+	if t.entryCount > 0 || t.failure == Oversized {
+		return true
+	}
+	return !m.options.IsStateless && t.keys.overlaps(m.labels.where(Label.hasGeneration))
 }

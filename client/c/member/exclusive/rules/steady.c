@@ -32,7 +32,8 @@ void rf_machine_check_steadiness(struct rf_machine *machine)
     RF_PEERS_EACH(peer, machine) {
         const bool is_draining =
             rf_handover_peer_may_have_keys(peer) && !is_in_ring(peer) && !peer->member.is_at_rest;
-        if (is_draining && machine->now_ns > peer->points_changed_at_ns + machine->timeout_ns / 2) {
+        if (peer->member.version == RF_HANDOVER_V2 && is_draining &&
+            machine->now_ns > peer->points_changed_at_ns + machine->timeout_ns / 2) {
             machine->steady_since_ns = machine->now_ns;
         }
     }

@@ -354,6 +354,22 @@ void rf_machine_handle_outcome(struct rf_machine *machine, struct rf_handover_pe
     }
 }
 
+static bool has_generation(struct rf_label label)
+{
+    return label.generation != 0;
+}
+
+/* Returns whether a transfer has entries, or a used key. The label of such a key is the only record
+ * that its entries were deleted, without which older ones could return. */
+static bool has_state(const struct rf_machine *machine, const struct rf_sent_transfer *transfer)
+{
+    if (transfer->entry_count > 0 || transfer->failure == RF_CAUSE_OVERSIZED) {
+        return true;
+    }
+    return !machine->options.is_stateless &&
+           rf_set_overlaps(transfer->keys, rf_labels_where(machine->labels, has_generation));
+}
+
 void rf_machine_abandon_transfer(struct rf_machine *machine, struct rf_handover_peer *peer)
 {
     if (!peer->out.transfer.may_be_complete) {
@@ -361,7 +377,7 @@ void rf_machine_abandon_transfer(struct rf_machine *machine, struct rf_handover_
         return;
     }
     const struct rf_sent_transfer transfer = close_transfer(machine, peer);
-    if (transfer.entry_count == 0 && transfer.failure != RF_CAUSE_OVERSIZED) {
+    if (!has_state(machine, &transfer)) {
         /* Nothing can be lost, and the drop clears any cache that the application has. */
         rf_machine_drop_sent_keys(machine, transfer.keys);
         return;

@@ -69,7 +69,9 @@ final class EnvelopeCodec {
         for (Span span : labels.spans()) {
             Label label = span.label();
             out.u64(span.first()).u64(span.last());
-            out.u64(label.generation()).u64(label.unusedSince()).u8(label.isAuthoritative() ? 1 : 0);
+            out.u64(label.generation())
+                    .u64(label.unusedSince())
+                    .u8(label.isAuthoritative() ? 1 : 0);
         }
     }
 

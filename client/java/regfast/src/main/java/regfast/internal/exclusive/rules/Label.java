@@ -59,6 +59,7 @@ record Label(long generation, long unusedSince, boolean isAuthoritative) {
     }
 
     Label asInDoubt(long timestamp) {
-        return new Label(generation, isBelow(unusedSince, timestamp) ? unusedSince : timestamp, false);
+        return new Label(
+                generation, isBelow(unusedSince, timestamp) ? unusedSince : timestamp, false);
     }
 }

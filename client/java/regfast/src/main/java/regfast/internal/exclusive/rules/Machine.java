@@ -103,8 +103,8 @@ public final class Machine {
      * @param timeout the handover timeout, which limits the time without progress
      * @param ttl the TTL of the member's lease
      * @param firstNonce a random number
-     * @param batchBudget the bytes of a batch, times the number of members; with 0, all keys
-     *     are sent at once
+     * @param batchBudget the bytes of a batch, times the number of members; with 0, all keys are
+     *     sent at once
      * @param isStateless whether the member has no entries to move
      */
     public record Options(

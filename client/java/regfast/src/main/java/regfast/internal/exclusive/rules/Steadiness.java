@@ -51,7 +51,9 @@ final class Steadiness {
 
     private boolean mayChooseFallback(Peer peer) {
         boolean isDraining = peer.mayHaveKeys() && !peer.isInRing() && !peer.isAtRest;
-        return isDraining && timers.now > peer.pointsChangedAt + timers.timeout / 2;
+        return peer.version == Listing.Version.V2
+                && isDraining
+                && timers.now > peer.pointsChangedAt + timers.timeout / 2;
     }
 
     /** Returns whether all unclaimed keys are missing because of a crash. */

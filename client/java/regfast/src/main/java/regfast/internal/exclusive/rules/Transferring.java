@@ -355,7 +355,8 @@ final class Transferring {
 
     /**
      * Ends a transfer without its outcome. If the receiver may have taken the keys, they are in
-     * doubt from now on: this member neither serves them nor deletes their entries.
+     * doubt from now on: this member neither serves them nor deletes their entries. It drops only
+     * keys without any state.
      */
     void abandonTransfer(Peer peer) {
         Transfer transfer = peer.out.transfer;
@@ -365,12 +366,24 @@ final class Transferring {
         }
         abortEntries(peer.out);
         peer.out.transfer = null;
-        if (transfer.entryCount == 0 && transfer.failure != Cause.OVERSIZED) {
+        if (!hasState(transfer)) {
             // Nothing can be lost, and the drop clears any cache that the application has.
             machine.recovery.dropSentKeys(transfer.keys);
             return;
         }
         machine.keys.relabel(transfer.keys, label -> label.asInDoubt(transfer.timestamp));
         machine.host.log(Event.KEPT_IN_DOUBT, peer, transfer.keys);
+    }
+
+    /**
+     * Returns whether a transfer has entries, or a used key. The label of such a key is the only
+     * record that its entries were deleted, without which older ones could return.
+     */
+    private boolean hasState(Transfer transfer) {
+        if (transfer.entryCount > 0 || transfer.failure == Cause.OVERSIZED) {
+            return true;
+        }
+        Ranges used = machine.keys.labels.where(label -> label.generation() != 0);
+        return !machine.options.isStateless() && transfer.keys.overlaps(used);
     }
 }
