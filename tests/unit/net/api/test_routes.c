@@ -32,7 +32,7 @@ static struct rf_service_context context;
 static struct rf_peer peer;
 static struct rf_protocol_result result;
 static enum rf_protocol_status status;
-static char heard[1024 * 1024];
+static char heard[2 * 1024 * 1024];
 static struct rf_info_source info = {
     .program_version = "1",
     .node_id = "n",
