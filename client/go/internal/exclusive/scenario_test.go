@@ -429,6 +429,12 @@ func resumeAfterFailure(w *world) {
 	m.pauseEnd = w.endOfFault(ttl + limit)
 	m.expire(ttl, ttl+limit)
 	w.transferTime = pick(w, 0, limit/2)
+	if w.seed%2 == 0 {
+		// The successors' offers arrive, but their transfers cannot start yet.
+		for _, successor := range w.members {
+			w.cutLink(m, successor, ttl+limit*3/2)
+		}
+	}
 	checkAdmissions := func() {
 		for key := range keyCount {
 			isElsewhere := func(other *member) bool { return other != m && other.serves(key) }
