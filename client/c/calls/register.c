@@ -441,19 +441,20 @@ static int explain_exclusive_timeout(struct regfast_registration *registration,
                                      struct rf_error *err)
 {
     struct regfast_watch *watch = rf_exclusive_watch(registration->exclusive);
-    int code = rf_handover_watch_refusal(watch, err);
-    if (code < 0) {
-        return code;
+    char reason[REGFAST_ERROR_SIZE];
+    const int wait_code = regfast_watch_wait(watch, 0, 0, reason, sizeof(reason));
+    /* This check comes second, so that it also sees a refusal that has only just arrived. */
+    const int refusal = rf_handover_watch_refusal(watch, err);
+    if (refusal < 0) {
+        return refusal;
     }
     const struct rf_lifecycle *life = rf_runner_lock(registration->runner);
     const bool has_sent_lease = life->phase >= RF_PHASE_JOINING;
     rf_runner_unlock(registration->runner);
-    if (has_sent_lease) {
+    if (has_sent_lease || wait_code >= 0) {
         return -ETIMEDOUT;
     }
-    char reason[REGFAST_ERROR_SIZE];
-    code = regfast_watch_wait(watch, 0, 0, reason, sizeof(reason));
-    return code < 0 ? rf_error_set(err, code, "not registered yet: %s", reason) : -ETIMEDOUT;
+    return rf_error_set(err, -ETIMEDOUT, "not registered yet: %s", reason);
 }
 
 /* With handover a member joins with weight 0, so its real weight may still be rejected. */
