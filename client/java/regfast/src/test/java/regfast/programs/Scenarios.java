@@ -148,9 +148,9 @@ public final class Scenarios {
     /** A step runs no code of the application, so only damage to the machine can fail it. */
     private void errorInAHandover() throws InterruptedException {
         Registration member = found().registration;
-        Object keeper = field(field(member, "exclusive"), "keeper");
-        synchronized (keeper) {
-            ((List<?>) field(field(field(keeper, "machine"), "holding"), "cleanups")).add(null);
+        Object host = field(field(member, "exclusive"), "host");
+        synchronized (host) {
+            ((List<?>) field(field(field(host, "machine"), "keys"), "cleanups")).add(null);
         }
         until(() -> member.error().filter(error -> error.code() == Code.CLOSED).isPresent());
         assertThrows(RegfastException.class, () -> member.acquire("alice"));
