@@ -97,10 +97,10 @@ func (m *member) falsifyView(view *View) {
 	}
 }
 
-// listStranger lists a process that never sends or answers a message, and ends its lease later.
-func (w *world) listStranger(id string, version Version, duration time.Duration) *member {
-	stranger := &member{watcher: &watcher{world: w, isDead: true}, Name: Name{id, w.next()}, addr: "stranger:1", version: version}
-	r := record{stamp: w.next(), member: stranger, state: Running, isHealthy: true, shape: in}
+// listSilentMember lists a process that never sends or answers a message, and ends its lease later.
+func (w *world) listSilentMember(id string, version Version, duration time.Duration) *member {
+	silent := &member{watcher: &watcher{world: w, isDead: true}, Name: Name{id, w.next()}, addr: "silent:1", version: version}
+	r := record{stamp: w.next(), member: silent, state: Running, isHealthy: true, shape: in}
 	if w.strikes(30) {
 		r.isJoining = true
 		r.shape = out
@@ -111,5 +111,5 @@ func (w *world) listStranger(id string, version Version, duration time.Duration)
 		r.state = pick(w, Left, Failed)
 		w.store(id, r, nil, nil)
 	})
-	return stranger
+	return silent
 }

@@ -177,7 +177,7 @@ func (m *member) runMemberEvent(kind string) {
 		m.crash([]time.Duration{2 * hop, ttl}[m.IntN(2)])
 	case "close":
 		m.closeAtOnce()
-	case "sick":
+	case "unhealthy":
 		m.life.SetHealth(lifecycle.Health{IsUnhealthy: true})
 		m.after(m.between(0, limit), nil, func() { m.life.SetHealth(lifecycle.Health{}) })
 	case "block":

@@ -50,7 +50,7 @@ var (
 
 	steadyFaults = []string{"crash", "crash", "crash", "join", "leave", "leave", "drain", "pin", "points", "isolate", "link", "lag", "cut", "hang"}
 
-	chaos = slices.Concat(faults, []string{"join", "join", "join", "placement", "stranger", "stranger", "bad key", "close", "close", "sick", "block", "busy", "lag"})
+	chaos = slices.Concat(faults, []string{"join", "join", "join", "placement", "silent", "silent", "bad key", "close", "close", "unhealthy", "block", "busy", "lag"})
 
 	scenarios = map[string]scenario{
 		"one":    {events: planned[:3], count: 4, gap: 180 * hop, hasNoProblems: true},
@@ -160,7 +160,7 @@ func freezeReceiver(w *world) {
 // listOldMember gives all keys to a member of regfast 0.2 for a while. Meanwhile one member leaves, and another
 // one tries to join.
 func listOldMember(w *world) {
-	old := w.listStranger(w.ids[len(w.ids)-1], Version1, 3*limit)
+	old := w.listSilentMember(w.ids[len(w.ids)-1], Version1, 3*limit)
 	w.pinAll(old)
 	w.after(limit/5, nil, func() {
 		w.holding(0)[0].leave()
@@ -386,7 +386,7 @@ func crashInSteadyGroup(w *world) {
 	plain := w.ids[len(w.ids)-1]
 	w.mark("drain "+plain, "on")
 	w.settle()
-	w.listStranger(plain, NoHandover, 2*limit)
+	w.listSilentMember(plain, NoHandover, 2*limit)
 	listedAt := w.now
 	w.runUntil(func() bool { return w.now > listedAt+limit })
 	crashBesideSilence(w)

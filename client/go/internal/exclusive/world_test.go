@@ -385,8 +385,8 @@ func (w *world) runEvent(kind string) {
 			placement = "v2"
 		}
 		w.mark("placement", placement)
-	case kind == "stranger":
-		w.listStranger(id, pick(w, NoHandover, Version1), w.between(0, 4*limit))
+	case kind == "silent":
+		w.listSilentMember(id, pick(w, NoHandover, Version1), w.between(0, 4*limit))
 	case kind == "bad key":
 		*pick(w, &w.badKey, &w.hugeKey, &w.badPackKey) = pick(w, noKey, w.IntN(keyCount))
 	case kind == "outage":

@@ -36,11 +36,7 @@ static void resume_after_pause(struct rf_machine *machine, uint64_t pause_ns)
 {
     /* This member may have been listed as failed, so the senders of buffered transfers may be
      * serving their keys again. */
-    RF_PEERS_EACH(peer, machine) {
-        if (peer->in.arrival != NULL && peer->in.arrival->kind == RF_MESSAGE_TRANSFER) {
-            rf_machine_cancel_arrival(machine, peer->in.arrival);
-        }
-    }
+    rf_machine_cancel_arriving_transfers(machine);
     machine->receive_again_at_ns = machine->now_ns + machine->retry_interval_ns;
     machine->may_be_outdated_until_ns = machine->now_ns + machine->timeout_ns;
     if (pause_ns > rf_machine_long_pause_ns(machine)) {

@@ -280,6 +280,7 @@ enum rf_reply rf_machine_end_entries(struct rf_machine *machine, struct rf_arriv
                                      bool has_end_mark);
 /* Ends an arrival, and drops its entries. NULL is allowed. */
 void rf_machine_cancel_arrival(struct rf_machine *machine, struct rf_arrival *arrival);
+void rf_machine_cancel_arriving_transfers(struct rf_machine *machine);
 void rf_machine_cancel_stalled_arrivals(struct rf_machine *machine);
 
 /* ---- answer.c ---- */

@@ -221,16 +221,33 @@ static bool has_stalled(struct rf_machine *machine, const struct rf_arrival *arr
                              arrival->last_progress_at_ns + RF_GIVE_UP_TIMEOUTS * timeout_ns);
 }
 
-void rf_machine_cancel_stalled_arrivals(struct rf_machine *machine)
+static bool is_transfer(struct rf_machine *machine, const struct rf_arrival *arrival)
+{
+    (void)machine;
+    return arrival->kind == RF_MESSAGE_TRANSFER;
+}
+
+static void cancel_arrivals(struct rf_machine *machine,
+                            bool (*matches)(struct rf_machine *, const struct rf_arrival *))
 {
     struct rf_arrival *next = RF_LIST_FIRST(&machine->arrivals, struct rf_arrival, link);
     while (next != NULL) {
         struct rf_arrival *arrival = next;
         next = RF_LIST_NEXT(arrival, struct rf_arrival, link);
-        if (has_stalled(machine, arrival)) {
+        if (matches(machine, arrival)) {
             rf_machine_cancel_arrival(machine, arrival);
         }
     }
+}
+
+void rf_machine_cancel_arriving_transfers(struct rf_machine *machine)
+{
+    cancel_arrivals(machine, is_transfer);
+}
+
+void rf_machine_cancel_stalled_arrivals(struct rf_machine *machine)
+{
+    cancel_arrivals(machine, has_stalled);
 }
 
 /* Takes the keys of a complete transfer, and serves them before the sender learns of that. */
