@@ -72,6 +72,7 @@ def test_the_schemas_have_the_fields_of_the_table():
         "meta",
         "share",
         "fencing_token",
+        "handover_problem",
     }
     assert message(grpc, "Member") == listed | written_by_hand
     assert (

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "core/lease/field.h"
+#include "core/value/handover.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
 #include "net/api/legacy/find.h"
@@ -329,6 +330,10 @@ static void fill_member(struct member_message *message, const struct rf_member *
     if (group != NULL && rf_api_has_shares(group)) {
         item->known_case = REGFAST__V1__MEMBER__KNOWN_SHARE;
         item->share = (double)rf_group_share(group, member);
+    }
+    const char *problem = rf_handover_problem_name(rf_member_handover_problem(member));
+    if (problem != NULL) {
+        item->handover_problem = rf_protobuf_text(problem);
     }
     RF_FIELD_EACH(field, rf_member_fields, RF_FIELD_LISTED) {
         if (rf_member_shows(member, field)) {

@@ -7,6 +7,7 @@ import time
 from datetime import datetime
 
 import pytest
+from channels import V1
 from harness import need, run, until
 from harness.gossip import pack
 
@@ -136,3 +137,11 @@ def test_one_id_is_in_several_groups(cluster, registry):
     assert [
         (change["group"], change["reason"]) for change in registry.get("/v1/history")["changes"] if change["id"] == "a"
     ] == [("web", "stopped"), ("db", "registered"), ("web", "registered")]
+
+
+def test_grpc_names_the_kind_of_a_handover_problem(cluster, clients, registry):
+    channel = clients.channel(cluster, "grpcio", registry.addr)
+    for name, meta in ("a", {"exclusive-problem": "busy: a request does not end"}), ("b", {}):
+        registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "meta": meta})
+    members = channel.ask(V1 + "Members", {"group": "web"})["members"]
+    assert [each.get("handover_problem") for each in members] == ["stuck_move", None]
