@@ -29,8 +29,8 @@ class Permit:
     the key has not arrived in time. It raises ValueError for a key above 65264 bytes.
     """
 
-    def __init__(self, gate: "Gate", key: bytes, timeout: float) -> None:
-        self._gate = gate
+    def __init__(self, exclusive: "Gate", key: bytes, timeout: float) -> None:
+        self._gate = exclusive
         self._key = key
         self._timeout = timeout
         self._handle: int | None = None
