@@ -203,11 +203,16 @@ func (h *machineHost) close() error {
 	if h.http != nil {
 		h.http.CloseIdleConnections()
 	}
+	return h.loss()
+}
+
+// loss returns an error if the member has left, and has lost state.
+func (h *machineHost) loss() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if !h.hasLostState {
 		return nil
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	reason := cmp.Or(h.machine.LastProblem().String(), "call Shutdown, and give it enough time")
 	return fmt.Errorf("%w: the member has left without handing over all keys; %s", ErrStateLost, reason)
 }

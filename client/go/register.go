@@ -486,7 +486,7 @@ func (r *Registration) whyClosed() error {
 // has taken a key for three times the HandoverTimeout. It fails with [ErrStateLost] if keys were lost, unless
 // the whole group has ended.
 func (r *Registration) Shutdown(ctx context.Context) error {
-	r.report(func() { r.life.Leave(r.service.DrainDelay, r.client.options.Timeout) })
+	r.beginToLeave()
 	var leaseErr error
 	ctxErr := r.mu.await(ctx, func() bool {
 		leaseErr = cmp.Or(r.err, ErrUnavailable)
@@ -500,6 +500,23 @@ func (r *Registration) Shutdown(ctx context.Context) error {
 		return cmp.Or(closeErr, ctxErr, fmt.Errorf("%w: no registry has confirmed the drain in time", leaseErr))
 	}
 	return cmp.Or(closeErr, ctxErr)
+}
+
+// HandOver is the first part of Shutdown. When it has finished, an exclusive member admits no more requests but
+// is still listed, so that no other member starts the keys that nobody has taken. Use it to end the work on those
+// keys first, and then call Shutdown. It fails with [ErrStateLost] as Shutdown does. If ctx ends, it returns
+// that error, and the handover goes on.
+func (r *Registration) HandOver(ctx context.Context) error {
+	r.beginToLeave()
+	err := r.mu.await(ctx, func() bool { return r.life.Phase() == lifecycle.Left })
+	if err != nil || r.exclusive == nil {
+		return err
+	}
+	return r.exclusive.loss()
+}
+
+func (r *Registration) beginToLeave() {
+	r.report(func() { r.life.Leave(r.service.DrainDelay, r.client.options.Timeout) })
 }
 
 func (r *Registration) outcome() lifecycle.Outcome {
