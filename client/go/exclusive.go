@@ -81,6 +81,10 @@ type Exclusive struct {
 	// does not grow with the number of entries. Pack and Drop are called for each batch, so set it only if they
 	// find their entries without a full scan: see [Keys.Ranges].
 	Batches bool
+
+	// BatchEntries, if set, returns about how many entries the next batch may have. Batches are otherwise sized
+	// by their bytes, so set it if each entry takes long to pack or install. It is called after each Pack.
+	BatchEntries func() int
 }
 
 // IsExclusive reports whether the member has been registered with [Exclusive].
@@ -192,6 +196,8 @@ func (x *Exclusive) checkFunctions() error {
 		return invalidExclusive("Reset needs Conflict, which learns of entries that may lack writes; set both")
 	case x.Map != nil:
 		return x.Map.check()
+	case x.BatchEntries != nil && !x.Batches:
+		return invalidExclusive("BatchEntries has no effect without Batches; set that too")
 	}
 	return nil
 }

@@ -102,6 +102,9 @@ func (p *packer) run() error {
 		h.warnRarely("regfast: Pack has failed", "receiver", m.Receiver.ID, "error", packErr)
 	}
 	result := exclusive.PackResult{HasFailed: packErr != nil, Size: p.size, Oversized: exclusive.SetOf(p.oversized)}
+	if h.options.BatchEntries != nil {
+		result.Size = result.Size.WithEntryLimit(h.options.BatchEntries())
+	}
 	var mayEnd bool
 	h.report(func() { mayEnd = h.machine.Packed(m, result) })
 	if !mayEnd {

@@ -35,6 +35,13 @@ const (
 // A Size counts entries, and the bytes of their keys and values.
 type Size struct{ Entries, Bytes int64 }
 
+// WithEntryLimit raises the bytes, so that at most the given number of such entries fits into a batch.
+func (s Size) WithEntryLimit(limit int) Size {
+	const batchBytes = BatchBudget / minBatchDivisor
+	s.Bytes = max(s.Bytes, s.Entries*batchBytes/int64(max(limit, 1)))
+	return s
+}
+
 // takeNextBatch returns further keys to stop. The failed batches come last, so that they hold up no other key.
 func (m *Machine) takeNextBatch(out *outbound) Set {
 	untried := out.pendingKeys.minus(out.stoppedKeys).minus(unionOfSets(out.failedBatches))
