@@ -14,6 +14,7 @@ from .process import TIMEOUT_S, Process, until
 
 SOURCE = MODULE / "cmd/regfast-proxy"
 NOTES = sys.executable, "-IS", TOP / "tests/system/sharding/servers/notes.py"
+NEVER_LISTENS = "sh", "-c", 'trap "exit 0" TERM; sleep infinity & wait'
 
 
 @functools.cache
@@ -92,7 +93,7 @@ class Proxies:
     def router(self, *options):
         return self._start("router", "-listen", "127.0.0.1:0", *options, name="router")
 
-    def sidecar(self, name, *options, server=(), host=None):
+    def sidecar(self, name, *options, server=NEVER_LISTENS, host=None):
         """The command `server` gets its port as the last argument."""
         port, server_port = self.ports(name)
         sidecar = self._start(
@@ -104,7 +105,9 @@ class Proxies:
             "-port",
             server_port,
             *options,
-            *(("--", *server, server_port) if server else ()),
+            "--",
+            *server,
+            server_port,
             name=name,
             host=host,
         )

@@ -1,73 +1,71 @@
 // SPDX-License-Identifier: MIT
 
-// Regfast-proxy shards an HTTP or WebSocket server that does not use a regfast library. As a sidecar it is the
-// exclusive member for one server, and as a router it sends each request to the owner of its key. It runs on Linux.
-//
+// Regfast-proxy shards an HTTP or WebSocket server that does not use a regfast library. As a router it sends each
+// request to the owner of its key, and as a sidecar it is the exclusive member for one server. It runs on Linux.
 // docs/reference/regfast-proxy.md describes it.
+//
+// A request passes these packages of the directory internal:
+//
+//	visitor --> frontend --> router --> (network) --> frontend --> sidecar --> backend --> server
 package main
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
 	"os"
-	"os/signal"
-	"syscall"
-	"time"
 
 	"regfast"
+	"regfast/cmd/regfast-proxy/internal/backend"
+	"regfast/cmd/regfast-proxy/internal/frontend"
+	"regfast/cmd/regfast-proxy/internal/process"
+	"regfast/cmd/regfast-proxy/internal/router"
+	"regfast/cmd/regfast-proxy/internal/sidecar"
+	"regfast/cmd/regfast-proxy/internal/telemetry"
 )
 
-var version = "unreleased" // is set by tools/release
+// tools/release sets the version.
+var version = "unreleased"
 
 const usage = `usage: regfast-proxy router -group GROUP -key SOURCE -listen HOST:PORT
-       regfast-proxy sidecar -group GROUP -key SOURCE -addr HOST:PORT -port PORT [-- PROGRAM [ARGUMENT]...]
+       regfast-proxy sidecar -group GROUP -key SOURCE -addr HOST:PORT -port PORT -- PROGRAM [ARGUMENT]...
 
-A router sends each request to the owner of its key. A sidecar stands before one
-server, and hands its keys over when the group changes. Add -help to either
-command for its options, or see regfast-proxy(1).
+A router sends each request to the owner of its key. A sidecar starts one server,
+and hands its keys over when the group changes. Add -help to either command for
+its options, or see regfast-proxy(1).
 `
 
-// The exit statuses are those of regfast run.
-const (
-	exitFailure       = 1
-	exitUsage         = 2
-	exitRefused       = 125
-	exitNotExecutable = 126
-	exitNotFound      = 127
-	exitSignalBase    = 128
-)
-
-// An exitError has an exit status of its own.
-type exitError struct {
-	status int
-	error
-}
-
 func main() {
-	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, nil)))
+	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: unwrapHookError})))
 	err := run(os.Args[1:])
 	if err == nil || errors.Is(err, flag.ErrHelp) {
 		return
 	}
 	fmt.Fprintln(os.Stderr, "regfast-proxy:", err)
-	if exit, ok := errors.AsType[exitError](err); ok {
-		os.Exit(exit.status)
-	}
-	os.Exit(exitFailure)
+	os.Exit(process.StatusOf(err))
 }
+
+// unwrapHookError removes the stack trace that the library adds to the error of a failed Drop.
+func unwrapHookError(_ []string, attr slog.Attr) slog.Attr {
+	err, _ := attr.Value.Any().(error)
+	if hookErr, ok := errors.AsType[backend.HookError](err); ok {
+		return slog.String(attr.Key, hookErr.Error())
+	}
+	return attr
+}
+
+func usageError(err error) error { return process.WithStatus(process.ExitUsage, err) }
 
 func run(args []string) error {
 	if len(args) == 0 {
-		return exitError{exitUsage, errors.New("expected router or sidecar; see regfast-proxy -help")}
+		return usageError(errors.New("expected router or sidecar; see regfast-proxy -help"))
 	}
 	switch args[0] {
 	case "router", "sidecar":
 		return runProxy(args[0], args[1:])
-	case guardCommand:
-		return runGuard()
+	case process.GuardCommand:
+		return process.RunGuard()
 	case "-help", "--help", "-h", "help":
 		_, err := fmt.Print(usage)
 		return err
@@ -75,7 +73,7 @@ func run(args []string) error {
 		_, err := fmt.Println("regfast-proxy", version)
 		return err
 	}
-	return exitError{exitUsage, fmt.Errorf("unknown command %q; expected router or sidecar", args[0])}
+	return usageError(fmt.Errorf("unknown command %q; expected router or sidecar", args[0]))
 }
 
 func runProxy(command string, args []string) error {
@@ -84,64 +82,25 @@ func runProxy(command string, args []string) error {
 		return err
 	}
 	if err != nil {
-		return exitError{exitUsage, fmt.Errorf("%w; see regfast-proxy %s -help", err, command)}
+		return usageError(fmt.Errorf("%w; see regfast-proxy %s -help", err, command))
 	}
 	client, err := regfast.NewClient(o.registries, &o.client)
 	if err != nil {
-		return exitError{exitUsage, err}
+		return usageError(err)
 	}
 	defer client.Close()
-	watch, err := client.Watch(o.service.Group)
+	watch, err := client.Watch(o.Group)
 	if err != nil {
-		return exitError{exitUsage, err}
+		return usageError(err)
 	}
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the process
-	stop, abort := awaitSignals(o.stopSignal)
-	if command == "router" {
-		return runRouter(stop, abort, o, watch)
+	signals := process.CatchSignals(o.sidecar.StopSignal)
+	slog.Info("starting the "+command, "version", version)
+	o.Limits = frontend.FitLimits(o.maxConnections, o.isSidecar)
+	metrics := telemetry.NewMetrics()
+	metrics.Flag("copy_current", "Whether the copy of the group is current.", func() bool { return watch.State() == regfast.Current })
+	metrics.Gauge("certificate_expiry_timestamp_seconds", "Unix time at which the certificate in use expires, or 0.", o.Certificates.Expiry)
+	if o.isSidecar {
+		return sidecar.Run(&o.sidecar, client, watch, metrics, signals)
 	}
-	return runSidecar(stop, abort, o, client, watch)
-}
-
-// A signalError is the cause of a context that a signal has ended.
-type signalError struct{ syscall.Signal }
-
-func (e signalError) Error() string { return "signal: " + e.String() }
-
-// awaitSignals returns a context that ends with the first request to stop, and one that ends with the second.
-func awaitSignals(extra syscall.Signal) (stop, abort context.Context) {
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	if extra != 0 {
-		signal.Notify(signals, extra)
-	}
-	stop, cancelStop := context.WithCancelCause(context.Background())
-	abort, cancelAbort := context.WithCancel(context.Background())
-	go func() {
-		first := <-signals
-		slog.Info("stopping", "signal", first)
-		cancelStop(signalError{first.(syscall.Signal)})
-		// Wrappers often deliver one signal twice, which must not abort a handover.
-		for began := time.Now(); time.Since(began) < time.Second; {
-			<-signals
-		}
-		cancelAbort()
-	}()
-	return stop, abort
-}
-
-// sleep reports whether the time has passed before ctx ended.
-func sleep(ctx context.Context, duration time.Duration) bool {
-	select {
-	case <-time.After(duration):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// isRefusal reports whether the registries will not accept this process without a change of its configuration.
-func isRefusal(err error) bool {
-	return errors.Is(err, regfast.ErrUnauthenticated) || errors.Is(err, regfast.ErrDenied) ||
-		errors.Is(err, regfast.ErrTLS) || errors.Is(err, regfast.ErrInvalid)
+	return router.Run(&o.Config, watch, metrics, signals)
 }

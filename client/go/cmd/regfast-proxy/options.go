@@ -4,14 +4,12 @@ package main
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -22,42 +20,33 @@ import (
 	"golang.org/x/sys/unix"
 
 	"regfast"
+	"regfast/cmd/regfast-proxy/internal/forward"
+	"regfast/cmd/regfast-proxy/internal/frontend"
+	"regfast/cmd/regfast-proxy/internal/keys"
+	"regfast/cmd/regfast-proxy/internal/process"
+	"regfast/cmd/regfast-proxy/internal/sidecar"
 )
 
-// The values of -mode.
 const (
-	modeDelay = "delay"
-	modeMove  = "move"
-	modeCarry = "carry"
+	privateNetworks = "127.0.0.0/8,10.0.0.0/8,100.64.0.0/10,172.16.0.0/12,192.168.0.0/16,::1/128,fc00::/7"
+	maxBodyBuffer   = 1 << 30
+
+	routerHeaderTimeout = 10 * time.Second
+	// A router may open a connection and leave it unused for 30 seconds, and must be the one that closes it.
+	sidecarHeaderTimeout = time.Minute
 )
 
-const privateNetworks = "127.0.0.0/8,10.0.0.0/8,100.64.0.0/10,172.16.0.0/12,192.168.0.0/16,::1/128,fc00::/7"
-
-// The visitors of a few routers must not take the connections that a sidecar needs for its handover.
-var defaultMaxConnections = map[string]int{"router": 10_000, "sidecar": 100_000}
+// A sidecar takes the requests of several routers.
+var defaultMaxConnections = map[string]int{"router": 10_000, "sidecar": 20_000}
 
 type options struct {
-	registries string
-	client     regfast.Options
-	service    regfast.Service // a router uses only Group and DrainDelay
-	key        keySource
+	frontend.Config
+	registries     string
+	client         regfast.Options
+	maxConnections int
 
-	listen, statusAddr string
-	certificate        certificate
-	memberTLS          *tls.Config // nil for plain HTTP
-	trustedProxies     []netip.Prefix
-	timeout, grace     time.Duration
-	maxConnections     int
-	bodyBuffer         int64
-
-	isSidecar  bool
-	program    []string // empty for a server that is already running
-	port       int
-	mode       string
-	delay      time.Duration
-	secrets    [2]string
-	check      healthCheck
-	stopSignal syscall.Signal // 0 for the one that was received
+	isSidecar bool
+	sidecar   sidecar.Config
 }
 
 func parseOptions(command string, args []string) (*options, error) {
@@ -68,10 +57,11 @@ func parseOptions(command string, args []string) (*options, error) {
 	if o.isSidecar {
 		o.defineMember(flags)
 		o.defineServer(flags)
-		_ = o.setTrustedProxies(privateNetworks) // they are valid
+		_ = o.Headers.SetTrustedProxies(privateNetworks)
 	}
 	if i := slices.Index(args, "--"); i >= 0 && o.isSidecar {
-		args, o.program = args[:i], args[i+1:]
+		o.sidecar.Program = args[i+1:]
+		args = args[:i]
 	}
 	err := flags.Parse(args)
 	if errors.Is(err, flag.ErrHelp) {
@@ -88,30 +78,29 @@ func parseOptions(command string, args []string) (*options, error) {
 	if err := checkNumbers(flags); err != nil {
 		return nil, err
 	}
-	if o.isSidecar {
-		if err := o.completeSidecar(); err != nil {
-			return nil, err
-		}
+	if err := o.complete(); err != nil {
+		return nil, err
 	}
-	return o, o.complete()
+	return o, o.Certificates.Load()
 }
 
 func (o *options) defineCommon(f *flag.FlagSet) {
-	f.StringVar(&o.service.Group, "group", "", "The `GROUP` of the servers.")
+	f.StringVar(&o.Group, "group", "", "The `GROUP` of the servers.")
 	f.Func("key", "`SOURCE` of a request's key: query=NAME, header=NAME, cookie=NAME, segment=N or json=FIELD.\n"+
-		"Append &missing=any to let any member serve requests without a key.", o.key.set)
-	f.StringVar(&o.listen, "listen", "", "`HOST:PORT` for requests. Default for a sidecar: -addr.")
-	f.StringVar(&o.statusAddr, "status-addr", "", "`HOST:PORT` for /readyz and /metrics. Default: none.")
-	f.StringVar(&o.certificate.certFile, "tls-cert", "", "`FILE` with the certificate chain for -listen. It may be replaced at any time.")
-	f.StringVar(&o.certificate.keyFile, "tls-key", "", "`FILE` with the private key of -tls-cert.")
-	f.Func("member-ca", "`FILE` with the CAs of the sidecars' certificates, which must name the group.\nTurns on TLS toward the sidecars.", o.readMemberCA)
+		"A router also takes url or chat. Append &missing=any to let any member serve requests without a key.", o.Key.Set)
+	f.StringVar(&o.Listen, "listen", "", "`HOST:PORT` for requests. Default for a sidecar: -addr.")
+	f.StringVar(&o.StatusAddr, "status-addr", "", "`HOST:PORT` for /readyz and /metrics. Default: none.")
+	f.StringVar(&o.Certificates.CertFile, "tls-cert", "", "`FILE` with the certificate chain for -listen. It may be replaced at any time.")
+	f.StringVar(&o.Certificates.KeyFile, "tls-key", "", "`FILE` with the private key of -tls-cert.")
+	f.StringVar(&o.Certificates.CAFile, "member-ca", "", "`FILE` with the CAs of the members' certificates, which must name the group.\nTurns on TLS toward the members. It may be replaced at any time.")
 	f.Func("trusted-proxies", "`NETWORKS` whose forwarding headers are kept, with commas, or none.\n"+
-		"Default: none for a router, and the private networks for a sidecar.", o.setTrustedProxies)
-	f.DurationVar(&o.timeout, "timeout", time.Minute, "Time limit for a reply to begin, and for a transfer that makes no progress.")
-	f.IntVar(&o.maxConnections, "max-connections", defaultMaxConnections[f.Name()], "Connections at -listen. Further ones wait.")
-	f.Int64Var(&o.bodyBuffer, "body-buffer", 1<<20, "`BYTES` of a request's body that are kept, to repeat it or to find its key.")
-	f.DurationVar(&o.service.DrainDelay, "drain", 2*time.Second, "Time for which requests are still accepted after a signal to stop.")
-	f.DurationVar(&o.grace, "grace", 5*time.Second, "Time that the program, or the requests of a router, get to end after the drain.")
+		"Default: none for a router, and the private networks for a sidecar.", o.Headers.SetTrustedProxies)
+	f.Func("trusted-headers", "`NAMES` of further headers that are kept only from -trusted-proxies, with commas.", o.Headers.AddTrustedHeaders)
+	f.DurationVar(&o.Timeout, "timeout", time.Minute, "Time limit for a reply to begin, and for a transfer that makes no progress.")
+	f.IntVar(&o.maxConnections, "max-connections", defaultMaxConnections[f.Name()], "Limit on open requests, beyond which they get 503, and on idle connections.")
+	f.Int64Var(&o.BodyBuffer, "body-buffer", 1<<20, "`BYTES` of a request's body that are kept, to repeat it or to find its key.")
+	f.DurationVar(&o.Drain, "drain", 2*time.Second, "Time for which requests are still accepted after a signal to stop.")
+	f.DurationVar(&o.Grace, "grace", 5*time.Second, "Time that requests get to end after the drain. A sidecar then gives its program as long.")
 	f.Func("registries", "Registries to contact, as `HOST:PORT,...`. May be repeated.\nDefault: REGFAST_REGISTRIES, or 127.0.0.1:9800.", o.addRegistries)
 	f.Func("s", "Short for -registries `HOST:PORT,...`.", o.addRegistries)
 	f.BoolVar(&o.client.NoDiscovery, "no-discovery", false, "Use only the given registries, and not those that they advertise.")
@@ -121,8 +110,8 @@ func (o *options) defineCommon(f *flag.FlagSet) {
 }
 
 func (o *options) defineMember(f *flag.FlagSet) {
-	s := &o.service
-	s.Meta = map[string]string{}
+	s := &o.sidecar.Service
+	s.Meta = map[string]string{forward.SidecarMetaKey: "sidecar"}
 	f.StringVar(&s.Addr, "addr", "", "`HOST:PORT` at which routers and other sidecars reach this one. An empty host means this host.")
 	f.StringVar(&s.ID, "id", "", "Member `ID`. Default: HOSTNAME-PORT, with the port of -addr.")
 	f.IntVar(&s.Weight, "weight", 0, "Relative share of the keys, 1 to 65535. Default: that of the group, usually 1000.")
@@ -137,14 +126,15 @@ func (o *options) defineMember(f *flag.FlagSet) {
 }
 
 func (o *options) defineServer(f *flag.FlagSet) {
-	f.IntVar(&o.port, "port", 0, "`PORT` of 127.0.0.1 on which the server listens.")
-	f.StringVar(&o.mode, "mode", modeDelay, "`MODE` of a handover: move waits until the server has unloaded a key,\ncarry takes its state along, and delay only waits.")
-	f.DurationVar(&o.delay, "delay", 0, "Least time between the end of a key's last request and its move.\nDefault: 1s with -mode delay, and 100ms with -mode move.")
-	f.StringVar(&o.check.target, "check", "tcp", "Health `CHECK`: tcp, a URL (http or https), a shell command, or none.")
-	f.DurationVar(&o.check.interval, "check-interval", time.Second, "Interval between health checks. It is halved while a failure is being confirmed.")
-	f.DurationVar(&o.check.timeout, "check-timeout", 2500*time.Millisecond, "Time after which a health check counts as failed.")
-	f.IntVar(&o.check.fall, "check-fall", 3, "Consecutive failed checks that make the member unhealthy.")
-	f.IntVar(&o.check.rise, "check-rise", 1, "Consecutive passed checks that make an unhealthy member healthy again.")
+	c := &o.sidecar
+	f.IntVar(&c.Port, "port", 0, "`PORT` of 127.0.0.1 on which the server listens.")
+	f.StringVar(&c.Mode, "mode", sidecar.ModeDelay, "`MODE` of a handover: move waits until the server has unloaded a key,\ncarry takes its state along, and delay only waits.")
+	f.DurationVar(&c.Delay, "delay", 0, "Least time between the end of a key's last request and its move.\nDefault: 1s with -mode delay, and 100ms with -mode move.")
+	f.StringVar(&c.Check.Target, "check", "tcp", "Health `CHECK`: tcp, a URL (http or https), a shell command, or none.")
+	f.DurationVar(&c.Check.Interval, "check-interval", time.Second, "Interval between health checks. It is halved while a failure is being confirmed.")
+	f.DurationVar(&c.Check.Timeout, "check-timeout", 2500*time.Millisecond, "Time after which a health check counts as failed.")
+	f.IntVar(&c.Check.Fall, "check-fall", 3, "Consecutive failed checks that make the member unhealthy.")
+	f.IntVar(&c.Check.Rise, "check-rise", 1, "Consecutive passed checks that make an unhealthy member healthy again.")
 	f.Func("stop-signal", "The `SIGNAL` that stops the program, such as USR1. Default: the one that was received.", o.setStopSignal)
 }
 
@@ -167,61 +157,93 @@ func checkNumbers(flags *flag.FlagSet) (err error) {
 	return err
 }
 
+// complete checks the options, and derives the other fields from them.
 func (o *options) complete() error {
 	o.registries = cmp.Or(o.registries, os.Getenv("REGFAST_REGISTRIES"), "127.0.0.1:9800")
-	o.service.DrainDelay = max(o.service.DrainDelay, time.Nanosecond) // 0 would select the library's default
-	if o.memberTLS != nil {
-		o.memberTLS.ServerName = o.service.Group
+	o.Certificates.Group = o.Group
+	o.HeaderTimeout = routerHeaderTimeout
+	if o.Key.Kind == keys.Header {
+		o.Headers.KeyHeader = http.CanonicalHeaderKey(o.Key.Name)
 	}
+	if err := o.checkCommon(); err != nil || !o.isSidecar {
+		return err
+	}
+	return o.completeSidecar()
+}
+
+func (o *options) checkCommon() error {
 	switch {
-	case o.service.Group == "":
+	case o.Group == "":
 		return errors.New("-group is missing")
-	case o.key.kind == "":
+	case o.Key.Kind == "":
 		return errors.New("-key is missing")
-	case o.listen == "":
+	case forward.IsReservedHeader(o.Headers.KeyHeader) || slices.Contains(o.Headers.TrustedHeaders, o.Headers.KeyHeader):
+		return fmt.Errorf("-key %v: this header is reserved for proxies; choose another one", &o.Key)
+	case o.Listen == "" && !o.isSidecar:
 		return errors.New("-listen is missing")
-	case o.bodyBuffer > maxBodyBuffer:
-		return fmt.Errorf("-body-buffer %d: allowed are at most %d bytes", o.bodyBuffer, maxBodyBuffer)
-	case (o.certificate.certFile == "") != (o.certificate.keyFile == ""):
+	case o.BodyBuffer > maxBodyBuffer:
+		return fmt.Errorf("-body-buffer %d: allowed are at most %d bytes", o.BodyBuffer, maxBodyBuffer)
+	case len(o.Headers.TrustedHeaders) > 0 && len(o.Headers.TrustedProxies) == 0:
+		return errors.New("-trusted-headers needs -trusted-proxies, with the networks that may send those headers")
+	case (o.Certificates.CertFile == "") != (o.Certificates.KeyFile == ""):
 		return errors.New("-tls-cert and -tls-key need each other")
-	case o.certificate.certFile != "":
-		return o.certificate.load()
 	}
 	return nil
 }
 
 func (o *options) completeSidecar() error {
-	_, port, err := net.SplitHostPort(o.service.Addr)
-	switch {
-	case err != nil:
-		return fmt.Errorf("-addr %q: expected the sidecar's own HOST:PORT, such as :8201", o.service.Addr)
-	case o.port == 0 || o.port > 65535:
-		return fmt.Errorf("-port %d: expected the server's port, 1 to 65535", o.port)
-	case !slices.Contains([]string{modeDelay, modeMove, modeCarry}, o.mode):
-		return fmt.Errorf("-mode %q: expected move, carry or delay", o.mode)
-	case o.mode == modeCarry && o.delay != 0:
-		return errors.New("-delay has no effect with -mode carry")
-	case o.delay > o.service.HandoverTimeout:
-		return fmt.Errorf("-delay %v: raise -handover-timeout to at least this value", o.delay)
-	case o.secrets[0] == "" && cmp.Or(o.client.CAFile, o.client.TokenFile, os.Getenv("REGFAST_CA"), os.Getenv("REGFAST_TOKEN_FILE")) != "":
-		return errors.New("a secured cluster needs -secret-file; create one for the group with: openssl rand -hex 32")
-	case (o.memberTLS == nil) != (o.certificate.certFile == ""):
-		return errors.New("sidecars connect to each other, so -tls-cert and -member-ca need each other")
+	c := &o.sidecar
+	c.Config = &o.Config
+	_, port, err := net.SplitHostPort(c.Service.Addr)
+	if err != nil {
+		return fmt.Errorf("-addr %q: expected the sidecar's own HOST:PORT, such as :8201", c.Service.Addr)
 	}
-	o.listen = cmp.Or(o.listen, o.service.Addr)
-	if strings.HasSuffix(o.listen, fmt.Sprint(":", o.port)) {
-		return fmt.Errorf("-port %d: the server and the sidecar need different ports", o.port)
+	c.Listen = cmp.Or(c.Listen, c.Service.Addr)
+	if err := o.checkSidecar(); err != nil {
+		return err
 	}
-	host, _ := os.Hostname() // it does not fail on Linux
-	o.service.ID = cmp.Or(o.service.ID, host+"-"+port)
-	if o.mode == modeMove {
-		o.delay = cmp.Or(o.delay, 100*time.Millisecond)
+	c.Certificates.IsMember = true
+	c.Headers.HidesTrustedProxy = true
+	c.HeaderTimeout = sidecarHeaderTimeout
+	// This call does not fail on Linux.
+	host, _ := os.Hostname()
+	c.Service.ID = cmp.Or(c.Service.ID, host+"-"+port)
+	c.Service.Group = c.Group
+	// The value 0 would select the library's default.
+	c.Service.DrainDelay = max(c.Drain, time.Nanosecond)
+	if c.Mode == sidecar.ModeMove {
+		c.Delay = cmp.Or(c.Delay, 100*time.Millisecond)
 	}
-	o.delay = cmp.Or(o.delay, time.Second)
-	return o.check.prepare(o.serverAddr())
+	c.Delay = cmp.Or(c.Delay, time.Second)
+	return c.Check.Prepare(c.ServerAddr())
 }
 
-func (o *options) serverAddr() string { return fmt.Sprint("127.0.0.1:", o.port) }
+func (o *options) checkSidecar() error {
+	c := &o.sidecar
+	isSecured := cmp.Or(o.client.CAFile, o.client.TokenFile, os.Getenv("REGFAST_CA"), os.Getenv("REGFAST_TOKEN_FILE")) != ""
+	switch {
+	case c.Key.Kind == keys.URL || c.Key.Kind == keys.Chat:
+		return fmt.Errorf("-key %v: only a router accepts this source; start the server with regfast run, without a sidecar", &c.Key)
+	case c.Port == 0 || c.Port > 65535:
+		return fmt.Errorf("-port %d: expected the server's port, 1 to 65535", c.Port)
+	case strings.HasSuffix(c.Listen, fmt.Sprint(":", c.Port)):
+		return fmt.Errorf("-port %d: the server and the sidecar need different ports", c.Port)
+	case len(c.Program) == 0:
+		return errors.New(`the server's command is missing; a sidecar starts its server, so append it as in "-- node server.mjs", ` +
+			"and in a container make the sidecar the entry point")
+	case !slices.Contains([]string{sidecar.ModeDelay, sidecar.ModeMove, sidecar.ModeCarry}, c.Mode):
+		return fmt.Errorf("-mode %q: expected move, carry or delay", c.Mode)
+	case c.Mode == sidecar.ModeCarry && c.Delay != 0:
+		return errors.New("-delay has no effect with -mode carry")
+	case c.Delay > c.Service.HandoverTimeout:
+		return fmt.Errorf("-delay %v: raise -handover-timeout to at least this value", c.Delay)
+	case c.Secrets[0] == "" && isSecured:
+		return errors.New("a secured cluster needs -secret-file; create one for the group with: openssl rand -hex 32")
+	case (c.Certificates.CAFile == "") != (c.Certificates.CertFile == ""):
+		return errors.New("sidecars connect to each other, so -tls-cert and -member-ca need each other")
+	}
+	return nil
+}
 
 func (o *options) addRegistries(list string) error {
 	o.registries = strings.TrimPrefix(o.registries+","+list, ",")
@@ -233,45 +255,19 @@ func (o *options) addMeta(pair string) error {
 	if !ok {
 		return errors.New("expected KEY=VALUE")
 	}
-	o.service.Meta[key] = value
-	return nil
-}
-
-func (o *options) setTrustedProxies(list string) error {
-	o.trustedProxies = nil
-	if list == "none" {
-		return nil
-	}
-	for text := range strings.SplitSeq(list, ",") {
-		network, err := netip.ParsePrefix(text)
-		if err != nil {
-			return errors.New("expected networks such as 10.0.0.0/8,192.0.2.7/32")
-		}
-		o.trustedProxies = append(o.trustedProxies, network)
-	}
+	o.sidecar.Service.Meta[key] = value
 	return nil
 }
 
 func (o *options) setStopSignal(name string) error {
-	o.stopSignal = unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(name), "SIG"))
+	signal := unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(name), "SIG"))
 	if number, err := strconv.Atoi(name); err == nil {
-		o.stopSignal = syscall.Signal(number)
+		signal = syscall.Signal(number)
 	}
-	if o.stopSignal != syscall.SIGTERM && o.stopSignal != syscall.SIGINT && !slices.Contains(forwardedSignals, o.stopSignal) {
+	if signal != syscall.SIGTERM && signal != syscall.SIGINT && !slices.Contains(process.ForwardedSignals, signal) {
 		return errors.New("expected HUP, INT, QUIT, USR1, USR2, TERM, WINCH or PWR")
 	}
-	return nil
-}
-
-func (o *options) readMemberCA(path string) error {
-	pem, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	o.memberTLS = &tls.Config{RootCAs: x509.NewCertPool()}
-	if !o.memberTLS.RootCAs.AppendCertsFromPEM(pem) {
-		return errors.New("the file has no certificate in the PEM format")
-	}
+	o.sidecar.StopSignal = signal
 	return nil
 }
 
@@ -281,9 +277,9 @@ func (o *options) readSecrets(path string) error {
 		return err
 	}
 	lines := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
-	if len(lines) == 0 || len(lines) > len(o.secrets) {
+	if len(lines) == 0 || len(lines) > len(o.sidecar.Secrets) {
 		return errors.New("expected one or two lines; create the file with: openssl rand -hex 32")
 	}
-	copy(o.secrets[:], lines)
+	copy(o.sidecar.Secrets[:], lines)
 	return nil
 }

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: MIT
+
+package sidecar
+
+// This file admits requests, and passes them to the server.
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httputil"
+
+	"regfast"
+	"regfast/cmd/regfast-proxy/internal/backend"
+	"regfast/cmd/regfast-proxy/internal/forward"
+	"regfast/cmd/regfast-proxy/internal/frontend"
+	"regfast/cmd/regfast-proxy/internal/keys"
+	"regfast/cmd/regfast-proxy/internal/telemetry"
+)
+
+const (
+	handoverPath = forward.ReservedPath + "/handover"
+	keyHeader    = "Regfast-Proxy-Key"
+)
+
+// newHandler exempts the messages of the handover from the limits for visitors. The library bounds those messages.
+func (s *sidecar) newHandler(metrics telemetry.Metrics) http.Handler {
+	visitors := frontend.NewHandler(s.Config.Config, metrics, http.HandlerFunc(s.serveVisitor))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		current := s.current.Load()
+		if current != nil && r.Method == http.MethodPost && r.URL.EscapedPath() == handoverPath {
+			frontend.KeepConnection(r, func() { current.middleware.ServeHTTP(w, r) })
+			return
+		}
+		visitors.ServeHTTP(w, r)
+	})
+}
+
+func (s *sidecar) serveVisitor(w http.ResponseWriter, r *http.Request) {
+	m := s.current.Load()
+	if m == nil || m.ctx.Err() != nil {
+		forward.Refuse(w)
+		return
+	}
+	key := keys.Of(r)
+	if key == "" {
+		s.forwarder.ServeHTTP(w, r)
+		return
+	}
+	leaveHold, err := m.enterHold(r.Context(), key)
+	switch {
+	case err == errTooManyKeys:
+		telemetry.WarnOnce("requests for further keys get 503; add members", "held_keys", maxHolds)
+		forward.ReplyRetry(w, err.Error())
+	case err != nil:
+		forward.Refuse(w)
+	case backend.MayWrite(r.Method):
+		m.serveWrite(w, r, key, leaveHold)
+	default:
+		defer leaveHold()
+		m.middleware.ServeHTTP(w, r)
+	}
+}
+
+func (m *member) enterHold(ctx context.Context, key string) (leave func(), err error) {
+	if m.Mode == ModeCarry {
+		return func() {}, nil
+	}
+	return func() { m.holds.leave(key) }, m.holds.enter(ctx, key)
+}
+
+// serveWrite does not use the middleware, which would tie the admission to the client's connection.
+func (m *member) serveWrite(w http.ResponseWriter, r *http.Request, key string, leaveHold func()) {
+	a, err := m.admissions.acquire(r.Context(), key)
+	if err != nil {
+		leaveHold()
+		forward.Refuse(w)
+		return
+	}
+	m.registration.Served(key, 1)
+	m.writeForwarder.Serve(a.keyServed, w, r, func() {
+		m.admissions.release(a)
+		leaveHold()
+	})
+}
+
+func (s *sidecar) createForwarders() {
+	transport := forward.NewTransport(s.Timeout, s.Limits.Spare)
+	// A dial can outlive its request, so the limit on requests alone would not bound the connections.
+	transport.MaxConnsPerHost = s.Limits.Requests
+	proxy := forward.NewReverseProxy(transport, s.rewrite, s.inspect)
+	s.forwarder = proxy
+	s.writeForwarder = backend.NewWriteForwarder(proxy, s.Timeout, s.Service.HandoverTimeout, s.Limits.Spare)
+}
+
+func (s *sidecar) rewrite(r *httputil.ProxyRequest) {
+	s.Headers.Rewrite(r, "http", s.ServerAddr())
+	if key := keys.Of(r.In); key != "" {
+		r.Out.Header.Set(keyHeader, backend.EscapeKey(key))
+	}
+}
+
+func (s *sidecar) inspect(response *http.Response) error {
+	// The request may have had effects, so no router may repeat it.
+	response.Header.Del(forward.MisdirectedHeader)
+	key := keys.Of(response.Request)
+	if socket, ok := response.Body.(io.ReadWriteCloser); ok && key != "" {
+		response.Body = meteredSocket{socket, s.current.Load().registration, key}
+	}
+	return nil
+}
+
+// A meteredSocket counts each piece of data from a WebSocket's client as the load of one request.
+type meteredSocket struct {
+	io.ReadWriteCloser
+	registration *regfast.Registration
+	key          string
+}
+
+func (s meteredSocket) Write(p []byte) (int, error) {
+	s.registration.Served(s.key, 1)
+	return s.ReadWriteCloser.Write(p)
+}

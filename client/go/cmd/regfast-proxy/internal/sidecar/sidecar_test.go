@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: MIT
+
+package sidecar
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"regfast"
+	"regfast/cmd/regfast-proxy/internal/forward"
+	"regfast/cmd/regfast-proxy/internal/frontend"
+	rt "regfast/internal/registrytest"
+)
+
+func TestARefusalByTheServerIsNotRepeated(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { forward.Refuse(w) }))
+	defer server.Close()
+	s := &sidecar{Config: &Config{Config: &frontend.Config{}, Port: server.Listener.Addr().(*net.TCPAddr).Port}}
+	s.createForwarders()
+	reply := httptest.NewRecorder()
+	s.forwarder.ServeHTTP(reply, httptest.NewRequest("POST", "/", nil))
+	if reply.Code != 421 || reply.Header().Get(forward.MisdirectedHeader) != "" {
+		t.Errorf("%+v", reply)
+	}
+}
+
+func TestAKeyIsHeldUntilAListShowsThatItIsUnloaded(t *testing.T) {
+	service := regfast.Service{Group: "rooms", ID: "a", Addr: "127.0.0.1:1", Exclusive: &regfast.Exclusive{}}
+	registration := rt.Must(rt.Start(t, 1).Client().Register(service))
+	rt.Until(t, "the member is ready", func() bool { return registration.Ready() == nil })
+	h := newHolds(newAdmissions(registration), 0)
+	expect := func(held int, what string, list func(func(string)) error) {
+		t.Helper()
+		h.list = list
+		h.sweep(t.Context())
+		if h.count() != held || h.admissions.status(0).count != held {
+			t.Fatalf("%s: %d keys are held", what, h.count())
+		}
+	}
+	empty := func(func(string)) error { return nil }
+	loaded := func(visit func(string)) error {
+		visit("k")
+		return nil
+	}
+
+	rt.Check(h.enter(t.Context(), "k"))
+	expect(1, "during a request", empty)
+	expect(1, "after a list that is older than the request's end", func(func(string)) error {
+		h.leave("k")
+		return nil
+	})
+	expect(1, "after a failed list", func(func(string)) error { return io.ErrUnexpectedEOF })
+	expect(1, "while it is loaded", loaded)
+	h.delay = time.Hour
+	expect(1, "during the delay", empty)
+	h.delay = 0
+	expect(0, "when it is unloaded", empty)
+	h.list = loaded
+	rt.Until(t, "a key that was loaded without a request is held", func() bool {
+		h.sweep(t.Context())
+		return h.count() == 1
+	})
+}
+
+func TestAFailureIsFoundInTheListings(t *testing.T) {
+	var history listingHistory
+	for _, c := range []struct {
+		state, reason string
+		since         int64
+		hasFailed     bool
+	}{
+		{"draining", "draining", 10, false},
+		{"alive", "registered", 11, false},
+		{"alive", "registered", 9, false}, // the guess of a restarted registry
+		{"alive", "registered", 11, false},
+		{"alive", "recovered", 20, false},
+		{"alive", "registered", 60, true},
+		{"failed", "expired", 90, true},
+	} {
+		history.add(&regfast.Member{State: c.state, Reason: c.reason, Since: time.Unix(c.since, 0)})
+		if history.hasFailed != c.hasFailed {
+			t.Errorf("%+v", c)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: MIT
+
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWrongOptionsAreNamed(t *testing.T) {
+	const required = "-group rooms -key query=room -addr :1 -port 2 "
+	for extra, text := range map[string]string{
+		"-key room":                          "query=NAME",
+		"-key url=a":                         "query=NAME",
+		"-key segment=0":                     "from 1",
+		"-key header=X-Real-IP":              "reserved",
+		"-key url":                           "only a router",
+		"-key chat&missing=any":              "only a router",
+		"-mode stay":                         `-mode "stay"`,
+		"-mode carry -delay 1s":              "no effect",
+		"-delay 1m":                          "raise -handover-timeout",
+		"-port 1":                            "different ports",
+		"-timeout 0":                         "-timeout 0s",
+		"-drain -1s":                         "-drain -1s",
+		"node":                               "follows --",
+		"-check grpc://:1":                   "-check",
+		"-stop-signal KILL":                  "expected HUP",
+		"-tls-cert a":                        "-tls-key",
+		"-tls-cert a -tls-key b":             "-member-ca",
+		"-ca system":                         "-secret-file",
+		"-secret-file /dev/null":             "one or two lines",
+		"-trusted-proxies all":               "networks",
+		"-trusted-headers X-*":               "expected names",
+		"-trusted-headers regfast-proxy-key": "leave it out",
+		"-trusted-headers A -trusted-proxies none": "needs -trusted-proxies",
+	} {
+		_, err := parseOptions("sidecar", strings.Fields(required+extra+" -- server"))
+		if err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("%s: %v", extra, err)
+		}
+	}
+	if _, err := parseOptions("sidecar", strings.Fields(required)); err == nil || !strings.Contains(err.Error(), "-- node server.mjs") {
+		t.Errorf("without a command: %v", err)
+	}
+}
