@@ -85,15 +85,26 @@ class Shell:
 
     def follow(self, page, seconds=TIMEOUT_S):
         for command, shown in commands_of(page):
-            if not shown:
-                assert self.run(command) == 0, f"$ {command}\nfailed"
-                continue
-            deadline = time.monotonic() + seconds
-            while True:
-                status, output = self.capture(command)
-                if matches(shown, output) and (status != 0) == shown.startswith("regfast:"):
-                    break
-                assert time.monotonic() < deadline, (
-                    f"$ {command}\nexited with {status}:\n{output}\nThe page shows:\n{shown}"
-                )
-                time.sleep(0.2)
+            self._check(command, shown, seconds)
+
+    def follow_tutorial(self, page):
+        """As `follow`, for a page that stops servers and counts requests."""
+        for command, shown in commands_of(page):
+            if re.search(r"; wait \$\w+$", command):
+                command += " || (($? == 143))"  # A server may end by the signal that has stopped it.
+            # A repeated POST would raise a lost count to the value that the page shows.
+            self._check(command, shown, 0 if "-X POST" in command else TIMEOUT_S)
+
+    def _check(self, command, shown, seconds):
+        if not shown:
+            assert self.run(command) == 0, f"$ {command}\nfailed"
+            return
+        deadline = time.monotonic() + seconds
+        while True:
+            status, output = self.capture(command)
+            if matches(shown, output) and (status != 0) == shown.startswith("regfast:"):
+                return
+            assert time.monotonic() < deadline, (
+                f"$ {command}\nexited with {status}:\n{output}\nThe page shows:\n{shown}"
+            )
+            time.sleep(0.2)

@@ -100,7 +100,7 @@ def publish(proxy, module, version, directory):
 
 @pytest.mark.full
 def test_go_fetches_both_modules(build, cluster, copy, tmp_path):
-    """The program is that of the README. Its module cache is new, so the real one never sees the example's address."""
+    """The program is that of the guide. Its module cache is new, so the real one never sees the example's address."""
     set_home(copy, *HOME)
     assert run("gofmt", "-l", copy / "client/go").stdout == ""
     go("vet", f"{MODULE}/...", cwd=copy / "client/go/bench")
@@ -116,7 +116,7 @@ def test_go_fetches_both_modules(build, cluster, copy, tmp_path):
     registry.service("web", "web-1", "127.0.0.1:8081")
     project = tmp_path / "shop"
     project.mkdir()
-    program = re.search(r"(?ms)^```go\n(.*?)^```", (copy / "README.md").read_text())[1]
+    program = re.search(r"(?ms)^```go\n(.*?)^```", (copy / "docs/guides/go.md").read_text())[1]
     (project / "main.go").write_text(program.replace("127.0.0.1:9800", registry.addr))
     (project / "grpc.go").write_text(f'package main\nimport _ "{MODULE}/regfastgrpc"\n')
     cache, upstream = go("env", "GOMODCACHE", "GOPROXY").stdout.split()

@@ -6,7 +6,7 @@ import resource
 import time
 
 import pytest
-from harness.debian import Debian
+from harness.debian import CLONE, Debian
 from harness.shell import Shell, section
 
 pytestmark = pytest.mark.packages
@@ -37,9 +37,9 @@ def shell(cluster, build, debian):
     shell.run("for job in $(jobs -p | tac); do kill $job; wait $job; done")  # The registry stops last.
 
 
-def test_the_readme_leads_from_a_clone_to_a_lookup_in_c(debian, shell, capsys):
-    installation = section("README.md", "Install it")
-    lookups = section("README.md", "Look up a key")
+def test_the_readme_leads_from_a_clone_to_a_lookup_in_c_and_to_state_that_moves(debian, shell, capsys):
+    installation = section("README.md", "1. Install, and run a registry")
+    lookups = section("README.md", "2. Look up a key")
     (shell.directory / "lookup.c").write_text(block(lookups, "c"))
     before = debian.package_sizes()
     start, start_cpu = time.monotonic(), cpu_seconds()
@@ -55,6 +55,11 @@ def test_the_readme_leads_from_a_clone_to_a_lookup_in_c(debian, shell, capsys):
         print(f"{len(after) - len(before)} packages of {(sum(after) - sum(before)) / 1e6:.0f} MB")
     assert sum(after) - sum(before) <= PACKAGES_SIZE_MAX
 
+    state = section("README.md", "4. Keep state")
+    debian.run(block(state, "sh"))
+    assert shell.run(f". /home/tester/venv/bin/activate && ln -s {CLONE}/client") == 0
+    shell.follow_tutorial(state)
+
 
 def test_pip_installs_what_the_counter_of_the_guide_needs(debian, shell):
     guide = section("docs/guides/python.md", "Move state with its keys")
@@ -64,8 +69,8 @@ def test_pip_installs_what_the_counter_of_the_guide_needs(debian, shell):
     frameworks = re.search(r"\$ (pip install .*)", guide)[1]
     debian.run(block(section("docs/install.md", "Python"), "sh") + frameworks + "; python3 -c 'import regfast'", "root")
 
-    debian.run(block(section("README.md", "Install it"), "sh"))
+    debian.run(block(section("README.md", "1. Install, and run a registry"), "sh"))
+    debian.run("tools/install-proxy; sudo apt install -y curl")
     shell.follow(section("docs/getting-started.md", "Start a registry"))
     assert shell.run(". /root/venv/bin/activate") == 0
-    # uvicorn ends by the signal that has stopped it. A repeated command would hide a lost count.
-    shell.follow(guide.replace("wait $c1", "wait $c1; (($? == 143))"), seconds=0)
+    shell.follow_tutorial(guide)
