@@ -23,7 +23,7 @@ const (
 
 // Exclusive configures the exclusive handover of docs/reference/exclusive-handover.md. A member then serves
 // only the keys that it holds, and sends their entries to the next owner when the ring changes. It deletes
-// them only when that member has taken them. docs/guarantees.md lists the ways in which state can be lost.
+// them only when that member has taken them. docs/reference/failures.md lists the ways in which state can be lost.
 //
 // Keep the entries in a Map, or supply Pack, Install and Drop. A member that only uses [Registration.Run] needs neither.
 //

@@ -2,7 +2,7 @@
 """Stateful services under random faults of the registries only: no key moves, no request fails, no state is deleted.
 
 All members hold leases through a library, with one TTL, on three hosts. Their lookups are local, and etcd stays up.
-docs/guarantees.md lists the cases that are left out. The seed fixes the faults, but not their exact timing.
+docs/reference/failures.md lists the cases that are left out. The seed fixes the faults, but not their exact timing.
 
 pytest tests/system/failures/test_random_outages.py -s -k long --soak seconds=1200,seed=7
 """

@@ -2,7 +2,7 @@
 
 package exclusive
 
-// This file judges a history of the simulation. It excuses only what docs/guarantees.md lists.
+// This file judges a history of the simulation. It excuses only what docs/reference/failures.md lists.
 
 import (
 	"fmt"

@@ -9,7 +9,7 @@ package exclusive
 // time. It could have the key only from earlier, which its metadata would show by now, or as a fallback receiver.
 //
 // That reasoning fails if a watch has been stuck for longer. Two members then serve the key, until a transfer
-// between them reports the conflict. docs/guarantees.md names this exception.
+// between them reports the conflict. docs/reference/failures.md names this exception.
 
 import "slices"
 

@@ -8,7 +8,7 @@
  * metadata would show by now, or as a fallback receiver.
  *
  * That reasoning fails if a watch has been stuck for longer. Two members then serve the key, until
- * a transfer between them reports the conflict. docs/guarantees.md names this exception.
+ * a transfer between them reports the conflict. docs/reference/failures.md names this exception.
  */
 #include "client/c/member/exclusive/rules/private.h"
 

@@ -15,8 +15,8 @@ import regfast.internal.exclusive.HttpSender;
 /**
  * Configures the exclusive handover of docs/reference/exclusive-handover.md. A member then serves
  * only the keys that it holds, and sends their entries to the next owner when the ring changes. It
- * deletes them only when that member has taken them. docs/guarantees.md lists the ways in which
- * state can be lost. The group may mix members in Java, Go, Python and C.
+ * deletes them only when that member has taken them. docs/reference/failures.md lists the ways in
+ * which state can be lost. The group may mix members in Java, Go, Python and C.
  *
  * <p>Pass it to {@link Service.Builder#exclusive}. Serve requests through {@link
  * regfast.http.OwnershipHandler}, the interceptor of regfast-grpc, or {@link

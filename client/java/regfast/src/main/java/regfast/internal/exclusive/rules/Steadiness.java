@@ -13,7 +13,8 @@ import regfast.Exclusive.Reason;
  * metadata would show by now, or as a fallback receiver.
  *
  * <p>That reasoning fails if a watch has been stuck for longer. Two members then serve the key,
- * until a transfer between them reports the conflict. docs/guarantees.md names this exception.
+ * until a transfer between them reports the conflict. docs/reference/failures.md names this
+ * exception.
  */
 final class Steadiness {
     private final Machine machine;
