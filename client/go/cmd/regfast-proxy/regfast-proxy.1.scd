@@ -8,16 +8,18 @@ regfast-proxy - shard an HTTP or WebSocket server by key
 
 *regfast-proxy* *router* *-group* _GROUP_ *-key* _SOURCE_ *-listen* _HOST:PORT_ [_OPTION_]...
 
-*regfast-proxy* *sidecar* *-group* _GROUP_ *-key* _SOURCE_ *-addr* _HOST:PORT_ *-port* _PORT_ [_OPTION_]... [-- _PROGRAM_ [_ARGUMENT_]...]
+*regfast-proxy* *sidecar* *-group* _GROUP_ *-key* _SOURCE_ *-addr* _HOST:PORT_ *-port* _PORT_ [_OPTION_]... -- _PROGRAM_ [_ARGUMENT_]...
 
 *regfast-proxy* *-help* | *-version*
 
 # DESCRIPTION
 
-A *router* sends each request to the owner of its key. It keeps routing while the registries are down.
+A *router* sends each request to the owner of its key. It keeps routing while the registries are down. A server without
+state to hand over needs only a router and *regfast run*.
 
-A *sidecar* starts a server, or stands before a running one, and is a member of the group on its behalf. When a key moves,
-it closes the key's connections. It then waits until the server has unloaded the key, or takes the key's state along.
+A *sidecar* starts a server, and is a member of the group on its behalf. When a key moves, it closes the key's WebSockets
+and streams, and waits for the replies to requests that may write.
+It then waits until the server has unloaded the key, or takes the key's state along.
 On SIGTERM or SIGINT it hands all keys over, and then stops the program. If either process dies, so does the other.
 
 With *-mode* move, the server lists its keys at _/.regfast/keys_. With *-mode* carry, it also answers GET, PUT and DELETE
@@ -35,23 +37,25 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 	Time for which requests are still accepted after a signal to stop. Default: 2s.
 
 *-grace* _DURATION_
-	Time that the program, or the requests of a router, get to end after the drain. Default: 5s.
+	Time that requests get to end after the drain. A sidecar then gives its program as long. Default: 5s.
 
 *-group* _GROUP_
 	The group of the servers.
 
 *-key* _SOURCE_
-	Source of a request's key: query=NAME, header=NAME, cookie=NAME, segment=N or json=FIELD. Append &missing=any to let
-	any member serve requests without a key.
+	Source of a request's key: query=NAME, header=NAME, cookie=NAME, segment=N or json=FIELD. A router also takes url or
+	chat. Append &missing=any to let any member serve requests without a key.
 
 *-listen* _HOST:PORT_
 	HOST:PORT for requests. Default for a sidecar: *-addr*.
 
 *-max-connections* _N_
-	Connections at *-listen*. Further ones wait. Default: 10000 for a router, and 100000 for a sidecar.
+	Limit on open requests, beyond which they get 503, and on idle connections. Default: 10000 for a router, and 20000
+	for a sidecar, or as many as the descriptors and local ports allow.
 
 *-member-ca* _FILE_
-	File with the CAs of the sidecars' certificates, which must name the group. Turns on TLS toward the sidecars.
+	File with the CAs of the members' certificates, which must name the group. Turns on TLS toward the members. It may
+	be replaced at any time.
 
 *-no-discovery*
 	Use only the given registries, and not those that they advertise.
@@ -79,6 +83,9 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 
 *-token-file* _FILE_
 	File with the token. Default: REGFAST\_TOKEN\_FILE.
+
+*-trusted-headers* _NAMES_
+	Names of further headers that are kept only from *-trusted-proxies*, with commas.
 
 *-trusted-proxies* _NETWORKS_
 	Networks whose forwarding headers are kept, with commas, or none. Default: none for a router, and the private
