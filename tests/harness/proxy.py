@@ -35,10 +35,11 @@ def connect(port, host=None):
     return connection
 
 
-def request(port, method, path, body=None, headers=None, host=None):
+def request(port, method, path, body=None, headers=None, host=None, timeout=TIMEOUT_S):
     """One request to a local port. Returns the status and the text of the reply."""
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as connection:
         connection.sock = connect(port, host)
+        connection.sock.settimeout(timeout)
         connection.request(method, path, body, headers or {})
         response = connection.getresponse()
         return response.status, response.read().decode()

@@ -15,7 +15,7 @@ from urllib.parse import quote
 import pytest
 from harness import TOP, need, refuses, run, until
 from harness.certificates import Certificate, Volume
-from harness.go import MODULE, go, go_test
+from harness.go import MODULE, MODULE_PATH, go, go_test
 from harness.proxy import NOTES, SOURCE, Proxies, build_proxy, connect, request
 
 pytestmark = pytest.mark.unsanitized
@@ -49,6 +49,10 @@ def set_fault(sidecar, fault=""):
     ask_server(sidecar, "PUT", f"/fault?{fault}")
 
 
+def fill(sidecar, notes):
+    request(sidecar.server_port, "PUT", "/fill", json.dumps(notes))
+
+
 def unload(sidecar, key):
     ask_server(sidecar, "DELETE", f"/.regfast/state?key={quote(key)}")
 
@@ -76,6 +80,7 @@ def read_until(connection, text):
         piece = connection.recv(4096)
         assert piece, received
         received += piece
+    return received
 
 
 def await_close(connection):
@@ -109,16 +114,17 @@ def start_pair(group, *options):
     "flags", [pytest.param([], id="plain"), pytest.param(["-race"], id="race", marks=pytest.mark.realtime)]
 )
 def test_the_module(build, flags):
-    go_test("-vet=off", *flags, ".", cwd=SOURCE, env={"RF_BUILD_DIR": build.dir})
+    go_test("-vet=off", *flags, "./...", cwd=SOURCE, env={"RF_BUILD_DIR": build.dir})
 
 
 @pytest.mark.extended
 def test_vet_and_staticcheck(build):
-    go("vet", cwd=SOURCE)
+    go("vet", "./...", cwd=SOURCE)
     staticcheck = build.dir / "staticcheck"
     go("build", "-o", staticcheck, "honnef.co/go/tools/cmd/staticcheck", cwd=MODULE / "bench")
     run(
         staticcheck,
+        "./...",
         cwd=SOURCE,
         env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache", "GOFLAGS": "-buildvcs=false"},
         timeout=1800,
@@ -126,7 +132,7 @@ def test_vet_and_staticcheck(build):
 
 
 def test_it_uses_only_the_public_api():
-    assert "/internal/" not in go("list", "-f", "{{.Imports}}", cwd=SOURCE).stdout
+    assert f"{MODULE_PATH}/internal/" not in go("list", "-f", "{{.Imports}}", "./...", cwd=SOURCE).stdout
 
 
 def test_the_pages_have_all_options_and_metrics(group):
@@ -191,7 +197,7 @@ def test_state_is_carried_and_its_end_is_no_success(group):
 
 @pytest.mark.realtime
 @pytest.mark.parametrize(
-    "side, fault", [(0, "list=garbage"), (0, "GET=error"), (1, "PUT=garbage"), (1, "PUT=hang"), (1, "list=error")]
+    "side, fault", [(0, "list=garbage"), (0, "GET=error"), (1, "PUT=garbage"), (0, "GET=hang"), (1, "list=error")]
 )
 def test_a_failed_hook_deletes_no_state(group, side, fault):
     *sidecars, router = start_pair(group, *CARRY, *SHORT_LIMIT)
@@ -263,8 +269,10 @@ def test_the_last_member_lets_its_server_unload_first(group):
     read_until(socket, b" 101 ")
     sidecar.terminate()
     await_close(socket)
-    group.registry.await_state("rooms", "a", "left")
+    time.sleep(1)
+    group.registry.await_state("rooms", "a", "draining")  # a new member could open the key once this one has left
     unload(sidecar, "k")
+    group.registry.await_state("rooms", "a", "left")
     assert sidecar.wait() == 128 + signal.SIGTERM  # of the wrapper
     assert "SIGTERM with 0 keys" in sidecar.output()
 
@@ -305,6 +313,149 @@ def test_websocket_messages_count_as_load(group):
     until(lambda: load() > 30, "the load exceeds that of one request")
 
 
+# ---- slow requests and hooks ----
+
+
+def begin_slow_write(group, sidecar, router):
+    """Returns a key of the sidecar, and the connection of a request that appends "2" to it when the fault is removed."""
+    key = max(key for key in ask_server(sidecar)["notes"] if key.startswith("room"))
+    set_fault(sidecar, "write=late")
+    client = begin(group, router, f"POST /slow-notes?room={key}", "Content-Length: 1\r\n")
+    client.sendall(b"2")
+    sidecar.wait_for("write is waiting")
+    return key, client
+
+
+def unload_all(sidecar):
+    for key in ask_server(sidecar)["notes"]:
+        unload(sidecar, key)
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("mode", ["delay", "move", "carry"])
+def test_a_write_keeps_only_its_own_key_until_the_server_has_answered(group, mode):
+    first, second, router = start_pair(group, "-mode", mode, *SHORT_LIMIT)
+    key, client = begin_slow_write(group, first, router)
+    client.close()
+    if mode == "move":
+        unload_all(first)
+    group.registry.regfast("drain", "rooms", "a")
+    first.wait_for(f"keys are stuck.* count=1 example={key}")
+    append(second, "x", set(KEYS) - {key})
+    assert second.request("GET", f"/?room={key}")[0] == 421 and first.metric("stuck_keys") == 1
+    set_fault(first)
+    if mode == "move":
+        until(lambda: key in ask_server(first)["notes"])
+        unload(first, key)
+    assert append(second, "3", [key]) == {"123" if mode == "carry" else "3"}
+
+
+@pytest.mark.realtime
+def test_a_stop_waits_for_a_write_beyond_the_handover_timeout(group):
+    first, _, router = start_pair(group, *CARRY, "-handover-timeout", "6s")
+    key, client = begin_slow_write(group, first, router)
+    first.terminate()
+    time.sleep(10)
+    set_fault(first)
+    assert b" 200 " in read_until(client, b"\r\n\r\n12")
+    assert first.wait() == 0 and append(router, "3", [key]) == {"123"}
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("mode, fault", [("delay", "write=late"), ("carry", "write=late"), ("carry", "GET=hang")])
+def test_a_server_that_never_answers_is_ended_before_its_keys_open(group, mode, fault):
+    # The server ignores this signal, and so lives until the end of its grace period.
+    first, second, router = start_pair(group, "-mode", mode, *SHORT_LIMIT, "-stop-signal", "WINCH")
+    server = ask_server(first)["pid"]
+    key, _ = begin_slow_write(group, first, router)
+    set_fault(first, fault)
+    first.terminate()
+    append(second, "x", [key])
+    assert not os.path.exists(f"/proc/{server}")
+    assert first.wait() == 1 and f'"{key}"' in first.log().partition("\nregfast-proxy: ")[2]
+
+
+@pytest.mark.realtime
+def test_visitors_cannot_hold_up_a_stop(group):
+    first, second, router = start_pair(group, *CARRY, "-handover-timeout", "5s")
+    query = f"?room={quote(min(ask_server(first)['notes']))}"
+    begin(group, router, f"POST /{query}", "Content-Length: 100000000\r\n")
+    read_until(begin(group, router, f"POST /flood{query}"), b" 200 ")
+    events = begin(group, router, f"POST /events{query}")
+    read_until(events, b"tick")
+    until(lambda: first.metric("open_requests") == 3)
+    began = time.monotonic()
+    first.terminate()
+    await_close(events)
+    assert time.monotonic() - began >= 5
+    assert first.wait() == 0 and "a long reply was closed" in first.log()
+    assert ask_server(second)["notes"] == dict.fromkeys(KEYS, "1")
+
+
+@pytest.mark.realtime
+def test_a_stop_finishes_the_requests_without_a_key(group):
+    sidecar = group.join("a", "-key", "query=room&missing=any", "-grace", "1m", server=NOTES)
+    set_fault(sidecar, "write=late")
+    client = begin(group, sidecar, "POST /slow-notes")
+    sidecar.wait_for("write is waiting")
+    sidecar.terminate()
+    sidecar.wait_for("the member has left")
+    time.sleep(1)
+    set_fault(sidecar)
+    read_until(client, b" 200 ")
+    assert sidecar.wait() == 0
+
+
+@pytest.mark.realtime
+def test_a_slow_hook_is_neither_abandoned_nor_repeated(group):
+    first, second, router = start_pair(group, *CARRY, *SHORT_LIMIT)
+    set_fault(second, "PUT=late")
+    group.registry.regfast("drain", "rooms", "a")
+    await_problem(group, "b", "blocked")
+    second.wait_for("keys are stuck")
+    assert second.output().count("PUT is waiting") == 1
+    set_fault(second)
+    until(lambda: not ask_server(first)["notes"], "the state moves")
+    assert append(router, "2") == {"12"}
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("fault, text", [("hang", "has not answered a hook"), ("error", "DELETE /.regfast/state")])
+def test_a_broken_delete_hook_fails_a_stop_but_loses_nothing(group, fault, text):
+    first, _, router = start_pair(group, *CARRY, *SHORT_LIMIT)
+    set_fault(first, f"DELETE={fault}")
+    first.terminate()
+    assert first.wait() == 1 and text in first.log() and "goroutine" not in first.log()
+    assert append(router, "2") == {"12"}
+
+
+@pytest.mark.realtime
+def test_state_under_a_foreign_key_is_reported_and_fails_the_stop(group):
+    first, second, _ = start_pair(group, *CARRY, *SHORT_LIMIT)
+    key = max(ask_server(second)["notes"])
+    fill(first, {key: "misplaced"})
+    first.wait_for(f"does not hold.* key={key}")
+    first.terminate()
+    assert first.wait() == 1 and f'the state of 1 keys ["{key}"]' in first.log()
+
+
+@pytest.mark.realtime
+def test_an_oversized_key_fires_the_alert(group):
+    first, _, _ = start_pair(group, *CARRY)
+    fill(first, {max(ask_server(first)["notes"]): "x" * (17 << 20)})
+    group.registry.regfast("drain", "rooms", "a")
+    await_problem(group, "a", "oversized")
+    until(lambda: first.metric("stuck_keys") == first.metric("handover_problem") == 1)
+
+
+@pytest.mark.realtime
+def test_many_small_keys_move_in_many_batches(group):
+    first = group.join("a", *CARRY, server=NOTES)
+    fill(first, dict.fromkeys(range(4000), "1"))
+    second = group.join("b", *CARRY, server=NOTES)
+    assert 0 < len(ask_server(second)["notes"]) / second.metric("transfers_received_total") < 100
+
+
 # ---- starts, deaths and outages ----
 
 
@@ -329,19 +480,26 @@ def test_both_processes_and_the_member_die_together(group, victim):
 
 
 @pytest.mark.realtime
-def test_a_new_sidecar_neither_serves_nor_deletes_the_keys_of_a_running_server(group):
-    server = group.cluster.start(*NOTES, group.ports("a")[1])
-    sidecar = group.join("a", *CARRY)
-    append(sidecar, "1", ["k"])
-    sidecar.kill()
-    sidecar = group.sidecar("a", *CARRY)
-    sidecar.wait_for("already has 1 keys")
+def test_a_sidecar_neither_serves_nor_deletes_the_keys_that_its_server_starts_with(group):
+    sidecar = group.sidecar("a", *CARRY, "-check", "test -e healthy", server=NOTES)
+    until(lambda: "exited with the status 1" in sidecar.status())
+    fill(sidecar, {"k": "1"})
+    (group.cluster.dir / "healthy").touch()
+    until(lambda: "already has 1 keys" in sidecar.status())
     assert ask_server(sidecar)["notes"] == {"k": "1"} and sidecar.request("GET", "/?room=k")[0] == 421
     unload(sidecar, "k")
     group.registry.await_state("rooms", "a", "alive")
-    server.kill()
-    assert sidecar.wait() == 1
-    group.registry.await_state("rooms", "a", "failed")
+
+
+@pytest.mark.realtime
+def test_a_server_that_has_detached_is_reported(group):
+    sidecar = group.join("a", server=("setsid", "-fw", *NOTES))
+    server = ask_server(sidecar)["pid"]
+    try:
+        sidecar.terminate()
+        assert sidecar.wait() == 1 and "is still open" in sidecar.log()
+    finally:
+        os.kill(server, signal.SIGKILL)
 
 
 @pytest.mark.realtime
@@ -473,8 +631,8 @@ def test_stalled_visitors_and_servers_are_dropped(group):
     read_until(late, b" 504 ")
     await_close(silent)
     until(
-        lambda: router.metric("open_requests") == sidecar.metric("open_requests") == 1,
-        "only the idle WebSocket remains",
+        lambda: (router.metric("open_requests"), sidecar.metric("open_requests")) == (1, 2),
+        "only the idle WebSocket remains, and the POST that the server has not answered",
     )
     socket.sendall(b"hello\n")
     read_until(socket, b"hello")
@@ -489,7 +647,7 @@ def test_a_stopping_router_finishes_its_requests(group):
     router.terminate()
     until(lambda: "stopping" in router.status())
     upload.sendall(b"x")
-    read_until(upload, b" 200 ")
+    assert b"Connection: close" in read_until(upload, b" 200 ")
     assert router.wait() == 0
 
 
@@ -531,3 +689,87 @@ def test_tls_on_both_hops_and_a_renewed_certificate(group, cluster):
     until(lambda: served() == old.pem and "previous certificate stays" in router.log())
     volume.swap(**new.files)
     until(lambda: served() == new.pem)
+
+
+@pytest.mark.realtime
+def test_a_new_ca_needs_no_restart(group, cluster):
+    old, new = (Certificate(cluster, name, host="rooms", days=days) for name, days in (("old", 1), ("new", 9)))
+    volume = Volume(cluster, ca=old.pem, **old.files)
+    group.options += "-member-ca", volume / "ca"
+    unused_router = group.router()
+    first, second, _ = start_pair(group, *CARRY, *volume.options)
+    expiry = second.metric("certificate_expiry_timestamp_seconds")
+    volume.swap(ca=old.pem + new.pem, **new.files)
+    until(lambda: second.metric("certificate_expiry_timestamp_seconds") > expiry)
+    assert append(unused_router, "2") == {"12"}
+    first.stop()
+    assert append(unused_router, "3") == {"123"}
+
+
+@pytest.mark.realtime
+def test_a_websocket_ends_when_its_server_closes_it(group, cluster):
+    certificate = Certificate(cluster, "routers", host="127.0.0.1")
+    group.join("a", server=NOTES)
+    router = group.router(*certificate.options).await_ready()
+    context = ssl.create_default_context(cafile=certificate.cert)
+    with context.wrap_socket(connect(router.port), server_hostname="127.0.0.1") as socket:
+        socket.sendall(f"GET /socket?room=a HTTP/1.1\r\nHost: a\r\n{UPGRADE}\r\n".encode())
+        read_until(socket, b" 101 ")
+        socket.sendall(b"close\n")
+        until(lambda: router.metric("open_requests") == 0)
+
+
+@pytest.mark.full
+def test_idle_connections_outlast_those_of_their_senders(group):
+    proxies = group.join("a", server=NOTES), group.router().await_ready()
+    connections = [begin(group, proxy, "GET /?room=a") for proxy in proxies]
+    time.sleep(95)  # Go's default transport keeps them for 90 s
+    for connection in connections:
+        connection.sendall(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+        read_until(connection, b" 400 ")
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("limit", ["option", "descriptors"])
+def test_a_stop_loses_nothing_while_visitors_fill_every_limit(group, limit):
+    options = ("-max-connections", 20)
+    if limit == "descriptors":
+        wrapper = group.cluster.dir / "limited"
+        wrapper.write_text(f'#!/bin/sh\nulimit -n 400 && exec {group.program} "$@"\n')
+        wrapper.chmod(0o755)
+        group.program = wrapper
+        options = ()
+    first, second, _ = start_pair(group, *CARRY, "-body-buffer", 100, *options)
+    for sidecar in first, second:
+        query = f"?sleep=10&room={quote(min(ask_server(sidecar)['notes']))}"
+        streams = (begin(group, sidecar, f"GET /events{query}") for _ in range(220))
+        assert {read_until(stream, b"\r\n").split()[1] for stream in streams} == {b"200", b"503"}
+        for _ in range(100):
+            begin(group, sidecar, f"POST /{query}", "Content-Length: 100\r\n")
+            begin(group, sidecar, "POST /.regfast/handover", "Content-Length: 100\r\n")
+            group.cluster.enter(connect(sidecar.port))
+    first.stop()
+    assert ask_server(second)["notes"] == dict.fromkeys(KEYS, "1")
+    assert second.metric("open_requests") == second.metric("max_requests") and second.status() == "ready\n"
+    assert second.log().count("requests get 503") == 1
+
+
+@pytest.mark.realtime
+def test_checks_and_hooks_work_while_visitors_have_all_local_ports(cluster, program):
+    group = Proxies(cluster, program, [cluster.registry("-allow-leases", host=cluster.host())])
+    host = cluster.host()
+    sidecar = group.join("a", "-check", "http:///health", *CARRY, server=NOTES, host=host)
+    append(sidecar, "1")
+    visitors = [cluster.enter(connect(sidecar.port, host)) for _ in range(60)]
+    host.run("sh", "-ec", "cd /proc/sys/net/ipv4; echo 0 >tcp_max_tw_buckets; echo 2000 2029 >ip_local_port_range")
+    group.registry.regfast("pin", "rooms", "k", "a")
+    statuses = set()
+    for visitor in visitors:
+        visitor.sendall(f"GET /socket?room=k HTTP/1.1\r\nHost: a\r\n{UPGRADE}\r\n".encode())
+        statuses.add(read_until(visitor, b"\r\n\r\n").split()[1])
+    assert statuses == {b"101", b"503"}
+    assert ask_server(group.join("b", *CARRY, server=NOTES, host=cluster.host()))["notes"]
+    time.sleep(4)
+    visitors[0].sendall(b"hello\n")
+    read_until(visitors[0], b"hello")
+    assert "unhealthy" not in sidecar.log() and "checks are skipped" not in sidecar.log()

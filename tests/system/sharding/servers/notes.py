@@ -2,7 +2,8 @@
 """notes.py PORT - a server for regfast-proxy that keeps a text for each key, and fails on request.
 
 POST /notes appends to the key's text, and returns it. PUT /fault?WHAT=HOW makes `list`, `GET`, `PUT`, `DELETE` or `health`
-fail by `error`, `garbage` or `hang`. Other paths are in `Handler.serve`.
+fail by `error`, `garbage` or `hang`. With `late`, they succeed once the fault is removed, and so does POST /slow-notes with
+`write=late`. Other paths are in `Handler.serve`.
 """
 
 import contextlib
@@ -37,8 +38,12 @@ class Handler(BaseHTTPRequestHandler):
 
     def fails(self, what):
         fault = faults.get(what)
-        while faults.get(what) == "hang":
+        if fault == "late":
+            print(f"server: {what} is waiting", flush=True)
+        while faults.get(what) in ("hang", "late"):
             time.sleep(0.1)
+        if fault == "late":
+            return False
         if fault:
             self.reply(*((200, "Welcome") if fault == "garbage" else (500, "[]")))
         return fault
@@ -52,16 +57,25 @@ class Handler(BaseHTTPRequestHandler):
     def echo(self):
         self.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
         for line in self.rfile:
+            if line == b"close\n":
+                break
             self.wfile.write(line)
+        self.close_connection = True
 
     def serve(self):
         url = urlsplit(self.path)
         query, key = dict(parse_qsl(url.query)), unquote(self.headers.get("Regfast-Proxy-Key", ""))
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        if self.fails({"/.regfast/keys": "list", "/.regfast/state": self.command, "/health": "health"}.get(url.path)):
+        fault_names = {
+            "/.regfast/keys": "list",
+            "/.regfast/state": self.command,
+            "/health": "health",
+            "/slow-notes": "write",
+        }
+        if self.fails(fault_names.get(url.path)):
             return
         match self.command, url.path:
-            case "POST", "/notes":
+            case "POST", "/notes" | "/slow-notes":
                 notes[key] = notes.get(key, "") + body.decode()
                 self.reply(200, notes[key])
             case "GET", "/.regfast/keys":
@@ -78,9 +92,12 @@ class Handler(BaseHTTPRequestHandler):
                 faults.clear()
                 faults.update(query)
                 self.reply(204)
-            case "GET", "/events":
-                self.stream(b"data: tick\n\n", 0.1)
-            case "GET", "/flood":
+            case "PUT", "/fill":
+                notes.update(json.loads(body))
+                self.reply(204)
+            case _, "/events":
+                self.stream(b"data: tick\n\n", float(query.get("sleep", 0.1)))
+            case _, "/flood":
                 self.stream(bytes(65536), 0)
             case "GET", "/socket":
                 self.echo()
