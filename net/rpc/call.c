@@ -189,15 +189,26 @@ void rf_rpc_add_header(struct rf_rpc *call, struct rf_slice name, struct rf_slic
 }
 
 /* Returns the next value of the header `name` from *offset on, and advances *offset. */
-struct rf_slice rf_rpc_next_header(const struct rf_rpc *call, const char *name, size_t *offset)
+bool rf_rpc_next_field(const struct rf_rpc *call, size_t *offset, struct rf_slice *ret_name,
+                       struct rf_slice *ret_value)
 {
     const struct rf_writer *head = &call->request.head;
+    if (*offset >= rf_writer_size(head)) {
+        return false;
+    }
+    const uint8_t *record = rf_writer_data(head) + *offset;
+    *ret_name = rf_slice(record + RECORD_HEAD_SIZE, rf_load_le16(record));
+    *ret_value = rf_slice(ret_name->data + ret_name->size, rf_load_le16(record + 2));
+    *offset += RECORD_HEAD_SIZE + ret_name->size + ret_value->size;
+    return true;
+}
+
+struct rf_slice rf_rpc_next_header(const struct rf_rpc *call, const char *name, size_t *offset)
+{
     const size_t name_size = strlen(name);
-    while (*offset < rf_writer_size(head)) {
-        const uint8_t *record = rf_writer_data(head) + *offset;
-        const struct rf_slice found = rf_slice(record + RECORD_HEAD_SIZE, rf_load_le16(record));
-        const struct rf_slice value = rf_slice(found.data + found.size, rf_load_le16(record + 2));
-        *offset += RECORD_HEAD_SIZE + found.size + value.size;
+    struct rf_slice found;
+    struct rf_slice value;
+    while (rf_rpc_next_field(call, offset, &found, &value)) {
         if (found.size == name_size && rf_scan_is_nocase(found, name)) {
             return value;
         }

@@ -209,6 +209,10 @@ struct rf_slice rf_rpc_header(const struct rf_rpc *call, const char *name);
 /* The same for a header that may be repeated. *offset starts at 0, and each call advances it. */
 struct rf_slice rf_rpc_next_header(const struct rf_rpc *call, const char *name, size_t *offset);
 
+/* Iterates over the headers of all names. `offset` starts at 0. Returns false after the last. */
+bool rf_rpc_next_field(const struct rf_rpc *call, size_t *offset, struct rf_slice *ret_name,
+                       struct rf_slice *ret_value);
+
 /* The weight that Accept gives to exactly this media type, in thousandths; 0 if it is not named. */
 unsigned rf_rpc_accept_quality(const struct rf_rpc *call, const char *type);
 

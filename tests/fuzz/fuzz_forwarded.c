@@ -35,7 +35,10 @@ static void read_any(struct rf_slice text, uint64_t number)
         RF_ASSERT(code == 0 ? is_within(key, buffer, text.size)
                             : code == -EINVAL && rf_text_is_clean(err.text));
     }
-    const struct rf_slice cookie = rf_forwarded_cookie(text, name);
+    struct rf_slice cookie = {0};
+    struct rf_error err = {0};
+    const int code = rf_forwarded_cookie(text, name, &cookie, &err);
+    RF_ASSERT(code == 0 || (code == -EINVAL && rf_text_is_clean(err.text)));
     RF_ASSERT(is_within(cookie, text.data, text.size));
     RF_ASSERT(cookie.size == 0 || memchr(cookie.data, ';', cookie.size) == NULL);
     free(buffer);
@@ -74,8 +77,12 @@ static void find_again(struct rf_slice key)
     end = encode(stpcpy(text, "other="), key, ";");
     char *value = stpcpy(end, "; room=\"");
     end = stpcpy(encode(value, key, ";"), "\"");
-    found = rf_forwarded_cookie(rf_slice(text, (size_t)(end - text)), name);
+    const struct rf_slice cookies = rf_slice(text, (size_t)(end - text));
+    found = (struct rf_slice){0};
+    RF_ASSERT(rf_forwarded_cookie(cookies, name, &found, NULL) == 0);
     RF_ASSERT(rf_slice_equal(found, rf_slice(value, (size_t)(end - 1 - value))));
+    /* A second header with the same cookies repeats the key. */
+    RF_ASSERT(rf_forwarded_cookie(cookies, name, &found, NULL) == -EINVAL);
     free(buffer);
     free(text);
 }

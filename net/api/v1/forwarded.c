@@ -5,6 +5,63 @@
 
 #include "net/base/scan.h"
 
+/* Lowers a letter, keeps a digit, and turns any other byte into '_'. */
+static uint8_t fold(uint8_t byte)
+{
+    const uint8_t lower = byte | 0x20;
+    if (lower >= 'a' && lower <= 'z') {
+        return lower;
+    }
+    return byte >= '0' && byte <= '9' ? byte : '_';
+}
+
+bool rf_forwarded_is_spelling(struct rf_slice found, struct rf_slice name)
+{
+    const bool has_index = found.size > name.size && found.data[name.size] == '[';
+    if (found.size != name.size && !has_index) {
+        return false;
+    }
+    for (size_t i = 0; i < name.size; i++) {
+        if (fold(found.data[i]) != fold(name.data[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int rf_forwarded_refuse_spelling(const char *kind, struct rf_slice name, struct rf_error *err)
+{
+    return rf_error_set(err, -EINVAL,
+                        "the request has another spelling of the %s %s; send only that exact name",
+                        kind, RF_SCAN_QUOTED(name));
+}
+
+/* An invalid escape stays as it is, as in most web frameworks. */
+static struct rf_slice decode_name(struct rf_slice text, uint8_t *buffer)
+{
+    size_t size = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        const bool may_be_escape = text.data[i] == '%' && text.size - i >= 3;
+        struct rf_slice decoded;
+        if (may_be_escape &&
+            rf_scan_unescape(rf_slice(text.data + i, 3), ' ', buffer + size, &decoded)) {
+            i += 2;
+        } else {
+            buffer[size] = text.data[i] == '+' ? ' ' : text.data[i];
+        }
+        size++;
+    }
+    return rf_slice(buffer, size);
+}
+
+static struct rf_slice without_leading_spaces(struct rf_slice text)
+{
+    while (text.size > 0 && text.data[0] == ' ') {
+        text = rf_slice(text.data + 1, text.size - 1);
+    }
+    return text;
+}
+
 int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffer,
                        struct rf_slice *ret_key, struct rf_error *err)
 {
@@ -12,9 +69,11 @@ int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffe
     (void)rf_scan_until(&uri, '?');
     while (uri.size > 0) {
         struct rf_slice value = rf_scan_until(&uri, '&');
-        struct rf_slice decoded;
-        if (!rf_scan_unescape(rf_scan_until(&value, '='), ' ', buffer, &decoded) ||
-            !rf_slice_equal(decoded, name)) {
+        const struct rf_slice decoded = decode_name(rf_scan_until(&value, '='), buffer);
+        if (!rf_slice_equal(decoded, name)) {
+            if (rf_forwarded_is_spelling(without_leading_spaces(decoded), name)) {
+                return rf_forwarded_refuse_spelling("query parameter", name, err);
+            }
             continue;
         }
         if (found.data != NULL) {
@@ -46,12 +105,30 @@ static bool has_dot_segment(struct rf_slice path, uint8_t *buffer)
     return false;
 }
 
+/* Whether a server that merges slashes could find another text in the segment `number`. */
+static bool is_shifted_by_merging(struct rf_slice path, uint64_t number)
+{
+    bool has_empty = false;
+    (void)rf_scan_until(&path, '/');
+    for (uint64_t i = 0; path.size > 0 && (i < number || has_empty); i++) {
+        const struct rf_slice segment = rf_scan_until(&path, '/');
+        if (has_empty && segment.size > 0) {
+            return true;
+        }
+        has_empty = segment.size == 0;
+    }
+    return false;
+}
+
 int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
                          struct rf_slice *ret_key, struct rf_error *err)
 {
     struct rf_slice path = rf_scan_until(&uri, '?');
     if (has_dot_segment(path, buffer)) {
         return rf_error_set(err, -EINVAL, "the path has a segment . or ..; send it normalized");
+    }
+    if (is_shifted_by_merging(path, number)) {
+        return rf_error_set(err, -EINVAL, "the path has an empty segment; send it normalized");
     }
     for (uint64_t i = 0; i < number && path.size > 0; i++) {
         (void)rf_scan_until(&path, '/');
@@ -63,18 +140,26 @@ int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
     return 0;
 }
 
-struct rf_slice rf_forwarded_cookie(struct rf_slice cookies, struct rf_slice name)
+int rf_forwarded_cookie(struct rf_slice cookies, struct rf_slice name, struct rf_slice *key,
+                        struct rf_error *err)
 {
     while (cookies.size > 0) {
-        const struct rf_slice pair = rf_scan_until(&cookies, ';');
-        struct rf_slice value = pair;
-        const struct rf_slice found = rf_scan_until(&value, '=');
-        if (found.size < pair.size && rf_slice_equal(rf_scan_trim(found), name)) {
-            value = rf_scan_trim(value);
-            const bool is_quoted =
-                value.size >= 2 && value.data[0] == '"' && value.data[value.size - 1] == '"';
-            return is_quoted ? rf_slice(value.data + 1, value.size - 2) : value;
+        struct rf_slice value = rf_scan_until(&cookies, ';');
+        const struct rf_slice found = rf_scan_trim(rf_scan_until(&value, '='));
+        if (!rf_forwarded_is_spelling(found, name)) {
+            continue;
         }
+        if (!rf_slice_equal(found, name)) {
+            return rf_forwarded_refuse_spelling("cookie", name, err);
+        }
+        if (key->data != NULL) {
+            return rf_error_set(err, -EINVAL, "the cookie %s is repeated; send it once",
+                                RF_SCAN_QUOTED(name));
+        }
+        value = rf_scan_trim(value);
+        const bool is_quoted =
+            value.size >= 2 && value.data[0] == '"' && value.data[value.size - 1] == '"';
+        *key = is_quoted ? rf_slice(value.data + 1, value.size - 2) : value;
     }
-    return (struct rf_slice){0};
+    return 0;
 }

@@ -12,24 +12,39 @@
 #include "core/base/slice.h"
 
 /*
+ * Whether a web framework may read the name `found` as `name`. Case is ignored, all bytes other
+ * than ASCII letters and digits count as the same, and an index that begins with '[' may follow.
+ */
+bool rf_forwarded_is_spelling(struct rf_slice found, struct rf_slice name);
+
+/* Sets the error for another spelling of `name`, which is a `kind` such as "cookie". */
+RF_NODISCARD int rf_forwarded_refuse_spelling(const char *kind, struct rf_slice name,
+                                              struct rf_error *err);
+
+/*
  * The percent-decoded value of the query parameter `name` in `uri`, with a space for '+'. It is
  * empty if there is none. `buffer` has `uri.size` bytes, and holds the result.
- * Errors: -EINVAL the parameter is repeated, or its value has a ';' or an invalid escape.
+ * Errors: -EINVAL the parameter is repeated or has another spelling, or its value has a ';' or an
+ * invalid escape.
  */
 RF_NODISCARD int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffer,
                                     struct rf_slice *ret_key, struct rf_error *err);
 
 /*
  * The same for a segment of the path, which is not normalized. The first has the `number` 1.
- * Errors: -EINVAL the segment has an invalid escape, or any segment is "." or "..".
+ * Errors: -EINVAL the segment has an invalid escape; any segment is "." or ".."; this segment or an
+ * earlier one is empty, and a later one is not.
  */
 RF_NODISCARD int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
                                       struct rf_slice *ret_key, struct rf_error *err);
 
 /*
- * The value of the first cookie `name` in a Cookie header, without enclosing quotes and not
- * decoded. Browsers send the cookie with the longest path first. `data` is NULL if there is none.
+ * Sets `key` to the value of the cookie `name`, without enclosing quotes and not decoded. Zero
+ * `key`, and then call this for each Cookie header.
+ *
+ * Errors: -EINVAL the cookie is repeated or has another spelling.
  */
-struct rf_slice rf_forwarded_cookie(struct rf_slice cookies, struct rf_slice name);
+RF_NODISCARD int rf_forwarded_cookie(struct rf_slice cookies, struct rf_slice name,
+                                     struct rf_slice *key, struct rf_error *err);
 
 #endif

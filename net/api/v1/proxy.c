@@ -111,17 +111,38 @@ static int read_header(const struct rf_rpc *call, struct rf_slice name, struct r
     return 0;
 }
 
+static int read_key_header(const struct rf_rpc *call, struct rf_slice name,
+                           struct rf_slice *ret_key, struct rf_error *err)
+{
+    size_t offset = 0;
+    struct rf_slice found;
+    struct rf_slice value;
+    while (rf_rpc_next_field(call, &offset, &found, &value)) {
+        if (!rf_forwarded_is_spelling(found, name)) {
+            continue;
+        }
+        if (found.size != name.size ||
+            strncasecmp((const char *)found.data, (const char *)name.data, name.size) != 0) {
+            return rf_forwarded_refuse_spelling("header", name, err);
+        }
+    }
+    return read_header(call, name, ret_key, err);
+}
+
 /* HTTP/2 may send each cookie in a header of its own. */
-static struct rf_slice read_cookie(const struct rf_rpc *call, struct rf_slice name)
+static int read_cookie(const struct rf_rpc *call, struct rf_slice name, struct rf_slice *ret_key,
+                       struct rf_error *err)
 {
     size_t offset = 0;
     struct rf_slice cookies;
-    struct rf_slice value = {0};
-    while (value.data == NULL &&
-           (cookies = rf_rpc_next_header(call, "cookie", &offset)).data != NULL) {
-        value = rf_forwarded_cookie(cookies, name);
+    *ret_key = (struct rf_slice){0};
+    while ((cookies = rf_rpc_next_header(call, "cookie", &offset)).data != NULL) {
+        const int code = rf_forwarded_cookie(cookies, name, ret_key, err);
+        if (code < 0) {
+            return code;
+        }
     }
-    return value;
+    return 0;
 }
 
 static int read_uri(const struct rf_request *request, const struct selector *selector,
@@ -161,9 +182,9 @@ static int read_key(const struct rf_request *request, bool is_optional, struct r
         return code;
     }
     if (selector.place == COOKIE) {
-        *ret_key = read_cookie(request->call, selector.name);
+        code = read_cookie(request->call, selector.name, ret_key, err);
     } else if (selector.place == HEADER) {
-        code = read_header(request->call, selector.name, ret_key, err);
+        code = read_key_header(request->call, selector.name, ret_key, err);
     } else {
         code = read_uri(request, &selector, memory, ret_key, err);
     }

@@ -19,7 +19,7 @@ LONGEST_ADDR = ".".join(["a" * 61] * 4) + "b:65535"
 
 KEYS = [
     ("query=room", [URI + "/?room=Alice"], b"Alice"),
-    ("query=room", [URI + "/room=x?a=1&rooms=2&xroom=3&Room=4&room=alice&b"], b"alice"),
+    ("query=room", [URI + "/room=x?a=1&rooms=2&xroom=3&a[room]=4&room=alice&b"], b"alice"),
     ("query=room", [URI + "/?room=a+b%2Bc%2fd%2541=?"], b"a b+c/d%41=?"),
     ("query=room", [URI + "/?room=%00%FF%0D%0A"], b"\0\xff\r\n"),
     ("query=room", [URI + "/?room=é"], "é".encode()),
@@ -42,15 +42,18 @@ KEYS = [
     ("query=room&missing=any", [URI + "/?room=x"], b"x"),
     ("segment=1", [URI + "/a?b/c"], b"a"),
     ("segment=2", [URI + "/rooms/A+b%2Fc%20/log"], b"A+b/c "),
-    ("segment=3", [URI + "/%//x"], b"x"),
+    ("segment=3", [URI + "/%/a/x//b"], b"x"),
+    ("query=room", [URI + "/?room=a&fields=x;y"], b"a"),
+    ("query=a_1", [URI + "/?a_2=b&a1=b&ab1=b&a__1=b&a_1=x"], b"x"),
+    ("header=X-Room", ["XRoom: a", "X-Rooms: a", "X-Room: x"], b"x"),
     ("segment=2", [URI + "/.a/.../..b?c=/../"], b"..."),
     ("query=room", [URI + "/../?room=%23.."], b"#.."),
     ("header=X-Room", ["x-rOOm:  A+b, %41 "], b"A+b, %41"),
     ("header=x-forwarded-host", ["X-Forwarded-Host: localhost:1"], b"localhost:1"),
-    ("cookie=room", ["Cookie: Room=1; xroom=2; room; a=room=3;room=A+b%41==; room=4"], b"A+b%41=="),
+    ("cookie=room", ["Cookie: rooms=1; xroom=2; b; a=room=3;room=A+b%41==; c=4"], b"A+b%41=="),
     ("cookie=room", ['Cookie: room="a b"'], b"a b"),
     ("cookie=room", ['Cookie: room="'], b'"'),
-    ("cookie=room", ["Cookie: a=1", "Cookie: room=x", "Cookie: room=y"], b"x"),
+    ("cookie=room", ["Cookie: a=1", "Cookie: room=x", "Cookie: b=y"], b"x"),
 ]
 
 ONE_PLACE = "exactly one of query=NAME"
@@ -97,14 +100,37 @@ REFUSALS = [
     ),
     *(
         ("segment=2", [URI + uri], "the segment '2' is missing or empty")
-        for uri in ("/a", "/a/", "/a//secret", "/a?/secret")
+        for uri in ("/a", "/a/", "/a//", "//", "/a?/secret")
     ),
     (f"segment={2**64 - 1}", [URI + "/a"], "is missing or empty"),
     ("header=X-Room", ["X-Room;"], "the header 'X-Room' is missing or empty"),
     ("header=X-Room", ["X-Room: secret", "X-Room: b"], "the header 'X-Room' is repeated"),
     *(
         ("cookie=room", ["Cookie: " + cookies], "the cookie 'room' is missing or empty")
-        for cookies in ("a=secret", 'room=""; room=a')
+        for cookies in ("a=secret", 'room=""', "room")
+    ),
+    *(
+        ("cookie=room&missing=any", ["Cookie: " + cookies for cookies in headers], "the cookie 'room' is repeated")
+        for headers in (["room=secret; room=b"], ['room=""; room=b'], ["room; room=b"], ["room=secret", "room=b"])
+    ),
+    *(
+        ("query=a_b&missing=any", [f"{URI}/?{exact}{name}=secret"], "another spelling of the query parameter 'a_b'")
+        for name in ("A_b", "a.b", "a+b", "a%2Db", "a%b", "+%20a_b", "a_b[]", "A-b%5Bsecret", "a_b[%")
+        for exact in ("", "a_b=x&")
+    ),
+    *(
+        ("cookie=a_b&missing=any", [f"Cookie: {exact}{name}=secret"], "another spelling of the cookie 'a_b'")
+        for name in ("A_b", "a.b", "a_b[secret]")
+        for exact in ("", "a_b=x; ")
+    ),
+    *(
+        ("header=X-Room&missing=any", [*exact, f"{name}: secret"], "another spelling of the header 'X-Room'")
+        for name in ("X_Room", "x.room")
+        for exact in ([], ["X-Room: x"])
+    ),
+    *(
+        ("segment=2&missing=any", [URI + uri], "the path has an empty segment")
+        for uri in ("//secret", "///a/secret", "/a//secret")
     ),
 ]
 
