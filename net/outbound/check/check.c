@@ -30,6 +30,11 @@ void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
 
 static void disconnect(struct rf_check *check)
 {
+    if (check->phase == RF_CHECK_READING) {
+        /* After a plain close, the request would look like one that still awaits its reply. */
+        const struct linger reset = {.l_onoff = 1};
+        (void)setsockopt(check->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+    }
     if (check->phase != RF_CHECK_IDLE) {
         rf_http_request_free(check->request);
         check->request = NULL;
