@@ -415,6 +415,10 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-drain* DURATION
 	Time between leaving the ring and stopping, for requests in progress. Default: 2s for run, 0 for register.
 
+*-idle* DURATION
+	End the drain once the service's port has had no connection for this long, at least 1s. -drain is then the upper limit,
+	as in -drain 10m -idle 2s.
+
 *-weight* N
 	Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go registry (which allows no other) or
 	most members have 10000; 1 for placements other than v2 and crc32.

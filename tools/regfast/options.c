@@ -141,6 +141,11 @@ static const struct rf_option table[] = {
      "for register.",
      RF_OPTION_DURATION, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
      .is_given = &rf_cli_values.has_drain, .number32 = &rf_cli_values.drain_ms},
+    {"idle", "DURATION",
+     "End the drain once the service's port has had no connection for this long, at least 1s. "
+     "-drain is then the upper limit, as in -drain 10m -idle 2s.",
+     RF_OPTION_DURATION, .min = 1000, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
+     .number32 = &rf_cli_values.idle_ms},
     {"weight", "N",
      "Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go "
      "registry (which allows no other) or most members have 10000; 1 for placements other than v2 "

@@ -63,6 +63,7 @@ struct cli_options {
     uint32_t ttl_ms, close_grace_ms;
     uint32_t drain_ms;
     bool has_drain;
+    uint32_t idle_ms;
     const char *check;
     struct rf_check_settings check_settings;
     /* run */

@@ -514,6 +514,14 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
+bool rf_registration_is_published(struct regfast_registration *registration)
+{
+    if (registration->lease == NULL) {
+        return true;
+    }
+    return rf_lease_renewer_is_answered(registration->lease);
+}
+
 int regfast_set_next_weight(struct regfast_registration *registration, int32_t next_weight,
                             char *errbuf, size_t errbuf_size)
 {

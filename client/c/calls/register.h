@@ -19,4 +19,8 @@ int rf_registration_set_failure(struct regfast_registration *registration, enum 
  */
 int rf_registration_report_crash(struct regfast_registration *registration, uint32_t timeout_ms);
 
+/* Whether no change of the member still waits for a registry's answer. Gossip has no such answer.
+ */
+bool rf_registration_is_published(struct regfast_registration *registration);
+
 #endif

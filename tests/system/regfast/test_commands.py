@@ -204,6 +204,16 @@ def test_what_if_at_the_extremes(ask):
         ("register -group web -id a", 2, "register: -addr is missing; see regfast register --help"),
         ("register -group a -group b", 2, "option -group is given twice; remove one of the two"),
         ("register -group web -weight 1 -weight 2", 2, "option -weight is given twice; remove one of the two"),
+        (
+            "run -group a -port 1 -idle 2s -- true",
+            2,
+            "run: -idle 2s must be below -drain 2s, which limits the whole drain; raise -drain",
+        ),
+        (
+            "register -group a -id a -addr :1 -idle 1m -drain 5s",
+            2,
+            "-idle 1m must be below -drain 5s, which limits the whole drain; raise -drain",
+        ),
         ("register -drain 30", 2, "-drain '30': a duration needs a unit, as in 30ms or 30s"),
         ("register -check-interval 5ms", 2, "-check-interval '5ms': allowed 10ms..1h"),
         ("register -group web -id a -addr h:1 -registries x:1 -weight 70000", 2, "-weight '70000': allowed 1..65535"),

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "core/base/clock.h"
+#include "tools/regfast/service/drain.h"
 #include "tools/regfast/service/member.h"
 
 /* Serf allows up to 5 s for each of its two leave broadcasts, and 1 s for propagation. */
@@ -51,7 +52,7 @@ static int stay_registered(struct cli_member *member, const sigset_t *signals)
 }
 
 /* Returns an exit code. */
-static int leave(const struct cli_member *member, uint32_t drain_ms)
+static int leave(struct cli_member *member, uint32_t drain_ms)
 {
     if (member->registration == NULL) {
         return CLI_OK;
@@ -60,6 +61,7 @@ static int leave(const struct cli_member *member, uint32_t drain_ms)
                                                       LEAVE_TIMEOUT_MS, NULL, 0)
                             : regfast_leave(member->registration, LEAVE_TIMEOUT_MS, NULL, 0);
     regfast_registration_free(member->registration);
+    member->registration = NULL;
     rf_cli_console_flush(member->console);
     if (code < 0) {
         const char *nobody =
@@ -69,6 +71,28 @@ static int leave(const struct cli_member *member, uint32_t drain_ms)
         return CLI_FAILED; /* not CLI_UNAVAILABLE: no registry was queried */
     }
     return CLI_OK;
+}
+
+/* Drains until the service is idle, and leaves. Returns an exit code. */
+static int leave_when_idle(struct cli_member *member, const struct cli_port *port,
+                           const struct cli_options *options, const sigset_t *signals)
+{
+    int status = CLI_OK;
+    if (regfast_set_weight(member->registration, 0, NULL, 0) < 0) {
+        status = leave(member, 0); /* A Go registry does not support weight 0. */
+    }
+    (void)sigprocmask(SIG_BLOCK, signals, NULL);
+    struct cli_drain drain = rf_cli_drain_start(member, port, options);
+    while (rf_cli_drain_step(&drain)) {
+        const struct pollfd none = {.fd = -1};
+        if (rf_cli_console_wait(member->console, &none, 1, drain.deadline_ns) != 0) {
+            rf_cli_log(member->console, "the drain has ended: another signal has arrived");
+            break;
+        }
+    }
+    rf_cli_console_flush(member->console);
+    (void)sigprocmask(SIG_UNBLOCK, signals, NULL);
+    return status != CLI_OK ? status : leave(member, 0);
 }
 
 int rf_cli_register(const struct cli_options *options)
@@ -87,12 +111,21 @@ int rf_cli_register(const struct cli_options *options)
         .console = &console, .options = options->registration, .prints_json = options->json};
     struct rf_host_port service;
     struct rf_error err = {0};
-    if (rf_host_port_parse(options->registration.addr, 0, &service, &err) < 0 ||
+    if (rf_cli_drain_check_usage(options, &err) < 0 ||
+        rf_host_port_parse(options->registration.addr, 0, &service, &err) < 0 ||
         rf_cli_checker_init(&member.checker, options, &service, &err) < 0 ||
         rf_cli_console_open(&console, signals, true, &err) < 0) {
         return rf_cli_fail(err.code, "%s", err.text);
     }
+    struct cli_port port = {0};
+    if (options->idle_ms > 0 &&
+        rf_cli_port_find(&service, options->registration.registries, &port, &err) < 0) {
+        return rf_cli_fail(err.code, "-idle: %s", err.text);
+    }
     status = stay_registered(&member, &signals);
+    if (status == CLI_OK && options->idle_ms > 0 && member.registration != NULL) {
+        return leave_when_idle(&member, &port, options, &signals);
+    }
     const int leave_status = leave(&member, status == CLI_OK ? options->drain_ms : 0);
     return status != CLI_OK ? status : leave_status;
 }

@@ -10,6 +10,7 @@
 #include "client/c/calls/register.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "tools/regfast/service/drain.h"
 #include "tools/regfast/service/member.h"
 #include "tools/regfast/service/run_config.h"
 
@@ -253,6 +254,24 @@ static void leave(struct run *run)
     run->member.registration = NULL;
 }
 
+static void wait_for_drain(struct run *run)
+{
+    const unsigned stops_count = run->stops_count;
+    struct cli_drain drain =
+        rf_cli_drain_start(&run->member, &run->config.port, &run->config.options);
+    while (rf_cli_drain_step(&drain)) {
+        wait_for_event(run, drain.deadline_ns);
+        if (!is_running(run)) {
+            rf_cli_log(&run->console, "the drain has ended: the program has exited");
+            return;
+        }
+        if (run->stops_count != stops_count) {
+            rf_cli_log(&run->console, "the drain has ended: another signal has arrived");
+            return;
+        }
+    }
+}
+
 /* Takes the member out of the ring, while the program keeps serving until clients notice. */
 static void drain(struct run *run)
 {
@@ -268,8 +287,7 @@ static void drain(struct run *run)
         leave(run); /* a Go registry does not support weight 0 */
     }
     if (is_known && is_running(run) && drain_ms > 0) {
-        rf_cli_log(&run->console, "draining for %u ms", drain_ms);
-        (void)wait_while(run, is_running, after_ms(drain_ms));
+        wait_for_drain(run);
     }
 }
 

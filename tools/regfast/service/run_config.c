@@ -9,6 +9,7 @@
 
 #include "core/base/entries.h"
 #include "core/base/text.h"
+#include "tools/regfast/service/drain.h"
 
 enum { DRAIN_MS = 2000 }; /* twice the time that clients need to see a change */
 
@@ -111,7 +112,10 @@ int rf_cli_run_config_init(struct cli_run_config *config, const struct cli_optio
     own->arguments[own->arguments_count] = NULL; /* a slice of main's argv, so there is space */
     own->check = own->check != NULL ? own->check : "tcp";
     own->drain_ms = own->has_drain ? own->drain_ms : DRAIN_MS;
-    int code;
+    int code = rf_cli_drain_check_usage(own, err);
+    if (code < 0) {
+        return code;
+    }
     if ((code = check_usage(options, err)) < 0 || (code = set_identity(config, err)) < 0 ||
         (code = set_stop_signal(config, err)) < 0) {
         return code;
