@@ -25,6 +25,7 @@ add_executable(test_reconciler_thread test_reconciler_thread.c fake_gossip.c)
 set_target_properties(test_reconciler_thread PROPERTIES
                       RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(test_reconciler_thread PRIVATE rf_registry rf_cmocka Threads::Threads)
-target_link_options(test_reconciler_thread PRIVATE LINKER:--wrap=malloc) # may be short
+target_link_options(test_reconciler_thread PRIVATE
+                    LINKER:--wrap=malloc,--wrap=rf_ring_job_run,--wrap=rf_clock_ns)
 add_test(NAME programs.reconciler_thread COMMAND test_reconciler_thread)
 set_tests_properties(programs.reconciler_thread PROPERTIES TIMEOUT 300 LABELS "programs;threads")

@@ -16,11 +16,12 @@
 #include "core/base/clock.h"
 #include "core/base/random.h"
 #include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 #include "net/source/gossip.h"
 #include "tests/system/programs/fake_gossip.h"
 
 enum {
-    WAIT_MS = 20 * 1000,
+    WAIT_MS = 60 * 1000,
     READERS_COUNT = 3,
     CHURN_MEMBERS_COUNT = 40,
     CHURN_EVENTS_COUNT = 4000,
@@ -31,6 +32,28 @@ struct fixture {
     struct rf_gossip *gossip;
     struct rf_reconciler_thread *thread;
 };
+
+/* The tests decide how long a large ring takes to build, so that the machine's speed does not. */
+static atomic_bool are_builds_held;
+static _Atomic uint64_t clock_limit_ns = UINT64_MAX; /* The clock stops at this time. */
+
+void __real_rf_ring_job_run(struct rf_ring_job *job);
+void __wrap_rf_ring_job_run(struct rf_ring_job *job);
+uint64_t __real_rf_clock_ns(void);
+uint64_t __wrap_rf_clock_ns(void);
+
+void __wrap_rf_ring_job_run(struct rf_ring_job *job)
+{
+    while (atomic_load(&are_builds_held)) {
+        (void)usleep(1000);
+    }
+    __real_rf_ring_job_run(job);
+}
+
+uint64_t __wrap_rf_clock_ns(void)
+{
+    return rf_earlier(__real_rf_clock_ns(), atomic_load(&clock_limit_ns));
+}
 
 static int setup(void **state)
 {
@@ -48,6 +71,8 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct fixture *fixture = *state;
+    atomic_store(&are_builds_held, false);
+    atomic_store(&clock_limit_ns, UINT64_MAX);
     rf_reconciler_thread_free(fixture->thread);
     rf_gossip_source_fini(&fixture->source);
     fake_gossip_free(fixture->gossip);
@@ -230,9 +255,10 @@ static size_t large_count(struct rf_reader *reader)
 
 static void reconciler_thread_lets_no_group_wait_for_a_large_one(void **state)
 {
-    enum { LARGE = 150 }; /* some ten million points: a second's work */
+    enum { LARGE = 10 };
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
+    atomic_store(&are_builds_held, true);
     start(fixture);
     fake_gossip_push_large(fixture->gossip, LARGE);
     for (unsigned i = 0; i < 3; i++) {
@@ -240,6 +266,7 @@ static void reconciler_thread_lets_no_group_wait_for_a_large_one(void **state)
         wait_for_alive(reader, i + 1);
         assert_int_equal(large_count(reader), 0);
     }
+    atomic_store(&are_builds_held, false);
     for (int ms = 0; ms < WAIT_MS && large_count(reader) == 0; ms++) {
         (void)usleep(1000);
     }
@@ -258,8 +285,17 @@ static void a_registry_is_current_only_once_its_large_groups_are_built(void **st
     for (int ms = 0; ms < WAIT_MS && large_count(reader) == 0; ms++) {
         (void)usleep(1000);
     }
+    /* After 5 s the registry would become current even without the ring. */
+    atomic_store(&clock_limit_ns, rf_clock_ns() + 4 * RF_S);
+    atomic_store(&are_builds_held, true);
     fake_gossip_push_large(fixture->gossip, LARGE);
     fake_gossip_push_bare(fixture->gossip, RF_GOSSIP_EVENT_JOINED, 0);
+    for (unsigned i = 0; i < 3; i++) {
+        fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_ALIVE);
+        wait_for_alive(reader, i + 1);
+    }
+    wait_for_cluster_state(reader, RF_CLUSTER_UNAVAILABLE);
+    atomic_store(&are_builds_held, false);
     wait_for_cluster_state(reader, RF_CLUSTER_CURRENT);
     assert_int_equal(large_count(reader), LARGE);
     free_reader(reader);
@@ -282,7 +318,7 @@ struct churn_reader {
     struct fixture *fixture;
     atomic_bool *is_done;
     uint64_t seed;
-    uint64_t lookups_count;
+    atomic_bool has_looked_up;
     bool has_failed;
 };
 
@@ -314,7 +350,7 @@ static void *read_under_churn(void *context)
         }
         for (int i = 0; i < 64 && group != NULL && !churn->has_failed; i++) {
             churn->has_failed = !owner_is_whole(group, rf_random_next(&random));
-            churn->lookups_count++;
+            atomic_store_explicit(&churn->has_looked_up, true, memory_order_relaxed);
         }
         rf_reader_leave(reader);
     }
@@ -351,11 +387,16 @@ static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **st
     struct rf_reader *reader = new_reader(fixture);
     wait_for_alive(reader, 3);
     free_reader(reader);
+    for (int i = 0; i < READERS_COUNT; i++) {
+        for (int ms = 0; ms < WAIT_MS && !atomic_load(&readers[i].has_looked_up); ms++) {
+            (void)usleep(1000);
+        }
+    }
     atomic_store(&is_done, true);
     for (int i = 0; i < READERS_COUNT; i++) {
         assert_int_equal(pthread_join(threads[i], NULL), 0);
         assert_false(readers[i].has_failed);
-        assert_true(readers[i].lookups_count > 0);
+        assert_true(atomic_load(&readers[i].has_looked_up));
     }
 }
 
