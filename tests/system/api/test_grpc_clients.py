@@ -370,9 +370,11 @@ class TestTransport:
         )  # a long pause ends watches of unknown groups
         watch = channel.start(V1 + "Watch", {"group": group})
         assert watch.next()["snapshot"]
+        # grpcio 1.51.1 violates HTTP/2 if a deadline passes before it has sent the call's headers (grpc/grpc#38758).
+        timeout_ms = 5000 if channel.client == "grpcio" else 300
         with registry.paused():
-            for _ in range(4):
-                for call in [channel.start("/R/Match", ALICE, timeout_ms=300) for _ in range(300)]:
+            for _ in range(3):
+                for call in [channel.start("/R/Match", ALICE, timeout_ms=timeout_ms) for _ in range(400)]:
                     assert_status(call.result(), "DEADLINE_EXCEEDED")
             patient = channel.start("/R/Match", ALICE)
         assert patient.result() == SERVICE
