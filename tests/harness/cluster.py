@@ -433,19 +433,24 @@ class Cluster:
         finally:
             self._network.set_plugged(host, True)
 
-    def partition(self, *side, verdict="drop"):
+    def partition(self, *side, verdict="drop", between=None):
         """As `cut`, between these hosts and all others, in both directions."""
-        return self.cut(lambda source, target: (source in side) != (target in side), verdict)
+        return self.cut(lambda source, target: (source in side) != (target in side), verdict, between)
 
     @contextlib.contextmanager
-    def cut(self, is_cut, verdict="drop"):
-        """Blocks packets where is_cut(source host, target host). The verdict "reject" refuses them as a firewall does."""
+    def cut(self, is_cut, verdict="drop", between=None):
+        """Blocks packets where is_cut(source host, target host). The verdict "reject" refuses them as a firewall does.
+
+        The hosts get and lose their rules one after another, which takes seconds on a busy machine. `between` is a pair of
+        Unix times in whole seconds, outside of which the kernel does not apply the rules.
+        """
+        period = f"meta time >= {between[0]} meta time < {between[1]} " if between else ""
         hosts = [host for host in self._network.hosts if host.ip]
         refusals = ("ip protocol icmp accept", "tcp flags & rst == rst accept") if verdict == "reject" else ()
         actions = ("meta l4proto tcp reject with tcp reset", "reject") if verdict == "reject" else (verdict,)
         rules = {
             host: [
-                f"ip saddr {source.ip} {action}"
+                f"{period}ip saddr {source.ip} {action}"
                 for source in hosts
                 for action in actions
                 if source is not host and is_cut(source, host)

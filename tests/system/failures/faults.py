@@ -156,7 +156,7 @@ class Faults:
             yield
 
     @contextlib.contextmanager
-    def cut_members(self):
+    def cut_members(self, between=None):
         """No member reaches a registry. The members still reach one another, and so do the registries and etcd."""
-        with self.span("cut_members"), self.cluster.partition(*self.member_hosts):
+        with self.span("cut_members"), self.cluster.partition(*self.member_hosts, between=between):
             yield

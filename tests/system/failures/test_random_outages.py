@@ -8,12 +8,13 @@ pytest tests/system/failures/test_random_outages.py -s -k long --soak seconds=12
 """
 
 import concurrent.futures
+import math
 import threading
 from time import monotonic as now
-from time import sleep
+from time import sleep, time
 
 import pytest
-from faults import TTL, Faults, view_of
+from faults import TTL, Faults, request, view_of
 from harness import until
 from services import GROUP
 
@@ -25,6 +26,7 @@ pytestmark = [
     pytest.mark.usefixtures("regfast"),
 ]
 
+SHORT_CUT_S = (TTL - 1) // 2
 LONGEST_CUT_S = 300
 
 
@@ -36,6 +38,7 @@ class Outages(Faults):
         self.has_ended = threading.Event()
         pool = cluster.enter(concurrent.futures.ThreadPoolExecutor(2))
         cluster.defer(self.has_ended.set)
+        self.requests_began = now()
         self.tasks = [pool.submit(self.repeat, action) for action in (self.services.count_all, self.check_rings)]
 
     def repeat(self, action):
@@ -88,12 +91,14 @@ class Outages(Faults):
     def split_and_fail(self):
         self.split(self.random.choice((self.crash, self.freeze)))
 
-    def short_cut(self):
+    def short_cut(self, seconds=None):
         """Members that are still looking for a registry after the last fault would be cut off for longer."""
         until(self.are_current, "all registries are current")
-        sleep(TTL / 2)
-        with self.cut_members():
-            sleep(self.random.uniform(1, TTL / 2 - 0.5))
+        # Keys may move if a cut exceeds half a TTL for only some members, so the kernel ends this one for all at once.
+        begin = math.ceil(time() + TTL / 2)
+        end = begin + (seconds or self.random.randint(1, SHORT_CUT_S))
+        with self.cut_members(between=(begin, end)):
+            sleep(max(0, end - time()))
 
     def long_cut(self, seconds=None, during=None):
         with self.cut_members():
@@ -127,9 +132,8 @@ class Outages(Faults):
             task.result()
         outcomes = self.services.outcomes
         print(f"{now() - self.began:.0f} s:", dict(self.counts), dict(outcomes))
-        assert set(outcomes) == {"requests served"} and outcomes["requests served"] > 50 * (now() - self.began), (
-            outcomes
-        )
+        assert set(outcomes) == {"requests served"}, outcomes
+        assert outcomes["requests served"] > 50 * (now() - self.requests_began), outcomes
         until(self.are_current, "all registries are current")
 
 
@@ -139,6 +143,28 @@ def test_short(cluster):
     outages.pause([0], 6)
     outages.restart("crash", [1, 2], 2 * TTL)
     outages.long_cut(2 * TTL)
+    outages.judge()
+
+
+@pytest.mark.full
+def test_a_short_cut_stays_short_on_a_busy_machine(cluster, monkeypatch):
+    outages = Outages(cluster, seed=1)
+    host = outages.member_hosts[-1]
+    set_rules = host.filter
+
+    def remove_rules_late(*rules):
+        if not rules:
+            sleep(TTL)
+        set_rules(*rules)
+
+    def is_cut():
+        return request(host, outages.registries[0], "GET", "/readyz") is None
+
+    monkeypatch.setattr(host, "filter", remove_rules_late)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        cut = pool.submit(outages.short_cut, SHORT_CUT_S)
+        until(is_cut, "the cut has begun")
+        cut.result()
     outages.judge()
 
 
