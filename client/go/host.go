@@ -132,7 +132,7 @@ func (h *machineHost) run() {
 		}
 		group.IsUnknown = v.snapshot == nil && errors.Is(v.err, errNotSynchronized)
 		group.IsUnusable = isRefusal(v.err)
-		view := views.convert(v.snapshot, h.log)
+		view := views.convert(v.snapshot, h)
 		if addr := h.registration.Addr(); newAddrDetector(addr) == nil {
 			view.OwnAddr = addr
 		}

@@ -6,7 +6,6 @@ package regfast
 
 import (
 	"hash/maphash"
-	"log/slog"
 
 	"regfast/internal/exclusive"
 	"regfast/internal/lifecycle"
@@ -20,13 +19,16 @@ type viewConverter struct {
 	view     exclusive.View
 }
 
-func (c *viewConverter) convert(s *Snapshot, log *slog.Logger) exclusive.View {
+func (c *viewConverter) convert(s *Snapshot, h *machineHost) exclusive.View {
 	if s == nil || s == c.snapshot {
 		return c.view
 	}
 	isNewPlacement := c.snapshot == nil || c.snapshot.Placement != s.Placement
 	if isNewPlacement && !ring.Supports(s.Placement) {
-		log.Warn("regfast: the exclusive handover moves no keys, because it needs the placement v2 or crc32", "placement", s.Placement)
+		// A logger that blocks must not hold up the steps, without which the gate closes.
+		h.tasks.Go(func() {
+			h.log.Warn("regfast: the exclusive handover moves no keys, because it needs the placement v2 or crc32", "placement", s.Placement)
+		})
 	}
 	c.snapshot = s
 	c.view.Members = convertMembers(s.Members)
