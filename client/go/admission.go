@@ -49,7 +49,7 @@ func (r *Registration) Acquire(ctx context.Context, key string, accept ...Accept
 
 // AcquireContext is like Acquire for a request that may be long. The context that it returns ends with the
 // release, or with the cause [ErrKeyMoved] when the key has to move: at once for a stream, and otherwise
-// after a tenth of the HandoverTimeout. The key is unavailable from when it has to move until the release.
+// after the HandoverTimeout. The key is unavailable from when it has to move until the release.
 func (r *Registration) AcquireContext(ctx context.Context, key string, isStream bool, accept ...Accept) (context.Context, Admission, error) {
 	h := r.exclusive
 	if h == nil {

@@ -47,18 +47,23 @@ func isUpgrade(header http.Header) bool {
 	return upgrade != "" && !strings.HasPrefix(upgrade, "h2c") && !strings.HasPrefix(upgrade, "TLS/")
 }
 
+func isReadOnlyMethod(method string) bool {
+	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
+}
+
 // serveExclusive calls next while the member holds the key. An error means that next was not called.
 func (r *Registration) serveExclusive(w admittedWriter, request *http.Request, key string, next http.Handler) (err error) {
 	ctx, cancel := context.WithCancelCause(request.Context())
 	defer cancel(nil)
+	isReadOnly := isReadOnlyMethod(request.Method)
 	x := &exchange{
 		admittedWriter: w,
 		cancel:         cancel,
-		grace:          r.exclusive.grace,
+		grace:          r.exclusive.readGrace,
 		isGet:          request.Method == http.MethodGet,
-		isStream:       isUpgrade(request.Header),
+		isStream:       isReadOnly && isUpgrade(request.Header),
 	}
-	x.admission, err = r.exclusive.await(ctx, key, nil, &admittedRequest{cancel: x.stop, isStream: x.isStream})
+	x.admission, err = r.exclusive.await(ctx, key, nil, &admittedRequest{cancel: x.stop, isStream: x.isStream, isReadOnly: isReadOnly})
 	if err != nil {
 		return err
 	}

@@ -3,10 +3,13 @@
 package regfast_test
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -53,7 +56,6 @@ func TestARequestThatAMoveEndsIsNoEmptySuccess(t *testing.T) {
 		"/posted-events":  {"POST", events, nothing, "aborted"},
 	}
 	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
-	s.HandoverTimeout = 30 * time.Second
 	running, ended := make(chan bool), make(chan bool)
 	old := startKeeper(t, client, s, func(w http.ResponseWriter, r *http.Request) {
 		cases[r.URL.Path].before(w)
@@ -61,6 +63,7 @@ func TestARequestThatAMoveEndsIsNoEmptySuccess(t *testing.T) {
 		<-r.Context().Done()
 		cases[r.URL.Path].after(w)
 	})
+	old.SetGrace(3 * time.Second)
 	old.fill(ctx, t)
 	for path, c := range cases {
 		go func() {
@@ -100,4 +103,70 @@ func TestAHijackedConnectionKeepsItsKeyUntilItIsClosed(t *testing.T) {
 	Check(successor.CheckOwner(ctx, "room"))
 	entries["room"] = []string{"last"}
 	successor.want(t, entries)
+}
+
+func TestARequestThatMayWriteGetsTheWholeLimit(t *testing.T) {
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	s.HandoverTimeout = 10 * time.Second
+	mayWrite := map[string]bool{"GET": false, "HEAD": false, "OPTIONS": false, "POST": true, "PUT": true, "DELETE": true}
+	canceled := make(chan string, len(mayWrite))
+	old := startKeeper(t, client, s, func(w http.ResponseWriter, r *http.Request) {
+		http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+		canceled <- r.Method
+	})
+	old.fill(ctx, t)
+	for method := range mayWrite {
+		request := Must(http.NewRequestWithContext(ctx, method, "http://"+old.Addr()+"/key", nil))
+		if method == "POST" {
+			request.Header.Set("Upgrade", "websocket")
+		}
+		defer Must(new(http.Transport).RoundTrip(request)).Body.Close()
+	}
+	began := time.Now()
+	startKeeper(t, client, s, nil)
+	for range mayWrite {
+		method := <-canceled
+		elapsed := time.Since(began)
+		hadWholeLimit := elapsed >= s.HandoverTimeout
+		if hadWholeLimit != mayWrite[method] || elapsed > 2*s.HandoverTimeout {
+			t.Errorf("%s was canceled after %v", method, elapsed)
+		}
+	}
+}
+
+// The member tries fallback receivers meanwhile, and must admit no further request for the key when it changes them.
+func TestRequestsThatTakeTheWholeLimitCostALeavingMemberNoKey(t *testing.T) {
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	s.HandoverTimeout = 5 * time.Second
+	var members []*keeper
+	var entries map[string][]string
+	for _, s.ID = range []string{"a", "b", "c"} {
+		member := startKeeper(t, client, s, nil)
+		Until(t, "the member is ready", func() bool { return member.Ready() == nil })
+		members = append(members, member)
+		if entries == nil {
+			entries = member.fill(ctx, t)
+		}
+	}
+	leaver := members[2]
+	key := slices.Collect(maps.Keys(leaver.all()))[0]
+	request := func() error {
+		admitted, admission, err := leaver.AcquireContext(ctx, key, false)
+		if err == nil {
+			// The middleware takes this long to break a stalled upload.
+			context.AfterFunc(admitted, func() { time.AfterFunc(s.HandoverTimeout*3/10, admission.Release) })
+		}
+		return err
+	}
+	Check(request())
+	left := make(chan error, 1)
+	go func() { left <- leaver.Shutdown(ctx) }()
+	for len(left) == 0 {
+		_ = request()
+		time.Sleep(100 * time.Microsecond)
+	}
+	wantError(t, <-left, nil)
+	Check(members[1].Shutdown(ctx))
+	members[0].want(t, entries)
 }

@@ -473,11 +473,13 @@ func TestASilentClientDoesNotCostItsKey(t *testing.T) {
 			_, err = w.Write(chunk)
 		}
 	})
+	old.SetGrace(time.Second)
 	entries := old.fill(ctx, t)
-	for i, size := range []int{1, 0} { // one handler waits for the body, and the other for a reader
+	for i, method := range []string{"GET", "GET", "POST", "POST"} {
+		size := i % 2 // One handler waits for a reader, and the next one for the body.
 		conn := Must(net.Dial("tcp", old.Addr()))
 		defer conn.Close()
-		Must(fmt.Fprintf(conn, "POST /%s HTTP/1.1\r\nHost: web\r\nUpgrade: websocket\r\nContent-Length: %d\r\n\r\n", someKeys[i], size))
+		Must(fmt.Fprintf(conn, "%s /%s HTTP/1.1\r\nHost: web\r\nUpgrade: websocket\r\nContent-Length: %d\r\n\r\n", method, someKeys[i], size))
 		<-started
 	}
 	successor := startKeeper(t, client, s, nil)

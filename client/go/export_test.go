@@ -32,3 +32,13 @@ func (m *Map[V]) CountKeysInUse() int {
 
 // SetLockTimeout shortens the wait of an update, without making the member depend on a short HandoverTimeout.
 func (m *Map[V]) SetLockTimeout(timeout time.Duration) { m.lockTimeout = timeout }
+
+// SetGrace gives all requests but streams the same time after their key has stopped, whatever the HandoverTimeout is.
+// Call it before the first request.
+func (r *Registration) SetGrace(grace time.Duration) {
+	g := &r.exclusive.gate
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.readGrace = grace
+	g.writeGrace = grace
+}

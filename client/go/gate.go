@@ -43,12 +43,16 @@ type gate struct {
 	servedChanged chan struct{}
 	// steps wakes the machine.
 	steps chan struct{}
-	// A request that is no stream is canceled when its key has been stopped for the time grace.
-	grace time.Duration
+	// A request that only reads is canceled when its key has been stopped for readGrace, and one that may write
+	// after writeGrace.
+	readGrace, writeGrace time.Duration
+	isLeaving             atomic.Bool
 
 	mu sync.Mutex
 	// requests has the requests that can be canceled, or have found no slot.
 	requests map[*admittedRequest]bool
+	// withheld has the positions that a leaving member keeps stopped, although the machine serves them again.
+	withheld map[uint64]bool
 	// used has the tracked positions that have been used.
 	used map[uint64]bool
 	// holds is nil without a map. With one, only the accesses of the map use the slots.
@@ -57,12 +61,14 @@ type gate struct {
 	idleTasks map[chan struct{}]string
 }
 
-func (g *gate) init(started time.Time, grace time.Duration) {
+func (g *gate) init(started time.Time, handoverTimeout time.Duration) {
 	g.started = started
 	g.servedChanged = make(chan struct{}, 1)
 	g.state.Store(&gateState{served: newIndex(nil), tracked: newIndex(nil)})
 	g.steps = make(chan struct{}, 1)
-	g.grace = grace
+	g.readGrace = handoverTimeout / 10
+	g.writeGrace = handoverTimeout
+	g.withheld = map[uint64]bool{}
 	g.requests = map[*admittedRequest]bool{}
 	g.used = map[uint64]bool{}
 	g.idleTasks = map[chan struct{}]string{}
@@ -117,8 +123,9 @@ type admittedRequest struct {
 	key      string
 	position uint64
 	// cancel may be nil.
-	cancel   context.CancelCauseFunc
-	isStream bool
+	cancel     context.CancelCauseFunc
+	isStream   bool
+	isReadOnly bool
 	// isAccess is set for an access of the map.
 	isAccess bool
 	// timer cancels the request. It is nil until the key has stopped.
@@ -267,6 +274,33 @@ func (g *gate) publish(change func(*gateState)) {
 	g.state.Store(&state)
 }
 
+// graceOf returns how long a request may go on after its key has stopped.
+func (g *gate) graceOf(request *admittedRequest) time.Duration {
+	switch {
+	case request.isStream:
+		return 0
+	case request.isReadOnly:
+		return g.readGrace
+	}
+	return g.writeGrace
+}
+
+// withholdBusyKeys returns the keys for which requests may be admitted. The machine serves a busy key again whenever
+// a leaving member tries another receiver. New requests could then keep that key busy until the member gives up.
+func (g *gate) withholdBusyKeys(served exclusive.Set) exclusive.Set {
+	if !g.isLeaving.Load() {
+		return served
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for r := range g.requests {
+		if r.timer != nil && served.Contains(r.position) {
+			g.withheld[r.position] = true
+		}
+	}
+	return served.Without(g.withheld)
+}
+
 // The remaining methods are part of [exclusive.Host].
 
 func (g *gate) Track(keys exclusive.Set) {
@@ -286,7 +320,7 @@ func (g *gate) TakeUsed() exclusive.Set {
 }
 
 func (g *gate) Admit(keys exclusive.Keys) {
-	served := newIndex(keys.Ranges)
+	served := newIndex(g.withholdBusyKeys(keys.Ranges))
 	g.publish(func(s *gateState) {
 		s.placement = keys.Placement
 		s.served = served
@@ -298,11 +332,7 @@ func (g *gate) Admit(keys exclusive.Keys) {
 		if r.cancel == nil || r.timer != nil || served.has(r.position) {
 			continue
 		}
-		delay := g.grace
-		if r.isStream {
-			delay = 0
-		}
-		r.timer = time.AfterFunc(delay, func() { r.cancel(ErrKeyMoved) })
+		r.timer = time.AfterFunc(g.graceOf(r), func() { r.cancel(ErrKeyMoved) })
 	}
 }
 

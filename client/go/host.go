@@ -81,7 +81,7 @@ func (r *Registration) startExclusive() {
 		warnedAt:        map[string]time.Time{},
 		unloggedShares:  map[move]float64{},
 	}
-	h.gate.init(r.started, h.timeout/10)
+	h.gate.init(r.started, h.timeout)
 	if m := h.options.Map; m != nil {
 		m.encoded().attach(h)
 		// Accesses of the map may use the host only when it is complete.
@@ -178,7 +178,9 @@ func (h *machineHost) stepLifecycle(now time.Duration) (due time.Duration) {
 	transfers := h.machine.Transfers()
 	due = life.Step(now, h.group, transfers)
 	if life.Phase() != lifecycle.Left {
-		hasChanged := h.machine.Follow(now, life.IsHealthy(), life.Phase() == lifecycle.Leaving)
+		isLeaving := life.Phase() == lifecycle.Leaving
+		h.gate.isLeaving.Store(isLeaving)
+		hasChanged := h.machine.Follow(now, life.IsHealthy(), isLeaving)
 		if hasChanged {
 			h.wake()
 		}

@@ -74,9 +74,10 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // A request that has reached next may finish, even if its key moves. It counts for [Registration.Served].
 // If it has a key, its response never has that header, so that nobody repeats it.
 //
-// With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it is a GET that is answered
-// with text/event-stream, or asks for an upgrade to a protocol other than HTTP/2 and TLS. If a handler goes on after its key
-// has stopped, its reads and writes fail: after a tenth of the HandoverTimeout for a stream, and otherwise after four tenths.
+// With [Exclusive] it admits requests as [Registration.AcquireContext] does, but cancels a GET, HEAD or OPTIONS request
+// after a tenth of the HandoverTimeout. Such a request is a stream if it asks for an upgrade to a protocol other than HTTP/2
+// and TLS, or is a GET that is answered with text/event-stream. If a handler goes on after its cancellation, its reads and
+// writes fail: a tenth of the HandoverTimeout later for a stream, and otherwise three tenths later.
 // If it returns after [ErrKeyMoved] without a reply, the client gets the status 503. A successful reply that it had already
 // begun is aborted, as is an empty one with the status 200, and any for a GET. Another method may still confirm its work, so
 // reply with an error if you give up. A hijacked connection keeps its key until it is closed.

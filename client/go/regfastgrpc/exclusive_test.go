@@ -79,10 +79,14 @@ func startTally(t *testing.T, client *regfast.Client) *tally {
 }
 
 func serveTally(t *testing.T, client *regfast.Client, x regfast.Exclusive, service grpc.ServiceDesc) *regfast.Registration {
+	return serveTallyWithLimit(t, client, x, service, 10*time.Minute)
+}
+
+func serveTallyWithLimit(t *testing.T, client *regfast.Client, x regfast.Exclusive, service grpc.ServiceDesc, limit time.Duration) *regfast.Registration {
 	listener := Must(net.Listen("tcp", NewIP()+":0"))
 	x.Send = regfastgrpc.Sender(plaintext)
 	member := Must(client.Register(regfast.Service{
-		Group: "web", ID: "a", Addr: listener.Addr().String(), HandoverTimeout: 10 * time.Minute, Exclusive: &x,
+		Group: "web", ID: "a", Addr: listener.Addr().String(), HandoverTimeout: limit, Exclusive: &x,
 	}))
 	keyOf := func(_ context.Context, request any) (string, bool) {
 		return request.(*wrapperspb.StringValue).Value, true
@@ -152,4 +156,24 @@ func TestAStreamWritesToTheMapAfterItsKeyHasStopped(t *testing.T) {
 	if value, _, err := values.Get(ctx, "key"); string(value) != "Unavailable" {
 		t.Errorf("got %q and %v", value, err)
 	}
+}
+
+func TestAUnaryCallGetsTheWholeLimit(t *testing.T) {
+	const limit = 5 * time.Second
+	ctx, client := begin(t), Start(t, 1).Client()
+	start := func() *regfast.Registration {
+		return serveTallyWithLimit(t, client, regfast.Exclusive{Drop: func(regfast.Keys) {}}, grpc.ServiceDesc{}, limit)
+	}
+	old := start()
+	AwaitRing(t, Must(old.Watch()), "a")
+	intercept := regfastgrpc.UnaryServerInterceptor(old, func(context.Context, any) (string, bool) { return "key", true })
+	Must(intercept(ctx, nil, nil, func(ctx context.Context, _ any) (any, error) {
+		began := time.Now()
+		start()
+		<-ctx.Done()
+		if elapsed := time.Since(began); elapsed < limit || context.Cause(ctx) != regfast.ErrKeyMoved {
+			t.Errorf("the call ended after %v with %v", elapsed, context.Cause(ctx))
+		}
+		return nil, nil
+	}))
 }

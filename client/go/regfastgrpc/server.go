@@ -57,8 +57,8 @@ func checkOwner(ctx context.Context, member *regfast.Registration, key string, a
 // are unreachable, it goes by the last copy of the group. A handler that must stop then checks the
 // state of [regfast.Registration.Ownership].
 //
-// With [regfast.Exclusive] it admits calls by [regfast.Registration.AcquireContext]. Clients do not retry
-// an admitted call that returns an error, whatever its status.
+// With [regfast.Exclusive] it admits calls by [regfast.Registration.AcquireContext], so a call may go on for the
+// HandoverTimeout after its key has to move. Clients do not retry an admitted call that returns an error, whatever its status.
 func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.UnaryServerInterceptor {
 	// The watch starts ahead of the calls, which report any error.
 	_, _ = member.Watch()

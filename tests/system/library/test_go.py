@@ -18,7 +18,7 @@ RECIPES = MODULE / "recipes"
 GUIDE = (TOP / "docs/guides/go.md").read_text()
 COUNTER = (GRPC / "examples/counter/main.go").read_text()
 # The subject of these tests is a limit of a few seconds. If a busy machine misses it, keys move or are lost.
-TIMED = "FailoverToLearnedRegistries|StreamsEndAtOnce|RollingRestartOfMembersAndRegistries"
+TIMED = "FailoverToLearnedRegistries|StreamsEndAtOnce|RollingRestartOfMembersAndRegistries|TheWholeLimit"
 
 
 def blocks(page, language):
