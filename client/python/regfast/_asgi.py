@@ -66,9 +66,10 @@ class ASGIMiddleware:
     A key above 65264 bytes gets the status 400.
 
     A key moves only after its requests have ended, with their background tasks and their calls in thread
-    pools. A WebSocket, or a GET that is answered with an event stream, is canceled at once. Another request
-    is canceled after a tenth of `handover_timeout`, or half if it uses a thread, unless its response is
-    complete. It gets the status 503, or its response is aborted by raising ConnectionAbortedError.
+    pools. A WebSocket, or a GET that is answered with an event stream, is canceled at once. Another GET, HEAD
+    or OPTIONS request is canceled after a tenth of `handover_timeout`, or half if it uses a thread. A request
+    with any other method gets all of that time. No request is canceled once its response is complete. A
+    canceled one gets the status 503, or its response is aborted by raising ConnectionAbortedError.
 
     If this process has registered the member by lease, each request with a key that passes counts
     toward its load: see Registration.served. `cost` gets the scope, and returns the request's cost
@@ -158,6 +159,7 @@ class ASGIMiddleware:
         permit = exclusive.acquire(key)
         try:
             await permit.__aenter__()
+            exclusive._gate.refuse_if_withheld(permit)
         except MisdirectedError:
             await respond(scope, send, MISDIRECTED, TEXTS[MISDIRECTED])
         except Error:

@@ -8,6 +8,7 @@ from ._scope import Message, Receive, Send, header_values
 from ._work import Work
 
 SERVICE_RESTART = 1012  # the code with which a WebSocket is closed
+READ_ONLY_METHODS = "GET", "HEAD", "OPTIONS"
 
 
 class CutShortError(ConnectionAbortedError):
@@ -24,6 +25,7 @@ class Request(Work):
         super().__init__(permit)
         self._scope, self._receive, self._send = scope, receive, send
         self._is_stream = scope["type"] == "websocket"
+        self._may_write = scope.get("method", "GET") not in READ_ONLY_METHODS
         self._bytes_left = math.inf  # until the client has the whole response, which can precede the last message
         self._is_sending = False
         self.has_responded = False
@@ -32,8 +34,12 @@ class Request(Work):
 
     def grace(self) -> float | None:
         limit = self._gate.handover_timeout
-        if self._bytes_left <= 0:  # background tasks do what the response has promised, but a client must not stall
-            return limit / 2 if self._is_sending else None
+        if self._bytes_left <= 0 and not self._is_sending:  # Background tasks do what the response has promised.
+            return None
+        if self._may_write:
+            return limit
+        if self._bytes_left <= 0:  # A client must not stall the last message.
+            return limit / 2
         if self.is_closed_websocket:  # its handler is cleaning up, or has not noticed
             return limit / 2
         if self._is_stream:

@@ -317,6 +317,7 @@ def test_a_permit_that_is_not_released_holds_up_only_its_key_and_is_reported(sta
 @pytest.mark.realtime
 def test_long_requests_and_websockets_end_when_their_key_stops(start):
     a = start("a", limit=10).fill(b"1")
+    a.state._gate.handover_timeout = 1  # This shortens only the time of requests.
     events = []
 
     async def send(event):
@@ -337,6 +338,50 @@ def test_long_requests_and_websockets_end_when_their_key_stops(start):
     assert events[-1] == {"type": "websocket.close", "code": 1012}
     until(lambda: a.state.status.pending_share == a.state.status.held_share == 0)
     assert b.entries.keys() == set(KEYS)
+
+
+async def hang(member, method, key):
+    """Returns the status of a request that does not end by itself, and the time of its end."""
+    events = asyncio.Queue()
+    scope = {"type": "http", "method": method, "path": f"/{key.decode()}", "query_string": b"hang"}
+    await member.app(scope, None, events.put)
+    return events.get_nowait()["status"], time.monotonic()
+
+
+@pytest.mark.extended
+def test_a_request_that_may_write_gets_the_whole_limit_at_a_leaving_member(start):
+    limit = 6
+    a = start("a", limit=limit).fill(b"1")
+    b = start("b", limit=limit).await_keys()
+    methods = "GET", "HEAD", "OPTIONS", "POST", "PUT", "DELETE"
+
+    async def main():
+        requests = asyncio.gather(*(hang(b, method, min(b.entries)) for method in methods))
+        await asyncio.sleep(0)
+        await asyncio.to_thread(b.registration.leave)
+        return await requests
+
+    began = time.monotonic()
+    results = asyncio.run(main())
+    assert a.entries == dict.fromkeys(KEYS, [b"1"])
+    assert [(status, (ended - began) // limit) for status, ended in results] == [(503, 0)] * 3 + [(503, 1)] * 3
+
+
+@pytest.mark.extended
+def test_a_leaving_member_admits_no_request_for_a_busy_key_while_it_tries_another_receiver(cluster, registry, start):
+    a = start("a", limit=6).fill(b"1")
+    b = start("b", limit=6).await_keys()
+    Peer(cluster, registry, version=2).register(weight=0)  # This fallback receiver never answers.
+    key = min(b.entries)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with b.state.acquire(key) as permit:
+            leaving = pool.submit(b.registration.leave)
+            until(lambda: permit.is_stopped)
+            until(lambda: b.state._gate.serves(key), "the member tries the silent receiver")
+            status = post(b.addr, f"/{key.decode()}").status
+        leaving.result()
+    assert status == 421
+    assert a.entries == dict.fromkeys(KEYS, [b"1"])
 
 
 def test_a_message_arrives_behind_a_root_path_while_the_threads_of_the_loop_are_busy(start):
