@@ -7,6 +7,7 @@ import http.client
 import itertools
 import re
 import socket
+import time
 
 import pytest
 from harness import TIMEOUT_S, TOP, refuses, run, until
@@ -62,12 +63,11 @@ def begin(cluster, member, key, query, header):
     member.wait_for(f"began {key}\n")
 
 
-def ask(cluster, member, method, key, query, prefix=""):
+def ask(cluster, member, method, key, query, prefix="", headers=None):
     """Returns the connection of a request whose handler has begun. Its Accept header must decide nothing."""
     connection = cluster.enter(contextlib.closing(http.client.HTTPConnection(*member.endpoint, timeout=TIMEOUT_S)))
-    connection.request(
-        method, f"{prefix}/{key}?{query}", headers={"Accept": "text/event-stream" if method == "POST" else "*/*"}
-    )
+    accept = {"Accept": "text/event-stream" if method == "POST" else "*/*"}
+    connection.request(method, f"{prefix}/{key}?{query}", headers=accept | (headers or {}))
     member.wait_for(f"began {key}\n")
     return connection
 
@@ -110,6 +110,25 @@ def test_a_key_waits_for_other_threads_and_a_canceled_request_gets_an_error(clus
 
 
 @pytest.mark.full
+def test_a_request_that_may_write_gets_the_whole_limit(cluster, start):
+    a = start("a", LIMIT="10s")
+    assert add(a, "write") == 1
+    read = ask(cluster, a, "OPTIONS", "read", "later")
+    write = ask(cluster, a, "POST", "write", "later", headers={"Upgrade": "websocket"})
+    began = time.monotonic()
+    b = start("b", LIMIT="10s")
+    a.terminate()
+    assert read.getresponse().status == 200
+    read_s = time.monotonic() - began
+    assert write.getresponse().read() == b"a 2\n"
+    write_s = time.monotonic() - began
+    a.wait()
+    assert add(b, "write") == 3
+    assert write_s >= 10
+    assert write_s - read_s > 5
+
+
+@pytest.mark.full
 def test_the_key_of_a_canceled_grpc_call_waits_for_its_thread(cluster, registry, start):
     grpc = pytest.importorskip("grpc")
 
@@ -120,14 +139,18 @@ def test_the_key_of_a_canceled_grpc_call_waits_for_its_thread(cluster, registry,
     def count(member):
         return until(lambda: (reply := call(member, "Add")).exception() is None and reply.result()[2:], "it serves")
 
-    a = start("a", GRPC=1, LIMIT="60s")
+    a = start("a", GRPC=1, LIMIT="15s")
     assert count(a) == b"a 1\n"
     abandoned = call(a, "Later")
     a.wait_for("began key")
-    abandoned.cancel()
-    b = start("b", GRPC=1, LIMIT="60s")
+    began = time.monotonic()
+    b = start("b", GRPC=1, LIMIT="15s")
     registry.regfast("drain", GROUP, "a")
+    # The thread writes one limit after the key has stopped, and a call keeps its key for one limit after its end.
+    a.wait_for("has a problem: busy: ")
+    abandoned.cancel()
     assert count(b) == b"b 3\n"
+    assert time.monotonic() - began >= 15
 
 
 @pytest.mark.full

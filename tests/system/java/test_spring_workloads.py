@@ -8,10 +8,11 @@ import json
 import select
 import ssl
 import subprocess
+import time
 
 import pytest
 import spring
-from harness import until
+from harness import TIMEOUT_S, until
 from harness.certificates import Certificate
 
 pytestmark = spring.MARKS
@@ -135,15 +136,18 @@ def test_a_key_moves_only_after_its_work_has_ended(cluster, boot):
     accept = {"Accept": "application/json, text/event-stream"}
     requests = {key: a.begin(key, accept) for key in (*canceled, "POST/callable", "POST/background")}
     streams = [a.begin(key, {}).getresponse() for key in ("GET/feed", "POST/events")]
-    upload = a.begin("POST/upload", {"Content-Length": "10"})
+    upload = a.begin("POST/upload", {"Content-Length": "10", "Upgrade": "websocket"})
     sockets = [a.open_websocket(f"GET/socket/{speed}", speed.encode()) for speed in ("fast", "slow")]
     a.process.wait_for("began GET/socket/slow")
     assert read_frame(sockets[0]) == b"2" and requests["POST/background"].getresponse().status == 200
 
+    began = time.monotonic()
     assert b.request("POST", "/register").status == 200
     b.joined()
     registry.regfast("drain", GROUP, "a")
     assert [int.from_bytes(read_frame(frames)[:2]) for frames in sockets] == [1012, 1012]
+    assert select.select([upload.sock, requests["POST/poll"].sock], [], [], TIMEOUT_S)[0]
+    assert time.monotonic() - began >= 10, "a request that may write gets the whole limit"
     for stream in streams:
         with pytest.raises(http.client.IncompleteRead):
             stream.read()

@@ -17,15 +17,16 @@ public interface Admission extends AutoCloseable {
 
     /**
      * Adds an action that asks the request to end, because its key has to move. It runs at once for
-     * a stream, and otherwise after a tenth of the handover timeout. Without the exclusive handover
-     * it runs only for a stream, when the ring gives the key to another member.
+     * a stream, after a tenth of the handover timeout for a {@linkplain #markReadOnly read-only}
+     * request, and otherwise after the whole timeout. Without the exclusive handover it runs only
+     * for a stream, when the ring gives the key to another member.
      */
     void onKeyMoved(Runnable action);
 
     /**
      * Adds an action that breaks the blocked reads and writes of a request that has not ended in
-     * time. It runs a tenth of the handover timeout after the key had to move for a stream, and
-     * otherwise after four tenths. It never runs without the exclusive handover.
+     * time. It runs a tenth of the handover timeout after {@link #onKeyMoved} for a stream, and
+     * otherwise three tenths after it. It never runs without the exclusive handover.
      *
      * <p>The action must not block. {@link #close} waits for it, so it may interrupt the request's
      * thread without hitting a later request.
@@ -37,6 +38,11 @@ public interface Admission extends AutoCloseable {
      * only with the exclusive handover.
      */
     default void markStream() {}
+
+    /**
+     * Declares that the request does not write, so that a key that has to move waits less for it.
+     */
+    default void markReadOnly() {}
 
     /**
      * Returns a further admission for the same key, for work that outlives the request. Close it

@@ -29,9 +29,9 @@ import regfast.Registration;
  * closed or canceled, and its listener has returned. A canceled unary call keeps it until its
  * handler closes the call, for at most the handover timeout. For other work on other threads,
  * retain the {@link #admission}. If the key has to move, the context of a unary call is canceled
- * after a tenth of the handover timeout. Clients do not repeat an admitted call that fails,
- * whatever its status. A key above 65264 bytes is refused with INVALID_ARGUMENT. Add the {@link
- * HandoverService} to the server too.
+ * after the handover timeout. Clients do not repeat an admitted call that fails, whatever its
+ * status. A key above 65264 bytes is refused with INVALID_ARGUMENT. Add the {@link HandoverService}
+ * to the server too.
  */
 public final class OwnershipInterceptor implements ServerInterceptor {
     /**

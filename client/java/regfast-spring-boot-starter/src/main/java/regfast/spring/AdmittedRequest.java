@@ -42,6 +42,7 @@ final class AdmittedRequest {
     private final Admission admission;
     private final Duration tenthOfLimit;
     private final boolean isGet;
+    private final boolean isReadOnly;
     private final boolean isTomcat;
     private final KeyedWork.Scope scope = new KeyedWork.Scope();
 
@@ -65,6 +66,7 @@ final class AdmittedRequest {
         this.admission = admission;
         this.tenthOfLimit = limit.dividedBy(10);
         this.isGet = request.getMethod().equals("GET");
+        this.isReadOnly = OwnershipGuard.isReadOnly(request.getMethod());
         this.isTomcat = ServletConfiguration.isTomcat(request.getServletContext());
     }
 
@@ -77,6 +79,9 @@ final class AdmittedRequest {
             manager.registerDeferredResultInterceptor(ATTRIBUTE, events);
             // This action must not wait for the container, which may be closing the admission.
             admission.onOverdue(() -> after(Duration.ZERO, this::overdue));
+            if (!isReadOnly) {
+                admission.onKeyMoved(this::cancelUnlessWorking);
+            }
             dispatch(
                     isTomcat ? TomcatWebSocket.intercept(request, admission) : request,
                     new Response(),
@@ -146,7 +151,7 @@ final class AdmittedRequest {
     private void overdue() {
         if (isGet) {
             cancel();
-        } else {
+        } else if (isReadOnly) {
             after(tenthOfLimit.multipliedBy(6), this::cancelUnlessWorking);
         }
         synchronized (this) {
@@ -160,7 +165,8 @@ final class AdmittedRequest {
     private void cancelUnlessWorking() {
         synchronized (this) {
             if (!isComplete && !threads.isEmpty() && !response.isCommitted()) {
-                after(tenthOfLimit, this::cancelUnlessWorking);
+                // No check coincides with the break of the reads, whose error it could abort.
+                after(tenthOfLimit.multipliedBy(2), this::cancelUnlessWorking);
                 return;
             }
         }

@@ -80,7 +80,7 @@ final class OwnershipFilter implements Filter {
             if (current == null) {
                 throw new RegfastException(RegfastException.Code.MISDIRECTED, "not registered yet");
             }
-            admission = current.admit(key, request::getHeader);
+            admission = current.admit(key, request.getMethod(), request::getHeader);
         } catch (RegfastException e) {
             member.refusals().increment();
             response.setHeader(KeyedRequest.REFUSED_METHOD_HEADER, request.getMethod());

@@ -38,7 +38,8 @@ final class AdmittedRequest {
     }
 
     void serve(HttpHandler handler) throws IOException {
-        if (OwnershipGuard.isUpgrade(exchange.getRequestHeaders()::getFirst)) {
+        if (OwnershipGuard.isReadOnly(exchange.getRequestMethod())
+                && OwnershipGuard.isUpgrade(exchange.getRequestHeaders()::getFirst)) {
             admission.onKeyMoved(this::cancel);
         }
         admission.onOverdue(this::cancel);

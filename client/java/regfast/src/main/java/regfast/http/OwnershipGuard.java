@@ -22,9 +22,9 @@ import regfast.internal.lease.LeasedRegistration;
  *
  * <p>A filter first checks {@link #isTransfer}, before authentication and limits on the size. It
  * passes on a request that any member may serve, such as a health check. For any other request it
- * calls {@link #admit}, and closes the admission when the request has ended. It keeps {@link
- * #MISDIRECTED_HEADER} out of the response to an admitted request, which the client would otherwise
- * repeat.
+ * calls {@link #admit(byte[], String, UnaryOperator)}, and closes the admission when the request
+ * has ended. It keeps {@link #MISDIRECTED_HEADER} out of the response to an admitted request, which
+ * the client would otherwise repeat.
  *
  * <p>Let the server keep idle connections longer than its clients do. Otherwise a client may send a
  * POST on a connection that is being closed, and cannot know whether it was executed.
@@ -108,14 +108,27 @@ public final class OwnershipGuard {
 
     /**
      * Admits a request as {@link Registration#acquire(byte[], Accept...)} does, and adds the cost 1
-     * to the member's load. With the exclusive handover, a request is a stream if it asks for an
-     * upgrade to a protocol other than HTTP/2 and TLS. See also {@link #isEventStream}.
+     * to the member's load. With the exclusive handover, a request whose method {@linkplain
+     * #isReadOnly only reads} is {@linkplain Admission#markReadOnly marked} so, and is a stream if
+     * it asks for an upgrade to a protocol other than HTTP/2 and TLS. See also {@link
+     * #isEventStream}.
      *
      * @param header returns the value of a request's header, or null
      * @throws RegfastException for {@link #refusal}
      */
+    public Admission admit(byte[] key, String method, UnaryOperator<String> header) {
+        return await(admitAsync(key, method, header));
+    }
+
+    /**
+     * Admits a request whose method is unknown. It is a stream if it asks for an upgrade, and
+     * otherwise may write.
+     */
     public Admission admit(byte[] key, UnaryOperator<String> header) {
-        CompletableFuture<Admission> admission = admitAsync(key, header);
+        return await(admitAsync(key, header));
+    }
+
+    private Admission await(CompletableFuture<Admission> admission) {
         if (admission.isDone() || !member.isExclusive()) {
             return Admissions.await(admission);
         }
@@ -132,12 +145,34 @@ public final class OwnershipGuard {
         }
     }
 
-    /** Is like {@link #admit}, but never blocks. Canceling the future closes a late admission. */
+    /**
+     * Is like {@link #admit(byte[], String, UnaryOperator)}, but never blocks. Canceling the future
+     * closes a late admission.
+     */
+    public CompletableFuture<Admission> admitAsync(
+            byte[] key, String method, UnaryOperator<String> header) {
+        if (!isReadOnly(method)) {
+            return acquire(key, false);
+        }
+        CompletableFuture<Admission> admission = admitAsync(key, header);
+        var unused = admission.thenAccept(Admission::markReadOnly);
+        return admission;
+    }
+
+    /** Is like {@link #admit(byte[], UnaryOperator)}, but never blocks. */
     public CompletableFuture<Admission> admitAsync(byte[] key, UnaryOperator<String> header) {
-        boolean isStream = member.isExclusive() && isUpgrade(header);
+        return acquire(key, member.isExclusive() && isUpgrade(header));
+    }
+
+    private CompletableFuture<Admission> acquire(byte[] key, boolean isStream) {
         CompletableFuture<Admission> admission = member.acquireAsync(key, isStream, accept);
         var unused = admission.thenRun(() -> member.served(key, 1));
         return admission;
+    }
+
+    /** Returns whether a method is GET, HEAD or OPTIONS. A request with any other may write. */
+    public static boolean isReadOnly(String method) {
+        return method.equals("GET") || method.equals("HEAD") || method.equals("OPTIONS");
     }
 
     static boolean isUpgrade(UnaryOperator<String> header) {

@@ -31,8 +31,9 @@ import regfast.internal.exclusive.HttpSender;
  * <p>The key stays at this member until the handler has returned and the response has ended. For
  * later work, {@linkplain Admission#retain retain} the exchange's attribute {@code
  * regfast.Admission}. If the exclusive handover has to move the key meanwhile, the handler's thread
- * is interrupted: at once for a GET that is answered with an event stream, and otherwise after four
- * tenths of the handover timeout. The client then gets the status 503, or an aborted response.
+ * is interrupted: at once for a GET that is answered with an event stream, after four tenths of the
+ * handover timeout for another GET, HEAD or OPTIONS request, and otherwise after 1.3 times that
+ * timeout. The client then gets the status 503, or an aborted response.
  */
 @SuppressWarnings("exports") // the module jdk.httpserver is optional
 public final class OwnershipHandler implements HttpHandler {
@@ -72,7 +73,7 @@ public final class OwnershipHandler implements HttpHandler {
         UnaryOperator<String> header = exchange.getRequestHeaders()::getFirst;
         Admission admission;
         try {
-            admission = guard.admit(key.getBytes(UTF_8), header);
+            admission = guard.admit(key.getBytes(UTF_8), exchange.getRequestMethod(), header);
         } catch (RegfastException refused) {
             discardBody(exchange.getRequestBody());
             try (exchange) {

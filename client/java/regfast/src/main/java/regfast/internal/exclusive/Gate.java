@@ -57,6 +57,7 @@ final class Gate {
     private volatile KeySet served = new KeySet(Placement.V2, Ranges.NONE);
     private volatile boolean isClosed;
     private volatile boolean hasEnded;
+    private volatile boolean isLeaving;
 
     /**
      * No request is admitted after this time. Each step moves it on, so it passes only if the
@@ -68,6 +69,9 @@ final class Gate {
 
     /** The keys of these requests have stopped since they were admitted. */
     private final Set<Request> stoppedRequests = new HashSet<>();
+
+    /** A leaving member keeps these positions stopped, although the machine serves them again. */
+    private Ranges withheld = Ranges.NONE;
 
     /** Only a member with a map counts the requests for each key. */
     private final Map<String, AdmittedKey> admittedKeys = new HashMap<>();
@@ -216,11 +220,24 @@ final class Gate {
         }
     }
 
+    void setLeaving(boolean isLeaving) {
+        this.isLeaving = isLeaving;
+    }
+
+    /**
+     * The machine serves a busy key again whenever a leaving member tries another receiver. New
+     * requests could then keep that key busy until the member gives up.
+     */
+    private KeySet withholdBusyKeys(KeySet keys) {
+        withheld = withheld.union(busy(keys.ranges()));
+        return new KeySet(keys.placement(), keys.ranges().minus(withheld));
+    }
+
     synchronized void admit(KeySet keys, long now) {
-        served = keys;
+        served = isLeaving ? withholdBusyKeys(keys) : keys;
         wakeTasksAndTimers();
         for (Request request : requests) {
-            if (!keys.contains(request.position) && !stoppedRequests.contains(request)) {
+            if (!served.contains(request.position) && !stoppedRequests.contains(request)) {
                 stoppedRequests.add(request);
                 request.stoppedAt = now;
             }
@@ -230,11 +247,11 @@ final class Gate {
     /** Cancels the requests whose time is over. Returns when that is due again. */
     synchronized long cancelStopped(long now) {
         long nextAt = Long.MAX_VALUE;
-        long grace = timeout / 10;
+        long tenth = timeout / 10;
         for (Request request : stoppedRequests) {
-            long keyMovedAt = request.stoppedAt + (request.isStream ? 0 : grace);
+            long keyMovedAt = request.stoppedAt + request.grace();
             // A reply may acknowledge a write, so a request gets more time than a stream.
-            long overdueAt = request.stoppedAt + (request.isStream ? grace : 4 * grace);
+            long overdueAt = keyMovedAt + (request.isStream ? tenth : 3 * tenth);
             if (now < keyMovedAt) {
                 nextAt = Math.min(nextAt, keyMovedAt);
                 continue;
@@ -284,6 +301,7 @@ final class Gate {
                     "the admission is closed; retain it before the request ends");
         }
         Request copy = add(new Request(request.position, request.isStream, request.mapKey));
+        copy.isReadOnly = request.isReadOnly;
         copy.stoppedAt = request.stoppedAt;
         if (stoppedRequests.contains(request)) {
             stoppedRequests.add(copy);
@@ -318,6 +336,7 @@ final class Gate {
         final String mapKey;
 
         volatile boolean isStream;
+        volatile boolean isReadOnly;
         long stoppedAt;
 
         Request(long position, boolean isStream, String mapKey) {
@@ -325,6 +344,20 @@ final class Gate {
             this.position = position;
             this.isStream = isStream;
             this.mapKey = mapKey;
+        }
+
+        /** Returns how long the request may go on after its key has stopped. */
+        long grace() {
+            if (isStream) {
+                return 0;
+            }
+            return isReadOnly ? timeout / 10 : timeout;
+        }
+
+        @Override
+        public void markReadOnly() {
+            isReadOnly = true;
+            wakeIfStopped(this);
         }
 
         @Override

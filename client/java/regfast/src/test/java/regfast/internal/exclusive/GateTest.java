@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.util.ArrayList;
+import java.util.List;
 import org.junit.jupiter.api.Test;
 import regfast.Admission;
 import regfast.internal.exclusive.Gate.Use;
@@ -17,6 +20,48 @@ class GateTest {
     private static final byte[] KEY = {'a'};
 
     private long now;
+
+    @Test
+    void aRequestThatMayWriteGetsTheWholeLimit() {
+        Gate gate = new Gate(1000, false, () -> now, Runnable::run, () -> {});
+        gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);
+        Admission read = gate.enter(KEY, Use.REQUEST);
+        read.markReadOnly();
+        List<Long> readTimes = recordActions(read.retain());
+        List<Long> writeTimes = recordActions(gate.enter(KEY, Use.REQUEST));
+        List<Long> streamTimes = recordActions(gate.enter(KEY, Use.STREAM));
+        gate.admit(new KeySet(Placement.V2, Ranges.NONE), 0);
+        while (now != Long.MAX_VALUE) {
+            now = gate.cancelStopped(now);
+        }
+        assertEquals(List.of(0L, 100L), streamTimes);
+        assertEquals(List.of(100L, 400L), readTimes);
+        assertEquals(List.of(1000L, 1300L), writeTimes);
+    }
+
+    private List<Long> recordActions(Admission admission) {
+        List<Long> times = new ArrayList<>();
+        admission.onKeyMoved(() -> times.add(now));
+        admission.onOverdue(() -> times.add(now));
+        return times;
+    }
+
+    @Test
+    void onlyALeavingMemberKeepsABusyKeyStopped() {
+        for (boolean isLeaving : List.of(false, true)) {
+            Gate gate = new Gate(1000, false, () -> now, Runnable::run, () -> {});
+            KeySet all = new KeySet(Placement.V2, Ranges.ALL);
+            gate.setLeaving(isLeaving);
+            gate.admit(all, 0);
+            Admission request = gate.enter(KEY, Use.REQUEST);
+            gate.admit(new KeySet(Placement.V2, Ranges.NONE), 0);
+            gate.admit(all, 1000);
+            request.close();
+            gate.admit(all, 1200);
+            assertEquals(isLeaving, gate.enter(KEY, Use.REQUEST) == null);
+            assertTrue(gate.isServed(new byte[] {'b'}));
+        }
+    }
 
     @Test
     void withoutAMapEveryRequestIsAUse() {

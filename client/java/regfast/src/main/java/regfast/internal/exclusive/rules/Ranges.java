@@ -170,7 +170,7 @@ public final class Ranges {
         return common.build();
     }
 
-    Ranges minus(Ranges other) {
+    public Ranges minus(Ranges other) {
         if (isEmpty() || other.isEmpty()) {
             return this;
         }
