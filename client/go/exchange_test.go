@@ -3,7 +3,6 @@
 package regfast_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"regfast"
 	. "regfast/internal/registrytest"
 )
 
@@ -139,34 +139,31 @@ func TestARequestThatMayWriteGetsTheWholeLimit(t *testing.T) {
 func TestRequestsThatTakeTheWholeLimitCostALeavingMemberNoKey(t *testing.T) {
 	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
 	s.HandoverTimeout = 5 * time.Second
-	var members []*keeper
-	var entries map[string][]string
-	for _, s.ID = range []string{"a", "b", "c"} {
-		member := startKeeper(t, client, s, nil)
-		Until(t, "the member is ready", func() bool { return member.Ready() == nil })
-		members = append(members, member)
-		if entries == nil {
-			entries = member.fill(ctx, t)
-		}
-	}
-	leaver := members[2]
+	owner := startKeeper(t, client, s, nil)
+	entries := owner.fill(ctx, t)
+	s.ID = "leaver"
+	leaver := startKeeper(t, client, s, nil)
+	Until(t, "the member is ready", func() bool { return leaver.Ready() == nil })
+	s.ID = "broken"
+	s.Exclusive = &regfast.Exclusive{Secret: "the secret of another group"}
+	startKeeper(t, client, s, nil)
+
 	key := slices.Collect(maps.Keys(leaver.all()))[0]
-	request := func() error {
-		admitted, admission, err := leaver.AcquireContext(ctx, key, false)
-		if err == nil {
-			// The middleware takes this long to break a stalled upload.
-			context.AfterFunc(admitted, func() { time.AfterFunc(s.HandoverTimeout*3/10, admission.Release) })
-		}
-		return err
-	}
-	Check(request())
+	admitted, admission, err := leaver.AcquireContext(ctx, key, false)
+	Check(err)
 	left := make(chan error, 1)
 	go func() { left <- leaver.Shutdown(ctx) }()
+	<-admitted.Done()
+	// The member tries both other members in this time.
+	time.AfterFunc(s.HandoverTimeout/2, admission.Release)
+	wasServed := false
 	for len(left) == 0 {
-		_ = request()
-		time.Sleep(100 * time.Microsecond)
+		wasServed = wasServed || leaver.CheckOwner(ctx, key) == nil
+		time.Sleep(10 * time.Millisecond)
+	}
+	if wasServed {
+		t.Error("the busy key was served again")
 	}
 	wantError(t, <-left, nil)
-	Check(members[1].Shutdown(ctx))
-	members[0].want(t, entries)
+	owner.want(t, entries)
 }
