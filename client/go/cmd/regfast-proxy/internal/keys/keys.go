@@ -196,9 +196,9 @@ func hostName(r *http.Request) string {
 func cookiesLike(header http.Header, name string) map[string][]string {
 	cookies := map[string][]string{}
 	for pair := range strings.SplitSeq(strings.Join(header["Cookie"], ";"), ";") {
-		found, value, hasValue := strings.Cut(pair, "=")
+		found, value, _ := strings.Cut(pair, "=")
 		found = strings.Trim(found, " \t")
-		if !hasValue || !mayBeTakenFor(found, name) {
+		if !mayBeTakenFor(found, name) {
 			continue
 		}
 		value = strings.Trim(value, " \t")

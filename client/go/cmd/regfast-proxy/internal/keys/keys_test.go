@@ -38,6 +38,7 @@ func TestKeys(t *testing.T) {
 		{source: "header=X-Room", headers: "X-Room: a\nX-Room: b", problem: "more than once"},
 		{source: "cookie=room", headers: "Cookie: myroom=x\nCookie: y=1; room=\"ä%20\"", key: "ä%20"},
 		{source: "cookie=room", headers: "Cookie: room=a; room=a", problem: "more than once"},
+		{source: "cookie=room", headers: "Cookie: room; room=a", problem: "more than once"},
 		{source: "cookie=room&missing=any", headers: "Cookie: Room=a", problem: "another spelling"},
 		{source: "header=X-Room", headers: "X-Room: a\nX_Room: a", problem: "another spelling"},
 		{source: "header=x_room", headers: "X_Room: a", key: "a"},
