@@ -46,13 +46,10 @@ type gate struct {
 	// A request that only reads is canceled when its key has been stopped for readGrace, and one that may write
 	// after writeGrace.
 	readGrace, writeGrace time.Duration
-	isLeaving             atomic.Bool
 
 	mu sync.Mutex
 	// requests has the requests that can be canceled, or have found no slot.
 	requests map[*admittedRequest]bool
-	// withheld has the positions that a leaving member keeps stopped, although the machine serves them again.
-	withheld map[uint64]bool
 	// used has the tracked positions that have been used.
 	used map[uint64]bool
 	// holds is nil without a map. With one, only the accesses of the map use the slots.
@@ -68,7 +65,6 @@ func (g *gate) init(started time.Time, handoverTimeout time.Duration) {
 	g.steps = make(chan struct{}, 1)
 	g.readGrace = handoverTimeout / 10
 	g.writeGrace = handoverTimeout
-	g.withheld = map[uint64]bool{}
 	g.requests = map[*admittedRequest]bool{}
 	g.used = map[uint64]bool{}
 	g.idleTasks = map[chan struct{}]string{}
@@ -285,22 +281,6 @@ func (g *gate) graceOf(request *admittedRequest) time.Duration {
 	return g.writeGrace
 }
 
-// withholdBusyKeys returns the keys for which requests may be admitted. The machine serves a busy key again whenever
-// a leaving member tries another receiver. New requests could then keep that key busy until the member gives up.
-func (g *gate) withholdBusyKeys(served exclusive.Set) exclusive.Set {
-	if !g.isLeaving.Load() {
-		return served
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for r := range g.requests {
-		if r.timer != nil && served.Contains(r.position) {
-			g.withheld[r.position] = true
-		}
-	}
-	return served.Without(g.withheld)
-}
-
 // The remaining methods are part of [exclusive.Host].
 
 func (g *gate) Track(keys exclusive.Set) {
@@ -320,7 +300,7 @@ func (g *gate) TakeUsed() exclusive.Set {
 }
 
 func (g *gate) Admit(keys exclusive.Keys) {
-	served := newIndex(g.withholdBusyKeys(keys.Ranges))
+	served := newIndex(keys.Ranges)
 	g.publish(func(s *gateState) {
 		s.placement = keys.Placement
 		s.served = served

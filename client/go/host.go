@@ -178,9 +178,7 @@ func (h *machineHost) stepLifecycle(now time.Duration) (due time.Duration) {
 	transfers := h.machine.Transfers()
 	due = life.Step(now, h.group, transfers)
 	if life.Phase() != lifecycle.Left {
-		isLeaving := life.Phase() == lifecycle.Leaving
-		h.gate.isLeaving.Store(isLeaving)
-		hasChanged := h.machine.Follow(now, life.IsHealthy(), isLeaving)
+		hasChanged := h.machine.Follow(now, life.IsHealthy(), life.Phase() == lifecycle.Leaving)
 		if hasChanged {
 			h.wake()
 		}

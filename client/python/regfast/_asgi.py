@@ -159,7 +159,6 @@ class ASGIMiddleware:
         permit = exclusive.acquire(key)
         try:
             await permit.__aenter__()
-            exclusive._gate.refuse_if_withheld(permit)
         except MisdirectedError:
             await respond(scope, send, MISDIRECTED, TEXTS[MISDIRECTED])
         except Error:

@@ -110,8 +110,6 @@ class Gate:
         self.registration: int | None = None
         self.guard = Guard("the registration", is_exclusive=False)
         self.is_started = threading.Event()
-        self.is_leaving = False
-        self._withheld_keys: set[bytes] = set()
         # The lock guards the handles of the permits, `_permits`, `_requests_by_key` and `_users_by_handle`.
         self.lock = threading.RLock()
         self._permits: set[Permit] = set()
@@ -185,22 +183,6 @@ class Gate:
             if requests:
                 self._add(access, next(iter(requests))._handle)
             return bool(requests)
-
-    def refuse_if_withheld(self, permit: Permit) -> None:
-        """Releases a new permit and raises MisdirectedError if a leaving member must keep its key stopped.
-
-        The library serves a busy key again whenever the member tries another receiver. New requests could then keep
-        that key busy until the member gives up.
-        """
-        if not self.is_leaving:
-            return
-        with self.lock:
-            requests = self._requests_by_key.get(permit._key, ())
-            if any(request.is_stopped for request in requests if request is not permit):
-                self._withheld_keys.add(permit._key)
-        if permit._key in self._withheld_keys:
-            self.release(permit)
-            raise error_of(EMISDIRECTED, "this member is leaving; retry at the key's owner")
 
     def duplicate(self, permit: Permit) -> Permit:
         """Returns a permit that keeps the key until its own release, unless the given one has been released."""

@@ -301,8 +301,6 @@ class Registration:
         timeout_ms = int(timeout * 1000)
         has_handover = self._sender is not None or self._exclusive is not None
         is_graceful = drain_ms > 0 or (has_handover and timeout_ms > 0)
-        if self._exclusive is not None:
-            self._exclusive._gate.is_leaving = True
         try:
             if self._handle:
                 # No call separates these assignments, so no signal handler can raise an exception between them.

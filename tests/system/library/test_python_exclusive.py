@@ -377,10 +377,13 @@ def test_a_leaving_member_admits_no_request_for_a_busy_key_while_it_tries_anothe
         with b.state.acquire(key) as permit:
             leaving = pool.submit(b.registration.leave)
             until(lambda: permit.is_stopped)
-            until(lambda: b.state._gate.serves(key), "the member tries the silent receiver")
-            status = post(b.addr, f"/{key.decode()}").status
+            statuses = set()
+            deadline = time.monotonic() + 9  # The member tries both receivers in this time.
+            while time.monotonic() < deadline:
+                statuses.add(post(b.addr, f"/{key.decode()}").status)
+                time.sleep(0.1)
         leaving.result()
-    assert status == 421
+    assert statuses == {421}
     assert a.entries == dict.fromkeys(KEYS, [b"1"])
 
 

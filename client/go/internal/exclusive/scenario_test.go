@@ -91,6 +91,7 @@ var (
 		"resume":          {prepare: resumeAfterFailure, lasts: 6 * limit, hasFaults: true},
 		"unreadable":      {initialMembers: 2, prepare: drainWithUnreadableEntries, mayFailRequests: true},
 		"lost deletion":   {initialMembers: 2, prepare: abandonDeletion, lasts: limit, hasFaults: true, losesNothing: true},
+		"busy leaver":     {initialMembers: 3, prepare: leaveWithBusyKey, lasts: 4 * limit, mayFailRequests: true},
 		"late answer":     {prepare: answerLate, lasts: 2 * limit},
 
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
@@ -130,6 +131,22 @@ func stuckKeys(w *world) {
 	w.holding(w.busyKey)[0].serve(w.busyKey, 4*limit, func() {})
 	stuckKey := []int{w.hugeKey, w.badKey, w.busyKey}[w.seed%3]
 	w.mark("drain "+w.holding(stuckKey)[0].ID, "on")
+}
+
+// leaveWithBusyKey stops a member whose request lasts until it tries fallback receivers. A client sends it another
+// such request whenever it would admit one.
+func leaveWithBusyKey(w *world) {
+	const key = 0
+	leaver := w.holding(key)[0]
+	leaver.serve(key, limit*3/2, func() {})
+	leaver.leave()
+	for delay := limit; delay < limit*3/2; delay += hop / 2 {
+		w.after(delay, nil, func() {
+			if leaver.serves(key) {
+				leaver.serve(key, 3*limit, func() {})
+			}
+		})
+	}
 }
 
 // blockReceiver moves all keys to a member whose application hangs, and then to another one.

@@ -189,6 +189,3 @@ type Keys struct {
 	Placement Placement
 	Ranges    Set
 }
-
-// Without returns the set without some positions.
-func (s Set) Without(positions map[uint64]bool) Set { return s.minus(SetOf(positions)) }

@@ -85,6 +85,9 @@ func (m *Machine) handOver() {
 	}
 	m.chooseFallbackReceiver()
 	m.assignKeys()
+	if m.isLeaving {
+		m.keepKeysStopped()
+	}
 	for _, p := range m.peers {
 		p.out.trimBatches()
 		m.superviseSample(p)
@@ -152,6 +155,15 @@ func (m *Machine) assignToOwner(p *peer, keys Set) {
 		return
 	}
 	p.out.pendingKeys = keys
+}
+
+// keepKeysStopped lets the stopped keys stay so when they get another receiver. New requests could otherwise
+// keep a key busy until the leaving member gives up.
+func (m *Machine) keepKeysStopped() {
+	stopped := unionOf(m.peers, func(p *peer) Set { return p.out.stoppedKeys })
+	for _, p := range m.peers {
+		p.out.stoppedKeys = stopped.intersect(p.out.pendingKeys)
+	}
 }
 
 func (m *Machine) startMessages() {

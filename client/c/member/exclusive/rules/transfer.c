@@ -222,6 +222,20 @@ static void start_messages(struct rf_machine *machine)
     free(turns);
 }
 
+/* Lets the stopped keys stay so when they get another receiver. New requests could otherwise keep a
+ * key busy until the leaving member gives up. */
+static void keep_keys_stopped(struct rf_machine *machine)
+{
+    struct rf_set_merger merger = {0};
+    RF_PEERS_EACH(peer, machine) {
+        rf_set_merge(&merger, peer->out.stopped_keys);
+    }
+    const struct rf_set *stopped = rf_set_merged(&merger);
+    RF_PEERS_EACH(peer, machine) {
+        peer->out.stopped_keys = rf_set_intersect(stopped, peer->out.pending_keys);
+    }
+}
+
 void rf_machine_hand_over(struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
@@ -229,6 +243,9 @@ void rf_machine_hand_over(struct rf_machine *machine)
     }
     rf_machine_choose_fallback_receiver(machine);
     assign_keys(machine);
+    if (machine->is_leaving) {
+        keep_keys_stopped(machine);
+    }
     RF_PEERS_EACH(peer, machine) {
         rf_outbound_trim_batches(&peer->out);
         rf_machine_supervise_sample(machine, peer);

@@ -57,7 +57,6 @@ final class Gate {
     private volatile KeySet served = new KeySet(Placement.V2, Ranges.NONE);
     private volatile boolean isClosed;
     private volatile boolean hasEnded;
-    private volatile boolean isLeaving;
 
     /**
      * No request is admitted after this time. Each step moves it on, so it passes only if the
@@ -69,9 +68,6 @@ final class Gate {
 
     /** The keys of these requests have stopped since they were admitted. */
     private final Set<Request> stoppedRequests = new HashSet<>();
-
-    /** A leaving member keeps these positions stopped, although the machine serves them again. */
-    private Ranges withheld = Ranges.NONE;
 
     /** Only a member with a map counts the requests for each key. */
     private final Map<String, AdmittedKey> admittedKeys = new HashMap<>();
@@ -220,21 +216,8 @@ final class Gate {
         }
     }
 
-    void setLeaving(boolean isLeaving) {
-        this.isLeaving = isLeaving;
-    }
-
-    /**
-     * The machine serves a busy key again whenever a leaving member tries another receiver. New
-     * requests could then keep that key busy until the member gives up.
-     */
-    private KeySet withholdBusyKeys(KeySet keys) {
-        withheld = withheld.union(busy(keys.ranges()));
-        return new KeySet(keys.placement(), keys.ranges().minus(withheld));
-    }
-
     synchronized void admit(KeySet keys, long now) {
-        served = isLeaving ? withholdBusyKeys(keys) : keys;
+        served = keys;
         wakeTasksAndTimers();
         for (Request request : requests) {
             if (!served.contains(request.position) && !stoppedRequests.contains(request)) {

@@ -242,7 +242,6 @@ final class MachineHost implements Host {
         }
         boolean isHealthy = lease.ask(Lifecycle::isHealthy);
         boolean isLeaving = lease.ask(Lifecycle::hasBegunToLeave);
-        gate.setLeaving(isLeaving);
         boolean hasChanged = machine.follow(now(), isHealthy, isLeaving);
         if (hasChanged) {
             wake();

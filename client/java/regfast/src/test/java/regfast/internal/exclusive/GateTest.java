@@ -47,23 +47,6 @@ class GateTest {
     }
 
     @Test
-    void onlyALeavingMemberKeepsABusyKeyStopped() {
-        for (boolean isLeaving : List.of(false, true)) {
-            Gate gate = new Gate(1000, false, () -> now, Runnable::run, () -> {});
-            KeySet all = new KeySet(Placement.V2, Ranges.ALL);
-            gate.setLeaving(isLeaving);
-            gate.admit(all, 0);
-            Admission request = gate.enter(KEY, Use.REQUEST);
-            gate.admit(new KeySet(Placement.V2, Ranges.NONE), 0);
-            gate.admit(all, 1000);
-            request.close();
-            gate.admit(all, 1200);
-            assertEquals(isLeaving, gate.enter(KEY, Use.REQUEST) == null);
-            assertTrue(gate.isServed(new byte[] {'b'}));
-        }
-    }
-
-    @Test
     void withoutAMapEveryRequestIsAUse() {
         Gate gate = new Gate(1000, false, () -> now, Runnable::run, () -> {});
         gate.admit(new KeySet(Placement.V2, Ranges.ALL), 0);

@@ -170,7 +170,7 @@ public final class Ranges {
         return common.build();
     }
 
-    public Ranges minus(Ranges other) {
+    Ranges minus(Ranges other) {
         if (isEmpty() || other.isEmpty()) {
             return this;
         }

@@ -92,11 +92,25 @@ final class Transferring {
         machine.peers.forEach(this::superviseTransfer);
         machine.leaving.chooseFallbackReceiver();
         assignKeys();
+        if (machine.leaving.isLeaving) {
+            keepKeysStopped();
+        }
         for (Peer peer : machine.peers) {
             Batches.trimBatches(peer.out);
             machine.sampling.superviseSample(peer);
         }
         startMessages();
+    }
+
+    /**
+     * Lets the stopped keys stay so when they get another receiver. New requests could otherwise
+     * keep a key busy until the leaving member gives up.
+     */
+    private void keepKeysStopped() {
+        Ranges stopped = Ranges.unionOf(machine.peers, peer -> peer.out.stoppedKeys);
+        for (Peer peer : machine.peers) {
+            peer.out.stoppedKeys = stopped.intersect(peer.out.pendingKeys);
+        }
     }
 
     /**
