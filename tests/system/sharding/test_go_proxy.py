@@ -342,6 +342,8 @@ def test_a_write_keeps_only_its_own_key_until_the_server_has_answered(group, mod
     group.registry.regfast("drain", "rooms", "a")
     first.wait_for(f"keys are stuck.* count=1 example={key}")
     append(second, "x", set(KEYS) - {key})
+    with begin(group, second, f"POST /notes?room={key}"):  # This client gives up while it waits for the key.
+        until(lambda: second.metric("open_requests"))
     assert second.request("GET", f"/?room={key}")[0] == 421 and first.metric("stuck_keys") == 1
     set_fault(first)
     if mode == "move":

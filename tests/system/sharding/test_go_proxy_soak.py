@@ -40,7 +40,7 @@ def test_no_acknowledged_write_is_lost(cluster, tmp_path_factory, settings, mode
     soak = settings(seconds=600)
     dice = random.Random(soak.seed)
     registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0)
-    group = Proxies(cluster, build_proxy(tmp_path_factory.getbasetemp()), [registry])
+    group = Proxies(cluster, build_proxy(tmp_path_factory.getbasetemp(), "-race"), [registry])
     sidecars = {}
 
     def start(name):

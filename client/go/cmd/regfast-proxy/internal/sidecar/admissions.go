@@ -36,14 +36,15 @@ func newAdmissions(member *regfast.Registration) *admissions {
 }
 
 // acquire waits for a key that is on its way here, until ctx ends.
-func (s *admissions) acquire(ctx context.Context, key string) (a *admission, err error) {
+func (s *admissions) acquire(ctx context.Context, key string) (*admission, error) {
 	// The count rises first, so that a member that has left finds every admission.
 	s.mu.Lock()
 	s.count++
 	s.mu.Unlock()
 	lasting, cancel := context.WithCancel(context.Background())
 	detach := context.AfterFunc(ctx, cancel)
-	a = &admission{key: key}
+	a := &admission{key: key}
+	var err error
 	// The context of a stream ends as soon as its key is stopped.
 	const isStream = true
 	a.keyServed, a.inner, err = s.member.AcquireContext(lasting, key, isStream)

@@ -3,6 +3,7 @@
 package sidecar
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -28,11 +29,29 @@ func TestARefusalByTheServerIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestAKeyIsHeldUntilAListShowsThatItIsUnloaded(t *testing.T) {
+func register(t *testing.T) *regfast.Registration {
 	service := regfast.Service{Group: "rooms", ID: "a", Addr: "127.0.0.1:1", Exclusive: &regfast.Exclusive{}}
 	registration := rt.Must(rt.Start(t, 1).Client().Register(service))
 	rt.Until(t, "the member is ready", func() bool { return registration.Ready() == nil })
-	h := newHolds(newAdmissions(registration), 0)
+	return registration
+}
+
+func TestAClientThatHasGoneLeavesNoAdmission(t *testing.T) {
+	s := newAdmissions(register(t))
+	gone, cancel := context.WithCancel(t.Context())
+	cancel()
+	for range 10_000 {
+		if _, err := s.acquire(gone, "k"); err == nil {
+			t.Fatal("the request was admitted")
+		}
+	}
+	if status := s.status(0); status.count != 0 || status.stopped != 0 {
+		t.Errorf("%+v", status)
+	}
+}
+
+func TestAKeyIsHeldUntilAListShowsThatItIsUnloaded(t *testing.T) {
+	h := newHolds(newAdmissions(register(t)), 0)
 	expect := func(held int, what string, list func(func(string)) error) {
 		t.Helper()
 		h.list = list
