@@ -82,8 +82,8 @@ type Exclusive struct {
 	// find their entries without a full scan: see [Keys.Ranges].
 	Batches bool
 
-	// BatchEntries, if set, returns about how many entries the next batch may have. Batches are otherwise sized
-	// by their bytes, so set it if each entry takes long to pack or install. It is called after each Pack.
+	// BatchEntries, if set, returns about how many entries the next batch may have, in up to 16 MiB. A batch
+	// otherwise has about 1 MiB, so set it if each entry or each batch takes long. It is called after each Pack.
 	BatchEntries func() int
 }
 

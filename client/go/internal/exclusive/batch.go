@@ -35,10 +35,12 @@ const (
 // A Size counts entries, and the bytes of their keys and values.
 type Size struct{ Entries, Bytes int64 }
 
-// WithEntryLimit raises the bytes, so that at most the given number of such entries fits into a batch.
+// WithEntryLimit returns the size that a host must report to get batches of about limit entries. The rules size a
+// batch by its bytes, so each entry counts as its share of a batch. Large entries still make a batch smaller.
 func (s Size) WithEntryLimit(limit int) Size {
-	const batchBytes = BatchBudget / minBatchDivisor
-	s.Bytes = max(s.Bytes, s.Entries*batchBytes/int64(max(limit, 1)))
+	const usualBatchBytes = BatchBudget / minBatchDivisor
+	const maxEnlargement = 16
+	s.Bytes = max(s.Bytes/maxEnlargement, s.Entries*usualBatchBytes/int64(max(limit, 1)))
 	return s
 }
 
