@@ -378,6 +378,44 @@ def test_a_server_that_never_answers_is_ended_before_its_keys_open(group, mode, 
 
 
 @pytest.mark.realtime
+def test_the_last_member_ends_its_server_before_a_successor_opens_its_keys(group):
+    first = group.join("a", "-stop-signal", "WINCH", server=NOTES)
+    append(first, "1")
+    server = ask_server(first)["pid"]
+    key, _ = begin_slow_write(group, first, first)
+    first.terminate()
+    until(lambda: first.request("GET", "/?room=k")[0] == 421, "the handover has ended")
+    append(group.sidecar("successor", "-id", "a", server=NOTES), "x", [key])
+    assert not os.path.exists(f"/proc/{server}")
+    assert first.wait() == 1
+
+
+@pytest.mark.realtime
+def test_an_undone_move_cuts_no_reply(group):
+    first, _, router = start_pair(group, *CARRY, "-handover-timeout", "8s")
+    query = f"?room={quote(min(ask_server(first)['notes']))}"
+    read_until(begin(group, router, f"POST /events{query}"), b"tick")
+    group.registry.regfast("drain", "rooms", "a")
+    until(lambda: first.request("GET", f"/{query}")[0] == 421, "the key is stopped")
+    group.registry.regfast("undrain", "rooms", "a")
+    time.sleep(10)
+    assert first.metric("cut_replies_total") == first.metric("stuck_keys") == 0
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("method", ["GET", "POST"])
+def test_a_request_counts_toward_the_limit_until_the_server_has_answered(group, method):
+    sidecar = group.join("a", "-max-connections", 1, server=NOTES)
+    set_fault(sidecar, "write=late")
+    with begin(group, sidecar, f"{method} /slow-notes?room=k"):
+        sidecar.wait_for("write is waiting")
+    until(lambda: sidecar.metric("abandoned_requests") == 1)
+    assert sidecar.request("GET", "/?room=k")[0] == 503
+    set_fault(sidecar)
+    until(lambda: sidecar.request("GET", "/?room=k")[0] == 200)
+
+
+@pytest.mark.realtime
 def test_visitors_cannot_hold_up_a_stop(group):
     first, second, router = start_pair(group, *CARRY, "-handover-timeout", "5s")
     query = f"?room={quote(min(ask_server(first)['notes']))}"
@@ -682,6 +720,8 @@ def test_tls_on_both_hops_and_a_renewed_certificate(group, cluster):
             and '"X-Forwarded-Proto": "https"' in output
             and output.endswith("\n2")
         )
+    upload = "-T", "/dev/zero", "-H", "Transfer-Encoding: chunked", f"https://127.0.0.1:{router.port}/file"
+    assert "HTTP/2 400" in run("curl", "-si", "--noproxy", "*", "--cacert", old.cert, *upload, code=None).stdout
     assert group.router("-member-ca", old.cert).await_ready().request("GET", "/?room=a")[0] == 502
 
     def served():

@@ -75,7 +75,7 @@ func (c *HealthCheck) Run(ctx context.Context, report func(error)) {
 		err := c.Once(ctx)
 		pause = c.Interval
 		if forward.IsLocalShortage(err) {
-			telemetry.WarnOnce("health checks are skipped, because no local port or descriptor is free", "error", err)
+			telemetry.WarnAtOnset("health checks are skipped, because no local port or descriptor is free", "error", err)
 			continue
 		}
 		contraryResults++

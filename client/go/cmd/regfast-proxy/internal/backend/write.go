@@ -32,6 +32,8 @@ func MayWrite(method string) bool {
 type WriteForwarder struct {
 	// CutReplies counts the replies that were closed while the server was still sending them.
 	CutReplies atomic.Uint64
+	// Abandoned counts the requests that wait for the server, although their clients no longer do.
+	Abandoned atomic.Int64
 
 	proxy           *httputil.ReverseProxy
 	transport       *http.Transport
@@ -49,38 +51,36 @@ func NewWriteForwarder(proxy *httputil.ReverseProxy, timeout, handoverTimeout ti
 // Serve forwards a request, and calls release once when the server has finished with it. That may be before or after
 // the client has finished. Serve waits for both, so that the request counts toward the limits until then.
 //
-// keyServed must end when the request's key has to move. One handover timeout later, an unfinished upload is
-// half-closed, and a reply that has begun is closed.
-func (f *WriteForwarder) Serve(keyServed context.Context, w http.ResponseWriter, r *http.Request, release func()) {
-	x := &write{
+// When moveCtx ends, an unfinished upload is half-closed, and a reply that has begun is closed.
+func (f *WriteForwarder) Serve(moveCtx context.Context, w http.ResponseWriter, r *http.Request, release func()) {
+	x := &exchange{
 		WriteForwarder: f,
 		replied:        make(chan struct{}),
 		ended:          make(chan struct{}),
 		client:         w,
 		release:        release,
 	}
-	x.inTime, x.expire = context.WithCancel(context.Background())
+	x.limitCtx, x.expire = context.WithCancel(moveCtx)
 	defer x.expire()
-	stopFollowing := context.AfterFunc(keyServed, func() { x.expireAfter(f.handoverTimeout) })
-	defer stopFollowing()
 
-	clientWaits, endClient := context.WithCancel(r.Context())
+	clientCtx, endClient := context.WithCancel(r.Context())
 	// These calls are deferred because the proxy panics to abort a reply.
 	defer x.awaitServer()
 	defer endClient()
 	proxy := *f.proxy
 	proxy.Transport = x
-	proxy.ServeHTTP(w, r.WithContext(clientWaits))
+	proxy.ErrorHandler = x.replyToError
+	proxy.ServeHTTP(w, r.WithContext(clientCtx))
 }
 
-// A write is the transport of one request.
-type write struct {
+// An exchange is the transport of one request.
+type exchange struct {
 	*WriteForwarder
 	client  http.ResponseWriter
 	release func()
-	// inTime ends when the upload and the reply have had their time.
-	inTime context.Context
-	expire context.CancelFunc
+	// limitCtx ends when the upload and the reply have had their time.
+	limitCtx context.Context
+	expire   context.CancelFunc
 
 	isSent bool
 	// isAbandoned says that the client has got an error while the server was still working.
@@ -91,13 +91,17 @@ type write struct {
 	err            error
 }
 
-func (x *write) expireAfter(delay time.Duration) {
-	wait.Sleep(x.inTime, delay)
-	x.expire()
+func (x *exchange) replyToError(w http.ResponseWriter, r *http.Request, err error) {
+	// The next request on the client's connection would have to wait for this handler. RoundTrip cannot set the
+	// header, because the proxy may be writing an informational reply at the same time.
+	if x.isAbandoned {
+		w.Header().Set("Connection", "close")
+	}
+	x.proxy.ErrorHandler(w, r, err)
 }
 
 // RoundTrip returns when the reply begins, or the client stops waiting for it.
-func (x *write) RoundTrip(r *http.Request) (*http.Response, error) {
+func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	// As for other requests, the time limit begins when the body has been sent.
 	timer := time.NewTimer(x.timeout)
 	timer.Stop()
@@ -111,18 +115,16 @@ func (x *write) RoundTrip(r *http.Request) (*http.Response, error) {
 	case <-timer.C:
 	}
 	x.isAbandoned = true
-	// The next request on the client's connection would have to wait for this handler.
-	x.client.Header().Set("Connection", "close")
 	return nil, os.ErrDeadlineExceeded
 }
 
 // run follows the request at the server, whatever its client does.
-func (x *write) run(r *http.Request, trace *httptrace.ClientTrace) {
+func (x *exchange) run(r *http.Request, trace *httptrace.ClientTrace) {
 	defer close(x.ended)
 	defer x.release()
-	replying, endReply := context.WithCancel(context.WithoutCancel(r.Context()))
+	replyCtx, endReply := context.WithCancel(context.WithoutCancel(r.Context()))
 	defer endReply()
-	x.response, x.err = x.send(replying, r, trace)
+	x.response, x.err = x.send(replyCtx, r, trace)
 	if x.err != nil {
 		close(x.replied)
 		return
@@ -131,53 +133,58 @@ func (x *write) run(r *http.Request, trace *httptrace.ClientTrace) {
 	defer body.Close()
 	x.response.Body = io.NopCloser(replyBody{body, endReply})
 	close(x.replied)
-	x.limitReply(replying, r.Context())
+	x.limitReply(replyCtx, r.Context())
 	endReply()
 }
 
-func (x *write) send(ctx context.Context, r *http.Request, trace *httptrace.ClientTrace) (*http.Response, error) {
+func (x *exchange) send(ctx context.Context, r *http.Request, trace *httptrace.ClientTrace) (*http.Response, error) {
 	body := r.Body
 	if body != nil && r.GetBody != nil {
 		// The proxy closes its reader when the client departs. The frontend's GetBody never fails.
 		body, _ = r.GetBody()
 	} else if body != nil {
-		streamed := newUpload(x.inTime, r)
+		streamed := newHalfClosingBody(x.limitCtx, r)
 		trace.GotConn = func(info httptrace.GotConnInfo) { streamed.conn = info.Conn.(*serverConn) }
 		body = streamed
 	}
 	out := r.WithContext(httptrace.WithClientTrace(ctx, trace))
 	out.Body = body
 	response, err := x.transport.RoundTrip(out)
-	if err != nil && x.inTime.Err() != nil {
+	if err != nil && x.limitCtx.Err() != nil {
 		return nil, regfast.ErrKeyMoved
 	}
 	return response, err
 }
 
 // limitReply returns when the reply has ended, or must be closed.
-func (x *write) limitReply(replying, clientWaits context.Context) {
+func (x *exchange) limitReply(replyCtx, clientCtx context.Context) {
 	// An endless stream must not keep its connection for ever after its client has gone.
-	stopFollowing := context.AfterFunc(clientWaits, func() { x.expireAfter(max(x.timeout, x.handoverTimeout)) })
+	stopFollowing := context.AfterFunc(clientCtx, func() {
+		wait.Sleep(replyCtx, max(x.timeout, x.handoverTimeout))
+		x.expire()
+	})
 	defer stopFollowing()
 	// A reply that begins late still gets a moment, because it may confirm a write.
-	wait.Sleep(replying, x.handoverTimeout/10)
+	wait.Sleep(replyCtx, x.handoverTimeout/10)
 	select {
-	case <-replying.Done():
-	case <-x.inTime.Done():
+	case <-replyCtx.Done():
+	case <-x.limitCtx.Done():
 	}
-	if replying.Err() == nil {
+	if replyCtx.Err() == nil {
 		x.CutReplies.Add(1)
 		telemetry.WarnRarely("a long reply was closed, because its key has to move or its client has gone; see -handover-timeout")
 	}
 }
 
 // awaitServer discards the part of the reply that the client has not taken.
-func (x *write) awaitServer() {
+func (x *exchange) awaitServer() {
 	if !x.isSent {
 		x.release()
 		return
 	}
 	if x.isAbandoned {
+		x.Abandoned.Add(1)
+		defer x.Abandoned.Add(-1)
 		_ = http.NewResponseController(x.client).Flush()
 	}
 	<-x.replied
@@ -201,8 +208,8 @@ func (b replyBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// An upload is a body that is passed on as it arrives. If it breaks off, the server gets a half-close.
-type upload struct {
+// A halfClosingBody is passed on as it arrives. If it breaks off, the server gets a half-close.
+type halfClosingBody struct {
 	// A read from a pipe can be interrupted without harm to the client's connection.
 	*io.PipeReader
 	conn *serverConn
@@ -210,30 +217,30 @@ type upload struct {
 	remaining int64
 }
 
-// newUpload returns a body that breaks off when ctx ends.
-func newUpload(ctx context.Context, r *http.Request) *upload {
+// newHalfClosingBody returns a body that breaks off when ctx ends.
+func newHalfClosingBody(ctx context.Context, r *http.Request) *halfClosingBody {
 	reader, writer := io.Pipe()
 	context.AfterFunc(ctx, func() { writer.CloseWithError(regfast.ErrKeyMoved) })
 	go func() {
 		_, err := io.Copy(writer, r.Body)
 		writer.CloseWithError(err)
 	}()
-	return &upload{PipeReader: reader, remaining: r.ContentLength}
+	return &halfClosingBody{PipeReader: reader, remaining: r.ContentLength}
 }
 
-func (u *upload) Read(p []byte) (int, error) {
+func (b *halfClosingBody) Read(p []byte) (int, error) {
 	// A complete request must get no half-close, because some servers then close although their handler goes on.
-	if u.remaining == 0 {
+	if b.remaining == 0 {
 		return 0, io.EOF
 	}
-	n, err := u.PipeReader.Read(p)
-	u.remaining -= int64(n)
+	n, err := b.PipeReader.Read(p)
+	b.remaining -= int64(n)
 	if err == nil || err == io.EOF {
 		return n, err
 	}
-	_ = u.conn.CloseWrite()
+	_ = b.conn.CloseWrite()
 	// net/http would close the connection as soon as it got the error.
-	<-u.conn.closed
+	<-b.conn.closed
 	return 0, err
 }
 

@@ -37,23 +37,23 @@ type testWrite struct {
 	t              *testing.T
 	client, server net.Conn
 	// body is the request's body as the server gets it, after its first byte.
-	body     io.Reader
-	stopKey  func()
-	releases atomic.Int32
+	body        io.Reader
+	endMoveTime func()
+	releases    atomic.Int32
 }
 
 func startWrite(t *testing.T, request string, timeout, handoverTimeout time.Duration) *testWrite {
 	port := rt.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer port.Close()
 	rewrite := func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: port.Addr().String()}) }
-	keyServed, stopKey := context.WithCancel(context.Background())
-	x := &testWrite{t: t, stopKey: stopKey}
+	moveCtx, endMoveTime := context.WithCancel(context.Background())
+	x := &testWrite{t: t, endMoveTime: endMoveTime}
 	x.WriteForwarder = NewWriteForwarder(forward.NewReverseProxy(nil, rewrite, nil), timeout, handoverTimeout, 1)
 	sidecar := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// The frontend prepares an upload in the same way.
 		http.NewResponseController(w).EnableFullDuplex()
 		w.Header().Set("Connection", "close")
-		x.Serve(keyServed, w, r, func() { x.releases.Add(1) })
+		x.Serve(moveCtx, w, r, func() { x.releases.Add(1) })
 	}))
 	t.Cleanup(sidecar.Close)
 	x.client = rt.Must(net.Dial("tcp", sidecar.Listener.Addr().String()))
@@ -98,7 +98,7 @@ func TestOnlyTheServerEndsAWriteBeforeItsReply(t *testing.T) {
 	rt.Must(io.ReadAll(x.body))
 	rt.Must(io.ReadAll(x.expectStatus(504).Body))
 	x.client.Close()
-	x.stopKey()
+	x.endMoveTime()
 	x.expectKept()
 	x.server.SetReadDeadline(time.Now().Add(short))
 	if _, err := x.server.Read(make([]byte, 1)); !os.IsTimeout(err) {
@@ -111,7 +111,6 @@ func TestOnlyTheServerEndsAWriteBeforeItsReply(t *testing.T) {
 func TestAWriteKeepsItsKeyUntilTheEndOfItsReply(t *testing.T) {
 	for _, hasDeparted := range []bool{false, true} {
 		x := startWrite(t, wholeRequest, never, never)
-		x.stopKey()
 		if hasDeparted {
 			x.client.Close()
 		}
@@ -136,7 +135,7 @@ func TestAnUnfinishedUploadIsHalfClosed(t *testing.T) {
 			x.expectKept()
 		}
 		stalled := startWrite(t, request, never, short)
-		stalled.stopKey()
+		stalled.endMoveTime()
 		expectHalfClose(stalled)
 		stalled.server.Close()
 		stalled.expectRelease(0)
@@ -155,7 +154,7 @@ func TestAReplyThatNobodyReadsCannotHoldUpAMove(t *testing.T) {
 	go io.Copy(x.server, io.MultiReader(strings.NewReader(endlessReply), rand.Reader))
 	response := x.expectStatus(200)
 	x.expectKept()
-	x.stopKey()
+	x.endMoveTime()
 	x.expectRelease(1)
 	if _, err := io.Copy(io.Discard, response.Body); err == nil {
 		t.Error("the reply seems complete")
@@ -167,4 +166,45 @@ func TestAnEndlessReplyDoesNotOutliveItsClientForEver(t *testing.T) {
 	io.WriteString(x.server, endlessReply)
 	x.client.Close()
 	x.expectRelease(1)
+}
+
+func TestAReplyThatBeginsLateGetsAMoment(t *testing.T) {
+	x := startWrite(t, wholeRequest, never, never)
+	rt.Must(io.ReadAll(x.body))
+	x.endMoveTime()
+	io.WriteString(x.server, wholeReply)
+	rt.Must(io.ReadAll(x.expectStatus(200).Body))
+	x.expectRelease(0)
+}
+
+// The race detector checks this test.
+func TestATimeoutMayCrossAnInformationalReply(t *testing.T) {
+	x := startWrite(t, wholeRequest, short, never)
+	go io.Copy(io.Discard, x.client)
+	rt.Until(t, "the request is abandoned", func() bool {
+		io.WriteString(x.server, strings.Repeat("HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n", 100))
+		return x.Abandoned.Load() == 1
+	})
+}
+
+func TestAClosedReadCountsUntilTheServerAnswersOrTimesOut(t *testing.T) {
+	port := rt.Must(net.Listen("tcp", "127.0.0.1:0"))
+	defer port.Close()
+	for _, timeout := range []time.Duration{never, time.Second} {
+		var abandoned atomic.Int64
+		conn := rt.Must(NewReadTransport(timeout, 1, &abandoned).DialContext(t.Context(), "tcp", port.Addr().String()))
+		server := rt.Must(port.Accept())
+		defer server.Close()
+		io.WriteString(conn, "request")
+		conn.Close()
+		rt.Must(io.ReadAll(server))
+		if timeout == never {
+			time.Sleep(short)
+			if abandoned.Load() != 1 {
+				t.Error("the request is not counted")
+			}
+			io.WriteString(server, wholeReply)
+		}
+		rt.Until(t, "the request has ended", func() bool { return abandoned.Load() == 0 })
+	}
 }

@@ -99,6 +99,13 @@ func (p *HeaderPolicy) Rewrite(r *httputil.ProxyRequest, scheme, host string) {
 			delete(header, name)
 		}
 	}
+	// With these headers, net/http would repeat a POST that may have been executed. It looks only for the canonical names.
+	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
+		if values := header[name]; values != nil {
+			delete(header, name)
+			header[strings.ToLower(name)] = values
+		}
+	}
 	// Another protocol could carry requests that the proxy has not checked.
 	isWebSocket := r.In.Method == http.MethodGet && strings.EqualFold(header.Get("Upgrade"), "websocket")
 	if !isWebSocket {

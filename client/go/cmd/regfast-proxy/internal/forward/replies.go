@@ -52,7 +52,7 @@ func replyToError(w http.ResponseWriter, r *http.Request, err error) {
 		Reply(w, http.StatusRequestTimeout, "the client has stalled, or has closed its connection")
 		return
 	case IsLocalShortage(err):
-		telemetry.WarnOnce("requests get 503, because no local port or descriptor is free; lower -max-connections", "error", err)
+		telemetry.WarnAtOnset("requests get 503, because no local port or descriptor is free; lower -max-connections", "error", err)
 		w.Header().Set("Connection", "close")
 		ReplyRetry(w, "the proxy cannot open another connection")
 		return

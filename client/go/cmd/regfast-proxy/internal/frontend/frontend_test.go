@@ -142,7 +142,7 @@ func TestRequestsBeyondTheLimitGet503(t *testing.T) {
 		}
 	}
 	stream.Close()
-	rt.Until(t, "the stream ends", func() bool { return len(p.openRequests) == 0 })
+	rt.Until(t, "the stream ends", func() bool { return p.openRequests.Load() == 0 })
 	p.expect(200, p.send(head("/", "")))
 }
 

@@ -26,10 +26,12 @@ const maxHeaderFields = 100
 
 // A Handler admits and checks the requests of visitors. The next handler gets a request's key from [keys.Of].
 type Handler struct {
-	config *Config
-	next   http.Handler
-	// openRequests has an element for each admitted request.
-	openRequests chan struct{}
+	// Abandoned counts the requests that have ended here, but that still occupy the server. They count toward the limit.
+	Abandoned atomic.Int64
+
+	config       *Config
+	next         http.Handler
+	openRequests atomic.Int64
 	bodyBudget   *semaphore.Weighted
 	isDraining   atomic.Bool
 	delays       *prometheus.HistogramVec
@@ -38,17 +40,16 @@ type Handler struct {
 // NewHandler also adds the metrics of requests. The handler works only behind [Config.Serve].
 func NewHandler(c *Config, metrics telemetry.Metrics, next http.Handler) *Handler {
 	h := &Handler{
-		config:       c,
-		next:         next,
-		openRequests: make(chan struct{}, c.Limits.Requests),
-		bodyBudget:   semaphore.NewWeighted(bodiesInBudget * c.BodyBuffer),
+		config:     c,
+		next:       next,
+		bodyBudget: semaphore.NewWeighted(bodiesInBudget * c.BodyBuffer),
 	}
 	h.delays = metrics.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "response_seconds",
 		Help: "Time until the reply to a request began, by its HTTP status.",
 	}, []string{"code"})
-	metrics.Gauge("open_requests", "Requests, streams and WebSockets in progress.", func() int { return len(h.openRequests) })
-	metrics.Gauge("max_requests", "The limit on open requests, beyond which they get 503.", func() int { return cap(h.openRequests) })
+	metrics.Gauge("open_requests", "Requests, streams and WebSockets in progress.", func() int { return int(h.openRequests.Load()) })
+	metrics.Gauge("max_requests", "The limit on open requests, beyond which they get 503.", func() int { return c.Limits.Requests })
 	return h
 }
 
@@ -70,15 +71,17 @@ func (h *Handler) ServeHTTP(original http.ResponseWriter, r *http.Request) {
 	if r.ContentLength != 0 {
 		_ = w.control.SetReadDeadline(time.Now().Add(h.config.Timeout))
 	}
-	select {
-	case h.openRequests <- struct{}{}:
-		defer func() { <-h.openRequests }()
-		KeepConnection(r, func() { h.check(w, r) })
-	default:
-		telemetry.WarnOnce("requests get 503, because the limit on open requests is reached; see -max-connections", "limit", cap(h.openRequests))
+	open := h.openRequests.Add(1)
+	abandoned := h.Abandoned.Load()
+	if limit := h.config.Limits.Requests; int(open+abandoned) > limit {
+		h.openRequests.Add(-1)
+		telemetry.WarnAtOnset("requests get 503, because the limit on open requests is reached; see -max-connections", "limit", limit)
 		w.closesConnection = true
 		forward.ReplyRetry(w, "too many requests are open")
+		return
 	}
+	defer h.openRequests.Add(-1)
+	KeepConnection(r, func() { h.check(w, r) })
 }
 
 func (h *Handler) check(w *responseWriter, r *http.Request) {
@@ -101,7 +104,7 @@ func (h *Handler) passWithBody(w *responseWriter, r *http.Request) {
 	defer buffer.release()
 	err := buffer.fill(r, source)
 	if err == errBuffersFull {
-		telemetry.WarnOnce("the buffers for bodies are full, so further bodies are streamed or get 503; see -body-buffer")
+		telemetry.WarnAtOnset("the buffers for bodies are full, so further bodies are streamed or get 503; see -body-buffer")
 	}
 	needsKeyFromBody := source.Kind == keys.JSON || source.Kind == keys.Chat && !source.IsOptional
 	switch {
@@ -133,7 +136,7 @@ func (h *Handler) passUpload(w *responseWriter, r *http.Request, beginning *body
 	defer body.Close()
 	r.Body = body
 	h.pass(w, r, beginning.data)
-	if !body.isComplete.Load() && r.ProtoMajor == 1 {
+	if !body.isComplete.Load() {
 		w.linger()
 	}
 }

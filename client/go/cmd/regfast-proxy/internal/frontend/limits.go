@@ -13,10 +13,10 @@ import (
 const maxSpare = 1024
 
 // Limits divides the descriptors of the process. Each request can take two: one for its client, and one for the
-// next hop. Each of these four uses gets Spare more:
+// next hop. Each of these uses gets Spare more:
 //
 //   - accepted connections without a visitor's request, among them those of the handover;
-//   - the two pools of idle connections to the next hop;
+//   - each of the two pools of idle connections to the next hop;
 //   - all the rest, such as outgoing transfers, hooks, checks and the status port.
 type Limits struct {
 	Requests int

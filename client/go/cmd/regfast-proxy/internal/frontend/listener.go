@@ -62,7 +62,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	evicted := l.add(c)
 	if evicted != nil {
 		evicted.Close()
-		telemetry.WarnOnce("idle connections are closed, because the limit is reached; see -max-connections",
+		telemetry.WarnAtOnset("idle connections are closed, because the limit is reached; see -max-connections",
 			"addr", l.Addr(), "limit", l.limits.Requests)
 	}
 	return c, nil
@@ -90,7 +90,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	evicted := c.countHeaderBytes(n)
 	if evicted != nil {
 		evicted.Close()
-		telemetry.WarnOnce("connections are closed, because too many are sending large headers", "limit", maxLargeHeaders)
+		telemetry.WarnAtOnset("connections are closed, because too many are sending large headers", "limit", maxLargeHeaders)
 	}
 	return n, err
 }

@@ -71,7 +71,7 @@ func (c *Config) Shutdown(abort context.Context, server *http.Server) {
 	ctx, cancel := context.WithTimeout(abort, c.Grace)
 	defer cancel()
 	if err := server.Shutdown(ctx); err != nil {
-		slog.Warn("closing the requests that are still in progress", "grace", c.Grace)
+		slog.Warn("stopping although requests are still in progress; see -grace", "grace", c.Grace)
 	}
 }
 

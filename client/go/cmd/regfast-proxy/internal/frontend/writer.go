@@ -101,7 +101,7 @@ func (w *responseWriter) stopTimer() {
 	}
 }
 
-// linger lets a client read an early reply to its upload. Closing a connection with unread data resets it.
+// linger lets a client read an early reply to its upload. Closing a connection or a stream with unread data resets it.
 func (w *responseWriter) linger() {
 	if w.isHijacked {
 		return

@@ -14,11 +14,9 @@ import (
 type admission struct {
 	key   string
 	inner regfast.Admission
-	// keyServed ends when the key has to move, or the admission is released.
-	keyServed context.Context
-	// stopFollowing keeps the end of keyServed from being recorded.
-	stopFollowing func() bool
-	isReleased    bool
+	// ctx ends when the key has to move, or the admission is released.
+	ctx        context.Context
+	isReleased bool
 }
 
 // admissions has those of the holds and of the requests that may write, and knows which ones delay a move.
@@ -41,19 +39,19 @@ func (s *admissions) acquire(ctx context.Context, key string) (*admission, error
 	s.mu.Lock()
 	s.count++
 	s.mu.Unlock()
-	lasting, cancel := context.WithCancel(context.Background())
+	admissionCtx, cancel := context.WithCancel(context.Background())
 	detach := context.AfterFunc(ctx, cancel)
 	a := &admission{key: key}
 	var err error
 	// The context of a stream ends as soon as its key is stopped.
 	const isStream = true
-	a.keyServed, a.inner, err = s.member.AcquireContext(lasting, key, isStream)
-	a.stopFollowing = context.AfterFunc(a.keyServed, func() { s.noteStop(a) })
-	isDetached := detach()
-	if err != nil || !isDetached {
+	a.ctx, a.inner, err = s.member.AcquireContext(admissionCtx, key, isStream)
+	isClientWaiting := detach()
+	if err != nil || !isClientWaiting {
 		s.release(a)
 		return nil, regfast.ErrMisdirected
 	}
+	context.AfterFunc(a.ctx, func() { s.noteStop(a) })
 	return a, nil
 }
 
@@ -66,8 +64,7 @@ func (s *admissions) noteStop(a *admission) {
 }
 
 func (s *admissions) release(a *admission) {
-	a.stopFollowing()
-	a.inner.Release()
+	defer a.inner.Release()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.isReleased = true

@@ -67,10 +67,7 @@ func (m *member) problem() string {
 func (m *member) stuckKeys() keyNames {
 	ctx, cancel := context.WithTimeout(m.ctx, time.Second)
 	defer cancel()
-	isMoveUndone := func(key string) bool {
-		ownership, _ := m.registration.Ownership(ctx, key)
-		return ownership.Mine && ownership.ID == m.Service.ID
-	}
+	isMoveUndone := func(key string) bool { return m.isMoveUndone(ctx, key) }
 	limit := m.Service.HandoverTimeout
 	stuck := slices.DeleteFunc(m.admissions.status(limit).overdueKeys, isMoveUndone)
 	if key, isOverdue := m.hooks.OverdueKey(limit); isOverdue {

@@ -81,7 +81,7 @@ func (h *holds) join(key string) (bool, error) {
 	if current == nil && len(h.byKey) >= maxHolds {
 		return false, errTooManyKeys
 	}
-	if current == nil || current.keyServed.Err() != nil {
+	if current == nil || current.ctx.Err() != nil {
 		return false, nil
 	}
 	current.requests++
@@ -145,7 +145,7 @@ func (h *holds) adopt(ctx context.Context, key string) {
 	h.mu.Lock()
 	current := h.byKey[key]
 	h.mu.Unlock()
-	if current != nil && current.keyServed.Err() == nil {
+	if current != nil && current.ctx.Err() == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.PollInterval)

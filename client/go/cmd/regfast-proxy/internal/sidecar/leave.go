@@ -3,7 +3,8 @@
 package sidecar
 
 // This file stops a member. Other members open the keys that it has not handed over as soon as it deregisters.
-// So it deregisters only when its server has finished with all keys, or has ended.
+// So it deregisters only when its server has finished with all keys, or has ended. The exception is a successor
+// with the same id, which replaces the member in the list, and then waits for only one handover timeout of silence.
 
 import (
 	"cmp"
@@ -30,8 +31,7 @@ func (m *member) leave() error {
 	defer cancel()
 	handoverErr := m.registration.HandOver(ctx)
 	err := errors.Join(m.awaitAdmissions(ctx), handoverErr)
-	// A successor with this member's id waits for only one handover timeout.
-	grace := min(m.Grace, m.Service.HandoverTimeout/2)
+	grace := m.graceAfterFailure()
 	if err == nil {
 		grace = m.Grace
 		err = m.deregister(ctx)
@@ -52,22 +52,44 @@ func (m *member) leave() error {
 	return m.stopServer(grace)
 }
 
+// graceAfterFailure ends the server before a successor opens the keys that it still has.
+func (m *member) graceAfterFailure() time.Duration {
+	if m.hasSuccessor() {
+		return 0
+	}
+	return min(m.Grace, m.Service.HandoverTimeout/2)
+}
+
+func (m *member) hasSuccessor() bool {
+	snapshot := m.watch.Snapshot()
+	if snapshot == nil {
+		return false
+	}
+	listed := snapshot.Member(m.Service.ID)
+	return listed != nil && listed.Addr != m.registration.Addr()
+}
+
 // stopLimit is the least time that a request, a loaded key or a hook gets before a stop gives up on it.
 func (m *member) stopLimit() time.Duration { return 2 * m.Service.HandoverTimeout }
 
 // awaitAdmissions waits until the server has finished with the keys that nobody has taken. The last member of
 // a group has stopped its keys only now.
 func (m *member) awaitAdmissions(ctx context.Context) error {
-	var status admissionStatus
+	// lastAloneAt stays zero if the successor has been waiting since before the end of the handover.
+	var lastAloneAt time.Time
 	wait.Until(ctx, func() bool {
-		status = m.admissions.status(m.stopLimit())
-		return len(status.overdueKeys) == status.count
+		if !m.hasSuccessor() {
+			lastAloneAt = time.Now()
+		}
+		status := m.admissions.status(m.stopLimit())
+		return len(status.overdueKeys) == status.count || time.Since(lastAloneAt) > m.Service.HandoverTimeout/2
 	})
-	if status.count == 0 {
+	remaining := m.admissions.status(0).overdueKeys
+	if len(remaining) == 0 {
 		return nil
 	}
 	return fmt.Errorf("the server has not unloaded %v, or has not answered their requests; their last changes may be lost",
-		nameKeys(status.overdueKeys))
+		nameKeys(remaining))
 }
 
 // deregister also waits until the server has deleted the keys that have moved.
@@ -77,7 +99,10 @@ func (m *member) deregister(ctx context.Context) error {
 	for {
 		select {
 		case err := <-result:
-			return err
+			if err != nil {
+				return fmt.Errorf("the handover has ended, but no registry has confirmed that the member has left: %w", err)
+			}
+			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(wait.PollInterval):

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httputil"
+	"time"
 
 	"regfast"
 	"regfast/cmd/regfast-proxy/internal/backend"
@@ -16,6 +17,7 @@ import (
 	"regfast/cmd/regfast-proxy/internal/frontend"
 	"regfast/cmd/regfast-proxy/internal/keys"
 	"regfast/cmd/regfast-proxy/internal/telemetry"
+	"regfast/cmd/regfast-proxy/internal/wait"
 )
 
 const (
@@ -23,17 +25,14 @@ const (
 	keyHeader    = "Regfast-Proxy-Key"
 )
 
-// newHandler exempts the messages of the handover from the limits for visitors. The library bounds those messages.
-func (s *sidecar) newHandler(metrics telemetry.Metrics) http.Handler {
-	visitors := frontend.NewHandler(s.Config.Config, metrics, http.HandlerFunc(s.serveVisitor))
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		current := s.current.Load()
-		if current != nil && r.Method == http.MethodPost && r.URL.EscapedPath() == handoverPath {
-			frontend.KeepConnection(r, func() { current.middleware.ServeHTTP(w, r) })
-			return
-		}
-		visitors.ServeHTTP(w, r)
-	})
+// ServeHTTP exempts the messages of the handover from the limits for visitors. The library bounds those messages.
+func (s *sidecar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	current := s.current.Load()
+	if current != nil && r.Method == http.MethodPost && r.URL.EscapedPath() == handoverPath {
+		frontend.KeepConnection(r, func() { current.middleware.ServeHTTP(w, r) })
+		return
+	}
+	s.visitors.ServeHTTP(w, r)
 }
 
 func (s *sidecar) serveVisitor(w http.ResponseWriter, r *http.Request) {
@@ -50,7 +49,7 @@ func (s *sidecar) serveVisitor(w http.ResponseWriter, r *http.Request) {
 	leaveHold, err := m.enterHold(r.Context(), key)
 	switch {
 	case err == errTooManyKeys:
-		telemetry.WarnOnce("requests for further keys get 503; add members", "held_keys", maxHolds)
+		telemetry.WarnAtOnset("requests for further keys get 503; add members", "held_keys", maxHolds)
 		forward.ReplyRetry(w, err.Error())
 	case err != nil:
 		forward.Refuse(w)
@@ -78,14 +77,41 @@ func (m *member) serveWrite(w http.ResponseWriter, r *http.Request, key string, 
 		return
 	}
 	m.registration.Served(key, 1)
-	m.writeForwarder.Serve(a.keyServed, w, r, func() {
+	moveCtx, endMoveTime := context.WithCancel(context.Background())
+	defer endMoveTime()
+	stopFollowing := context.AfterFunc(a.ctx, func() {
+		m.awaitMoveTimeout(moveCtx, key)
+		endMoveTime()
+	})
+	m.writeForwarder.Serve(moveCtx, w, r, func() {
+		stopFollowing()
 		m.admissions.release(a)
 		leaveHold()
 	})
 }
 
-func (s *sidecar) createForwarders() {
-	transport := forward.NewTransport(s.Timeout, s.Limits.Spare)
+// awaitMoveTimeout returns when a stopped key has not been served for the handover timeout, or ctx has ended.
+// If the move is undone, the time starts again with the next move.
+func (m *member) awaitMoveTimeout(ctx context.Context, key string) {
+	limit := m.Service.HandoverTimeout
+	stoppedAt := time.Now()
+	for time.Since(stoppedAt) < limit && ctx.Err() == nil {
+		wait.Sleep(ctx, limit/20)
+		if m.isMoveUndone(ctx, key) {
+			stoppedAt = time.Now()
+		}
+	}
+}
+
+// isMoveUndone reports whether this member serves and owns a key again.
+func (m *member) isMoveUndone(ctx context.Context, key string) bool {
+	ownership, _ := m.registration.Ownership(ctx, key)
+	return ownership.Mine && ownership.ID == m.Service.ID
+}
+
+func (s *sidecar) createHandlers(common *frontend.Config, metrics telemetry.Metrics) {
+	s.visitors = frontend.NewHandler(common, metrics, http.HandlerFunc(s.serveVisitor))
+	transport := backend.NewReadTransport(s.Timeout, s.Limits.Spare, &s.visitors.Abandoned)
 	// A dial can outlive its request, so the limit on requests alone would not bound the connections.
 	transport.MaxConnsPerHost = s.Limits.Requests
 	proxy := forward.NewReverseProxy(transport, s.rewrite, s.inspect)

@@ -62,6 +62,7 @@ type sidecar struct {
 	signalsForServer chan os.Signal
 
 	httpServer     *http.Server
+	visitors       *frontend.Handler
 	forwarder      http.Handler
 	writeForwarder *backend.WriteForwarder
 
@@ -84,9 +85,9 @@ func Run(c *Config, client *regfast.Client, watch *regfast.Watch, metrics teleme
 			signal.Notify(s.signalsForServer, number)
 		}
 	}
-	s.createForwarders()
+	s.createHandlers(c.Config, metrics)
 	s.addMetrics(metrics)
-	s.httpServer, err = c.Serve(s.newHandler(metrics))
+	s.httpServer, err = c.Serve(s)
 	if err != nil {
 		return err
 	}
@@ -127,6 +128,8 @@ func (s *sidecar) addMetrics(m telemetry.Metrics) {
 	heldKeys := ofMember(s, func(m *member) int { return m.holds.count() })
 	hasProblem := ofMember(s, func(m *member) bool { return m.problem() != "" })
 	stats := ofMember(s, func(m *member) regfast.HandoverStats { return m.registration.HandoverStats() })
+	abandoned := func() int { return int(s.visitors.Abandoned.Load() + s.writeForwarder.Abandoned.Load()) }
+	m.Gauge("abandoned_requests", "Requests that the server has not answered, and whose clients no longer wait.", abandoned)
 	m.Gauge("held_keys", "Keys that the server may have loaded, in the modes move and delay.", heldKeys)
 	m.Gauge("stuck_keys", "Keys that have to move and cannot. It is at least 1 while transfers fail.", ofMember(s, (*member).countStuckKeys))
 	m.Flag("handover_problem", "Whether the handover reports a problem, which regfast doctor names.", hasProblem)

@@ -8,20 +8,46 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"regfast"
 	"regfast/cmd/regfast-proxy/internal/forward"
 	"regfast/cmd/regfast-proxy/internal/frontend"
+	"regfast/cmd/regfast-proxy/internal/telemetry"
 	rt "regfast/internal/registrytest"
 )
 
+func startSidecar(t *testing.T, handler http.HandlerFunc) *sidecar {
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	c := &Config{Config: &frontend.Config{}, Port: server.Listener.Addr().(*net.TCPAddr).Port}
+	s := &sidecar{Config: c}
+	s.createHandlers(c.Config, telemetry.NewMetrics())
+	return s
+}
+
+func TestAPostIsSentOnceDespiteAnIdempotencyKey(t *testing.T) {
+	var calls atomic.Int32
+	s := startSidecar(t, func(_ http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Idempotency-Key") == "a" {
+			calls.Add(1)
+			panic(http.ErrAbortHandler)
+		}
+	})
+	request := httptest.NewRequest("POST", "/", nil)
+	// net/http repeats a request only on a connection that has been used before.
+	s.forwarder.ServeHTTP(httptest.NewRecorder(), request)
+	request.Header.Set("Idempotency-Key", "a")
+	s.forwarder.ServeHTTP(httptest.NewRecorder(), request)
+	if calls.Load() != 1 {
+		t.Errorf("the server has got %d calls", calls.Load())
+	}
+}
+
 func TestARefusalByTheServerIsNotRepeated(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { forward.Refuse(w) }))
-	defer server.Close()
-	s := &sidecar{Config: &Config{Config: &frontend.Config{}, Port: server.Listener.Addr().(*net.TCPAddr).Port}}
-	s.createForwarders()
+	s := startSidecar(t, func(w http.ResponseWriter, _ *http.Request) { forward.Refuse(w) })
 	reply := httptest.NewRecorder()
 	s.forwarder.ServeHTTP(reply, httptest.NewRequest("POST", "/", nil))
 	if reply.Code != 421 || reply.Header().Get(forward.MisdirectedHeader) != "" {

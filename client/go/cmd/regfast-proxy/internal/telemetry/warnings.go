@@ -18,7 +18,7 @@ const (
 var (
 	// limiters has a *rate.Sometimes for each message of WarnRarely.
 	limiters sync.Map
-	// lastCalls has a time.Time for each message of WarnOnce.
+	// lastCalls has a time.Time for each message of WarnAtOnset.
 	lastCalls sync.Map
 )
 
@@ -28,8 +28,8 @@ func WarnRarely(message string, args ...any) {
 	limiter.(*rate.Sometimes).Do(func() { slog.Warn(message, args...) })
 }
 
-// WarnOnce logs a constant message when a condition begins. The condition ends after a minute without a call.
-func WarnOnce(message string, args ...any) {
+// WarnAtOnset logs a constant message when a condition begins. The condition ends after a minute without a call.
+func WarnAtOnset(message string, args ...any) {
 	lastCall, wasCalled := lastCalls.Swap(message, time.Now())
 	if !wasCalled || time.Since(lastCall.(time.Time)) > quietPeriod {
 		slog.Warn(message, args...)
