@@ -11,6 +11,8 @@ endforeach()
 install(FILES ${sources} counter.py test_counter.py hub.js DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples
         COMPONENT development)
 install(DIRECTORY hocuspocus DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples COMPONENT development)
+install(FILES rooms/Dockerfile rooms/kubernetes.yaml rooms/server.go
+        DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples/rooms COMPONENT development)
 install(FILES shard/shard.lua shard/shard.py DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples/shard
         COMPONENT development)
 install(FILES postgres/carts.py postgres/stored_map.py postgres/test_stored_map.py

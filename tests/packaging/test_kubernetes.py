@@ -7,7 +7,10 @@ dnsmasq stands in for CoreDNS, and the image web for that of the guide's example
 
 import json
 import os
+import platform
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 import textwrap
@@ -109,6 +112,15 @@ class Node:
         __tracebackhide__ = True
         return self.sandbox.run(*f"{KUBECTL} {words}".split(), **options).stdout
 
+    def pods(self, app):
+        return set(self.kubectl(f"get pods -l app={app} -o jsonpath={{.items[*].metadata.name}}").split())
+
+    def await_rollout(self, app, replicas=3):
+        """Returns the pods of a Deployment when its old pods have ended."""
+        self.kubectl(f"rollout status --timeout=5m deployment/{app}")
+        eventually(lambda: len(self.pods(app)) == replicas)
+        return self.pods(app)
+
     def start(self, words):
         self.cluster.start(*words.split(), host=self.sandbox)
 
@@ -192,6 +204,10 @@ class Operator:
     def guide_command(self, text):
         [command] = [line for line in self.guide.splitlines() if text in line]
         return self.shell(command)
+
+    def update_credentials(self):
+        for command in "kubectl replace", "rollout restart", "rollout status statefulset/regfast":
+            self.guide_command(command)
 
     def ask(self, *arguments, code=None):
         ip = self.node.kubectl("get pod regfast-0 -o jsonpath={.status.podIP}", code=code)
@@ -295,6 +311,25 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
     assert re.findall(r"\tcache-\d", owners()) == re.findall(r"\tcache-\d", before)
 
 
+def start_writes(node, service):
+    """Returns a client that has written each key once, and continues until its standard input is closed."""
+    command = sys.executable, "-B", Path(__file__).with_name("writes.py"), "test-token", service
+    client = node.cluster.start(*command, name="writes", host=node.sandbox, stdin=subprocess.PIPE)
+    client.wait_for("key-999 ", seconds=180)
+    return client
+
+
+def serving_pods(client):
+    """The pod of each write so far."""
+    return re.findall(r"(\S+) \d+\n", client.output())
+
+
+def assert_each_write_counts(client):
+    client.popen.stdin.close()
+    assert client.wait(180) == 0, client.log()
+    print(f"{len(serving_pods(client))} writes, of which none failed or was lost")
+
+
 def deploy_workers(node, operator):
     """Follows "Run the worker in Kubernetes" in docs/guides/state.md."""
     go("build", "-o", node.cluster.dir / "worker/worker", "./examples/worker", env={"CGO_ENABLED": 0})
@@ -303,8 +338,7 @@ def deploy_workers(node, operator):
     )
     node.import_image("worker:1")
     operator.shell("regfast secure token cluster workers register:workers read:workers")
-    for command in "kubectl replace", "rollout restart", "rollout status statefulset/regfast":
-        operator.guide_command(command)
+    operator.update_credentials()
     node.kubectl(
         "create secret generic workers --from-file=cluster/ca.pem --from-file=token=cluster/workers.token "
         "--from-literal=handover-secret=the-secret-of-the-workers"
@@ -313,10 +347,7 @@ def deploy_workers(node, operator):
     node.kubectl("apply -f -", input=manifest.replace("WORKER_IMAGE", "localhost/worker:1"))
 
 
-def test_a_rollout_of_the_worker_loses_no_write_and_one_with_a_wrong_secret_stalls(cluster, sandbox, node, operator):
-    def pods():
-        return set(node.kubectl("get pods -l app=workers -o jsonpath={.items[*].metadata.name}").split())
-
+def test_a_rollout_of_the_worker_loses_no_write_and_one_with_a_wrong_secret_stalls(node, operator):
     def ready_pods():
         return set(
             node.kubectl(
@@ -325,44 +356,58 @@ def test_a_rollout_of_the_worker_loses_no_write_and_one_with_a_wrong_secret_stal
             ).split()
         )
 
-    def await_rollout():
-        node.kubectl("rollout status --timeout=5m deployment/workers")
-        eventually(lambda: len(pods()) == 3)
-        return pods()
-
-    def serving_pods():
-        """The pod of each write so far."""
-        return re.findall(r"(\S+) \d+\n", client.output())
-
     operator.shell(operator.guide_blocks("sh")[0])
     deploy_workers(node, operator)
-    first = await_rollout()
-    client = cluster.start(
-        sys.executable,
-        "-B",
-        Path(__file__).with_name("writes.py"),
-        "test-token",
-        name="writes",
-        host=sandbox,
-        stdin=subprocess.PIPE,
-    )
-    client.wait_for("key-999 ", seconds=180)
+    first = node.await_rollout("workers")
+    client = start_writes(node, "workers")
 
     node.kubectl("rollout restart deployment/workers")
-    second = await_rollout()
+    second = node.await_rollout("workers")
     assert client.running(), client.log()
-    assert not first & second and set(serving_pods()) == first | second
+    assert not first & second and set(serving_pods(client)) == first | second
 
-    writes_before = len(serving_pods())
+    writes_before = len(serving_pods(client))
     node.kubectl("set env deployment/workers HANDOVER_SECRET=not-the-secret-of-the-workers")
     eventually(lambda: "does not accept this member's secret" in operator.ask("members", "workers").stdout)
     node.kubectl("rollout status --timeout=1m deployment/workers", code=1)  # outlasts every time limit of the handover
-    assert len(pods()) == 4 and ready_pods() == second
-    assert set(serving_pods()[writes_before:]) == second
+    assert len(node.pods("workers")) == 4 and ready_pods() == second
+    assert set(serving_pods(client)[writes_before:]) == second
     assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
 
     node.kubectl("rollout undo deployment/workers")
-    assert await_rollout() == second
-    client.popen.stdin.close()
-    assert client.wait(180) == 0, client.log()
-    print(f"{len(serving_pods())} writes, of which none failed or was lost")
+    assert node.await_rollout("workers") == second
+    assert_each_write_counts(client)
+
+
+def deploy_rooms(node, operator, packages):
+    """Runs the commands of "Shard an existing server" in the guide, with Podman in place of Docker."""
+    section = operator.guide.split("## Shard an existing server")[1].split("\n## ")[0]
+    prepare, apply = section.split("```")[1::2]
+    [image_file] = packages(f"regfast-proxy-*-{platform.machine()}-image.tar")
+    proxy_image = node.sandbox.podman("load", "-i", image_file).split()[-1]
+    rooms_image = "localhost/rooms:1"
+    variables = f"PROXY_IMAGE={proxy_image} ROOMS_IMAGE={rooms_image}\n"
+    shutil.copytree(TOP / "client/examples/rooms", node.cluster.dir / "rooms")
+    operator.shell(variables + prepare.replace("docker", shlex.join(node.sandbox.podman_command)))
+    node.import_image(proxy_image)
+    node.import_image(rooms_image)
+    operator.update_credentials()
+    operator.shell(variables + apply)
+
+
+def test_a_rollout_of_sidecars_and_routers_loses_no_write(node, operator, packages):
+    need("go")
+    operator.shell(operator.guide_blocks("sh")[0])
+    deploy_rooms(node, operator, packages)
+    first = node.await_rollout("rooms")
+    first_routers = node.await_rollout("rooms-router", replicas=2)
+    client = start_writes(node, "rooms")
+
+    node.kubectl("rollout restart deployment/rooms deployment/rooms-router")
+    second = node.await_rollout("rooms")
+    second_routers = node.await_rollout("rooms-router", replicas=2)
+    assert_each_write_counts(client)
+    assert not first & second and not first_routers & second_routers
+    assert set(serving_pods(client)) == first | second
+    assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
+    eventually(lambda: node.kubectl("get pdb rooms rooms-router -o jsonpath={..disruptionsAllowed}") == "1 1")

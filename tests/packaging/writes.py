@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""usage: writes.py API_TOKEN
+"""usage: writes.py API_TOKEN SERVICE
 
-Counts keys at the ready pods of the Service `workers`, and prints each reply as "KEY POD COUNT". It ends with an error if a
+Counts keys at the ready pods of a Service, and prints each reply as "KEY POD COUNT". It ends with an error if a
 request fails, or if a count is not the next one. Most keys get a request only at the start and after the end of standard input.
 """
 
@@ -16,7 +16,7 @@ import sys
 
 KEYS = [f"key-{number}" for number in range(1000)]
 ACTIVE_KEYS = KEYS[:100]
-SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?labelSelector=kubernetes.io/service-name=workers"
+SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?labelSelector=kubernetes.io/service-name="
 
 counts = collections.Counter()
 api = http.client.HTTPSConnection("127.0.0.1", context=ssl._create_unverified_context())
@@ -24,7 +24,7 @@ api = http.client.HTTPSConnection("127.0.0.1", context=ssl._create_unverified_co
 
 def choose_pod():
     """Stands in for kube-proxy."""
-    api.request("GET", SLICES, headers={"Authorization": f"Bearer {sys.argv[1]}"})
+    api.request("GET", SLICES + sys.argv[2], headers={"Authorization": f"Bearer {sys.argv[1]}"})
     endpoints = [endpoint for item in json.load(api.getresponse())["items"] for endpoint in item["endpoints"] or ()]
     return random.choice([endpoint["addresses"][0] for endpoint in endpoints if endpoint["conditions"]["ready"]])
 

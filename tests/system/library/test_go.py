@@ -39,7 +39,7 @@ def test_with_the_race_detector(build, module, selection):
 
 @pytest.mark.extended
 def test_format_and_vet():
-    assert run("gofmt", "-l", MODULE).stdout == ""
+    assert run("gofmt", "-l", MODULE, TOP / "client/examples").stdout == ""
     go("vet", f"{MODULE_PATH}/...", cwd=BENCH)
 
 
