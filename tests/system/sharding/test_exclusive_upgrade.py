@@ -1,13 +1,19 @@
 # SPDX-License-Identifier: MIT
 """The upgrade from release 0.3.0, the downgrade to it, and a member of 0.2.0 that joins by mistake."""
 
+import collections
+import contextlib
+import random
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from counters import ACTIVE_KEYS, GROUP, LANGUAGES, Counters, assert_each_write_counts, language_id, stats, status
 from harness import Build, run, until
 from harness.go import go
 from harness.java import counters_program
+from harness.proxy import NOTES, Proxies, build_proxy
 from harness.releases import release_tree
 from harness.upgrade import Registries, undisturbed_services
 
@@ -101,9 +107,72 @@ def test_a_member_of_0_2_gets_no_state(new_group, commands, tmp_path, language):
     assert_each_write_counts(counters.finish())
 
 
+class Rooms:
+    """Three sidecars in the mode carry and two routers, each of either release, and a client that checks each reply."""
+
+    KEYS = [f"room-{number}" for number in range(200)]
+
+    def __init__(self, cluster, registries, program):
+        secure = registries.secure
+        self._group = Proxies(cluster, program, registries.all, "-ca", secure.ca, "-token-file", secure.token_file())
+        self._secret_file = cluster.dir / "rooms.secret"
+        self._secret_file.write_text("the secret of the sidecars\n")
+        self._sidecars = {name: self._start_sidecar(name) for name in "abc"}
+        self._routers = [self._group.router().await_ready() for _ in range(2)]
+        # The client holds this lock during each request, so that it has none at a router that is out of service.
+        self._routers_lock = threading.Lock()
+        self._writes = collections.Counter()
+
+    def _start_sidecar(self, name):
+        options = "-mode", "carry", "-secret-file", self._secret_file
+        return self._group.sidecar(name, *options, server=NOTES).await_ready()
+
+    def restart_sidecars(self, program):
+        self._group.program = program
+        for name, sidecar in self._sidecars.items():
+            sidecar.stop()
+            self._sidecars[name] = self._start_sidecar(name)
+
+    def restart_routers(self, program):
+        self._group.program = program
+        for router in list(self._routers):
+            with self._routers_lock:
+                self._routers.remove(router)
+            router.stop()
+            self._routers.append(self._group.router().await_ready())
+
+    def _write(self, key):
+        with self._routers_lock:
+            reply = random.choice(self._routers).request("POST", f"/notes?room={key}", "x")
+        self._writes[key] += 1
+        assert reply == (200, "x" * self._writes[key]), f"write {self._writes[key]} of {key}"
+
+    @contextlib.contextmanager
+    def under_load(self):
+        """Most keys get a write only before and after the block."""
+
+        def write_active_keys():
+            while not has_ended.wait(0.01):
+                self._write(random.choice(self.KEYS[:50]))
+
+        for key in self.KEYS:
+            self._write(key)
+        has_ended = threading.Event()
+        with ThreadPoolExecutor() as pool:
+            client = pool.submit(write_active_keys)
+            try:
+                yield
+            finally:
+                has_ended.set()
+                client.result()
+        for key in self.KEYS:
+            self._write(key)
+        print(f"{self._writes.total()} writes through routers, of which none failed or was lost")
+
+
 @pytest.mark.both_backends
-def test_secured_registries_and_members_follow_the_manual(cluster, commands, tmp_path):
-    """The steps are those of docs/compatibility.md."""
+def test_secured_registries_members_and_proxies_follow_the_manual(cluster, commands, tmp_path, tmp_path_factory):
+    """The steps are those of docs/compatibility.md and docs/operations/upgrade-applications.md."""
 
     def replace_registries(build, probes_hosts=False):
         cluster.probes_hosts = probes_hosts
@@ -125,9 +194,13 @@ def test_secured_registries_and_members_follow_the_manual(cluster, commands, tmp
 
     old_build = Build(release_tree("0.3.0", "bin/registry", "bin/regfast") / "build/release")
     old = {language: old_command(language, tmp_path) for language in LANGUAGES}
+    old_proxy = tmp_path / "old-proxy"
+    go("build", "-o", old_proxy, cwd=release_tree("0.3.0") / "client/go/cmd/regfast-proxy")
+    new_proxy = build_proxy(tmp_path_factory.getbasetemp())
     registries = Registries(cluster, cluster.secure(), old_build)
     counters = Counters(cluster, old, registries.all, languages=LANGUAGES, **registries.secure.variables())
-    with undisturbed_services(cluster, registries) as await_services:
+    rooms = Rooms(cluster, registries, old_proxy)
+    with undisturbed_services(cluster, registries) as await_services, rooms.under_load():
         members = counters.start(*LANGUAGES)
         counters.await_rest(*members)
         registries.all[0].regfast("weight", GROUP, "go", 2 * counters.listing(members[0])["weight"])
@@ -139,9 +212,13 @@ def test_secured_registries_and_members_follow_the_manual(cluster, commands, tmp
 
         replace_registries(cluster.build)
         restart_members(commands)
+        rooms.restart_sidecars(new_proxy)
+        rooms.restart_routers(new_proxy)
         if not cluster.lease_store:  # etcd excludes this option
             replace_registries(cluster.build, probes_hosts=True)
 
+        rooms.restart_sidecars(old_proxy)
+        rooms.restart_routers(old_proxy)
         restart_members(old, REFUSE_VERSION_1=1)
         replace_registries(old_build)
         requests = counters.finish()
