@@ -194,10 +194,12 @@ func (o *options) checkCommon() error {
 func (o *options) completeSidecar() error {
 	c := &o.sidecar
 	c.Config = &o.Config
-	_, port, err := net.SplitHostPort(c.Service.Addr)
+	addrHost, port, err := net.SplitHostPort(c.Service.Addr)
 	if err != nil {
 		return fmt.Errorf("-addr %q: expected the sidecar's own HOST:PORT, such as :8201", c.Service.Addr)
 	}
+	// A manifest may put brackets around an address of either family, but the registries accept them only for IPv6.
+	c.Service.Addr = net.JoinHostPort(addrHost, port)
 	c.Listen = cmp.Or(c.Listen, c.Service.Addr)
 	if err := o.checkSidecar(); err != nil {
 		return err

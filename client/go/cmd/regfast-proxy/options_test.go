@@ -43,3 +43,12 @@ func TestWrongOptionsAreNamed(t *testing.T) {
 		t.Errorf("without a command: %v", err)
 	}
 }
+
+func TestBracketsFitTheFamilyOfTheAddress(t *testing.T) {
+	for given, registered := range map[string]string{"[10.0.0.1]:1": "10.0.0.1:1", "[::1]:1": "[::1]:1", ":1": ":1"} {
+		o, err := parseOptions("sidecar", strings.Fields("-group rooms -key query=room -port 2 -addr "+given+" -- server"))
+		if err != nil || o.sidecar.Service.Addr != registered {
+			t.Errorf("%s: %v", given, err)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -57,6 +58,8 @@ type Hooks struct {
 
 	// listCost is the cost of the last list, in calls.
 	listCost atomic.Int64
+	// hasStoredState says that the server has returned a state that Install had given it.
+	hasStoredState atomic.Bool
 	// pendingChange is nil unless Install or Drop is waiting for the server. They are never concurrent.
 	pendingChange atomic.Pointer[change]
 }
@@ -252,7 +255,32 @@ func (h *Hooks) confirmRemoved(keys map[string]bool) error {
 
 // Install waits for the server without a time limit.
 func (h *Hooks) Install(key string, state []byte) error {
-	return h.changeState(http.MethodPut, key, state)
+	err := h.changeState(http.MethodPut, key, state)
+	if err != nil || h.hasStoredState.Load() || isBlank(state) {
+		return err
+	}
+	return h.confirmStored(key)
+}
+
+// confirmStored catches a hook that answers 204 although its framework has given it no body. It cannot compare
+// the bytes, because a server may encode the same state differently.
+func (h *Hooks) confirmStored(key string) error {
+	stored, err := h.getState(key)
+	if err == errNotFound {
+		return h.confirmRemoved(map[string]bool{key: true})
+	}
+	if err == nil && isBlank(stored) {
+		err = errors.New("the state is empty after its PUT; that hook must read a body of the type application/octet-stream")
+	}
+	if err != nil {
+		return h.fail(http.MethodGet, stateOf(key), err)
+	}
+	h.hasStoredState.Store(true)
+	return nil
+}
+
+func isBlank(state []byte) bool {
+	return slices.Contains([]string{"", "null", "{}"}, string(bytes.TrimSpace(state)))
 }
 
 // Drop panics with a [HookError] if it fails. The library then lets the keys wait, and calls it again.

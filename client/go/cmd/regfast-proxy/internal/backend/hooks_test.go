@@ -95,6 +95,22 @@ func TestAKeyWithoutStateMustHaveLeftTheList(t *testing.T) {
 	}
 }
 
+func TestAStateThatWasStoredAsEmptyIsNotInstalled(t *testing.T) {
+	for stored, isFailure := range map[string]bool{"": true, "null\n": true, "{}": true, `{"items":1}`: false} {
+		h := startHooks(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut {
+				w.WriteHeader(http.StatusNoContent)
+				return
+			}
+			io.WriteString(w, stored)
+		})
+		rt.Check(h.Install("empty", []byte("{}")))
+		if err := h.Install("a", []byte(`{"items": 1}`)); (err != nil) != isFailure {
+			t.Errorf("%q: %v", stored, err)
+		}
+	}
+}
+
 func TestOnlyHooksThatReadAreAbandoned(t *testing.T) {
 	blocked, unblock := context.WithCancel(t.Context())
 	defer unblock()
