@@ -22,7 +22,7 @@ counts = regfast.Map(encode=lambda count: b"%d" % count, decode=int)
 
 
 def conflict(keys, reason):
-    logging.warning("%.2g%% of the counts may be too low", 100 * keys.share)
+    logging.warning("some counts may be too low, because another member has served their keys too")
 
 
 def key_of(scope):
