@@ -93,7 +93,7 @@ def test_it_builds_for_other_systems(system, architecture):
 @pytest.mark.full
 def test_the_benchmarks_run(build):
     assert (
-        go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 11
+        go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 13
     )
 
 
