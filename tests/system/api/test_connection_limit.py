@@ -2,6 +2,7 @@
 """One address cannot keep the others out, however it holds its connections. Nor can clients without a token."""
 
 import contextlib
+import json
 import os
 import resource
 import select
@@ -252,8 +253,17 @@ def test_the_lease_of_an_evicted_holder_lasts_another_ttl(cluster):
     with contextlib.ExitStack() as stack:
         assert connect(stack, registry, OTHER, LIVE).next() == "200"
     until(lambda: not any(map(is_held, holders.values())))
-    registry.await_state("web", "silent", "failed")
-    assert registry.alive("web") == {"evicted"}
+    # Each new connection could find the limit reached, if the registry has not yet seen the close of the previous one.
+    with contextlib.ExitStack() as stack:
+        monitor = connect(stack, registry, OTHER, b"")
+
+        def state(name):
+            monitor.send(request(target=b"/v1/groups/web/members/" + name))
+            assert monitor.next() == "200"
+            return json.loads(monitor.body)["state"]
+
+        until(lambda: state(b"silent") == "failed")
+        assert state(b"evicted") == "alive"
 
 
 @pytest.mark.realtime
