@@ -375,9 +375,9 @@ class Cluster:
         """Starts a real etcd cluster, waits until it serves, and returns an Etcd."""
         return Etcd(self, count, options, **settings)
 
-    def reserve_port(self, ip="127.0.0.1", reuse=socket.SO_REUSEADDR):
+    def reserve_port(self, ip="127.0.0.1", reuse=socket.SO_REUSEADDR, host=None):
         """A TCP port for a server that starts later, or twice. The kernel gives it to no other test."""
-        reservation = self.enter(socket.socket())
+        reservation = self.enter(host.socket() if host else socket.socket())
         reservation.setsockopt(socket.SOL_SOCKET, reuse, 1)
         reservation.bind((ip, 0))
         return reservation.getsockname()[1]

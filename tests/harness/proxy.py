@@ -84,7 +84,7 @@ class Proxies:
             "127.0.0.1:0",
             *options,
         )
-        self.ports = functools.cache(lambda name: (cluster.reserve_port(), cluster.reserve_port()))
+        self.ports = functools.cache(lambda name, host: [cluster.reserve_port(host=host) for _ in range(2)])
 
     def _start(self, command, *options, name, host=None):
         return self.cluster.start(
@@ -96,7 +96,7 @@ class Proxies:
 
     def sidecar(self, name, *options, server=NEVER_LISTENS, host=None):
         """The command `server` gets its port as the last argument."""
-        port, server_port = self.ports(name)
+        port, server_port = self.ports(name, host)
         sidecar = self._start(
             "sidecar",
             "-id",
