@@ -375,11 +375,14 @@ class Cluster:
         """Starts a real etcd cluster, waits until it serves, and returns an Etcd."""
         return Etcd(self, count, options, **settings)
 
-    def reserve_port(self, ip="127.0.0.1", reuse=socket.SO_REUSEADDR, host=None):
-        """A TCP port for a server that starts later, or twice. The kernel gives it to no other test."""
+    def reserve_port(self, reuse=socket.SO_REUSEADDR, host=None):
+        """A TCP port for a server that starts later, or twice. The kernel gives it to no other test.
+
+        It is reserved on every IPv4 address, because many servers listen on all of them.
+        """
         reservation = self.enter(host.socket() if host else socket.socket())
         reservation.setsockopt(socket.SOL_SOCKET, reuse, 1)
-        reservation.bind((ip, 0))
+        reservation.bind(("", 0))
         return reservation.getsockname()[1]
 
     def full_pipe(self):

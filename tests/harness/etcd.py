@@ -37,7 +37,7 @@ class Node:
     def __init__(self, etcd, name, host):
         self.etcd, self.name, self.host, self.process = etcd, name, host, None
         self.ip = host.ip if host else etcd.cluster.ip
-        self.port, peer_port = (2379, 2380) if host else (etcd.cluster.reserve_port(self.ip) for _ in range(2))
+        self.port, peer_port = (2379, 2380) if host else (etcd.cluster.reserve_port() for _ in range(2))
         self.url = f"{'https' if etcd.tls else 'http'}://{self.ip}:{self.port}"
         self.peer_url = f"http://{self.ip}:{peer_port}"
         self.dir = etcd.dir / name

@@ -56,3 +56,23 @@ def test_the_port_of_a_stopped_registry_stays_reserved_and_refuses_connections(c
         other.bind((registry.ip, registry.port))
     until(lambda: "Connection refused" in registry.regfast("ping", code=4).stderr)
     assert registry.again().request("GET", "/livez").status == 200
+
+
+def test_a_server_can_listen_on_all_addresses_with_a_reserved_port(cluster):
+    host = cluster.host()
+    host.run("sysctl", "net.ipv4.ip_local_port_range=40000 40099")
+
+    def listen(ip, port):
+        server = cluster.enter(host.socket())
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        server.bind((ip, port))
+        server.listen()
+
+    # Other tests take free ports on their own addresses, before and after the reservations.
+    for _ in range(40):
+        listen("127.0.0.2", 0)
+    ports = [cluster.reserve_port(host=host) for _ in range(20)]
+    for _ in range(40):
+        listen("127.0.0.3", 0)
+    for port in ports:
+        listen("", port)

@@ -29,7 +29,7 @@ def ip(number):
 
 
 def start_knot(cluster):
-    port = cluster.reserve_port(cluster.ip)
+    port = cluster.reserve_port()
     records = [f"{key}.web A {ip(number % 10)}" for number, key in enumerate(KEYS)]
     records += [f"{group} A {ip(number)}" for group, size in SIZES.items() for number in range(size)]
     (cluster.dir / "regfast.zone").write_text(

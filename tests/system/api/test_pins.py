@@ -90,7 +90,7 @@ def test_the_exclusive_handover_moves_the_state_with_a_pin_and_a_weight(cluster)
         return name and response.status == 200 and response.text.split()
 
     registry = cluster.registry("-allow-leases")
-    addrs = {name: f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}" for name in "ab"}
+    addrs = {name: f"{cluster.ip}:{cluster.reserve_port()}" for name in "ab"}
     for name, addr in addrs.items():
         cluster.start(
             cluster.build.dir / "examples/counter",

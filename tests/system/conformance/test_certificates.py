@@ -23,7 +23,7 @@ def test_a_certificate_and_its_ca_are_rotated_under_load(start, cluster):
     served, trusted = Volume(cluster, **Certificate(cluster, "first", old_ca).files), Volume(cluster, ca=old_ca.pem)
     registries = cluster.registries(3, *OPTIONS, *served.options)
     env = {"REGFAST_CA": trusted / "ca", "REGFAST_REGISTRIES": ",".join(registry.addr for registry in registries)}
-    port = cluster.reserve_port(cluster.ip)
+    port = cluster.reserve_port()
     addr = f"{cluster.ip}:{port}"
     member = "-lease", "-group", "web", "-addr", addr, "-ttl", "10s"
     services = [

@@ -58,7 +58,7 @@ class Group:
         self.cluster, self.program, self.placement = cluster, program, placement
         self.env = {"HANDOVER_SECRET": SECRET, "LIMIT": limit} | env
         self.registry = cluster.registry("-allow-leases", "-placement", placement)
-        self.addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+        self.addr = f"{cluster.ip}:{cluster.reserve_port()}"
         self.peer = Peer(cluster, self.registry)
         self.answered = 0
 

@@ -51,7 +51,7 @@ class Group:
         self.registry = cluster.registry("-allow-leases")
 
     def new_addr(self):
-        return f"{self.cluster.ip}:{self.cluster.reserve_port(self.cluster.ip)}"
+        return f"{self.cluster.ip}:{self.cluster.reserve_port()}"
 
     def start(self, **env):
         return self.cluster.start(*self.command, self.registry.addr, GROUP, name="member", kind=Driver, env=env)

@@ -88,7 +88,7 @@ def test_one_name_with_several_addresses(cluster):
 def test_the_grpc_proxy_is_named(cluster):
     """etcd 3.4.23 and 3.7.5: it drops progress requests, so nothing shows that a watch is current.
     https://github.com/etcd-io/etcd/issues/19710"""
-    etcd, addr = cluster.etcd(), f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+    etcd, addr = cluster.etcd(), f"{cluster.ip}:{cluster.reserve_port()}"
     cluster.start(
         etcd.program,
         "grpc-proxy",

@@ -29,7 +29,7 @@ def start(cluster, registry):
     """start(ID, VARIABLE=...) returns a member of tests/system/sharding/counters.py once it is in the ring."""
 
     def start_member(name, **env):
-        port = cluster.reserve_port(cluster.ip)
+        port = cluster.reserve_port()
         member = cluster.start(
             *counters_program(),
             name,
@@ -249,7 +249,7 @@ def test_a_token_without_the_grant_to_read_is_reported(cluster):
     member = cluster.start(
         *counters_program(),
         "a",
-        f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}",
+        f"{cluster.ip}:{cluster.reserve_port()}",
         registry.addr,
         env={"HANDOVER_SECRET": SECRET, "REGFAST_CA": secure.ca, "REGFAST_TOKEN_FILE": secure.token_file("member")},
     )
@@ -304,7 +304,7 @@ def test_a_member_with_a_token_needs_a_secret(cluster, tmp_path):
         "the secret is empty",
         *counters_program(),
         "a",
-        f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}",
+        f"{cluster.ip}:{cluster.reserve_port()}",
         cluster.ip,
         env={"REGFAST_TOKEN_FILE": tmp_path / "token"},
     )

@@ -24,7 +24,7 @@ class Member:
             [],
             threading.Event(),
         )
-        self.port = cluster.reserve_port(cluster.ip)
+        self.port = cluster.reserve_port()
         self.addr = f"{cluster.ip}:{self.port}"
         defaults = {
             "pack": self.pack,

@@ -45,7 +45,7 @@ def test_the_counter_of_the_python_guide_keeps_its_counts(regfast, cluster):
             cluster.dir / "counter.py",
             name,
             cluster.ip,
-            cluster.reserve_port(cluster.ip),
+            cluster.reserve_port(),
             env={"HANDOVER_SECRET": "a secret of the tests"},
         )
         registry.await_state("counters", name, "alive")
@@ -69,7 +69,7 @@ def test_the_middleware_refuses_the_keys_of_others_with_and_without_a_registry(r
     registry = cluster.registry("-allow-leases")
     registry.write("PUT", "/v1/groups/web/members/other", {"addr": "other:1", "ttl": 3600})
     watch = cluster.enter(regfast.watch("web", registries=registry.addr, timeout=TIMEOUT_S))
-    port = cluster.reserve_port(cluster.ip)
+    port = cluster.reserve_port()
     cluster.start(
         sys.executable,
         "owned.py",
@@ -127,9 +127,7 @@ def test_the_middleware_with_zones_spreading_websockets_and_no_copy(regfast, clu
     assert first_message("a3", "key", type="websocket") == "websocket.close"
     assert first_message("a3", "key", type="websocket", extensions={"websocket.http.response": {}}) == 421
     assert first_message("a3", "key", type="lifespan") == first_message("a3", None) == "served"
-    empty = cluster.enter(
-        regfast.watch("web", registries=f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}", timeout=0)
-    )
+    empty = cluster.enter(regfast.watch("web", registries=f"{cluster.ip}:{cluster.reserve_port()}", timeout=0))
     assert first_message("a1", "key", watch=empty) == 503
     with pytest.raises(ValueError, match="expected 'zone'"):
         first_message("a1", "key", "zones")
@@ -173,7 +171,7 @@ def test_a_rolling_restart_fails_no_request(regfast, cluster, server):
     # A new registry would wait for 30 s before it confirms that a group is empty.
     registry.write("PUT", "/v1/groups/web/members/spare", {"addr": "spare:1", "weight": 0, "ttl": 3600})
     watch = cluster.enter(regfast.watch("web", registries=registry.addr, timeout=TIMEOUT_S))
-    ports = {name: cluster.reserve_port(cluster.ip) for name in ("web-1", "web-2")}
+    ports = {name: cluster.reserve_port() for name in ("web-1", "web-2")}
     served, ended = collections.Counter(), threading.Event()
 
     def start(name):

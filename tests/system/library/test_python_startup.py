@@ -14,7 +14,7 @@ pytestmark = pytest.mark.unsanitized
 
 @pytest.fixture
 def closed_addr(cluster):
-    return f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+    return f"{cluster.ip}:{cluster.reserve_port()}"
 
 
 @pytest.fixture

@@ -364,7 +364,7 @@ def test_exhausted_descriptors(cluster):
 @pytest.mark.parametrize("running, has_member", [(0, False), (3, False), (1, True)])
 def test_a_replacement_whose_seeds_are_all_lost(cluster, running, has_member):
     others = cluster.registries(running, *FAST)
-    lost = ",".join(f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}" for _ in range(3))
+    lost = ",".join(f"{cluster.ip}:{cluster.reserve_port()}" for _ in range(3))
     new = cluster.registry(*FAST, "-allow-leases", "-registries", lost)
     if has_member:
         cluster.start(

@@ -343,7 +343,7 @@ def test_a_secure_registry_refuses_the_key_queries_of_a_key_holder(cluster):
     [old] = stored("a.keys")
     write_keyring(Path("a.keys"), [old, OTHER])
     reload(a)
-    rpc = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+    rpc = f"{cluster.ip}:{cluster.reserve_port()}"
     cluster.serf(
         "agent", "-keyring-file", write_keyring(Path("agent.keys"), [old]), "-join", a.gossip, "-rpc-addr", rpc
     )

@@ -48,7 +48,7 @@ class TestServices:
     def start_up(self, cluster):
         self.cluster = cluster
         self.registry = self.cluster.registry("-allow-leases")
-        self.port = cluster.reserve_port("", socket.SO_REUSEPORT)  # it refuses until the service listens
+        self.port = cluster.reserve_port(reuse=socket.SO_REUSEPORT)  # it refuses until the service listens
         self.url = f"http://:{self.port}/health"
         yield
         assert self.registry.running()

@@ -21,7 +21,7 @@ class Service:
     def __init__(self, cluster):
         self.cluster, self.dir, self.registry = cluster, cluster.dir, cluster.registry()
         self.registry.service("web", "other", "10.0.0.2:80")
-        self.port = cluster.reserve_port(cluster.ip)
+        self.port = cluster.reserve_port()
         self.addr = f"{cluster.ip}:{self.port}"
 
     def start(self, program, *options, before=(), **more):

@@ -72,7 +72,7 @@ class Counters:
     def launch(self, name, language=None, host=None, **env):
         """Starts a member, which gets the attributes `id`, `addr` and `host`."""
         host = host or (self.cluster.host() if self.has_hosts else None)
-        addr = f"{host.ip}:8080" if host else f"{self.cluster.ip}:{self.cluster.reserve_port(self.cluster.ip)}"
+        addr = f"{host.ip}:8080" if host else f"{self.cluster.ip}:{self.cluster.reserve_port()}"
         command = self.commands[language or next(self.languages)]
         member = self.cluster.start(*command, name, addr, self.seeds, name=name, host=host, env=self.env | env)
         member.id, member.addr, member.host = name, addr, host

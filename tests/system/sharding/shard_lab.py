@@ -44,7 +44,7 @@ class Store:
     def __init__(self, cluster, host=None):
         need("redis-server", "redis-cli")
         self.cluster, self.host = cluster, host
-        self.ip, self.port = (host.ip, 6379) if host else (cluster.ip, cluster.reserve_port(cluster.ip))
+        self.ip, self.port = (host.ip, 6379) if host else (cluster.ip, cluster.reserve_port())
         self.addr = f"{self.ip}:{self.port}"
         self.start()
         self.load()

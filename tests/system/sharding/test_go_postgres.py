@@ -258,7 +258,7 @@ def test_the_commands_of_the_guide(cluster, programs, language):
     registry, database = cluster.registry("-allow-leases"), Postgres(cluster)
     members = {}
     for name, member_language in ("c1", "go"), ("c2", language):
-        addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+        addr = f"{cluster.ip}:{cluster.reserve_port()}"
         command = member_command(programs, member_language, name, addr, registry.addr)
         members[name] = cluster.start(*command, env=database.env)
         registry.await_state("carts", name, "alive")

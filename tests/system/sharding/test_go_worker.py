@@ -32,7 +32,7 @@ def program(tmp_path_factory):
 @pytest.fixture
 def start(cluster, program):
     def start(name, *registries):
-        addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+        addr = f"{cluster.ip}:{cluster.reserve_port()}"
         worker = cluster.start(
             program,
             name,
@@ -134,7 +134,7 @@ def test_a_refused_post_is_repeated_with_its_body(cluster, start):
 def test_it_passes_its_probe_with_the_arguments_and_variables_of_the_manifest(cluster, program):
     secure = cluster.secure()
     secure.add("workers", "register:workers", "read:workers")
-    registry, port = cluster.registry(*secure.options), cluster.reserve_port(cluster.ip)
+    registry, port = cluster.registry(*secure.options), cluster.reserve_port()
     values = {
         "$(POD_NAME)": "w1",
         "$(POD_IP)": cluster.ip,
@@ -153,7 +153,7 @@ def test_it_passes_its_probe_with_the_arguments_and_variables_of_the_manifest(cl
     until(lambda: get(worker, probe[1])[0] == 200, "the probe passes")
     assert until(lambda: get(worker, "alice")[0] == 200)
 
-    addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+    addr = f"{cluster.ip}:{cluster.reserve_port()}"
     canary = cluster.start(program, "w2", addr, registry.addr, env=env | {"HANDOVER_SECRET": SECRET.upper()})
     canary.addr = addr
     canary.wait_for("denied: w1")

@@ -74,7 +74,7 @@ class Workers:
         self.members = []
 
     def start(self, name, **env):
-        addr = f"{self.cluster.ip}:{self.cluster.reserve_port(self.cluster.ip)}"
+        addr = f"{self.cluster.ip}:{self.cluster.reserve_port()}"
         member = self.cluster.start(*next(self.programs), name, addr, self.registry.addr, name=name, env=self.env | env)
         member.id, member.addr, member.killed_at = name, addr, math.inf
         self.members.append(member)
