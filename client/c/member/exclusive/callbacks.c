@@ -140,12 +140,12 @@ void rf_exclusive_clear(void *context, struct rf_cleanup *cleanup)
     const double share = rf_set_share(cleanup->keys.ranges);
     if (cleanup->reason == RF_RESET_CONFLICT) {
         rf_log(&exclusive->log, RF_LOG_WARN,
-               "keys_in_conflict reason=conflict share=%.4f message='keys may lack writes, because "
+               "keys_in_conflict reason=conflict share=%.3g message='keys may lack writes, because "
                "another member may have served them too'",
                share);
     } else if (cleanup->reason != RF_RESET_NONE) {
         rf_log(&exclusive->log, cleanup->reason == RF_RESET_NEW_GROUP ? RF_LOG_INFO : RF_LOG_WARN,
-               "keys_reset reason=%s share=%.4f message='keys start without their state'",
+               "keys_reset reason=%s share=%.3g message='keys start without their state'",
                rf_reset_reason_name(cleanup->reason), share);
     }
     struct task *task = rf_calloc_waiting(sizeof(*task));

@@ -83,7 +83,7 @@ struct move {
 static void log_move(struct rf_exclusive *exclusive, enum rf_log_level level,
                      const struct move *move)
 {
-    rf_log(&exclusive->log, level, "%s member=%s addr=%s share=%.4f message=\"%s\"",
+    rf_log(&exclusive->log, level, "%s member=%s addr=%s share=%.3g message=\"%s\"",
            name_of(move->event), RF_QUOTED(move->peer.name.id), RF_QUOTED(move->peer.addr),
            move->share, rf_keys_event_text(move->event));
 }
@@ -119,7 +119,7 @@ static void log_event(void *context, enum rf_keys_event event, const struct rf_l
 {
     struct rf_exclusive *exclusive = context;
     if (peer == NULL) {
-        rf_log(&exclusive->log, RF_LOG_WARN, "%s share=%.4f message=\"%s\"", name_of(event),
+        rf_log(&exclusive->log, RF_LOG_WARN, "%s share=%.3g message=\"%s\"", name_of(event),
                rf_set_share(keys), rf_keys_event_text(event));
         return;
     }
