@@ -476,7 +476,7 @@ def test_state_under_a_foreign_key_is_reported_and_fails_the_stop(group):
     fill(first, {key: "misplaced"})
     first.wait_for(f"does not hold.* key={key}")
     first.terminate()
-    assert first.wait() == 1 and f'the state of 1 keys ["{key}"]' in first.log()
+    assert first.wait() == 1 and f'the state of 1 key ["{key}"]' in first.log()
 
 
 @pytest.mark.realtime
@@ -525,7 +525,7 @@ def test_a_sidecar_neither_serves_nor_deletes_the_keys_that_its_server_starts_wi
     until(lambda: "exited with the status 1" in sidecar.status())
     fill(sidecar, {"k": "1"})
     (group.cluster.dir / "healthy").touch()
-    until(lambda: "already has 1 keys" in sidecar.status())
+    until(lambda: "already has 1 key [" in sidecar.status())
     assert ask_server(sidecar)["notes"] == {"k": "1"} and sidecar.request("GET", "/?room=k")[0] == 421
     unload(sidecar, "k")
     group.registry.await_state("rooms", "a", "alive")

@@ -46,6 +46,9 @@ func (n *keyNames) add(key string) {
 }
 
 func (n keyNames) String() string {
+	if n.count == 1 {
+		return fmt.Sprintf("1 key %q", n.names)
+	}
 	if n.count > maxNamedKeys {
 		return fmt.Sprintf("%d keys, among them %q", n.count, n.names)
 	}
