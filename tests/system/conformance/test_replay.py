@@ -24,7 +24,7 @@ def replay(program, **options):
     return subprocess.run(program, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **options)
 
 
-@pytest.mark.parametrize("seeds", [10, pytest.param(190, marks=pytest.mark.full)])
+@pytest.mark.parametrize("seeds", [10, pytest.param(190, marks=[pytest.mark.full, pytest.mark.timeout(3 * 3600)])])
 def test_all_decisions_are_those_of_go(program, seeds, tmp_path):
     """The recording is piped, because 190 seeds give over 10 000 histories and several gigabytes."""
     simulator = tmp_path / "simulator"

@@ -69,7 +69,7 @@ def test_fuzz(package, target):
     )
 
 
-@pytest.mark.parametrize("seeds", [10, pytest.param(500, marks=pytest.mark.full)])
+@pytest.mark.parametrize("seeds", [10, pytest.param(500, marks=pytest.mark.serial)])
 def test_histories_of_the_exclusive_handover(seeds):
     go("test", "-vet=off", "-count=1", "-run=Simulation", "./internal/exclusive", f"-seeds={seeds}")
 
