@@ -8,6 +8,7 @@ import resource
 import select
 import socket
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import lists
 import pytest
@@ -302,14 +303,22 @@ def test_no_lease_expires_while_connections_without_a_token_fill_every_port(clus
             )
             clients[address, number].send(data)
 
-    try:
-        end = time.monotonic() + 2 * ttl
+    def renew_until(end):
+        """Has its own thread, because filling all ports can take longer than the TTL on a busy host."""
         while time.monotonic() < end:
-            for target in targets:
-                fill(*target)
-            time.sleep(0.5)
+            time.sleep(ttl / 6)
             with contextlib.suppress(OSError):
                 put(registries[0], "unheld", ttl)
+
+    try:
+        end = time.monotonic() + 2 * ttl
+        with ThreadPoolExecutor(1) as pool:
+            renewals = pool.submit(renew_until, end)
+            while time.monotonic() < end:
+                for target in targets:
+                    fill(*target)
+                time.sleep(0.5)
+        renewals.result()
     finally:
         for client in clients.values():
             client.close()
