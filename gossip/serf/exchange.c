@@ -206,7 +206,10 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
     }
     struct rf_error err = {0};
     if (exchange.is_name_check && (code == 0 || code == -ECONNRESET)) {
-        code = rf_error_set(&err, -ECONNRESET, "the node there has another name, label or key");
+        /* The right node also closes the stream without an ack if its port is full. */
+        code = rf_error_set(&err, -ECONNRESET,
+                            "the node there has another name, label or key, or too many "
+                            "connections");
     } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL &&
                is_own_state(serf, reply)) {
         code = rf_error_set(&err, -ELOOP, "the address is this node's own");

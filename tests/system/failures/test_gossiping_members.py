@@ -207,7 +207,7 @@ def test_clusters_merge(cluster, path):
     else:
         until(lambda: "another name" in ours.log() or "staging" in ours.members("web"), "it has dialed the address")
     if path in ("reconnect", "push-pull"):
-        ours.wait_for(rf"warn address_reused address={cluster.ip}:7946 ")
+        ours.wait_for(rf"warn address_reused address={cluster.ip}:7946 .*another name.*too many connections")
     assert "staging" not in ours.members("web")
     assert set(theirs.members("web")) == {"staging"} and theirs.alive() == {theirs.id}
 
