@@ -44,6 +44,7 @@ def test_a_missing_pkg_config_is_named(tmp_path):
     assert "pkgconf" in missing_packages(configure(TOP, tmp_path, env={"PKG_CONFIG": "/bin/false"}, code=1))
 
 
+@pytest.mark.extended
 def test_fetch_content_builds_only_the_library_and_leaves_the_parent_alone(build, tmp_path):
     def settings():
         cache = (binary / "CMakeCache.txt").read_text()
@@ -81,6 +82,7 @@ def test_fetch_content_builds_only_the_library_and_leaves_the_parent_alone(build
     assert installed == {"libregfast.so.0", f"libregfast.so.{version}"}
 
 
+@pytest.mark.extended
 def test_pip_builds_the_library_into_the_package(cluster, tmp_path):
     venv = tmp_path / "venv"
     env = only_modules(tmp_path, LIBRARY_MODULES) | {"PYTHONPATH": None, "CMAKE_BUILD_PARALLEL_LEVEL": 2}

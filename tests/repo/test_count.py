@@ -233,6 +233,7 @@ func TestPanic(t *testing.T) { go panic("broken"); select {} }
 """
 
 
+@pytest.mark.extended
 @pytest.mark.unsanitized  # once is enough
 @pytest.mark.parametrize("tests", ["Late", "Race", "Late|Race", "Late|Wrong", "Late|Silent", "Late|Panic"])
 def test_go_tests_run_again_only_after_timeouts(report, tmp_path, tests):
