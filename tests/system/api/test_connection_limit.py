@@ -303,22 +303,22 @@ def test_no_lease_expires_while_connections_without_a_token_fill_every_port(clus
             )
             clients[address, number].send(data)
 
-    def renew_until(end):
-        """Has its own thread, because filling all ports can take longer than the TTL on a busy host."""
+    def flood():
+        """Has its own thread, because one pass over all ports can take longer than the TTL on a busy host."""
+        end = time.monotonic() + 2 * ttl
         while time.monotonic() < end:
-            time.sleep(ttl / 6)
-            with contextlib.suppress(OSError):
-                put(registries[0], "unheld", ttl)
+            for target in targets:
+                fill(*target)
+            time.sleep(0.5)
 
     try:
-        end = time.monotonic() + 2 * ttl
         with ThreadPoolExecutor(1) as pool:
-            renewals = pool.submit(renew_until, end)
-            while time.monotonic() < end:
-                for target in targets:
-                    fill(*target)
-                time.sleep(0.5)
-        renewals.result()
+            flooding = pool.submit(flood)
+            while not flooding.done():
+                time.sleep(ttl / 6)
+                with contextlib.suppress(OSError):
+                    put(registries[0], "unheld", ttl)
+        flooding.result()
     finally:
         for client in clients.values():
             client.close()
