@@ -71,8 +71,8 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
  *
  * Threads: one at a time patches or frees the versions of a ring; any may read them meanwhile.
  * Errors: -EAGAIN the ring must be rebuilt, and `err` is not set: more than an eighth of its
- * points change, its placement is haproxy, its spare memory is used up, or rf_ring_can_patch is
- * false. Otherwise as for rf_ring_build. `ret_slots` may have been written.
+ * points or more than 262144 change, its placement is haproxy, its spare memory is used up, or
+ * rf_ring_can_patch is false. Otherwise as for rf_ring_build. `ret_slots` may have been written.
  * Cost: O(points added and removed), plus copying 8 bytes per slot and 12 per layer.
  */
 RF_NODISCARD int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots,

@@ -21,6 +21,9 @@ enum {
     /* If more than 1/8 of the old or new points change, almost every line changes, and a rebuild
      * is faster. */
     CHANGED_SHARE_MAX = 8,
+    /* A registry patches on the thread that publishes all groups, but rebuilds a large ring on
+     * another one. So a patch is kept short, however large the ring is. */
+    CHANGED_POINTS_MAX = 256 * 1024,
     /* Prefetch distances in points: for a line, and for the members of its points. */
     LINES_AHEAD = 12,
     MEMBERS_AHEAD = 4,
@@ -192,7 +195,7 @@ static int patch_lines(struct rf_ring *ring, const struct rf_ring *old,
     };
     const size_t count = patch.removed.count + patch.added.count;
     if (!rf_ring_can_patch(old) || count > old->points_count / CHANGED_SHARE_MAX ||
-        count > ring->points_count / CHANGED_SHARE_MAX ||
+        count > ring->points_count / CHANGED_SHARE_MAX || count > CHANGED_POINTS_MAX ||
         (count > 0 && rf_ring_takes_nearest(ring->placement))) { /* other points would move */
         return -EAGAIN;
     }

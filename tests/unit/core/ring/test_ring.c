@@ -370,6 +370,27 @@ static void ring_refuses_what_is_out_of_range(void **state)
     free(members);
 }
 
+/* Both changes are less than an eighth of the ring. */
+static void a_patch_changes_a_bounded_number_of_points(void **state)
+{
+    (void)state;
+    enum { MEMBERS = 48 };
+    static const uint16_t removed[] = {0, 1, 2, 3, 4};
+    static char ids[MEMBERS][16];
+    struct rf_ring_member members[MEMBERS];
+    for (size_t i = 0; i < MEMBERS; i++) {
+        (void)snprintf(ids[i], sizeof(ids[i]), "m%zu", i);
+        members[i] = (struct rf_ring_member){.id = ids[i], .replicas = RF_REPLICAS_MAX};
+    }
+    struct rf_ring *ring = NULL;
+    struct rf_ring *next = NULL;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, MEMBERS, &ring, NULL), 0);
+    assert_int_equal(rf_ring_patch(ring, removed, 5, NULL, 0, NULL, &next, NULL), -EAGAIN);
+    assert_int_equal(rf_ring_patch(ring, removed, 4, NULL, 0, NULL, &next, NULL), 0);
+    rf_ring_free(ring);
+    rf_ring_free(next);
+}
+
 static void ring_refuses_one_id_twice(void **state)
 {
     (void)state;
@@ -432,6 +453,7 @@ int main(void)
         cmocka_unit_test(ring_stays_small_and_right_as_it_grows_and_shrinks),
         cmocka_unit_test(a_patch_shares_the_lines_and_leaves_older_versions_as_they_were),
         cmocka_unit_test(ring_refuses_what_is_out_of_range),
+        cmocka_unit_test(a_patch_changes_a_bounded_number_of_points),
         cmocka_unit_test(ring_refuses_one_id_twice),
         cmocka_unit_test(owners_cost_far_less_than_the_ring_whatever_the_weights),
     };
