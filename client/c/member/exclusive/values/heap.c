@@ -13,12 +13,13 @@ void rf_wait_for_memory(void)
 
 void *rf_realloc_waiting(void *memory, size_t size)
 {
-    void *moved = realloc(memory, size);
-    while (moved == NULL) {
+    for (;;) {
+        void *moved = realloc(memory, size);
+        if (moved != NULL) {
+            return moved;
+        }
         rf_wait_for_memory();
-        moved = realloc(memory, size);
     }
-    return moved;
 }
 
 void *rf_calloc_waiting(size_t size)
