@@ -57,6 +57,7 @@ def test_the_readme_leads_from_a_clone_to_a_lookup_in_c_and_to_state_that_moves(
 
     state = section("README.md", "4. Keep state")
     debian.run(block(state, "sh"))
+    debian.run("chmod 755 ~")  # Debian 13 makes it private, and the shell runs as another user.
     assert shell.run(f". /home/tester/venv/bin/activate && ln -s {CLONE}/client") == 0
     shell.follow_tutorial(state)
 
