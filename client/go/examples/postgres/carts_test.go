@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"regfast"
@@ -102,10 +103,29 @@ func TestTwoHoldersLoseNoWrite(t *testing.T) {
 	key := rand.Text()
 	var writers sync.WaitGroup
 	for _, s := range slices.Repeat([]*store{openStore(t), openStore(t)}, 20) {
-		writers.Go(func() { add(t, s, key, "x") })
+		writers.Go(func() {
+			err := errClaimed
+			for errors.Is(err, errClaimed) { // Of two claims that overlap, the earlier one may be refused.
+				err = s.update(t.Context(), key, func(old []byte) ([]byte, error) { return slices.Concat(old, []byte("x")), nil })
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
 	}
 	writers.Wait()
 	expectStored(t, key, strings.Repeat("x", 40))
+}
+
+func TestADelayedClaimDoesNotReplaceALaterOne(t *testing.T) {
+	former, owner, key := openStore(t), openStore(t), rand.Text()
+	delayed := must(former.db.Begin(t.Context())) // now() is the time at which a transaction began.
+	defer delayed.Rollback(t.Context())
+	add(t, owner, key, "a")
+	args := pgx.NamedArgs{"key": key, "me": former.me, "random": 1, "stale_for": time.Duration(0)}
+	if must(delayed.Exec(t.Context(), claimSQL, args)).RowsAffected() != 0 {
+		t.Error("the delayed claim has taken the row")
+	}
 }
 
 func TestAMemberThatIsCutOffKeepsOnlyUnclaimedRows(t *testing.T) {
