@@ -5,6 +5,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <time.h>
 
 #include "core/base/clock.h"
 #include "core/security/secret_file.h"
@@ -70,6 +71,15 @@ static bool lacks_intermediate(rf_certificates *chain, struct rf_slice old_pem)
     return is_lacking;
 }
 
+/* A date that cannot be parsed compares as -2, and makes the certificate invalid. */
+static bool is_valid_now(const X509 *certificate)
+{
+    const time_t now = time(NULL);
+    const int start = ASN1_TIME_cmp_time_t(X509_get0_notBefore(certificate), now);
+    const int end = ASN1_TIME_cmp_time_t(X509_get0_notAfter(certificate), now);
+    return (start == -1 || start == 0) && end > 0;
+}
+
 static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
                        struct rf_error *err)
 {
@@ -79,7 +89,7 @@ static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
         return rf_error_prefix(err, -EINVAL, "its key file");
     }
     EVP_PKEY_free(key);
-    if (X509_cmp_timeframe(NULL, X509_get0_notBefore(leaf), X509_get0_notAfter(leaf)) != 0) {
+    if (!is_valid_now(leaf)) {
         return rf_error_set(err, -EINVAL, "it has expired or is not valid yet; check the clock");
     }
     return lacks_intermediate(chain, files->contents[RF_TLS_CERT])

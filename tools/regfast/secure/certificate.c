@@ -5,6 +5,7 @@
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <stdio.h>
+#include <time.h>
 
 #include "core/base/entries.h"
 #include "core/base/random.h"
@@ -110,6 +111,18 @@ int rf_certificate_names(const char *hosts, GENERAL_NAMES **ret_names, struct rf
     return add_names(*ret_names, hosts, err);
 }
 
+static bool set_subject(X509 *certificate, const char *common_name)
+{
+    X509_NAME *subject = X509_NAME_new();
+    const bool is_ok =
+        subject != NULL &&
+        X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const unsigned char *)common_name,
+                                   -1, -1, 0) == 1 &&
+        X509_set_subject_name(certificate, subject) == 1;
+    X509_NAME_free(subject);
+    return is_ok;
+}
+
 /* Returns an unsigned certificate without an issuer, or NULL. */
 static X509 *begin(EVP_PKEY *key, const char *common_name, unsigned days)
 {
@@ -122,9 +135,7 @@ static X509 *begin(EVP_PKEY *key, const char *common_name, unsigned days)
         BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(certificate)) != NULL &&
         X509_gmtime_adj(X509_getm_notBefore(certificate), -BACKDATE_S) != NULL &&
         X509_time_adj_ex(X509_getm_notAfter(certificate), (int)days, 0, NULL) != NULL &&
-        X509_NAME_add_entry_by_txt(X509_get_subject_name(certificate), "CN", MBSTRING_ASC,
-                                   (const unsigned char *)common_name, -1, -1, 0) == 1 &&
-        X509_set_pubkey(certificate, key) == 1;
+        set_subject(certificate, common_name) && X509_set_pubkey(certificate, key) == 1;
     BN_free(serial);
     if (!is_ok) {
         X509_free(certificate);
@@ -180,7 +191,7 @@ int rf_certificate_issue(const struct rf_credential *ca, GENERAL_NAMES *names, u
     if (X509_check_private_key(ca->certificate, ca->key) != 1) {
         return rf_error_set(err, -EINVAL, "ca.key is not the key of ca.pem; restore both");
     }
-    if (X509_cmp_current_time(ca_end) < 0) {
+    if (ASN1_TIME_cmp_time_t(ca_end, time(NULL)) <= 0) {
         return rf_error_set(err, -EINVAL,
                             "the CA has expired; create a new one with regfast secure init");
     }
