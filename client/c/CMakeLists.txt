@@ -21,7 +21,12 @@ set_target_properties(regfast PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0
                       LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/regfast.map)
 
 # An archive has no version script. All objects are combined into one, whose hidden symbols are then
-# made local, so that they cannot clash with those of the application.
+# made local, so that they cannot clash with those of the application. That needs machine code: ld -r
+# and objcopy would leave the intermediate code of link-time optimization as it is.
+foreach(part rf_client_objects rf_gossip rf_core)
+    set_target_properties(${part} PROPERTIES INTERPROCEDURAL_OPTIMIZATION OFF)
+    target_compile_options(${part} PRIVATE -fno-lto)
+endforeach()
 set(combined_object ${CMAKE_CURRENT_BINARY_DIR}/regfast${CMAKE_C_OUTPUT_EXTENSION})
 add_custom_command(
     OUTPUT ${combined_object}
@@ -69,8 +74,12 @@ add_custom_target(abi_baseline
             --drop-private-types --headers-dir ${CMAKE_CURRENT_BINARY_DIR}/include
             --out-file ${CMAKE_CURRENT_SOURCE_DIR}/regfast.abi $<TARGET_FILE:regfast> VERBATIM)
 
-# The prefix is relative to the .pc file, so that an installation is relocatable.
-file(RELATIVE_PATH pc_to_prefix /prefix/${CMAKE_INSTALL_LIBDIR}/pkgconfig /prefix)
+# The prefix is relative to the .pc file, so that an installation is relocatable. Appending an absolute
+# directory replaces the prefix.
+cmake_path(APPEND pc_dir ${CMAKE_INSTALL_PREFIX}/ ${CMAKE_INSTALL_LIBDIR} pkgconfig)
+file(RELATIVE_PATH pc_to_prefix ${pc_dir} ${CMAKE_INSTALL_PREFIX}/)
+cmake_path(APPEND pc_libdir [[${prefix}]] ${CMAKE_INSTALL_LIBDIR})
+cmake_path(APPEND pc_includedir [[${prefix}]] ${CMAKE_INSTALL_INCLUDEDIR})
 list(JOIN static_needs " " pc_libs_private)
 configure_file(regfast.pc.in regfast.pc @ONLY)
 install(TARGETS regfast regfast_static EXPORT Regfast

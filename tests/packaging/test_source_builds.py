@@ -3,11 +3,13 @@
 
 import json
 import re
+import shlex
 import shutil
 import sys
+from pathlib import Path
 
 import pytest
-from harness import TOP, run
+from harness import TOP, need, run
 
 pytestmark = pytest.mark.unsanitized  # These tests make builds of their own.
 
@@ -80,6 +82,61 @@ def test_fetch_content_builds_only_the_library_and_leaves_the_parent_alone(build
     run("cmake", "--install", binary, "--prefix", tmp_path / "usr", env={"DESTDIR": None})
     installed = {path.name for path in (tmp_path / "usr").rglob("*") if path.is_file()}
     assert installed == {"libregfast.so.0", f"libregfast.so.{version}"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "compiler, option",
+    [
+        ("gcc", "-DCMAKE_INTERPROCEDURAL_OPTIMIZATION=ON"),
+        ("gcc", "-DCMAKE_C_FLAGS=-flto=auto -ffat-lto-objects"),
+        ("clang", "-DCMAKE_C_FLAGS=-flto"),
+    ],
+    ids=["cmake", "fat_objects", "clang"],
+)
+def test_the_static_library_links_with_link_time_optimization(build, tmp_path, compiler, option):
+    binary = tmp_path / "build"
+    (tmp_path / "CMakeLists.txt").write_text(f"""
+        cmake_minimum_required(VERSION 3.25)
+        project(app C)
+        add_subdirectory("{TOP}" regfast)
+        add_executable(app "{TOP}/tests/system/library/uses.c")
+        target_link_libraries(app Regfast::regfast_static)""")
+    configure(tmp_path, binary, f"-DCMAKE_C_COMPILER={compiler}", "-DCMAKE_BUILD_TYPE=None", option)
+    run("cmake", "--build", binary, "--target", "app", "--parallel", 2, timeout=BUILD_S)
+    assert run(binary / "app").stdout.strip() == build.cache["CMAKE_PROJECT_VERSION"]
+    names = run("gcc-nm", "--extern-only", "--defined-only", binary / "regfast/client/libregfast.a").stdout
+    assert " regfast_open" in names and " rf_" not in names
+
+
+def test_pkg_config_finds_relative_and_absolute_directories(tmp_path):
+    prefix, binary = tmp_path / "usr", tmp_path / "build"
+    for libdir, includedir in (
+        ("lib/x86_64-linux-gnu", "include"),
+        (prefix / "lib64", "include"),
+        (tmp_path / "elsewhere/lib", "include"),
+        ("lib", tmp_path / "elsewhere/include"),
+    ):
+        directories = {"PREFIX": prefix, "LIBDIR": libdir, "INCLUDEDIR": includedir}
+        configure(TOP, binary, *(f"-DCMAKE_INSTALL_{name}:PATH={path}" for name, path in directories.items()))
+        (prefix / libdir / "pkgconfig").mkdir(parents=True)
+        module = shutil.copy(binary / "client/regfast.pc", prefix / libdir / "pkgconfig")
+        for name, path in ("libdir", libdir), ("includedir", includedir):
+            found = run("pkg-config", f"--variable={name}", module).stdout.strip()
+            assert Path(found).resolve() == prefix / path
+
+
+@pytest.mark.full
+def test_the_sources_compile_without_warnings_with_openssl_4(build, tmp_path):
+    need("micromamba")
+    run("micromamba", "create", "-qy", "-p", tmp_path / "new", "-c", "conda-forge", "openssl=4.0.1", timeout=BUILD_S)
+    compilations = json.loads((build.dir / "compile_commands.json").read_text())
+    call = re.compile(r"\b(ASN1|BIO|ERR|EVP|OPENSSL|PEM|SSL|X509)_\w+\(")
+    callers = [entry for entry in compilations if call.search(Path(entry["file"]).read_text())]
+    assert callers
+    for entry in callers:
+        options = "-Werror", "-fsyntax-only", "-isystem", tmp_path / "new/include"
+        run(*shlex.split(entry["command"]), *options, cwd=entry["directory"])
 
 
 @pytest.mark.extended
