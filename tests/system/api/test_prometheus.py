@@ -91,7 +91,7 @@ class Prometheus:
         prometheus = cluster.start(
             "prometheus",
             f"--config.file={directory}/config.yml",
-            f"--storage.tsdb.path={directory}/data",
+            f"--storage.tsdb.path={directory}/prometheus",
             f"--web.listen-address={self.addr}",
         )
         prometheus.wait_for("Server is ready")

@@ -158,7 +158,7 @@ def test_prometheus(cases, cluster):
     cluster.start(
         "prometheus",
         f"--config.file={cluster.dir}/config.yml",
-        f"--storage.tsdb.path={cluster.dir}/data",
+        f"--storage.tsdb.path={cluster.dir}/prometheus",
         f"--web.listen-address={addr}",
     ).wait_for("Server is ready")
 
