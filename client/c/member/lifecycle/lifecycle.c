@@ -7,12 +7,16 @@
 #include "core/base/clock.h"
 
 enum {
-    REFUSAL_MS = 2000, /* until refused weights are tried again */
-    STATUS_MS = 1000,  /* limits the updates that every watch of the group gets */
+    /* The time until refused weights are tried again. */
+    REFUSAL_DELAY_MS = 2000,
+    /* The least time between changes of the status, each of which reaches every watch. */
+    STATUS_INTERVAL_MS = 1000,
     RAMP_STEPS = 10,
+    /* After reads have failed for this long, the member takes its full weight. */
+    FIRST_READ_TIMEOUT_MS = 5000,
     DRAIN_INTERVAL_MS_MIN = 5000,
-    INTERVAL_MS_PER_MEMBER = 100, /* so that a whole group reads at most ten times a second */
-    FIRST_READ_MS = 5000, /* after reads have failed for so long, it takes its full weight */
+    /* Limits a whole group to ten reads a second that look for a drain. */
+    INTERVAL_MS_PER_MEMBER = 100,
 };
 
 void rf_lifecycle_init(struct rf_lifecycle *life, struct rf_lifecycle_options options)
@@ -44,7 +48,8 @@ bool rf_lifecycle_is_starting(const struct rf_lifecycle *life)
     return life->phase <= RF_PHASE_JOINING && life->wanted.next_weight == RF_NO_NEXT_WEIGHT;
 }
 
-/* Starts the timer unless it is running. If it has not run for so long, asks for a step then. */
+/* Starts a timer unless it is running, and returns whether it has run for a duration. If it has
+ * not, the next step is scheduled for that time. */
 static bool has_elapsed(struct rf_lifecycle *life, uint64_t *since_ns, uint64_t duration_ns)
 {
     if (*since_ns == 0) {
@@ -70,7 +75,8 @@ static void serve(struct rf_lifecycle *life)
 
 /* ---- slow start ---- */
 
-/* An unhealthy member reads too, so that it knows its weight when its check passes. */
+/* An unhealthy member reads too, so that it knows its weight when its check passes. One at its
+ * full weight reads now and then, because nothing else tells it of a drain. */
 bool rf_lifecycle_needs_reads(const struct rf_lifecycle *life)
 {
     return life->ramp.is_on &&
@@ -84,10 +90,29 @@ uint32_t rf_lifecycle_step_weight(const struct rf_lifecycle *life)
     return (full * life->ramp.step + RAMP_STEPS - 1) / RAMP_STEPS;
 }
 
-static void begin_ramp_step(struct rf_ramp *ramp, uint32_t step)
+static void take_ramp_step(struct rf_ramp *ramp, uint32_t step)
 {
     ramp->step = step;
-    ramp->served_ns = ramp->step_since_ns = 0;
+    ramp->served_ns = 0;
+    ramp->step_since_ns = 0;
+}
+
+/* Applies a read that has not shown the group. */
+static void handle_failed_read(struct rf_ramp *ramp, enum rf_read_peers peers)
+{
+    if (ramp->has_read) {
+        /* A registry that is down or has restarted changes nothing. */
+        return;
+    }
+    if (peers == RF_READ_UNAVAILABLE) {
+        ramp->has_read_failed = true;
+        return;
+    }
+    if (peers == RF_READ_DENIED && ramp->step == 0) {
+        /* An error in the configuration keeps a new member out of the group. */
+        return;
+    }
+    ramp->step = RAMP_STEPS;
 }
 
 void rf_lifecycle_set_read(struct rf_lifecycle *life, struct rf_lifecycle_read read)
@@ -98,35 +123,32 @@ void rf_lifecycle_set_read(struct rf_lifecycle *life, struct rf_lifecycle_read r
     ramp->is_read_due = false;
     ramp->idle_since_ns = 0;
     ramp->members_count = read.members_count;
-    ramp->has_failed = false;
+    ramp->has_read_failed = false;
     ramp->has_read |= read.peers == RF_READ_ESTABLISHED;
     if (life->health.is_unhealthy && ramp->step > 0) {
-        ramp->is_spared = read.peers != RF_READ_ESTABLISHED || read.is_kept;
+        ramp->recovers_at_once = read.peers != RF_READ_ESTABLISHED || read.is_kept;
     } else if (read.peers == RF_READ_ESTABLISHED && ramp->is_cold) {
-        begin_ramp_step(ramp, 1);
+        take_ramp_step(ramp, 1);
     } else if (read.peers == RF_READ_ESTABLISHED) {
         ramp->step = MAX(ramp->step, 1);
     } else if (read.peers == RF_READ_MIGRATED && ramp->step == 0) {
         ramp->is_on = false;
     } else if (read.peers == RF_READ_NEW || read.peers == RF_READ_MIGRATED) {
         ramp->step = RAMP_STEPS;
-    } else if (!ramp->has_read) { /* later, a registry that fails or restarts changes nothing */
-        const bool is_misconfigured = read.peers == RF_READ_DENIED && ramp->step == 0;
-        ramp->has_failed = read.peers == RF_READ_UNAVAILABLE;
-        if (!ramp->has_failed && !is_misconfigured) {
-            ramp->step = RAMP_STEPS;
-        }
+    } else {
+        handle_failed_read(ramp, read.peers);
     }
 }
 
 static void change_ramp_health(struct rf_ramp *ramp, bool is_unhealthy)
 {
     if (is_unhealthy) {
-        ramp->has_read = ramp->has_failed = false;
-    } else if (ramp->step > 0 && !ramp->is_spared) {
-        begin_ramp_step(ramp, 1);
+        ramp->has_read = false;
+        ramp->has_read_failed = false;
+    } else if (ramp->step > 0 && !ramp->recovers_at_once) {
+        take_ramp_step(ramp, 1);
     }
-    ramp->is_spared = false;
+    ramp->recovers_at_once = false;
 }
 
 static struct rf_weights ramp_weights(const struct rf_lifecycle *life)
@@ -138,7 +160,8 @@ static struct rf_weights ramp_weights(const struct rf_lifecycle *life)
                                100 * life->ramp.step / RAMP_STEPS};
 }
 
-/* At its full weight, a member reads now and then, because nothing else tells it of a drain. */
+/* Measures how long a drain has lasted, and schedules the reads that detect one at the full
+ * weight. */
 static void watch_for_drain(struct rf_lifecycle *life)
 {
     struct rf_ramp *ramp = &life->ramp;
@@ -153,12 +176,13 @@ static void watch_for_drain(struct rf_lifecycle *life)
         ramp->step == RAMP_STEPS && has_elapsed(life, &ramp->idle_since_ns, interval_ns);
 }
 
-static void advance_ramp(struct rf_lifecycle *life)
+/* Advances the slow start, and sets the weights of its present step. */
+static void step_ramp(struct rf_lifecycle *life)
 {
     struct rf_ramp *ramp = &life->ramp;
-    if (!ramp->has_failed) {
+    if (!ramp->has_read_failed) {
         ramp->failed_since_ns = 0;
-    } else if (has_elapsed(life, &ramp->failed_since_ns, FIRST_READ_MS * RF_MS)) {
+    } else if (has_elapsed(life, &ramp->failed_since_ns, FIRST_READ_TIMEOUT_MS * RF_MS)) {
         ramp->step = RAMP_STEPS;
     }
     if (ramp->step == 0) {
@@ -169,7 +193,7 @@ static void advance_ramp(struct rf_lifecycle *life)
                             !ramp->is_drained && rf_weights_equal(life->stored, ramp_weights(life));
     const uint64_t step_ns = life->options.slow_start_ns / (RAMP_STEPS - 1);
     if (is_serving && has_elapsed(life, &ramp->step_since_ns, step_ns - ramp->served_ns)) {
-        begin_ramp_step(ramp, ramp->step + 1);
+        take_ramp_step(ramp, ramp->step + 1);
     } else if (!is_serving && ramp->step_since_ns != 0) {
         ramp->served_ns = MIN(ramp->served_ns + life->now_ns - ramp->step_since_ns, step_ns);
         ramp->step_since_ns = 0;
@@ -213,6 +237,7 @@ static bool can_announce(const struct rf_lifecycle *life)
     return rf_lifecycle_is_ready(life) && wants_copies(life);
 }
 
+/* Publishes the target as the next weight. */
 static void announce(struct rf_lifecycle *life)
 {
     life->announcements_count++;
@@ -220,6 +245,7 @@ static void announce(struct rf_lifecycle *life)
         life->target == RF_WEIGHT_BY_DEFAULT ? (int32_t)life->group.default_weight : life->target;
 }
 
+/* Whether no more copies are to be expected for the announced weight. */
 static bool has_copies(const struct rf_lifecycle *life)
 {
     const struct rf_lifecycle_group *group = &life->group;
@@ -227,13 +253,15 @@ static bool has_copies(const struct rf_lifecycle *life)
                              group->self.next_weight == life->wanted.next_weight &&
                              life->transfers.missing_count == 0;
     /* After a restart of the registry, the other members may not have registered again yet. */
-    if (!group->has_copy || (group->registry != life->announced_at && !group->has_others)) {
+    if (!group->has_copy ||
+        (group->registry != life->announcement_registry && !group->has_others)) {
         return false;
     }
     if (life->wanted.weight == 0 && !group->has_healthy_owner) {
-        return true; /* no member has entries to send */
+        /* No member has entries to send. */
+        return true;
     }
-    /* The last owner stays until the next one has its weight, or the keys would have none. */
+    /* The last owner stays until the next one has its weight, or the keys would have no owner. */
     const bool awaits_owner = life->target == 0 && group->self.is_in_ring && group->has_joiner &&
                               !group->has_lasting_owner;
     return is_complete && !awaits_owner;
@@ -242,8 +270,8 @@ static bool has_copies(const struct rf_lifecycle *life)
 /* Returns whether the member may take its target weight. */
 static bool await_copies(struct rf_lifecycle *life)
 {
-    if (life->announced_at == 0) {
-        life->announced_at = life->group.registry;
+    if (life->announcement_registry == 0) {
+        life->announcement_registry = life->group.registry;
     }
     const bool has_no_effect = life->lease == RF_OWN_LEASE_STANDBY ||
                                life->lease == RF_OWN_LEASE_DELETED || life->group.self.is_drained;
@@ -251,7 +279,8 @@ static bool await_copies(struct rf_lifecycle *life)
         return true;
     }
     if (life->is_refused) {
-        life->copies_since_ns = 0; /* no other member has seen the announcement */
+        /* No other member has seen the announcement. */
+        life->copies_since_ns = 0;
         return false;
     }
     if (life->group.is_unusable ||
@@ -273,7 +302,8 @@ static bool join(struct rf_lifecycle *life)
         return true;
     }
     if (!rf_lifecycle_is_ready(life)) {
-        life->copies_since_ns = 0; /* it is not in the next ring, so no copies are sent */
+        /* The member is not in the next ring, so no copies are sent. */
+        life->copies_since_ns = 0;
         /* The successor of the only owner must have its weight when it gets the id. */
         return life->lease == RF_OWN_LEASE_STANDBY && life->group.has_copy &&
                !life->group.has_healthy_owner;
@@ -284,9 +314,10 @@ static bool join(struct rf_lifecycle *life)
     return await_copies(life);
 }
 
-/* ---- leaving; each function returns whether the member may deregister ---- */
+/* ---- leaving ---- */
 
-/* It also waits after a lost lease and as a standby, because copies may still list the member. */
+/* Returns whether the drain delay has passed. It also waits after a lost lease and as a standby,
+ * because clients' copies may still list the member. */
 static bool drain(struct rf_lifecycle *life)
 {
     if (life->drain_since_ns == 0 && life->stored.weight != 0) {
@@ -295,19 +326,21 @@ static bool drain(struct rf_lifecycle *life)
         }
         life->outcome = RF_LEFT_UNCONFIRMED;
     }
-    return has_elapsed(life, &life->drain_since_ns, life->drain_ns);
+    return has_elapsed(life, &life->drain_since_ns, life->drain_delay_ns);
 }
 
-/* It ignores the lease, because an exclusive member may hold keys in any state of that. */
+/* Returns whether an exclusive member has handed over its keys, or has given up. It ignores the
+ * lease, because such a member may hold keys whatever the state of its lease. */
 static bool hand_over(struct rf_lifecycle *life)
 {
     if (life->group.self.is_in_ring) {
         life->drain_since_ns = 0;
-    } else if (has_elapsed(life, &life->drain_since_ns, life->drain_ns) &&
+    } else if (has_elapsed(life, &life->drain_since_ns, life->drain_delay_ns) &&
                !life->transfers.has_keys) {
         return true;
     }
-    if (!has_elapsed(life, &life->leave_since_ns, life->drain_ns + 2 * life->options.limit_ns) ||
+    if (!has_elapsed(life, &life->leave_since_ns,
+                     life->drain_delay_ns + 2 * life->options.limit_ns) ||
         life->transfers.is_trying) {
         return false;
     }
@@ -317,6 +350,7 @@ static bool hand_over(struct rf_lifecycle *life)
     return true;
 }
 
+/* Returns whether the member may deregister. */
 static bool leave(struct rf_lifecycle *life)
 {
     if (!life->has_joined && !life->transfers.has_keys) {
@@ -336,19 +370,20 @@ static bool leave(struct rf_lifecycle *life)
 
 /* ---- a step ---- */
 
-/* It may pass through several phases. */
+/* Moves the member to the phase that its inputs allow, which may be several phases ahead. */
 static void advance(struct rf_lifecycle *life)
 {
     /* A deleted exclusive member goes on, because it has yet to hand over its keys. */
     if (life->is_closing || (life->lease == RF_OWN_LEASE_DELETED && !life->options.is_exclusive) ||
         (life->phase == RF_PHASE_LEAVING && leave(life))) {
         life->phase = RF_PHASE_LEFT;
-        life->ramp.is_on = life->is_refused = false;
+        life->ramp.is_on = false;
+        life->is_refused = false;
         life->outcome = life->transfers.has_keys ? RF_LEFT_CRASHED : life->outcome;
         return;
     }
     if (life->ramp.is_on) {
-        advance_ramp(life);
+        step_ramp(life);
         return;
     }
     if (life->phase == RF_PHASE_READING &&
@@ -377,7 +412,7 @@ struct rf_weights rf_weights_fallback(struct rf_weights weights, struct rf_weigh
 static struct rf_weights choose_weights(struct rf_lifecycle *life)
 {
     life->is_refused &= rf_weights_equal(life->refused, life->wanted);
-    if (life->is_refused && !has_elapsed(life, &life->refused_since_ns, REFUSAL_MS * RF_MS)) {
+    if (life->is_refused && !has_elapsed(life, &life->refused_since_ns, REFUSAL_DELAY_MS * RF_MS)) {
         return rf_weights_fallback(life->wanted, life->stored);
     }
     return life->wanted;
@@ -398,7 +433,8 @@ static struct rf_own_health choose_health(const struct rf_lifecycle *life)
     return health;
 }
 
-/* Both change together, so that nobody sees an empty member without the report of its loss. */
+/* The status and the problem change together, so that nobody sees an empty member without the
+ * report of its loss. */
 static void update_status(struct rf_lifecycle *life)
 {
     struct rf_lifecycle_fields *fields = &life->fields;
@@ -411,7 +447,7 @@ static void update_status(struct rf_lifecycle *life)
     const bool has_changed = strcmp(fields->status, transfers->status) != 0 ||
                              strcmp(fields->problem, transfers->problem) != 0;
     if (has_changed && (life->status_since_ns == 0 ||
-                        has_elapsed(life, &life->status_since_ns, STATUS_MS * RF_MS))) {
+                        has_elapsed(life, &life->status_since_ns, STATUS_INTERVAL_MS * RF_MS))) {
         life->status_since_ns = life->now_ns;
         memcpy(fields->status, transfers->status, sizeof(fields->status));
         memcpy(fields->problem, transfers->problem, sizeof(fields->problem));
@@ -457,8 +493,10 @@ static void set_target(struct rf_lifecycle *life, int32_t weight)
     }
     life->target = weight;
     life->wanted.next_weight = RF_NO_NEXT_WEIGHT;
-    life->ramp.is_on = life->is_refused = false;
-    life->copies_since_ns = life->announced_at = 0;
+    life->ramp.is_on = false;
+    life->is_refused = false;
+    life->copies_since_ns = 0;
+    life->announcement_registry = 0;
 }
 
 int rf_lifecycle_set_weight(struct rf_lifecycle *life, int32_t weight, bool may_announce,
@@ -469,7 +507,8 @@ int rf_lifecycle_set_weight(struct rf_lifecycle *life, int32_t weight, bool may_
     }
     set_target(life, weight);
     if (life->options.is_exclusive && life->phase <= RF_PHASE_JOINING) {
-        return 0; /* the join goes on with this weight */
+        /* The join goes on with the new target. */
+        return 0;
     }
     if (may_announce && can_announce(life)) {
         life->phase = RF_PHASE_ANNOUNCING;
@@ -507,14 +546,15 @@ void rf_lifecycle_set_health(struct rf_lifecycle *life, struct rf_own_health hea
     life->health = health;
 }
 
-void rf_lifecycle_leave(struct rf_lifecycle *life, uint64_t drain_ns, uint64_t store_timeout_ns)
+void rf_lifecycle_leave(struct rf_lifecycle *life, uint64_t drain_delay_ns,
+                        uint64_t store_timeout_ns)
 {
     if (life->phase >= RF_PHASE_LEAVING) {
         return;
     }
     life->has_joined = life->phase > RF_PHASE_JOINING;
     life->phase = RF_PHASE_LEAVING;
-    life->drain_ns = drain_ns;
+    life->drain_delay_ns = drain_delay_ns;
     life->store_timeout_ns = store_timeout_ns;
     set_target(life, 0);
     if (can_announce(life)) {
@@ -548,7 +588,8 @@ void rf_lifecycle_refused(struct rf_lifecycle *life, struct rf_weights weights)
         return;
     }
     if (life->phase != RF_PHASE_SERVING && fallback.weight != life->wanted.weight) {
-        life->wanted.weight = fallback.weight; /* the announced weight supersedes the refused one */
+        /* The announced weight has superseded the refused one. */
+        life->wanted.weight = fallback.weight;
         return;
     }
     life->refused = weights;

@@ -134,26 +134,38 @@ struct rf_lifecycle {
 
     /* The rest is private. */
     uint64_t now_ns, wake_ns;
-    int32_t target;           /* the weight that the application has asked for */
-    struct rf_weights wanted; /* that it publishes unless they are refused */
+    /* The weight that the application has asked for. */
+    int32_t target;
+    /* The weights that the member publishes unless they are refused. */
+    struct rf_weights wanted;
     struct rf_weights stored, refused;
-    uint64_t announced_at; /* the registry's instance; 0 if it is not known */
+    /* The instance of the registry that was watched when the wait for copies began, or 0. */
+    uint64_t announcement_registry;
     uint64_t refused_since_ns, copies_since_ns, status_since_ns, leave_since_ns, drain_since_ns;
-    uint64_t drain_ns, store_timeout_ns;
+    uint64_t drain_delay_ns, store_timeout_ns;
     bool is_closing;
-    bool has_joined; /* before it began to leave */
+    /* The member had joined before it began to leave. */
+    bool has_joined;
+    /* A ramp raises the weight of a new or recovered member in steps. */
     struct rf_ramp {
         bool is_on;
-        uint32_t step;      /* 1..10; 0 before the first read */
-        uint64_t served_ns; /* in this step, before `step_since_ns` */
+        /* From 1 to 10, or 0 before the first read. */
+        uint32_t step;
+        /* The time that the member had served in this step before `step_since_ns`. */
+        uint64_t served_ns;
         uint64_t step_since_ns, failed_since_ns;
-        bool has_read;   /* since the start, or since the check began to fail */
-        bool has_failed; /* the first read, because of an outage */
+        /* A read has found established peers since the start, or since the check began to fail. */
+        bool has_read;
+        /* An outage keeps the first read from succeeding. */
+        bool has_read_failed;
         bool is_drained;
-        bool is_spared; /* as last read while it was unhealthy, its recovery needs no slow start */
+        /* The last read during a failing check has shown that the recovery needs no slow start. */
+        bool recovers_at_once;
         uint64_t drained_since_ns;
-        bool is_cold;           /* the next read of this long drain repeats the slow start */
-        uint64_t idle_since_ns; /* of the last read, at the full weight */
+        /* A drain has lasted so long that the next read that shows it restarts the slow start. */
+        bool is_cold;
+        /* The time of the last read, while the member has its full weight. */
+        uint64_t idle_since_ns;
         bool is_read_due;
         size_t members_count;
     } ramp;
@@ -180,7 +192,8 @@ void rf_lifecycle_set_health(struct rf_lifecycle *life, struct rf_own_health hea
 
 /* Begins to leave. Without the exclusive handover, the drain starts when a registry has stored the
  * weight 0, or after `store_timeout_ns`. rf_lifecycle_close leaves at once. */
-void rf_lifecycle_leave(struct rf_lifecycle *life, uint64_t drain_ns, uint64_t store_timeout_ns);
+void rf_lifecycle_leave(struct rf_lifecycle *life, uint64_t drain_delay_ns,
+                        uint64_t store_timeout_ns);
 void rf_lifecycle_close(struct rf_lifecycle *life);
 
 /* ---- events ---- */

@@ -15,7 +15,7 @@ final class Ramp {
 
     private static final long MIN_DRAIN_INTERVAL = TimeUnit.SECONDS.toNanos(5);
 
-    /** With this, a whole group at its full weights reads at most ten times a second. */
+    /** Limits a whole group to ten reads a second that look for a drain. */
     private static final long INTERVAL_PER_MEMBER = TimeUnit.MILLISECONDS.toNanos(100);
 
     private final int fullWeight;
@@ -24,18 +24,32 @@ final class Ramp {
     private final Timer readTimer;
     private final long drainInterval;
     private final Timer drainTimer;
-    private final Timer idleTimer; // since the last read, at the full weight
+
+    /** Measures the time since the last read, while the member has its full weight. */
+    private final Timer idleTimer;
 
     boolean isOn;
     boolean isReadDue;
-    private int step; // from 1 to STEPS; 0 before the first read
-    private long served; // in this step, before its timer has started
-    private boolean hasRead; // since the start, or since the check began to fail
-    private boolean hasFirstReadFailed; // because of an outage
     private int members;
     private boolean isDrained;
-    private boolean isCold; // the next read of this long drain repeats the slow start
-    private boolean isSpared; // as last read while its check failed, a recovery needs no slow start
+
+    /** From 1 to STEPS, or 0 before the first read. */
+    private int step;
+
+    /** The time that the member had served in this step before stepTimer started. */
+    private long served;
+
+    /** A read has found established peers since the start, or since the check began to fail. */
+    private boolean hasRead;
+
+    /** An outage keeps the first read from succeeding. */
+    private boolean hasReadFailed;
+
+    /** A drain has lasted so long that the next read that shows it restarts the slow start. */
+    private boolean isCold;
+
+    /** The last read during a failing check has shown that the recovery needs no slow start. */
+    private boolean recoversAtOnce;
 
     Ramp(int fullWeight, long duration, Schedule schedule) {
         this.fullWeight = fullWeight;
@@ -59,10 +73,10 @@ final class Ramp {
         isReadDue = false;
         members = read.members();
         idleTimer.stop();
-        hasFirstReadFailed = false;
+        hasReadFailed = false;
         hasRead |= result == Result.ESTABLISHED;
         if (!isHealthy && step > 0) {
-            isSpared = result != Result.ESTABLISHED || read.isKept();
+            recoversAtOnce = result != Result.ESTABLISHED || read.isKept();
         } else if (result == Result.ESTABLISHED && isCold) {
             takeStep(1);
         } else if (result == Result.ESTABLISHED) {
@@ -71,28 +85,41 @@ final class Ramp {
             isOn = false;
         } else if (result == Result.NEW || result == Result.MIGRATED) {
             step = STEPS;
-        } else if (hasRead) {
-            return; // a registry that is down or has restarted changes nothing
-        } else if (result == Result.UNAVAILABLE) {
-            hasFirstReadFailed = true;
-        } else if (result == Result.NOT_FOUND || step > 0) { // a denial keeps a new member out
-            step = STEPS;
+        } else {
+            handleFailedRead(result);
         }
+    }
+
+    /** Applies a read that has not shown the group. */
+    private void handleFailedRead(Result result) {
+        if (hasRead) {
+            // A registry that is down or has restarted changes nothing.
+            return;
+        }
+        if (result == Result.UNAVAILABLE) {
+            hasReadFailed = true;
+            return;
+        }
+        if (result == Result.DENIED && step == 0) {
+            // An error in the configuration keeps a new member out of the group.
+            return;
+        }
+        step = STEPS;
     }
 
     void changeHealth(boolean isHealthy) {
         if (!isHealthy) {
             hasRead = false;
-            hasFirstReadFailed = false;
-        } else if (step > 0 && !isSpared) {
+            hasReadFailed = false;
+        } else if (step > 0 && !recoversAtOnce) {
             takeStep(1);
         }
-        isSpared = false;
+        recoversAtOnce = false;
     }
 
-    /** Takes the next step if it is due. Returns false until there is a first one. */
+    /** Takes the next step if it is due. Returns false before the first step. */
     boolean advance(boolean isReady, Weights stored) {
-        if (!hasFirstReadFailed) {
+        if (!hasReadFailed) {
             readTimer.stop();
         } else if (readTimer.hasElapsed(FIRST_READ_TIMEOUT)) {
             step = STEPS;
@@ -110,7 +137,7 @@ final class Ramp {
         return true;
     }
 
-    /** At its full weight, a member reads now and then, since nothing else tells it of a drain. */
+    /** Measures how long a drain has lasted, and schedules the reads that detect one. */
     private void watchForDrain() {
         if (!isDrained) {
             drainTimer.stop();
