@@ -107,6 +107,12 @@ add_subdirectory(tools)
 
 install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT development)
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT development)
+# The README's section on the design links to these sources.
+foreach(source core/catalog/catalog.h core/sync/publish.h gossip/gossip.h net/protocol/binary/lookups.c
+               net/server/worker.c)
+    cmake_path(GET source PARENT_PATH directory)
+    install(FILES ${source} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${directory} COMPONENT development)
+endforeach()
 if(BUILD_TESTING)
     add_subdirectory(tests)
 else()

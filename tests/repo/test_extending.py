@@ -93,6 +93,44 @@ def test_the_libraries_have_the_fields_of_the_table():
     assert {name.removesuffix("_ms") for name in listed} <= set(re.findall(r"(?m)^    (\w+):", dataclass))
 
 
+JAVA = "client/java/regfast/src/main/java/regfast"
+# Go and Java fill in these fields themselves, so an application does not state them.
+SET_BY_THE_LIBRARY = {"failure", "output", "instance", "load", "disabled_points", "sequence"}
+# These two reach the encoder through the lifecycle and the choice of an address, and not straight from the service.
+CHANGING = {"addr", "weight"}
+
+
+def lacking(fields, pattern, text):
+    """The fields whose names the pattern does not capture in the text, in any style of capitalization."""
+    found = {name.lower().replace("address", "addr") for name in re.findall(pattern, text)}
+    return {name for name in fields if name.removesuffix("_ms").replace("_", "") not in found}
+
+
+def service_fields():
+    """Go and Java report their own health, and do not ask for checks by the registry."""
+    return {name for name in rows("STATED") if not name.startswith("check")} - SET_BY_THE_LIBRARY
+
+
+def go_struct(path, name):
+    return re.search(rf"(?ms)^type {name} struct \{{.*?^\}}", read(path))[0]
+
+
+def test_go_has_the_fields_of_the_table():
+    exported = r"(?m)^\t([A-Z]\w*) "
+    assert not lacking(rows("LISTED"), exported, go_struct("client/go/regfast.go", "Member"))
+    assert not lacking(rows("LISTED"), r"\bm\.(\w+) = ", read("client/go/wire.go"))
+    assert not lacking(service_fields(), exported, go_struct("client/go/register.go", "Service"))
+    assert not lacking(service_fields() - CHANGING, r"\bs\.(\w+)", read("client/go/lease.go"))
+
+
+def test_java_has_the_fields_of_the_table():
+    record = re.search(r"record ListedMember\([^)]*\)", read(f"{JAVA}/internal/wire/ListedMember.java"))[0]
+    assert not lacking(rows("LISTED"), r" (\w+)\(\)(?:;| \{)", read(f"{JAVA}/Member.java"))
+    assert not lacking(rows("LISTED"), r"(\w+)[,)]", record)
+    assert not lacking(service_fields(), r"public \S+ (\w+)\(\)", read(f"{JAVA}/Service.java"))
+    assert not lacking(service_fields() - CHANGING, r"service\.(\w+)\(\)", read(f"{JAVA}/internal/lease/Writes.java"))
+
+
 @pytest.mark.unsanitized  # once is enough
 @pytest.mark.full
 def test_a_fifth_source_needs_a_directory_an_enum_value_and_a_row(tmp_path):
