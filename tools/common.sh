@@ -259,12 +259,15 @@ with_huge_pages()
     GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=$((64 << 20)) "$@"
 }
 
+# A new warning of a compiler or a library must not stop a user's build. CI and the longer tiers turn this on.
+warnings_as_errors=OFF
+
 # build_preset PRESET BUILD_DIR [TARGET...]: configures and builds. Returns non-zero if it fails.
 build_preset()
 {
     local preset=$1 build_dir=$2
     shift 2
-    local configure=(cmake --preset "$preset" -B "$build_dir")
+    local configure=(cmake --preset "$preset" -B "$build_dir" "-DCMAKE_COMPILE_WARNING_AS_ERROR=$warnings_as_errors")
     if command -v ccache >/dev/null; then
         configure+=(-DCMAKE_C_COMPILER_LAUNCHER=ccache)
     fi

@@ -15,12 +15,12 @@ failures=() # this and the next three: "PRESET: NAME"
 skips=()
 late=()       # they missed a time limit, and get a second run
 second_try=() # they passed in it
+resumed=()    # steps that have passed in an earlier run
 times=()      # "SECONDS PRESET: NAME"
 
 step_times=build/step-times # "WALL USER SYSTEM NAME" for each step, also from jobs in the background
 export RF_ALL_TESTS=1 # Otherwise ctest and pytest would default to their quick tests.
 pytest_path=tests
-pytest_results=pytest.xml
 declare -A engine_of=() # by preset; the default is auto
 skips_fail= # yes: a skip is a failure, unless tests/expected_skips has it
 late_max=10 # more failures than this cannot be blamed on timing
@@ -104,8 +104,8 @@ run_ctest()
 # run_pytest PRESET OPTION...: the same for the system tests.
 run_pytest()
 {
-    run_counted "$1" "pytest ${*:2}" "build/$1/$pytest_results" python3 -B -m pytest "$pytest_path" --build-dir="build/$1" \
-        --engine="${engine_of[$1]:-auto}" --junit-xml="build/$1/$pytest_results" "${@:2}"
+    run_counted "$1" "pytest ${*:2}" "build/$1/pytest.xml" python3 -B -m pytest "$pytest_path" --build-dir="build/$1" \
+        --engine="${engine_of[$1]:-auto}" --junit-xml="build/$1/pytest.xml" "${@:2}"
 }
 
 # count_reports PRESET DIRECTORY: a sanitizer report is a failure even if the test passed. A test may
@@ -151,7 +151,7 @@ run_again()
 {
     local tests=("${late[@]}") test name passed_before failed_before
     late=()
-    if ((${#tests[@]} > late_max)); then
+    if ((${#tests[@]} + ${#second_try[@]} > late_max)); then
         say "${#tests[@]} tests missed a time limit: too many for a second run"
         for test in "${tests[@]}"; do
             count_failure "$test"
@@ -179,6 +179,58 @@ run_again()
     late=()
 }
 
+# ---- resuming a run ----
+
+progress=        # a file with the line "COMMIT<tab>STEP<tab>PASSED SKIPPED" for each step that has passed
+progress_commit= # the commit that was checked out when the part began to build
+
+# Prints nothing outside of git, or if any file differs from the commit.
+clean_commit()
+{
+    local changes
+    changes=$(git status --porcelain 2>/dev/null) && [[ -z $changes ]] && git rev-parse HEAD
+}
+
+# resumable COMMAND...: runs a step that counts its tests, unless it has passed on this commit. In that case
+# the tests of that run are counted. Returns whether the step has passed.
+resumable()
+{
+    local key=$progress_commit$'\t'$*$'\t' counts
+    local passed_before=$passed failed_before=$failed skipped_before=$skipped
+    if [[ -n $progress_commit ]] && read -ra counts < <(grep -sF "$key" "$progress" | cut -f 3); then
+        passed=$((passed + counts[0]))
+        skipped=$((skipped + counts[1]))
+        resumed+=("$*")
+        say "passed in an earlier run: $*"
+        return 0
+    fi
+    "$@"
+    run_again
+    ((failed == failed_before)) || return 1
+    if [[ -n $progress_commit && $(clean_commit) == "$progress_commit" ]]; then
+        echo "$key$((passed - passed_before)) $((skipped - skipped_before))" >>"$progress"
+    fi
+}
+
+# run_parts NAME...: calls each function part_NAME. Their progress is kept until all of them have passed.
+run_parts()
+{
+    local part
+    # pytest handles SIGINT, so bash would otherwise go on with the next step.
+    trap 'exit 130' INT
+    mkdir -p build/progress
+    for part; do
+        say "part $part"
+        progress=build/progress/$part
+        progress_commit=$(clean_commit)
+        [[ -n $progress_commit ]] || say "this part cannot be resumed, because the files are not those of a commit"
+        "part_$part"
+    done
+    if ((failed == 0)); then
+        rm -f "${@/#/build/progress/}"
+    fi
+}
+
 # Lists the steps and the slowest, failed, skipped and retried tests, and prints the totals. Returns 0 if at
 # least one test ran and none failed.
 report()
@@ -193,6 +245,9 @@ report()
         printf '%s\n' "${times[@]}" | sort -rg |
             awk '!seen[$2 $3]++ { printf "%7.1f s  %s %s\n", $1, $2, $3 }' | head -n 10
     fi
+    for name in "${resumed[@]}"; do
+        echo "passed in an earlier run: $name"
+    done
     for name in "${skips[@]}"; do
         echo "skipped: $name"
     done

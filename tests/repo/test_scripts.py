@@ -52,6 +52,7 @@ def test_help_and_unknown_options(script):
         ("tools/test", ["--fuzz-seconds", "none"], "1 to 999"),
         ("tools/demo", ["--build-dir", "/nonexistent"], "bin/registry"),
         ("tools/test", ["--only", "rust"], "c, go, python and java"),
+        ("tools/test", ["--full", "fast"], "--full 'fast': allowed are slow, soak, packages and builds"),
         ("tools/test", ["--ci", "--only", "go"], "--ci and --only"),
         ("tests/soak/fuzz", ["none"], "no fuzzer 'none'"),
     ],
@@ -142,7 +143,8 @@ def test_a_service_without_an_init_script_is_disabled():
 
 def test_every_installed_server_is_listed_under_the_name_of_its_service():
     need("dpkg-query")
-    needs = re.findall(r"(?m)^(\S+) +(command|file|daemon) (\S+)$", (TOP / "tools/test").read_text())
+    scripts = (TOP / "tools/test").read_text() + (TOP / "tools/test-full.sh").read_text()
+    needs = re.findall(r"(?m)^(\S+) +(command|file|daemon) (\S+)$", scripts)
     assert needs
     for package, kind, name in needs:
         files = run("dpkg-query", "--listfiles", package, code=None).stdout

@@ -22,7 +22,7 @@ static inline void served_choose_io(int argc, char **argv)
     static struct served served;
     struct rf_error err;
     if (argc != 2 || !served_parse_io(argv[1], &served_io)) {
-        fprintf(stderr, "usage: %s uring|epoll\n", argv[0]);
+        fprintf(stderr, "usage: %s auto|uring|epoll\n", argv[0]);
         exit(2);
     }
     int code = served_start(&served, NULL, served_io, &err);

@@ -28,7 +28,7 @@ from control_plane import PODS, ControlPlane
 from harness import need, until
 from harness.drivers import Driver, driver_command
 
-pytestmark = [pytest.mark.long, pytest.mark.unsanitized]
+pytestmark = [pytest.mark.long, pytest.mark.unsanitized, pytest.mark.both_engines]
 
 PLACEMENTS = "v2", "crc32", "nginx", "ketama", "ring_hash", "haproxy"
 RETENTION = "tombstone-timeout=2m,reconnect-timeout=2m"  # by default, departed members accumulate for a day

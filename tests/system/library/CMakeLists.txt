@@ -14,10 +14,9 @@ foreach(name client failover watching)
     endforeach()
 endforeach()
 add_test(NAME library.lies COMMAND test_lies)
-add_test(NAME library.cluster_state COMMAND test_cluster_state epoll)
-add_test(NAME library.handover COMMAND test_handover epoll)
-add_test(NAME library.network COMMAND test_network epoll)
-add_test(NAME library.threads COMMAND test_threads epoll)
+foreach(name cluster_state handover network threads)
+    add_test(NAME library.${name} COMMAND test_${name} auto)
+endforeach()
 set_tests_properties(library.lies library.cluster_state library.handover library.network library.threads
                      PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300 LABELS "library;threads;realtime")
 
