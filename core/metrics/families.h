@@ -10,7 +10,8 @@
 
 /*
  * X(type, name, label names, HELP text). Names follow the Prometheus conventions: base units, and
- * _total for counters. Prefer a new label value to a new family: a test limits their number.
+ * _total for counters. Add a label value only if the sum over that label still has a meaning.
+ * Otherwise add a family.
  */
 #define RF_METRIC_FAMILIES(X)                                                                      \
     X(GAUGE, regfast_info, "version,node,placement,engine,engine_reason",                          \

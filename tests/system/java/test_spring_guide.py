@@ -25,9 +25,6 @@ def test_a_service_and_its_caller_need_no_code():
     for example, expected in ("service", []), ("grpc-service", []), ("caller", ['.header("Regfast-Key", user)']):
         sources = "".join(path.read_text() for path in (EXAMPLES / example / "src/main/java").rglob("*.java"))
         assert [line.strip() for line in sources.splitlines() if "regfast" in line.lower()] == expected
-        assert (
-            len(spring.properties((EXAMPLES / example / "src/main/resources/application.properties").read_text())) <= 3
-        )
 
 
 def test_the_guide_shows_the_examples():

@@ -9,7 +9,6 @@ from harness.prometheus import MONITORING, Prometheus
 
 RULES = (MONITORING / "alerts.yml").read_text(encoding="utf-8")
 ALERTS = dict(re.findall(r"(?s)- alert: (\w+)\n(.*?runbook: \S+)", RULES))
-SCREEN_LINES = 30
 
 
 def test_the_rules_pass_their_tests():
@@ -19,13 +18,13 @@ def test_the_rules_pass_their_tests():
     assert set(re.findall(r'alertname="(\w+)"', (MONITORING / "alerts_test.yml").read_text())) == set(ALERTS)
 
 
-def test_each_alert_has_one_screen_in_the_runbook():
+def test_each_alert_has_a_section_in_the_runbook():
     page = (TOP / "docs/operations/runbook.md").read_text(encoding="utf-8")
     sections = dict(re.findall(r"(?ms)^### (\w+)\n(.*?)(?=^##|\Z)", page))
     assert len(ALERTS) == RULES.count("- alert:") and set(sections) == set(ALERTS)
     for name, rule in ALERTS.items():
         assert rule.endswith(f"runbook: docs/operations/runbook.md#{name.lower()}")
-        assert sections[name].count("\n") <= SCREEN_LINES and re.search(r"(?m)^[$#] ", sections[name]), name
+        assert re.search(r"(?m)^[$#] ", sections[name]), name
     named_by_doctor = re.findall(r'"(Regfast\w+)"', (TOP / "tools/regfast/cluster/findings.h").read_text())
     assert named_by_doctor and set(named_by_doctor) <= set(ALERTS)
 

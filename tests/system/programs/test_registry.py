@@ -66,7 +66,6 @@ def test_every_metric_is_listed(build, cluster):
     metrics = registry.request("GET", "/metrics").body.decode()
     families = re.findall(r"(?m)^# TYPE (\w+) (\w+)$", metrics)
     assert sorted(families) == sorted(re.findall(r"(?m)^(\w+)\t(\w+)", listing))
-    assert len(families) <= 73
     assert not re.search(r'=""[,}]', re.sub("regfast_info{.*", "", metrics)), "a series lacks a label value"
 
 

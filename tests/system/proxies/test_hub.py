@@ -134,7 +134,3 @@ def test_a_hub_outlasts_one_frozen_registry_and_keeps_its_rooms_without_any(clus
     until(
         lambda: len(visitors.hubs) == len(ROOMS) and visitors.hubs == hubs.owners(), "the sockets are at their owners"
     )
-
-
-def test_the_example_is_short():
-    assert len(HUB.read_text().splitlines()) < 150

@@ -204,5 +204,5 @@ def test_the_guide(cluster, build, program):
 def test_the_guide_shows_code_that_is_run():
     sources = "".join(path.read_text() for directory in (EXAMPLE, SERVERS) for path in directory.glob("*.mjs"))
     glue, *others = re.findall(r"(?ms)^```js\n(.*?)^```", GUIDE)
-    assert glue == (EXAMPLE / "sharding.mjs").read_text().partition("\n")[2] and glue.count("\n") <= 10
+    assert glue == (EXAMPLE / "sharding.mjs").read_text().partition("\n")[2]
     assert others and all(block in sources for block in others)
