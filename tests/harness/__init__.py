@@ -18,4 +18,5 @@ from .process import (
     run,
     shifted_clock,
     until,
+    until_equal,
 )

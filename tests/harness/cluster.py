@@ -20,7 +20,7 @@ import pytest
 from .etcd import Etcd
 from .keys import write_keyring
 from .network import Network
-from .process import TIMEOUT_S, Process, need, run, until
+from .process import TIMEOUT_S, Process, need, run, until, until_equal
 from .secure import Secure
 
 TOP = Path(__file__).resolve().parents[2]
@@ -183,11 +183,11 @@ class Registry(Process):
     def await_alive(self, *members, group="registry-group"):
         """Waits until exactly these members are alive."""
         __tracebackhide__ = True
-        until(lambda: self.alive(group) == set(members), f"{self.id} lists exactly {members} as alive")
+        until_equal(lambda: self.alive(group), set(members), f"the alive members of {group} at {self.id}")
 
     def await_state(self, group, member, state, seconds=TIMEOUT_S):
         __tracebackhide__ = True
-        until(lambda: self.states(group).get(member) == state, f"{self.id} lists {member} as {state}", seconds)
+        until_equal(lambda: self.states(group).get(member), state, f"the state of {member} at {self.id}", seconds)
 
     def regfast(self, *arguments, **options):
         """Runs `regfast -s ADDR ARGUMENT...` on the registry's host, as harness.run does."""

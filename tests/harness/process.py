@@ -36,17 +36,34 @@ def assert_in_time(seconds, limit):
         raise MissedTimeLimit(f"it took {seconds:.3f} s, and the limit is {limit} s")
 
 
+def _attempts(seconds):
+    """Yields at once, and then after growing pauses until the time is over."""
+    deadline = time.monotonic() + seconds
+    interval = 0.01
+    yield
+    while time.monotonic() <= deadline:
+        time.sleep(interval)
+        interval = min(interval * 1.5, 0.1)
+        yield
+
+
 def until(condition, what=None, seconds=TIMEOUT_S):
     """Polls `condition()` until it is true, and returns its value. `what` names it in the failure."""
     __tracebackhide__ = True
-    deadline = time.monotonic() + seconds
-    interval = 0.01
-    while not (value := condition()):
-        if time.monotonic() > deadline:
-            raise MissedTimeLimit(f"not within {seconds} s: {what or condition}")
-        time.sleep(interval)
-        interval = min(interval * 1.5, 0.1)
-    return value
+    for _ in _attempts(seconds):
+        if value := condition():
+            return value
+    raise MissedTimeLimit(f"not within {seconds} s: {what or condition}")
+
+
+def until_equal(read, expected, what=None, seconds=TIMEOUT_S):
+    """Polls `read()` until it returns `expected`. Unlike with `until`, the failure shows both values."""
+    __tracebackhide__ = True
+    for _ in _attempts(seconds):
+        if (actual := read()) == expected:
+            return
+    subject = f"{what}: " if what else ""
+    raise MissedTimeLimit(f"after {seconds} s: {subject}got {actual!r}, expected {expected!r}")
 
 
 class Stalls:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The cluster fixture notices a crash that its test did not look at."""
+"""The harness cleans up after a test, and reports failures that the test did not look for."""
 
 import signal
 import socket
@@ -7,7 +7,7 @@ from pathlib import Path
 from unittest import mock
 
 import pytest
-from harness import Cluster, until
+from harness import Cluster, MissedTimeLimit, until, until_equal
 
 
 def test_a_crash_in_the_background_fails_and_shows_the_log(build, tmp_path, capsys):
@@ -76,3 +76,11 @@ def test_a_server_can_listen_on_all_addresses_with_a_reserved_port(cluster):
         listen("127.0.0.3", 0)
     for port in ports:
         listen("", port)
+
+
+def test_until_equal_polls_and_shows_both_values():
+    values = [None, 1, 2]
+    until_equal(values.pop, None)
+    assert values == []
+    with pytest.raises(MissedTimeLimit, match="after 0 s: the state: got 'failed', expected 'alive'"):
+        until_equal(lambda: "failed", "alive", "the state", seconds=0)
