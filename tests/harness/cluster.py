@@ -345,6 +345,12 @@ class Cluster:
             self.build.regfast, "register", *override(defaults, options), name="service", host=host, **process_options
         )
 
+    def leased_service(self, registries, group, name, addr, *options, **process_options):
+        """Starts `regfast register -lease`, and does not wait. Each of `registries` is a Registry or a client address."""
+        addrs = ",".join(getattr(registry, "addr", registry) for registry in registries)
+        identity = "-registries", addrs, "-group", group, "-id", name, "-addr", addr
+        return self.start(self.build.regfast, "register", "-lease", *identity, *options, name=name, **process_options)
+
     def secure(self, *hosts, name="secure"):
         """Runs `regfast secure init`, and returns a Secure. The certificate has `ip`, loopback and `hosts`."""
         self.secures.append(Secure(self, name, hosts))

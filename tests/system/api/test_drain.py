@@ -42,20 +42,7 @@ def service(registry, addr, *options):
     """The member "service". It gossips, unless the group is in etcd."""
     if not registry.cluster.lease_store:
         return registry.service("web", "service", addr, *options)
-    process = registry.cluster.start(
-        registry.cluster.build.regfast,
-        "register",
-        "-lease",
-        "-registries",
-        registry.addr,
-        "-group",
-        "web",
-        "-id",
-        "service",
-        "-addr",
-        addr,
-        *options,
-    )
+    process = registry.cluster.leased_service([registry], "web", "service", addr, *options)
     process.wait_for("joined group")
     return process
 

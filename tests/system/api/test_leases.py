@@ -9,8 +9,8 @@ import signal
 import socket
 import struct
 import sys
-import time
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -432,7 +432,7 @@ def test_beside_a_go_registry_only_renewals_are_accepted(cluster):
     registry.await_state("registry-group", "go", "alive")
     refused(put(registry, "late"), 409, "Go registry")
     assert put(registry, "early", instance=1)[0] == 200
-    service = leased(cluster, [registry], "waiting")
+    service = cluster.leased_service([registry], "web", "waiting", NOBODY)
     service.wait_for("Go registry")
     assert "early" not in agent.output()
     agent.send_signal(signal.SIGINT)
@@ -635,24 +635,6 @@ def test_a_grpc_watch_has_heartbeats(cluster, clients, registry):
 # ---- regfast register and run ----
 
 
-def leased(cluster, registries, name, *options, addr=NOBODY):
-    addrs = ",".join(getattr(registry, "addr", registry) for registry in registries)
-    return cluster.start(
-        cluster.build.regfast,
-        "register",
-        "-lease",
-        "-registries",
-        addrs,
-        "-group",
-        "web",
-        "-id",
-        name,
-        "-addr",
-        addr,
-        *options,
-    )
-
-
 def test_register_names_the_missing_option(build, reader):
     command = [build.regfast, "register", "-registries", reader.addr, "-group", "web", "-id", "a", "-addr", NOBODY]
     refuses(5, "start the registry with -allow-leases", *command, "-lease")
@@ -667,7 +649,7 @@ def test_register_passes_registries_that_do_not_confirm(cluster, minority, reade
     registry = cluster.registry(*WRITE, "-addr", f"{cluster.ip}:0")
     registry.stop()  # the order is random, so it returns only after a whole round
     registries = [NOBODY, reader, f"127.0.0.1:{silent.getsockname()[1]}", reader.gossip, minority, registry]
-    service = leased(cluster, registries, name, "-meta", "a=b", "-weight", "7", "-ttl", "600s", addr=":1")
+    service = cluster.leased_service(registries, "web", name, ":1", "-meta", "a=b", "-weight", "7", "-ttl", "600s")
     with silent.accept()[0]:
         await_member([minority], name, state="alive")
     cluster.enter(silent.accept()[0])
@@ -681,7 +663,7 @@ def test_register_retries_with_jitter(cluster):
     """Without jitter, every pause after the first few would be a third of the TTL."""
     listener = cluster.enter(socket.create_server(("127.0.0.1", 0)))
     listener.settimeout(TIMEOUT_S)
-    leased(cluster, [f"127.0.0.1:{listener.getsockname()[1]}"], "retrying", "-ttl", "1s")
+    cluster.leased_service([f"127.0.0.1:{listener.getsockname()[1]}"], "web", "retrying", NOBODY, "-ttl", "1s")
     times = []
 
     def has_three_short_pauses():
@@ -693,7 +675,7 @@ def test_register_retries_with_jitter(cluster):
 
 
 def test_a_frozen_member_loses_its_keys_until_it_resumes(cluster, registry):
-    service = leased(cluster, [registry], "frozen", "-ttl", "2s")
+    service = cluster.leased_service([registry], "web", "frozen", NOBODY, "-ttl", "2s")
     service.wait_for("joined group")
     service.send_signal(signal.SIGSTOP)
     await_member([registry], "frozen", state="failed", reason="expired")
@@ -704,10 +686,10 @@ def test_a_frozen_member_loses_its_keys_until_it_resumes(cluster, registry):
 
 def test_a_successor_waits_for_its_first_pass_and_a_crashed_standby_does_not_return(cluster, registry):
     flag = cluster.dir / "healthy"
-    old = leased(cluster, [registry], "warm", "-ttl", "600s", addr="127.0.0.1:2")
+    old = cluster.leased_service([registry], "web", "warm", "127.0.0.1:2", "-ttl", "600s")
     old.wait_for("joined group")
-    new = leased(
-        cluster, [registry], "warm", "-check", f"test -e {flag}", "-check-interval", "500ms", "-check-fall", "1"
+    new = cluster.leased_service(
+        [registry], "web", "warm", NOBODY, "-check", f"test -e {flag}", "-check-interval", "500ms", "-check-fall", "1"
     )
     new.wait_for("is listed as .*still trying")
     assert registry.members("web")["warm"]["addr"] == "127.0.0.1:2"
@@ -720,9 +702,9 @@ def test_a_successor_waits_for_its_first_pass_and_a_crashed_standby_does_not_ret
 
 
 def test_register_waits_as_a_standby_and_ends_when_it_is_deleted(cluster, registry):
-    old = leased(cluster, [registry], "both", "-ttl", "6s", addr="127.0.0.1:2")
+    old = cluster.leased_service([registry], "web", "both", "127.0.0.1:2", "-ttl", "6s")
     old.wait_for("joined group")
-    new = leased(cluster, [registry], "both")
+    new = cluster.leased_service([registry], "web", "both", NOBODY)
     old.wait_for("still trying")
     assert registry.members("web")["both"]["addr"] == NOBODY
     new.stop()
@@ -733,7 +715,9 @@ def test_register_waits_as_a_standby_and_ends_when_it_is_deleted(cluster, regist
 
 def test_register_reports_its_own_check(cluster, registry):
     flag = cluster.dir / "healthy"
-    service = leased(cluster, [registry], "checked", "-check", f"test -e {flag}", "-check-interval", "500ms")
+    service = cluster.leased_service(
+        [registry], "web", "checked", NOBODY, "-check", f"test -e {flag}", "-check-interval", "500ms"
+    )
     await_member([registry], "checked", health="unhealthy", reason="check_failed")
     until(lambda: registry.members("web")["checked"].get("output"), "the output is listed")
     flag.touch()
@@ -746,7 +730,9 @@ def test_register_reports_its_own_check(cluster, registry):
 def test_no_key_moves_while_register_fails_over(cluster):
     registries = start_cluster(cluster)
     listening = cluster.enter(socket.create_server(("127.0.0.1", 0)))
-    service = leased(cluster, registries, "moving", "-ttl", "6s", addr=f"127.0.0.1:{listening.getsockname()[1]}")
+    service = cluster.leased_service(
+        registries, "web", "moving", f"127.0.0.1:{listening.getsockname()[1]}", "-ttl", "6s"
+    )
     await_member(registries, "moving", state="alive")
     first = lease_holder(service, registries)
     second, third = (registry for registry in registries if registry is not first)
@@ -777,7 +763,7 @@ def test_watch_leaves_a_paused_registry(cluster):
 
 def test_register_returns_to_the_only_registry_after_its_restart(cluster):
     registry = cluster.registry(*WRITE, "-addr", f"{cluster.ip}:0")
-    leased(cluster, [registry], "kept").wait_for("joined group")
+    cluster.leased_service([registry], "web", "kept", NOBODY).wait_for("joined group")
     registry.stop()
     await_member([registry.again()], "kept", state="alive")
 

@@ -59,17 +59,10 @@ def renew_on_new_connections(registry, ttl):
 
 
 def start_member(cluster, registry, name, ttl):
-    member = cluster.start(
-        cluster.build.regfast,
-        "register",
-        "-lease",
-        "-registries",
-        registry.addr,
-        "-group",
+    member = cluster.leased_service(
+        [registry],
         "web",
-        "-id",
         name,
-        "-addr",
         "10.0.0.1:80",
         "-ttl",
         f"{ttl}s",

@@ -281,20 +281,13 @@ class Fleet:
             server = cluster.enter(host.socket())
             server.bind((host.ip, 80 + number))
             server.listen(4096)
-            cluster.start(
-                cluster.build.regfast,
-                "register",
-                "-lease",
+            cluster.leased_service(
+                self.registries,
+                "web",
+                name,
+                f"{host.ip}:{80 + number}",
                 "-ttl",
                 f"{TTL}s",
-                "-group",
-                "web",
-                "-id",
-                name,
-                "-addr",
-                f"{host.ip}:{80 + number}",
-                "-registries",
-                ",".join(each.addr for each in self.registries),
                 *(("-check", "tcp") if number == 0 else ()),
                 host=host,
             )

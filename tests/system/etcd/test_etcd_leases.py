@@ -28,21 +28,7 @@ def delete(registry, name):
 
 
 def register(cluster, registries, name, ttl, addr=NOBODY):
-    service = cluster.start(
-        cluster.build.regfast,
-        "register",
-        "-lease",
-        "-registries",
-        ",".join(each.addr for each in registries),
-        "-group",
-        "web",
-        "-id",
-        name,
-        "-addr",
-        addr,
-        "-ttl",
-        ttl,
-    )
+    service = cluster.leased_service(registries, "web", name, addr, "-ttl", ttl)
     service.wait_for("joined group")
     return service
 

@@ -45,23 +45,8 @@ def start(cluster, count=3, has_data=False, seed_port=7370, hosts=None, options=
 
 def register(cluster, host, registries, name, *options, group="web", port=80, ttl=TTL):
     """Starts `regfast register` on a host, with a held lease. Nothing listens at the member's address."""
-    return cluster.start(
-        cluster.build.regfast,
-        "register",
-        "-lease",
-        "-ttl",
-        f"{ttl}s",
-        "-group",
-        group,
-        "-id",
-        name,
-        "-addr",
-        f"{(host or cluster).ip}:{port}",
-        "-registries",
-        ",".join(registry.addr for registry in registries),
-        *options,
-        name=name,
-        host=host,
+    return cluster.leased_service(
+        registries, group, name, f"{(host or cluster).ip}:{port}", "-ttl", f"{ttl}s", *options, host=host
     )
 
 

@@ -84,20 +84,7 @@ def test_from_the_kill_of_a_holder_to_a_watcher_on_another_registry(cluster):
     watch.send("GET", "/v1/groups/web", headers="Accept: text/event-stream\r\n")
     times_ms = []
     for number in range(21):
-        holder = cluster.start(
-            cluster.build.regfast,
-            "register",
-            "-lease",
-            "-group",
-            "web",
-            "-id",
-            f"m{number}",
-            "-addr",
-            f"{host.ip}:8080",
-            "-registries",
-            first.addr,
-            host=host,
-        )
+        holder = cluster.leased_service([first], "web", f"m{number}", f"{host.ip}:8080", host=host)
         second.await_state("web", f"m{number}", "alive")
         time.sleep(0.2)  # until it has seen the reply
         began = time.monotonic()

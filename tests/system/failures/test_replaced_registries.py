@@ -27,24 +27,6 @@ def start(cluster, *options, **more):
     return cluster.registry(*OPTIONS, "-addr", f"{cluster.ip}:0", *(options or ["-allow-leases"]), **more)
 
 
-def register(cluster, addrs, name, *options, addr=NOBODY, **more):
-    return cluster.start(
-        cluster.build.regfast,
-        "register",
-        "-lease",
-        "-registries",
-        ",".join(addrs),
-        "-group",
-        "web",
-        "-id",
-        name,
-        "-addr",
-        addr,
-        *options,
-        **more,
-    )
-
-
 def listen(cluster, backlog=128):
     listener = cluster.enter(socket.create_server((cluster.ip, 0), backlog=backlog))
     listener.settimeout(TIMEOUT_S)
@@ -77,7 +59,8 @@ def test_no_key_moves_while_every_registry_is_replaced_three_times(cluster, regf
     given = [registry.addr for registry in registries]
     addr = listen(cluster)[1]
     services = {
-        name: register(cluster, given, name, "-ttl", "6s", addr=addr, env=secure.variables("member")) for name in "abc"
+        name: cluster.leased_service(given, "web", name, addr, "-ttl", "6s", env=secure.variables("member"))
+        for name in "abc"
     }
     for registry in registries:
         registry.await_alive(*services, group="web")
@@ -171,8 +154,14 @@ def test_a_learned_address_gets_the_token_only_with_the_certificate_of_a_given_h
     authorities = cluster.dir / "system.pem"
     authorities.write_text(secure.ca.read_text() + other.ca.read_text())
     tls = {} if given == "no TLS" else {"REGFAST_CA": "system", "SSL_CERT_FILE": authorities}
-    service = register(
-        cluster, [f"{first.ip}:{first.port}"], "it", "-ttl", "1s", env=tls | {"REGFAST_TOKEN_FILE": secure.token_file()}
+    service = cluster.leased_service(
+        [f"{first.ip}:{first.port}"],
+        "web",
+        "it",
+        NOBODY,
+        "-ttl",
+        "1s",
+        env=tls | {"REGFAST_TOKEN_FILE": secure.token_file()},
     )
     service.wait_for("joined group")
     first.stop()
@@ -190,7 +179,7 @@ def test_unreachable_advertised_addresses_do_not_delay_a_failover(cluster, regfa
     listener, silent = listen(cluster, backlog=0)
     cluster.enter(socket.create_connection(listener.getsockname()))  # the kernel drops all further SYNs
     registry = start(cluster, "-allow-leases", "-advertise", silent)
-    register(cluster, [registry.addr], "it", "-ttl", "3600s")
+    cluster.leased_service([registry], "web", "it", NOBODY, "-ttl", "3600s")
     registry.await_alive("it", group="web")
     client = cluster.enter(regfast.Client(registry.addr, background=True, connect_timeout=3600, call_timeout=3600))
     watch = client.watch("web")
@@ -205,7 +194,7 @@ def test_unreachable_advertised_addresses_do_not_delay_a_failover(cluster, regfa
 @pytest.mark.both_backends
 def test_a_member_says_that_it_has_lost_its_lease(cluster, regfast, caplog):
     registry = start(cluster)
-    service = register(cluster, [registry.addr], "command", "-ttl", "2s")
+    service = cluster.leased_service([registry], "web", "command", NOBODY, "-ttl", "2s")
     states = queue.SimpleQueue()
     member = cluster.enter(
         regfast.register(
@@ -236,7 +225,7 @@ def test_a_member_says_that_it_has_lost_its_lease(cluster, regfast, caplog):
 @pytest.mark.both_backends
 def test_a_crash_is_known_at_once_after_a_rolling_restart(cluster):
     registries = cluster.registries(3, *OPTIONS, "-allow-leases")
-    service = register(cluster, [registry.addr for registry in registries], "it", "-ttl", "3600s")
+    service = cluster.leased_service(registries, "web", "it", NOBODY, "-ttl", "3600s")
     lease_holder(service, registries)
     for index, registry in enumerate(registries):
         registry.stop()
@@ -257,7 +246,7 @@ def test_giving_up_on_a_silent_registry_is_not_a_crash(cluster):
     need("ss")
     registry = start(cluster)
     registry.hold("web", "base")
-    service = register(cluster, [registry.addr], "it", "-ttl", "600s")
+    service = cluster.leased_service([registry], "web", "it", NOBODY, "-ttl", "600s")
     service.wait_for("joined group")
     with registry.paused():
         until(lambda: run("ss", "-Htn", "state", "close-wait", "src", registry.addr).stdout, "the client gives up")
@@ -272,7 +261,7 @@ def test_giving_up_on_a_silent_registry_is_not_a_crash(cluster):
 @pytest.mark.parametrize("result", [CONFIRMED, CONFLICT])
 def test_a_slow_registry_gets_a_greater_number_before_the_next_one_is_left(cluster, result):
     listener, addr = listen(cluster)
-    service = register(cluster, [addr, addr], "it", "-ttl", "3600s")
+    service = cluster.leased_service([addr, addr], "web", "it", NOBODY, "-ttl", "3600s")
 
     def accept():
         connection = cluster.enter(listener.accept()[0])
@@ -305,8 +294,18 @@ def test_a_fast_clock_does_not_bring_back_an_old_health(cluster):
         lambda: all(leasing.put(registry, "base", ttl=600) == 200 for registry in (fast, *others)), "all confirm writes"
     )
     flag, host = cluster.dir / "broken", cluster.host()
-    register(
-        cluster, [fast.addr], "it", "-ttl", "600s", "-check", f"test ! -e {flag}", "-check-interval", "200ms", host=host
+    cluster.leased_service(
+        [fast.addr],
+        "web",
+        "it",
+        NOBODY,
+        "-ttl",
+        "600s",
+        "-check",
+        f"test ! -e {flag}",
+        "-check-interval",
+        "200ms",
+        host=host,
     )
     others[0].await_state("web", "it", "alive")
     with cluster.cut(lambda *ends: fast.host in ends and host not in ends):
