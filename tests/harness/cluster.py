@@ -167,6 +167,22 @@ class Registry(Process):
         """The JSON of an answer, whatever its status."""
         return json.loads(self.request("GET", path).body)
 
+    def metrics(self):
+        """The text of /metrics."""
+        reply = self.request("GET", "/metrics")
+        assert reply.status == 200, reply.body
+        return reply.body.decode()
+
+    def metric(self, series, default=None):
+        """The value of a series such as 'ring_memory_bytes{kind="used"}'. The prefix regfast_ is optional.
+
+        A missing series fails the test, unless there is a `default`.
+        """
+        __tracebackhide__ = True
+        found = re.search(rf"(?m)^(?:regfast_)?{re.escape(series)} (.*)", self.metrics())
+        assert found or default is not None, f"{self.id} does not export {series}"
+        return float(found[1]) if found else default
+
     def members(self, group):
         """{id: member as JSON} of a group, without `share`, which comes and goes with the group's ring."""
         members = self.get("/v1/groups/" + quote(group, safe="") + "?all=true").get("members", [])

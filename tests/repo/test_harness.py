@@ -84,3 +84,11 @@ def test_until_equal_polls_and_shows_both_values():
     assert values == []
     with pytest.raises(MissedTimeLimit, match="after 0 s: the state: got 'failed', expected 'alive'"):
         until_equal(lambda: "failed", "alive", "the state", seconds=0)
+
+
+def test_a_missing_metric_fails_unless_it_has_a_default(cluster):
+    registry = cluster.registry()
+    assert registry.metric("watches_open", default=7) == 0
+    assert registry.metric("watches", default=7) == 7
+    with pytest.raises(AssertionError, match="does not export watches"):
+        registry.metric("watches")

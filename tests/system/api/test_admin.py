@@ -144,7 +144,7 @@ def test_force_leave_is_logged_and_counted_and_a_key_is_not_logged(cluster):
     registry.wait_for(f"admin command=force-leave member='web-1' uid={os.getuid()} pid={os.getpid()} result=ok")
     registry.wait_for("admin command=keyring operation=install ")
     assert OTHER_KEY not in registry.log()
-    metrics = registry.request("GET", "/metrics").body.decode()
+    metrics = registry.metrics()
     assert dict(
         re.findall(
             r'^regfast_requests_total{protocol="http",method="force_leave",code="(\w+)"} ([1-9])$', metrics, re.M

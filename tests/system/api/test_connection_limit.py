@@ -16,7 +16,7 @@ import raw
 from harness import until
 from lists import binary, read_frame
 from raw import request
-from test_overload import metric, renew_on_new_connections, start_member
+from test_overload import renew_on_new_connections, start_member
 
 LIMIT = 24
 HOG, OTHER = "127.0.0.2", "127.0.0.3"
@@ -326,4 +326,4 @@ def test_no_lease_expires_while_connections_without_a_token_fill_every_port(clus
     after = registries[0].members("web")
     expired = [name for name in before if after[name] != before[name]]
     assert len(before) == 17 and not expired, f"{len(expired)} of {len(before)} leases expired"
-    assert metric(registries[0], 'connections_closed_total{reason="evicted"}') > limit
+    assert registries[0].metric('connections_closed_total{reason="evicted"}') > limit

@@ -8,7 +8,7 @@ import socket
 import struct
 
 import pytest
-from harness import TOP, need, run, until
+from harness import TOP, need, run, until, until_equal
 
 pytestmark = pytest.mark.threads
 
@@ -61,11 +61,6 @@ class Dns:
     def short(self, arguments, **options):
         return self.dig("+short " + arguments, **options).splitlines()
 
-    def metric(self, name):
-        text = self.registry.request("GET", "/metrics").body.decode()
-        found = re.search(rf"^regfast_{re.escape(name)} (\d+)$", text, re.M)
-        return int(found[1]) if found else 0
-
     def connect(self, cluster):
         return cluster.enter(socket.create_connection(("127.0.0.1", self.port), 30))
 
@@ -98,10 +93,10 @@ def test_a_key_has_the_same_owner_as_over_http(dns):
 
 
 def test_dig_asks_again_over_tcp(dns):
-    before = dns.metric("dns_replies_truncated_total")
+    before = dns.registry.metric("dns_replies_truncated_total")
     assert re.search(r"(?s)Truncated.*ANSWER: 3,.*\(TCP\)", dns.dig("+noedns db-main.regfast SRV"))
     assert re.search(r"(?s)flags: qr aa rd;.*ANSWER: 3,.*\(UDP\)", dns.dig("db-main.regfast SRV"))
-    assert dns.metric("dns_replies_truncated_total") == before + 1
+    assert dns.registry.metric("dns_replies_truncated_total") == before + 1
 
 
 def test_errors_and_edns(dns):
@@ -143,23 +138,26 @@ def test_datagrams_of_one_batch_are_answered_to_their_own_senders(cluster):
 
 
 def test_a_client_that_reads_late_delays_no_other_and_loses_nothing(cluster, dns):
-    before = dns.metric('requests_total{protocol="dns",method="members",code="ok"}')
+    before = dns.registry.metric('requests_total{protocol="dns",method="members",code="ok"}', default=0)
     client = dns.connect(cluster)
     client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
     client.sendall(b"".join(framed(query("db-main.regfast", i)) for i in range(1000)))
     assert dns.short("web.regfast web.regfast +tcp") == ["10.0.0.1"] * 2
-    assert dns.metric('requests_total{protocol="dns",method="members",code="ok"}') < before + 1000
+    assert dns.registry.metric('requests_total{protocol="dns",method="members",code="ok"}', default=0) < before + 1000
     with client.makefile("rb") as stream:
         assert [read_reply(stream) for _ in range(1000)] == [(i, 3) for i in range(1000)]
 
 
 def test_what_is_no_query_ends_the_connection(cluster, dns):
-    before = dns.metric('requests_total{protocol="dns",method="unknown",code="invalid_argument"}')
+    before = dns.registry.metric('requests_total{protocol="dns",method="unknown",code="invalid_argument"}', default=0)
     for data in (b"GE", framed(b""), framed(b"\xff" * 12)):
         client = dns.connect(cluster)
         client.sendall(data)
         assert client.recv(1) == b""
-    assert dns.metric('requests_total{protocol="dns",method="unknown",code="invalid_argument"}') == before + 3
+    assert (
+        dns.registry.metric('requests_total{protocol="dns",method="unknown",code="invalid_argument"}', default=0)
+        == before + 3
+    )
 
 
 def test_a_second_registry_cannot_have_the_port(cluster, dns):
@@ -187,10 +185,10 @@ def test_silent_clients_lock_no_other_out(cluster):
     clients = [dns.connect(cluster) for _ in range(dns.connections_max + 1)]
     assert dns.short("+tcp registry-group.regfast") == ["127.0.0.1"]
     assert clients[0].recv(1) == b""
-    assert dns.metric('connections_closed_total{reason="dns_evicted"}') == 2
+    assert dns.registry.metric('connections_closed_total{reason="dns_evicted"}') == 2
     for client in clients:
         client.close()
-    until(lambda: dns.metric("dns_connections_open") == 0, "all connections end")
+    until_equal(lambda: dns.registry.metric("dns_connections_open"), 0, "all connections end")
 
 
 def start_haproxy(cluster, dns, transport):
@@ -256,7 +254,10 @@ def test_haproxy_keeps_its_servers_when_the_only_registry_restarts(cluster):
         dns.registry.kill()
         dns.registry = dns.registry.again("-dns", f"127.0.0.1:{dns.port}")
         until(
-            lambda: dns.metric('requests_total{protocol="dns",method="members",code="unavailable"}') >= 8,
+            lambda: (
+                dns.registry.metric('requests_total{protocol="dns",method="members",code="unavailable"}', default=0)
+                >= 8
+            ),
             "HAProxy asks",
         )
         assert servers() == {"127.0.0.1:81": 4}

@@ -73,10 +73,7 @@ def test_only_the_keys_of_the_member_move_and_they_come_back(registry):
         assert registry.regfast("drain").stdout == f"web\t{name}\t{member['since']}\tnew disk\n"
         assert registry.regfast("undrain", "web", name).stdout == f"undrained '{name}' in group 'web'\n"
         assert (owners(registry), registry.members("web"), marks(registry)) == (before, members, [])
-    assert (
-        'regfast_member_exits_total{group="web",reason="drained"} 2'
-        in registry.request("GET", "/metrics").body.decode()
-    )
+    assert 'regfast_member_exits_total{group="web",reason="drained"} 2' in registry.metrics()
     registry.wait_for(r"drain_lifted token=- from=127\S+ group='web' id='service'")
 
 
@@ -316,7 +313,7 @@ def test_a_failing_disk_confirms_no_drain_and_the_files_recover(cluster, registr
         return {
             name
             for name in ("drains", "history")
-            if f'regfast_data_dir_failing{{file="{name}"}} 1' in registry.request("GET", "/metrics").body.decode()
+            if f'regfast_data_dir_failing{{file="{name}"}} 1' in registry.metrics()
         }
 
     files = [cluster.dir / "data" / name for name in ("drains.log", "history.log")]

@@ -2,12 +2,11 @@
 """Conditional requests and long polls with the ETags that proxies pass on."""
 
 import http.client
-import re
 import socket
 from contextlib import closing
 
 import pytest
-from harness import need, until
+from harness import need, until, until_equal
 
 GROUP = "/v1/groups/web"
 
@@ -44,13 +43,9 @@ def get(port, target, *tags):
 
 def assert_poll_waits(registry, port, tag, number):
     """A poll that did not wait would get 400, or the old version."""
-
-    def watches_count():
-        return int(re.search(rb"(?m)^regfast_watches_open (\d+)", registry.request("GET", "/metrics").body)[1])
-
-    until(lambda: watches_count() == 0, "no poll waits")
+    until_equal(lambda: registry.metric("watches_open"), 0, "no poll waits")
     with send(port, f"{GROUP}?wait=50s&since={tag.replace(chr(34), '%22')}") as connection:
-        until(lambda: watches_count() == 1, "the poll waits")
+        until_equal(lambda: registry.metric("watches_open"), 1, "the poll waits")
         put(registry, number)
         reply = connection.getresponse()
         assert reply.status == 200 and reply.headers["ETag"] != tag

@@ -398,7 +398,7 @@ def insecure_counts(registry):
     return dict(
         re.findall(
             r'^regfast_insecure_requests_total\{kind="(\w+)"\} (\d+)',
-            registry.request("GET", "/metrics").body.decode(),
+            registry.metrics(),
             re.MULTILINE,
         )
     )

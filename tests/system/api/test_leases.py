@@ -82,11 +82,7 @@ def refused(answer, status, words):
 
 
 def count(registry, protocol, method, code):
-    line = re.search(
-        rf'regfast_requests_total\{{protocol="{protocol}",method="{method}",code="{code}"\}} (\d+)',
-        registry.request("GET", "/metrics").body.decode(),
-    )
-    return int(line[1]) if line else 0
+    return registry.metric(f'requests_total{{protocol="{protocol}",method="{method}",code="{code}"}}', default=0)
 
 
 def start_cluster(cluster):

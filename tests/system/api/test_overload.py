@@ -5,7 +5,6 @@ import contextlib
 import itertools
 import json
 import os
-import re
 import sys
 import time
 from pathlib import Path
@@ -35,12 +34,6 @@ def start_load(cluster, registry, kind, count):
         count,
         env={"PYTHONPATH": os.pathsep.join(sys.path)},
     )
-
-
-def metric(registry, series):
-    reply = registry.request("GET", "/metrics")
-    assert reply.status == 200, reply.body
-    return int(re.search(rf"\nregfast_{re.escape(series)} (\d+)", reply.body.decode())[1])
 
 
 def renew_on_new_connections(registry, ttl):
@@ -85,10 +78,10 @@ def start_member(cluster, registry, name, ttl):
 def test_readers_are_shed_before_renewals(cluster, kind, count, is_secured):
     registry = start(cluster, is_secured, "-workers", "1", "-max-buffer-memory", "8MiB")
     load = start_load(cluster, registry, kind, count)
-    until(lambda: metric(registry, 'worker_events_total{event="memory_shortage"}'), "the shortage is counted")
+    until(lambda: registry.metric('worker_events_total{event="memory_shortage"}'), "the shortage is counted")
     for _ in range(3):
         renew_on_new_connections(registry, 600)
-        metric(registry, "ready")
+        registry.metric("ready")
     start_member(cluster, registry, "binary", 600).stop()
     assert load.running()
     load.kill()
@@ -101,7 +94,7 @@ def test_scrapes_are_not_shed_for_the_replies_of_one_round(cluster):
     load = start_load(cluster, registry, "pipelined_lookups", 100)
     load.wait_for("connected")
     for _ in range(60):
-        metric(registry, "ready")
+        registry.metric("ready")
     assert load.running()
     load.kill()
 
@@ -110,7 +103,7 @@ def test_clients_without_a_token_leave_most_buffers_to_the_others_and_doctor_tel
     registry = start(cluster, True, "-workers", "1", "-max-buffer-memory", "8MiB")
     load = start_load(cluster, registry, "unfinished_streams", 10)
     client = Client(registry.connect, registry.secure.token())
-    while metric(registry, 'connections_closed_total{reason="buffer_limit"}') < 30:
+    while registry.metric('connections_closed_total{reason="buffer_limit"}') < 30:
         # A watch is the first request that a registry refuses as its buffers fill.
         assert client.http1("GET", "/v1/groups/web", b"", (b"accept", b"text/event-stream")).code == "ok"
         assert load.running()
@@ -128,12 +121,12 @@ def keep_leases_under_load(cluster, kind, count, is_secured):
     for turn in itertools.takewhile(lambda _: time.monotonic() - begin < 100, itertools.count(1)):
         before = time.monotonic()
         renew_on_new_connections(registry, 9)
-        metric(registry, "ready")
+        registry.metric("ready")
         slowest = max(slowest, time.monotonic() - before)
         time.sleep(max(0, begin + 3 * turn - time.monotonic()))
     assert load.running() and all(member.running() for member in members)
-    assert metric(registry, 'member_exits_total{group="web",reason="expired"}') == 0
-    shortages = metric(registry, 'worker_events_total{event="memory_shortage"}')
+    assert registry.metric('member_exits_total{group="web",reason="expired"}') == 0
+    shortages = registry.metric('worker_events_total{event="memory_shortage"}')
     print(f"\n{kind}: {shortages} shortages; the slowest round of renewals and probes took {slowest:.1f} s")
     load.kill()
     return shortages

@@ -240,10 +240,7 @@ def test_doctor_reports_a_pin_whose_member_is_gone(registry):
 
 def test_the_tools_show_the_load(registry):
     def metrics():
-        return re.findall(
-            r'(?m)^regfast_group_load\{group="web",kind="(\w+)"\} (\S+)$',
-            registry.request("GET", "/metrics").body.decode(),
-        )
+        return re.findall(r'(?m)^regfast_group_load\{group="web",kind="(\w+)"\} (\S+)$', registry.metrics())
 
     plain = registry.regfast("members", "web").stdout
     assert metrics() == [] and "mean_load" not in registry.get("/v1/groups/web")

@@ -41,16 +41,12 @@ class Member:
         return self.connection.next()
 
     def is_renewed_by_worker(self, **fields):
-        before = count(self.registry, 'worker_events_total{event="renewal"}')
-        return self.put(**fields) == "200" and count(self.registry, 'worker_events_total{event="renewal"}') > before
+        before = self.registry.metric('worker_events_total{event="renewal"}')
+        return self.put(**fields) == "200" and self.registry.metric('worker_events_total{event="renewal"}') > before
 
     def delegated(self):
         until(self.is_renewed_by_worker, "the worker answers by itself")
         return self
-
-
-def count(registry, series):
-    return int(re.search(rf"\nregfast_{re.escape(series)} (\d+)", registry.request("GET", "/metrics").body.decode())[1])
 
 
 def write(registry, method, name, **fields):
@@ -97,7 +93,7 @@ def test_renewals_by_the_worker_keep_a_lease(registry):
     for _ in range(10):
         time.sleep(0.3)
         assert member.is_renewed_by_worker()
-    assert count(registry, 'member_exits_total{group="web",reason="expired"}') == 0
+    assert registry.metric('member_exits_total{group="web",reason="expired"}') == 0
     registry.await_state("web", "a", "failed")
 
 
@@ -152,7 +148,7 @@ def test_a_connection_is_closed_once_its_leases_have_gone_their_ttl(cluster, reg
     held.connection.send(held.request(ttl=2))  # as if the network had delayed it
     until(lambda: registry.members("web")["held"]["reason"] == "expired")
     assert lasting.connection.look_up() == "200"
-    assert count(registry, 'connections_closed_total{reason="silent"}') == 3
+    assert registry.metric('connections_closed_total{reason="silent"}') == 3
     listening.setblocking(False)
     with pytest.raises(BlockingIOError):  # it was not taken for a crash
         listening.accept()

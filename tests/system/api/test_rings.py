@@ -24,14 +24,8 @@ def start(cluster, *options, placement="crc32", **arguments):
     return cluster.registry("-allow-leases", "-placement", placement, "-workers", "1", *options, **arguments)
 
 
-def metric(registry, series):
-    return int(
-        re.search(rf"^regfast_{re.escape(series)} (\d+)$", registry.request("GET", "/metrics").body.decode(), re.M)[1]
-    )
-
-
 def used(registry):
-    return metric(registry, 'ring_memory_bytes{kind="used"}')
+    return registry.metric('ring_memory_bytes{kind="used"}')
 
 
 def has_ring(registry, group):
@@ -168,8 +162,8 @@ def test_the_least_recently_used_ring_is_dropped_and_built_again(cluster):
     for group in "abac":
         assert owners(registry, group) == ["m"] * len(KEYS)
     assert [has_ring(registry, group) for group in "abc"] == [True, False, True]
-    assert metric(registry, 'reply_cache_total{reply="ring",result="miss"}') == 3
-    assert used(registry) <= metric(registry, 'ring_memory_bytes{kind="max"}') == 1 << 20
+    assert registry.metric('reply_cache_total{reply="ring",result="miss"}') == 3
+    assert used(registry) <= registry.metric('ring_memory_bytes{kind="max"}') == 1 << 20
 
 
 def test_the_log_a_metric_and_doctor_name_the_option_when_rings_evict_each_other(cluster):
@@ -184,12 +178,12 @@ def test_the_log_a_metric_and_doctor_name_the_option_when_rings_evict_each_other
         owners(registry, group)
     assert not has_ring(registry, "a")
     misses = 'reply_cache_total{reply="ring",result="miss"}'
-    first_misses = metric(registry, misses)
+    first_misses = registry.metric(misses)
     assert findings() == []
 
     for group in "abc":
         owners(registry, group)
-    assert metric(registry, misses) >= first_misses + 3
+    assert registry.metric(misses) >= first_misses + 3
     assert json.loads(registry.regfast("info", "-json").stdout)["ring_rebuilds"] == 3
     assert re.search(rb"HELP regfast_reply_cache_total .*-max-ring-memory", registry.request("GET", "/metrics").body)
     registry.wait_for("warn rings_evicted rebuilds=1 max_bytes=1048576 .*raise -max-ring-memory")
@@ -280,7 +274,7 @@ def test_without_builds_a_ring_once_per_version_and_not_the_groups_own(cluster):
     for version in 1, 2:
         client.send(raw.request(target=b"/v1/match/web/k?without=m1") * 40)
         assert {client.next() for _ in range(40)} == {"200"}
-        assert metric(registry, 'reply_cache_total{reply="ring",result="miss"}') == version
+        assert registry.metric('reply_cache_total{reply="ring",result="miss"}') == version
         assert lease(registry, "web", "new", placement="ketama").status == 200
     assert not has_ring(registry, "web")
 

@@ -11,7 +11,7 @@ import pytest
 import raw
 from harness import until
 from lists import binary, name, put, write_all
-from test_rings import lease, metric, owners, start, used
+from test_rings import lease, owners, start, used
 
 WAITS = 'reply_cache_total{reply="ring",result="miss"}'
 KEYS = [f"{i:04}" for i in range(1024)]
@@ -62,7 +62,7 @@ def test_a_busy_group_gets_a_table_if_it_fits_and_the_answers_stay(cluster):
     for registry in registries:
         lists.delete_all(registry, "web", ["m0"])
         assert owners(registry, "web") == foretold != expected
-        assert metric(registry, WAITS) == 0
+        assert registry.metric(WAITS) == 0
     shares = [
         [member["share"] for member in registry.get("/v1/groups/web?shares=true")["members"]] for registry in registries
     ]
@@ -100,7 +100,7 @@ def test_the_largest_group_answers_batches_while_it_changes_and_refuses_more_lay
     finally:
         is_over.set()
         writer.join()
-    assert metric(registry, WAITS) == 0 and used(registry) == 0
+    assert registry.metric(WAITS) == 0 and used(registry) == 0
 
 
 def test_a_vote_for_v1_is_refused_with_the_remedy(cluster):

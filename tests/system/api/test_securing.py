@@ -65,7 +65,7 @@ class Load:
 
 
 def insecure_count(registry):
-    text = registry.request("GET", "/metrics").body.decode()
+    text = registry.metrics()
     return sum(map(int, re.findall(r"(?m)^regfast_insecure_requests_total\S+ (\d+)", text)))
 
 

@@ -94,7 +94,7 @@ def test_a_renewal_at_any_registry_puts_nothing(store):
         before = store.pair(name)
         assert put(b, name, **own) == put(a, name, **own) == 200
         assert store.pair(name) == before and store.ttl(before["lease"]) == 600
-    assert "\nregfast_leases_held 2\n" in b.request("GET", "/metrics").body.decode()
+    assert "\nregfast_leases_held 2\n" in b.metrics()
     value = json.loads(store.etcd.get(store.key("full"))[store.key("full")])
     assert (value["Op"], value["Addr"], value["Metadata"]["zone"]) == (0, NOBODY, "a")
 

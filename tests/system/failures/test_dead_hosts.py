@@ -67,9 +67,7 @@ def test_one_registry_ends_silent_hosts_of_each_kind_of_address(cluster):
 
 def test_doctor_and_a_metric_name_the_hosts_that_never_answer(cluster):
     def unproven():
-        return dict(
-            re.findall(r'regfast_unproven_hosts{host="(.*)"} (\d+)', registry.request("GET", "/metrics").body.decode())
-        )
+        return dict(re.findall(r'regfast_unproven_hosts{host="(.*)"} (\d+)', registry.metrics()))
 
     [registry], answering, firewalled = start(cluster, 1), cluster.host(), cluster.host()
     firewalled.filter("tcp dport 9 reject with icmp host-unreachable")

@@ -19,12 +19,8 @@ while True: server.accept()[0].close()
 """
 
 
-def metrics(registry):
-    return registry.request("GET", "/metrics").body.decode()
-
-
 def counter(registry, family, label):
-    return int(re.search(rf'^regfast_gossip_{family}_total{{.*"{label}"}} (\d+)', metrics(registry), re.MULTILINE)[1])
+    return int(re.search(rf'^regfast_gossip_{family}_total{{.*"{label}"}} (\d+)', registry.metrics(), re.MULTILINE)[1])
 
 
 def addrs(registry):
@@ -193,7 +189,7 @@ def test_clusters_merge(cluster, path):
         ours.send_signal(signal.SIGTERM)
         ours.wait()
     elif path == "push-pull":  # it still counts as alive, and would be sent what is queued
-        until(lambda: has_gossiped_all(metrics(ours)))
+        until(lambda: has_gossiped_all(ours.metrics()))
     else:
         ours.service("web", "m2", "h:2")
         ours.await_state("web", "m1", "failed")

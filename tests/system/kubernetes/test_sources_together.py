@@ -6,7 +6,7 @@ import json
 import re
 
 import pytest
-from harness import until
+from harness import until, until_equal
 from replay_server import ReplayServer, endpoint_slice
 
 WEB = "web.default"
@@ -16,11 +16,6 @@ def findings(registry):
     """{check: problem} of what doctor says about sources."""
     output = registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout
     return {finding["check"]: finding["problem"] for finding in json.loads(output or "{}").get("findings", [])}
-
-
-def metric(registry, series):
-    found = re.search(rf"(?m)^regfast_{re.escape(series)} (.*)$", registry.request("GET", "/metrics").body.decode())
-    return found and float(found[1])
 
 
 def put(registry, name, group=WEB):
@@ -46,7 +41,7 @@ def test_kubernetes_wins_then_etcd_and_the_others_come_back(cluster):
     assert refused.status == 409 and b"has its members from Kubernetes" in refused.body
     assert f"regfast/members/{WEB}/leased" not in etcd.get("regfast/")
     until(lambda: "belongs to kubernetes: 2" in findings(registry).get("displaced_members", ""))
-    assert metric(registry, 'members_limited_total{action="displaced"}') >= 2
+    assert registry.metric('members_limited_total{action="displaced"}') >= 2
 
     server.put(endpoint_slice("web"), "DELETED")
     registry.await_alive("in-etcd", group=WEB)
@@ -94,12 +89,12 @@ def test_a_source_that_is_away_shows_its_age_everywhere(cluster):
     registry.await_alive("gossiping", group="db")
     token = until(lambda: registry.get("/v1/match/web/k").get("fencing_token"))
     until(lambda: "regfast/members/web/bad" in findings(registry).get("malformed_objects", ""))
-    until(lambda: metric(registry, 'members_limited_total{action="malformed"}') == 1)
-    assert metric(registry, 'source_age_seconds{source="kubernetes"}') is None
+    until_equal(lambda: registry.metric('members_limited_total{action="malformed"}', default=0), 1)
+    assert 'regfast_source_age_seconds{source="kubernetes"}' not in registry.metrics()
 
     etcd.kill()
-    until(lambda: metric(registry, 'source_age_seconds{source="etcd"}') > 5)
-    assert metric(registry, 'cluster_state{scope="etcd",state="stale"}') == 1
+    until(lambda: registry.metric('source_age_seconds{source="etcd"}') > 5)
+    assert registry.metric('cluster_state{scope="etcd",state="stale"}') == 1
     stale, current, unknown = (registry.request("GET", f"/v1/match/{group}/k") for group in ("web", "db", "none"))
     assert (stale.getheader("regfast-stale"), json.loads(stale.body)["fencing_token"]) == ("1", token)
     assert (current.status, current.getheader("regfast-stale")) == (200, None)

@@ -403,12 +403,7 @@ def test_a_watch_and_a_lease_follow_new_files(cluster, own):
     secure.add("next", "read:shop", "register:shop-*")
     shutil.copy(secure.token_file("next"), cluster.dir / "next")
     os.replace(cluster.dir / "next", token)  # before the registry knows it
-    until(
-        lambda: re.search(
-            r'(?m)^regfast_requests_total{.*"auth".*"unauthenticated".*} [1-9]',
-            registry.request("GET", "/metrics").body.decode(),
-        )
-    )
+    until(lambda: re.search(r'(?m)^regfast_requests_total{.*"auth".*"unauthenticated".*} [1-9]', registry.metrics()))
     registry.reload()
     registry.wait_for("lease_written token=next")
     secure.run("revoke", "shop")

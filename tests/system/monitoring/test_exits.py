@@ -10,12 +10,8 @@ import pytest
 from harness import until
 
 
-def metrics(registry):
-    return registry.request("GET", "/metrics").body.decode()
-
-
 def exits(registry, group):
-    found = re.findall(rf'(?m)^regfast_member_exits_total{{group="{group}",reason="(\w+)"}} (\d+)$', metrics(registry))
+    found = re.findall(rf'(?m)^regfast_member_exits_total{{group="{group}",reason="(\w+)"}} (\d+)$', registry.metrics())
     return {reason: int(count) for reason, count in found}
 
 
@@ -58,7 +54,7 @@ def test_each_way_out_has_its_own_reason_and_level(cluster):
             until(lambda: exits(registry, group)[reason] > 0, f"{registry.id} counts {reason} in {group}")
             assert {name for name, count in exits(registry, group).items() if count} - {"draining"} == {reason}
             registry.wait_for(rf"{event} id='[^']+' group='{group}' addr='10.0.0.1:80'")
-            until(lambda: f'\nregfast_group_down{{group="{group}"}} {is_down}\n' in metrics(registry))
+            until(lambda: f'\nregfast_group_down{{group="{group}"}} {is_down}\n' in registry.metrics())
 
 
 def test_a_drained_member_may_fail_its_check(cluster):
@@ -74,13 +70,13 @@ def test_a_drained_member_may_fail_its_check(cluster):
     flag.unlink()
     until(lambda: registry.members("web")["web-1"]["health"] == "unhealthy")
     assert {name: count for name, count in exits(registry, "web").items() if count} == {"drained": 1}
-    assert '\nregfast_group_unhealthy_members{group="web"} 0\n' in metrics(registry)
-    assert begin <= int(re.search(r'drain_timestamp_seconds{group="web"} (\d+)', metrics(registry))[1]) <= time.time()
+    assert '\nregfast_group_unhealthy_members{group="web"} 0\n' in registry.metrics()
+    assert begin <= int(re.search(r'drain_timestamp_seconds{group="web"} (\d+)', registry.metrics())[1]) <= time.time()
     registry.regfast("doctor", "-wait", "30s")
 
     registry.regfast("undrain", "web", "web-1")
-    until(lambda: '\nregfast_group_unhealthy_members{group="web"} 1\n' in metrics(registry))
-    assert "drain_timestamp_seconds{" not in metrics(registry)
+    until(lambda: '\nregfast_group_unhealthy_members{group="web"} 1\n' in registry.metrics())
+    assert "drain_timestamp_seconds{" not in registry.metrics()
 
 
 def test_each_file_that_cannot_be_written_shows(cluster):
@@ -88,7 +84,7 @@ def test_each_file_that_cannot_be_written_shows(cluster):
     registry = cluster.registry("-allow-leases", "-data-dir", data)
 
     def failing():
-        return set(re.findall(r'(?m)^regfast_data_dir_failing{file="(\w+)"} 1$', metrics(registry)))
+        return set(re.findall(r'(?m)^regfast_data_dir_failing{file="(\w+)"} 1$', registry.metrics()))
 
     limits = resource.prlimit(registry.pid, resource.RLIMIT_FSIZE)
     resource.prlimit(registry.pid, resource.RLIMIT_FSIZE, (1, limits[1]))
@@ -104,11 +100,11 @@ def test_a_group_stays_down_after_it_is_removed(cluster):
     registry = cluster.registry("-allow-leases")
     put(registry, "web", 1)
     until(lambda: registry.request("GET", "/v1/groups/web").status == 404, seconds=120)
-    assert '\nregfast_group_down{group="web"} 1\n' in metrics(registry) and exits(registry, "web")["expired"] == 1
+    assert '\nregfast_group_down{group="web"} 1\n' in registry.metrics() and exits(registry, "web")["expired"] == 1
     assert "critical  Group 'web' is down" in registry.regfast("doctor", "-wait", "0", code=1).stdout
     assert "expired" in registry.regfast("history", "web").stdout
     put(registry, "web", 600)
-    assert re.findall(r'regfast_group_down{group="web"} (\d)', metrics(registry)) == ["0"]
+    assert re.findall(r'regfast_group_down{group="web"} (\d)', registry.metrics()) == ["0"]
     registry.regfast("doctor", "-wait", "30s")
 
 
@@ -116,18 +112,18 @@ def test_a_group_with_the_name_of_the_other_groups_repeats_no_series(cluster):
     registry = cluster.registry("-allow-leases")
     put(registry, "(other)", 1)
     until(lambda: exits(registry, r"\(other\)")["expired"] == 1)
-    assert metrics(registry).count('{group="(other)",reason="expired"}') == 1
+    assert registry.metrics().count('{group="(other)",reason="expired"}') == 1
 
 
 def test_a_failed_reload_shows_until_one_succeeds(cluster):
     config = cluster.dir / "registry.conf"
     config.touch()
     registry = cluster.registry("-config", config)
-    assert "\nregfast_last_reload_failed 0\n" in metrics(registry)
+    assert "\nregfast_last_reload_failed 0\n" in registry.metrics()
     for text, value in ("log-level = loud\n", 1), ("log-level = info\n", 0):
         config.write_text(text)
         registry.send_signal(signal.SIGHUP)
-        until(lambda: f"\nregfast_last_reload_failed {value}\n" in metrics(registry))
+        until(lambda: f"\nregfast_last_reload_failed {value}\n" in registry.metrics())
 
 
 def test_a_rolling_restart_counts_as_no_failure(cluster):

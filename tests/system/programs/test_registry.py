@@ -63,7 +63,7 @@ def test_every_metric_is_listed(build, cluster):
     assert len(shown) > 100
     assert shown - set(re.findall(r"(?m)^\t(\w+)", listing)) <= {"connections_max"}
 
-    metrics = registry.request("GET", "/metrics").body.decode()
+    metrics = registry.metrics()
     families = re.findall(r"(?m)^# TYPE (\w+) (\w+)$", metrics)
     assert sorted(families) == sorted(re.findall(r"(?m)^(\w+)\t(\w+)", listing))
     assert not re.search(r'=""[,}]', re.sub("regfast_info{.*", "", metrics)), "a series lacks a label value"
@@ -73,16 +73,13 @@ def test_process_metrics(cluster):
     before = time.time()
     registry = cluster.registry()
 
-    def metric(name):
-        return float(re.search(rf"(?m)^process_{name} (.*)$", registry.request("GET", "/metrics").body.decode())[1])
-
-    assert before - 1 <= metric("start_time_seconds") <= time.time()
-    assert metric("max_fds") == resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    assert 1 << 20 < metric("resident_memory_bytes") < metric("virtual_memory_bytes")
-    until(lambda: metric("cpu_seconds_total") > 0)
+    assert before - 1 <= registry.metric("process_start_time_seconds") <= time.time()
+    assert registry.metric("process_max_fds") == resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    assert 1 << 20 < registry.metric("process_resident_memory_bytes") < registry.metric("process_virtual_memory_bytes")
+    until(lambda: registry.metric("process_cpu_seconds_total") > 0)
     for _ in range(200):
         cluster.enter(registry.connect())
-    until(lambda: 200 < metric("open_fds") <= metric("max_fds"))
+    until(lambda: 200 < registry.metric("process_open_fds") <= registry.metric("process_max_fds"))
 
 
 @pytest.mark.parametrize("option", ["-help", "-version", "-list-metrics"])

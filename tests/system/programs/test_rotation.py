@@ -47,7 +47,7 @@ def stored(path):
 
 
 def metrics(registry, pattern):
-    text = registry.request("GET", "/metrics").body.decode()
+    text = registry.metrics()
     return [int(value) for value in re.findall(rf"(?m)^regfast_{pattern}\S* (\d+)$", text)]
 
 

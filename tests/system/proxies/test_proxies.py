@@ -111,8 +111,7 @@ def test_requests_reach_the_owner_unchanged(site, kind):
 @each_proxy
 def test_lookups_reuse_their_connections(site, kind):
     def count():
-        texts = (registry.request("GET", "/metrics").body.decode() for registry in site.registries)
-        return sum(int(re.search(r"(?m)^regfast_connections_accepted_total (\d+)", text)[1]) for text in texts)
+        return sum(registry.metric("connections_accepted_total") for registry in site.registries)
 
     start_proxy(site, kind)
     before = count()

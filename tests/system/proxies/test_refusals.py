@@ -94,7 +94,7 @@ def test_only_a_refusal_is_repeated_and_no_visitor_sees_one(cluster, kind):
 @pytest.mark.parametrize("kind", ATTEMPTS)
 def test_an_upload_follows_a_key_that_moves_meanwhile(cluster, kind):
     def lookups():
-        texts = (registry.request("GET", "/metrics").body.decode() for registry in site.registries)
+        texts = (registry.metrics() for registry in site.registries)
         return [
             line
             for text in texts

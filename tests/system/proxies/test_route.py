@@ -295,7 +295,7 @@ def test_a_proxy_gets_no_address_but_host_and_port(cluster):
 
 def test_lookups_are_counted(registry):
     def counts():
-        text = registry.request("GET", "/metrics").body.decode()
+        text = registry.metrics()
         found = dict(re.findall(r'"http",method="route",code="(\w+)"\} (\d+)', text))
         return [int(found.get(code, 0)) for code in ("ok", "invalid_argument", "unavailable")]
 

@@ -119,7 +119,7 @@ KINDS = {"stuck_move": ("0.5", STUCK), "cannot_receive": ("joining", STUCK), "ke
 
 def test_the_gauge_counts_the_problems_of_running_members(registry):
     def gauge():
-        text = registry.request("GET", "/metrics").body.decode()
+        text = registry.metrics()
         return dict(re.findall(r'regfast_group_handover_problems{group="web",kind="(\w+)"} (\d+)', text))
 
     zeros = dict.fromkeys(KINDS, "0")
