@@ -10,15 +10,6 @@ SLOW_HEARTBEAT = {"RF_HEARTBEAT_MS": 10000}  # a copy stays current for twice as
 SAMPLE = [bytes([number]) for number in range(100)]
 
 
-def put(registry, name, **fields):
-    assert (
-        registry.write(
-            "PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1} | fields
-        ).status
-        == 200
-    )
-
-
 def owner(registry, key):
     return registry.get(f"/v1/match/web/%{key.hex()}")["id"]
 
@@ -26,8 +17,8 @@ def owner(registry, key):
 @pytest.mark.parametrize("exception", ["pin", "disabled points"])
 def test_its_library_never_calls_a_wrong_owner_current(cluster, first, exception):
     registry = cluster.registry("-allow-leases")
-    put(registry, "b")
-    put(registry, "a", load=600)
+    registry.put("web", "b", "h:80", instance=1)
+    registry.put("web", "a", "h:80", instance=1, load=600)
     driver = cluster.start(*driver_command(first, "c"), registry.addr, "web", kind=Driver, env=SLOW_HEARTBEAT)
     driver.do("watch")
     plain = [key for key in SAMPLE if key.isalpha() and owner(registry, key) == "a"]
@@ -36,7 +27,7 @@ def test_its_library_never_calls_a_wrong_owner_current(cluster, first, exception
     if exception == "pin":
         registry.regfast("pin", "web", plain[0].decode(), "b")
     else:
-        put(registry, "a", load=600, disabled_points="e" + "f" * 255)
+        registry.put("web", "a", "h:80", instance=1, load=600, disabled_points="e" + "f" * 255)
     key = next(key for key in plain if owner(registry, key) == "b")
     until(lambda: driver.ask("owns", "a", key) == "mine unsure", "the update arrives", 3)
     driver.reaches("stale", "status")
@@ -46,7 +37,7 @@ def test_its_library_never_calls_a_wrong_owner_current(cluster, first, exception
     assert fresh.ask("remote", 1, key) == "current 0 b=h:80"
     driver.reaches("current 0 b=h:80", "remote", 1, key)
 
-    put(registry, "a", load=600)
+    registry.put("web", "a", "h:80", instance=1, load=600)
     if exception == "pin":
         registry.regfast("unpin", "web", key.decode())
     driver.reaches("mine current", "owns", "a", key)
@@ -70,7 +61,7 @@ def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, fir
         kind=Driver,
         env={"RF_NO_DISCOVERY": 1},
     )
-    put(new, "b", load=600, disabled_points="2")
+    new.put("web", "b", "h:80", instance=1, load=600, disabled_points="2")
     new.wait_for("rebalancing_refused group='web' id='b' .*needs release 0.2 on every registry")
     driver.do("watch")
     driver.do("rebalance", 50, 100)
@@ -87,7 +78,10 @@ def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, fir
     old.stop()
     old.again()
     until(lambda: "load" in new.members("web")["a"], "the report arrives")
-    until(lambda: put(new, "b", load=600) or "disabled_points" in new.members("web")["a"], "a rebalances")
+    until(
+        lambda: new.put("web", "b", "h:80", instance=1, load=600) or "disabled_points" in new.members("web")["a"],
+        "a rebalances",
+    )
 
 
 @pytest.mark.both_backends
@@ -98,7 +92,7 @@ def test_a_downgrade_with_marks_keeps_the_drains(cluster, first):
     options = "-allow-leases", "-data-dir", cluster.dir / "data"
     registry = cluster.registry(*options, name="r")
     for name in "abc":
-        put(registry, name)
+        registry.put("web", name, "h:80", instance=1)
     for command in (
         ("pin", "web", "alice", "b"),
         ("weight", "web", "b", "5"),

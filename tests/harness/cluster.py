@@ -24,6 +24,7 @@ from .process import TIMEOUT_S, Process, need, run, until, until_equal
 from .secure import Secure
 
 TOP = Path(__file__).resolve().parents[2]
+MEMBER_ADDR = "10.0.0.1:80"
 QUICK_STOP = "-gossip-option", "leave-propagate=1ms"  # otherwise each test would end with a second of waiting
 
 
@@ -144,6 +145,20 @@ class Registry(Process):
         return until(
             lambda: (reply := self.request(*request)).status != 202 and reply, "the write is confirmed or refused"
         )
+
+    def try_put(self, group, name, addr=MEMBER_ADDR, *, ttl=600, headers=None, **fields):
+        """Sends one PUT of a leased member, and returns the response, whatever its status. It URL-encodes the names."""
+        path = f"/v1/groups/{quote(group, safe='')}/members/{quote(str(name), safe='')}"
+        return self.request("PUT", path, {"addr": addr, "ttl": ttl, **fields}, headers)
+
+    def put(self, group, name, addr=MEMBER_ADDR, **fields):
+        """As `try_put`, but repeats an unconfirmed write (status 202), and then requires the status 200."""
+        __tracebackhide__ = True
+        reply = until(
+            lambda: (reply := self.try_put(group, name, addr, **fields)).status != 202 and reply,
+            f"{self.id} confirms or refuses the write of {name}",
+        )
+        assert reply.status == 200, reply.body
 
     def hold(self, group, name, status=200, **fields):
         """Registers a lease on a connection that holds it. Returns the http.client.HTTPConnection."""

@@ -92,3 +92,12 @@ def test_a_missing_metric_fails_unless_it_has_a_default(cluster):
     assert registry.metric("watches", default=7) == 7
     with pytest.raises(AssertionError, match="does not export watches"):
         registry.metric("watches")
+
+
+def test_put_repeats_only_an_unconfirmed_write_and_shows_a_refusal(cluster):
+    registry = cluster.registry()
+    registry.request = mock.Mock(side_effect=[mock.Mock(status=status, body=b"why") for status in (202, 202, 200, 503)])
+    assert registry.try_put("web", "a").status == 202
+    registry.put("web", "a")
+    with pytest.raises(AssertionError, match="why"):
+        registry.put("web", "a")

@@ -57,12 +57,7 @@ def start_registry(cluster, secure, *options):
         ("web", "web-1", {}),
         *(("large", f"m{i}", {"meta": {"pad": "x" * 4000}}) for i in range(64)),
     ]:
-        assert (
-            registry.request(
-                "PUT", f"/v1/groups/{group}/members/{member}", {"addr": "10.0.0.1:80", "ttl": 3600, **fields}
-            ).status
-            == 200
-        )
+        registry.put(group, member, "10.0.0.1:80", ttl=3600, **fields)
     return Server(registry, registry.port, secure)
 
 

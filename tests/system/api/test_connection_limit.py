@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import lists
 import pytest
 import raw
-from harness import until
+from harness import until, until_equal
 from lists import binary, read_frame
 from raw import request
 from test_overload import renew_on_new_connections, start_member
@@ -155,10 +155,6 @@ def metric_over(holder, registry, series):
     return int(holder.getresponse().read().decode().split(f"\nregfast_{series} ")[1].split()[0])
 
 
-def put(registry, name, ttl=600):
-    return registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "10.0.0.1:80", "ttl": ttl}).status
-
-
 def is_held(connection):
     return not select.select([connection.sock], [], [], 0)[0]
 
@@ -185,7 +181,7 @@ def test_connections_without_a_token_make_room_for_members(secured, source):
             until(
                 lambda: metric_over(holders[0], registry, "connections_open") <= LIMIT + 4, kind
             )  # one more for each worker
-            assert put(registry, "new") == 200, kind
+            assert registry.try_put("web", "new").status == 200, kind
             assert all(map(is_held, holders)), kind
 
 
@@ -208,7 +204,7 @@ def test_members_that_connect_together_do_not_evict_each_other(cluster, kind):
         connect(stack, registry, SOURCES["many_addresses"](number), TOKENLESS[kind])
     time.sleep(2.5)  # then they are no longer new
     members = [connect(stack, registry, "127.0.0.1", b"") for _ in range(LIMIT // 3)]
-    assert put(registry, "new") == 200
+    assert registry.try_put("web", "new").status == 200
     assert not any(map(is_closed, members))
 
 
@@ -242,7 +238,7 @@ def test_connections_without_a_token_yield_their_descriptors(cluster):
     resource.prlimit(registry.pid, resource.RLIMIT_NOFILE, (count, count))
     for _ in range(60):
         assert connect(stack, registry, HOG, LIVE).next() == "200"
-    assert put(registry, "new") == 200 and is_held(holder)
+    assert registry.try_put("web", "new").status == 200 and is_held(holder)
     registry.wait_for("accept_paused")
 
 
@@ -276,7 +272,7 @@ def test_no_lease_expires_while_connections_without_a_token_fill_every_port(clus
     )
     for number in range(16):
         start_member(cluster, registries[number % 3], f"held-{number}", ttl)
-    until(lambda: put(registries[0], "unheld", ttl) == 200)
+    until_equal(lambda: registries[0].try_put("web", "unheld", ttl=ttl).status, 200)
     before = registries[0].members("web")
 
     targets = []
@@ -317,7 +313,7 @@ def test_no_lease_expires_while_connections_without_a_token_fill_every_port(clus
             while not flooding.done():
                 time.sleep(ttl / 6)
                 with contextlib.suppress(OSError):
-                    put(registries[0], "unheld", ttl)
+                    registries[0].try_put("web", "unheld", ttl=ttl)
         flooding.result()
     finally:
         for client in clients.values():

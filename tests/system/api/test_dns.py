@@ -29,13 +29,6 @@ def read_reply(stream):
     return struct.unpack_from(">H4xH", stream.read(size))
 
 
-def put(registry, group, addr, **fields):
-    assert (
-        registry.request("PUT", f"/v1/groups/{group}/members/{addr}", {"addr": addr, "ttl": 600, **fields}).status
-        == 200
-    )
-
-
 def has_ipv6():
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
@@ -240,7 +233,7 @@ def test_haproxy_gets_the_ratios_of_any_weights(cluster):
     for ours, theirs in ((1, 2, 3), (1, 2, 3)), ((100, 200, 256), (100, 200, 256)), ((10, 1000, 1100), (3, 231, 254)):
         addrs = [f"127.0.0.1:{port}" for port in (81, 82, 83)]
         for addr, weight in zip(addrs, ours):
-            put(dns.registry, "web", addr, weight=weight)
+            dns.registry.put("web", addr, addr, weight=weight)
         until(lambda: servers() == dict(zip(addrs, theirs)), f"HAProxy has the weights {theirs}")
 
 
@@ -283,7 +276,7 @@ def test_a_registry_beside_one_that_knows_all_groups_denies_one(cluster):
 def test_answers_can_be_limited(cluster):
     dns = Dns(cluster, "-allow-leases", "-dns-max-records", "2")
     for i in range(1, 6):
-        put(dns.registry, "web", f"10.0.0.{i}:80")
+        dns.registry.put("web", f"10.0.0.{i}:80", f"10.0.0.{i}:80")
     assert dns.short("_web._tcp.regfast SRV") == [f"0 1000 80 10-0-0-{i}-80.by-ip.regfast." for i in (1, 2)]
     addresses = dns.short("+noedns +ignore " + "web.regfast " * 100)
     assert (len(addresses), len(set(addresses))) == (200, 5)

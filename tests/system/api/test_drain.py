@@ -18,9 +18,8 @@ KEYS = [f"key-{i}" for i in range(100)]
 
 
 def put(registry, name, group="web", **fields):
-    return registry.request(
-        "PUT", f"/v1/groups/{group}/members/{name}", {"addr": f"{name}.test:80", "ttl": 3600, **fields}
-    ).status
+    """Returns the status of a single attempt."""
+    return registry.try_put(group, name, **{"addr": f"{name}.test:80", "ttl": 3600} | fields).status
 
 
 def drain(registry, name, body=None, method="PUT", headers=None):
@@ -153,7 +152,8 @@ def test_an_unknown_member_needs_force_and_then_joins_drained(registry):
 
 def test_names_are_escaped(registry):
     group, name = "a/b?c", ".."
-    assert put(registry, "%2E%2E", "a%2Fb%3Fc", addr="10.0.0.1:80") == 200
+    body = {"addr": "10.0.0.1:80", "ttl": 3600}
+    assert registry.request("PUT", "/v1/groups/a%2Fb%3Fc/members/%2E%2E", body).status == 200
     assert json.loads(registry.regfast("drain", group, name, "-force", "-json").stdout) == {
         "group": group,
         "id": name,

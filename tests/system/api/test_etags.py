@@ -15,14 +15,8 @@ GROUP = "/v1/groups/web"
 def registry(cluster):
     registry = cluster.registry("-allow-leases")
     for i in range(10):  # Caddy does not compress small replies
-        put(registry, i)
+        registry.put("web", f"m{i}", f"10.0.0.{i}:80")
     return registry
-
-
-def put(registry, number):
-    assert (
-        registry.request("PUT", f"{GROUP}/members/m{number}", {"addr": f"10.0.0.{number}:80", "ttl": 600}).status == 200
-    )
 
 
 def send(port, target, *headers):
@@ -46,7 +40,7 @@ def assert_poll_waits(registry, port, tag, number):
     until_equal(lambda: registry.metric("watches_open"), 0, "no poll waits")
     with send(port, f"{GROUP}?wait=50s&since={tag.replace(chr(34), '%22')}") as connection:
         until_equal(lambda: registry.metric("watches_open"), 1, "the poll waits")
-        put(registry, number)
+        registry.put("web", f"m{number}", f"10.0.0.{number}:80")
         reply = connection.getresponse()
         assert reply.status == 200 and reply.headers["ETag"] != tag
 

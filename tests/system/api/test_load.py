@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import pytest
 from channels import V1
-from harness import refuses, until
+from harness import refuses, until, until_equal
 from protocols import MATCH, Client, name
 
 OPTIONS = "-allow-leases", "-workers", "1"
@@ -20,11 +20,8 @@ KEYS = [f"key-{number}" for number in range(20)]
 
 def put(registry, member, zone=None, group="web"):
     meta = {"zone": member[0] if zone is None else zone}
-    reply = registry.request(
-        "PUT", f"/v1/groups/{group}/members/{member}", {"addr": f"{member[:9]}:80", "ttl": 600, "meta": meta}
-    )
-    assert reply.status in (200, 202), reply.body
-    until(lambda: registry.members(group).get(member, {}).get("meta") == meta)
+    registry.put(group, member, f"{member[:9]}:80", meta=meta)
+    until_equal(lambda: registry.members(group).get(member, {}).get("meta"), meta)
 
 
 @pytest.fixture

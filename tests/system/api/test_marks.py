@@ -15,9 +15,8 @@ KEYS = [f"key-{i}" for i in range(200)]
 
 
 def put(registry, name, group="web", **fields):
-    return registry.request(
-        "PUT", f"/v1/groups/{group}/members/{name}", {"addr": f"{name}.test:80", "ttl": 3600, **fields}
-    ).status
+    """Returns the status of a single attempt."""
+    return registry.try_put(group, name, **{"addr": f"{name}.test:80", "ttl": 3600} | fields).status
 
 
 def mark(registry, path, body=None, method="PUT", group="web"):

@@ -16,8 +16,8 @@ KEY = KEYS[0]
 
 
 def put(registry, name, **fields):
-    body = {"addr": f"10.0.0.{ord(name)}:80", "ttl": 600, "instance": 1, "meta": {"zone": "y" if name == "c" else "x"}}
-    assert registry.write("PUT", f"/v1/groups/web/members/{name}", body | fields).status == 200
+    body = {"addr": f"10.0.0.{ord(name)}:80", "instance": 1, "meta": {"zone": "y" if name == "c" else "x"}}
+    registry.put("web", name, **body | fields)
 
 
 def replicas(registry, query=""):

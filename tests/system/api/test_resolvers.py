@@ -42,10 +42,6 @@ class Site:
         )
         self.registry.await_alive(self.registry.id)
 
-    def put(self, group, name, addr, **fields):
-        reply = self.registry.request("PUT", f"/v1/groups/{group}/members/{name}", {"addr": addr, "ttl": 600, **fields})
-        assert reply.status == 200, reply.body
-
     def remove(self, group, name):
         assert self.registry.request("DELETE", f"/v1/groups/{group}/members/{name}").status == 200
 
@@ -133,12 +129,12 @@ class Site:
 
 
 def check_zone(site, follows_cname):
-    site.put("web", "a", "10.0.0.1:81")
-    site.put("web", "b", "[2001:db8::2]:82")
-    site.put("one", "a", "10.0.0.3:83")
-    site.put("alias", "a", "one.regfast:83")
+    site.registry.put("web", "a", "10.0.0.1:81")
+    site.registry.put("web", "b", "[2001:db8::2]:82")
+    site.registry.put("one", "a", "10.0.0.3:83")
+    site.registry.put("alias", "a", "one.regfast:83")
     for i in range(90):
-        site.put("large", f"m{i}", f"10.1.0.{i}:80")
+        site.registry.put("large", f"m{i}", f"10.1.0.{i}:80")
     services = "0 1000 81 10-0-0-1-81.by-ip.regfast.", "0 1000 82 2001-db8-0-0-0-0-0-2-82.by-ip.regfast."
     # A denial must not hide the names below or beside it, and a deep name must resolve before its parents are known.
     site.expect("nothing.regfast", "NXDOMAIN")
@@ -163,7 +159,7 @@ def check_zone(site, follows_cname):
     site.expect("regfast SOA", "NOERROR", "regfast. regfast. 1 3600 600 86400 1")
     site.expect("key.alias.regfast", "NOERROR", "one.regfast.", *["10.0.0.3"] * follows_cname)
     # Changes show, also now that the resolver knows the NS record.
-    site.put("nothing", "a", "10.0.0.4:84")
+    site.registry.put("nothing", "a", "10.0.0.4:84")
     site.remove("one", "a")
     site.expect("nothing.regfast", "NOERROR", "10.0.0.4")
     site.expect("key.one.regfast", "NXDOMAIN")
@@ -219,12 +215,12 @@ def test_forwarder(cluster, resolver):
 @pytest.mark.parametrize("resolver", [Site.unbound, Site.bind, Site.dnsmasq])
 def test_a_restart_without_the_data_is_no_denial(cluster, resolver):
     site = Site(cluster)
-    site.put("web", "a", "10.0.0.1:80")
+    site.registry.put("web", "a", "10.0.0.1:80")
     resolver(site)
     site.registry.kill()
     site.registry = cluster.registry("-allow-leases", "-dns", "127.0.0.1:8600", host=site.host)
     assert site.dig("_web._tcp.regfast SRV") == ("SERVFAIL", [])
-    site.put("web", "a", "10.0.0.1:80")
+    site.registry.put("web", "a", "10.0.0.1:80")
     site.expect("_web._tcp.regfast SRV", "NOERROR", "0 1000 80 10-0-0-1-80.by-ip.regfast.")
 
 
@@ -243,7 +239,7 @@ def test_unbound_returns_to_a_registry_after_a_long_outage(cluster):
 def test_a_limit_makes_a_large_group_pass_bind(cluster):
     site = Site(cluster, "-dns-max-records", "100")
     for i in range(120):
-        site.put("web", f"m{i}", f"10.1.0.{i}:80")
+        site.registry.put("web", f"m{i}", f"10.1.0.{i}:80")
     site.bind()
     for question in "web.regfast", "_web._tcp.regfast SRV":
         status, records = site.dig(question)
@@ -255,7 +251,7 @@ def test_a_limit_makes_a_large_group_reach_musl(cluster, resolver):
     need("musl-gcc")
     site = Site(cluster, "-dns-max-records", "15")
     for i in range(40):
-        site.put("web", f"m{i}", f"10.1.0.{i}:80")
+        site.registry.put("web", f"m{i}", f"10.1.0.{i}:80")
     run(
         "musl-gcc",
         "-static",
@@ -281,7 +277,7 @@ def test_a_limit_of_one_spreads_the_clients_of_glibc(cluster):
     site = Site(cluster, "-dns", "127.0.0.1:53", "-dns-max-records", "1")
     addresses = {f"10.77.0.{i}" for i in (5, 17, 70, 130)}  # in the host's subnet
     for address in addresses:
-        site.put("web", address, f"{address}:80")
+        site.registry.put("web", address, f"{address}:80")
     site.use_resolver()
     assert {site.host.run("getent", "ahosts", "web.regfast").stdout.split()[0] for _ in range(100)} == addresses
 
@@ -334,25 +330,25 @@ def test_proxies_that_hash_addresses_agree_with_the_group(cluster):
         pytest.skip("hash-key needs HAProxy 3.0")
     site = Proxies(cluster, "-placement", "haproxy_addr_port")
     for i in 2, 3, 4:
-        site.put("web", f"web-{i}", f"127.0.0.{i}:8081", weight=i)
+        site.registry.put("web", f"web-{i}", f"127.0.0.{i}:8081", weight=i)
     site.haproxy(7001, "by-hash")
     assert len(site.await_agreement([7001], "/%s", "/%s")) == 3
-    site.put("web", "web-1", "127.0.0.2:8082")
+    site.registry.put("web", "web-1", "127.0.0.2:8082")
     site.haproxy(7002, "by-hash")
     assert len(site.await_agreement([7001, 7002], "/%s", "/%s")) == 4
     site.remove("web", "web-3")
-    site.put("web", "web-2", "127.0.0.5:8081")
-    site.put("web", "web-4", "127.0.0.4:8081", weight=1)
+    site.registry.put("web", "web-2", "127.0.0.5:8081")
+    site.registry.put("web", "web-4", "127.0.0.4:8081", weight=1)
     assert len(site.await_agreement([7001, 7002], "/%s", "/%s")) == 3
 
 
 def test_proxies_that_look_keys_up_agree_with_the_group(cluster):
     site = Proxies(cluster)
     for i in 2, 3, 4:
-        site.put("web", f"web-{i}", f"127.0.0.{i}:8081")
+        site.registry.put("web", f"web-{i}", f"127.0.0.{i}:8081")
     site.haproxy(7001, "by-lookup")
     assert len(site.await_agreement([7001], "/?user=%s", "%s")) == 3
-    site.put("web", "web-1", "127.0.0.1:8081")
+    site.registry.put("web", "web-1", "127.0.0.1:8081")
     site.haproxy(7002, "by-lookup")
     assert len(site.await_agreement([7001, 7002], "/?user=%s", "%s")) == 4
     for query in (

@@ -22,10 +22,7 @@ def registry(cluster):
 
 def put(registry, *names, **fields):
     for name in names:
-        assert (
-            registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": f"{name}:80", "ttl": 600, **fields}).status
-            == 200
-        )
+        registry.put("web", name, f"{name}:80", **fields)
     until(lambda: weights(registry).keys() >= set(names), "they are in the ring")
 
 

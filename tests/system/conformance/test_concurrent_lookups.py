@@ -58,7 +58,7 @@ def fill_group(*registries):
     """Returns the owner of each key."""
     names = [f"m{number}" for number in range(MEMBERS)]
     for name in names:
-        assert registries[0].write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600}).status == 200
+        registries[0].put("web", name, "h:80")
     for registry in registries:
         registry.await_alive(*names, group="web")
     return [registries[0].get(f"/v1/match/web/key-{number}")["id"] for number in range(CALLERS)]

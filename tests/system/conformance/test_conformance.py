@@ -36,8 +36,9 @@ def connected(cluster, count):
     return registries
 
 
-def put(registry, name, group="web", **fields):
-    reply = registry.request("PUT", f"/v1/groups/{group}/members/{quote(name)}", {"addr": "h:80", "ttl": 600, **fields})
+def put(registry, name, group="web", addr="h:80", **fields):
+    """Also accepts an unconfirmed write, because some scenarios have a registry without a majority."""
+    reply = registry.try_put(group, name, addr, **fields)
     assert reply.status in (200, 202), reply.body
     until(lambda: name in registry.members(group), f"{name} is listed")
 

@@ -176,10 +176,7 @@ def test_an_outage_is_a_gap_but_no_loss(start, registry):
 def test_a_member_that_was_out_unseen_has_lost_all_its_keys(start, cluster, returns_to):
     first, second = cluster.registries(2, *OPTIONS)
     for name in "a", "b":
-        assert (
-            first.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1}).status
-            == 200
-        )
+        first.put("web", name, "h:80", instance=1)
         await_member(second, name, state="alive")
     relay = Relay(cluster, first)
     driver = tracking(start(relay))

@@ -10,13 +10,13 @@ import time
 
 import pytest
 from fencing import endpoint, events, key
-from harness import until
+from harness import until, until_equal
 
 
 def put(registry, name, host, group="web", headers=None, **fields):
     body = {"addr": f"10.0.0.{host}:80", "ttl": 600, "instance": 1, **fields}
     body = {name: value for name, value in body.items() if value is not None}
-    return until(lambda: registry.request("PUT", f"/v1/groups/{group}/members/{name}", body, headers).status == 200)
+    until_equal(lambda: registry.try_put(group, name, headers=headers, **body).status, 200)
 
 
 def ring_of(members):

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from fencing import await_token, enable_auth, endpoint, is_stale, key
-from harness import TOP, until
+from harness import TOP, until, until_equal
 from harness.etcd import newest
 
 VECTORS = json.loads((TOP / "tests/vectors/etcd/formats.json").read_text())
@@ -182,8 +182,8 @@ def test_a_member_without_keys_does_not_displace_it(cluster, etcd):
     registry.await_alive(A, B, group="web")
 
     def put(**fields):
-        body = {"addr": f"127.0.0.1:{port}", "ttl": 600, "instance": 1, **fields}
-        until(lambda: registry.request("PUT", "/v1/groups/web/members/leased", body).status == 200)
+        body = {"addr": f"127.0.0.1:{port}", "instance": 1, **fields}
+        until_equal(lambda: registry.try_put("web", "leased", **body).status, 200)
 
     port = cluster.reserve_port()
     for fields in {"check": "tcp"}, {"weight": 0}, {"healthy": False}:

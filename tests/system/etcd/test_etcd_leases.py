@@ -19,8 +19,9 @@ def write(registry, method, path, body=None):
     return response.status, json.loads(response.body)
 
 
-def put(registry, name, group="web", **fields):
-    return write(registry, "PUT", f"{group}/members/{name}", {"addr": NOBODY, "ttl": 600, **fields})[0]
+def put(registry, name, group="web", addr=NOBODY, **fields):
+    """Returns the status of a single attempt."""
+    return registry.try_put(group, name, addr, **fields).status
 
 
 def delete(registry, name):
@@ -543,7 +544,7 @@ def test_a_cluster_in_which_only_some_registries_have_etcd(cluster, store):
     assert len({each.regfast("match", "both", *range(100)).stdout for each in (old, new)}) == 1
     assert put(new, "a", instance=1) == put(new, "c") == 200
     await_token(new, "a", "c")
-    assert old.write("PUT", "/v1/groups/web/members/b", {"addr": NOBODY, "ttl": 600, "instance": 1}).status == 200
+    old.put("web", "b", NOBODY, instance=1)
     assert (old.alive("web"), new.alive("web")) == ({"a", "b"}, {"a", "c"})
     until(lambda: "'b'" in new.regfast("doctor", code=None).stdout, "doctor names the member that is left out")
     old.stop()

@@ -50,10 +50,9 @@ def register(cluster, host, registries, name, *options, group="web", port=80, tt
     )
 
 
-def put(registry, name, **fields):
-    return registry.request(
-        "PUT", f"/v1/groups/web/members/{name}", {"addr": "127.0.0.1:1", "ttl": TTL, **fields}
-    ).status
+def put(registry, name, addr="127.0.0.1:1", ttl=TTL, **fields):
+    """Returns the status of a single attempt."""
+    return registry.try_put("web", name, addr, ttl=ttl, **fields).status
 
 
 def delete(registry, name, query=""):

@@ -102,7 +102,7 @@ def test_no_key_moves_while_every_registry_is_replaced_three_times(cluster, regf
                 await_current(registries[-1])
                 registries.pop(0).stop()
             # This lease outlasts any that a stopped registry has taken.
-            assert registries[0].write("PUT", "/v1/groups/clock/members/it", {"addr": NOBODY, "ttl": 9}).status == 200
+            registries[0].put("clock", "it", NOBODY, ttl=9)
             registries[0].await_state("clock", "it", "failed")
         finally:
             ended.set()

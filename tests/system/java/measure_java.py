@@ -19,8 +19,7 @@ def java(tmp_path_factory):
 
 def register(registry, group, members):
     for number in range(members):
-        reply = registry.write("PUT", f"/v1/groups/{group}/members/web-{number}", {"addr": "h:80", "ttl": 3600})
-        assert reply.status == 200
+        registry.put(group, f"web-{number}", "h:80", ttl=3600)
 
 
 @pytest.fixture

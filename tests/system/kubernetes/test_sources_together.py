@@ -18,10 +18,6 @@ def findings(registry):
     return {finding["check"]: finding["problem"] for finding in json.loads(output or "{}").get("findings", [])}
 
 
-def put(registry, name, group=WEB):
-    return registry.request("PUT", f"/v1/groups/{group}/members/{name}", {"addr": "10.0.0.9:80", "ttl": 600})
-
-
 @pytest.mark.threads
 def test_kubernetes_wins_then_etcd_and_the_others_come_back(cluster):
     server, etcd = ReplayServer(cluster), cluster.etcd()
@@ -37,7 +33,7 @@ def test_kubernetes_wins_then_etcd_and_the_others_come_back(cluster):
     server.put(endpoint_slice("web", "pod"))
     registry.await_alive("pod", group=WEB)
     assert "fencing_token" not in registry.get(f"/v1/match/{WEB}/k")
-    refused = put(registry, "leased")
+    refused = registry.try_put(WEB, "leased", "10.0.0.9:80")
     assert refused.status == 409 and b"has its members from Kubernetes" in refused.body
     assert f"regfast/members/{WEB}/leased" not in etcd.get("regfast/")
     until(lambda: "belongs to kubernetes: 2" in findings(registry).get("displaced_members", ""))
@@ -54,15 +50,15 @@ def test_kubernetes_wins_then_etcd_and_the_others_come_back(cluster):
 def test_an_embedded_lease_is_refused_while_kubernetes_has_its_group(cluster):
     server = ReplayServer(cluster)
     registry = cluster.registry(*server.options, "-allow-leases")
-    until(lambda: put(registry, "leased").status == 200)
+    until_equal(lambda: registry.try_put(WEB, "leased", "10.0.0.9:80").status, 200)
     server.await_watches()
     server.put(endpoint_slice("web"))  # a Service without pods
     registry.await_alive(group=WEB)
-    assert [put(registry, name).status for name in ("leased", "new")] == [409, 409]
-    assert put(registry, "leased", "other").status == 200
+    assert [registry.try_put(WEB, name, "10.0.0.9:80").status for name in ("leased", "new")] == [409, 409]
+    assert registry.try_put("other", "leased", "10.0.0.9:80").status == 200
     server.put(endpoint_slice("web"), "DELETED")
     registry.await_alive("leased", group=WEB)
-    assert put(registry, "leased").status == 200
+    assert registry.try_put(WEB, "leased", "10.0.0.9:80").status == 200
 
 
 def test_a_stream_ends_if_its_group_vanishes_while_another_source_is_away(cluster):

@@ -25,11 +25,6 @@ WRONG_TOKEN = "rft_" + "w" * 43
 KEYS = [f"user-{number}" for number in range(20000)]
 
 
-def put(registry, group, name, ttl=3600):
-    response = registry.request("PUT", f"/v1/groups/{group}/members/{name}", {"addr": "10.0.0.1:80", "ttl": ttl})
-    assert response.status < 300, response.body
-
-
 def start(cluster, secure, *options, directory=None, **more):
     """A registry at the cluster's own address. With `directory`, it has a copy of the files there."""
     if directory:
@@ -53,7 +48,7 @@ def secure(module_cluster):
 def registry(module_cluster, secure):
     registry = start(module_cluster, secure)
     registry.await_alive(registry.id)
-    put(registry, "shop", "shop-1")
+    registry.put("shop", "shop-1", ttl=3600)
     return registry
 
 
@@ -355,7 +350,7 @@ def own(cluster):
     secure.add("shop", "read:shop*", "register:shop-*")
     registry = start(cluster, secure)
     registry.await_alive(registry.id)
-    put(registry, "shop", "shop-1")
+    registry.put("shop", "shop-1", ttl=3600)
     return secure, registry
 
 
@@ -373,7 +368,7 @@ def test_a_watch_and_a_lease_report_a_revocation_and_recover(cluster, own, loss)
     watch.wait_for(f"stale.*{loss}")
     service.wait_for(f"no longer registered: .*{loss}")
     until(lambda: registry.states("shop-a")["a"] != "alive")
-    put(registry, "shop", "shop-2")
+    registry.put("shop", "shop-2", ttl=3600)
     assert "shop-2" not in watch.output()
     secure.tokens.write_text(before)
     registry.reload()
@@ -408,7 +403,7 @@ def test_a_watch_and_a_lease_follow_new_files(cluster, own):
     registry.wait_for("lease_written token=next")
     secure.run("revoke", "shop")
     registry.reload()
-    put(registry, "shop", "shop-2")
+    registry.put("shop", "shop-2", ttl=3600)
     watch.wait_for("shop-2")
     assert "leases_revoked" not in registry.log() and registry.states("shop-a") == {"a": "alive"}
 
@@ -420,9 +415,7 @@ def test_a_watch_and_a_lease_follow_new_files(cluster, own):
     registry = registry.again(*replacement.options)
     registry.await_state("shop-a", "a", "alive")
     # The restarted registry is stale for one TTL.
-    until(
-        lambda: put(registry, "shop", "shop-3", ttl=3) or "shop-3" in watch.output(), "the watch shows the new member"
-    )
+    until(lambda: registry.put("shop", "shop-3", ttl=3) or "shop-3" in watch.output(), "the watch shows the new member")
     assert "no longer registered" not in service.log()
     service.stop()
 
@@ -431,7 +424,7 @@ def test_a_watch_and_a_lease_follow_new_files(cluster, own):
 def test_python_reports_a_revocation_and_recovers(regfast, own):
     """One group is taken away. The client's other watch and its calls go on."""
     secure, registry = own
-    put(registry, "shop-b", "b")
+    registry.put("shop-b", "b", ttl=3600)
     options = {"ca_file": secure.ca, "token_file": secure.token_file("shop"), "heartbeat": 0.5}
     before = secure.tokens.read_text()
 
@@ -452,7 +445,7 @@ def test_python_reports_a_revocation_and_recovers(regfast, own):
             with pytest.raises(regfast.DeniedError, match="shop-b"):
                 lost.wait(lost.status.updates, TIMEOUT_S)
             assert lost.status.is_refused and lost.status.state is regfast.WatchState.STALE
-            put(registry, "shop", "shop-2")
+            registry.put("shop", "shop-2", ttl=3600)
             until(lambda: kept.status.in_ring_count == 2)
             assert not kept.status.is_refused and client.match("shop", "alice")
             set_tokens(before)

@@ -16,10 +16,7 @@ python = pytest.mark.unsanitized
 
 
 def put(registry, name, weight=1000):
-    reply = registry.request(
-        "PUT", f"/v1/groups/web/members/{name}", {"addr": f"{name}:80", "weight": weight, "ttl": 3600}
-    )
-    assert reply.status in (200, 201, 202), reply.body
+    registry.put("web", name, f"{name}:80", weight=weight, ttl=3600)
 
 
 def mine(watch):

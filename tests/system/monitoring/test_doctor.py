@@ -3,8 +3,8 @@
 
 import concurrent.futures
 import contextlib
-import itertools
 import http.client
+import itertools
 import json
 import resource
 import socket
@@ -51,11 +51,6 @@ def expect(registry, *expected, options=()):
     except TimeoutError:
         pytest.fail(f"expected {expected}, but doctor says {findings}")
     return findings
-
-
-def put(registry, group, name, **fields):
-    path = f"/v1/groups/{group}/members/{name}"
-    until(lambda: registry.request("PUT", path, {"addr": "10.0.0.1:80", "ttl": 600, **fields}).status == 200)
 
 
 def test_a_registry_that_is_paused_crashes_and_is_replaced(cluster):
@@ -150,7 +145,7 @@ def test_settings_that_differ(cluster):
     expect(a)
     until(lambda: [one.info()["registries_differing"] for one in (a, b, c)] == [0, 0, 0])
     for name in "abc":
-        put(a, "web", name, weight=60000, placement="crc32")
+        a.put("web", name, weight=60000, placement="crc32")
     assert "'registry-3'" in expect(a, "critical agreement web")[0]["problem"]
     until(lambda: "critical  Group 'web' has different owners" in a.regfast("doctor", "-wait", "2s", code=None).stdout)
 
@@ -182,7 +177,7 @@ def test_connections_and_the_data_directory(cluster):
 
     until((data / "registry.snapshot").exists)
     until(lambda: run("sh", "-c", "rm -f $0 && mkdir $0", data / "registry.snapshot", code=None).returncode == 0)
-    put(registry, "web", "a")
+    registry.put("web", "a")
     expect(registry, "warning data_dir registry-1")
     assert b'\nregfast_data_dir_failing{file="registry"} 1\n' in registry.request("GET", "/metrics").body
     (data / "registry.snapshot").rmdir()
@@ -194,7 +189,7 @@ def test_certificates_tokens_and_grants(cluster):
     secure.add("reader", "read:*")
     secure.add("monitor", "monitor")
     a, b, c = cluster.registries(3, *FAST, *secure.options)
-    put(a, "web", "a")
+    a.put("web", "a")
     expect(a)
     assert "lacks the grant monitor" in a.regfast("doctor", *LONG, env=secure.variables("reader"), code=5).stdout
     assert "lacks the grant read for 1 of" in a.regfast("doctor", *LONG, env=secure.variables("monitor"), code=5).stdout
@@ -405,7 +400,7 @@ def test_a_fourth_registry_is_lost(cluster):
 def test_a_new_cluster_says_that_its_stale_answers_will_pass(cluster):
     seeds = [f"{cluster.ip}:{port}" for port in (7371, 7372, 7373)]
     a, *_ = [cluster.registry(*FAST, "-allow-leases", "-bind", seed, "-registries", ",".join(seeds)) for seed in seeds]
-    put(a, "web", "a")
+    a.put("web", "a")
     until(
         lambda: (
             "if the cluster is new or has just restarted, this passes"
@@ -420,12 +415,12 @@ def test_a_loopback_member_matters_once_there_are_two_hosts(cluster):
         return cluster.registry(*FAST, "-allow-leases", "-addr", f"{host.ip}:9800", host=host, **options)
 
     first = start()
-    put(first, "web", "near", addr="127.0.0.1:80")
-    put(first, "db", "far", addr=f"{first.host.ip}:80")
+    first.put("web", "near", addr="127.0.0.1:80")
+    first.put("db", "far", addr=f"{first.host.ip}:80")
     expect(first)
     start(join=first), start(join=first)
     assert "'near' at 127.0.0.1:80" in expect(first, "warning loopback_members web")[0]["problem"]
-    put(first, "web", "near", addr=f"{first.host.ip}:80")
+    first.put("web", "near", addr=f"{first.host.ip}:80")
     expect(first)
     release = first.regfast("-version").stdout.split()[1]
     until(lambda: first.regfast("doctor", "-agreement", code=None).stdout.count(release) == 3)
@@ -437,7 +432,7 @@ def test_a_loopback_member_matters_once_there_are_two_hosts(cluster):
 def test_a_forgotten_drain(cluster):
     registry = cluster.registry("-allow-leases", env=shifted_clock("-25h"))
     for name in "ab":
-        put(registry, "web", name)
+        registry.put("web", name)
     registry.regfast("drain", "web", "a", "-reason", "new disk")
     (finding,) = expect(registry, "warning drained_members web")
     assert "new disk" in finding["problem"]
@@ -450,14 +445,14 @@ def test_groups_worst_first(cluster):
     odd = "it's $(odd)"
     registry.service("stopped", "stopped-1", "10.0.0.1:80").stop()
     expect(registry, "notice empty_group stopped")
-    put(registry, "it's%20$(odd)", "-a")
+    registry.put("it's $(odd)", "-a")
     registry.regfast("drain", "-force", "--", odd, "-a")
     for group, weights in ("light", (1, 1000)), ("heavy", (1000, 1000, 10000)), ("canary", (50, 1000, 1000, 2000)):
         for number, weight in enumerate(weights):
-            put(registry, group, number, weight=weight)
+            registry.put(group, number, weight=weight)
     for name in "abc":
-        put(registry, "twins", name, placement="nginx")
-    put(registry, "some", "well")
+        registry.put("twins", name, placement="nginx")
+    registry.put("some", "well")
     flag = cluster.dir / "healthy"
     flag.touch()
     for group in "some", "all":
@@ -489,12 +484,12 @@ def test_groups_worst_first(cluster):
 def test_a_group_is_down_although_its_members_keep_changing(cluster, large_members):
     registry = cluster.registry("-allow-leases")
     for number in range(large_members):
-        put(registry, "web", f"large-{number}", weight=0, meta={f"key{i}": "x" * 240 for i in range(15)})
-    put(registry, "workers", 0, weight=0)  # it is checked after web
-    put(registry, "web", 0, weight=0)
+        registry.put("web", f"large-{number}", weight=0, meta={f"key{i}": "x" * 240 for i in range(15)})
+    registry.put("workers", 0, weight=0)  # it is checked after web
+    registry.put("web", 0, weight=0)
     process = cluster.start(cluster.build.regfast, "doctor", "-s", registry.addr, "-wait", "2s", "-timeout", "20s")
     for number in itertools.takewhile(lambda _: process.running(), itertools.count()):
-        put(registry, "web", number + 1, weight=0)
+        registry.put("web", number + 1, weight=0)
         registry.request("DELETE", f"/v1/groups/web/members/{number}")
     assert process.wait() == 1 and "critical  Group 'web' is down" in process.output()
     assert "critical  Group 'workers' is down" in process.output()
@@ -502,7 +497,7 @@ def test_a_group_is_down_although_its_members_keep_changing(cluster, large_membe
 
 def test_no_alarm_under_churn(cluster):
     registries = cluster.registries(3, "-workers", 1, "-allow-leases")
-    put(registries[0], "web", "stays")
+    registries[0].put("web", "stays")
     expect(registries[0])
     ended = threading.Event()
 

@@ -8,7 +8,7 @@ import time
 
 import pytest
 from harness import TIMEOUT_S, assert_in_time
-from test_doctor import FAST, doctor, put
+from test_doctor import FAST, doctor
 
 PATIENT = "-connect", "-timeout", "20s"
 
@@ -26,8 +26,8 @@ def test_each_member_that_refuses_is_named_until_it_is_drained(cluster, registry
     listener = cluster.enter(socket.create_server(("127.0.0.1", 0)))
     port, closed = listener.getsockname()[1], f"127.0.0.1:{cluster.reserve_port()}"
     for name, addr in {"a": f"127.0.0.1:{port}", "twin": f"127.0.0.1:{port}", "-b": closed, "c": closed}.items():
-        put(registry, "web", name, addr=addr)
-    put(registry, "web", "keyless", addr=closed, weight=0)
+        registry.put("web", name, addr=addr)
+    registry.put("web", "keyless", addr=closed, weight=0)
     assert doctor(registry, "-timeout", "20s") == []
     findings = doctor(registry, *PATIENT)
     assert unreachable(findings).keys() == {("web", "-b"), ("web", "c")}
@@ -49,8 +49,8 @@ def test_each_member_that_refuses_is_named_until_it_is_drained(cluster, registry
 def test_a_member_that_listens_within_the_wait_is_not_named(cluster, registry):
     early = cluster.enter(socket.create_server(("127.0.0.1", 0)))
     port = cluster.reserve_port()
-    put(registry, "web", "early", addr="%s:%d" % early.getsockname())
-    put(registry, "web", "late", addr=f"127.0.0.1:{port}")
+    registry.put("web", "early", addr="%s:%d" % early.getsockname())
+    registry.put("web", "late", addr=f"127.0.0.1:{port}")
     process = cluster.start(cluster.build.regfast, "doctor", "-s", registry.addr, *PATIENT, "-wait", "1m")
     early.settimeout(TIMEOUT_S)
     early.accept()[0].close()
@@ -70,7 +70,7 @@ def test_ipv6_addresses_and_names(cluster):
         "closed-name": "localhost:1",
         "unknown": "member.invalid:80",
     }.items():
-        put(registry, "web", name, addr=addr)
+        registry.put("web", name, addr=addr)
     assert {name for _, name in unreachable(doctor(registry, *PATIENT))} == {"closed-ipv6", "closed-name", "unknown"}
 
 
@@ -79,7 +79,7 @@ def test_silent_members_are_tried_together_and_for_a_limited_time(cluster):
     count, host, silent = 3000, cluster.host(), cluster.host()
     registry = cluster.registry(*FAST, "-allow-leases", host=host)
     for number in range(count):
-        put(registry, f"group-{number % 30}", f"m{number}", addr=f"{silent.ip}:{1000 + number}", weight=100)
+        registry.put(f"group-{number % 30}", f"m{number}", addr=f"{silent.ip}:{1000 + number}", weight=100)
     with cluster.partition(silent):
         start = time.monotonic()
         result = registry.regfast("doctor", "-connect", "-json", "-wait", "0", "-timeout", "1s", code=1)

@@ -15,14 +15,6 @@ def exits(registry, group):
     return {reason: int(count) for reason, count in found}
 
 
-def put(registry, group, ttl):
-    until(
-        lambda: (
-            registry.request("PUT", f"/v1/groups/{group}/members/m", {"addr": "10.0.0.1:80", "ttl": ttl}).status == 200
-        )
-    )
-
-
 def test_each_way_out_has_its_own_reason_and_level(cluster):
     first, second = registries = cluster.registries(2, "-allow-leases")
     flag = cluster.dir / "healthy"
@@ -31,7 +23,7 @@ def test_each_way_out_has_its_own_reason_and_level(cluster):
     stopped = first.service("stopped", "stopped-1", "10.0.0.1:80")
     first.service("checked", "checked-1", "10.0.0.1:80", "-check", f"test -e {flag}")
     for group in "expired", "deleted":
-        put(first, group, 600)
+        first.put(group, "m")
     expected = {
         "killed": ("crashed", "warn member_crashed", 1),
         "expired": ("expired", "warn member_expired", 1),
@@ -47,7 +39,7 @@ def test_each_way_out_has_its_own_reason_and_level(cluster):
     stopped.stop()
     killed.kill()
     flag.unlink()
-    put(first, "expired", 1)
+    first.put("expired", "m", ttl=1)
     second.request("DELETE", "/v1/groups/deleted/members/m")
     for registry in registries:
         for group, (reason, event, is_down) in expected.items():
@@ -63,7 +55,7 @@ def test_a_drained_member_may_fail_its_check(cluster):
     flag.touch()
     registry.service("web", "web-1", "10.0.0.1:80", "-check", f"test -e {flag}")
     registry.await_state("web", "web-1", "alive")
-    put(registry, "web", 600)
+    registry.put("web", "m")
     begin = int(time.time())
     registry.regfast("drain", "web", "web-1", "-reason", "new disk")
     registry.wait_for("info member_drained id='web-1' group='web' addr='10.0.0.1:80' output='new disk'")
@@ -98,19 +90,19 @@ def test_each_file_that_cannot_be_written_shows(cluster):
 @pytest.mark.full
 def test_a_group_stays_down_after_it_is_removed(cluster):
     registry = cluster.registry("-allow-leases")
-    put(registry, "web", 1)
+    registry.put("web", "m", ttl=1)
     until(lambda: registry.request("GET", "/v1/groups/web").status == 404, seconds=120)
     assert '\nregfast_group_down{group="web"} 1\n' in registry.metrics() and exits(registry, "web")["expired"] == 1
     assert "critical  Group 'web' is down" in registry.regfast("doctor", "-wait", "0", code=1).stdout
     assert "expired" in registry.regfast("history", "web").stdout
-    put(registry, "web", 600)
+    registry.put("web", "m")
     assert re.findall(r'regfast_group_down{group="web"} (\d)', registry.metrics()) == ["0"]
     registry.regfast("doctor", "-wait", "30s")
 
 
 def test_a_group_with_the_name_of_the_other_groups_repeats_no_series(cluster):
     registry = cluster.registry("-allow-leases")
-    put(registry, "(other)", 1)
+    registry.put("(other)", "m", ttl=1)
     until(lambda: exits(registry, r"\(other\)")["expired"] == 1)
     assert registry.metrics().count('{group="(other)",reason="expired"}') == 1
 
@@ -134,8 +126,8 @@ def test_a_rolling_restart_counts_as_no_failure(cluster):
             cluster.registry(*options, "-data-dir", cluster.dir / name, join=registries[0] if registries else None)
         )
     registries[0].service("gossips", "gossips-1", "10.0.0.1:80")
-    put(registries[0], "leased", 600)
-    put(registries[0], "ends", 600)
+    registries[0].put("leased", "m")
+    registries[0].put("ends", "m")
     for number in range(3):
         for registry in registries:
             registry.await_alive("registry-1", "registry-2", "registry-3")
@@ -146,7 +138,7 @@ def test_a_rolling_restart_counts_as_no_failure(cluster):
                     and registry.alive("gossips")
                 )
             )
-        put(registries[number], "leased", 600)
+        registries[number].put("leased", "m")
         registries[number].stop()
         registries[number - 1].request("DELETE", "/v1/groups/ends/members/m")
         registries[number] = registries[number].again()

@@ -8,13 +8,10 @@ import threading
 import time
 
 import pytest
-from harness import until
+from harness import until, until_equal
 
+ADDR = "10.0.0.5:80"
 OLD, NEW = "b2xkIGtleSBvZiAzMiBieXRlcyBmb3IgdGhlIHRlc3Q=", "bmV3IGtleSBvZiAyNCBieXRlcyBsb25n"
-
-
-def put(registry, name="a", **fields):
-    return registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "10.0.0.5:80", "ttl": 600, **fields})
 
 
 def await_connected(registries):
@@ -36,11 +33,11 @@ def test_a_registry_without_allow_leases_copies_and_confirms(cluster):
     first = cluster.registry("-allow-leases")
     second = cluster.registry(join=first)
     await_connected([first, second])
-    until(lambda: put(first, meta={"zone": "b"}).status == 200, "a majority confirms")
+    until_equal(lambda: first.try_put("web", "a", ADDR, meta={"zone": "b"}).status, 200, "a majority confirms")
     until(lambda: second.members("web") == first.members("web"), "both list the same fields")
     assert (first.info()["leases_held"], second.info()["leases_held"]) == (1, 0)
     second.kill()
-    until(lambda: put(first).status == 202, "nobody confirms")
+    until_equal(lambda: first.try_put("web", "a", ADDR).status, 202, "nobody confirms")
     assert first.info()["peer_streams_lost"] >= 1
 
 
@@ -93,7 +90,10 @@ def test_streams_are_encrypted_whenever_gossip_is(cluster, key):
         )
         host, port = registries[-1].gossip.rsplit(":", 1)
         tap.target = host, int(port)
-    until(lambda: put(registries[0], "visible-name") and "visible-name" in registries[1].members("web"), "the copy")
+    until(
+        lambda: registries[0].try_put("web", "visible-name", ADDR) and "visible-name" in registries[1].members("web"),
+        "the copy",
+    )
     seen = taps[0].seen + taps[1].seen
     assert seen and (b"visible-name" in seen) == (not options)
 
@@ -112,7 +112,7 @@ def test_a_recorded_stream_is_rejected_also_after_a_restart(cluster):
         )
         host, port = registries[-1].gossip.rsplit(":", 1)
         tap.target = host, int(port)
-    until(lambda: put(registries[0]) and "a" in registries[1].members("web"), "the copy")
+    until(lambda: registries[0].try_put("web", "a", ADDR) and "a" in registries[1].members("web"), "the copy")
     registries[0].kill()
     recorded = [bytes(stream) for tap in taps for stream in tap.streams if len(stream) > 200]
     assert len(recorded) >= 2
@@ -151,7 +151,7 @@ def test_streams_follow_a_key_rotation(cluster):
         cluster.regfast("-admin", cluster.dir / "a/admin.sock", "keyring", step, "-", input=key)
     third = start("c", NEW, first)
     await_connected([first, second, third])
-    put(first)
+    first.try_put("web", "a", ADDR)
     third.await_alive("a", group="web")
 
 
@@ -180,9 +180,9 @@ def test_a_dead_registry_counts_until_the_size_is_set_and_the_size_survives_a_re
     first.stop()
     first = first.again()
     assert size(cluster, data) == {"size": 3, "heard": 1, "connected": 1}
-    assert put(first, ttl=1).status == 202
+    assert first.try_put("web", "a", ADDR, ttl=1).status == 202
     assert size(cluster, data, "1")["size"] == 1
-    assert put(first, ttl=1).status == 200
+    assert first.try_put("web", "a", ADDR, ttl=1).status == 200
     until(lambda: state(first) == "current", "it is current")
     first.stop()
     first.again("-cluster-size", "5")
@@ -197,7 +197,7 @@ def test_a_clean_stop_lowers_the_size(cluster):
         until(lambda: state(first) == "current", "it is current")
         other.stop()
         until(lambda: first.info()["cluster_size"] == count, "the size falls")
-    assert put(first).status == 200
+    assert first.try_put("web", "a", ADDR).status == 200
 
 
 @pytest.mark.realtime
@@ -213,8 +213,8 @@ def test_a_registry_that_loses_its_name_does_not_lower_the_size(cluster):
 @pytest.mark.both_engines
 def test_a_lookup_that_waited_during_a_pause_is_marked_stale(cluster, engine):
     registry = cluster.registry("-allow-leases")
-    put(registry)
-    put(registry, "b", ttl=3)  # it lapses in the pause
+    registry.try_put("web", "a", ADDR)
+    registry.try_put("web", "b", ADDR, ttl=3)  # it lapses in the pause
     connections = [cluster.enter(registry.connect()) for _ in range(8)]
     with registry.paused():
         for connection in connections:
@@ -228,7 +228,7 @@ def test_a_restart_serves_the_last_ring_as_stale_and_holds_no_lease(cluster):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
     assert registry.request("GET", "/v1/groups/web").status == 404  # a first start lacks nothing
     for name, weight in ("a", 1), ("b", 3), ("c", 0):
-        put(registry, name, addr=f"10.0.0.5:8{weight}", weight=weight, placement="ketama", meta={"k": name})
+        registry.try_put("web", name, addr=f"10.0.0.5:8{weight}", weight=weight, placement="ketama", meta={"k": name})
     before = registry.get("/v1/groups/web")
     registry.stop()
     registry = registry.again()
@@ -254,14 +254,14 @@ def test_a_delete_does_not_remove_a_gossiping_member_from_the_saved_ring(cluster
 
 def test_a_member_without_a_weight_follows_go_weights_after_a_drain_and_a_restart(cluster):
     def weight_after_put(name):
-        assert put(registry, name).status == 200
+        assert registry.try_put("web", name, ADDR).status == 200
         return until(lambda: registry.members("web")[name]["weight"], f"{name} has a weight")
 
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
-    put(registry, "go", weight=10000)
+    registry.try_put("web", "go", ADDR, weight=10000)
     registry.await_alive("go", group="web")
     assert weight_after_put("a") == 10000
-    put(registry, "a", weight=0)
+    registry.try_put("web", "a", ADDR, weight=0)
     registry.await_state("web", "a", "draining")
     assert weight_after_put("a") == 10000
     registry.stop()

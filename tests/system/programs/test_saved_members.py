@@ -11,11 +11,8 @@ import time
 import pytest
 from harness import until
 
+ADDR = "10.0.0.5:80"
 PADDING = {f"key{i}": "x" * 240 for i in range(15)}  # so that about 150 changes cause a compaction
-
-
-def put(registry, name, **fields):
-    return registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "10.0.0.5:80", "ttl": 600, **fields})
 
 
 def numbers(registry):
@@ -42,7 +39,7 @@ class Writer:
         if is_removal:
             assert self.registry.request("DELETE", f"/v1/groups/web/members/{name}").status == 200
         else:
-            assert put(self.registry, name, meta=PADDING | {"number": f"n{number}n"}).status == 200
+            assert self.registry.try_put("web", name, ADDR, meta=PADDING | {"number": f"n{number}n"}).status == 200
         self.times.append(time.monotonic())
 
     def change_until_killed(self):
@@ -134,13 +131,13 @@ def test_a_change_appends_only_itself_and_a_renewal_nothing(cluster):
     writer = Writer(cluster)
 
     def saved_size(name):
-        assert put(writer.registry, name).status == 200
+        assert writer.registry.try_put("web", name, ADDR).status == 200
         until(lambda: name.encode() in writer.path.read_bytes())
         return writer.path.read_bytes().rindex(name.encode())
 
     start = saved_size("renewed")
     for _ in range(20):
-        assert put(writer.registry, "renewed").status == 200
+        assert writer.registry.try_put("web", "renewed", ADDR).status == 200
     assert 0 < saved_size("changed") - start < 120  # a new file would list it first, by its name
     assert writer.path.read_bytes().count(b"renewed") == 1
 
@@ -167,11 +164,11 @@ def test_a_stop_leaves_one_batch_with_every_member(cluster):
 )
 def test_a_file_without_a_complete_batch_is_ignored_with_a_warning(cluster, change):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
-    put(registry, "a")
+    registry.try_put("web", "a", ADDR)
     registry.stop()
     path = cluster.dir / "data/registry.snapshot"
     path.write_bytes(change(path.read_bytes()))
     registry = registry.again()
     registry.wait_for("ring_snapshot_ignored file=registry.snapshot")
     assert registry.members("web") == {}
-    assert put(registry, "a").status == 200
+    assert registry.try_put("web", "a", ADDR).status == 200

@@ -110,12 +110,7 @@ class Site:
 
     def put(self, name, addr):
         for registry in self.registries:
-            assert (
-                registry.request(
-                    "PUT", "/v1/groups/rooms/members/" + quote(name, safe=""), {"addr": addr, "ttl": 600}
-                ).status
-                == 200
-            )
+            registry.put("rooms", name, addr)
 
     def owners(self, keys=ROOMS):
         """{key: id}, as the last registry says."""

@@ -167,18 +167,12 @@ def route_like_envoy(registry, settings, headers, *options):
     return route(registry, "", headers, "--request-target", f"/v1/route/rooms/{settings}/uri{uri}", *options)
 
 
-def put(registry, group, name, addr, **fields):
-    path = f"/v1/groups/{quote(group, safe='')}/members/{quote(name, safe='')}"
-    reply = registry.request("PUT", path, {"addr": addr, "ttl": 600, **fields})
-    assert reply.status == 200, reply.body
-
-
 @pytest.fixture(scope="module")
 def registry(module_cluster):
     registry = module_cluster.registry("-allow-leases", "-data-dir", module_cluster.dir / "data")
     for i in range(50):  # with so many, a wrong key hardly has the same owner and successor
-        put(registry, "rooms", f"m{i}", f"10.0.0.{i}:80", weight=20)
-    put(registry, "idle", "a", "[2001:db8::1]:80", weight=0)
+        registry.put("rooms", f"m{i}", f"10.0.0.{i}:80", weight=20)
+    registry.put("idle", "a", "[2001:db8::1]:80", weight=0)
     return registry
 
 
@@ -227,7 +221,7 @@ def test_a_request_without_its_key_can_go_to_any_member_in_the_ring(registry, pl
     for port, (name, fields) in enumerate(
         {"a": {}, "b": {}, "c": {}, "idle": {"weight": 0}, "failing": {"healthy": False}}.items(), 1
     ):
-        put(registry, placement, name, f"10.0.0.1:{port}", placement=placement, **fields)
+        registry.put(placement, name, f"10.0.0.1:{port}", placement=placement, **fields)
     for place in "query=room", "header=room", "cookie=room", "segment=1":
         path = f"/v1/route/{placement}?{place}&missing=any&allow=stale"
         assert {
@@ -264,7 +258,7 @@ def test_ids_are_escaped_and_a_sole_member_is_its_own_successor(registry, versio
     for number, (name, addr) in enumerate(
         [(' a/b+%"`', "[2001:db8::1]:80"), (LONGEST_ID, LONGEST_ADDR), ("Az09-._~", "a_b.:1")]
     ):
-        put(registry, f"sole{number}", name, addr)
+        registry.put(f"sole{number}", name, addr)
         status, fields, _ = route(registry, f"sole{number}?header=a", ["a: key"], version)
         assert (status, fields["regfast-id"], fields["regfast-addr"], fields["regfast-next"]) == (
             200,
@@ -322,7 +316,7 @@ def test_traefik_gets_a_distinct_and_plain_name_for_each_member(registry):
         (LONGEST_ID, LONGEST_ID[:-1] + "x"),
     ]
     for group, name in members:
-        put(registry, group, name, LONGEST_ADDR)
+        registry.put(group, name, LONGEST_ADDR)
     config = until(lambda: registry.get("/v1/sd/traefik").get("http"), seconds=STALE_S)
     groups = registry.get("/v1/groups")["groups"]
     assert len(config["routers"]) == sum(group["members"] for group in groups if group["name"] != "registry-group")
