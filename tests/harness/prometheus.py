@@ -14,6 +14,13 @@ from .secure import SERVER_NAME
 MONITORING = TOP / "tools/packaging/monitoring"
 
 
+def get(addr, path):
+    """The body of an HTTP response, for tests that start Prometheus with their own configuration."""
+    with contextlib.closing(http.client.HTTPConnection(addr, timeout=30)) as connection:
+        connection.request("GET", path)
+        return connection.getresponse().read()
+
+
 class Prometheus:
     """Scrapes the client addresses `targets` every `seconds`, with the token "root" of `secure` if that is given.
     It listens at `addr`."""

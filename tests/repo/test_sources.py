@@ -99,3 +99,9 @@ def test_only_the_service_layer_interprets_the_cluster_state():
     for path in (TOP / "net").rglob("*.[ch]"):
         may_read = path.parent.name in ("service", "reconcile") or path.is_relative_to(TOP / "net/source")
         assert may_read or "RF_CLUSTER_" not in path.read_text(encoding="utf-8"), path
+
+
+def test_no_file_imports_a_test_file():
+    for path in (*TOP.glob("tests/**/*.py"), *TOP.glob("bench/**/*.py")):
+        imports = re.findall(r"(?m)^ *(?:from|import) .*\b(?:test|measure)_\w+", path.read_text(encoding="utf-8"))
+        assert not imports, f"{path}: move the shared code to tests/harness, or to a module beside the tests"

@@ -15,8 +15,8 @@ import pytest
 import raw
 from harness import until, until_equal
 from lists import binary, read_frame
+from probes import renew_on_new_connections, start_member
 from raw import request
-from test_overload import renew_on_new_connections, start_member
 
 LIMIT = 24
 HOG, OTHER = "127.0.0.2", "127.0.0.3"

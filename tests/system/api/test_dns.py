@@ -8,7 +8,8 @@ import socket
 import struct
 
 import pytest
-from harness import TOP, need, run, until, until_equal
+from harness import TOP, need, until, until_equal
+from harness.dns import Dns
 
 pytestmark = pytest.mark.threads
 
@@ -35,27 +36,6 @@ def has_ipv6():
     except OSError:
         return False
     return True
-
-
-class Dns:
-    """A registry with DNS."""
-
-    def __init__(self, cluster, *options, host="127.0.0.1"):
-        need("dig")
-        self.registry = cluster.registry("-workers", "1", "-dns", f"{host}:0", *options)
-        self.port, self.connections_max = map(
-            int, self.registry.wait_for(r"dns addr=\S+:(\d+) connections_max=(\d+)\n").groups()
-        )
-        until(lambda: self.registry.info()["groups"], "the registry lists itself")
-
-    def dig(self, arguments, host="127.0.0.1"):
-        return run("dig", "-r", f"@{host}", "-p", self.port, "+timeout=30", "+tries=1", *arguments.split()).stdout
-
-    def short(self, arguments, **options):
-        return self.dig("+short " + arguments, **options).splitlines()
-
-    def connect(self, cluster):
-        return cluster.enter(socket.create_connection(("127.0.0.1", self.port), 30))
 
 
 @pytest.fixture(scope="module")

@@ -11,20 +11,11 @@ import time
 
 import pytest
 from harness import TOP, until
+from operations import drain, put
 
 pytestmark = pytest.mark.both_backends
 
 KEYS = [f"key-{i}" for i in range(100)]
-
-
-def put(registry, name, group="web", **fields):
-    """Returns the status of a single attempt."""
-    return registry.try_put(group, name, **{"addr": f"{name}.test:80", "ttl": 3600} | fields).status
-
-
-def drain(registry, name, body=None, method="PUT", headers=None):
-    response = registry.request(method, f"/v1/groups/web/members/{name}/drain", body, headers)
-    return response.status, json.loads(response.body).get("message")
 
 
 def owners(registry):

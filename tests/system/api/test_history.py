@@ -11,31 +11,13 @@ import time
 import pytest
 from harness import until
 from harness.terminal import Terminal, plain
-from test_drain import drain, put
+from operations import drain, explain, instant, put, text
 
 KEYS = [f"key-{i}" for i in range(4)]
 
 
 def rows(registry, *arguments):
     return [line.split("\t") for line in registry.regfast("history", *arguments).stdout.splitlines()]
-
-
-def instant():
-    """A time at which no change happens."""
-    time.sleep(0.003)
-    now = datetime.datetime.now(datetime.timezone.utc)
-    time.sleep(0.003)
-    return now
-
-
-def text(moment):
-    return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
-
-
-def explain(registry, key, moment, **options):
-    return registry.regfast(
-        "explain", "web", key, "-at", moment if isinstance(moment, str) else text(moment), **options
-    )
 
 
 @pytest.fixture

@@ -8,40 +8,13 @@ import subprocess
 
 import pytest
 from harness import TOP, run, until
+from operations import KEYS, mark, marks, owners, put
 
 pytestmark = pytest.mark.both_backends
-
-KEYS = [f"key-{i}" for i in range(200)]
-
-
-def put(registry, name, group="web", **fields):
-    """Returns the status of a single attempt."""
-    return registry.try_put(group, name, **{"addr": f"{name}.test:80", "ttl": 3600} | fields).status
-
-
-def mark(registry, path, body=None, method="PUT", group="web"):
-    response = registry.request(method, f"/v1/groups/{group}/{path}", body)
-    return response.status, json.loads(response.body).get("message")
-
-
-def marks(registry, *fields, query=""):
-    return [tuple(mark.get(field) for field in fields) for mark in registry.get(f"/v1/marks{query}")["marks"]]
 
 
 def weights(registry):
     return {name: member["weight"] for name, member in registry.members("web").items()}
-
-
-def owners(registry):
-    return dict(
-        zip(
-            KEYS,
-            (
-                owner["id"]
-                for owner in json.loads(registry.request("POST", "/v1/match/web", {"keys": KEYS}).body)["owners"]
-            ),
-        )
-    )
 
 
 @pytest.fixture

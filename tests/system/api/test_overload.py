@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """While other clients take a registry's buffers, it renews leases, and answers probes and scrapes."""
 
-import contextlib
 import itertools
 import json
 import os
@@ -12,9 +11,8 @@ from pathlib import Path
 import lists
 import pytest
 from harness import until
-from protocols import Client, proto
-
-META = {"note": "x" * 4000}  # with it, a registration no longer fits the smallest buffer
+from probes import renew_on_new_connections, start_member
+from protocols import Client
 
 
 def start(cluster, is_secured, *options):
@@ -34,35 +32,6 @@ def start_load(cluster, registry, kind, count):
         count,
         env={"PYTHONPATH": os.pathsep.join(sys.path)},
     )
-
-
-def renew_on_new_connections(registry, ttl):
-    """Renews the members "http1", "http2" and "grpc", looks one up, and probes the registry."""
-    client = Client(registry.connect, registry.secure and registry.secure.token())
-    body = {"addr": "10.0.0.1:80", "ttl": ttl, "meta": META}
-    assert registry.request("PUT", "/v1/groups/web/members/http1", body).status == 200
-    with contextlib.closing(
-        client.start_http2("PUT", "/v1/groups/web/members/http2", json.dumps(body).encode())
-    ) as connection:
-        assert connection.next() == "200"
-    assert client.grpc("/regfast.v1.Registry/Register", proto("web", "grpc", "10.0.0.1:80")).code == "ok"
-    registry.regfast("match", "web", "alice")
-    assert registry.request("GET", "/readyz").status == 200
-    assert client.grpc("/grpc.health.v1.Health/Check", b"").code == "ok"
-
-
-def start_member(cluster, registry, name, ttl):
-    member = cluster.leased_service(
-        [registry],
-        "web",
-        name,
-        "10.0.0.1:80",
-        "-ttl",
-        f"{ttl}s",
-        env=registry.secure.variables() if registry.secure else {},
-    )
-    member.wait_for("joined group")
-    return member
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,9 @@ import re
 
 import pytest
 from harness import until
+from harness.dns import Dns
 from harness.handover import GROUP, SECRET, post
-from test_dns import Dns
-from test_history import explain, instant
-from test_marks import KEYS, mark, marks, owners
+from operations import KEYS, explain, instant, mark, marks, owners
 
 HALF = "a" * 256  # every second point
 KEY = KEYS[0]

@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: MIT
 """promtool has no complaint about /metrics. Prometheus finds registries and services, and scrapes the registries."""
 
-import http.client
 import json
 import re
-from contextlib import closing
 from urllib.parse import quote
 
 from harness import NO_PROBES, TOP, announce, need, run, until
+from harness.prometheus import get
 
 ODD_GROUP = 'a "wéb" \\n{x}'
 
@@ -30,12 +29,6 @@ scrape_configs:
     relabel_configs:
       - {source_labels: [__address__], action: drop}
 """
-
-
-def get(addr, path):
-    with closing(http.client.HTTPConnection(addr, timeout=30)) as connection:
-        connection.request("GET", path)
-        return connection.getresponse().read()
 
 
 def metrics(registry, query=""):

@@ -9,7 +9,7 @@ import re
 import pytest
 from harness import run, until
 from harness.placements import exceptions
-from test_history import explain, instant
+from operations import explain, instant
 
 pytestmark = pytest.mark.both_backends
 KEYS = [f"key-{number}" for number in range(30)]

@@ -14,35 +14,14 @@ import pytest
 import raw
 from harness import refuses, until
 from lists import binary, name, put, write_all
+from rings import KEYS, lease, owners, start, used
 
-KEYS = [str(i) for i in range(300)]
 HEAVY = 30000  # points: two such rings fit 1 MiB, and three do not
 LARGE = 5  # members of weight 65535 whose ring is built by a job
 
 
-def start(cluster, *options, placement="crc32", **arguments):
-    return cluster.registry("-allow-leases", "-placement", placement, "-workers", "1", *options, **arguments)
-
-
-def used(registry):
-    return registry.metric('ring_memory_bytes{kind="used"}')
-
-
 def has_ring(registry, group):
     return "share" in registry.get(f"/v1/groups/{group}")["members"][0]
-
-
-def lease(registry, group, member, **fields):
-    return registry.request(
-        "PUT",
-        f"/v1/groups/{group}/members/{member}",
-        json.dumps({"addr": f"{member}:80", "ttl": 600, "instance": 1, **fields}),
-    )
-
-
-def owners(registry, group, query=""):
-    response = registry.request("POST", f"/v1/match/{group}{query}", json.dumps({"keys": KEYS}))
-    return [owner["id"] for owner in json.loads(response.body)["owners"]] if response.status == 200 else response.status
 
 
 def dns_query(text):

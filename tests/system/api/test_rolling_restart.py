@@ -6,13 +6,13 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import need, run, until
+from harness import need, until
+from reconnects import WITH_LIST, sockets, wait_for_return
 
 REQUEST = {"group": "web", "key": "alice"}
 SERVICE = {"id": "web-1", "group": "web", "addr": "10.0.0.1:80"}
 CALLS_AT_ONCE = 4  # on each channel
 PAUSE_S = 0.01  # between two bursts of a channel; other tests need the processors, too
-WITH_LIST = "grpc-go", "grpcio", "grpc-js"
 
 # Without health checks: the balancer only takes the next registry if one refuses the connection.
 BALANCER = """
@@ -28,10 +28,6 @@ listen registries
     timeout client 10m
     timeout server 10m
 """
-
-
-def sockets(*condition):
-    return run("ss", "-Htnp", *condition).stdout
 
 
 def start_registry(cluster, index, port, seeds):
@@ -57,16 +53,6 @@ def start_balancer(cluster, addrs):
     cluster.start("haproxy", "-db", "-f", config)
     until(lambda: sockets("state", "listening", "src", f"127.0.0.1:{port}"), "haproxy listens")
     return f"127.0.0.1:{port}"
-
-
-def wait_for_return(registry, channels):
-    """A client waits a second or more before it tries an address again. An operator gives it that time."""
-
-    def have_returned():
-        table = sockets("state", "established", "dst", registry.addr)
-        return all(f"pid={channel.process.pid}," in table for channel in channels)
-
-    until(have_returned, "the clients connect again")
 
 
 @pytest.mark.both_engines

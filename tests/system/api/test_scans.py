@@ -11,7 +11,7 @@ import pytest
 import raw
 from harness import until
 from lists import binary, name, put, write_all
-from test_rings import lease, owners, start, used
+from rings import lease, owners, start, used
 
 WAITS = 'reply_cache_total{reply="ring",result="miss"}'
 KEYS = [f"{i:04}" for i in range(1024)]

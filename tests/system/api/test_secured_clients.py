@@ -12,8 +12,8 @@ import pytest
 from browser import Browser
 from channels import V1
 from harness import TOP, need, run, until
+from harness.prometheus import get
 from harness.secure import SERVER_NAME
-from test_prometheus import get
 
 # What the refusal must contain. A client that does not accept the certificate uses its own words.
 EXPECTED = {

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import until
 from harness.secure import SERVER_NAME
-from test_rolling_restart import WITH_LIST, wait_for_return
+from reconnects import WITH_LIST, wait_for_return
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended]
 

@@ -3,9 +3,17 @@
 
 import os
 import shlex
+import sys
 
 import pytest
+from harness import TOP
 from harness.drivers import Driver, driver_command
+from harness.go import MODULE, go
+from harness.java import counters_program
+
+pytest.register_assert_rewrite("scenarios")
+
+from scenarios import COUNTER_LIBRARIES  # noqa: E402
 
 LIBRARIES = [
     "c",
@@ -30,3 +38,23 @@ def start(cluster, command):
     return lambda *registries, group="web", **options: cluster.start(
         *command, ",".join(registry.addr for registry in registries), group, name="driver", kind=Driver, **options
     )
+
+
+@pytest.fixture(
+    scope="module", params=["other"] if "RF_COUNTER" in os.environ or "RF_DRIVER" in os.environ else COUNTER_LIBRARIES
+)
+def program(request, build, tmp_path_factory):
+    """The command of a member that counts requests with the exclusive handover. RF_COUNTER replaces ours."""
+    if request.param == "other":
+        assert "RF_COUNTER" in os.environ, "set RF_COUNTER too, or leave these tests out with -k 'not exclusive'"
+        return shlex.split(os.environ["RF_COUNTER"])
+    if request.param == "python":
+        request.getfixturevalue("regfast")
+        return [sys.executable, TOP / "client/examples/counter.py"]
+    if request.param == "java":
+        return counters_program()
+    if request.param == "go":
+        path = tmp_path_factory.mktemp("go") / "counters"
+        go("build", "-o", path, "./internal/testprog/counters", cwd=MODULE / "regfastgrpc")
+        return [path]
+    return [build.dir / "examples/counter"]

@@ -14,12 +14,23 @@ from urllib.parse import quote
 import pytest
 from harness import until
 from harness.placements import vectors
-
-OPTIONS = "-allow-leases", "-workers", "1"
-SAMPLE = [bytes([number]) for number in range(100)]  # the keys that drivers report in moves and transfers
-KEY = b"alice"
-CLOSED, OTHER_CLOSED = "127.0.0.1:1", "127.0.0.1:2"  # addresses that refuse connections
-NO_HANDOVER = NO_SLOW_START = 0
+from scenarios import (
+    CLOSED,
+    KEY,
+    NO_HANDOVER,
+    NO_SLOW_START,
+    OPTIONS,
+    OTHER_CLOSED,
+    SAMPLE,
+    await_mark,
+    await_member,
+    connected,
+    joined,
+    keys_of,
+    owners,
+    put,
+    watching,
+)
 
 
 @pytest.fixture
@@ -27,55 +38,9 @@ def registry(cluster):
     return cluster.registry(*OPTIONS)
 
 
-def connected(cluster, count):
-    registries = cluster.registries(count, *OPTIONS)
-    until(
-        lambda: all(registry.info()["registries_connected"] == count for registry in registries),
-        "all have their streams",
-    )
-    return registries
-
-
-def put(registry, name, group="web", addr="h:80", **fields):
-    """Also accepts an unconfirmed write, because some scenarios have a registry without a majority."""
-    reply = registry.try_put(group, name, addr, **fields)
-    assert reply.status in (200, 202), reply.body
-    until(lambda: name in registry.members(group), f"{name} is listed")
-
-
-def await_member(registry, name, **fields):
-    until(lambda: fields.items() <= registry.members("web").get(name, {}).items(), f"{name} has {fields}")
-
-
-def await_mark(registry, mark):
-    until(
-        lambda: registry.request("GET", "/v1/groups/web").getheader("regfast-stale") == mark,
-        f"the group is marked {mark}",
-    )
-
-
 def listed(*names, token=0):
     """A driver's reply for members of put()."""
     return " ".join([str(token), *(f"{name}=h:80" for name in names)])
-
-
-def owners(registry, key, count):
-    return [owner["id"] for owner in registry.get(f"/v1/owners/web/{quote(key, safe='')}?n={count}")["owners"]]
-
-
-def keys_of(registry, name):
-    return {key.hex() for key in SAMPLE if owners(registry, key, 1) == [name]}
-
-
-def watching(driver):
-    driver.do("watch")
-    return driver
-
-
-def joined(driver, name="a", addr=CLOSED, ttl=30, handover=NO_HANDOVER, slow_start=NO_SLOW_START):
-    driver.do("register", name, addr, ttl, handover, slow_start)
-    driver.reaches("joined", "state")
-    return driver
 
 
 # ---- lookups ----

@@ -10,45 +10,16 @@ import hashlib
 import http.client
 import itertools
 import json
-import os
-import shlex
-import sys
 import time
 
 import pytest
 from harness import TOP, until
-from harness.go import MODULE, go
 from harness.handover import ALL, GROUP, INFINITE, LONG_LIMIT, SECRET, Message, Peer, post, send
-from harness.java import counters_program
+from scenarios import COUNTER_LIBRARIES
 
 KEYS = [f"key-{number}" for number in range(40)]
-LIBRARIES = [
-    pytest.param("c", marks=pytest.mark.threads),
-    pytest.param("python", marks=[pytest.mark.unsanitized, pytest.mark.extended]),
-    pytest.param("go", marks=pytest.mark.unsanitized),
-    pytest.param("java", marks=pytest.mark.unsanitized),
-]
 # Of the ranges that "member" gives to "peer". Libraries that disagree by one position would leave it missing.
 DIGESTS = {"v2": "dc42c0d6f8feabc3", "crc32": "4a8c6018a7ddadc4"}
-
-
-@pytest.fixture(
-    scope="module", params=["other"] if "RF_COUNTER" in os.environ or "RF_DRIVER" in os.environ else LIBRARIES
-)
-def program(request, build, tmp_path_factory):
-    if request.param == "other":
-        assert "RF_COUNTER" in os.environ, "set RF_COUNTER too, or leave these tests out with -k 'not exclusive'"
-        return shlex.split(os.environ["RF_COUNTER"])
-    if request.param == "python":
-        request.getfixturevalue("regfast")
-        return [sys.executable, TOP / "client/examples/counter.py"]
-    if request.param == "java":
-        return counters_program()
-    if request.param == "go":
-        path = tmp_path_factory.mktemp("go") / "counters"
-        go("build", "-o", path, "./internal/testprog/counters", cwd=MODULE / "regfastgrpc")
-        return [path]
-    return [build.dir / "examples/counter"]
 
 
 class Group:
@@ -340,7 +311,7 @@ def test_a_first_copy_of_0_3_is_refused_and_so_is_a_transfer_that_relies_on_one(
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("program", LIBRARIES[:2], indirect=True)
+@pytest.mark.parametrize("program", COUNTER_LIBRARIES[:2], indirect=True)
 def test_an_example_counts_the_whole_decoded_path(cluster, program):
     group = Group(cluster, program).found()
     assert [group.add(path) for path in ("%C3%A9a", "%c3%a9%61", "%C3%A9a?query")] == [1, 2, 3]

@@ -11,8 +11,7 @@ from harness import TIMEOUT_S, until
 from harness.drivers import Driver, go_program
 from harness.handover import GROUP, post
 from harness.java import java_program
-from test_conformance import CLOSED
-from test_exclusive_handover import program  # noqa: F401
+from scenarios import CLOSED
 
 pytestmark = pytest.mark.skipif("RF_DRIVER" in os.environ, reason="only our libraries have the member program")
 

@@ -4,19 +4,36 @@
 import contextlib
 import socket
 import socketserver
-import struct
 import threading
 import time
 
 import pytest
 from harness import until
-from test_conformance import CLOSED, KEY, OPTIONS, SAMPLE, await_mark, await_member, connected, joined, put, watching
+from scenarios import (
+    ALONE,
+    CLOSED,
+    HOLD,
+    HOLD_UNCONFIRMED,
+    KEY,
+    MALFORMED,
+    OK,
+    OPTIONS,
+    REGISTER,
+    REGISTRIES,
+    SAMPLE,
+    STALE,
+    WATCH,
+    await_mark,
+    await_member,
+    connected,
+    frame,
+    frames,
+    joined,
+    put,
+    tracking,
+)
 
 DEFAULT_HEARTBEAT = {"RF_HEARTBEAT_MS": 2000}  # leaves a second for a failover
-HEADER = struct.Struct("<IBBxxI")  # the size of the payload, the operation, the status and the request id
-WATCH, REGISTER, REGISTRIES = 8, 9, 13
-OK, MALFORMED, STALE, ALONE = 0, 2, 7, 8
-HOLD, HOLD_UNCONFIRMED = 1, 8
 
 
 class Relay(socketserver.ThreadingTCPServer):
@@ -40,16 +57,6 @@ class Relay(socketserver.ThreadingTCPServer):
         for client in list(self.clients):
             with contextlib.suppress(OSError):
                 client.shutdown(socket.SHUT_RDWR)
-
-
-def frames(stream):
-    while len(header := stream.read(HEADER.size)) == HEADER.size:
-        size, op, status, request_id = HEADER.unpack(header)
-        yield op, status, request_id, stream.read(size)
-
-
-def frame(op, status, request_id, payload):
-    return HEADER.pack(len(payload), op, status, request_id) + payload
 
 
 def flags_of(payload):
@@ -95,14 +102,6 @@ class RelayedConnection(socketserver.StreamRequestHandler):
 @pytest.fixture
 def registry(cluster):
     return cluster.registry(*OPTIONS)
-
-
-def tracking(driver):
-    """The driver has a current copy, and has collected the first moves of the member "a"."""
-    watching(driver).reaches("current", "status")
-    driver.do("track", "a")
-    assert "+" in driver.ask("moves")
-    return driver
 
 
 def lost_keys(driver):

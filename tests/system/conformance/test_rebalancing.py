@@ -4,8 +4,7 @@
 import pytest
 from harness import until
 from harness.placements import exceptions
-from test_conformance import CLOSED, OPTIONS, SAMPLE, joined, keys_of, put, watching
-from test_library_outages import OK, STALE, WATCH, frame, frames, tracking
+from scenarios import CLOSED, OK, OPTIONS, SAMPLE, STALE, WATCH, frame, frames, joined, keys_of, put, tracking, watching
 
 INTERVAL_MS, ONLY_REPORTS, LONG_HOLD_MS, SHORT_HOLD_MS = 100, 0, 3_600_000, 300
 RATE = 20  # a second for each key

@@ -15,23 +15,9 @@ import time
 import pytest
 from harness import run, shifted_clock, until
 from harness.certificates import Certificate
+from harness.doctor import FAST, doctor
 
-FAST = ("-profile", "local", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
 LONG = ("-wait", "30s", "-timeout", "20s")  # for a busy machine: doctor returns as soon as it finds nothing
-
-
-def doctor(registry, *options, **run_options):
-    """The findings of one round. The exit status and the order must fit them."""
-    result = registry.regfast("doctor", "-json", "-wait", "0", *options, code=None, **run_options)
-    if result.returncode == 4:
-        return None
-    report = json.loads(result.stdout)
-    severities = [finding["severity"] for finding in report["findings"]]
-    assert severities == sorted(severities, key=["critical", "warning", "notice"].index)
-    assert (result.returncode == 0) == (report["status"] == "ok") == (set(severities) <= {"notice"})
-    for finding in report["findings"]:
-        run("sh", "-n", "-c", finding["command"])
-    return report["findings"]
 
 
 def expect(registry, *expected, options=()):

@@ -8,7 +8,7 @@ import time
 
 import pytest
 from harness import TIMEOUT_S, assert_in_time
-from test_doctor import FAST, doctor
+from harness.doctor import FAST, doctor
 
 PATIENT = "-connect", "-timeout", "20s"
 

@@ -1,0 +1,22 @@
+# SPDX-License-Identifier: MIT
+"""Runs `regfast doctor`, and checks the form of its report."""
+
+import json
+
+from .process import run
+
+FAST = ("-profile", "local", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
+
+
+def doctor(registry, *options, **run_options):
+    """The findings of one round. The exit status and the order must fit them."""
+    result = registry.regfast("doctor", "-json", "-wait", "0", *options, code=None, **run_options)
+    if result.returncode == 4:
+        return None
+    report = json.loads(result.stdout)
+    severities = [finding["severity"] for finding in report["findings"]]
+    assert severities == sorted(severities, key=["critical", "warning", "notice"].index)
+    assert (result.returncode == 0) == (report["status"] == "ok") == (set(severities) <= {"notice"})
+    for finding in report["findings"]:
+        run("sh", "-n", "-c", finding["command"])
+    return report["findings"]
