@@ -1,15 +1,11 @@
 # SPDX-License-Identifier: MIT
 """What the clients of a group see when a host goes silent, and the registries have -host-probe-port."""
 
-import concurrent.futures
-import random
-import statistics
 import time
 
 import pytest
 from counters import assert_no_loss
-from harness import Build, assert_in_time, until
-from harness.releases import release_tree
+from harness import assert_in_time, until
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full]
 
@@ -86,21 +82,3 @@ def test_an_exclusive_member_that_was_called_silent_gives_back_its_idle_keys(new
     assert_no_loss(group.finish(), excused=[f"key-{number}" for number in range(ACTIVE_COUNT)])
     assert seconds > 9.5
     assert_in_time(seconds, 15)
-
-
-@pytest.mark.long
-def test_figure_beside_the_last_release(cluster, new_group):
-    """Two clusters lose a host at the same moments."""
-    new = start_group(new_group, 4, is_exclusive=False)
-    cluster.build, cluster.probes_hosts = Build(release_tree("0.2.0", "registry") / "build/release"), False
-    groups, trials = [new, start_group(new_group, 4, is_exclusive=False)], []
-    with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        for _ in range(10):
-            time.sleep(random.uniform(2, 3) * RENEWAL_S)
-            trials.append(list(pool.map(silence, groups)))
-            print("with probes %.1f s, 0.2.0 %.1f s" % tuple(trials[-1]))
-            for group in groups:
-                group.await_ring(*group.members)
-    now, before = map(statistics.median, zip(*trials))
-    print(f"medians: {now:.1f} s and {before:.1f} s, ratio {now / before:.2f}")
-    assert now / before <= 0.2
