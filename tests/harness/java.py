@@ -48,5 +48,5 @@ def bench_jvm(directory):
 
 
 def counters_program(root=ROOT):
-    """The command of the members and the client that tests/system/sharding/counters.py describes."""
+    """The command of the members and the client that tests/harness/counters.py describes."""
     return java_program("regfast.grpc.programs.Counters", module="regfast-grpc", root=root)

@@ -197,13 +197,13 @@ def test_it(cluster):
 )
 def test_a_lost_write_is_final(report, tmp_path, second_count, ending, is_repeated):
     python = in_the_first_run(f"""
-        from counters import Counters, assert_each_write_counts
+        from harness.counters import Counters, assert_each_write_counts
         with Counters(cluster, None, []) as counters:
             client = cluster.start("printf", "key-0 0 0 a %d\\n", 1, {second_count})
             client.wait()
             counters.clients.append(client)
             {ending}""")
-    script = f"export PYTHONPATH={TOP}/tests/system/sharding; run_pytest p -n 1; run_again"
+    script = "run_pytest p -n 1; run_again"
     assert_verdict(report(python=python, script=script), tmp_path, is_repeated)
     assert ("writes are lost: {'key-0': 1}" in (tmp_path / "log").read_text()) != is_repeated
 

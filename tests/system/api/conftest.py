@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 import pytest
 
-pytest.register_assert_rewrite("hostile", "probes", "raw")
+pytest.register_assert_rewrite("probes")
 
 from channels import Clients  # noqa: E402
 

@@ -14,8 +14,8 @@ import sys
 import time
 from typing import NamedTuple
 
-import raw
-from lists import MATCH_MANY, MEMBERS, PREFACE, WATCH, binary, name
+from harness import raw
+from harness.lists import MATCH_MANY, MEMBERS, PREFACE, WATCH, binary, name
 
 
 class Load(NamedTuple):

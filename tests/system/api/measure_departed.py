@@ -10,8 +10,8 @@ import statistics
 from contextlib import closing
 from pathlib import Path
 
-import raw
-from lists import delete_all, put, write_all
+from harness import raw
+from harness.lists import delete_all, put, write_all
 
 DEPARTED = {"none": 0, "some": 3600, "many": 50000}
 CHANGES = 500

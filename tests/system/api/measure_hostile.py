@@ -17,11 +17,11 @@ import select
 import socket
 import time
 
-import hostile_inputs as inputs
 import pytest
-import raw
-from hostile import LARGE, OWNER, memory_mib
-from raw import block, frame, headers, request, streams, u32
+from harness import hostile_inputs as inputs
+from harness import raw
+from harness.hostile import LARGE, OWNER, memory_mib
+from harness.raw import block, frame, headers, request, streams, u32
 
 SECONDS, PAUSE, CROWD = 2, 0.001, 5000
 

@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 
 from harness import until
-from lists import PING, PREFACE, REGISTER, binary, name
+from harness.lists import PING, PREFACE, REGISTER, binary, name
 
 MEMBERS, PER_CONNECTION, PERIOD_S, TTL_S = 100_000, 6, 10, 30
 

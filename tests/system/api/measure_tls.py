@@ -14,14 +14,12 @@ import statistics
 import time
 from pathlib import Path
 
-import lists
 import pytest
-import raw
-from harness import need, until
+from harness import lists, need, raw, until
+from harness.hostile import OWNER, memory_mib
+from harness.raw import request
 from harness.secure import SERVER_NAME
-from hostile import OWNER, memory_mib
-from raw import request
-from tls import Tls, context_of
+from harness.tls import Tls, context_of
 
 pytestmark = pytest.mark.both_engines
 CPUS = sorted(os.sched_getaffinity(0))

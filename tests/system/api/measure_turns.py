@@ -19,12 +19,10 @@ import struct
 import time
 from pathlib import Path
 
-import lists
 import pytest
-import raw
-from harness import until
-from lists import binary, name, put, write_all
-from raw import block, frame, headers, request, streams
+from harness import lists, raw, until
+from harness.lists import binary, name, put, write_all
+from harness.raw import block, frame, headers, request, streams
 
 SECONDS, WAIT_MS_MAX = 1.5, 10
 

@@ -9,7 +9,7 @@ import json
 import struct
 from typing import NamedTuple
 
-import raw
+from harness import raw
 
 V1 = "/regfast.v1.Registry/"
 MATCH, MATCH_MANY, OWNERS, MEMBERS, GROUPS, INFO, PING, WATCH, REGISTER, DEREGISTER, AUTH, GOSSIP = range(1, 13)

@@ -11,8 +11,7 @@ import select
 import socket
 
 import pytest
-import raw
-from harness import TIMEOUT_S, need, run, until
+from harness import TIMEOUT_S, need, raw, run, until
 from harness.keys import fingerprint
 
 KEY, OTHER_KEY = (base64.b64encode(byte * 32).decode() for byte in (b"a", b"b"))

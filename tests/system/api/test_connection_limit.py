@@ -10,13 +10,11 @@ import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import lists
 import pytest
-import raw
-from harness import until, until_equal
-from lists import binary, read_frame
+from harness import lists, raw, until, until_equal
+from harness.lists import binary, read_frame
+from harness.raw import request
 from probes import renew_on_new_connections, start_member
-from raw import request
 
 LIMIT = 24
 HOG, OTHER = "127.0.0.2", "127.0.0.3"

@@ -8,11 +8,9 @@ import re
 import struct
 from concurrent.futures import ThreadPoolExecutor
 
-import lists
 import protocols
 import pytest
-import raw
-from harness import need, run, until
+from harness import lists, need, raw, run, until
 from protocols import Client
 
 # Beside "shop": groups whose names are close to a pattern, in the order of the catalog.

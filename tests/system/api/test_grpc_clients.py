@@ -14,7 +14,7 @@ from channels import CLIENTS, HEALTH, V1, Status
 from harness import NO_PROBES, announce, run, until
 from harness.cluster import condition
 from harness.gossip import depart
-from lists import put, write_all
+from harness.lists import put, write_all
 
 pytestmark = pytest.mark.extended  # it builds and installs four client libraries
 

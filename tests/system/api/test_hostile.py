@@ -1,18 +1,17 @@
 # SPDX-License-Identifier: MIT
-"""Hostile clients of HTTP/1.1 and HTTP/2. hostile.py says what each test checks besides the reply."""
+"""Hostile clients of HTTP/1.1 and HTTP/2. tests/harness/hostile.py says what each test checks besides the reply."""
 
 import select
 import socket
 import struct
 import time
 
-import hostile_inputs as inputs
 import pytest
-import raw
-from harness import until
-from hostile import LARGE, OWNER, Hostile
-from hostile_inputs import KIB, MIB
-from raw import block, frame, headers, request, streams, u32
+from harness import hostile_inputs as inputs
+from harness import raw, until
+from harness.hostile import LARGE, OWNER, Hostile
+from harness.hostile_inputs import KIB, MIB
+from harness.raw import block, frame, headers, request, streams, u32
 
 pytestmark = [pytest.mark.both_engines, pytest.mark.full_with("epoll")]
 

@@ -4,13 +4,12 @@
 import ctypes
 import resource
 
-import hostile_inputs as inputs
 import pytest
-import raw
-from harness import until
-from hostile import LARGE, Hostile, memory_mib, start_registry
-from hostile_inputs import CALM, EVENTS, MIB, NO_WINDOW, WEB
-from raw import (
+from harness import hostile_inputs as inputs
+from harness import raw, until
+from harness.hostile import LARGE, Hostile, memory_mib, start_registry
+from harness.hostile_inputs import CALM, EVENTS, MIB, NO_WINDOW, WEB
+from harness.raw import (
     DATA,
     END_STREAM,
     RST_STREAM,

@@ -7,8 +7,8 @@ import re
 import pytest
 from harness import NO_PROBES, announce, until
 from harness.gossip import depart
+from harness.lists import delete_all, fleet, put, write_all
 from harness.terminal import Terminal, plain
-from lists import delete_all, fleet, put, write_all
 
 LISTED = 20  # of the members that failed, and of those that left
 

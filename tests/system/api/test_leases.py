@@ -14,9 +14,8 @@ import time
 from pathlib import Path
 
 import pytest
-import raw
 from channels import V1
-from harness import TIMEOUT_S, TOP, Cluster, lease_holder, need, refuses, run, until
+from harness import TIMEOUT_S, TOP, Cluster, lease_holder, need, raw, refuses, run, until
 from protocols import Client, proto
 
 pytestmark = pytest.mark.both_backends

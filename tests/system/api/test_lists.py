@@ -7,12 +7,10 @@ import struct
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-import lists
 import pytest
-import raw
-from harness import until
-from lists import binary, name, put, write_all
-from raw import block, headers, request, streams
+from harness import lists, raw, until
+from harness.lists import binary, name, put, write_all
+from harness.raw import block, headers, request, streams
 
 pytestmark = [pytest.mark.threads, pytest.mark.both_engines]
 

@@ -8,9 +8,8 @@ import sys
 import time
 from pathlib import Path
 
-import lists
 import pytest
-from harness import until
+from harness import lists, until
 from probes import renew_on_new_connections, start_member
 from protocols import Client
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from browser import Browser
 from harness import need, until
-from lists import delete_all, fleet, put, write_all
+from harness.lists import delete_all, fleet, put, write_all
 
 pytestmark = pytest.mark.full
 

@@ -6,10 +6,8 @@ import re
 import socket
 import time
 
-import lists
 import pytest
-import raw
-from harness import until
+from harness import lists, raw, until
 from protocols import Client
 
 OPTIONS = ["-workers", "1"]

@@ -9,11 +9,9 @@ import struct
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-import lists
 import pytest
-import raw
-from harness import refuses, until
-from lists import binary, name, put, write_all
+from harness import lists, raw, refuses, until
+from harness.lists import binary, name, put, write_all
 from rings import KEYS, lease, owners, start, used
 
 HEAVY = 30000  # points: two such rings fit 1 MiB, and three do not

@@ -6,11 +6,9 @@ import struct
 import threading
 from contextlib import closing
 
-import lists
 import pytest
-import raw
-from harness import until
-from lists import binary, name, put, write_all
+from harness import lists, raw, until
+from harness.lists import binary, name, put, write_all
 from rings import lease, owners, start, used
 
 WAITS = 'reply_cache_total{reply="ring",result="miss"}'

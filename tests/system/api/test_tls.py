@@ -15,14 +15,12 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import lists
 import pytest
-import raw
-from harness import need, refuses, run, until
+from harness import lists, need, raw, refuses, run, until
+from harness.lists import binary, read_frame
+from harness.raw import request
 from harness.secure import SERVER_NAME
-from lists import binary, read_frame
-from raw import request
-from tls import Tls, context_of
+from harness.tls import Tls, context_of
 
 LIVE, LARGE = request(target=b"/livez"), request(target=b"/openapi.json")
 PING = binary(lists.PING)

@@ -12,8 +12,8 @@ import struct
 import time
 
 import pytest
-from fencing import await_agreement, await_token, endpoint, key
 from harness import until
+from harness.fencing import await_agreement, await_token, endpoint, key
 
 PUTS = 500
 

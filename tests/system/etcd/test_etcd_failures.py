@@ -5,9 +5,9 @@ import re
 import time
 
 import pytest
-from fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 from harness import need, run, until
 from harness.certificates import Certificate, Volume
+from harness.fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 
 pytestmark = pytest.mark.both_etcds
 

@@ -9,8 +9,8 @@ import threading
 import time
 
 import pytest
-from fencing import endpoint, events, key
 from harness import until, until_equal
+from harness.fencing import endpoint, events, key
 
 
 def put(registry, name, host, group="web", headers=None, **fields):

@@ -5,9 +5,9 @@ import json
 import subprocess
 
 import pytest
-from fencing import await_token, enable_auth, endpoint, is_stale, key
 from harness import TOP, until, until_equal
 from harness.etcd import newest
+from harness.fencing import await_token, enable_auth, endpoint, is_stale, key
 
 VECTORS = json.loads((TOP / "tests/vectors/etcd/formats.json").read_text())
 A, B = "10.0.0.1:8080", "10.0.0.2:8080"

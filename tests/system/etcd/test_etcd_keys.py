@@ -6,8 +6,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from fencing import Audit, await_agreement, await_token, endpoint, key
 from harness import need, refuses, run, until
+from harness.fencing import Audit, await_agreement, await_token, endpoint, key
 
 
 @pytest.fixture(scope="module")

@@ -7,8 +7,8 @@ import re
 import socket
 
 import pytest
-from fencing import Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 from harness import lease_holder, until
+from harness.fencing import Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 
 NOBODY = "127.0.0.1:1"
 WRITE = ("-allow-leases", "-workers", "1")

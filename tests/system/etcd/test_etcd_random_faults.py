@@ -6,7 +6,7 @@ import random
 import time
 
 import pytest
-from fencing import Audit, await_agreement, endpoint, key
+from harness.fencing import Audit, await_agreement, endpoint, key
 
 NAMES = [f"m{number}" for number in range(12)]
 

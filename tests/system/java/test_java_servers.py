@@ -26,7 +26,7 @@ def registry(cluster):
 
 @pytest.fixture
 def start(cluster, registry):
-    """start(ID, VARIABLE=...) returns a member of tests/system/sharding/counters.py once it is in the ring."""
+    """start(ID, VARIABLE=...) returns a member of tests/harness/counters.py once it is in the ring."""
 
     def start_member(name, **env):
         port = cluster.reserve_port()

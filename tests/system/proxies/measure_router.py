@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from harness import need, run, until
 from harness.proxy import Proxies, build_proxy
-from rooms import NGINX, SHIPPED
+from harness.rooms import NGINX, SHIPPED
 
 ROUNDS = 7
 WARM_COLLECTIONS = 3  # until then, the router touches new pages

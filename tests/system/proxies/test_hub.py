@@ -7,7 +7,7 @@ import socket
 
 import pytest
 from harness import TIMEOUT_S, need, run, until
-from rooms import HUB, NODE_ENV, ROOMS, Visitors, import_websocket, path_of
+from harness.rooms import HUB, NODE_ENV, ROOMS, Visitors, import_websocket, path_of
 
 MOVED, TRY_LATER, INVALID = 1012, 1013, 1008
 

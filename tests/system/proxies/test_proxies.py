@@ -16,7 +16,7 @@ from urllib.parse import quote, quote_plus
 
 import pytest
 from harness import TIMEOUT_S, TOP, until
-from rooms import CLIENT_IP, ECHO, HUB, NEWEST, PROXIES, ROOMS, Site, Visitors, path_of
+from harness.rooms import CLIENT_IP, ECHO, HUB, NEWEST, PROXIES, ROOMS, Site, Visitors, path_of
 
 pytestmark = pytest.mark.full
 each_proxy = pytest.mark.parametrize("kind", PROXIES + NEWEST)

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import until
 from harness.proxy import NOTES, Proxies, build_proxy
-from rooms import NEWEST, PROXIES, ROOMS, Site, path_of
+from harness.rooms import NEWEST, PROXIES, ROOMS, Site, path_of
 
 pytestmark = pytest.mark.full
 

@@ -1,17 +1,14 @@
 # SPDX-License-Identifier: MIT
-"""Fixtures for the groups of counters.py."""
+"""Fixtures for the groups of tests/harness/counters.py."""
 
 import sys
 import tempfile
 
 import pytest
 from harness import TOP
+from harness.counters import ACTIVE_KEYS, LIMIT, Counters
 from harness.go import MODULE, go
 from harness.java import counters_program
-
-pytest.register_assert_rewrite("counters")
-
-from counters import ACTIVE_KEYS, LIMIT, Counters  # noqa: E402
 
 
 class Commands(dict):

@@ -26,8 +26,8 @@ import http.client
 import sys
 from pathlib import Path
 
-from counters import connect
 from harness import until
+from harness.counters import connect
 from harness.go import go
 from harness.java import java_program
 

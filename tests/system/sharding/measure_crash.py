@@ -2,9 +2,9 @@
 """The time until the keys of a crashed member are served again. Run it with `pytest -qs`."""
 
 import pytest
-from counters import LANGUAGES, language_id
-from crashes import crash_among_forty
 from harness import assert_in_time
+from harness.counters import LANGUAGES, language_id
+from harness.crashes import crash_among_forty
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.serial, pytest.mark.timeout(3600)]
 

@@ -8,9 +8,18 @@ import statistics
 import time
 
 import pytest
-from counters import GROUP, KEYS, SECRET, Counters, assert_each_write_counts, lost_writes, stats, unreported_losses
 from harness import Cluster, assert_in_time, refuses, until
 from harness.certificates import Certificate
+from harness.counters import (
+    GROUP,
+    KEYS,
+    SECRET,
+    Counters,
+    assert_each_write_counts,
+    lost_writes,
+    stats,
+    unreported_losses,
+)
 from harness.handover import LONG_LIMIT
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]  # a handover has a time limit

@@ -5,8 +5,8 @@ import contextlib
 import time
 
 import pytest
-from counters import LANGUAGES, LIMIT, assert_each_write_counts, assert_no_loss, language_id, status
 from harness import until
+from harness.counters import LANGUAGES, LIMIT, assert_each_write_counts, assert_no_loss, language_id, status
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.timeout(3600)]
 full = pytest.mark.full

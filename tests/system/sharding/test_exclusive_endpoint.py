@@ -10,8 +10,8 @@ import time
 from pathlib import Path
 
 import pytest
-from counters import GROUP, LANGUAGES, assert_each_write_counts, connect, language_id
 from harness import until
+from harness.counters import GROUP, LANGUAGES, assert_each_write_counts, connect, language_id
 from harness.handover import LONG_LIMIT, PATH, Message
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]

@@ -4,7 +4,7 @@
 import time
 
 import pytest
-from counters import (
+from harness.counters import (
     ACTIVE_KEYS,
     GROUP,
     IDLE_KEYS,
@@ -17,7 +17,7 @@ from counters import (
     language_id,
     unreported_losses,
 )
-from crashes import crash_among_forty
+from harness.crashes import crash_among_forty
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.timeout(3600)]
 full, serial = pytest.mark.full, pytest.mark.serial

@@ -5,8 +5,8 @@ import json
 import time
 
 import pytest
-from counters import GROUP, IDLE_KEYS, assert_no_loss
 from harness import TIMEOUT_S, until
+from harness.counters import GROUP, IDLE_KEYS, assert_no_loss
 from harness.prometheus import Prometheus
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.timeout(3600)]

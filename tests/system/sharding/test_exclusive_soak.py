@@ -10,8 +10,8 @@ import random
 import time
 
 import pytest
-from counters import GROUP, LANGUAGES, assert_no_loss, keys_with_losses
 from harness import until
+from harness.counters import GROUP, LANGUAGES, assert_no_loss, keys_with_losses
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.long, pytest.mark.timeout(0)]
 

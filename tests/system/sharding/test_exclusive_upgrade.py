@@ -9,8 +9,17 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from counters import ACTIVE_KEYS, GROUP, LANGUAGES, Counters, assert_each_write_counts, language_id, stats, status
 from harness import Build, run, until
+from harness.counters import (
+    ACTIVE_KEYS,
+    GROUP,
+    LANGUAGES,
+    Counters,
+    assert_each_write_counts,
+    language_id,
+    stats,
+    status,
+)
 from harness.go import go
 from harness.java import counters_program
 from harness.proxy import NOTES, Proxies, build_proxy

@@ -5,8 +5,8 @@ import re
 import time
 
 import pytest
-from counters import language_id, status
 from harness import until
+from harness.counters import language_id, status
 from maps import LANGUAGES, begin_request, end_request, listed_keys, member_command, request, store
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]

@@ -4,8 +4,8 @@
 import time
 
 import pytest
-from counters import assert_no_loss
 from harness import assert_in_time, until
+from harness.counters import assert_no_loss
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full]
 

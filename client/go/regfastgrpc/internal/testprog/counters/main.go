@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 
-// The members and the client of tests/system/sharding/counters.py, which describes the environment.
+// The members and the client of tests/harness/counters.py, which describes the environment.
 //
 //	counters ID HOST:PORT REGISTRIES
 //	counters REGISTRIES

@@ -32,8 +32,8 @@ import regfast.Registration;
 import regfast.Service;
 
 /**
- * The members and the client of tests/system/sharding/counters.py, which describes the environment.
- * A member has the arguments ID HOST:PORT REGISTRIES, and the client only REGISTRIES.
+ * The members and the client of tests/harness/counters.py, which describes the environment. A
+ * member has the arguments ID HOST:PORT REGISTRIES, and the client only REGISTRIES.
  */
 public final class Counters {
     static final String GROUP = "counters";

@@ -4,8 +4,8 @@
 import contextlib
 import time
 
-from counters import assert_no_loss, status
-from harness import until
+from .counters import assert_no_loss, status
+from .process import until
 
 
 def kill_and_await_listing(counters, victim):

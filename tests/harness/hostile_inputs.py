@@ -4,7 +4,7 @@
 A reply is a regular expression for a text of raw.py.
 """
 
-from raw import (
+from .raw import (
     ACK,
     CONTINUATION,
     DATA,

@@ -11,7 +11,9 @@ import time
 from urllib.parse import quote
 
 import pytest
-from harness import TIMEOUT_S, TOP, need, run, until
+
+from .cluster import TOP
+from .process import TIMEOUT_S, need, run, until
 
 SHIPPED = TOP / "tools/packaging/proxies"
 ECHO = TOP / "tests/system/proxies/echo.js"

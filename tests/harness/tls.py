@@ -5,7 +5,7 @@ import contextlib
 import io
 import ssl
 
-from harness.secure import SERVER_NAME
+from .secure import SERVER_NAME
 
 
 def context_of(ca, *alpn):

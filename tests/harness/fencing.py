@@ -10,7 +10,7 @@ import socket
 import threading
 import time
 
-from harness import TIMEOUT_S, until
+from .process import TIMEOUT_S, until
 
 
 def key(name, group="web", kind="members", prefix="regfast"):

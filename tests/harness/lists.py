@@ -5,8 +5,8 @@ import json
 import struct
 from contextlib import closing
 
-import raw
-from harness import until
+from . import raw
+from .process import until
 
 PREFACE = b"\xabRFB\x01\0\0\0"
 MATCH, MATCH_MANY, OWNERS, MEMBERS, GROUPS, INFO, PING, WATCH, REGISTER = range(1, 10)

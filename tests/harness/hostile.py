@@ -12,9 +12,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-import raw
-from harness import Cluster, until
-from raw import request
+
+from . import raw
+from .cluster import Cluster
+from .process import until
+from .raw import request
 
 OWNER = b'{"id":"web-1","addr":"10.0.0.1:80"}\n'
 GROWTH_MAX_MIB = 32

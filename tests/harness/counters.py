@@ -39,7 +39,7 @@ import re
 import socket
 import time
 
-from harness import TIMEOUT_S, is_only_late, until
+from .process import TIMEOUT_S, is_only_late, until
 
 GROUP, KEYS, SECRET = "counters", 1000, "a secret of the tests"
 LANGUAGES = "go", "c", "python", "java"
