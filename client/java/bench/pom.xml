@@ -11,7 +11,7 @@
 
   <artifactId>regfast-bench</artifactId>
   <name>regfast benchmarks</name>
-  <description>The benchmarks that tests/system/java/measure_java.py and bench/scripts/libraries.py run</description>
+  <description>The benchmarks that bench/measurements/measure_java.py and bench/scripts/libraries.py run</description>
 
   <properties>
     <grpc.version>1.85.1</grpc.version>

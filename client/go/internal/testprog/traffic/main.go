@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 
-// The HTTP members and clients of tests/system/bench/measure_load.py.
+// The HTTP members and clients of bench/measurements/measure_load.py.
 //
 // With -serve it is a member of "web". Otherwise it sends a request for each key on standard input, and
 // prints the key with the member that has served it, or with "refused".

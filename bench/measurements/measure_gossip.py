@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The figures of gossiping members in docs/internals/benchmarks.md. It is run only by name:
+"""The time and the cost of a gossiping member's departure.
 
-    python3 -m pytest -qs tests/system/failures/measure_gossip.py
+    python3 -m pytest -qs bench/measurements/measure_gossip.py
 
 Run it on a quiet machine, with a release build.
 """

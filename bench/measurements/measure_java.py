@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: MIT
-"""The speed of the Java library: see "Java" in docs/internals/benchmarks.md."""
+"""The speed of the Java library: see "Java" in docs/internals/benchmarks.md.
+
+    python3 -m pytest -qs bench/measurements/measure_java.py
+
+Use a release build.
+"""
 
 import json
 import operator

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The figures of DNS in docs/internals/benchmarks.md. It is run only by name:
+"""DNS queries per second of CPU time, beside Knot.
 
-    python3 -m pytest -qs tests/system/api/measure_dns.py
+    python3 -m pytest -qs bench/measurements/measure_dns.py
 
 Run it with a release build, and with dig, dnsperf and knotd in PATH. Knot serves the same answers from a static zone.
 """

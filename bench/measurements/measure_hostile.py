@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""How long a good client waits beside hostile ones. It is run only by name:
+"""How long a good client waits beside hostile ones.
 
-    python3 -m pytest -qs tests/system/api/measure_hostile.py
+    python3 -m pytest -qs bench/measurements/measure_hostile.py
 
 Run it on a quiet machine, with a release build. The registry has one worker on a CPU of its own. The good client asks by
 HTTP/1.1 and checks each answer. It pauses 1 ms between lookups, and a slow answer also counts for the lookups that it has

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""Measures the time from a put in etcd to a watcher, lookups, and writes through a registry. Needs a release build.
+"""Measures the time from a put in etcd to a watcher, lookups, and writes through a registry.
 
-/usr/bin/python3 -m pytest tests/system/etcd/measure_etcd.py -s
+    python3 -m pytest -qs bench/measurements/measure_etcd.py
+
+Use a release build.
 """
 
 import json

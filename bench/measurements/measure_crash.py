@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: MIT
-"""The time until the keys of a crashed member are served again. Run it with `pytest -qs`."""
+"""The time until the keys of a crashed member are served again.
+
+    python3 -m pytest -qs bench/measurements/measure_crash.py
+
+Use a release build.
+"""
 
 import pytest
 from harness import assert_in_time

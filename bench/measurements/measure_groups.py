@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""Lookups in many groups and in large ones, for docs/internals/benchmarks.md. It is run only by name:
+"""Lookups in many groups and in large ones, for docs/internals/benchmarks.md.
 
-    python3 -m pytest -qs tests/system/bench/measure_groups.py --soak rounds=5
+    python3 -m pytest -qs bench/measurements/measure_groups.py --soak rounds=5
 
 Use a release build. RF_BASELINE names the source tree of another version, whose build/release is measured in the same
 rounds. Registries have their default options.
@@ -95,7 +95,7 @@ def client_of(registry):
         library / "include",
         "-o",
         program,
-        Path(__file__).with_name("follow.c"),
+        TOP / "tests/harness/programs/follow.c",
         library / "libregfast.so.0",
         f"-Wl,-rpath,{library}",
     )

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The figures of handshakes and idle connections under "TLS" in docs/internals/benchmarks.md. It is run only by name:
+"""The cost of TLS handshakes, and the memory of idle TLS connections.
 
-    python3 -m pytest -qs tests/system/api/measure_tls.py
+    python3 -m pytest -qs bench/measurements/measure_tls.py
 
 Use a release build. The registry has tokens and one worker. nginx has one process and the same certificate.
 """

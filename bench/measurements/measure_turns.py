@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The figures of "Turns and long polls" in docs/internals/benchmarks.md. It is run only by name:
+"""How long a lookup waits during a flood of other requests, and what a change costs for each watch and long poll.
 
-    python3 -m pytest -qs tests/system/api/measure_turns.py
+    python3 -m pytest -qs bench/measurements/measure_turns.py
 
 Use a release build. The registry has one worker. A wait is the CPU time that the worker uses between a lookup and its
 reply. The client shares the worker's CPU at a higher priority, so it reads that time as soon as the reply is sent.

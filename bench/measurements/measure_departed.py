@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The cost of a change beside departed members, for "Scale" in docs/internals/benchmarks.md. It is run only by name:
+"""The cost of a change beside departed members.
 
-    python3 -m pytest -qs tests/system/api/measure_departed.py
+    python3 -m pytest -qs bench/measurements/measure_departed.py
 
 Use a release build. Each change drains a member of a matched group of 24, or brings it back.
 """

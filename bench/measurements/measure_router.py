@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The CPU time of regfast-proxy's router for a small request, beside the nginx recipe with its registry.
 
-    pytest -s tests/system/proxies/measure_router.py
+    pytest -s bench/measurements/measure_router.py
 
 It needs nginx and wrk. The two take turns before the same members, which another nginx plays.
 """

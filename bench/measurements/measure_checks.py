@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The figures of health checks with default settings, in docs/internals/benchmarks.md. It is run only by name:
+"""How soon a health check with default settings moves keys, and whether pauses or packet loss move any.
 
-    python3 -m pytest -qs tests/system/failures/measure_checks.py
+    python3 -m pytest -qs bench/measurements/measure_checks.py
 
 Run it on a quiet machine, with a release build. The run with packet loss takes ten minutes, or LOSS_SECONDS.
 """

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The CPU time of a renewal and of a PING, for docs/internals/benchmarks.md. It is run only by name:
+"""The CPU time of a renewal and of a PING.
 
-    python3 -m pytest -qs tests/system/api/measure_renewals.py
+    python3 -m pytest -qs bench/measurements/measure_renewals.py
 
 Three registries hold 100 000 leases, six on each connection. Each member sends a request every 10 s, as the libraries do.
 """

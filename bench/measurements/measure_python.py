@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The figures of the Python module in docs/internals/benchmarks.md. It is run only by name:
+"""The time of a local lookup in Python, beside uhashring.
 
-    python3 -m pytest -qs tests/system/library/measure_python.py
+    python3 -m pytest -qs bench/measurements/measure_python.py
 
 Run it with a release build, and uhashring installed (Debian: python3-uhashring).
 """

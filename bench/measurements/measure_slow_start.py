@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The load on the store when a cold cache joins ten, for docs/internals/benchmarks.md. It is run only by name:
+"""The load on the store when a cold cache joins ten, for docs/internals/benchmarks.md.
 
-    python3 -m pytest -qs tests/system/bench/measure_slow_start.py --soak rounds=3,seconds=300,rate=5000
+    python3 -m pytest -qs bench/measurements/measure_slow_start.py --soak rounds=3,seconds=300,rate=5000
 
 The caches are processes of client/examples/cache.c, without handover. Two groups run side by side, and get the same
 requests for 200 000 keys with Zipf exponent 0.9. All keys are cached beforehand, so every request to the store is extra.

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""The figures of leases in docs/internals/benchmarks.md. It is run only by name:
+"""The detection of a crash, the failover of leases, the cost of renewals, and the traffic between registries.
 
-    python3 -m pytest -qs tests/system/failures/measure_leases.py
+    python3 -m pytest -qs bench/measurements/measure_leases.py
 
 Run it on a quiet machine, with a release build and etcd in PATH. Three registries run in network namespaces.
 """

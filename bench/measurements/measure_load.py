@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""Hot keys and zones with 50 members and 200 000 keys, for docs/guides/load.md. It is run only by name:
+"""Hot keys and zones with 50 members and 200 000 keys, for docs/guides/load.md.
 
-    python3 -m pytest -qs tests/system/bench/measure_load.py
+    python3 -m pytest -qs bench/measurements/measure_load.py
 
 Use a release build. test_libraries also draws docs/images/hot-keys.svg.
 """
@@ -14,7 +14,6 @@ import sys
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 from harness import TOP, need, run, until
@@ -239,7 +238,7 @@ def test_time(build, cluster, registry, regfast):
         TOP / "client/c",
         "-o",
         program,
-        Path(__file__).with_name("spread_cost.c"),
+        TOP / "tests/harness/programs/spread_cost.c",
         library / "libregfast.so.0",
         f"-Wl,-rpath,{library}",
     )
