@@ -48,6 +48,7 @@ type member struct {
 	lacksSince    [keyCount]time.Duration
 	tracked, used Set
 	isAborted     map[*Message]bool
+	lastAnswer    Envelope // This is the last answer that the member has sent.
 }
 
 func (w *world) start(id string) *member { return w.startAt(id, "") }

@@ -51,6 +51,9 @@ func (m *member) Send(message *Message) {
 	if len(message.AskedKeys) > 0 {
 		m.questionCount++
 	}
+	if message.Kind == Answer {
+		m.lastAnswer = message.Envelope
+	}
 	latency := m.delay()
 	if len(message.AskedKeys) > 0 && m.IntN(2) == 0 {
 		latency += m.questionDelay

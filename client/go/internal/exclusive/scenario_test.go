@@ -94,6 +94,13 @@ var (
 		"busy leaver":     {initialMembers: 3, prepare: leaveWithBusyKey, lasts: 4 * limit, mayFailRequests: true},
 		"late answer":     {prepare: answerLate, lasts: 2 * limit},
 
+		"stuck move":        {prepare: crashDuringStuckMove, isSteady: true, lasts: ttl + 4*limit, hasFaults: true, losesNothing: true},
+		"stale view":        {initialMembers: 2, prepare: showCrashInStaleView, mayFailRequests: true},
+		"previous round":    {initialMembers: 2, prepare: answerPreviousRound, lasts: 2 * limit, mayFailRequests: true},
+		"forgotten outcome": {initialMembers: 2, prepare: forgetOutcome, hasFaults: true, losesNothing: true},
+		"outdated answer":   {initialMembers: 2, prepare: deliverOutdatedAnswer, mayFailRequests: true},
+		"broken joiner":     {initialMembers: 1, prepare: transferToBrokenJoiner},
+
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
 		"cut group":  {prepare: cutGroup, hasFaults: true, losesNothing: true},
 		"standby":    {initialMembers: 1, events: []string{"replace", "rollback"}, count: 1, hasNoProblems: true},
@@ -489,4 +496,113 @@ func abandonDeletion(w *world) {
 	w.mark(pinOf(key), receiver.ID)
 	isArriving := func() bool { return receiver.machine.arrivingKeys().Contains(positionOf(key)) }
 	w.until(nil, isArriving, limit, func() { receiver.crash(limit / 10) })
+}
+
+// crashDuringStuckMove crashes an owner whose keys have been stuck at their holder for longer than the steady time.
+// The holder is not at rest, so the next owners must ask it.
+func crashDuringStuckMove(w *world) {
+	holder := w.members[0]
+	owner := w.members[1]
+	w.pinAll(holder)
+	w.after(limit/5, nil, func() {
+		owner.isolatedEnd = forever
+		w.pinAll(owner)
+	})
+	w.after(ttl+2*limit, nil, func() { owner.crash(2 * hop) })
+}
+
+// showCrashInStaleView lists a member's only known peer as failed, in a view that is not current. The member must
+// not reset that peer's keys, which have moved to a member that the view lacks.
+func showCrashInStaleView(w *world) {
+	stale := w.members[0]
+	victim := w.members[1]
+	w.pinAll(victim)
+	w.settle()
+	stale.cutOff(2 * limit)
+	w.pinAll(w.start(w.ids[2]))
+	w.runFor(limit)
+	victim.crash(2 * hop)
+	w.runFor(limit / 10)
+	stale.table[victim.ID] = w.tables[0][victim.ID]
+	stale.observe()
+}
+
+// answerPreviousRound pauses a holder with a stuck watch while it is asked for one key. Its answer arrives in the
+// next round, which also has a second key. The answer does not claim that key, but must not cause its reset.
+func answerPreviousRound(w *world) {
+	asker := w.members[0]
+	holder := w.members[1]
+	w.pinAll(holder)
+	w.settle()
+	holder.pretend(holder)
+	w.mark(pinOf(0), asker.ID)
+	w.after(limit/10, nil, func() { w.mark(pinOf(1), asker.ID) })
+	w.after(limit*9/10, nil, func() { holder.pauseEnd = w.endOfFault(limit * 4 / 10) })
+}
+
+// forgetOutcome partitions a sender from a receiver that has taken its key, until the receiver has forgotten the
+// sender. The receiver then answers that it has taken nothing, but the sender must not serve the key again.
+func forgetOutcome(w *world) {
+	const key = 1
+	const partitionTime = ttl + (peerLifetimeTimeouts+1)*limit
+	sender := w.members[0]
+	receiver := w.members[1]
+	w.pinAll(receiver)
+	w.mark(pinOf(key), sender.ID)
+	w.settle()
+	w.transferTime = limit / 5
+	w.mark(pinOf(key), receiver.ID)
+	w.until(nil, func() bool { return receiver.stores(key) }, limit, func() { w.cutLink(receiver, sender, limit) })
+	w.runFor(limit / 2)
+	w.transferTime = 0
+	sender.isolatedEnd = w.endOfFault(partitionTime)
+	sender.cutOff(partitionTime + limit)
+	w.runFor(partitionTime)
+	w.check(sender.stores(key) && receiver.serves(key), "the sender is not waiting for the outcome of a taken key")
+	w.check(receiver.machine.peersByName[sender.Name] == nil, "the receiver has not forgotten the sender")
+	// The sender would otherwise pass the key on again before the check could notice it.
+	w.badPackKey = key
+	for delay := hop; delay < limit; delay += 5 * hop {
+		w.after(delay, nil, func() { w.check(!sender.serves(key), "a sender serves a key that its receiver has taken") })
+	}
+}
+
+// deliverOutdatedAnswer delays an acceptance until the receiver has declined a later offer, and hangs. Neither that
+// answer nor one to an offer that was never sent may start a transfer, whose keys would be unavailable meanwhile.
+func deliverOutdatedAnswer(w *world) {
+	sender := w.members[0]
+	receiver := w.members[1]
+	w.pinAll(sender)
+	w.settle()
+	w.cutLink(receiver, sender, limit/2)
+	receiver.pretend(receiver) // It accepts the first offer, even if its watch lags.
+	w.pinAll(receiver)
+	w.runFor(limit / 5)
+	answer := receiver.lastAnswer
+	w.check(answer.IsAccepted, "the receiver has not accepted the keys")
+	receiver.pretend(sender)
+	w.runFor(limit)
+	receiver.pauseEnd = w.endOfFault(limit / 2)
+	for _, number := range []uint64{answer.Number, answer.Number + 1000} {
+		answer.Number = number
+		sender.rules.Begin(&answer)
+		sender.step()
+		w.runFor(limit / 10)
+		w.check(sender.admitted.Ranges.covers(All), "an outdated or unrequested answer has made keys unavailable")
+	}
+}
+
+// transferToBrokenJoiner uses a member on trial as a fallback receiver, where one of two entries fails to install.
+// If the member took the other key, it would join the ring without having passed its trial.
+func transferToBrokenJoiner(w *world) {
+	m := w.start(w.ids[1])
+	m.isolatedEnd = w.endOfFault(limit / 2)
+	keys := lastPositions(2)
+	m.visit(keys).transfer(labelAll(keys, Label{Generation: 1, UnusedSince: InUse, IsAuthoritative: true}), func(a *Arrival) {
+		m.rules.Installed(a, keys[0].First, true)
+		m.rules.Installed(a, keys[0].Last, false)
+		m.rules.End(a, true)
+		w.check(len(m.machine.stored) == 0, "a member on trial has taken a part of a transfer")
+	})
+	w.after(limit*4/10, nil, func() { w.check(m.record.shape == out, "a broken member has joined the ring") })
 }

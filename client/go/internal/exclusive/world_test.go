@@ -419,6 +419,12 @@ func (w *world) script(done int) {
 	w.after(max(wait, w.outageEnd-w.now), nil, func() { w.script(done + 1) })
 }
 
+// runFor lets at least this much time pass.
+func (w *world) runFor(duration time.Duration) {
+	end := w.now + duration
+	w.runUntil(func() bool { return w.now >= end })
+}
+
 // runUntil checks its condition twice in a simulated second.
 func (w *world) runUntil(isDone func() bool) {
 	for !isDone() {
@@ -489,8 +495,7 @@ func simulate(s scenario, seed uint64) *world {
 	w.hasMap = seed%4 != 1
 	w.bootstrap()
 	if s.isSteady || s.hasFaults && !s.isCostly && seed%3 == 2 {
-		steadyAt := w.now + ttl + limit
-		w.runUntil(func() bool { return w.now >= steadyAt })
+		w.runFor(ttl + limit)
 	}
 	w.busyUntil = w.now + limit/2
 	if s.prepare != nil {
