@@ -115,6 +115,7 @@ func (m *Machine) recoverMissingKeys() {
 	m.recentlySent = slices.DeleteFunc(m.recentlySent, func(sent sentKeys) bool { return m.now > sent.at+m.timeout })
 	m.checkSteadiness()
 	due := m.updateMissingKeys()
+	// This condition only saves work: between rounds no key is unclaimed, so none could be reset or asked for.
 	if len(m.roundKeys) > 0 {
 		m.unclaimedKeys = m.unclaimedKeys.intersect(due)
 		m.continueRound(due)
@@ -140,6 +141,7 @@ func (m *Machine) updateMissingKeys() (due Set) {
 	}
 	m.missing = append(m.missing, missingKeys{keys: unlisted, reason: Timeout, since: m.now, delay: m.timeout})
 	m.missing = slices.DeleteFunc(m.missing, func(missing missingKeys) bool { return len(missing.keys) == 0 })
+	// The check for an empty set only saves work, because the result would be empty anyway.
 	if len(due) == 0 || !m.view.IsCurrent || m.isLeaving {
 		return nil
 	}
@@ -190,6 +192,7 @@ func (m *Machine) invalidateRound() { m.unclaimedKeys = nil }
 func (m *Machine) resetUnclaimedKeys(hasSilentPeer bool) {
 	for _, missing := range m.missing {
 		keys := missing.keys.intersect(m.unclaimedKeys)
+		// This condition only saves work, because a reset of no keys has no effect.
 		if len(keys) == 0 {
 			continue
 		}
@@ -245,6 +248,7 @@ func (m *Machine) handleClaims(p *peer, answer *Envelope) {
 	m.unclaimedKeys = m.unclaimedKeys.minus(answer.ClaimedKeys)
 	for _, missing := range slices.Clone(m.missing) {
 		claimed := missing.keys.intersect(answer.ClaimedKeys)
+		// The check for an empty set only saves work, because updateMissingKeys deletes the elements without keys.
 		if len(claimed) > 0 && missing.reason != Timeout {
 			m.addMissing(claimed, missing.reason, 0)
 		}
