@@ -182,12 +182,16 @@ def test_unreachable_advertised_addresses_do_not_delay_a_failover(cluster, regfa
     cluster.leased_service([registry], "web", "it", NOBODY, "-ttl", "3600s")
     registry.await_alive("it", group="web")
     client = cluster.enter(regfast.Client(registry.addr, background=True, connect_timeout=3600, call_timeout=3600))
-    watch = client.watch("web")
+    # With its long TTL, the group web is stale for a minute after the restart, and a watch keeps its copy meanwhile.
+    registry.service("other", "old", NOBODY)
+    registry.await_alive("old", group="other")
+    watch = client.watch("other")
     watch.wait(timeout=TIMEOUT_S)
     registry.stop()
     registry = registry.again()
-    registry.write("PUT", "/v1/groups/web/members/news", {"addr": NOBODY, "ttl": 3600})
-    until(lambda: {watch.match(key).id for key in KEYS} == {"it", "news"}, "both clients are back")
+    registry.await_alive("it", group="web")
+    registry.service("other", "new", NOBODY)
+    until(lambda: "new" in {watch.match(key).id for key in KEYS}, "the watch is back")
 
 
 @python
