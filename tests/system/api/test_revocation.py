@@ -5,6 +5,8 @@ import contextlib
 import json
 import re
 import struct
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import protocols
 import pytest
@@ -148,6 +150,22 @@ def revoke(registries, token):
     registries[0].secure.run("revoke", token)
     for registry in registries:
         registry.reload()
+
+
+@pytest.mark.realtime  # The write must reach etcd before the reload, and must not time out.
+@pytest.mark.embedded_only("it pauses an etcd of its own")
+def test_revocation_ends_a_lease_that_etcd_is_still_storing(cluster):
+    etcd = cluster.etcd()
+    registry = start(cluster, "-etcd", etcd.urls, leaked="register:web")
+    header = registry.secure.header("leaked")
+    registry.secure.run("revoke", "leaked")
+    with ThreadPoolExecutor() as pool, etcd.nodes[0].process.paused():
+        reply = pool.submit(registry.try_put, "web", "late", headers=header)
+        time.sleep(0.5)  # The registry does not show that a write is waiting for etcd.
+        registry.reload()
+    reply.result()
+    registry.wait_for("member_expired .* output='its token was revoked'")
+    registry.await_alive("base", group="web")
 
 
 def test_an_overwritten_member_counts_against_the_writer_and_returns_after_its_revocation(cluster):

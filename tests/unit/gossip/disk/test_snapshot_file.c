@@ -21,6 +21,7 @@
 #include <cmocka.h>
 
 #include "gossip/disk/snapshot_file.h"
+#include "gossip/node/node.h"
 #include "tests/support/time_limit.h"
 
 static char path[64];
@@ -196,6 +197,31 @@ static void a_directory_is_locked_by_one_process_and_names_its_process(void **st
     assert_true(rf_data_dir_open("/dev/null", &other, &err) < 0);
 }
 
+/* The file lists three members that the node no longer knows, because their events were lost. */
+static void lost_events_make_the_node_save_a_full_snapshot(void **state)
+{
+    (void)state;
+    rf_snapshot_file_submit(file, members(0, 3, true));
+    assert_true(reaches(&counters.snapshot_compactions, 1));
+    static struct rf_gossip gossip = {.name = "self"};
+    struct rf_serf_config config;
+    rf_serf_config_init(&config, RF_GOSSIP_LAN);
+    config.swim.name = gossip.name;
+    config.swim.address = (struct rf_address){.ip = {10, 0, 0, 2}, .ip_size = 4, .port = 7946};
+    assert_int_equal(rf_serf_new(&config, 1, 1, &gossip.serf, NULL), 0);
+    gossip.snapshot.file = file;
+
+    rf_driver_snapshot_lost(&gossip);
+    assert_int_not_equal(rf_driver_snapshot_deadline_ns(&gossip), UINT64_MAX);
+    rf_driver_snapshot_end(&gossip);
+    rf_serf_free(gossip.serf);
+
+    rf_snapshot_fini(&loaded);
+    open_file();
+    assert_string_equal(loaded.name, "self");
+    assert_int_equal(loaded.previous.count, 0);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -204,6 +230,7 @@ int main(void)
         CASE(what_was_given_is_read_at_the_next_start),
         CASE(a_file_that_has_doubled_is_written_anew),
         CASE(a_full_disk_is_counted_and_a_full_snapshot_follows),
+        CASE(lost_events_make_the_node_save_a_full_snapshot),
         CASE(what_is_behind_the_largest_size_is_not_read),
         CASE(a_directory_is_locked_by_one_process_and_names_its_process),
     };
