@@ -52,6 +52,8 @@ class Build:
         self.regfast = self.dir / "bin/regfast"
         self.cache = dict(re.findall(r"^(\w+):\w+=(.*)$", (self.dir / "CMakeCache.txt").read_text(), re.MULTILINE))
         self.sanitizers = self.cache["RF_SANITIZE"]
+        # A program that links the archives of the preset coverage needs the runtime of gcov.
+        self.coverage_flags = ["--coverage"] if "--coverage" in self.cache.get("CMAKE_C_FLAGS", "") else []
 
 
 def condition(member):

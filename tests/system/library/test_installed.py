@@ -24,7 +24,11 @@ class Installation:
         self.cmake = build.cache["CMAKE_COMMAND"]
         self.cc = build.cache["CMAKE_C_COMPILER"]
         self.cxx = "clang++" if "clang" in Path(self.cc).name else "g++"
-        self.flags = [*WARNINGS, *([f"-fsanitize={build.sanitizers}"] if build.sanitizers else [])]
+        self.flags = [
+            *WARNINGS,
+            *build.coverage_flags,
+            *([f"-fsanitize={build.sanitizers}"] if build.sanitizers else []),
+        ]
         for component in ("library", "development"):
             run(
                 self.cmake,

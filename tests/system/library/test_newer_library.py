@@ -57,6 +57,7 @@ def build_newer_library(build, directory):
         build.dir / "gossip/librf_gossip.a",
         build.dir / "core/librf_core.a",
         *run("pkg-config", "--cflags", "--libs", "ck", "libxxhash", "openssl", "zlib").stdout.split(),
+        *build.coverage_flags,
         "-lm",
         "-pthread",
         f"-Wl,-z,defs,-soname,{library.name},--version-script={TOP}/client/c/regfast.map",
