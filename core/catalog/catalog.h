@@ -70,6 +70,7 @@ struct rf_group {
      * time, as gossiping ones do, and otherwise 0. */
     uint8_t resumed_wait_s;
     bool has_kept;   /* `kept_count` is not 0; a lookup reads no other cache line for it */
+    bool is_overdue; /* lookups miss a change of it, because memory ran out */
     bool has_leases; /* it lists a member with an embedded lease, in any state */
     uint8_t source;  /* the external rf_member_source that it belongs to, otherwise 0 */
     _Atomic(uint64_t) *used_ns; /* see rf_group_touch; NULL if rings are not cached */
@@ -111,6 +112,7 @@ struct rf_catalog {
     uint64_t digest;  /* of the default placement and all rings: equal digests mean equal answers */
     struct rf_placement_spec default_spec; /* for members without a placement tag */
     struct rf_freshness freshness;
+    const atomic_bool *is_stalled; /* see rf_catalog_is_stalled; the writer may set it, or NULL */
     uint8_t wait_s; /* the longest of its groups that cannot resume, at least RF_WAIT_S_MIN */
     uint8_t panic_threshold; /* percent; 0: off */
     uint64_t ring_built_ns;  /* when the ring cache last got a new ring */
@@ -120,6 +122,7 @@ struct rf_catalog {
     size_t groups_count;
     size_t members_count; /* in all groups, including left and failed members */
     size_t in_ring_count;
+    size_t overdue_count; /* groups that are overdue, including new ones that it lacks */
     size_t kept_count;
     size_t rings_size;     /* bytes in the ring cache */
     size_t rings_size_max; /* its budget; SIZE_MAX if rings are not cached */
@@ -164,9 +167,24 @@ static inline bool rf_group_is_partial(const struct rf_group *group)
     return group->omitted_count > 0 && rf_source_kinds[group->source].has_fencing_tokens;
 }
 
-/* The state of a group. NULL gives the registry's own state, which applies to unknown groups. */
-static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *catalog,
-                                                     const struct rf_group *group)
+/* Whether the writer has stopped publishing changes. Unlike all else in a catalog, the result can
+ * change, because such a writer cannot publish that fact either. */
+static inline bool rf_catalog_is_stalled(const struct rf_catalog *catalog)
+{
+    return catalog->is_stalled != NULL &&
+           atomic_load_explicit(catalog->is_stalled, memory_order_relaxed);
+}
+
+/* Whether answers about a group miss a change that this registry knows. `group` may be NULL. */
+static inline bool rf_catalog_is_overdue(const struct rf_catalog *catalog,
+                                         const struct rf_group *group)
+{
+    return rf_catalog_is_stalled(catalog) || (group != NULL && group->is_overdue);
+}
+
+/* The part of rf_catalog_state that depends on the sources. */
+static inline enum rf_cluster_state rf_catalog_source_state(const struct rf_catalog *catalog,
+                                                            const struct rf_group *group)
 {
     const struct rf_freshness *freshness = &catalog->freshness;
     if (group == NULL) {
@@ -197,6 +215,17 @@ static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *ca
     /* The group's marks come from the other registries. */
     const enum rf_cluster_state own = rf_freshness_state(*freshness, RF_WAIT_S_MIN);
     return own < RF_CLUSTER_STALE ? own : RF_CLUSTER_STALE;
+}
+
+/* The state of a group. NULL gives the registry's own state, which applies to unknown groups. */
+static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *catalog,
+                                                     const struct rf_group *group)
+{
+    const enum rf_cluster_state state = rf_catalog_source_state(catalog, group);
+    if (RF_UNLIKELY(rf_catalog_is_overdue(catalog, group)) && state < RF_CLUSTER_STALE) {
+        return RF_CLUSTER_STALE;
+    }
+    return state;
 }
 
 /* The group's version in the binary protocol. */

@@ -313,6 +313,7 @@ static int commit_group(struct rf_member_table *table, struct rf_member_table_gr
         if (block == NULL || !fill_block(table, group, block, &waits) ||
             rf_ring_cache_follow(table, group, block) < 0) {
             rf_group_block_release(block);
+            rf_groups_add(table, RF_GROUPS_COMMIT_FAILED, group);
             return rf_error_set(err, -ENOMEM, "group '%s' of %zu members", group->name,
                                 group->totals.members_count);
         }
@@ -327,6 +328,7 @@ static int commit_group(struct rf_member_table *table, struct rf_member_table_gr
     }
     group->waits = waits;
     rf_groups_remove(table, RF_GROUPS_DIRTY, group);
+    rf_groups_remove(table, RF_GROUPS_COMMIT_FAILED, group);
     rf_ring_cache_install(table, group, block);
     return 0;
 }
@@ -341,6 +343,7 @@ static void count_group(struct rf_member_table *table, const struct rf_group_blo
         table->groups_sum += sign * block->group.digest;
         table->waits.counts[block->group.wait_s] += (uint32_t)sign;
         table->catalog->members_count += sign * block->group.members_count;
+        table->catalog->overdue_count += sign * block->group.is_overdue;
         table->catalog->kept_count += sign * block->group.kept_count;
         table->catalog->in_ring_count += sign * block->group.in_ring_count;
     }
@@ -349,6 +352,11 @@ static void count_group(struct rf_member_table *table, const struct rf_group_blo
 static uint64_t version_of(const struct rf_group_block *block)
 {
     return block != NULL ? block->group.version : 0;
+}
+
+static bool is_overdue(const struct rf_group_block *block)
+{
+    return block != NULL && block->group.is_overdue;
 }
 
 /* Moves the current blocks into the table's catalog. Returns false if out of memory. */
@@ -360,7 +368,9 @@ static bool publish_groups(struct rf_member_table *table)
                                 (const struct rf_group *)group->current)) {
             return false;
         }
-        if (version_of(group->published) != version_of(group->current)) {
+        if (version_of(group->published) != version_of(group->current) ||
+            is_overdue(group->published) != is_overdue(group->current)) {
+            table->is_dirty = true;
             rf_journal_add(&table->catalog->journal, rf_slice_text(group->name));
         }
         count_group(table, group->published, (size_t)-1);
@@ -368,8 +378,8 @@ static bool publish_groups(struct rf_member_table *table)
         rf_group_block_release(group->published);
         group->published = rf_group_block_retain(group->current);
         rf_groups_remove(table, RF_GROUPS_UNPUBLISHED, group);
-        if (group->current == NULL &&
-            !rf_list_has(&table->queues[RF_GROUPS_DIRTY], &group->links[RF_GROUPS_DIRTY])) {
+        if (group->current == NULL && !rf_groups_have(table, RF_GROUPS_DIRTY, group) &&
+            !rf_groups_have(table, RF_GROUPS_COMMIT_FAILED, group)) {
             rf_member_table_group_free(table, group);
         }
     }
@@ -388,6 +398,18 @@ static int commit_groups(struct rf_member_table *table, struct rf_error *err)
         code = ret != 0 ? ret : code;
     }
     return code != 0 && table->queues[RF_GROUPS_UNPUBLISHED].first != NULL ? 1 : code;
+}
+
+/* Counts the new groups that could not be committed, so that the catalog does not deny them. */
+static void count_unpublished(const struct rf_member_table *table, struct rf_catalog *catalog)
+{
+    const struct rf_member_table_group *group = NULL;
+    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != NULL) {
+        if (group->current == NULL) {
+            catalog->overdue_count++;
+            catalog->freshness.has_unpublished = true;
+        }
+    }
 }
 
 int rf_member_table_commit(struct rf_member_table *table, struct rf_catalog **ret_catalog,
@@ -409,8 +431,50 @@ int rf_member_table_commit(struct rf_member_table *table, struct rf_catalog **re
     catalog->digest = rf_digest_catalog(catalog->default_spec, table->groups_sum);
     catalog->wait_s = longest_wait(&table->waits,
                                    catalog->kept_count == 0 ? catalog->freshness.resumed_waits : 0);
+    count_unpublished(table, catalog);
     table->is_dirty = code != 0;
     table->has_built = false;
     *ret_catalog = catalog;
     return code;
+}
+
+/* ---- overdue groups ---- */
+
+/* Returns false if out of memory. */
+static bool mark_overdue(struct rf_member_table *table, enum rf_group_queue queue)
+{
+    struct rf_member_table_group *next = rf_groups_next(table, queue, NULL);
+    while (next != NULL) {
+        struct rf_member_table_group *group = next;
+        next = rf_groups_next(table, queue, group);
+        if (group->current == NULL || is_overdue(group->current)) {
+            continue;
+        }
+        struct rf_group_block *block = rf_group_block_copy(group->current);
+        if (block == NULL) {
+            return false;
+        }
+        rf_ring_cache_install(table, group, block); /* it sets `is_overdue` */
+        table->is_dirty = true;
+    }
+    return true;
+}
+
+bool rf_member_table_postpone_failed(struct rf_member_table *table)
+{
+    struct rf_member_table_group *group = NULL;
+    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != NULL) {
+        rf_groups_remove(table, RF_GROUPS_DIRTY, group);
+    }
+    return mark_overdue(table, RF_GROUPS_COMMIT_FAILED) &&
+           mark_overdue(table, RF_GROUPS_RING_FAILED);
+}
+
+void rf_member_table_retry_failed(struct rf_member_table *table)
+{
+    struct rf_member_table_group *group = NULL;
+    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != NULL) {
+        rf_groups_add(table, RF_GROUPS_DIRTY, group);
+        table->is_dirty = true;
+    }
 }

@@ -34,6 +34,7 @@ struct rf_freshness {
     bool is_unavailable;  /* the other groups are unavailable, rather than stale */
     bool may_lack_groups; /* an unknown group may have leases that were not renewed here yet */
     bool is_warming_up;   /* members of any source may not have come back since the start */
+    bool has_unpublished; /* memory ran out for a new group, which the catalog therefore lacks */
     bool awaits_hold;     /* a peer keeps expired members that this registry may not know */
     /* The rf_cluster_state of each external source, by its enum rf_member_source: current (also if
      * it is off), stale, or unavailable as long as its groups have been neither listed nor
@@ -90,7 +91,8 @@ bool rf_freshness_is_away(const struct rf_freshness *freshness, enum rf_member_s
 static inline bool rf_freshness_may_lack(const struct rf_freshness *freshness,
                                          struct rf_slice group)
 {
-    bool may_exist = freshness->may_lack_groups || freshness->awaits_hold;
+    bool may_exist =
+        freshness->may_lack_groups || freshness->awaits_hold || freshness->has_unpublished;
     for (int i = RF_FIRST_EXTERNAL_SOURCE; i < RF_MEMBER_SOURCES_COUNT; i++) {
         may_exist |= rf_freshness_is_away(freshness, i, group);
     }
@@ -119,6 +121,7 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
                                  .is_unavailable = a.is_unavailable || b.is_unavailable,
                                  .may_lack_groups = a.may_lack_groups || b.may_lack_groups,
                                  .is_warming_up = a.is_warming_up || b.is_warming_up,
+                                 .has_unpublished = a.has_unpublished || b.has_unpublished,
                                  .awaits_hold = a.awaits_hold || b.awaits_hold};
     for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         worst.external[i] = a.external[i] > b.external[i] ? a.external[i] : b.external[i];
@@ -133,7 +136,7 @@ static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshn
     return a.current_s == b.current_s && a.alone_s == b.alone_s &&
            a.is_unavailable == b.is_unavailable && a.may_lack_groups == b.may_lack_groups &&
            a.is_warming_up == b.is_warming_up && a.awaits_hold == b.awaits_hold &&
-           a.resumed_waits == b.resumed_waits &&
+           a.has_unpublished == b.has_unpublished && a.resumed_waits == b.resumed_waits &&
            memcmp(a.stale_namespaces, b.stale_namespaces, sizeof(a.stale_namespaces)) == 0 &&
            memcmp(a.external, b.external, sizeof(a.external)) == 0;
 }

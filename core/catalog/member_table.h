@@ -172,6 +172,15 @@ void rf_member_table_sweep_group(struct rf_member_table *table, const char *grou
 RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
                                         struct rf_catalog **ret_catalog, struct rf_error *err);
 
+/*
+ * Sets `is_overdue` in the groups whose commit or new ring has failed for lack of memory. Commits
+ * then skip their pending changes until they change again, or until rf_member_table_retry_failed.
+ * After either call, commit if rf_member_table_has_changes. Returns false if out of memory.
+ * Cost: O(such groups).
+ */
+RF_NODISCARD bool rf_member_table_postpone_failed(struct rf_member_table *table);
+void rf_member_table_retry_failed(struct rf_member_table *table);
+
 /* ---- rings ---- */
 
 struct rf_ring_cache_config {

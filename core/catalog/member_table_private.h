@@ -35,9 +35,12 @@ struct rf_member_table_entry {
 enum rf_group_queue {
     RF_GROUPS_DIRTY,
     RF_GROUPS_UNPUBLISHED,
-    RF_GROUPS_RING_DUE, /* rf_member_table_update_rings has work for it */
-    RF_GROUPS_CACHED,   /* it uses ring memory */
-    RF_GROUPS_OPTIONAL, /* it is a v2 group with a table, or with outdated shares */
+    RF_GROUPS_RING_DUE,      /* rf_member_table_update_rings has work for it */
+    RF_GROUPS_CACHED,        /* it uses ring memory */
+    RF_GROUPS_OPTIONAL,      /* it is a v2 group with a table, or with outdated shares */
+    RF_GROUPS_COMMIT_FAILED, /* memory ran out in its last commit */
+    RF_GROUPS_RING_FAILED, /* lookups use its `previous` version, and memory ran out for a new ring
+                            */
     RF_GROUP_QUEUES_COUNT,
 };
 
@@ -118,6 +121,12 @@ void rf_groups_add(struct rf_member_table *table, enum rf_group_queue queue,
 void rf_groups_remove(struct rf_member_table *table, enum rf_group_queue queue,
                       struct rf_member_table_group *group);
 
+static inline bool rf_groups_have(const struct rf_member_table *table, enum rf_group_queue queue,
+                                  const struct rf_member_table_group *group)
+{
+    return rf_list_has(&table->queues[queue], &group->links[queue]);
+}
+
 /* The successor of `group`, or with NULL the first. Returns NULL at the end. */
 struct rf_member_table_group *rf_groups_next(const struct rf_member_table *table,
                                              enum rf_group_queue queue,
@@ -142,6 +151,10 @@ bool rf_member_table_fits(const struct rf_member_table *table, enum rf_placement
 /* Makes `block` the group's current one, and takes over the reference. NULL: it has no members. */
 void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
                            struct rf_group_block *block);
+
+/* Records that memory ran out for the group's ring, if lookups in `block` use an older version. */
+void rf_ring_cache_fail(struct rf_member_table *table, struct rf_member_table_group *group,
+                        const struct rf_group_block *block);
 
 /* ---- tables/ring_cache.c ---- */
 

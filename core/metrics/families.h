@@ -35,6 +35,10 @@
       "the same tokens.")                                                                          \
     X(GAUGE, regfast_data_dir_failing, "file",                                                     \
       "1 while a snapshot or log in -data-dir cannot be written, otherwise 0.")                    \
+    X(GAUGE, regfast_data_dir_kept_files, "",                                                      \
+      "Files in -data-dir that a start could not use in full, and has kept as NAME.kept.N.")       \
+    X(GAUGE, regfast_overdue_groups, "",                                                           \
+      "Groups that are stale because this registry cannot publish their changes.")                 \
     X(COUNTER, regfast_catalog_updates_total, "",                                                  \
       "Versions of the catalog published since the start.")                                        \
     X(GAUGE, regfast_catalog_digest, "",                                                           \
@@ -75,7 +79,8 @@
     X(COUNTER, regfast_members_limited_total, "action",                                            \
       "Member announcements that were refused, because of invalid tags or a ring that would be "   \
       "too large; whose weight was capped at the maximum; or that were displaced, because their "  \
-      "group belongs to another source. Malformed counts objects of etcd and Kubernetes.")         \
+      "group belongs to another source. Malformed counts objects of etcd and Kubernetes, "         \
+      "and over_quota the registrations that exceeded the quota of their token.")                  \
     X(GAUGE, regfast_registries, "count",                                                          \
       "The cluster size, the registries that are heard, and those with a direct peer stream. "     \
       "Each includes this registry. Differing are the connected ones whose catalog has not "       \

@@ -15,7 +15,7 @@
 #include "core/base/list.h"
 #include "core/base/thread.h"
 
-/* It starts zeroed. Other modules use only the first two fields. */
+/* It starts zeroed. Other modules use only the first two fields, and may read `progress_ns`. */
 struct rf_loop {
     int wake_fd;    /* a non-blocking eventfd; writing to it wakes the thread */
     bool may_block; /* set before the start: an iteration may take any time, and is not watched */

@@ -17,6 +17,12 @@
 
 void rf_monitor_live(const struct rf_request *request)
 {
+    const char *hung_thread = atomic_load(&request->context->info->hung_thread);
+    if (hung_thread != NULL) {
+        rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "a %s thread hangs; restart this registry",
+                    hung_thread);
+        return;
+    }
     rf_write(rf_rpc_reply(request->call, 200, "application/json"), "{\"status\":\"ok\"}\n");
 }
 
@@ -149,6 +155,8 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_metric(out, RF_METRIC_regfast_catalog_updates_total, catalog->version);
     write_metric(out, RF_METRIC_regfast_catalog_digest, catalog->digest >> 16);
     write_metric(out, RF_METRIC_regfast_groups, catalog->groups_count);
+    write_metric(out, RF_METRIC_regfast_overdue_groups,
+                 rf_catalog_is_stalled(catalog) ? catalog->groups_count : catalog->overdue_count);
     write_metric(out, RF_METRIC_regfast_members, catalog->members_count);
     write_metric(out, RF_METRIC_regfast_members_in_ring, catalog->in_ring_count);
     write_family(out, RF_METRIC_regfast_ring_memory_bytes);

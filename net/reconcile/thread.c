@@ -18,6 +18,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/text.h"
 #include "core/catalog/member_table.h"
 #include "core/os/loop.h"
 #include "core/reconcile/reconciler.h"
@@ -37,6 +38,7 @@ enum {
     TICK_INTERVAL_MS = 1000,
     TRIM_AFTER_MS = 1000,
     REBUILD_LOG_PAUSE_S = 60,
+    FAILURE_LINES_PER_MINUTE_MAX = 10,
     /* An improvement of the cluster state, such as from stale to current, waits at most this long
      * for large rings to be built. Without a limit, constant changes could postpone it forever. */
     LARGE_WAIT_MS = 5000,
@@ -52,6 +54,7 @@ enum {
 
 struct input {
     struct rf_source *source; /* borrowed */
+    bool has_backlog;         /* the last round has left some of its events */
     bool is_incomplete;       /* an event was lost, or the reconciler has set `needs_snapshot` */
     uint64_t retry_at_ns;     /* the earliest time for a snapshot if `is_incomplete` is set */
     /* The earliest time for a snapshot if `is_incomplete` is not set: see OMISSIONS_INTERVAL_MS. */
@@ -91,14 +94,19 @@ struct rf_reconciler_thread {
     pthread_mutex_t notify_lock; /* held while `notify` runs */
     void (*notify)(void *context);
     void *notify_context;
-    bool is_commit_wanted;         /* the member table may have unpublished changes */
-    uint64_t commit_at_ns;         /* earliest retry of a failed commit */
-    bool is_retired;               /* a replaced catalog is not freed yet */
-    struct rf_ring_progress rings; /* the result of the last update_rings */
+    bool is_commit_wanted;       /* the member table may have unpublished changes */
+    uint64_t commit_at_ns;       /* earliest retry of a failed commit; 0: the last one succeeded */
+    uint64_t retry_groups_at_ns; /* earliest retry of the groups for which memory ran out */
+    _Atomic(uint64_t) published_ns; /* see struct rf_reconciler_progress */
+    atomic_bool is_stalled;         /* all catalogs point to it */
+    bool is_retired;                /* a replaced catalog is not freed yet */
+    struct rf_ring_progress rings;  /* the result of the last update_rings */
     struct builder builders[BUILDERS_COUNT];
     uint64_t job_at_ns;  /* earliest retry of a failed job */
     uint64_t trim_at_ns; /* when to return free memory to the kernel; 0: not needed */
     struct rf_log_limit rebuild_log;
+    struct rf_log_limit failure_log;
+    struct rf_log_limit overdue_log;
 };
 
 /* ---- sources ---- */
@@ -121,6 +129,7 @@ static bool take_events(struct rf_reconciler_thread *thread, uint8_t index)
     for (int i = 0; i < EVENTS_PER_CATALOG_MAX; i++) {
         struct rf_source_event event;
         const int ret = input->source->next(input->source, &event);
+        input->has_backlog = ret != 0;
         if (ret == 0) {
             return true;
         }
@@ -291,9 +300,12 @@ static void improve_freshness(struct rf_reconciler_thread *thread, struct rf_fre
 
 /* ---- publishing ---- */
 
-static void log_failure(const struct rf_reconciler_thread *thread, const char *what,
+static void log_failure(struct rf_reconciler_thread *thread, const char *what,
                         const struct rf_error *err)
 {
+    if (!rf_log_admit(&thread->failure_log, rf_clock_ns(), FAILURE_LINES_PER_MINUTE_MAX, 60)) {
+        return;
+    }
     rf_log(&thread->reconciler.log, RF_LOG_ERROR,
            "catalog_%s error=\"%s\" text=\"serving the previous catalog; retrying in %d ms\"", what,
            err->text, RETRY_INTERVAL_MS);
@@ -323,6 +335,22 @@ static void log_ring_rebuilds(struct rf_reconciler_thread *thread,
     }
 }
 
+static void log_overdue_groups(struct rf_reconciler_thread *thread,
+                               const struct rf_catalog_diff *diff)
+{
+    for (size_t i = 0; diff->after->overdue_count > 0 && i < diff->groups_count; i++) {
+        const struct rf_group_diff *group = &diff->groups[i];
+        const bool was_overdue = group->before != NULL && group->before->is_overdue;
+        if (group->after != NULL && group->after->is_overdue && !was_overdue &&
+            rf_log_admit(&thread->overdue_log, rf_clock_ns(), FAILURE_LINES_PER_MINUTE_MAX, 60)) {
+            rf_log(&thread->reconciler.log, RF_LOG_ERROR,
+                   "group_overdue group=%s text=\"memory ran out for its new ring, so its answers "
+                   "are stale; give the registry more memory, or lower the weights\"",
+                   RF_QUOTED(group->after->name));
+        }
+    }
+}
+
 /* Publishes a catalog, and passes its differences from the last one to all who follow them. */
 static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *catalog)
 {
@@ -332,7 +360,9 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
     catalog->exits = rf_transitions_record(thread->transitions, &diff, rf_clock_ns());
     rf_reconciler_log_groups(&thread->reconciler, &diff);
     log_ring_rebuilds(thread, &diff);
+    log_overdue_groups(thread, &diff);
     add_history(thread, &diff);
+    catalog->is_stalled = &thread->is_stalled;
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
     thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
@@ -346,11 +376,9 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
     rf_catalog_diff_fini(&diff);
 }
 
-static void publish_catalog(struct rf_reconciler_thread *thread)
+/* Returns false if memory ran out, for some groups or for the whole catalog. */
+static bool commit(struct rf_reconciler_thread *thread)
 {
-    if (!thread->is_commit_wanted || rf_clock_ns() < thread->commit_at_ns) {
-        return;
-    }
     struct rf_error err = {0};
     struct rf_catalog *catalog = NULL;
     const struct rf_log *log = &thread->reconciler.log;
@@ -359,17 +387,40 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
                   : rf_error_set(&err, -ENOMEM, "out of memory for a group's panic mode");
     if (ret != 0) {
         log_failure(thread, ret < 0 ? "failed" : "incomplete", &err);
-        thread->commit_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
+        thread->retry_groups_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
     }
     thread->is_commit_wanted = ret != 0;
     if (catalog == NULL) {
-        return;
+        return ret == 0;
     }
     rf_log(log, RF_LOG_DEBUG,
            "catalog version=%llu digest=%016llx groups=%zu members=%zu alive=%zu",
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
            catalog->groups_count, catalog->members_count, catalog->in_ring_count);
     announce(thread, catalog);
+    return ret == 0;
+}
+
+/* The groups for which memory has run out are published as stale, and do not hold up the others. */
+static void publish_catalog(struct rf_reconciler_thread *thread)
+{
+    if (rf_clock_ns() < thread->commit_at_ns) {
+        return;
+    }
+    struct rf_member_table *table = thread->reconciler.table;
+    if (rf_clock_ns() >= thread->retry_groups_at_ns) {
+        rf_member_table_retry_failed(table);
+    }
+    bool is_published = true;
+    if (thread->is_commit_wanted || rf_member_table_has_changes(table)) {
+        is_published = commit(thread);
+    }
+    if (!rf_member_table_postpone_failed(table)) {
+        is_published = false;
+    } else if (rf_member_table_has_changes(table)) {
+        is_published = commit(thread);
+    }
+    thread->commit_at_ns = is_published ? 0 : rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
 }
 
 static void reclaim(struct rf_reconciler_thread *thread)
@@ -455,6 +506,17 @@ static void trim(struct rf_reconciler_thread *thread)
     }
 }
 
+/* Whether the catalog has all that the sources had to report, apart from its overdue groups. */
+static bool is_up_to_date(const struct rf_reconciler_thread *thread)
+{
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        if (thread->inputs[i].is_incomplete || thread->inputs[i].has_backlog) {
+            return false;
+        }
+    }
+    return thread->commit_at_ns == 0;
+}
+
 static void *run(void *context)
 {
     struct rf_reconciler_thread *thread = context;
@@ -463,6 +525,7 @@ static void *run(void *context)
         fds[1 + i] = (struct pollfd){.fd = thread->inputs[i].source->fd, .events = POLLIN};
     }
     while (rf_loop_continues(&thread->loop)) {
+        const uint64_t round_ns = rf_clock_ns();
         for (size_t i = 0; i < BUILDERS_COUNT; i++) {
             end_job(thread, &thread->builders[i]);
         }
@@ -487,6 +550,9 @@ static void *run(void *context)
         improve_freshness(thread, freshness);
         publish_catalog(thread);
         update_rings(thread);
+        if (is_up_to_date(thread)) {
+            atomic_store(&thread->published_ns, round_ns);
+        }
         const uint64_t next_ns = report_catalog(thread);
         trim(thread);
         tick_sources(thread);
@@ -587,6 +653,18 @@ struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread 
 struct rf_status_snapshot *rf_reconciler_thread_status(struct rf_reconciler_thread *thread)
 {
     return thread->status;
+}
+
+struct rf_reconciler_progress
+rf_reconciler_thread_progress(const struct rf_reconciler_thread *thread)
+{
+    return (struct rf_reconciler_progress){.round_ns = atomic_load(&thread->loop.progress_ns),
+                                           .published_ns = atomic_load(&thread->published_ns)};
+}
+
+void rf_reconciler_thread_set_stalled(struct rf_reconciler_thread *thread, bool is_stalled)
+{
+    atomic_store(&thread->is_stalled, is_stalled);
 }
 
 void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,

@@ -60,6 +60,19 @@ struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler
 struct rf_counters_view
 rf_reconciler_thread_file_counters(const struct rf_reconciler_thread *thread);
 
+/* Both are times of rf_clock_ns. They advance at least once a second, also in an idle registry. */
+struct rf_reconciler_progress {
+    uint64_t round_ns;     /* the start of the latest round */
+    uint64_t published_ns; /* the start of the latest round that has published all changes, or 0 */
+};
+
+/* Threads: any. */
+struct rf_reconciler_progress
+rf_reconciler_thread_progress(const struct rf_reconciler_thread *thread);
+
+/* Sets the result of rf_catalog_is_stalled. The caller then wakes the readers. Threads: any. */
+void rf_reconciler_thread_set_stalled(struct rf_reconciler_thread *thread, bool is_stalled);
+
 /*
  * Sets the callback that wakes the threads that wait for a catalog or a ring. It runs on the
  * reconciler thread after each catalog is published. It also runs when a requested ring turns out

@@ -396,6 +396,21 @@ uint64_t rf_server_heartbeat(struct rf_server *server)
     return oldest_ns;
 }
 
+bool rf_server_has_failed(const struct rf_server *server)
+{
+    for (unsigned i = 0; i < server->started_count; i++) {
+        if (atomic_load(&server->workers[i].has_failed)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void rf_server_set_hung_thread(struct rf_server *server, const char *name)
+{
+    atomic_store(&server->info.hung_thread, name);
+}
+
 const struct rf_address *rf_server_address(const struct rf_server *server)
 {
     return &server->address;

@@ -132,6 +132,12 @@ void rf_server_set_security(struct rf_server *server, struct rf_security *securi
  * blocks. */
 uint64_t rf_server_heartbeat(struct rf_server *server);
 
+/* Whether a worker has ended because its engine failed. The server should then be stopped. */
+bool rf_server_has_failed(const struct rf_server *server);
+
+/* Makes /livez and /readyz fail. `name` is static, and NULL ends that. Threads: any. */
+void rf_server_set_hung_thread(struct rf_server *server, const char *name);
+
 /* The bound address of the client port. */
 const struct rf_address *rf_server_address(const struct rf_server *server);
 

@@ -428,11 +428,10 @@ static void *run(void *context)
     }
     rf_encoder_remove_client(&worker->encoder);
     if (code < 0) {
-        /* The kernel may still use the connections' memory, so they are shut down but not freed.
-         * The other workers continue. */
+        /* The kernel may still use the connections' memory, so they are shut down but not freed. */
         rf_log(worker->config.log, RF_LOG_ERROR,
                "worker_failed worker=%u error=\"%s\" text=\"its clients are disconnected, and the "
-               "other workers continue: restart this process soon\"",
+               "registry stops\"",
                worker->config.index, strerror(-code));
         (void)shutdown(worker->config.listener_fd, SHUT_RDWR);
         rf_connections_shutdown(worker);

@@ -8,9 +8,9 @@
 #include "core/base/assert.h"
 #include "net/service/status.h"
 
-/* 21 texts and 35 numbers, with names of at most 32 bytes, besides the counters. */
-static_assert(RF_WIRE_HEADER_SIZE + 2 + 21 * (36 + RF_INFO_TEXT_SIZE_MAX) +
-                      (35 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
+/* 23 texts and 39 numbers, with names of at most 32 bytes, besides the counters. */
+static_assert(RF_WIRE_HEADER_SIZE + 2 + 23 * (36 + RF_INFO_TEXT_SIZE_MAX) +
+                      (39 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
                        RF_INFO_OTHERS_MAX) *
                           (36 + 8) <=
                   RF_INFO_REPLY_SIZE_MAX,
@@ -127,6 +127,17 @@ static void add_ring_rebuilds(struct rows *rows, const struct rf_catalog *catalo
     const uint64_t last_ns = catalog->ring_rebuild_ns;
     add_u64(rows, "ring_rebuilds", catalog->ring_rebuilds_count);
     add_u64(rows, "ring_rebuild_age_s", now_ns > last_ns ? (now_ns - last_ns) / RF_S : 0);
+}
+
+static void add_health(struct rows *rows, const struct rf_info_source *source,
+                       const struct rf_catalog *catalog)
+{
+    add_u64(rows, "publication_stalled", rf_catalog_is_stalled(catalog));
+    add_u64(rows, "overdue_groups", catalog->overdue_count);
+    const char *hung_thread = atomic_load(&source->hung_thread);
+    if (hung_thread != NULL) {
+        add_text(rows, "hung_thread", hung_thread);
+    }
 }
 
 static void add_shortage(struct rows *rows, const struct rf_info_source *source, uint64_t now_ns)
@@ -278,6 +289,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     }
     add_externals(&rows, source, catalog);
     add_hosts(&rows, source);
+    add_health(&rows, source, catalog);
     add_requests(&rows, source);
     add_counters(&rows, source);
     add_shortage(&rows, source, now_ns);

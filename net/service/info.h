@@ -16,7 +16,7 @@
 enum {
     RF_WORKERS_MAX = 256, /* more threads gain nothing on one port */
 
-    RF_INFO_REPLY_SIZE_MAX = 34 * 1024, /* a frame with every row at its maximum size */
+    RF_INFO_REPLY_SIZE_MAX = 36 * 1024, /* a frame with every row at its maximum size */
     RF_INFO_TEXT_SIZE_MAX = 512,        /* longer values are truncated */
     RF_INFO_OTHERS_MAX = 384,           /* counters besides the server's own, in all tables */
     RF_INFO_VIEWS_MAX = 8,              /* tables of such counters */
@@ -33,6 +33,7 @@ struct rf_info_source {
     bool is_loopback;       /* the client port is bound to a loopback address */
     _Atomic(const char *) gossip; /* "HOST:PORT" for joining the cluster; NULL until it is known */
     _Atomic(bool) is_leaving;
+    _Atomic(const char *) hung_thread; /* a static name; NULL: none hangs */
     uint64_t instance; /* random and not 0; identifies this run, as versions restart from 1 */
     uint64_t started_ns;
     _Atomic(uint64_t) connections_max;

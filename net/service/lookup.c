@@ -10,6 +10,8 @@
 #define AWAITS_HOLD                                                                           \
     "this registry does not know the group, but it is waiting for members whose leases have " \
     "expired; retry on another registry"
+#define OVERDUE \
+    "this registry cannot publish changes; retry on another registry, or run regfast doctor"
 
 const char rf_ring_unbuilt[] = "the group's ring is not built yet; retry, and if this persists use "
                                "smaller weights or raise -max-ring-memory";
@@ -32,8 +34,13 @@ static const char *const external_messages[RF_MEMBER_SOURCES_COUNT] = {
 static const char *message_of(const struct rf_catalog *catalog, enum rf_cluster_state state,
                               const struct rf_group *group)
 {
-    if (RF_LIKELY(state < RF_CLUSTER_STALE) || group == NULL ||
-        !rf_source_is_external(group->source)) {
+    if (RF_LIKELY(state < RF_CLUSTER_STALE)) {
+        return NULL;
+    }
+    if (rf_catalog_is_overdue(catalog, group)) {
+        return OVERDUE;
+    }
+    if (group == NULL || !rf_source_is_external(group->source)) {
         return messages[state];
     }
     if (rf_group_is_partial(group)) {
@@ -111,6 +118,9 @@ struct rf_result rf_service_resolve(const struct rf_catalog *catalog, struct rf_
     }
     if (state >= RF_CLUSTER_STALE) { /* other registries may know the group */
         return unavailable(state, message_of(catalog, state, group));
+    }
+    if (group == NULL && catalog->freshness.has_unpublished) {
+        return unavailable(state, OVERDUE);
     }
     if (group == NULL && rf_freshness_may_lack(&catalog->freshness, name)) {
         const char *away = external_message(catalog, RF_CLUSTER_STALE);
@@ -200,6 +210,10 @@ struct rf_result rf_service_list(const struct rf_catalog *catalog)
 {
     const enum rf_cluster_state state = rf_freshness_state(catalog->freshness, catalog->wait_s);
     const char *away = external_message(catalog, RF_CLUSTER_STALE);
+    if (state < RF_CLUSTER_STALE &&
+        (catalog->overdue_count > 0 || rf_catalog_is_stalled(catalog))) {
+        return (struct rf_result){.state = RF_CLUSTER_STALE, .message = OVERDUE};
+    }
     if (state < RF_CLUSTER_STALE && away != NULL) {
         return (struct rf_result){.state = RF_CLUSTER_STALE, .message = away};
     }
@@ -250,7 +264,10 @@ const char *rf_service_unready_reason(const struct rf_service_context *context)
     if (catalog->groups_count == 0) {
         return STARTING;
     }
-    const char *own = messages[rf_catalog_state(catalog, NULL)];
+    if (atomic_load(&context->info->hung_thread) != NULL) {
+        return "a thread of this registry hangs; restart it";
+    }
+    const char *own = message_of(catalog, rf_catalog_state(catalog, NULL), NULL);
     return own != NULL ? own : external_message(catalog, RF_CLUSTER_UNAVAILABLE);
 }
 

@@ -273,11 +273,13 @@ static void read_journal(struct rf_watches *watches, const struct rf_catalog *ca
         check_hash(watches, catalog, journal->hashes[(journal->count - age) % RF_JOURNAL_ENTRIES]);
     }
     check_hash(watches, catalog, rf_journal_hash(rf_slice_text(""))); /* watches of all groups */
-    watches->needs_scan |= count > RF_JOURNAL_ENTRIES ||
+    const bool is_stalled = rf_catalog_is_stalled(catalog);
+    watches->needs_scan |= count > RF_JOURNAL_ENTRIES || is_stalled != watches->was_stalled ||
                            !rf_freshness_is_equal(catalog->freshness, watches->freshness) ||
                            (catalog->groups_count > 0) != watches->had_groups;
     watches->journal_count = journal->count;
     watches->freshness = catalog->freshness;
+    watches->was_stalled = is_stalled;
     watches->had_groups = catalog->groups_count > 0;
 }
 

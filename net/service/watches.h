@@ -107,6 +107,7 @@ struct rf_watches {
     /* Of the catalog that was examined last. */
     uint64_t journal_count;
     struct rf_freshness freshness;
+    bool was_stalled;
     bool had_groups;
     /* All watched groups are scanned if the journal does not tell which have changed. */
     bool needs_scan;

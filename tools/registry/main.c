@@ -3,6 +3,7 @@
  * main.c - the registry program: reads the configuration, starts, and waits for signals.
  */
 #include <errno.h>
+#include <jansson.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -12,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/log.h"
 #include "net/transport/tcp.h"
@@ -24,6 +26,7 @@ enum {
     EXIT_START = 1, /* such as a port in use, or out of memory */
     EXIT_USAGE = 2,
     EXIT_FORCED = 1,    /* a second signal interrupted the shutdown */
+    EXIT_THREAD = 1,    /* a worker has failed, or a thread hangs */
     EXIT_NAME_LOST = 1, /* this node lost a name conflict */
 
     SIGNALS_APART_MS = 100,     /* timeout(1) signals a process and then its group: one request */
@@ -385,6 +388,10 @@ static int wait_for_end(struct rf_registry *registry, const sigset_t *signals)
                    "unique -id\"");
             return EXIT_NAME_LOST;
         }
+        if (rf_server_has_failed(registry->server)) {
+            rf_log(&registry->log, RF_LOG_ERROR, "stopping reason=\"a worker has failed\"");
+            return EXIT_THREAD;
+        }
         if (signal_number == SIGHUP) {
             reload(registry);
         }
@@ -392,7 +399,7 @@ static int wait_for_end(struct rf_registry *registry, const sigset_t *signals)
     }
 }
 
-static void leave(struct rf_registry *registry, bool has_name)
+static void leave(struct rf_registry *registry, bool is_planned)
 {
     const uint32_t timeout_ms = rf_gossip_settings_leave_ms(&registry->config.gossip.settings,
                                                             registry->config.gossip.profile);
@@ -414,7 +421,7 @@ static void leave(struct rf_registry *registry, bool has_name)
             "%u ms\"",
             dropped, stop_ms);
     }
-    if (has_name) { /* otherwise the name's owner stays, and so does the cluster size */
+    if (is_planned) { /* a failure or a name conflict does not lower the cluster size */
         rf_lease_source_leave(registry->leases);
     }
     rf_lease_source_save(registry->leases);
@@ -458,7 +465,14 @@ static int run(struct rf_registry *registry)
     rf_watchdog_init(&registry->watchdog, &registry->notify);
     int code = wait_for_end(registry, &signals);
     exit_on_second_signal(registry->async_log);
-    leave(registry, code != EXIT_NAME_LOST);
+    rf_health_monitor_stop(&registry->health);
+    if (registry->health.hung_thread != NULL) { /* a graceful stop would wait for it forever */
+        rf_log(&registry->log, RF_LOG_ERROR, "stopped reason=\"a %s thread hangs\"",
+               registry->health.hung_thread);
+        (void)rf_async_log_flush(registry->async_log, LOG_TIMEOUT_MS);
+        _exit(EXIT_THREAD);
+    }
+    leave(registry, code == EXIT_SUCCESS);
     return code;
 }
 
@@ -504,6 +518,7 @@ int main(int argc, char **argv)
     static struct rf_registry registry;
     struct rf_error err = {0};
     rf_standard_fds_hold();
+    json_set_alloc_funcs(rf_alloc, free); /* Jansson does not report every failed allocation */
     if (rf_registry_config_init(&registry.config, argc, argv, &err) < 0) {
         return refuse_config(&err);
     }

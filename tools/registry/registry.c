@@ -337,6 +337,12 @@ static void wait_for_members(const struct rf_registry *registry)
 
 int rf_registry_begin_serving(struct rf_registry *registry, struct rf_error *err)
 {
+    registry->health = (struct rf_health_monitor){
+        .reconciler = registry->reconciler, .server = registry->server, .log = &registry->log};
+    const int code = rf_health_monitor_start(&registry->health, err);
+    if (code < 0) {
+        return code;
+    }
     wait_for_members(registry);
     rf_server_begin(registry->server);
     rf_store_put(&registry->notify, &registry->listeners, rf_server_listeners(registry->server),
@@ -391,6 +397,7 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
 
 void rf_registry_fini(struct rf_registry *registry)
 {
+    rf_health_monitor_stop(&registry->health);
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
     }

@@ -17,6 +17,7 @@
 #include "tools/registry/admin/admin.h"
 #include "tools/registry/certificate.h"
 #include "tools/registry/config.h"
+#include "tools/registry/health.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/systemd/store.h"
 #include "tools/registry/systemd/watchdog.h"
@@ -30,6 +31,7 @@ struct rf_registry {
     _Atomic(enum rf_log_level) log_level;
     struct rf_notify notify;
     struct rf_watchdog watchdog;
+    struct rf_health_monitor health;
     struct rf_stored listeners;
     struct rf_stored dns_stored;    /* TCP, UDP */
     struct rf_async_log *async_log; /* standard error */

@@ -64,7 +64,11 @@ int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_g
         need_build(table, group);
     }
     rf_group_block_set_ring(next, ring, ring == NULL ? rf_group_block_retain(from) : NULL);
-    return code == -ENOMEM ? code : 0;
+    if (code != -ENOMEM) {
+        return 0;
+    }
+    rf_ring_cache_fail(table, group, next);
+    return code;
 }
 
 int rf_ring_cache_follow(struct rf_member_table *table, struct rf_member_table_group *group,
@@ -211,6 +215,7 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
     struct rf_group_block *next = rf_group_block_copy(group->current);
     if (next == NULL || rf_ring_cache_derive(table, group, from, next) < 0) {
         rf_group_block_release(next);
+        rf_ring_cache_fail(table, group, group->current);
         return false;
     }
     if (next->ring == NULL) { /* a job is due */

@@ -120,6 +120,9 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
             return NULL;
         }
         *running = job_new(table, task, excluded);
+        if (*running == NULL && is_build(task)) {
+            rf_ring_cache_fail(table, task->group, task->group->current);
+        }
         return *running;
     }
     return NULL;
@@ -149,6 +152,7 @@ static void use_ring(struct rf_member_table *table, struct rf_member_table_group
     rf_group_block_set_ring(job->source, job->ring, NULL);
     job->ring = NULL;
     group->needs_build = false;
+    rf_groups_remove(table, RF_GROUPS_RING_FAILED, group);
     if (old == NULL) {
         rf_ring_cache_mark_built(table, group->use, now_ns);
     }
@@ -179,6 +183,9 @@ static int use_result(struct rf_member_table *table, struct rf_member_table_grou
     rf_list_append(&table->tasks, &task->link); /* its next job, if any, is last */
     struct rf_group_block *next = job->code == 0 ? rf_group_block_copy(group->current) : NULL;
     if (next == NULL) {
+        if (job->without == NULL) {
+            rf_ring_cache_fail(table, group, group->current);
+        }
         return rf_error_set(err, -ENOMEM, "ring of group '%s': out of memory", group->name);
     }
     if (job->without != NULL) {

@@ -52,6 +52,14 @@ static bool is_lagging(const struct rf_group_block *block)
     return block != NULL && rf_group_for_lookups(&block->group) != &block->group;
 }
 
+void rf_ring_cache_fail(struct rf_member_table *table, struct rf_member_table_group *group,
+                        const struct rf_group_block *block)
+{
+    if (table->caches_rings && is_lagging(block)) {
+        rf_groups_add(table, RF_GROUPS_RING_FAILED, group);
+    }
+}
+
 void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
                            struct rf_group_block *block)
 {
@@ -60,6 +68,13 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
     group->rings_size = size;
     table->lagging_count -= is_lagging(group->current);
     table->lagging_count += is_lagging(block);
+    if (!is_lagging(block)) {
+        rf_groups_remove(table, RF_GROUPS_RING_FAILED, group);
+    }
+    if (block != NULL) {
+        block->group.is_overdue = rf_groups_have(table, RF_GROUPS_COMMIT_FAILED, group) ||
+                                  rf_groups_have(table, RF_GROUPS_RING_FAILED, group);
+    }
     const bool is_v2 = rf_block_is_v2(block);
     const bool changes_kind = is_v2 != rf_block_is_v2(group->current);
     rf_group_block_release(group->current);

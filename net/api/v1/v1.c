@@ -474,9 +474,15 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
     rf_write(out, "]}\n");
 }
 
+/* A stall changes the state of each group without a new version. */
+static uint64_t is_stalled(const struct rf_body_view *view)
+{
+    return rf_catalog_is_stalled(view->catalog);
+}
+
 void rf_v1_groups(const struct rf_request *request)
 {
-    static const struct rf_body_format format = {.encode = encode_groups};
+    static const struct rf_body_format format = {.encode = encode_groups, .variant = is_stalled};
     char meta[RF_META_TEXT_SIZE];
     struct rf_member_filter filter;
     if (rf_api_get_filter(request, meta, &filter) && rf_api_get_list(request)) {
