@@ -256,13 +256,15 @@ static int send_entries(void *context, const struct regfast_transfer *transfer)
         for (struct entry *entry = buckets[i]; entry != NULL && code >= 0; entry = entry->next) {
             code = regfast_transfer_includes(transfer, entry->key, strlen(entry->key));
             if (code == 1) {
-                fprintf(entries, "PUT %s %lld %s\n", entry->key, (long long)entry->expires,
-                        entry->value);
+                code = fprintf(entries, "PUT %s %lld %s\n", entry->key, (long long)entry->expires,
+                               entry->value);
             }
         }
     }
     pthread_mutex_unlock(&mutex);
-    fprintf(entries, "END %s\n", id);
+    if (code >= 0) { /* only the result of a write shows that a memory stream could not grow */
+        code = fprintf(entries, "END %s\n", id);
+    }
     FILE *peer =
         fclose(entries) == 0 && code >= 0 ? dial(transfer->addr, transfer->timeout_ms) : NULL;
     const int is_sent = peer != NULL && write(fileno(peer), text, size) == (ssize_t)size &&

@@ -36,20 +36,18 @@ struct entry {
     char texts[];
 };
 
-enum { NAME_SIZE = 1 + RF_NAME_SIZE_MAX + 1 };
-
-/* The name of a mark within its group. Returns `name`. */
-static const char *format_name(const struct rf_mark *mark, char name[NAME_SIZE])
+const char *rf_mark_format_name(const struct rf_mark *mark, char name[RF_MARK_NAME_SIZE])
 {
     char buffer[RF_PIN_DIGITS + 1];
-    (void)snprintf(name, NAME_SIZE, "%c%s", '0' + mark->kind, rf_mark_subject(mark, buffer));
+    (void)snprintf(name, RF_MARK_NAME_SIZE, "%c%s", '0' + mark->kind,
+                   rf_mark_subject(mark, buffer));
     return name;
 }
 
 static struct entry *find(const struct rf_leases *leases, const struct rf_mark *named)
 {
-    char name[NAME_SIZE];
-    return rf_map_find(&leases->marks.by_name, format_name(named, name), named->group);
+    char name[RF_MARK_NAME_SIZE];
+    return rf_map_find(&leases->marks.by_name, rf_mark_format_name(named, name), named->group);
 }
 
 const struct rf_mark *rf_leases_find_mark(const struct rf_leases *leases,
@@ -99,10 +97,10 @@ static bool put(struct rf_leases *leases, const struct rf_mark *mark, uint64_t s
                 uint64_t remaining_ns)
 {
     struct rf_mark_map *map = &leases->marks;
-    char name[NAME_SIZE];
+    char name[RF_MARK_NAME_SIZE];
     struct entry *old = find(leases, mark);
     struct entry *entry = rf_map_add(&map->by_name, sizeof(*entry) + rf_mark_texts_size(mark),
-                                     format_name(mark, name), mark->group);
+                                     rf_mark_format_name(mark, name), mark->group);
     if (entry == NULL) {
         return false;
     }

@@ -15,6 +15,11 @@
 
 enum { RF_MARK_TOMBSTONES_MAX = 50000 }; /* beyond this, the oldest tombstones are purged early */
 
+enum { RF_MARK_NAME_SIZE = 1 + RF_NAME_SIZE_MAX + 1 };
+
+/* The name that identifies a valid mark within its group. Returns `name`. */
+const char *rf_mark_format_name(const struct rf_mark *mark, char name[RF_MARK_NAME_SIZE]);
+
 /* Sets or lifts a mark; `mark->since_ms` is ignored. To learn whether the peers have the change,
  * pass *ret_version to rf_leases_confirmation. `is_listed` is for rf_lease_check_new_mark.
  * Errors: RF_ELIMIT, -ENOMEM, -ESHUTDOWN. */

@@ -21,6 +21,7 @@ enum record_type {
     RECORD_CLOCKS = 2,
     RECORD_MEMBER = 3,
     RECORD_REMOVE = 4,
+    RECORD_RESERVED_MAX = 6,
 };
 
 static_assert(HEAD_SIZE + MEMBER_HEAD_SIZE + 16 + RF_GOSSIP_NAME_SIZE_MAX + CRC_SIZE ==
@@ -167,6 +168,7 @@ static int read_record(struct rf_snapshot *snapshot, uint8_t type, struct rf_sli
         rf_previous_nodes_remove(&snapshot->previous, payload);
         return 0;
     default:
+        snapshot->is_newer |= type > RECORD_RESERVED_MAX;
         return 0;
     }
 }
@@ -186,11 +188,25 @@ static size_t valid_size(struct rf_slice bytes)
     return size + CRC_SIZE;
 }
 
+/* Whether `bytes` are at most the beginning of one record, and then nothing or only zeros. */
+static bool is_torn(struct rf_slice bytes)
+{
+    while (bytes.size > 0 && bytes.data[bytes.size - 1] == 0) {
+        bytes.size--;
+    }
+    if (bytes.size > 0 && bytes.data[0] != MARKER) {
+        return false;
+    }
+    return bytes.size < HEAD_SIZE ||
+           bytes.size < HEAD_SIZE + (size_t)rf_load_le16(bytes.data + 2) + CRC_SIZE;
+}
+
 int rf_snapshot_read(struct rf_snapshot *snapshot, struct rf_slice bytes)
 {
     while (bytes.size > 0) {
         size_t size = valid_size(bytes);
         if (size == 0) {
+            snapshot->is_damaged |= snapshot->skipped_size == 0 && !is_torn(bytes);
             snapshot->skipped_size++;
             bytes = rf_slice_after(bytes, 1);
             continue;
@@ -200,6 +216,7 @@ int rf_snapshot_read(struct rf_snapshot *snapshot, struct rf_slice bytes)
         if (code < 0) {
             return code;
         }
+        snapshot->is_damaged |= snapshot->skipped_size > 0;
         snapshot->records_count++;
         bytes = rf_slice_after(bytes, size);
     }

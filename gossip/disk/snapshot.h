@@ -51,7 +51,9 @@ struct rf_snapshot {
     struct rf_previous_nodes previous; /* live and failed members, excluding the node itself */
     size_t records_count;              /* valid records */
     size_t skipped_size;               /* bytes outside valid records */
-    size_t dropped_count;              /* members beyond RF_PREVIOUS_NODES_MAX */
+    bool is_damaged;      /* some of them are not what a crash leaves of the last record */
+    bool is_newer;        /* a record has a type of a later release */
+    size_t dropped_count; /* members beyond RF_PREVIOUS_NODES_MAX */
 };
 
 /* Initializes an empty snapshot. Release it with rf_snapshot_fini. */

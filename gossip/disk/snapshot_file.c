@@ -228,12 +228,9 @@ static int read_all(int fd, uint8_t **ret_bytes, size_t *ret_size)
 }
 
 static void log_loaded(const struct rf_snapshot_file *file, const struct rf_snapshot *snapshot,
-                       size_t size, int code)
+                       size_t size)
 {
-    if (code < 0) {
-        rf_log(file->log, RF_LOG_WARN, "snapshot_unreadable file=%s error=\"%s\"", FILE_NAME,
-               rf_strerror(code));
-    } else if (snapshot->skipped_size > 0) {
+    if (snapshot->is_damaged) {
         rf_log(file->log, RF_LOG_WARN, "snapshot_damaged file=%s skipped_bytes=%zu", FILE_NAME,
                snapshot->skipped_size);
     }
@@ -243,8 +240,6 @@ static void log_loaded(const struct rf_snapshot_file *file, const struct rf_snap
            snapshot->incarnation, (unsigned long long)snapshot->clocks.member_time);
 }
 
-/* Skips damaged data. Fails for lack of memory or descriptors, since an intact file would be
- * overwritten. */
 static int load(const struct rf_snapshot_file *file, struct rf_snapshot *snapshot,
                 struct rf_error *err)
 {
@@ -263,10 +258,13 @@ static int load(const struct rf_snapshot_file *file, struct rf_snapshot *snapsho
     if (fd >= 0) {
         close(fd);
     }
-    if (code == -ENOMEM || code == -EMFILE || code == -ENFILE) {
-        return rf_error_set(err, code, "snapshot %s: %s", FILE_NAME, rf_strerror(code));
+    if (code < 0) {
+        return rf_data_dir_fail_read(FILE_NAME, code, err);
     }
-    log_loaded(file, snapshot, size, code);
+    log_loaded(file, snapshot, size);
+    if (snapshot->is_damaged || snapshot->is_newer) {
+        return rf_data_dir_keep(file->dir_fd, FILE_NAME, file->log, err);
+    }
     return 0;
 }
 

@@ -39,13 +39,12 @@ struct rf_snapshot_batch {
 struct rf_snapshot_file; /* private */
 
 /*
- * Reads the file, if it exists, and starts the writer thread. An unreadable or damaged file is only
- * a warning, and the node starts with what could be read. A lack of memory or descriptors is an
- * error, because the file may be intact and would be overwritten.
+ * Reads the file, if it exists, and starts the writer thread. A damaged file is kept
+ * (rf_data_dir_keep), and the node starts with what could be read.
  * Ownership: `dir` is borrowed for the call; `log` and `counters` until close. Only the writer
  *            thread updates the counters of snapshot writes, compactions, errors and size. The
  *            caller releases *ret_snapshot with fini and *ret_file with close.
- * Errors: -ENOMEM, -EMFILE, -ENFILE; -EAGAIN no thread.
+ * Errors: -ENOMEM, -EMFILE, -ENFILE; -EAGAIN no thread; those of reading or keeping the file.
  */
 RF_NODISCARD int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *log,
                                        struct rf_gossip_counters *counters, uint64_t seed,

@@ -6,6 +6,7 @@
 #include "net/lease/marks.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "core/base/clock.h"
@@ -13,7 +14,10 @@
 #include "core/lease/codec.h"
 #include "core/lease/marks.h"
 
-enum { AGE_INTERVAL_S = 60 };
+enum {
+    AGE_INTERVAL_S = 60,
+    CLOCK_STEP_MS = 10 * 1000, /* a smaller step does not matter, because marks last for days */
+};
 
 /* ---- requests ---- */
 
@@ -167,10 +171,9 @@ static bool is_running(void *catalog, const struct rf_mark *mark)
     return member != NULL && rf_member_state_is_running(member->state);
 }
 
-bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks)
+bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks, uint64_t version)
 {
-    return marks->file == NULL ||
-           atomic_load(&marks->saved_version) == rf_leases_marks_version(marks->shared->leases);
+    return marks->file == NULL || atomic_load(&marks->saved_version) >= version;
 }
 
 void rf_lease_marks_tick(struct rf_lease_marks *marks, const struct rf_catalog *catalog)
@@ -180,7 +183,7 @@ void rf_lease_marks_tick(struct rf_lease_marks *marks, const struct rf_catalog *
         marks->age_at_ns = now_ns + AGE_INTERVAL_S * RF_S;
         rf_leases_age_marks(marks->shared->leases, is_running, (void *)catalog);
     }
-    if (!rf_lease_marks_are_saved(marks)) {
+    if (!rf_lease_marks_are_saved(marks, rf_leases_marks_version(marks->shared->leases))) {
         rf_log_file_wake(marks->file);
         rf_log_file_check(marks->file);
     }
@@ -188,22 +191,58 @@ void rf_lease_marks_tick(struct rf_lease_marks *marks, const struct rf_catalog *
 
 /* ---- the file ---- */
 
+/* A later record of a mark replaces an earlier one. Returns false if out of memory. */
+static bool track_expiry(struct rf_map *expired, const struct rf_mark_record *record)
+{
+    char name[RF_MARK_NAME_SIZE];
+    (void)rf_mark_format_name(&record->mark, name);
+    if (record->remaining_ms == 0 && !record->mark.is_lifted) {
+        return rf_map_get(expired, sizeof(struct rf_map_key), name, record->mark.group) != NULL;
+    }
+    struct rf_map_key *earlier = rf_map_find(expired, name, record->mark.group);
+    if (earlier != NULL) {
+        rf_map_delete(expired, earlier);
+    }
+    return true;
+}
+
 /* Restores one mark, and deducts this registry's downtime from the mark's remaining lifetime.
  * Otherwise this registry could bring back a mark that the other registries lifted so long ago that
  * they have purged its tombstone. */
 static bool load(void *context, const void *message)
 {
-    const struct rf_lease_marks *marks = context;
+    struct rf_lease_marks *marks = context;
     const RfPeer__Drain *saved = message;
     struct rf_mark_record record = rf_mark_record_decode(saved);
     const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
     record.remaining_ms = saved->expires_ms - rf_earlier(saved->expires_ms, now_ms);
+    if (!rf_mark_is_valid(&record.mark)) {
+        marks->invalid_count++;
+        return true;
+    }
+    if (!track_expiry(&marks->expired, &record)) {
+        return false;
+    }
     if (record.remaining_ms == 0) {
         return true;
     }
     const bool is_merged = rf_leases_merge_mark(rf_lease_lock(marks->shared), &record);
     rf_lease_unlock(marks->shared);
     return is_merged;
+}
+
+static bool on_loaded(void *context)
+{
+    const struct rf_lease_marks *marks = context;
+    const size_t expired_count = marks->expired.table.count;
+    if (expired_count == 0 && marks->invalid_count == 0) {
+        return true;
+    }
+    rf_log(&marks->shared->log, RF_LOG_WARN,
+           "marks_dropped expired=%zu unknown=%zu text=\"these saved marks are not in force; if "
+           "the clock is or was wrong, set them again\"",
+           expired_count, marks->invalid_count);
+    return false;
 }
 
 static bool put_record(void *out, const struct rf_mark_record *record)
@@ -215,9 +254,17 @@ static bool put_record(void *out, const struct rf_mark_record *record)
     return true;
 }
 
+/* The file has deadlines by the wall clock, so a step of that clock outdates all of them. */
 static void encode(void *context, uint64_t *version, struct rf_log_output *out)
 {
-    const struct rf_lease_marks *marks = context;
+    struct rf_lease_marks *marks = context;
+    const int64_t offset_ms =
+        (int64_t)(rf_clock_wall_ns() / RF_MS) - (int64_t)(rf_clock_ns() / RF_MS);
+    if (out->is_all || llabs(offset_ms - marks->clock_offset_ms) > CLOCK_STEP_MS) {
+        marks->clock_offset_ms = offset_ms;
+        out->is_all = true;
+        *version = 0;
+    }
     rf_leases_visit_marks(rf_lease_lock(marks->shared), version, put_record, out);
     rf_lease_unlock(marks->shared);
 }
@@ -239,8 +286,11 @@ int rf_lease_marks_open(struct rf_lease_marks *marks, int dir_fd, struct rf_erro
                                               .log = marks->shared->log,
                                               .failing = &marks->shared->counters.drains_failing,
                                               .load = load,
+                                              .on_loaded = on_loaded,
                                               .encode = encode,
                                               .on_written = on_written,
                                               .context = marks};
-    return dir_fd < 0 ? 0 : rf_log_file_open(&config, &marks->file, err);
+    const int code = dir_fd < 0 ? 0 : rf_log_file_open(&config, &marks->file, err);
+    rf_map_fini(&marks->expired);
+    return code;
 }

@@ -9,6 +9,7 @@
 #ifndef RF_NET_LEASE_MARKS_H
 #define RF_NET_LEASE_MARKS_H
 
+#include "core/base/map.h"
 #include "core/catalog/catalog.h"
 #include "net/lease/shared.h"
 #include "net/store/log_file.h"
@@ -21,6 +22,12 @@ struct rf_lease_marks {
     /* The version of the marks (rf_leases_marks_version) that was last written to the file. */
     _Atomic(uint64_t) saved_version;
     uint64_t age_at_ns;
+    int64_t clock_offset_ms; /* wall clock minus monotonic clock, when the file was last replaced */
+
+    /* While the file is loaded: the marks whose last record has expired, and the invalid records.
+     */
+    struct rf_map expired;
+    size_t invalid_count;
 };
 
 /* Restores the marks from the file. Call it without the lock. Errors: see rf_log_file_open. */
@@ -54,8 +61,8 @@ RF_NODISCARD int rf_lease_marks_check(const struct rf_catalog *catalog,
                                       const struct rf_mark_store *store, const struct rf_mark *mark,
                                       struct rf_error *err);
 
-/* Returns whether no mark is waiting to be written to the file. */
-bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks);
+/* Returns whether the file, if there is one, has the marks up to this rf_leases_marks_version. */
+bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks, uint64_t version);
 
 /* Extends the lifetime of the marks of running members, and lifts the marks that have expired.
  * Starts saving any changed marks. Call it with each published catalog. */

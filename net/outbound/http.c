@@ -300,7 +300,7 @@ int rf_http_call(const struct rf_http_call *call, char **ret_body, struct rf_err
     FILE *body = open_memstream(&text, &size);
     struct rf_transfer transfer = {0};
     CURLcode code = body != NULL ? perform(&transfer, call, body) : CURLE_OUT_OF_MEMORY;
-    if (body != NULL && fclose(body) != 0) {
+    if (body != NULL && (fclose(body) != 0 || text == NULL)) {
         code = CURLE_OUT_OF_MEMORY;
     }
     const int status = code == CURLE_OK ? (int)rf_transfer_info(&transfer, CURLINFO_RESPONSE_CODE)

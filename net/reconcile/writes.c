@@ -30,6 +30,8 @@ enum {
     /* How long a change of a mark waits for the peers and the disk. It is longer because an
        operator prefers a confirmed result to a fast one. */
     MARK_WAIT_MS = 1000,
+    /* Without peers only the disk can confirm a mark. This ends before the 3 s of a client. */
+    DISK_WAIT_MS = 2500,
     WARNING_INTERVAL_S = 10,
     REFUSAL_INTERVAL_S = 600,
     WRITES_PER_LOCK_MAX = 64,
@@ -100,12 +102,23 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
     return rf_reconciler_admit(writes->reconciler, &member, err);
 }
 
+static bool has_peers(const struct rf_lease_writes *writes)
+{
+    return rf_leases_status(writes->shared->leases).size > 1;
+}
+
+static bool is_overdue(const struct rf_lease_writes *writes, const struct rf_pending_write *write)
+{
+    const struct rf_group *group = find_group(writes, write->request.lease.member.group);
+    return group != NULL && group->is_overdue;
+}
+
 /* Returns when a write that is executed stops waiting for the peers and the disk. */
 static uint64_t wait_end_ns(const struct rf_lease_writes *writes,
                             const struct rf_pending_write *write)
 {
     if (rf_lease_op_is_mark(write->request.op)) {
-        return write->executed_ns + MARK_WAIT_MS * RF_MS;
+        return write->executed_ns + (has_peers(writes) ? MARK_WAIT_MS : DISK_WAIT_MS) * RF_MS;
     }
     const bool is_confirmed =
         rf_leases_confirmation(writes->shared->leases, write->version).is_confirmed;
@@ -118,25 +131,29 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
 {
     const struct rf_lease_confirmation confirmation =
         rf_leases_confirmation(writes->shared->leases, write->version);
+    const bool is_mark = rf_lease_op_is_mark(write->request.op);
     const bool is_unsaved =
-        rf_lease_op_is_mark(write->request.op) && !rf_lease_marks_are_saved(writes->shared->marks);
+        is_mark && !rf_lease_marks_are_saved(writes->shared->marks, write->marks_version);
     const bool cannot_save =
         is_unsaved && rf_counter_get(&writes->shared->counters.drains_failing) != 0;
     if ((!confirmation.is_complete || (is_unsaved && !cannot_save)) && !is_late) {
         return false;
     }
     write->lease_result.is_confirmed = confirmation.is_confirmed;
-    if (cannot_save) {
+    if (cannot_save || (is_unsaved && !has_peers(writes))) {
         (void)rf_error_set(&write->result, -EIO,
                            "the change is in effect, but this registry cannot write drains.log, so "
                            "a restart may undo it; check the disk of its -data-dir");
+    } else if (is_mark && is_overdue(writes, write)) {
+        (void)rf_error_set(&write->result, -EIO,
+                           "the change is stored, but lookups do not show it yet, because this "
+                           "registry lacks the memory for the group's ring; run regfast doctor");
     } else if (!confirmation.is_confirmed) {
         /* No majority of the registries has confirmed the write. The result may hold a conflict
          * error (-EEXIST), which may be based on outdated leases, so clear the error. The client
          * sees that the write is unconfirmed, and sends it to another registry too. */
         write->result = (struct rf_error){0};
-    } else if (write->result.code == 0 && write->request.op != RF_LEASE_DELETE &&
-               !rf_lease_op_is_mark(write->request.op) &&
+    } else if (write->result.code == 0 && write->request.op != RF_LEASE_DELETE && !is_mark &&
                belongs_to_gossip(writes, &write->request.lease)) {
         (void)rf_error_set(&write->result, -EEXIST,
                            "member %s is listed as a process that gossips; keep renewing to take "
@@ -376,6 +393,7 @@ static bool execute_mark(struct rf_lease_writes *writes, struct rf_lease_order *
     if (!is_in_backend || (mark.is_lifted && own != NULL && !own->is_lifted)) {
         code = rf_lease_marks_execute(writes->shared->marks, published(writes), request,
                                       &write->version, &write->result);
+        write->marks_version = rf_leases_marks_version(writes->shared->leases);
         writes->wakes_streams = true;
     }
     if (is_external && (code == 0 || code == RF_ENOTFOUND)) {

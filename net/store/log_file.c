@@ -16,6 +16,7 @@
 #include "core/encoding/bytes.h"
 #include "core/encoding/crc32.h"
 #include "core/os/file.h"
+#include "gossip/base/data_dir.h"
 
 static const char header[] = {'R', 'F', 'L', 'G', 1};
 
@@ -54,34 +55,77 @@ struct rf_log_file {
 
 /* ---- reading ---- */
 
-/* Returns 1 after a message, 0 at the end, RF_EMALFORMED or -ENOMEM. */
+/* Whether `bytes` begin with a record whose message has this size and the right CRC. */
+static bool has_record(struct rf_slice bytes, size_t size)
+{
+    return size > 0 && PREFIX_SIZE + size <= bytes.size &&
+           rf_load_le32(bytes.data + 4) == rf_crc32(bytes.data + PREFIX_SIZE, size);
+}
+
+/*
+ * Whether an invalid record, which has just been read, is what a crash leaves of an append: its
+ * beginning, and then nothing or only zeros. A record whose size is damaged can also seem to end
+ * beyond the file, but then it is complete, or is followed by valid records.
+ */
+static bool is_torn(struct rf_slice record, FILE *in)
+{
+    for (int byte; (byte = getc(in)) != EOF;) {
+        if (byte != 0) {
+            return false;
+        }
+    }
+    size_t written_size = record.size;
+    while (written_size > 0 && record.data[written_size - 1] == 0) {
+        written_size--;
+    }
+    if (written_size <= PREFIX_SIZE) {
+        return true;
+    }
+    if (written_size == PREFIX_SIZE + rf_load_le32(record.data) ||
+        has_record(record, record.size - PREFIX_SIZE)) {
+        return false;
+    }
+    for (; record.size > PREFIX_SIZE; record = rf_slice_after(record, 1)) {
+        if (has_record(record, rf_load_le32(record.data))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns 1 after a message, 0 at the end, RF_EMALFORMED or -ENOMEM. The caller checks ferror. */
 static int load_message(const struct rf_log_file_config *config, FILE *in)
 {
-    uint8_t prefix[PREFIX_SIZE];
-    uint8_t bytes[MESSAGE_SIZE_MAX];
-    const size_t prefix_size = fread(prefix, 1, sizeof(prefix), in);
-    if (prefix_size == 0 && !ferror(in)) {
+    uint8_t bytes[PREFIX_SIZE + MESSAGE_SIZE_MAX];
+    if (fread(bytes, 1, PREFIX_SIZE, in) < PREFIX_SIZE) {
         return 0;
     }
-    const size_t size = prefix_size == sizeof(prefix) ? rf_load_le32(prefix) : 0;
-    if (size == 0 || size > sizeof(bytes) || fread(bytes, 1, size, in) != size ||
-        rf_load_le32(prefix + 4) != rf_crc32(bytes, size)) {
+    const size_t size = rf_load_le32(bytes);
+    if (size > MESSAGE_SIZE_MAX) {
         return RF_EMALFORMED;
     }
-    ProtobufCMessage *message = protobuf_c_message_unpack(config->type, NULL, size, bytes);
+    const struct rf_slice record =
+        rf_slice(bytes, PREFIX_SIZE + fread(bytes + PREFIX_SIZE, 1, size, in));
+    if (!has_record(record, size)) {
+        return is_torn(record, in) ? 0 : RF_EMALFORMED;
+    }
+    errno = 0; /* protobuf-c returns NULL also if an allocation fails */
+    ProtobufCMessage *message =
+        protobuf_c_message_unpack(config->type, NULL, size, bytes + PREFIX_SIZE);
     if (message == NULL) {
-        return RF_EMALFORMED;
+        return errno == ENOMEM ? -ENOMEM : RF_EMALFORMED;
     }
     const bool is_loaded = config->load(config->context, message);
     protobuf_c_message_free_unpacked(message, NULL);
     return is_loaded ? 1 : -ENOMEM;
 }
 
-static int load(const struct rf_log_file_config *config)
+/* Returns 0, RF_EMALFORMED or -errno. */
+static int read_file(const struct rf_log_file_config *config)
 {
     const int fd = openat(config->dir_fd, config->name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) {
-        return errno == ENOENT ? 0 : -errno;
+        return -errno;
     }
     FILE *in = fdopen(fd, "r");
     if (in == NULL) {
@@ -95,8 +139,30 @@ static int load(const struct rf_log_file_config *config)
     while (code == 1) {
         code = load_message(config, in);
     }
+    if (ferror(in)) {
+        code = errno != 0 ? -errno : -EIO;
+    }
     (void)fclose(in);
     return code;
+}
+
+static int load(const struct rf_log_file_config *config, struct rf_error *err)
+{
+    const int code = read_file(config);
+    if (code == -ENOENT) {
+        return 0;
+    }
+    if (code == RF_EMALFORMED) {
+        rf_log(&config->log, RF_LOG_WARN,
+               "load_failed file=%s error=\"it is damaged, or of a newer release\" text=\"starting "
+               "with what could be read\"",
+               config->name);
+    } else if (code < 0) {
+        return rf_data_dir_fail_read(config->name, code, err);
+    }
+    const bool is_used = config->on_loaded == NULL || config->on_loaded(config->context);
+    return code == 0 && is_used ? 0
+                                : rf_data_dir_keep(config->dir_fd, config->name, &config->log, err);
 }
 
 /* ---- writing ---- */
@@ -112,7 +178,8 @@ void rf_log_file_put(struct rf_log_output *out, const ProtobufCMessage *message)
     rf_store_le32(bytes, (uint32_t)size);
     rf_store_le32(bytes + 4, rf_crc32(bytes + PREFIX_SIZE, size));
     if (size > 0) {
-        out->size += fwrite(bytes, 1, PREFIX_SIZE + size, out->stream); /* see ferror */
+        (void)fwrite(bytes, 1, PREFIX_SIZE + size, out->stream); /* `encode` compares the sizes */
+        out->size += PREFIX_SIZE + size;
     }
 }
 
@@ -146,8 +213,11 @@ static int encode(struct rf_log_file *file, struct rf_log_output *out, char **re
     }
     (void)fwrite(header, sizeof(header), 1, out->stream); /* an append leaves it out */
     file->config.encode(file->config.context, &file->version, out);
-    const bool has_failed = ferror(out->stream) != 0;
-    return fclose(out->stream) != 0 || has_failed ? ENOMEM : 0;
+    if (fclose(out->stream) != 0 || *ret_bytes == NULL) {
+        return ENOMEM;
+    }
+    /* A memory stream of glibc that cannot grow drops the bytes, and does not set ferror. */
+    return *ret_size == sizeof(header) + out->size ? 0 : ENOMEM;
 }
 
 static void report(struct rf_log_file *file, int error)
@@ -246,9 +316,15 @@ static bool has_waited_for_disk(struct rf_log_file *file, uint64_t since_ns, uin
 
 void rf_log_file_check(struct rf_log_file *file)
 {
-    if (file != NULL && has_waited_for_disk(file, 0, STUCK_S * RF_S)) {
-        rf_counter_set(file->config.failing, 1);
+    if (file == NULL || !has_waited_for_disk(file, 0, STUCK_S * RF_S) ||
+        rf_counter_get(file->config.failing) != 0) {
+        return;
     }
+    rf_counter_set(file->config.failing, 1);
+    rf_log(&file->config.log, RF_LOG_WARN,
+           "save_stuck file=%s text=\"the disk has not responded for %d s; a restart would lose "
+           "the latest changes\"",
+           file->config.name, STUCK_S);
 }
 
 /* ---- start and end ---- */
@@ -264,16 +340,13 @@ static void free_file(struct rf_log_file *file)
 int rf_log_file_open(const struct rf_log_file_config *config, struct rf_log_file **ret_file,
                      struct rf_error *err)
 {
-    int code = load(config);
-    struct rf_log_file *file = code != -ENOMEM ? calloc(1, sizeof(*file)) : NULL;
+    int code = load(config, err);
+    if (code < 0) {
+        return code;
+    }
+    struct rf_log_file *file = calloc(1, sizeof(*file));
     if (file == NULL) {
         return rf_error_set(err, -ENOMEM, "%s: out of memory", config->name);
-    }
-    if (code < 0) {
-        rf_log(&config->log, RF_LOG_WARN,
-               "load_failed file=%s error=\"%s\" text=\"starting with what could be read\"",
-               config->name,
-               code == RF_EMALFORMED ? "it is damaged, or of a newer release" : strerror(-code));
     }
     file->config = *config;
     (void)pthread_mutex_init(&file->lock, NULL); /* cannot fail without attributes */
@@ -309,5 +382,9 @@ void rf_log_file_close(struct rf_log_file *file)
     (void)pthread_mutex_lock(&file->lock);
     file->is_abandoned = true;
     (void)pthread_mutex_unlock(&file->lock);
+    rf_log(&file->config.log, RF_LOG_WARN,
+           "save_abandoned file=%s text=\"the disk does not respond, so the latest changes may not "
+           "be saved\"",
+           file->config.name);
     (void)pthread_detach(file->thread); /* the process is about to exit */
 }

@@ -37,6 +37,8 @@ struct rf_log_file_config {
 
     /* Gets each message of the existing file, in order. False: out of memory. */
     bool (*load)(void *context, const void *message);
+    /* Optional. Follows the last `load` of an existing file. False: a part of it was not used. */
+    bool (*on_loaded)(void *context);
     /* Passes the changes after *version to rf_log_file_put, and advances *version. 0 asks for
      * everything. Runs on the file's thread, when it is woken and every 10 s. */
     void (*encode)(void *context, uint64_t *version, struct rf_log_output *out);
@@ -48,9 +50,9 @@ struct rf_log_file_config {
 struct rf_log_file;
 
 /*
- * Loads the file, and starts the thread. A file that is unreadable or of a newer version is ignored
- * with a warning, and so is the rest of one from its first damaged message.
- * Errors: -ENOMEM, -EMFILE, -EAGAIN.
+ * Loads the file up to its first damaged message, and starts the thread. A file that is damaged, of
+ * a newer version or not used in full is kept (rf_data_dir_keep). A torn last message is no damage.
+ * Errors: -ENOMEM, -EMFILE, -EAGAIN; those of reading or keeping the file, which stays as it is.
  */
 RF_NODISCARD int rf_log_file_open(const struct rf_log_file_config *config,
                                   struct rf_log_file **ret_file, struct rf_error *err);
@@ -62,7 +64,8 @@ void rf_log_file_put(struct rf_log_output *out, const ProtobufCMessage *message)
 /* Tells the thread that there are changes. Does not block. Accepts NULL. Threads: any. */
 void rf_log_file_wake(struct rf_log_file *file);
 
-/* Sets `failing` if the present write has not ended for 10 s. Accepts NULL. Threads: any. */
+/* Sets `failing`, and warns, if the present write has not ended for 10 s. Accepts NULL. Threads:
+ * any. */
 void rf_log_file_check(struct rf_log_file *file);
 
 /* Writes the last changes. Waits for the disk for a second at most for each write, of which there

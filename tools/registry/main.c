@@ -368,6 +368,9 @@ static int wait_for_end(struct rf_registry *registry, const sigset_t *signals)
     for (;;) {
         rf_lease_source_tick(registry->leases, rf_reconciler_thread_status(registry->reconciler));
         rf_process_metrics_sample(&registry->process_metrics);
+        if (rf_counter_get(&registry->process_metrics.counters.kept_files) > 0) {
+            rf_registry_count_kept_files(registry); /* only a start adds any */
+        }
         rf_tls_files_poll(&registry->tls_files, rf_clock_ns());
         rf_counter_set(&registry->process_metrics.counters.last_reload_failed,
                        registry->has_sighup_failed || registry->tls_files.refusal.code < 0);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * process_metrics.h - the standard process_* metrics of Prometheus, the time, and the outcome of
- * reloads.
+ * process_metrics.h - the standard process_* metrics of Prometheus, the time, the outcome of
+ * reloads, and the number of kept files.
  *
  * The main thread samples them, so that a scrape makes no system calls on a worker.
  */
@@ -12,6 +12,7 @@
 
 #define RF_PROCESS_COUNTERS(X)                                          \
     X(last_reload_failed, regfast_last_reload_failed, "")               \
+    X(kept_files, regfast_data_dir_kept_files, "")                      \
     X(time_ms, regfast_time_seconds, "")                                \
     X(process_cpu_ms, process_cpu_seconds_total, "")                    \
     X(process_resident_memory_bytes, process_resident_memory_bytes, "") \

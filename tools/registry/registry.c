@@ -335,6 +335,15 @@ static void wait_for_members(const struct rf_registry *registry)
     }
 }
 
+void rf_registry_count_kept_files(struct rf_registry *registry)
+{
+    const int count =
+        registry->data_dir.fd >= 0 ? rf_data_dir_count_kept(registry->data_dir.fd) : 0;
+    if (count >= 0) {
+        rf_counter_set(&registry->process_metrics.counters.kept_files, (uint64_t)count);
+    }
+}
+
 int rf_registry_begin_serving(struct rf_registry *registry, struct rf_error *err)
 {
     registry->health = (struct rf_health_monitor){
@@ -343,6 +352,7 @@ int rf_registry_begin_serving(struct rf_registry *registry, struct rf_error *err
     if (code < 0) {
         return code;
     }
+    rf_registry_count_kept_files(registry);
     wait_for_members(registry);
     rf_server_begin(registry->server);
     rf_store_put(&registry->notify, &registry->listeners, rf_server_listeners(registry->server),

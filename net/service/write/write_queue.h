@@ -95,6 +95,7 @@ struct rf_pending_write {
         uint64_t version;           /* of the lease table, which the peers must acknowledge */
         uint64_t repetitions_count; /* of the probe that follows RF_LEASE_CLOSED */
     };
+    uint64_t marks_version; /* of a mark: the version that the disk must have */
     uint64_t executed_ns;
     struct rf_ring_wait ring_wait;
     struct rf_list_link link;

@@ -109,6 +109,12 @@ static bool load(void *context, const void *message)
     return true;
 }
 
+static bool on_loaded(void *context)
+{
+    const struct rf_ring_snapshot *snapshot = context;
+    return snapshot->loaded->is_complete;
+}
+
 /* Returns NULL if out of memory. */
 static struct rf_leases *restore(const struct rf_leases_config *config, struct rf_map *members)
 {
@@ -384,6 +390,7 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
                                             .log = shared->log,
                                             .failing = &shared->counters.ring_snapshot_failing,
                                             .load = load,
+                                            .on_loaded = on_loaded,
                                             .encode = encode,
                                             .context = snapshot};
     struct rf_saved_state state = {0};
