@@ -111,6 +111,21 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
     return RF_OWN_LOOPBACK;
 }
 
+bool rf_address_is_remote(const struct rf_address *address)
+{
+    struct rf_address to = rf_address_unmapped(address);
+    if (rf_address_is_loopback(&to) || rf_address_is_wildcard(&to)) {
+        return false;
+    }
+    to.port = PORT_ANY;
+    struct rf_address source;
+    if (!find_by_route(&to, &source)) {
+        return true;
+    }
+    source.port = to.port;
+    return !rf_address_equal(&source, &to);
+}
+
 struct rf_address rf_first_peer(const char *const *peers, size_t peers_count)
 {
     for (size_t i = 0; i < peers_count; i++) {

@@ -34,6 +34,9 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
 enum { RF_OWN_ADDRESSES_MAX = 16 };
 size_t rf_own_addresses(struct rf_address ret_addresses[RF_OWN_ADDRESSES_MAX]);
 
+/* Whether an address, whatever its port, belongs to another host. */
+bool rf_address_is_remote(const struct rf_address *address);
+
 /*
  * Returns the first of `peers` ("HOST:PORT" or "HOST") that is the IP address of another host, or
  * an empty address. Names are skipped, because resolving them may take seconds.

@@ -9,6 +9,8 @@
 #include <sys/param.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "core/os/own_address.h"
 #include "gossip/codec/tags.h"
 
 int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t seeds_count,
@@ -425,6 +427,50 @@ static const struct rf_address *prefer_ipv4(const struct rf_address *addresses, 
     return &addresses[0];
 }
 
+static bool has_remote(const struct rf_address *addresses, int count)
+{
+    for (int i = 0; i < count; i++) {
+        if (rf_address_is_remote(&addresses[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns false also if the name is not resolved by `end_ns`. */
+static bool is_remote_seed(const struct rf_seed *seed, uint64_t end_ns)
+{
+    struct rf_lookup *lookup;
+    if (rf_lookup_start(&seed->host_port, -1, &lookup, NULL) < 0) {
+        return false;
+    }
+    struct rf_address found[RF_LOOKUP_ADDRESSES_MAX];
+    int count;
+    while ((count = rf_lookup_take(lookup, found, NULL)) == -EINPROGRESS &&
+           rf_clock_ns() < end_ns) {
+        rf_clock_sleep(RF_MS);
+    }
+    rf_lookup_free(lookup);
+    return has_remote(found, count);
+}
+
+static const char remote_seed_text[] =
+    "it is on another host, which cannot reach this registry's loopback address for gossip; remove "
+    "it from -registries, or give -bind an address of the network";
+
+int rf_joiner_stay_on_host(struct rf_joiner *joiner, struct rf_error *err)
+{
+    joiner->stays_on_host = true;
+    const uint64_t end_ns = rf_clock_ns() + RF_S;
+    for (size_t i = 0; i < joiner->seeds_count; i++) {
+        if (is_remote_seed(&joiner->seeds[i], end_ns)) {
+            return rf_error_set(err, -EXDEV, "seed %s: %s", joiner->seeds[i].host_port.host,
+                                remote_seed_text);
+        }
+    }
+    return 0;
+}
+
 /* Joins the resolved addresses, if the lookup is complete. */
 static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
 {
@@ -445,6 +491,10 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
     }
     if (found_count < 0) {
         seed_failed(joiner, seed, err.text);
+        return;
+    }
+    if (joiner->stays_on_host && has_remote(found, found_count)) {
+        seed_failed(joiner, seed, remote_seed_text);
         return;
     }
     const struct rf_address *first = prefer_ipv4(found, (size_t)found_count);

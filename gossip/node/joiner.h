@@ -105,6 +105,7 @@ struct rf_joiner_heard {
 struct rf_joiner {
     struct rf_seed *seeds; /* owned */
     size_t seeds_count;
+    bool stays_on_host;
     rf_resolve *find_gossip; /* see gossip.h; optional, set before rf_joiner_begin */
     struct rf_joiner_known known;
     struct rf_serf *serf;                   /* borrowed */
@@ -166,5 +167,12 @@ void rf_joiner_gone(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_a
 void rf_joiner_lost(struct rf_joiner *joiner, uint64_t now_ns);
 
 uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner); /* UINT64_MAX: none */
+
+/*
+ * For a registry that advertises a loopback address: refuses seeds on other hosts from now on. It
+ * waits up to a second for their names. Errors: -EXDEV a seed is already known to be on another
+ * host.
+ */
+RF_NODISCARD int rf_joiner_stay_on_host(struct rf_joiner *joiner, struct rf_error *err);
 
 #endif

@@ -11,6 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
+#include "core/base/text.h"
 #include "core/base/thread.h"
 #include "gossip/disk/keyring_file.h"
 #include "gossip/node/config.h"
@@ -125,6 +126,10 @@ static int advertised_set(struct rf_gossip *gossip, const struct rf_gossip_confi
     gossip->advertised = address;
     gossip->advertise_at_ns =
         gossip->advertise.gossip.is_auto || gossip->advertise.clients.is_auto ? 0 : UINT64_MAX;
+    if (gossip->has_consumer && !gossip->advertise.gossip.is_auto &&
+        rf_address_is_loopback(&address)) {
+        return rf_joiner_stay_on_host(&gossip->joiner, err);
+    }
     return 0;
 }
 
@@ -190,6 +195,17 @@ static int serf_restore(struct rf_gossip *gossip, const struct rf_gossip_config 
                                      rf_random_seed(), &restore, &gossip->snapshot.file, err);
     if (code < 0) {
         return rf_error_prefix(err, code, "gossip");
+    }
+    /* The directory may be a copy from another cluster. Without seeds, it is the only way to join.
+     */
+    if (config->seeds_count > 0 && restore.name[0] != '\0' &&
+        strcmp(restore.name, gossip->name) != 0) {
+        rf_log(&gossip->log, RF_LOG_WARN,
+               "saved_addresses_ignored written_by=%s count=%zu text=\"another id has written this "
+               "-data-dir, so only -registries is joined\"",
+               RF_QUOTED(restore.name), restore.previous.count);
+        rf_previous_nodes_fini(&restore.previous);
+        rf_previous_nodes_init(&restore.previous, rf_random_seed());
     }
     code = serf_start(gossip, config, meta, meta_size, &restore, err);
     rf_snapshot_fini(&restore);

@@ -74,7 +74,7 @@ static const struct rf_option table[] = {
      .value_name = "HOST:PORT,...",
      .help = "Join the cluster through these registries, by gossip or client address. A host "
              "without a port means the default ports. The list may include this registry. May be "
-             "repeated. Default: start a new cluster.",
+             "repeated. Default: REGFAST_REGISTRIES, or else start a new cluster.",
      .type = RF_OPTION_HOST_PORTS,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,

@@ -338,3 +338,17 @@ void rf_config_sources_print(const struct rf_config_sources *sources, size_t ind
     (void)fprintf(stream, "%*s # %s\n", used < SOURCE_COLUMN ? SOURCE_COLUMN - used : 0, "",
                   source);
 }
+
+void rf_config_sources_log_variables(const struct rf_config_sources *sources,
+                                     const struct rf_log *log)
+{
+    for (size_t i = 0; i < sources->options->count; i++) {
+        if (rf_options_given_text(&sources->variables, i) != NULL &&
+            rf_options_given_text(&sources->arguments, i) == NULL) {
+            const struct rf_option *option = &sources->options->table[i];
+            char name[RF_OPTION_NAME_SIZE];
+            rf_log(log, RF_LOG_INFO, "configured option=%s variable=%s", option->name,
+                   variable_of(option, name));
+        }
+    }
+}

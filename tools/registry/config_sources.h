@@ -9,6 +9,7 @@
 #ifndef RF_TOOLS_REGISTRY_CONFIG_SOURCES_H
 #define RF_TOOLS_REGISTRY_CONFIG_SOURCES_H
 
+#include "core/base/log.h"
 #include "tools/common/options.h"
 
 #define RF_CONFIG_SOURCES_PATH_DEFAULT "/etc/regfast/registry.conf"
@@ -56,5 +57,10 @@ void rf_config_sources_print(const struct rf_config_sources *sources, size_t ind
 /* Returns true and fills `hint` if a variable looks like a mistyped option. Unknown variables are
  * not an error, because clients and Kubernetes use the same prefix. */
 bool rf_config_sources_find_typo(const struct rf_config_sources *sources, struct rf_error *hint);
+
+/* Logs each option whose value comes from the environment. Values may be secret, and are left out.
+ */
+void rf_config_sources_log_variables(const struct rf_config_sources *sources,
+                                     const struct rf_log *log);
 
 #endif

@@ -454,6 +454,7 @@ static int run(struct rf_registry *registry)
     registry->log = rf_async_log_sink(registry->async_log, registry->config.log_level);
     atomic_init(&registry->log_level, registry->config.log_level);
     registry->log.level_now = &registry->log_level;
+    rf_config_sources_log_variables(&registry->config.sources, &registry->log);
     raise_descriptor_limit(&registry->log);
     rf_process_metrics_sample(&registry->process_metrics);
     if (rf_registry_start(registry, &err) < 0 || rf_registry_begin_serving(registry, &err) < 0) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/registry.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -207,6 +208,9 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     gossip_config.on_peer_stream = rf_lease_source_accept;
     gossip_config.on_peer_stream_context = registry->leases;
     int ret = rf_gossip_start(&gossip_config, &registry->gossip, err);
+    if (ret == -EXDEV) { /* a seed is on another host */
+        return rf_config_sources_locate(&config->sources, ret, err);
+    }
     if (ret < 0) {
         return ret;
     }
