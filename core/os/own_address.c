@@ -89,6 +89,21 @@ size_t rf_own_addresses(struct rf_address ret_addresses[RF_OWN_ADDRESSES_MAX])
     return add_interfaces(AF_INET6, ret_addresses, count, RF_OWN_ADDRESSES_MAX);
 }
 
+/* Prefers IPv4, unless that address is link-local: an IPv6 pod may have one only for egress. */
+static bool find_by_default_route(bool ipv4_only, struct rf_address *ret_address)
+{
+    const bool has_ipv4 = find_by_route(&remote_addresses[0], ret_address);
+    if (ipv4_only || (has_ipv4 && !rf_address_is_local(ret_address))) {
+        return has_ipv4;
+    }
+    struct rf_address ipv6;
+    if (!find_by_route(&remote_addresses[1], &ipv6)) {
+        return has_ipv4;
+    }
+    *ret_address = ipv6;
+    return true;
+}
+
 enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
                                   struct rf_address *ret_address)
 {
@@ -99,8 +114,7 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
             return RF_OWN_ROUTE;
         }
     }
-    if (find_by_route(&remote_addresses[0], ret_address) ||
-        (!ipv4_only && find_by_route(&remote_addresses[1], ret_address))) {
+    if (find_by_default_route(ipv4_only, ret_address)) {
         return RF_OWN_ROUTE;
     }
     if (find_by_interface(AF_INET, ret_address) ||

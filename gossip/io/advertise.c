@@ -79,12 +79,13 @@ static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
     if (!rf_tags_find(meta, rf_slice_text("addr"), &value) || !parse_hostless(value, &host_port)) {
         return clients;
     }
-    /* A server at ":80" may listen on IPv4 only. */
+    /* A server at ":80" may listen on IPv4 only. But other hosts reach neither a loopback address,
+     * nor the link-local one that an IPv6 pod may have for egress. */
     clients = (struct rf_advertise_host){.is_auto = true,
                                          .ipv4_only = strchr(host_port.host, ':') == NULL,
                                          .address = {.port = host_port.port}};
     choose(&clients, &advertise->peer);
-    if (clients.source == RF_OWN_LOOPBACK && clients.ipv4_only) {
+    if (rf_address_is_local(&clients.address) && clients.ipv4_only) {
         clients.ipv4_only = false;
         choose(&clients, &advertise->peer);
     }
