@@ -9,10 +9,6 @@
  * registry can move to another address. */
 #define RF_TLS_SERVER_NAME "registry-group.regfast"
 
-/* Key exchange groups. A system's openssl.cnf may prefer P-384, which is ten times slower. grpcio
- * 1.51 needs P-256. */
-#define RF_TLS_GROUPS "X25519:P-256"
-
 /* The files in a registry's -secure-dir. */
 #define RF_SECURE_CERT "cert.pem"
 #define RF_SECURE_KEY "key.pem"

@@ -388,17 +388,8 @@ static int uring_wait(struct rf_engine *base, uint64_t timeout_ns)
     if (!is_all || engine->due != NULL || engine->quiet_count > QUIET_HELD_MAX) {
         timeout_ns = 0;
     }
-    int code;
-    if (timeout_ns == 0) {
-        code = submit_and_peek(&engine->ring);
-    } else if (timeout_ns == UINT64_MAX) {
-        code = io_uring_submit_and_wait(&engine->ring, 1);
-    } else {
-        struct io_uring_cqe *cqe;
-        struct __kernel_timespec timeout = {.tv_sec = (long long)(timeout_ns / 1000000000),
-                                            .tv_nsec = (long long)(timeout_ns % 1000000000)};
-        code = io_uring_submit_and_wait_timeout(&engine->ring, &cqe, 1, &timeout, NULL);
-    }
+    const int code = timeout_ns == 0 ? submit_and_peek(&engine->ring)
+                                     : rf_uring_submit_and_wait(&engine->ring, timeout_ns);
     /* EAGAIN, EBUSY: the kernel is out of memory or its CQ is full. Unsubmitted SQEs stay
      * queued. */
     if (code < 0 && code != -ETIME && code != -EINTR && code != -EAGAIN && code != -EBUSY) {

@@ -203,11 +203,15 @@ static bool has_operations(struct io_uring *ring)
 static int try_features(struct probe *probe, unsigned features_off, struct rf_error *err)
 {
     unsigned features = 0;
+    struct io_uring_probe empty = {0};
+    int code = io_uring_register_probe(&probe->ring, &empty, 0);
+    if (code < 0) { /* a seccomp profile may deny this call alone */
+        return rf_error_set(err, code, "io_uring_register: %s", strerror(-code));
+    }
     if (!has_operations(&probe->ring)) {
         return rf_error_set(err, -EINVAL, "io_uring lacks socket operations (Linux 5.6)");
     }
-    int code =
-        rf_uring_buffers_init(&probe->buffers, &probe->ring, PROBE_ENTRIES, PROBE_BUFFER_SIZE);
+    code = rf_uring_buffers_init(&probe->buffers, &probe->ring, PROBE_ENTRIES, PROBE_BUFFER_SIZE);
     if (code == -EINVAL) {
         return rf_error_set(err, code, "io_uring lacks rings of provided buffers (Linux 5.19)");
     }

@@ -6,7 +6,13 @@
 #include <sys/mman.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "net/engine/engine.h"
+
+#ifndef IORING_FEAT_NO_IOWAIT /* Linux 6.15 */
+#define IORING_FEAT_NO_IOWAIT (1U << 17)
+#define IORING_ENTER_NO_IOWAIT (1U << 7)
+#endif
 
 enum { CQES_PER_SQE = 4 }; /* one multishot SQE posts many CQEs */
 
@@ -37,6 +43,24 @@ int rf_uring_init_error(int code, struct rf_error *err)
 {
     const char *hint = code == -ENOMEM ? " (raise the limit of locked memory)" : "";
     return rf_error_set(err, code, "io_uring_setup: %s%s", strerror(-code), hint);
+}
+
+/* The waiting functions of liburing 2.3 cannot pass the flag. A separate io_uring_submit would cost
+ * a second system call, so this publishes the queue's tail itself. */
+int rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns)
+{
+    ring->sq.sqe_head = ring->sq.sqe_tail;
+    io_uring_smp_store_release(ring->sq.ktail, ring->sq.sqe_tail);
+    unsigned flags = IORING_ENTER_GETEVENTS | IORING_ENTER_EXT_ARG;
+    if ((ring->features & IORING_FEAT_NO_IOWAIT) != 0) {
+        flags |= IORING_ENTER_NO_IOWAIT;
+    }
+    struct __kernel_timespec timeout = {.tv_sec = (long long)(timeout_ns / RF_S),
+                                        .tv_nsec = (long long)(timeout_ns % RF_S)};
+    struct io_uring_getevents_arg argument = {.ts = timeout_ns != UINT64_MAX ? (uintptr_t)&timeout
+                                                                             : 0};
+    return io_uring_enter2((unsigned)ring->ring_fd, io_uring_sq_ready(ring), 1, flags,
+                           (void *)&argument, sizeof(argument));
 }
 
 static void *map(size_t size)

@@ -27,6 +27,12 @@ RF_NODISCARD int rf_uring_init(struct io_uring *ring, unsigned entries, unsigned
 /* Describes a failure of rf_uring_init in `err`, and returns `code`. */
 int rf_uring_init_error(int code, struct rf_error *err);
 
+/*
+ * Submits, and waits for a completion for up to `timeout_ns`; UINT64_MAX means no limit. Where the
+ * kernel allows, the wait does not count as iowait. Returns as io_uring_enter2.
+ */
+int rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns);
+
 /* Registers `count` buffers as group 0. Errors: -ENOMEM; -EINVAL the kernel has no buffer rings. */
 RF_NODISCARD int rf_uring_buffers_init(struct rf_uring_buffers *buffers, struct io_uring *ring,
                                        unsigned count, unsigned size);

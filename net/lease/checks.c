@@ -232,6 +232,16 @@ static void log_change(struct rf_checks *checks, const struct checked *checked)
     }
 }
 
+static void log_shortage(struct rf_checks *checks, int code)
+{
+    if (rf_log_admit(&checks->shortage_log, rf_clock_ns(), 1, 60)) {
+        rf_log(&checks->shared->log, RF_LOG_WARN,
+               "checks_skipped error=\"%s\"%s text=\"dead members may keep their keys; give this "
+               "registry more memory or descriptors, or stop it\"",
+               strerror(-code), checks->shortage_log.suffix);
+    }
+}
+
 static void step(struct rf_checks *checks, struct checked *checked)
 {
     const bool was_failing = checked->check.health.is_failing;
@@ -241,6 +251,9 @@ static void step(struct rf_checks *checks, struct checked *checked)
             log_change(checks, checked);
         }
         report(checks, checked);
+    }
+    if (checked->check.shortage < 0) {
+        log_shortage(checks, checked->check.shortage);
     }
     requeue(checks, checked);
     if (!checked->is_open) {

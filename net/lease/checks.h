@@ -36,6 +36,7 @@ struct rf_checks {
     uint64_t list_ns;                 /* the earliest time to read the list again */
     uint64_t scan_ns;                 /* when `idle` is scanned next */
     struct rf_log_limit log_limit;
+    struct rf_log_limit shortage_log;
     bool is_incomplete; /* memory ran out while the list was last read */
     /* The result of loading libcurl: 1 if loaded, 0 if not tried yet, or a negative error code. */
     int http_code;

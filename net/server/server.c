@@ -301,6 +301,9 @@ static int start(struct rf_server *server, const struct rf_server_config *config
                  struct rf_error *err)
 {
     unsigned count = config->workers == 0 ? usable_cores() : config->workers;
+    if (config->workers == 0 && config->cpu_quota != 0) {
+        count = MIN(count, config->cpu_quota);
+    }
     count = count > RF_WORKERS_MAX ? RF_WORKERS_MAX : count;
     static_assert(sizeof(struct rf_worker) % CACHE_LINE_SIZE == 0, "no two share a line");
     server->workers = aligned_alloc(CACHE_LINE_SIZE, (count + 1) * sizeof(struct rf_worker));

@@ -55,7 +55,8 @@ struct rf_server_config {
     const char
         *addr; /* "HOST:PORT"; an empty host means all IPv4 addresses, port 0 any free port */
     enum rf_io io;
-    unsigned workers; /* 0: one per core that this process may use (sched_getaffinity) */
+    unsigned workers;   /* 0: one per core that this process may use (sched_getaffinity) */
+    unsigned cpu_quota; /* in CPUs, rounded up; it limits that default. 0: there is none */
 
     uint32_t busy_poll_us; /* 0: never; or RF_BUSY_POLL_ADAPTIVE */
 

@@ -14,8 +14,8 @@
 
 #include "core/base/alloc.h"
 #include "core/security/secret_file.h"
-#include "core/security/secure_dir.h"
 #include "core/security/tls_files.h"
+#include "core/security/tls_groups.h"
 
 enum {
     FILE_SIZE_MAX = 1 << 20,
@@ -186,7 +186,7 @@ static int configure(SSL_CTX *ssl, struct rf_error *err)
         SSL_CTX_set_num_tickets(ssl, 0) != 1 || SSL_CTX_set_ciphersuites(ssl, CIPHER_SUITES) != 1) {
         return rf_error_set(err, -EINVAL, "OpenSSL has no TLS 1.3: %s", reason_of(take_error()));
     }
-    if (SSL_CTX_set1_groups_list(ssl, RF_TLS_GROUPS) != 1) {
+    if (!rf_tls_set_groups(ssl)) {
         return rf_error_set(err, -EINVAL, "OpenSSL lacks the groups " RF_TLS_GROUPS ": %s",
                             reason_of(take_error()));
     }

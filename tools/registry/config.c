@@ -12,6 +12,7 @@
 #include "core/base/text.h"
 #include "core/value/member.h"
 #include "tools/common/options.h"
+#include "tools/registry/cpu_quota.h"
 
 enum {
     ID_HOST_SIZE_MAX =
@@ -135,6 +136,9 @@ static void set_admin(struct rf_registry_config *config)
 
 static int set_busy_poll(struct rf_registry_config *config, struct rf_error *err)
 {
+    if (config->busy_poll == NULL) { /* polling would use up a quota, and then all threads wait */
+        config->busy_poll = config->server.cpu_quota != 0 ? "0" : "adaptive";
+    }
     int ret = rf_busy_poll_parse(config->busy_poll, &config->server.busy_poll_us, err);
     return ret < 0 ? rf_error_prefix(err, ret, "option -busy-poll") : 0;
 }
@@ -192,6 +196,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
     const struct rf_gossip_config *gossip = &config->gossip;
     set_addr(config);
     set_admin(config);
+    config->server.cpu_quota = rf_cpu_quota();
     if ((ret = check_ports(config, err)) < 0 ||
         (ret = rf_placement_spec_parse(config->placement, &config->spec, err)) < 0 ||
         (ret = set_busy_poll(config, err)) < 0 ||
@@ -284,6 +289,9 @@ static const char *derived_default(const struct rf_registry_config *config,
     }
     if (option->text == &rf_registry_values->gossip.name) {
         return config->gossip.name;
+    }
+    if (option->text == &rf_registry_values->busy_poll) {
+        return config->busy_poll;
     }
     return option->text == &rf_registry_values->admin ? config->admin : NULL;
 }

@@ -358,7 +358,8 @@ static const struct rf_option table[] = {
      .text = &values.server.http_hosts},
     {.name = "workers",
      .value_name = "N",
-     .help = "Number of worker threads. 0 means one per available CPU.",
+     .help = "Number of worker threads. 0 means one per available CPU, but no more than the CPU "
+             "quota of the cgroup, rounded up.",
      .type = RF_OPTION_NUMBER,
      .scope = HELP_CLIENTS,
      .max = RF_WORKERS_MAX,
@@ -377,10 +378,9 @@ static const struct rf_option table[] = {
      .value_name = "DURATION",
      .help = "How long a worker polls for the next request before it sleeps: a duration such as "
              "50us, 0 for never, or adaptive to poll only under load. Polling lowers latency but "
-             "occupies a CPU. SIGHUP reloads it.",
+             "occupies a CPU. SIGHUP reloads it. Default: adaptive, or 0 under a CPU quota.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_CLIENTS | RF_CONFIG_RELOADABLE,
-     .default_value = "adaptive",
      .text = &values.busy_poll},
     {.name = "kubernetes",
      .value_name = "URL",

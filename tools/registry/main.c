@@ -277,6 +277,10 @@ static void log_started(const struct rf_registry *registry)
     if (rf_config_sources_find_typo(&config->sources, &hint)) {
         rf_log(&registry->log, RF_LOG_WARN, "unknown_variable text=\"%s\"", hint.text);
     }
+    if (config->server.cpu_quota != 0) {
+        rf_log(&registry->log, RF_LOG_INFO, "cpu_quota cpus=%u busy_poll=%s",
+               config->server.cpu_quota, config->busy_poll);
+    }
     if (registry->connections_max < config->server.connections_max) {
         rf_log(
             &registry->log, RF_LOG_INFO,

@@ -14,6 +14,7 @@
 #include "core/encoding/address.h"
 #include "core/security/secure_dir.h"
 #include "core/security/tls_files.h"
+#include "core/security/tls_groups.h"
 
 enum { NAME_FLAGS = X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT };
 
@@ -50,7 +51,7 @@ int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context, struct
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     int code = 0;
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
-        SSL_CTX_set1_groups_list(context, RF_TLS_GROUPS) != 1 ||
+        !rf_tls_set_groups(context) ||
         (pem.data == NULL && SSL_CTX_set_default_verify_paths(context) != 1)) {
         code = rf_error_set(err, -ENOMEM, "OpenSSL cannot set up TLS 1.3 with the groups %s",
                             RF_TLS_GROUPS);

@@ -187,6 +187,7 @@ static void try_others(struct rf_check *check, int code)
     for (; code < 0; code = dial(check)) {
         disconnect(check);
         if (code == -EMFILE || code == -ENFILE || code == -ENOMEM || code == -ENOBUFS) {
+            check->shortage = code;
             return;
         }
         next_address(check);
@@ -215,6 +216,7 @@ static void start_request(struct rf_check *check)
 {
     check->request = rf_http_request_new(&check->target, check->fd);
     if (check->request == NULL) { /* a local shortage: the attempt does not count */
+        check->shortage = -ENOMEM;
         disconnect(check);
         return;
     }
@@ -331,6 +333,7 @@ static void continue_attempt(struct rf_check *check, uint64_t now_ns)
 bool rf_check_step(struct rf_check *check, uint64_t now_ns)
 {
     check->has_counted = false;
+    check->shortage = 0;
     check->stepped_ns = now_ns;
     if (check->phase != RF_CHECK_IDLE) {
         continue_attempt(check, now_ns);

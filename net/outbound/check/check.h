@@ -29,12 +29,13 @@ enum {
     RF_CHECK_LOOKUPS_MAX = 8, /* of host names at a time in a process: each is a thread */
 };
 
-/* Allocated by the caller, and movable. The caller may read and set the first four fields. */
+/* Allocated by the caller, and movable. The caller may read and set the first five fields. */
 struct rf_check {
     struct rf_health health;
     char reason[RF_CHECK_REASON_SIZE]; /* why the last attempt failed; empty if it passed */
     struct rf_check_settings settings; /* with the defaults filled in */
-    bool skips_local;                  /* see rf_address_is_local */
+    int shortage; /* -errno if the last step dropped an attempt for a local shortage, otherwise 0 */
+    bool skips_local; /* see rf_address_is_local */
 
     struct rf_check_target target;
     struct rf_address addresses[RF_CHECK_ADDRESSES_MAX];

@@ -11,7 +11,7 @@ foreach(source ${server_sources})
         target_link_libraries(${name} PRIVATE PkgConfig::RF_URING)
         foreach(call io_uring_submit io_uring_submit_and_wait io_uring_submit_and_wait_timeout
                 io_uring_submit_and_get_events epoll_wait epoll_ctl accept4 recv send read close
-                listen malloc calloc)
+                listen malloc calloc rf_uring_submit_and_wait)
             target_link_options(${name} PRIVATE LINKER:--wrap=${call})
         endforeach()
     endif()

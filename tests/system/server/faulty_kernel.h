@@ -115,6 +115,8 @@ int __wrap_io_uring_submit_and_wait_timeout(struct io_uring *ring, struct io_uri
                                             unsigned count, struct __kernel_timespec *timeout,
                                             sigset_t *mask);
 int __wrap_io_uring_submit_and_get_events(struct io_uring *ring);
+int __real_rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns);
+int __wrap_rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns);
 
 static void fault_make_entry_fail(struct io_uring_sqe *sqe, int error)
 {
@@ -242,6 +244,15 @@ int __wrap_io_uring_submit_and_get_events(struct io_uring *ring)
         return code;
     }
     return __real_io_uring_submit_and_get_events(ring);
+}
+
+int __wrap_rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns)
+{
+    int code = fault_submission(ring);
+    if (code != 0) {
+        return code;
+    }
+    return __real_rf_uring_submit_and_wait(ring, timeout_ns);
 }
 
 /* ---- system calls ---- */
