@@ -467,6 +467,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
                 .awaits_hold = leases->holds.awaits_peer,
             },
         .has_majority = leases->has_majority,
+        .majority_s = (uint32_t)(leases->majority_ns / RF_S),
         .holds_failures = holds_failures(leases),
         .size = rf_lease_cluster_size(leases),
         .heard_count = leases->heard_count,

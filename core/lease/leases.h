@@ -321,6 +321,7 @@ struct rf_leases_status {
      * comparison with a running member's wait. */
     struct rf_freshness freshness;
     bool has_majority;
+    uint32_t majority_s; /* for how long, up to RF_WAIT_S_MAX */
     /* If true, gossip must not declare other nodes failed while all of them are silent, because
      * this registry itself may be cut off from the network. */
     bool holds_failures;

@@ -37,12 +37,14 @@ enum {
 };
 
 /* X(field, metric family, label values): see core/metrics/counters.h. `history_failing` is written
- * by the thread that saves the history file, not by the reconciler thread. */
-#define RF_RECONCILER_COUNTERS(X)                                    \
-    X(members_refused, regfast_members_limited_total, "refused")     \
-    X(members_capped, regfast_members_limited_total, "capped")       \
-    X(members_displaced, regfast_members_limited_total, "displaced") \
-    X(objects_malformed, regfast_members_limited_total, "malformed") \
+ * by the thread that saves the history file, not by the reconciler thread. `members_over_quota` is
+ * written with the lock of the leases held. */
+#define RF_RECONCILER_COUNTERS(X)                                      \
+    X(members_refused, regfast_members_limited_total, "refused")       \
+    X(members_capped, regfast_members_limited_total, "capped")         \
+    X(members_displaced, regfast_members_limited_total, "displaced")   \
+    X(members_over_quota, regfast_members_limited_total, "over_quota") \
+    X(objects_malformed, regfast_members_limited_total, "malformed")   \
     X(history_failing, regfast_data_dir_failing, "history")
 
 RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);

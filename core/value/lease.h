@@ -114,7 +114,8 @@ struct rf_lease_result {
     /* With 0: false if the write is stored, but no majority of the registries has confirmed it. The
      * client must then send it to the next registry too. This takes precedence over -EEXIST. */
     bool is_confirmed;
-    bool is_changed; /* the write was more than a renewal */
+    bool is_over_quota; /* with RF_ELIMIT: the quota of its token has refused it */
+    bool is_changed;    /* the write was more than a renewal */
 };
 
 #endif

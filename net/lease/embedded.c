@@ -21,6 +21,7 @@ static int execute(struct rf_leases *leases, struct rf_lease_order order)
     if (is_put && request->lease.token != NULL) {
         const struct rf_lease_usage usage = rf_leases_usage(leases, request);
         if (rf_lease_check_quota(&usage, request->lease.token, order.quota, &write->result) < 0) {
+            write->lease_result.is_over_quota = true;
             return RF_ELIMIT;
         }
     }

@@ -41,12 +41,14 @@ struct rf_lease_writes {
     struct rf_write_queue queue;
     struct rf_lease_shared *shared;
     struct rf_reconciler *reconciler;
+    struct rf_status_snapshot *status;
     const struct rf_tokens *tokens; /* guarded by the lock; NULL: writes need no access token */
     struct rf_list taken;           /* writes taken from the queue, and not executed yet */
     struct rf_list waiting;         /* executed writes that wait for the catalog, peers or disk */
     struct rf_list done;
     struct rf_log_limit address_log; /* limits the rate of the warning lease_address_changed */
     struct rf_log_limit load_log;    /* the same for rebalancing_refused */
+    struct rf_log_limit quota_log;   /* the same for quota_exceeded; guarded by the lock */
     bool wakes_streams;
     bool wakes_checks;
 };
@@ -247,15 +249,30 @@ static void log_mark(const struct rf_log *log, const struct rf_mark *mark, const
            has_id ? RF_QUOTED(mark->id) : "", detail);
 }
 
-/* Logs a successful change of a mark. Logs other writes only if they used an access token and
- * changed a lease. */
-static void log_write(const struct rf_lease_writes *writes, const struct rf_lease_order *order)
+static void report_over_quota(struct rf_lease_writes *writes, const struct rf_pending_write *write)
+{
+    const struct rf_quota_refusal refusal = {.at_ns = rf_clock_ns(), .error = write->result};
+    rf_counter_add(&writes->reconciler->counters.members_over_quota, 1);
+    rf_status_snapshot_set_refusal(writes->status, &refusal);
+    if (rf_log_admit(&writes->quota_log, refusal.at_ns, 1, WARNING_INTERVAL_S)) {
+        const struct rf_member *member = &write->request.lease.member;
+        rf_log(&writes->shared->log, RF_LOG_WARN, "quota_exceeded group=%s id=%s%s text=\"%s\"",
+               RF_QUOTED(member->group), RF_QUOTED(member->id), writes->quota_log.suffix,
+               refusal.error.text);
+    }
+}
+
+/* Logs a refusal by a quota, and a successful change of a mark. Logs other writes only if they used
+ * an access token and changed a lease. */
+static void log_write(struct rf_lease_writes *writes, const struct rf_lease_order *order)
 {
     const struct rf_pending_write *write = order->write;
     const struct rf_lease_request *request = &write->request;
     const char *token = order->request.lease.token;
     char from[RF_ADDRESS_TEXT_SIZE];
-    if (rf_lease_op_is_mark(request->op) && write->result.code == 0) {
+    if (write->lease_result.is_over_quota) {
+        report_over_quota(writes, write);
+    } else if (rf_lease_op_is_mark(request->op) && write->result.code == 0) {
         const struct rf_mark mark = rf_lease_request_mark(request);
         log_mark(&writes->shared->log, &mark, token,
                  write->client.ip_size == 0 ? "admin" : rf_address_format(&write->client, from));
@@ -270,7 +287,7 @@ static void log_write(const struct rf_lease_writes *writes, const struct rf_leas
 
 static bool conclude(const struct rf_lease_order *order)
 {
-    const struct rf_lease_writes *writes = order->context;
+    struct rf_lease_writes *writes = order->context;
     log_write(writes, order);
     struct rf_lease_order again = *order;
     return order->request.op != RF_LEASE_PUT || authorize(writes, &again) == 0;
@@ -595,6 +612,7 @@ struct rf_lease_writes *rf_lease_writes_new(const struct rf_lease_writes_config 
     writes->queue.is_admin_only = !config->allows_leases;
     writes->shared = config->shared;
     writes->reconciler = reconciler;
+    writes->status = config->status;
     writes->tokens = config->tokens;
     rf_leases_share_renewals(rf_lease_lock(writes->shared), &writes->queue.renewals);
     rf_lease_unlock(writes->shared);

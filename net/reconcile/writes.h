@@ -15,11 +15,13 @@
 
 #include "core/reconcile/reconciler.h"
 #include "net/lease/shared.h"
+#include "net/service/status.h"
 #include "net/service/write/write_queue.h"
 
 struct rf_lease_writes_config {
     struct rf_lease_shared *shared;
-    const struct rf_source *source; /* reports the embedded leases */
+    const struct rf_source *source;    /* reports the embedded leases */
+    struct rf_status_snapshot *status; /* gets the refusals by quotas; may be NULL without tokens */
     bool allows_leases;
     /* If set, health checks and crash probes may always connect to local addresses
      * (rf_address_is_local). Otherwise they may do so only for a lease that was written by an admin

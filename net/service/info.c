@@ -140,6 +140,32 @@ static void add_health(struct rows *rows, const struct rf_info_source *source,
     }
 }
 
+/* The time until the groups with the longest TTL are current, if only that time is missing. */
+static void add_warm_up(struct rows *rows, const struct rf_info_source *source,
+                        const struct rf_catalog *catalog)
+{
+    if (rf_catalog_state(catalog, NULL) != RF_CLUSTER_CURRENT ||
+        catalog->wait_s <= catalog->freshness.current_s) {
+        return;
+    }
+    struct rf_registry_digests digests;
+    rf_status_snapshot_read_digests(source->status, &digests);
+    if (digests.majority_s < catalog->wait_s) {
+        add_u64(rows, "warm_up_remaining_s", catalog->wait_s - digests.majority_s);
+    }
+}
+
+static void add_refusal(struct rows *rows, const struct rf_info_source *source, uint64_t now_ns)
+{
+    struct rf_quota_refusal refusal;
+    rf_status_snapshot_read_refusal(source->status, &refusal);
+    if (refusal.at_ns != 0) {
+        add_text(rows, "last_over_quota", refusal.error.text);
+        add_u64(rows, "over_quota_age_s",
+                now_ns > refusal.at_ns ? (now_ns - refusal.at_ns) / RF_S : 0);
+    }
+}
+
 static void add_shortage(struct rows *rows, const struct rf_info_source *source, uint64_t now_ns)
 {
     uint64_t last_ns = 0;
@@ -290,6 +316,8 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_externals(&rows, source, catalog);
     add_hosts(&rows, source);
     add_health(&rows, source, catalog);
+    add_warm_up(&rows, source, catalog);
+    add_refusal(&rows, source, now_ns);
     add_requests(&rows, source);
     add_counters(&rows, source);
     add_shortage(&rows, source, now_ns);

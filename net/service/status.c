@@ -10,10 +10,11 @@
 struct rf_status_snapshot {
     struct rf_history *history;
     struct rf_hot_keys *hot_keys;
-    pthread_mutex_t lock; /* held only to copy one of the next three */
+    pthread_mutex_t lock; /* held only to copy one of the next four */
     struct rf_registry_digests digests;
     struct rf_externals externals;
     struct rf_hosts_status hosts;
+    struct rf_quota_refusal refusal;
 };
 
 struct rf_status_snapshot *rf_status_snapshot_new(void)
@@ -70,6 +71,12 @@ void rf_status_snapshot_set_hosts(struct rf_status_snapshot *status,
     copy(status, &status->hosts, hosts, sizeof(*hosts));
 }
 
+void rf_status_snapshot_set_refusal(struct rf_status_snapshot *status,
+                                    const struct rf_quota_refusal *refusal)
+{
+    copy(status, &status->refusal, refusal, sizeof(*refusal));
+}
+
 void rf_status_snapshot_read_digests(struct rf_status_snapshot *status,
                                      struct rf_registry_digests *ret_digests)
 {
@@ -94,5 +101,14 @@ void rf_status_snapshot_read_hosts(struct rf_status_snapshot *status,
     *ret_hosts = (struct rf_hosts_status){0};
     if (status != NULL) {
         copy(status, ret_hosts, &status->hosts, sizeof(*ret_hosts));
+    }
+}
+
+void rf_status_snapshot_read_refusal(struct rf_status_snapshot *status,
+                                     struct rf_quota_refusal *ret_refusal)
+{
+    *ret_refusal = (struct rf_quota_refusal){0};
+    if (status != NULL) {
+        copy(status, ret_refusal, &status->refusal, sizeof(*ret_refusal));
     }
 }

@@ -25,10 +25,17 @@ struct rf_registry_digest {
 
 /* The catalog digest of each registry. Zeroed: none were collected yet. */
 struct rf_registry_digests {
-    uint64_t at_ns; /* when they were collected */
+    uint64_t at_ns;      /* when they were collected */
+    uint32_t majority_s; /* how long this registry had heard a majority by then */
     size_t count;
     size_t omitted_count;                                     /* registries above the limit */
     struct rf_registry_digest items[RF_REGISTRY_DIGESTS_MAX]; /* this registry is the first */
+};
+
+/* The latest registration that a token's quota has refused. Zeroed: there was none. */
+struct rf_quota_refusal {
+    uint64_t at_ns;
+    struct rf_error error;
 };
 
 struct rf_externals {
@@ -54,6 +61,8 @@ void rf_status_snapshot_set_externals(struct rf_status_snapshot *status,
                                       const struct rf_externals *externals);
 void rf_status_snapshot_set_hosts(struct rf_status_snapshot *status,
                                   const struct rf_hosts_status *hosts);
+void rf_status_snapshot_set_refusal(struct rf_status_snapshot *status,
+                                    const struct rf_quota_refusal *refusal);
 
 /* Read the latest value. A NULL `status` reads as empty. Threads: any. */
 void rf_status_snapshot_read_digests(struct rf_status_snapshot *status,
@@ -62,5 +71,7 @@ void rf_status_snapshot_read_externals(struct rf_status_snapshot *status,
                                        struct rf_externals *ret_externals);
 void rf_status_snapshot_read_hosts(struct rf_status_snapshot *status,
                                    struct rf_hosts_status *ret_hosts);
+void rf_status_snapshot_read_refusal(struct rf_status_snapshot *status,
+                                     struct rf_quota_refusal *ret_refusal);
 
 #endif

@@ -271,6 +271,7 @@ static int open_leases(struct rf_registry *registry, struct rf_error *err)
         .allows_leases = config->allow_leases,
         .allows_local = config->allow_local_checks,
         .tokens = registry->security->tokens,
+        .status = rf_reconciler_thread_status(registry->reconciler),
     };
     registry->writes = rf_reconciler_thread_accept_writes(registry->reconciler, &writes);
     return 0;

@@ -332,6 +332,7 @@ void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snaps
     struct rf_registry_digests digests = {.at_ns = rf_clock_ns()};
     const struct rf_leases *leases = rf_lease_lock(&source->shared);
     list_registries(source, leases, catalog, &digests);
+    digests.majority_s = rf_leases_status(leases).majority_s;
     const struct rf_secret secret = rf_leases_secret(leases);
     struct rf_hosts_status hosts;
     rf_leases_hosts_status(leases, &hosts);

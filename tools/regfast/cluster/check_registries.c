@@ -235,7 +235,8 @@ static void check_majority(const struct round *round, const struct cli_registry 
             "journalctl -u regfast -p warning | grep join_failed");
     } else if (2 * heard > size) {
         report(round, registry, CLI_WARNING, CLI_CHECK_MAJORITY, problem,
-               "That is normal for a few seconds after a start. If it lasts, read its log.",
+               "That is normal for a few seconds after a start. If it lasts, read its log, and "
+               "check that large packets reach it: the MTU may be wrong.",
                WARNINGS);
     } else if (2 * round->answered_count <= size) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
@@ -253,7 +254,8 @@ static void check_majority(const struct round *round, const struct cli_registry 
     } else {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
                CLI_TEXT("The others run. Possible causes: a firewall or the network blocks TCP and "
-                        "UDP between them and %s, its -bind-advertise is wrong, or its -registries "
+                        "UDP between them and %s, the MTU or its -bind-advertise is wrong, or its "
+                        "-registries "
                         "lists none of them.",
                         gossip_of(registry)),
                FIREWALL);
@@ -263,6 +265,9 @@ static void check_majority(const struct round *round, const struct cli_registry 
 static void check_network(const struct round *round, const struct cli_registry *registry)
 {
     const char *state = rf_cli_info_text(registry, "cluster_state");
+    if (rf_cli_info_number(registry, "publication_stalled") != 0 && !lacks_majority(registry)) {
+        return; /* that explains its state */
+    }
     if (state != NULL && strcmp(state, "current") != 0) {
         check_majority(round, registry, state);
         return;
@@ -281,7 +286,8 @@ static void check_network(const struct round *round, const struct cli_registry *
                         is_split ? ", and takes its part for the whole cluster" : ""),
                CLI_TEXT(
                    "Possible causes: TCP is blocked between %s and the gossip ports of the others, "
-                   "the gossip keys or -label differ, or they lack one another in -registries.",
+                   "the MTU is wrong, the gossip keys or -label differ, or they lack one another "
+                   "in -registries.",
                    gossip_of(registry)),
                FIREWALL);
     }
@@ -424,7 +430,69 @@ static void check_host_probes(const struct round *round, const struct cli_regist
     }
 }
 
+static void check_quotas(const struct round *round, const struct cli_registry *registry)
+{
+    enum { RECENT_S = 300 };
+    const char *error = rf_cli_info_text(registry, "last_over_quota");
+    const uint64_t age_s = rf_cli_info_number(registry, "over_quota_age_s");
+    if (error == NULL || age_s >= RECENT_S) {
+        return;
+    }
+    report(round, registry, CLI_WARNING, CLI_CHECK_QUOTA,
+           CLI_TEXT("refused a registration %" PRIu64 " s ago, and %" PRIu64 " since its start: %s",
+                    age_s, rf_cli_info_number(registry, "members_over_quota"), error),
+           "A token has two quotas, members= and points=. Raise them on every registry, and reload "
+           "it.",
+           RELOAD);
+}
+
+static void check_warm_up(const struct round *round)
+{
+    uint64_t remaining_s = 0;
+    for (size_t i = 0; i < round->cluster->count; i++) {
+        remaining_s = MAX(
+            remaining_s, rf_cli_info_number(&round->cluster->registries[i], "warm_up_remaining_s"));
+    }
+    if (remaining_s == 0) {
+        return;
+    }
+    rf_cli_findings_add(
+        round->findings,
+        (struct cli_finding){
+            .severity = CLI_NOTICE,
+            .check = CLI_CHECK_WARM_UP,
+            .subject = "",
+            .problem =
+                CLI_TEXT("Some groups are marked stale for another %" PRIu64 " s.", remaining_s),
+            .advice = "That is normal after a start or an outage: the registries wait until every "
+                      "member has had time to renew its lease.",
+            .command = "regfast groups"});
+}
+
 /* ---- the host of a registry ---- */
+
+static void check_publication(const struct round *round, const struct cli_registry *registry)
+{
+    const char *thread = rf_cli_info_text(registry, "hung_thread");
+    if (thread != NULL) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_THREADS,
+               CLI_TEXT("has a %s thread that hangs", thread), "Restart it, and report a bug.",
+               RESTART);
+    }
+    const uint64_t count = rf_cli_info_number(registry, "overdue_groups");
+    if (rf_cli_info_number(registry, "publication_stalled") != 0) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_PUBLICATION,
+               "cannot publish changes, so all its answers are stale",
+               "If it is short of memory or CPU, give it more. Otherwise restart it.", WARNINGS);
+    } else if (count > 0) {
+        report(
+            round, registry, CLI_CRITICAL, CLI_CHECK_PUBLICATION,
+            CLI_TEXT("lacks the memory to publish the changes of %" PRIu64 " of its groups", count),
+            "Their answers are stale, and its log names them. Give it more memory, or lower their "
+            "weights.",
+            WARNINGS);
+    }
+}
 
 static void check_descriptors(const struct round *round, const struct cli_registry *registry)
 {
@@ -521,6 +589,14 @@ static void check_files(const struct round *round, const struct cli_registry *re
                "Correct the file that its log names. A certificate is then loaded by itself. After "
                "a failed SIGHUP, run " RELOAD " again.",
                WARNINGS);
+    }
+    if (rf_cli_info_number(registry, "kept_files") != 0) {
+        report(round, registry, CLI_WARNING, CLI_CHECK_KEPT_FILES,
+               "has kept a file in its -data-dir that was damaged, was of a newer release, or had "
+               "expired marks",
+               "Drains, pins and weight marks may be missing. Set them again, and delete the kept "
+               "file.",
+               "ls -l /var/lib/regfast/*.kept.*");
     }
     if (rf_cli_info_number(registry, "gossip_snapshot_failing") +
             rf_cli_info_number(registry, "ring_snapshot_failing") +
@@ -663,9 +739,11 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
             check_without_status(&round, registry);
             continue;
         }
+        check_publication(&round, registry);
         check_network(&round, registry);
         check_sources(&round, registry);
         check_holds(&round, registry);
+        check_quotas(&round, registry);
         check_host_probes(&round, registry);
         check_descriptors(&round, registry);
         check_memory(&round, registry);
@@ -674,6 +752,7 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
         check_files(&round, registry);
     }
     check_size(&round, stopped_id);
+    check_warm_up(&round);
     check_clocks(&round);
     check_settings(&round);
 }

@@ -19,6 +19,8 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
 #define CLI_CHECKS(X)                                                    \
     X(REACHABLE, "reachable", "RegfastRegistryDown", false)              \
     X(CERTIFICATE, "certificate", "RegfastCertificateExpires", false)    \
+    X(PUBLICATION, "publication", "RegfastPublicationOverdue", false)    \
+    X(THREADS, "threads", "RegfastRegistryDown", false)                  \
     X(MAJORITY, "majority", "RegfastNoMajority", false)                  \
     X(SOURCE, "source", "RegfastSourceAway", false)                      \
     X(HOLDS, "lease_holds", "RegfastMembersSilent", false)               \
@@ -34,6 +36,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(RELOAD, "reload", "RegfastReloadFailed", false)                    \
     X(TOKENS, "tokens", "RegfastTokensDiffer", false)                    \
     X(DATA_DIR, "data_dir", "RegfastDataDirFailing", false)              \
+    X(KEPT_FILES, "kept_files", "RegfastFilesKept", false)               \
     X(DESCRIPTORS, "descriptors", "RegfastConnectionsNearLimit", false)  \
     X(MEMORY, "memory", "RegfastMemoryShortage", false)                  \
     X(RING_MEMORY, "ring_memory", "RegfastRingsEvicted", false)          \
@@ -41,6 +44,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(HOST_PROBES, "host_probes", NULL, false)                           \
     X(UNPROVEN_HOSTS, "unproven_hosts", NULL, true)                      \
     X(HOST_TIMEOUT, "host_timeout", NULL, true)                          \
+    X(QUOTA, "quota", "RegfastMembersRefused", false)                    \
     X(DISPLACED, "displaced_members", "RegfastMembersRefused", false)    \
     X(MALFORMED, "malformed_objects", "RegfastMembersRefused", false)    \
     X(FENCING_TOKEN, "fencing_token", "RegfastSourceAway", true)         \
@@ -59,6 +63,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(ZONES, "zones", NULL, true)                                        \
     X(EMPTY, "empty_group", "RegfastRequestsFailing", true)              \
     X(VERSIONS, "versions", "RegfastVersionsDiffer", false)              \
+    X(WARM_UP, "warm_up", NULL, false)                                   \
     X(NAMES, "certificate_names", NULL, false)                           \
     X(GRANTS, "grants", NULL, false)                                     \
     X(COVERAGE, "coverage", NULL, false)

@@ -163,7 +163,9 @@ static int check_quota(struct rf_etcd_leases *self, struct rf_etcd_job *job,
     }
     unlock(self);
     job->is_growing = usage.adds_member || usage.added_points > 0;
-    return rf_lease_check_quota(&usage, request->token, job->order.quota, &job->outcome);
+    const int code = rf_lease_check_quota(&usage, request->token, job->order.quota, &job->outcome);
+    job->result.is_over_quota = code < 0;
+    return code;
 }
 
 /* Returns the last `sequence` that this registry has taken from the request's instance. With
