@@ -177,6 +177,9 @@ const char *rf_cli_health(const struct regfast_member *member);
 void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *member);
 void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member);
 
+/* Whether rf_cli_add_meta has a label to show. A terminal gets no internal labels. */
+bool rf_cli_shows_meta(const struct regfast_member *member);
+
 /* Converts a member with its metadata, which is written to `meta`. The result borrows from both. */
 struct rf_member rf_cli_with_meta(const struct regfast_member *member,
                                   char meta[RF_META_TEXT_SIZE]);

@@ -68,6 +68,7 @@ const CHANGES = {
   pinned: ["got a pinned key"], unpinned: ["lost a pinned key"], gave: ["gave keys away"], took_back: ["took keys back"],
   rebalancing_off: ["Rebalancing was turned off"], rebalancing_on: ["Rebalancing was turned on"],
   stopped: ["stopped"], crashed: ["crashed", "bad"], expired: ["expired", "bad"], removed: ["was removed"],
+  unreachable: ["became unreachable", "bad"],
   placement_changed: ["The placement changed"], registry_restarted: ["The ring changed while this registry was down"],
 };
 
@@ -703,7 +704,9 @@ function drawProblems() {
 
 const disabledCount = ({ disabled_points = "" }) => BigInt(`0x0${disabled_points}`).toString(2).replaceAll("0", "").length;
 
-function kindOfChange({ reason, before, after }) {
+function kindOfChange({ group, reason, before, after }) {
+  // A registry that was cut off cannot tell that from a crash of the others.
+  if (group === "registry-group" && reason === "crashed") return "unreachable";
   if (reason !== "rebalanced") return reason;
   return disabledCount(after) > disabledCount(before) ? "gave" : "took_back";
 }

@@ -255,11 +255,15 @@ int rf_cli_drain(const struct cli_options *options)
     if (status != CLI_OK || (code >= 0 && !member.is_running) || code == REGFAST_ENOTFOUND) {
         return status;
     }
+    (void)fflush(stdout);
     if (member.status[0] == '\0') {
-        (void)fflush(stdout);
         (void)fprintf(stderr, "nothing is handed over%s\n",
                       code < 0 ? ", unless the member uses the exclusive handover"
                                : ": the member does not use the exclusive handover");
+    } else if (!holds_nothing(&member)) {
+        (void)fputs("the handover has only begun; before you stop the member, repeat this command "
+                    "with -wait 5m\n",
+                    stderr);
     }
     return CLI_OK;
 }

@@ -160,11 +160,6 @@ static void print_change(const struct rf_mark *mark)
         rf_cli_print("set the weight of '%s' to %" PRIu32, mark->id, mark->weight);
     }
     rf_cli_print(" in group '%s'\n", mark->group);
-    if (mark->kind == RF_MARK_PIN && !mark->is_lifted) {
-        (void)rf_cli_fail(0,
-                          "warning: a library of release 0.1 cannot follow a group that has "
-                          "pins, and its watch turns stale; upgrade the group's libraries first");
-    }
 }
 
 static int check_printable(const char *what, const char *text)

@@ -7,6 +7,7 @@
 #include "tools/common/terminal.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/query/api.h"
+#include "tools/regfast/query/handover.h"
 
 /* A narrower terminal does not get ADDR and STATE. */
 enum { WIDE_WIDTH_MIN = 110, NARROW_COLUMNS_COUNT = 4 };
@@ -118,6 +119,16 @@ static int check_names(const struct cli_options *options)
                                   group, options->arguments[1]);
 }
 
+/* The history has only the changes of the ring, so a stuck move would look complete. */
+static void warn_of_handover(const struct cli_options *options)
+{
+    struct regfast_member_list *list;
+    if (regfast_members(options->client, options->arguments[0], &list, NULL, 0) >= 0) {
+        rf_cli_warn_of_handover(options->arguments[0], list);
+        regfast_member_list_free(list);
+    }
+}
+
 int rf_cli_history(const struct cli_options *options)
 {
     char group[CLI_ESCAPED_SIZE];
@@ -138,12 +149,14 @@ int rf_cli_history(const struct cli_options *options)
     const json_t *changes = json_object_get(fetch.history, "changes");
     int status = json_array_size(changes) == 0 ? check_names(options) : CLI_OK;
     if (status == CLI_OK && options->json) {
-        return rf_cli_print_json(fetch.history);
-    }
-    if (status == CLI_OK && json_array_size(changes) == 0) {
+        status = rf_cli_print_json(json_incref(fetch.history));
+    } else if (status == CLI_OK && json_array_size(changes) == 0) {
         (void)rf_cli_fail(0, "no changes since %s", rf_cli_field(fetch.history, "since", "-"));
     } else if (status == CLI_OK) {
         print_changes(changes, json_object_get(fetch.history, "gaps"));
+    }
+    if (status == CLI_OK) {
+        warn_of_handover(options);
     }
     json_decref(fetch.history);
     return status;

@@ -207,13 +207,38 @@ void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *memb
                  member->output != NULL ? member->output : "");
 }
 
+/* The labels of the exclusive handover are meant for the libraries. Scripts still get them. */
+static bool is_shown(const char *key)
+{
+    static const char *const internal[] = {RF_HANDOVER_KEY, RF_HANDOVER_PROBLEM_KEY,
+                                           "exclusive-secret", "exclusive-version"};
+    for (size_t i = 0; i < sizeof(internal) / sizeof(internal[0]); i++) {
+        if (strcmp(key, internal[i]) == 0) {
+            return !rf_terminal(stdout).is_tty;
+        }
+    }
+    return true;
+}
+
+bool rf_cli_shows_meta(const struct regfast_member *member)
+{
+    for (size_t i = 0; i < member->meta_count; i++) {
+        if (is_shown(member->meta[i].key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member)
 {
     char text[RF_META_TEXT_SIZE] = "-";
     char *at = text;
     for (size_t i = 0; i < member->meta_count; i++) { /* the library has checked the size */
-        at = stpcpy(stpcpy(stpcpy(stpcpy(at, i == 0 ? "" : ","), member->meta[i].key), "="),
-                    member->meta[i].value);
+        if (is_shown(member->meta[i].key)) {
+            at = stpcpy(at, at == text ? "" : ",");
+            at = stpcpy(stpcpy(stpcpy(at, member->meta[i].key), "="), member->meta[i].value);
+        }
     }
     rf_table_add(table, "%s", text);
 }

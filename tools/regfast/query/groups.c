@@ -6,10 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/value/handover.h"
 #include "tools/common/table.h"
 #include "tools/common/terminal.h"
 #include "tools/regfast/commands.h"
 #include "tools/regfast/print/failure.h"
+#include "tools/regfast/query/api.h"
+#include "tools/regfast/query/handover.h"
 #include "tools/regfast/query/listing.h"
 
 enum { OVERVIEW_ROWS_MAX = 40 }; /* on a terminal, a longer overview shows only the problems */
@@ -98,16 +101,55 @@ static int add_group(struct selection *selection, const struct cli_options *opti
     return CLI_OK;
 }
 
+static int fetch_summaries(const struct cli_api *api, void *ret_reply, struct rf_error *err)
+{
+    return rf_cli_api_call(api, "GET", "/v1/groups", NULL, ret_reply, err);
+}
+
+/* Returns an object whose keys are the groups with handover problems. Only HTTP tells those without
+ * the members of all groups. If it fails, the object is empty. */
+static json_t *find_handover_problems(const struct cli_options *options)
+{
+    json_t *names = json_object();
+    json_t *reply = NULL;
+    struct rf_error err = {0};
+    if (rf_cli_api_try(options, false, fetch_summaries, (void *)&reply, &err) < 0) {
+        return names;
+    }
+    const json_t *groups = json_object_get(reply, "groups");
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const json_t *group = json_array_get(groups, i);
+        for (int problem = 0; problem < RF_HANDOVER_PROBLEMS_COUNT; problem++) {
+            if (rf_cli_number(group, rf_handover_problem_name(problem)) > 0) {
+                (void)json_object_set_new(names, rf_cli_field(group, "name", ""), json_true());
+            }
+        }
+    }
+    json_decref(reply);
+    return names;
+}
+
+static void warn_of_handovers(const struct selection *selection)
+{
+    for (size_t i = 0; i < selection->count; i++) {
+        rf_cli_warn_of_handover(selection->entries[i].group->name, selection->entries[i].list);
+    }
+}
+
 /* Sorts worst first; with -json by name, as in the APIs. After an error it has some groups. */
 static int add_groups(struct selection *selection, const struct cli_options *options,
                       bool needs_members)
 {
     selection->count = 0;
     selection->entries = rf_alloc(selection->groups->count * sizeof(selection->entries[0]));
+    json_t *problems = needs_members ? NULL : find_handover_problems(options);
     int status = CLI_OK;
     for (size_t i = 0; status == CLI_OK && i < selection->groups->count; i++) {
-        status = add_group(selection, options, selection->groups->groups[i], needs_members);
+        const struct regfast_group *group = selection->groups->groups[i];
+        const bool has_problem = json_object_get(problems, group->name) != NULL;
+        status = add_group(selection, options, group, needs_members || has_problem);
     }
+    json_decref(problems);
     if (!options->json) {
         qsort(selection->entries, selection->count, sizeof(selection->entries[0]), compare_entries);
     }
@@ -115,6 +157,13 @@ static int add_groups(struct selection *selection, const struct cli_options *opt
 }
 
 /* ---- groups ---- */
+
+/* Returns NULL if the group has none. */
+static json_t *json_handover_problem(const struct entry *entry)
+{
+    const struct regfast_member *member = rf_cli_find_handover_problem(entry->list);
+    return member != NULL ? rf_cli_json_name(rf_cli_handover_problem(member)) : NULL;
+}
 
 static int print_groups_json(const struct selection *selection)
 {
@@ -125,7 +174,7 @@ static int print_groups_json(const struct selection *selection)
         (void)json_array_append_new(
             groups,
             rf_cli_json_with_token(
-                json_pack("{s:o, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:b, s:s}", "name",
+                json_pack("{s:o, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:b, s:s, s:o*}", "name",
                           rf_cli_json_name(group->name), "members",
                           (json_int_t)group->members_count, "in_ring",
                           (json_int_t)group->in_ring_count, "failed",
@@ -133,7 +182,8 @@ static int print_groups_json(const struct selection *selection)
                           (json_int_t)entry->unhealthy_count, "version", (json_int_t)group->version,
                           "digest", rf_cli_json_digest(group->digest), "placement",
                           rf_cli_json_name(group->placement), "panic", group->panic,
-                          "cluster_state", regfast_cluster_state_name(group->cluster_state)),
+                          "cluster_state", regfast_cluster_state_name(group->cluster_state),
+                          "handover_problem", json_handover_problem(entry)),
                 group->fencing_token));
     }
     return rf_cli_print_json(
@@ -232,6 +282,7 @@ int rf_cli_groups(const struct cli_options *options)
     } else if (status == CLI_OK) {
         print_groups_for_scripts(&selection);
     }
+    warn_of_handovers(&selection);
     return status;
 }
 
@@ -332,5 +383,6 @@ int rf_cli_overview(const struct cli_options *options)
     } else if (status == CLI_OK || selection.count > 0) { /* a partial table is still useful */
         print_overview(options, &selection);
     }
+    warn_of_handovers(&selection);
     return status;
 }

@@ -17,3 +17,23 @@ bool rf_cli_handover_lacks_secret(const struct regfast_member *member)
 {
     return rf_text_is_equal(rf_cli_current_meta(member, "exclusive-secret"), "none");
 }
+
+const struct regfast_member *rf_cli_find_handover_problem(const struct regfast_member_list *list)
+{
+    for (size_t i = 0; list != NULL && i < list->count; i++) {
+        if (rf_cli_handover_problem(list->members[i]) != NULL) {
+            return list->members[i];
+        }
+    }
+    return NULL;
+}
+
+void rf_cli_warn_of_handover(const char *group, const struct regfast_member_list *list)
+{
+    const struct regfast_member *member = rf_cli_find_handover_problem(list);
+    if (member != NULL) {
+        (void)rf_cli_fail(
+            0, "warning: group %s has a handover problem: %s reports \"%s\"; see regfast doctor",
+            RF_QUOTED(group), RF_QUOTED(member->id), rf_cli_handover_problem(member));
+    }
+}

@@ -14,4 +14,10 @@ const char *rf_cli_handover_problem(const struct regfast_member *member);
 /* Whether a running member says that it has no secret. One of 0.2.0 never says so. */
 bool rf_cli_handover_lacks_secret(const struct regfast_member *member);
 
+/* Returns the first member that has a problem, or NULL. `list` may be NULL. */
+const struct regfast_member *rf_cli_find_handover_problem(const struct regfast_member_list *list);
+
+/* Prints one line about that member on standard error, if there is one. */
+void rf_cli_warn_of_handover(const char *group, const struct regfast_member_list *list);
+
 #endif

@@ -73,7 +73,7 @@ int rf_cli_owners(const struct cli_options *options)
 
 /* ---- members ---- */
 
-/* A terminal shortens the column META, in which a script finds the same text. */
+/* A script finds the same text in the column META. */
 static void print_problems(const struct cli_listing *listing)
 {
     static const struct rf_column columns[] = {{"MEMBER", RF_TEXT}, {"HANDOVER PROBLEM", RF_PROSE}};
@@ -100,7 +100,7 @@ static int print_members(const struct regfast_member_list *list, const struct cl
     bool has_leases = false;
     size_t load_columns = 0;
     for (size_t i = 0; i < listing->count; i++) {
-        has_meta |= listing->members[i]->meta_count > 0;
+        has_meta |= rf_cli_shows_meta(listing->members[i]);
         has_leases |= listing->members[i]->source != REGFAST_SOURCE_GOSSIP;
         load_columns = MAX(load_columns, rf_cli_load_columns_count(listing->members[i]));
     }

@@ -15,6 +15,7 @@
 #include "tools/common/table.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/query/api.h"
+#include "tools/regfast/query/handover.h"
 #include "tools/regfast/ring/group.h"
 
 enum {
@@ -412,6 +413,7 @@ int rf_cli_explain(const struct cli_options *options)
     if (status == CLI_OK) {
         find_absent_pin(options, &explanation);
         status = options->json ? print_json(&explanation) : print_text(options, &explanation);
+        rf_cli_warn_of_handover(explanation.ring.group, explanation.ring.list);
     }
     if (status == CLI_OK && !registry_agrees(&explanation)) {
         status = fail_differs(&explanation);

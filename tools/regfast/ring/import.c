@@ -180,11 +180,15 @@ static size_t count_agreeing(const struct sample *sample, const struct cli_serve
 }
 
 static void try_placement(const struct sample *sample, struct rf_placement_spec spec,
-                          const char *list, struct result *result)
+                          const char *list, bool keeps_port, struct result *result)
 {
     struct cli_servers servers;
     struct rf_error err;
-    if (rf_cli_servers_init(&servers, spec, list, &err) == 0) {
+    int code = rf_cli_servers_init(&servers, spec, list, &err);
+    if (code == 0 && keeps_port) {
+        code = rf_cli_servers_keep_port(&servers, &err);
+    }
+    if (code == 0) {
         const size_t count = count_agreeing(sample, &servers);
         if (result->ties == NULL || count > result->agree_count) {
             json_decref(result->ties);
@@ -196,7 +200,7 @@ static void try_placement(const struct sample *sample, struct rf_placement_spec 
         } else if (count == result->agree_count) {
             (void)json_array_append_new(result->ties, json_string(RF_PLACEMENT_SPEC_TEXT(spec)));
         }
-    } else if (result->untried[0] == '\0') {
+    } else if (!keeps_port && result->untried[0] == '\0') {
         (void)rf_cli_text(result->untried, "\n- The placement %s was not tried: %s.",
                           RF_PLACEMENT_SPEC_TEXT(spec), err.text);
     }
@@ -348,7 +352,10 @@ int rf_cli_import(const struct cli_options *options)
     }
     spec = placement != NULL ? spec : RF_PLACEMENT_SPEC(RF_PLACEMENT_V2);
     do {
-        try_placement(&sample, spec, options->servers, &result);
+        try_placement(&sample, spec, options->servers, false, &result);
+        if (spec.placement == RF_PLACEMENT_KETAMA || spec.placement == RF_PLACEMENT_KETAMA_PLAIN) {
+            try_placement(&sample, spec, options->servers, true, &result);
+        }
     } while (placement == NULL && rf_placement_spec_next(&spec));
     return report(options, &sample, &result);
 }

@@ -128,12 +128,36 @@ int rf_cli_servers_init(struct cli_servers *servers, struct rf_placement_spec sp
                : code;
 }
 
+int rf_cli_servers_keep_port(struct cli_servers *servers, struct rf_error *err)
+{
+    static const char port[] = ":11211";
+    servers->port_keys = rf_alloc(servers->count * sizeof(*servers->port_keys));
+    bool has_any = false;
+    for (size_t i = 0; i < servers->count; i++) {
+        struct rf_weighted_member *member = &servers->members[i];
+        const bool is_default = member->hash_key == member->id;
+        if (is_default && rf_text_is_equal(strrchr(member->id, ':'), port) &&
+            strlen(member->id) + strlen(port) <= RF_NAME_SIZE_MAX) {
+            (void)stpcpy(stpcpy(servers->port_keys[i], member->id), port);
+            member->hash_key = servers->port_keys[i];
+            has_any = true;
+        }
+    }
+    if (!has_any) {
+        return RF_ENOTFOUND;
+    }
+    rf_weighted_ring_fini(&servers->placed);
+    return rf_weighted_ring_init(servers->spec, servers->members, servers->count, &servers->placed,
+                                 err);
+}
+
 void rf_cli_servers_fini(struct cli_servers *servers)
 {
     rf_weighted_ring_fini(&servers->placed);
     free(servers->members);
     free(servers->text);
     free(servers->numbers);
+    free(servers->port_keys);
 }
 
 size_t rf_cli_servers_find(const struct cli_servers *servers, const char *id)

@@ -6,6 +6,7 @@
 #define RF_TOOLS_REGFAST_RING_SERVERS_H
 
 #include "core/catalog/weighted.h"
+#include "core/value/member.h"
 
 struct cli_servers {
     struct rf_placement_spec spec;
@@ -14,6 +15,7 @@ struct cli_servers {
     struct rf_weighted_ring placed;
     char *text;          /* private: a copy of the list, into which `members` point */
     char (*numbers)[24]; /* private: the hash keys of servers that HAProxy would number */
+    char (*port_keys)[RF_NAME_SIZE_MAX + 1]; /* private: those of rf_cli_servers_keep_port */
 };
 
 /*
@@ -25,6 +27,13 @@ struct cli_servers {
 RF_NODISCARD int rf_cli_servers_init(struct cli_servers *servers, struct rf_placement_spec spec,
                                      const char *list, struct rf_error *err);
 void rf_cli_servers_fini(struct cli_servers *servers);
+
+/*
+ * The ketama placements drop one ":11211" from a hash key, whereas some libraries hash that port.
+ * This doubles it for the servers without an explicit hash key, and builds the ring again. Call it
+ * once. Errors: RF_ENOTFOUND there is no such server; those of rf_ring_build.
+ */
+RF_NODISCARD int rf_cli_servers_keep_port(struct cli_servers *servers, struct rf_error *err);
 
 /* The index of the server `id` in `members`, or `count` if there is none. */
 size_t rf_cli_servers_find(const struct cli_servers *servers, const char *id);
