@@ -208,6 +208,25 @@ static void reset_waits(struct rf_leases *leases)
     leases->holds.was_away = true;
 }
 
+/* Whether a peer has been unable to deliver its data for 3 s. On a path that loses large packets,
+ * each new stream still delivers a heartbeat before it stalls. */
+static bool is_stalled(const struct rf_leases *leases, const struct rf_lease_table *peer)
+{
+    return peer->behind_ns != 0 && peer->status_ns - peer->behind_ns >= RF_LEASES_SILENCE_NS &&
+           leases->time.now_ns - peer->status_ns < RF_LEASES_BACKLOG_NS;
+}
+
+/* Whether a majority is heard even without the peers that have yet to deliver their data. */
+static bool has_data_of_majority(const struct rf_leases *leases)
+{
+    uint32_t count = leases->heard_count;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        count -= table->is_connected && !table->is_caught_up && table->behind_ns != 0;
+    }
+    return 2 * count > rf_lease_cluster_size(leases);
+}
+
 static void update_majority(struct rf_leases *leases)
 {
     const uint32_t size = rf_lease_cluster_size(leases);
@@ -220,7 +239,15 @@ static void update_majority(struct rf_leases *leases)
      * permanently gone. So with a cluster size of 1, the registry also counts as joined once
      * members have been able to reach it for 3 s. */
     const bool has_joined = leases->gossip.has_exchanged || (size == 1 && leases->was_alone);
-    const bool has_majority = 2 * leases->heard_count > size && has_joined && !is_isolated;
+    uint32_t count = leases->heard_count;
+    bool misses_data = false;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        if (is_stalled(leases, leases->tables[i])) {
+            count -= leases->tables[i]->is_heard;
+            misses_data = true;
+        }
+    }
+    const bool has_majority = 2 * count > size && has_joined && !is_isolated;
     if (!has_majority && leases->has_majority) {
         reset_waits(leases);
     }
@@ -237,7 +264,7 @@ static void update_majority(struct rf_leases *leases)
     }
     leases->has_majority = has_majority;
     leases->had_majority |= has_majority;
-    if (!hears_members(leases)) {
+    if (!hears_members(leases) || (misses_data && leases->majority_ns < WAIT_MIN_NS)) {
         leases->alone_ns = 0;
     }
     rf_lease_update_visitors(leases);
@@ -397,8 +424,9 @@ void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
         leases->alone_ns = rf_earlier(leases->alone_ns + elapsed_ns, WAIT_MAX_NS);
         leases->visitors.renewing_ns =
             rf_earlier(leases->visitors.renewing_ns + elapsed_ns, WAIT_MAX_NS);
-        leases->majority_ns =
-            leases->has_majority ? rf_earlier(leases->majority_ns + elapsed_ns, WAIT_MAX_NS) : 0;
+        if (leases->has_majority && has_data_of_majority(leases)) {
+            leases->majority_ns = rf_earlier(leases->majority_ns + elapsed_ns, WAIT_MAX_NS);
+        }
     }
     rf_lease_timers_run(leases);
     rf_lease_update(leases);

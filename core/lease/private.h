@@ -29,6 +29,8 @@
 #include "core/value/record.h"
 
 #define RF_LEASES_SILENCE_NS (RF_LEASES_SILENCE_MS * RF_MS)
+/* How long a peer's backlog is remembered. It spans a stream that times out and is opened again. */
+#define RF_LEASES_BACKLOG_NS (10 * RF_S)
 
 enum {
     /* A table is created when a peer mentions its run, which can be before the run's first
@@ -198,7 +200,9 @@ struct rf_lease_table {
     unsigned streams_count;
     bool is_connected;
     bool was_connected;
-    bool is_caught_up; /* the peer has sent all that it had, since it was last not heard */
+    bool is_caught_up;  /* the peer has sent all that it had, since it was last not heard */
+    uint64_t status_ns; /* when its last status message arrived */
+    uint64_t behind_ns; /* since when those messages say that it has more to send; 0: they do not */
     uint64_t direct_heartbeat;
     uint64_t direct_ns;
     uint64_t loading_ns;    /* when a part of a snapshot last arrived directly; 0: never */

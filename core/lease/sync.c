@@ -409,6 +409,16 @@ static void receive_votes(struct rf_leases *leases, struct rf_lease_table *peer,
     }
 }
 
+static void note_backlog(struct rf_lease_table *peer, bool is_caught_up, uint64_t now_ns)
+{
+    if (is_caught_up) {
+        peer->behind_ns = 0;
+    } else if (peer->behind_ns == 0 || now_ns - peer->status_ns >= RF_LEASES_BACKLOG_NS) {
+        peer->behind_ns = now_ns;
+    }
+    peer->status_ns = now_ns;
+}
+
 static int receive_status(struct rf_leases *leases, int stream, const RfPeer__Status *status,
                           struct rf_error *err)
 {
@@ -438,6 +448,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
         memcpy(leases->secret.bytes, status->secret.data, status->secret.len);
     }
     leases->allows_leases |= status->allows_leases != 0;
+    note_backlog(peer, status->is_caught_up, leases->time.now_ns);
     rf_lease_update(leases);
     if (status->is_caught_up && peer->is_connected && leases->has_majority) {
         peer->is_caught_up = true;

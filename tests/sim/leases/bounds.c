@@ -240,6 +240,10 @@ static struct overview overview_of(struct oracle *oracle, const struct world *wo
             overview.are_linked &=
                 !(is_awake && b < SLOTS_MAX && world_is_awake(world, b) && world->is_dropped[a][b]);
         }
+        if (a < SLOTS_MAX && world->is_narrow[a]) {
+            overview.has_cuts = true;
+            overview.are_linked = false;
+        }
         if (is_awake) {
             overview.first_awake = overview.awake_count++ == 0 ? a : overview.first_awake;
             is_any_current |= world->registries[a].state == RF_CLUSTER_CURRENT;

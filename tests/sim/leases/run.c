@@ -127,6 +127,9 @@ static bool transfer(struct run *run, int from, int to)
     struct message *message;
     while (world_is_awake(world, to) && !world->is_dropped[from][to] &&
            (message = RF_LIST_FIRST(&end->inbox, struct message, link)) != NULL) {
+        if (world->is_narrow[to] && message->size > NARROW_SIZE_MAX) {
+            break;
+        }
         rf_list_remove(&end->inbox, &message->link);
         struct rf_error err = {0};
         const int code = rf_leases_receive(world->registries[to].leases, end->stream,
@@ -701,6 +704,7 @@ static void act(struct run *run, const char *verb, const char *who, const char *
     const bool is_cut = strstr("cut drop", verb) != NULL;
     if (strcmp(verb, "heal") == 0) {
         memset(world->is_dropped, 0, sizeof(world->is_dropped));
+        memset(world->is_narrow, 0, sizeof(world->is_narrow));
     }
     if (is_cut || strcmp(verb, "heal") == 0) {
         world->last_fault_ms = world->now_ms;
@@ -711,7 +715,9 @@ static void act(struct run *run, const char *verb, const char *who, const char *
             world->is_dropped[host][host_of(*other)] = true;
             world->is_dropped[host_of(*other)][host] |= verb[0] == 'c';
         }
-        if (!is_cut && host < SLOTS_MAX) {
+        if (strcmp(verb, "narrow") == 0) {
+            world->is_narrow[host] = true;
+        } else if (!is_cut && host < SLOTS_MAX) {
             act_on_registry(run, host, verb, argument);
         } else if (!is_cut) {
             act_on_member(run, *name, verb, argument);

@@ -177,6 +177,15 @@ static struct history histories[] = {
             "5 cut bc 12; 15 heal; 20 cut 0 12; 80 state 0 stale; 80 lists 0 abcdef", .kinds = {DEAF}),
     HISTORY("a standby that stays makes a registry alone", 3, 1,
             "20 new a; 25 kill 12; 25 die a; 45 state 0 alone; 45 port 0 80"),
+    HISTORY("a registry that starts behind a narrow path is stale", 3, 1,
+            "5 fill 0 100; 20 cut a 12; 20 narrow 2; 20 wipe 2; 24 state 2 stale; 40 state 2 stale; "
+            "60 state 2 stale; 60 state 01 current; 60 heal; 61 state 2 current; 61 others 2 100"),
+    HISTORY("a current registry whose path becomes narrow turns stale", 3, 0,
+            "20 narrow 2; 25 state 2 current; 30 fill 0 100; 35 state 2 stale; 60 state 2 stale; "
+            "60 heal; 61 state 2 current; 61 others 2 100"),
+    HISTORY("two registries behind narrow paths do not vouch for each other", 5, 0,
+            "5 fill 0 100; 20 narrow 34; 20 wipe 34; 24 state 34 stale; 60 state 34 stale; "
+            "60 state 012 current; 60 heal; 61 state 34 current"),
     HISTORY("a table is relayed", 3, 1,
             "20 cut 0 2; 20 cut a 12; 60 state 012 current; 60 lists 2 A; 60 status a 200"),
     HISTORY("a copy that has missed the end of leases gets a snapshot", 3, 0,

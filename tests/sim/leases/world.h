@@ -9,6 +9,7 @@
  * its newest. WHO may name several.
  *
  *     cut X Y, drop X Y   X and Y cannot talk; or only what X sends is lost.  heal: all can talk.
+ *     narrow R            until heal, a stream to the registry stalls at its first large message
  *     kill R, leave R     a registry crashes, or shuts down cleanly.  pause R SECONDS
  *     start R, wipe R, replace R    it starts with its snapshot; without; without, under a new name
  *     resize R N          an operator sets the size
@@ -33,6 +34,7 @@ enum {
     GOSSIPER = SLOTS_MAX + MEMBERS_MAX, /* its host; the others are slots, then members */
     HOSTS_COUNT = GOSSIPER + 1,
     PROCESSES_MAX = 64,
+    NARROW_SIZE_MAX = 1200, /* bytes of a message that passes a narrow path */
     STEP_MS = 50,
     TTL_MS = 9000,
     NEVER_MS = -1000000,
@@ -115,6 +117,7 @@ struct world {
     bool is_dropped[HOSTS_COUNT][HOSTS_COUNT]; /* from, to */
     int cut_ms[SLOTS_MAX][HOSTS_COUNT];        /* when the two last could not talk */
     int linked_ms[SLOTS_MAX][HOSTS_COUNT];     /* when they last could */
+    bool is_narrow[SLOTS_MAX];
     bool is_hung[MEMBERS_MAX];
     struct registry registries[SLOTS_MAX];
     struct process processes[PROCESSES_MAX];
