@@ -43,6 +43,9 @@ static void log_clients(const struct rf_advertise *advertise, const struct rf_lo
 static void choose(struct rf_advertise_host *host, const struct rf_address *peer)
 {
     const uint16_t port = host->address.port;
+    if (host->follows_peer && rf_address_unmapped(peer).ip_size == 16) {
+        host->ipv4_only = false;
+    }
     host->source = rf_own_address(peer, host->ipv4_only, &host->address);
     host->address.port = port;
 }
@@ -83,6 +86,7 @@ static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
      * nor the link-local one that an IPv6 pod may have for egress. */
     clients = (struct rf_advertise_host){.is_auto = true,
                                          .ipv4_only = strchr(host_port.host, ':') == NULL,
+                                         .follows_peer = host_port.host[0] == '\0',
                                          .address = {.port = host_port.port}};
     choose(&clients, &advertise->peer);
     if (rf_address_is_local(&clients.address) && clients.ipv4_only) {

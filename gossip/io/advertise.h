@@ -23,8 +23,9 @@
 
 /* An address whose host part is detected automatically. */
 struct rf_advertise_host {
-    bool is_auto;   /* false: the host was explicit, and the other fields are unused */
-    bool ipv4_only; /* do not choose an IPv6 address */
+    bool is_auto;      /* false: the host was explicit, and the other fields are unused */
+    bool ipv4_only;    /* do not choose an IPv6 address */
+    bool follows_peer; /* an IPv6 peer overrides `ipv4_only` */
     enum rf_own_source source;
     bool is_lost;              /* only loopback is up; the address is kept */
     struct rf_address address; /* the detected host with the configured port */
