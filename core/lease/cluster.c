@@ -424,8 +424,12 @@ void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
         leases->alone_ns = rf_earlier(leases->alone_ns + elapsed_ns, WAIT_MAX_NS);
         leases->visitors.renewing_ns =
             rf_earlier(leases->visitors.renewing_ns + elapsed_ns, WAIT_MAX_NS);
-        if (leases->has_majority && has_data_of_majority(leases)) {
-            leases->majority_ns = rf_earlier(leases->majority_ns + elapsed_ns, WAIT_MAX_NS);
+        if (leases->has_majority) {
+            /* Time alone does not make this registry current before it has the data. */
+            const bool may_be_current =
+                leases->majority_ns >= WAIT_MIN_NS || has_data_of_majority(leases);
+            leases->majority_ns = rf_earlier(leases->majority_ns + elapsed_ns,
+                                             may_be_current ? WAIT_MAX_NS : WAIT_MIN_NS - 1);
         }
     }
     rf_lease_timers_run(leases);

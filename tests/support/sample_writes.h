@@ -27,7 +27,7 @@ static inline void sample_execute(struct rf_pending_write *pending)
     }
     pending->lease_result = (struct rf_lease_result){
         request->lease.member.instance == 0 ? 7 : request->lease.member.instance,
-        request->lease.member.ttl_s, kind != 'u', true};
+        request->lease.member.ttl_s, kind != 'u', .is_changed = true};
 }
 
 /* Executes all staged writes. `wake` is called for each that is done. */
