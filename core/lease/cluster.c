@@ -216,6 +216,21 @@ static bool is_stalled(const struct rf_leases *leases, const struct rf_lease_tab
            leases->time.now_ns - peer->status_ns < RF_LEASES_BACKLOG_NS;
 }
 
+/* Whether a peer's data is late. This registry then knows that it lacks members, and is not alone.
+ */
+static bool awaits_data(const struct rf_leases *leases)
+{
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *peer = leases->tables[i];
+        const bool is_late = peer->streams_count > 0 && peer->behind_ns != 0 &&
+                             leases->time.now_ns - peer->behind_ns >= RF_LEASES_SILENCE_NS / 2;
+        if (is_late || is_stalled(leases, peer)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Whether a majority is heard even without the peers that have yet to deliver their data. */
 static bool has_data_of_majority(const struct rf_leases *leases)
 {
@@ -240,12 +255,8 @@ static void update_majority(struct rf_leases *leases)
      * members have been able to reach it for 3 s. */
     const bool has_joined = leases->gossip.has_exchanged || (size == 1 && leases->was_alone);
     uint32_t count = leases->heard_count;
-    bool misses_data = false;
     for (size_t i = 0; i < leases->tables_count; i++) {
-        if (is_stalled(leases, leases->tables[i])) {
-            count -= leases->tables[i]->is_heard;
-            misses_data = true;
-        }
+        count -= leases->tables[i]->is_heard && is_stalled(leases, leases->tables[i]);
     }
     const bool has_majority = 2 * count > size && has_joined && !is_isolated;
     if (!has_majority && leases->has_majority) {
@@ -264,7 +275,7 @@ static void update_majority(struct rf_leases *leases)
     }
     leases->has_majority = has_majority;
     leases->had_majority |= has_majority;
-    if (!hears_members(leases) || (misses_data && leases->majority_ns < WAIT_MIN_NS)) {
+    if (!hears_members(leases) || (leases->majority_ns < WAIT_MIN_NS && awaits_data(leases))) {
         leases->alone_ns = 0;
     }
     rf_lease_update_visitors(leases);
