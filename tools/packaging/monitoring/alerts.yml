@@ -180,6 +180,21 @@ groups:
           summary: '{{ $labels.instance }} cannot write to its -data-dir.'
           runbook: docs/operations/runbook.md#regfastdatadirfailing
 
+      - alert: RegfastFilesKept
+        expr: regfast_data_dir_kept_files > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has started without a part of its saved state.'
+          runbook: docs/operations/runbook.md#regfastfileskept
+
+      - alert: RegfastPublicationOverdue
+        expr: regfast_overdue_groups > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} cannot publish the changes of {{ $value }} groups.'
+          runbook: docs/operations/runbook.md#regfastpublicationoverdue
+
       - alert: RegfastClockSkew
         expr: abs(regfast_time_seconds - timestamp(regfast_time_seconds)) > 5
         for: 5m

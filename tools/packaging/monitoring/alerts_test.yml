@@ -309,6 +309,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="RegfastDataDirFailing",instance="a"}', value: 1}
 
+  - name: a kept file, and overdue groups
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_data_dir_kept_files{job="regfast",instance="a"}', values: 0 0 1}
+      - {series: 'regfast_overdue_groups{job="regfast",instance="a"}', values: 0 2 2}
+      - {series: 'regfast_overdue_groups{job="regfast",instance="b"}', values: 0 1 0}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="RegfastFilesKept",instance="a"}', value: 1}
+          - {labels: '{alertname="RegfastPublicationOverdue",instance="a"}', value: 1}
+
   - name: a source is away
     interval: 1m
     input_series:
