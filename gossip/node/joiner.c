@@ -440,11 +440,14 @@ static bool has_remote(const struct rf_address *addresses, int count)
 /* Returns false also if the name is not resolved by `end_ns`. */
 static bool is_remote_seed(const struct rf_seed *seed, uint64_t end_ns)
 {
+    struct rf_address found[RF_LOOKUP_ADDRESSES_MAX];
+    if (rf_host_is_ip(seed->host_port.host)) { /* this does not block */
+        return has_remote(found, rf_host_port_resolve(&seed->host_port, found, 1, NULL));
+    }
     struct rf_lookup *lookup;
     if (rf_lookup_start(&seed->host_port, -1, &lookup, NULL) < 0) {
         return false;
     }
-    struct rf_address found[RF_LOOKUP_ADDRESSES_MAX];
     int count;
     while ((count = rf_lookup_take(lookup, found, NULL)) == -EINPROGRESS &&
            rf_clock_ns() < end_ns) {

@@ -277,6 +277,7 @@ static void save(struct rf_log_file *file)
 static void *run(void *context)
 {
     struct rf_log_file *file = context;
+    (void)pthread_setname_np(pthread_self(), "rf-store"); /* cosmetic */
     for (;;) {
         eventfd_t count;
         (void)eventfd_read(file->wake_fd, &count); /* it need not be readable */
@@ -358,7 +359,6 @@ int rf_log_file_open(const struct rf_log_file_config *config, struct rf_log_file
         free_file(file);
         return rf_error_set(err, code, "%s: %s", config->name, strerror(-code));
     }
-    (void)pthread_setname_np(file->thread, "rf-store"); /* cosmetic */
     *ret_file = file;
     return 0;
 }

@@ -20,3 +20,8 @@ def doctor(registry, *options, **run_options):
     for finding in report["findings"]:
         run("sh", "-n", "-c", finding["command"])
     return report["findings"]
+
+
+def problems(registry):
+    """{check: problem} of the findings of one round."""
+    return {finding["check"]: finding["problem"] for finding in doctor(registry) or []}

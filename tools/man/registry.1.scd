@@ -57,7 +57,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 
 *-registries*, *-s* HOST:PORT,...
 	Join the cluster through these registries, by gossip or client address. A host without a port means the default ports.
-	The list may include this registry. May be repeated. Default: start a new cluster.
+	The list may include this registry. May be repeated. Default: REGFAST\_REGISTRIES, or else start a new cluster.
 
 *-data-dir* DIR
 	Directory for the admin socket, and for the members and the cluster size, which are used after a restart. Each registry
@@ -162,14 +162,16 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	\-advertise are always accepted. Requests with TLS or a token are not checked.
 
 *-workers* N
-	Number of worker threads. 0 means one per available CPU. Default: 0.
+	Number of worker threads. 0 means one per available CPU, but no more than the CPU quota of the cgroup, rounded up.
+	Default: 0.
 
 *-io* ENGINE
 	I/O engine: uring, epoll or auto, which uses io\_uring where it is available and permitted. Default: auto.
 
 *-busy-poll* DURATION
 	How long a worker polls for the next request before it sleeps: a duration such as 50us, 0 for never, or adaptive to poll
-	only under load. Polling lowers latency but occupies a CPU. SIGHUP reloads it. Default: adaptive.
+	only under load. Polling lowers latency but occupies a CPU. SIGHUP reloads it. Default: adaptive, or 0 under a CPU
+	quota.
 
 ## etcd
 

@@ -330,11 +330,13 @@ def test_a_failing_disk_confirms_no_drain_and_the_files_recover(cluster, registr
     ]
 
 
-def test_a_stuck_disk_delays_neither_drains_nor_the_stop(cluster):
+def test_a_stuck_disk_fails_an_unsaved_drain_and_does_not_delay_the_stop(cluster):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data", wrapper=cluster.stuck_disk())
-    assert put(registry, "a") == put(registry, "b") == drain(registry, "a")[0] == 200
+    assert put(registry, "a") == put(registry, "b") == 200
+    assert drain(registry, "a")[0] == (200 if cluster.lease_store else 503)
     assert registry.states("web")["a"] == "draining"
     registry.stop()
+    assert "save_abandoned file=drains.log" in registry.log()
 
 
 def test_two_hosts_with_one_id_do_not_harm_each_other(registry):

@@ -183,7 +183,7 @@ def test_the_history_and_its_file_are_bounded(cluster, registry):
     with file.open("ab") as damaged:  # as after a power failure
         damaged.write(b"\x40\0\0\0half a message")
     registry = registry.again()
-    registry.wait_for("load_failed file=history.log")
+    assert "load_failed" not in registry.log()
     changes = registry.get("/v1/groups/web/history?limit=1000")["changes"]
     assert [change["after"]["weight"] for change in changes] == list(range(1200, 200, -1))
     assert [row[1] for row in rows(registry, "quiet") if row[1] != "-"] == ["a"]

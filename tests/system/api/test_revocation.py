@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import protocols
 import pytest
+from harness.doctor import problems
 from harness import until
 from protocols import EVENTS, V1, Client, proto
 
@@ -377,6 +378,14 @@ def test_a_quota_of_members_holds_across_groups_and_registries(cluster):
     a = a.again("-registries", b.gossip)
     a.await_state("x", "5", "alive")
     assert refused(put(a, "app", "x", "6"), "quota of 2 members")
+
+
+def test_a_refusal_by_a_quota_is_reported(cluster):
+    registry = start(cluster, app="register:* members=1")
+    assert [put(registry, "app", "web", name).status for name in "abc"] == [200, 429, 429]
+    registry.wait_for("quota_exceeded group='web' id='b'")
+    assert registry.metric('members_limited_total{action="over_quota"}') == 2
+    assert "the token 'app' has reached its quota" in problems(registry)["quota"]
 
 
 def test_a_quota_of_points_counts_weights_standbys_and_placements(cluster):

@@ -9,6 +9,9 @@ set_target_properties(without_ipv6 PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT
 add_executable(stuck_disk stuck_disk.c)
 set_target_properties(stuck_disk PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 
+add_library(host_faults MODULE host_faults.c)
+set_target_properties(host_faults PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+
 add_executable(lying_registry lying_registry.c)
 set_target_properties(lying_registry PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(lying_registry PRIVATE rf_core)

@@ -242,3 +242,38 @@ def test_a_lease_without_discovery_does_not_join_the_cluster_at_an_advertised_ad
     member.wait_for("lost the lease")
     assert not other.members("web")
     member.kill()
+
+
+@pytest.mark.parametrize("egress", ["169.254.172", "192.168.9"])
+def test_an_ipv6_cluster_does_not_use_an_address_for_egress(cluster, hosts, egress):
+    plug(hosts, "fd00::1", "fd00::2")
+    for host in hosts:
+        commands = (
+            "link add name egress up type veth peer name node",
+            "link set node up",
+            f"addr add {egress}.2/24 dev egress",
+            f"route add default via {egress}.1",
+        )
+        host.run("ip", "-batch", "-", input="\n".join(commands))
+    a, b = (start(cluster, host, name, "-registries", "[fd00::1],[fd00::2]") for host, name in zip(hosts, "ab"))
+    register(cluster, hosts[1], "web-1", "[fd00::1]")
+    until(lambda: see_each_other(a, b, "[fd00::1]", "[fd00::2]") and sees(a, "web-1", "[fd00::2]:80"))
+
+
+def test_a_registry_on_loopback_refuses_seeds_on_other_hosts(cluster, hosts):
+    plug(hosts, A, B)
+    names = cluster.dir / "hosts"
+    names.write_text("")
+    hosts[0].run("mount", "--bind", names, "/etc/hosts")
+    production = start(cluster, hosts[1], "production")
+    trial = cluster.registry_command("-bind", "127.0.0.1:7370")
+    log = hosts[0].run(*trial, env={"REGFAST_REGISTRIES": f"{A},{B}", "REGFAST_LABEL": "hidden"}, code=1).stderr
+    assert f"REGFAST_REGISTRIES: seed {B}: it is on another host" in log
+    assert "configured option=label variable=REGFAST_LABEL" in log and "hidden" not in log
+
+    late = start(
+        cluster, hosts[0], "trial", "-bind", "127.0.0.1", "-registries", "late.test:7370", "-log-level", "debug"
+    )
+    names.write_text(f"{B} late.test\n")
+    late.wait_for("it is on another host")
+    assert production.alive() == {"production"}

@@ -88,12 +88,12 @@ def test_a_damaged_snapshot_gives_a_warning(without_seed, start_a, data):
     until(lambda: snapshot.stat().st_size < 10000)
     a.kill()
 
-    snapshot.unlink()
-    snapshot.mkdir()  # can be neither read nor replaced
+    obstacle = data / "members.snapshot.new"
+    obstacle.unlink(missing_ok=True)
+    obstacle.mkdir()  # the snapshot cannot be replaced
     a = start_a()
-    assert "snapshot_unreadable" in a.log()
     a.wait_for("snapshot_failed")
-    snapshot.rmdir()
+    obstacle.rmdir()
     a.wait_for("snapshot_resumed")
 
 

@@ -152,3 +152,23 @@ def test_a_new_member_is_shown_as_joining_and_then_as_registered(registry):
     assert json.loads(registry.regfast("members", "web", "-json").stdout)["members"][0]["state"] == "draining"
     publish(registry, "0")
     assert state_and_reason() == ("alive", "registered")
+
+
+def test_the_everyday_commands_show_a_stuck_move(registry):
+    commands = [], ["groups"], ["history", "web"], ["explain", "web", "key"]
+    publish(registry, "0.5")
+    for command in commands:
+        assert "handover" not in registry.regfast(*command).stderr
+    publish(registry, "0.5", problem=STUCK)
+    for command in commands:
+        assert registry.regfast(*command).stderr.count(STUCK) == 1
+    groups = json.loads(registry.regfast("groups", "-json").stdout)["groups"]
+    assert [group.get("handover_problem") for group in groups] == [None, STUCK]
+    assert "has only begun" in registry.regfast("drain", "web", "holder").stderr
+
+
+def test_only_scripts_get_the_internal_labels(cluster, registry):
+    publish(registry, "0", version="2")
+    assert "exclusive-version=2" in registry.regfast("members", "web").stdout
+    text = Terminal(cluster, cluster.build.regfast, "-s", registry.addr, "members", "web").finish()
+    assert "holder" in text and "exclusive" not in text and "META" not in text

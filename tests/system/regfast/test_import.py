@@ -104,6 +104,12 @@ class TestLists(Case):
                 assert self.differences(self.RULES[setting], servers, keys, owners) == 0, f"{path.stem} {name}"
         assert (len(sizes), sum(sizes)) == (16, 4804)
 
+    def test_import_finds_a_ketama_ring_that_hashes_the_default_port(self):
+        servers = [f"10.0.0.{number}:11211" for number in range(1, 4)]
+        log = self.sample("ketama", ",".join(f"{server}@{server}:11211" for server in servers))
+        assert self.check_commands(",".join(servers), self.write("log", log))[1] == "ketama"
+        self.measure(",".join(f"{server}@{server}" for server in servers), log, code=1)
+
     def test_json_names_the_rule_and_the_server(self):
         run = self.regfast("match", "-json", "-placement", "ketama:md5", "-servers", "a=0, b,", "key")
         assert json.loads(run.stdout) == {"placement": "ketama", "matches": [{"key": "key", "server": "b"}]}

@@ -226,9 +226,67 @@ static void a_queue_without_memory_is_not_made(void **state)
     failing_alloc_in = 0;
 }
 
+/* Whether the group has `count` members. If it does not, the catalog must admit that. */
+static bool shows(const struct rf_catalog *catalog, const char *name, size_t count)
+{
+    const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
+    if (group == NULL) {
+        assert_true(rf_freshness_may_lack(&catalog->freshness, rf_slice_text(name)));
+        return false;
+    }
+    const bool is_shown = group->members_count == count;
+    assert_int_equal(rf_catalog_state(catalog, group),
+                     is_shown ? RF_CLUSTER_CURRENT : RF_CLUSTER_STALE);
+    return is_shown;
+}
+
+static void a_postponed_group_is_neither_current_nor_denied(void **state)
+{
+    (void)state;
+    bool was_old_overdue = false;
+    bool was_new_overdue = false;
+    bool has_failed = true;
+    for (size_t count = 1; has_failed; count++) {
+        failing_alloc_in = 0;
+        struct rf_member_table *table = NULL;
+        uint64_t versions_count = 0;
+        assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+        put_again(table, "old", 1, 10, "h:1");
+        rf_catalog_free(commit_again(table, &versions_count));
+        put_again(table, "old", 2, 10, "h:1");
+        put_again(table, "new", 1, 10, "h:1");
+        struct rf_catalog *catalog = NULL;
+        failing_alloc_in = count;
+        check_code(rf_member_table_commit(table, &catalog, NULL));
+        has_failed = failing_alloc_in == 0;
+        failing_alloc_in = 0;
+        rf_catalog_free(catalog);
+
+        assert_true(rf_member_table_postpone_failed(table));
+        put_again(table, "other", 1, 10, "h:1");
+        catalog = commit_again(table, &versions_count);
+        assert_true(shows(catalog, "other", 1));
+        was_old_overdue |= !shows(catalog, "old", 2);
+        was_new_overdue |= !shows(catalog, "new", 1);
+        assert_int_equal(catalog->overdue_count,
+                         !shows(catalog, "old", 2) + !shows(catalog, "new", 1));
+        rf_catalog_free(catalog);
+
+        rf_member_table_retry_failed(table);
+        put_again(table, "other", 2, 10, "h:1");
+        catalog = commit_again(table, &versions_count);
+        assert_true(shows(catalog, "old", 2) && shows(catalog, "new", 1));
+        assert_int_equal(catalog->overdue_count, 0);
+        rf_catalog_free(catalog);
+        rf_member_table_free(table);
+    }
+    assert_true(was_old_overdue && was_new_overdue);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_postponed_group_is_neither_current_nor_denied),
         cmocka_unit_test(any_allocation_may_fail_and_the_change_is_only_later),
         cmocka_unit_test(a_group_without_memory_does_not_keep_others_from_changing),
         cmocka_unit_test(a_reader_without_memory_is_not_registered),

@@ -16,6 +16,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/thread.h"
+#include "core/os/file.h"
 
 enum { LINE_SIZE = 256, ID_SIZE_MAX = 20000 };
 
@@ -96,6 +97,41 @@ static void a_message_that_is_too_large_is_reported_and_the_others_are_saved(voi
     assert_int_equal(rmdir(path), 0);
 }
 
+static bool is_kept(int dir_fd, const uint8_t *bytes, size_t size)
+{
+    assert_int_equal(close(rf_file_replace(dir_fd, "test.log", rf_slice(bytes, size))), 0);
+    struct subject subject = {.id_size = 1};
+    open_and_close(dir_fd, &subject);
+    return unlinkat(dir_fd, "test.log.kept.1", 0) == 0;
+}
+
+static void a_flipped_bit_is_damage_and_a_torn_end_is_not(void **state)
+{
+    (void)state;
+    enum { HEADER_SIZE = 5, SIZE = HEADER_SIZE + 3 * 11 };
+    char path[] = "/dev/shm/regfast-test-XXXXXX";
+    assert_non_null(mkdtemp(path));
+    const int dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    open_and_close(dir_fd, &(struct subject){.id_size = 1});
+    uint8_t bytes[2 * SIZE] = {0};
+    const int fd = openat(dir_fd, "test.log", O_RDONLY | O_CLOEXEC);
+    assert_int_equal(read(fd, bytes, sizeof(bytes)), SIZE);
+    assert_int_equal(close(fd), 0);
+    for (size_t i = 0; i < SIZE; i++) {
+        bytes[i] ^= 0x20;
+        assert_true(is_kept(dir_fd, bytes, SIZE));
+        bytes[i] ^= 0x20;
+    }
+    for (size_t size = SIZE; size >= HEADER_SIZE; size--) {
+        bytes[size] = 0;
+        assert_false(is_kept(dir_fd, bytes, size));
+        assert_false(is_kept(dir_fd, bytes, sizeof(bytes)));
+    }
+    assert_int_equal(unlinkat(dir_fd, "test.log", 0), 0);
+    assert_int_equal(close(dir_fd), 0);
+    assert_int_equal(rmdir(path), 0);
+}
+
 static void post_attempt(void *context, uint64_t *version, struct rf_log_output *out)
 {
     encode(context, version, out);
@@ -140,6 +176,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_that_is_too_large_is_reported_and_the_others_are_saved),
+        cmocka_unit_test(a_flipped_bit_is_damage_and_a_torn_end_is_not),
         cmocka_unit_test(a_small_file_that_has_failed_is_retried_soon),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

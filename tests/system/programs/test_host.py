@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: MIT
+"""The registry fits its host: the CPU quota, the accounting of iowait, and the installed OpenSSL."""
+
+import os
+import platform
+import re
+import time
+from pathlib import Path
+
+import pytest
+from harness import need, run
+
+CPUS = len(os.sched_getaffinity(0))
+V1 = {"cpu/cpu.cfs_period_us": 100000}
+# The line of /proc/self/cgroup, the files below /sys/fs/cgroup, and the quota that follows from them.
+QUOTAS = {
+    "none": ("0::/a", {"a/cpu.max": "max 100000"}, None),
+    "rounded": ("0::/", {"cpu.max": "110000 100000"}, 2),
+    "parent": ("0::/a/b", {"a/cpu.max": "50000 100000", "a/b/cpu.max": "400000 100000"}, 1),
+    "v1": ("3:cpu,cpuacct:/docker/a", V1 | {"cpu/cpu.cfs_quota_us": 100000}, 1),
+    "v1-none": ("3:cpu:/", V1 | {"cpu/cpu.cfs_quota_us": -1}, None),
+}
+
+
+@pytest.mark.parametrize("line, files, quota", QUOTAS.values(), ids=QUOTAS)
+def test_the_defaults_follow_the_cpu_quota(cluster, line, files, quota):
+    """The files are mounted, because a host has only one version of the controller, and changing it needs root."""
+    root = cluster.dir / "cgroup"
+    for name, text in (files | {"self": line}).items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(f"{text}\n")
+    host = cluster.host()
+    host.run("mount", "--bind", root, "/sys/fs/cgroup")
+    wrapper = "sh", "-c", f'mount --bind {root}/self /proc/$$/cgroup && exec "$@"', "sh"
+    assert cluster.registry(host=host, wrapper=wrapper).started["workers"] == str(min(CPUS, quota or CPUS))
+    config = host.run(*wrapper, cluster.build.registry, "-print-config").stdout
+    assert f"busy-poll = {0 if quota else 'adaptive'} " in config
+    if quota:
+        explicit = cluster.registry("-workers", 3, "-busy-poll", "adaptive", host=host, wrapper=wrapper)
+        assert explicit.started["workers"] == "3" and "busy_poll=adaptive" in explicit.log()
+
+
+@pytest.mark.extended
+@pytest.mark.unsanitized
+def test_idle_workers_do_not_count_as_iowait(cluster):
+    if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) < (6, 15):
+        pytest.skip("the kernel always counts them")
+
+    def count_blocked():
+        counts = []
+        for _ in range(20):
+            time.sleep(0.05)
+            counts.append(int(re.search(r"procs_blocked (\d+)", Path("/proc/stat").read_text())[1]))
+        return min(counts)
+
+    before = count_blocked()
+    cluster.registry("-io", "uring", "-workers", 64)
+    assert count_blocked() - before < 32
+
+
+@pytest.mark.full
+@pytest.mark.unsanitized
+class TestOpenssl35:
+    @pytest.fixture
+    def prefix(self, tmp_path):
+        need("micromamba")
+        run("micromamba", "create", "-qy", "-p", tmp_path / "new", "-c", "conda-forge", "openssl=3.5", timeout=900)
+        return tmp_path / "new"
+
+    def test_the_hybrid_key_exchange_is_preferred(self, cluster, prefix):
+        env = {"LD_LIBRARY_PATH": prefix / "lib"}
+        registry = cluster.registry(*cluster.secure().options, env=env)
+        for offered, agreed in ("DEFAULT", "X25519MLKEM768"), ("X25519", "X25519,"), ("P-256", "prime256v1"):
+            client = prefix / "bin/openssl", "s_client", "-brief", "-connect", registry.addr, "-groups", offered
+            assert agreed in run(*client, code=None).stderr
+        registry.regfast("members", "registry-group", env=env)
+
+    def test_the_fips_provider_is_enough(self, cluster, prefix, tmp_path):
+        module = unpack_fips_provider(tmp_path)
+        config = tmp_path / "fips.cnf"
+        run(prefix / "bin/openssl", "fipsinstall", "-module", module, "-section_name", "fips", "-out", config)
+        config.write_text(
+            "openssl_conf = main\n[main]\nproviders = list\n[list]\nbase = base\nfips = fips\n[base]\nactivate = 1\n"
+            + config.read_text()
+        )
+        env = {"LD_LIBRARY_PATH": prefix / "lib", "OPENSSL_CONF": config, "OPENSSL_MODULES": module.parent}
+        assert "x25519" not in run(prefix / "bin/openssl", "list", "-tls-groups", env=env).stdout.split(":")
+        registry = cluster.registry(*cluster.secure().options, env=env)
+        registry.regfast("members", "registry-group", env=env)
+        registry.regfast("history", "registry-group", env=env)
+
+
+def unpack_fips_provider(directory):
+    """Returns the module of Debian 13, from the host's mirror. Nothing is installed."""
+    need("apt-get")
+    mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").stdout.split()[0]
+    (directory / "partial").mkdir()
+    (directory / "trixie.list").write_text(f"deb {mirror} trixie main\n")
+    settings = {
+        "Etc::SourceList": os.devnull,
+        "Etc::SourceParts": directory,
+        "State::Lists": directory,
+        "Cache": directory,
+    }
+    apt = "apt-get", *(f"-oDir::{name}={value}" for name, value in settings.items())
+    run(*apt, "update", "--no-list-cleanup", timeout=900)
+    run(*apt, "download", "openssl-provider-fips", cwd=directory, timeout=900)
+    run("dpkg-deb", "-x", next(directory.glob("*.deb")), directory / "provider")
+    return next((directory / "provider").rglob("fips.so"))
