@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "gossip/base/data_dir.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,8 +11,6 @@
 #include <unistd.h>
 
 #include "core/base/text.h"
-
-#define KEPT_INFIX ".kept."
 
 enum { PID_TEXT_SIZE = 24 };
 
@@ -88,73 +84,4 @@ void rf_data_dir_close(struct rf_data_dir *dir)
         close(dir->fd);
     }
     *dir = (struct rf_data_dir){.fd = -1, .lock_fd = -1};
-}
-
-/* ---- files that cannot be used ---- */
-
-int rf_data_dir_fail_read(const char *name, int code, struct rf_error *err)
-{
-    return rf_error_set(err, code,
-                        "cannot read %s in -data-dir: %s; repair its owner, its mode or the host, "
-                        "or move the file away to start without it",
-                        name, rf_strerror(code));
-}
-
-/* Returns true if an earlier start has already kept this very file as `ret_kept`. */
-static bool choose_kept_name(int dir_fd, const char *name, char ret_kept[NAME_MAX + 1])
-{
-    struct stat original = {0};
-    (void)fstatat(dir_fd, name, &original, 0); /* after a failure it equals no file */
-    for (int number = 1; number <= RF_KEPT_FILES_MAX; number++) {
-        (void)snprintf(ret_kept, NAME_MAX + 1, "%s" KEPT_INFIX "%d", name, number);
-        struct stat kept;
-        if (fstatat(dir_fd, ret_kept, &kept, 0) < 0) {
-            return false;
-        }
-        if (kept.st_ino == original.st_ino) {
-            return true;
-        }
-    }
-    return false;
-}
-
-int rf_data_dir_keep(int dir_fd, const char *name, const struct rf_log *log, struct rf_error *err)
-{
-    char kept[NAME_MAX + 1];
-    if (!choose_kept_name(dir_fd, name, kept)) {
-        (void)unlinkat(dir_fd, kept, 0); /* it need not exist */
-        /* A link leaves the usable part in place, in case this start fails. Not every file system
-         * has links. */
-        if (linkat(dir_fd, name, dir_fd, kept, 0) < 0 && renameat(dir_fd, name, dir_fd, kept) < 0) {
-            const int code = -errno;
-            return rf_error_set(err, code,
-                                "%s in -data-dir cannot be used in full, and cannot be kept as %s: "
-                                "%s; repair the directory, or move the file away",
-                                name, kept, rf_strerror(code));
-        }
-    }
-    rf_log(log, RF_LOG_WARN,
-           "file_kept file=%s as=%s text=\"it was not used in full; check what is missing, and "
-           "then delete the kept file\"",
-           name, kept);
-    return 0;
-}
-
-int rf_data_dir_count_kept(int dir_fd)
-{
-    const int fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return -errno;
-    }
-    DIR *directory = fdopendir(fd);
-    if (directory == NULL) {
-        close(fd);
-        return -ENOMEM;
-    }
-    int count = 0;
-    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
-        count += strstr(entry->d_name, KEPT_INFIX) != NULL;
-    }
-    (void)closedir(directory);
-    return count;
 }

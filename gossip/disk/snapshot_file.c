@@ -13,6 +13,7 @@
 #include "core/base/clock.h"
 #include "core/base/container.h"
 #include "core/os/file.h"
+#include "core/os/saved_file.h"
 #include "gossip/disk/thread.h"
 
 #define FILE_NAME "members.snapshot"
@@ -259,11 +260,11 @@ static int load(const struct rf_snapshot_file *file, struct rf_snapshot *snapsho
         close(fd);
     }
     if (code < 0) {
-        return rf_data_dir_fail_read(FILE_NAME, code, err);
+        return rf_saved_file_fail_read(FILE_NAME, code, err);
     }
     log_loaded(file, snapshot, size);
     if (snapshot->is_damaged || snapshot->is_newer) {
-        return rf_data_dir_keep(file->dir_fd, FILE_NAME, file->log, err);
+        return rf_saved_file_keep(file->dir_fd, FILE_NAME, file->log, err);
     }
     return 0;
 }

@@ -40,7 +40,7 @@ struct rf_snapshot_file; /* private */
 
 /*
  * Reads the file, if it exists, and starts the writer thread. A damaged file is kept
- * (rf_data_dir_keep), and the node starts with what could be read.
+ * (rf_saved_file_keep), and the node starts with what could be read.
  * Ownership: `dir` is borrowed for the call; `log` and `counters` until close. Only the writer
  *            thread updates the counters of snapshot writes, compactions, errors and size. The
  *            caller releases *ret_snapshot with fini and *ret_file with close.

@@ -16,7 +16,7 @@
 #include "core/encoding/bytes.h"
 #include "core/encoding/crc32.h"
 #include "core/os/file.h"
-#include "gossip/base/data_dir.h"
+#include "core/os/saved_file.h"
 
 static const char header[] = {'R', 'F', 'L', 'G', 1};
 
@@ -158,11 +158,12 @@ static int load(const struct rf_log_file_config *config, struct rf_error *err)
                "with what could be read\"",
                config->name);
     } else if (code < 0) {
-        return rf_data_dir_fail_read(config->name, code, err);
+        return rf_saved_file_fail_read(config->name, code, err);
     }
     const bool is_used = config->on_loaded == NULL || config->on_loaded(config->context);
-    return code == 0 && is_used ? 0
-                                : rf_data_dir_keep(config->dir_fd, config->name, &config->log, err);
+    return code == 0 && is_used
+               ? 0
+               : rf_saved_file_keep(config->dir_fd, config->name, &config->log, err);
 }
 
 /* ---- writing ---- */

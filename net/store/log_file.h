@@ -51,8 +51,9 @@ struct rf_log_file;
 
 /*
  * Loads the file up to its first damaged message, and starts the thread. A file that is damaged, of
- * a newer version or not used in full is kept (rf_data_dir_keep). A torn last message is no damage.
- * Errors: -ENOMEM, -EMFILE, -EAGAIN; those of reading or keeping the file, which stays as it is.
+ * a newer version or not used in full is kept (rf_saved_file_keep). A torn last message is no
+ * damage. Errors: -ENOMEM, -EMFILE, -EAGAIN; those of reading or keeping the file, which stays as
+ * it is.
  */
 RF_NODISCARD int rf_log_file_open(const struct rf_log_file_config *config,
                                   struct rf_log_file **ret_file, struct rf_error *err);

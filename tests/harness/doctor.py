@@ -8,7 +8,7 @@ from .process import run
 FAST = ("-profile", "local", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
 
 
-def doctor(registry, *options, **run_options):
+def all_findings(registry, *options, **run_options):
     """The findings of one round. The exit status and the order must fit them."""
     result = registry.regfast("doctor", "-json", "-wait", "0", *options, code=None, **run_options)
     if result.returncode == 4:
@@ -22,6 +22,12 @@ def doctor(registry, *options, **run_options):
     return report["findings"]
 
 
+def doctor(registry, *options, **run_options):
+    """As all_findings, without the notice of the warm-up, which lasts for up to a minute after each outage."""
+    findings = all_findings(registry, *options, **run_options)
+    return findings and [finding for finding in findings if finding["check"] != "warm_up"]
+
+
 def problems(registry):
     """{check: problem} of the findings of one round."""
-    return {finding["check"]: finding["problem"] for finding in doctor(registry) or []}
+    return {finding["check"]: finding["problem"] for finding in all_findings(registry) or []}

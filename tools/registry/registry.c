@@ -9,6 +9,7 @@
 
 #include "client/c/calls/find_gossip.h"
 #include "core/base/clock.h"
+#include "core/os/saved_file.h"
 #include "core/value/member.h"
 #include "net/lease/host_prober.h"
 #include "net/peer/frame.h"
@@ -343,7 +344,7 @@ static void wait_for_members(const struct rf_registry *registry)
 void rf_registry_count_kept_files(struct rf_registry *registry)
 {
     const int count =
-        registry->data_dir.fd >= 0 ? rf_data_dir_count_kept(registry->data_dir.fd) : 0;
+        registry->data_dir.fd >= 0 ? rf_saved_file_count_kept(registry->data_dir.fd) : 0;
     if (count >= 0) {
         rf_counter_set(&registry->process_metrics.counters.kept_files, (uint64_t)count);
     }

@@ -77,7 +77,7 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config);
 void rf_registry_follow_address(struct rf_registry *registry,
                                 const struct rf_gossip_status *status);
 
-/* Updates the metric of the files that rf_data_dir_keep has kept. It blocks on the disk. */
+/* Updates the metric of the files that rf_saved_file_keep has kept. It blocks on the disk. */
 void rf_registry_count_kept_files(struct rf_registry *registry);
 
 /* Frees the components in reverse dependency order, also after a failed start. */

@@ -135,10 +135,7 @@ def test_only_an_operator_sees_the_keys_of_pins(cluster):
         in registry.regfast("pin", "web", "s3cret", "a", code=5, env=secure.variables("reader")).stderr
     )
     result = registry.regfast("pin", "web", "s3cret", "a", env=secure.variables("operator"))
-    assert (
-        result.stdout == "pinned 's3cret' to 'a' in group 'web'\n"
-        and "upgrade the group's libraries first" in result.stderr
-    )
+    assert result.stdout == "pinned 's3cret' to 'a' in group 'web'\n" and result.stderr == ""
     assert registry.regfast("pin", env=secure.variables("operator")).stdout.startswith("web\ts3cret\ta\tactive\t")
     assert re.match(r"web\thash:[0-9a-f]{16}\ta\t", registry.regfast("pin", env=secure.variables("reader")).stdout)
     registry.wait_for(r"pin_set token=operator .* id='a' position=[0-9a-f]{16}")

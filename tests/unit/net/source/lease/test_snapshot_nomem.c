@@ -233,6 +233,8 @@ static void a_cut_or_damaged_file_gives_the_last_batch_before_that_place(void **
             const struct members members = restored(&saved_ms);
             assert_memory_equal(&members, &expected, sizeof(members));
             assert_uint_in_range(saved_ms, count > 0, count > 0 ? closed_ms : 0);
+            const bool is_kept = unlinkat(dir_fd, FILE_NAME ".kept.1", 0) == 0;
+            assert_int_equal(is_kept, !is_cut || count == 0);
         }
     }
 }
