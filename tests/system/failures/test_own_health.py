@@ -75,7 +75,7 @@ def test_a_registry_that_can_allocate_nothing_is_stale_but_live(cluster, registr
 
 @pytest.mark.realtime
 def test_a_hung_reconciler_makes_the_registry_stale_until_it_resumes(cluster):
-    first, _, last = cluster.registries(3, "-workers", 1)
+    first, _, last = cluster.registries(3, "-allow-leases", "-workers", 1)
     for name in "ab":
         first.service("web", name, "10.0.0.1:80")
     until(lambda: is_current(last) and set(owners(last)) == {"a", "b"})
