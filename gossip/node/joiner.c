@@ -165,6 +165,16 @@ void rf_joiner_member(struct rf_joiner *joiner, const struct rf_serf_member_view
     }
 }
 
+static bool has_remote(const struct rf_address *addresses, int count)
+{
+    for (int i = 0; i < count; i++) {
+        if (rf_address_is_remote(&addresses[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A lookup has ended with `count` addresses, or an error. `is_name`: it resolved the seed's name,
  * and did not query it. */
 static void count_found(struct rf_joiner *joiner, struct rf_seed *seed,
@@ -172,6 +182,9 @@ static void count_found(struct rf_joiner *joiner, struct rf_seed *seed,
 {
     if (joiner->own_name == NULL) {
         return;
+    }
+    if (joiner->stays_on_host && has_remote(found, count)) {
+        return; /* an address that is counted is also joined, to identify its node */
     }
     if (is_name) {
         rf_seed_nodes_resolved(&seed->nodes, found, count > 0 ? (size_t)count : 0);
@@ -425,16 +438,6 @@ static const struct rf_address *prefer_ipv4(const struct rf_address *addresses, 
         }
     }
     return &addresses[0];
-}
-
-static bool has_remote(const struct rf_address *addresses, int count)
-{
-    for (int i = 0; i < count; i++) {
-        if (rf_address_is_remote(&addresses[i])) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* Returns false also if the name is not resolved by `end_ns`. */

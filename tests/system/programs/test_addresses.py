@@ -275,5 +275,5 @@ def test_a_registry_on_loopback_refuses_seeds_on_other_hosts(cluster, hosts):
         cluster, hosts[0], "trial", "-bind", "127.0.0.1", "-registries", "late.test:7370", "-log-level", "debug"
     )
     names.write_text(f"{B} late.test\n")
-    late.wait_for("it is on another host")
+    until(lambda: late.log().count("it is on another host") >= 2, "it has refused the seed twice")
     assert production.alive() == {"production"}
