@@ -184,7 +184,7 @@ static void count_found(struct rf_joiner *joiner, struct rf_seed *seed,
         return;
     }
     if (joiner->stays_on_host && has_remote(found, count)) {
-        return; /* an address that is counted is also joined, to identify its node */
+        return; /* a counted address is dialed as a silent seed, and joined if it answers */
     }
     if (is_name) {
         rf_seed_nodes_resolved(&seed->nodes, found, count > 0 ? (size_t)count : 0);

@@ -98,6 +98,7 @@ struct rf_reconciler_thread {
     uint64_t commit_at_ns;       /* earliest retry of a failed commit; 0: the last one succeeded */
     uint64_t retry_groups_at_ns; /* earliest retry of the groups for which memory ran out */
     _Atomic(uint64_t) published_ns; /* see struct rf_reconciler_progress */
+    _Atomic(uint64_t) ready_ns;     /* the same */
     atomic_bool is_stalled;         /* all catalogs point to it */
     bool is_retired;                /* a replaced catalog is not freed yet */
     struct rf_ring_progress rings;  /* the result of the last update_rings */
@@ -363,6 +364,10 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
     log_overdue_groups(thread, &diff);
     add_history(thread, &diff);
     catalog->is_stalled = &thread->is_stalled;
+    if (atomic_load(&thread->ready_ns) == 0 &&
+        rf_catalog_source_state(catalog, NULL) < RF_CLUSTER_STALE) {
+        atomic_store(&thread->ready_ns, rf_clock_ns());
+    }
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
     thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
@@ -659,7 +664,8 @@ struct rf_reconciler_progress
 rf_reconciler_thread_progress(const struct rf_reconciler_thread *thread)
 {
     return (struct rf_reconciler_progress){.round_ns = atomic_load(&thread->loop.progress_ns),
-                                           .published_ns = atomic_load(&thread->published_ns)};
+                                           .published_ns = atomic_load(&thread->published_ns),
+                                           .ready_ns = atomic_load(&thread->ready_ns)};
 }
 
 void rf_reconciler_thread_set_stalled(struct rf_reconciler_thread *thread, bool is_stalled)

@@ -60,10 +60,13 @@ struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler
 struct rf_counters_view
 rf_reconciler_thread_file_counters(const struct rf_reconciler_thread *thread);
 
-/* Both are times of rf_clock_ns. They advance at least once a second, also in an idle registry. */
+/* The times are those of rf_clock_ns. They advance at least once a second, also in an idle
+ * registry. */
 struct rf_reconciler_progress {
     uint64_t round_ns;     /* the start of the latest round */
     uint64_t published_ns; /* the start of the latest round that has published all changes, or 0 */
+    uint64_t
+        ready_ns; /* when the registry first became current or alone; 0: it is still starting */
 };
 
 /* Threads: any. */

@@ -3,12 +3,13 @@
 
 #include "core/base/clock.h"
 
+#include <sys/param.h>
+
 enum {
     CHECK_INTERVAL_S = 1,
-    PAUSE_S = 3, /* a longer gap between two checks means that the whole process was paused */
-    STALLED_S =
-        5, /* an idle reconciler has a round each second, and a large one takes about as long */
-    HUNG_S = 30,             /* as WatchdogSec in the packaged unit */
+    PAUSE_S = 3,   /* a longer gap between two checks means that the whole process was paused */
+    STALLED_S = 5, /* even an idle reconciler has a round each second */
+    HUNG_S = 30,   /* as WatchdogSec in the packaged unit */
     LIVENESS_INTERVAL_S = 5, /* each check of liveness wakes all workers */
 };
 
@@ -23,8 +24,12 @@ static bool is_late(const struct rf_health_monitor *monitor, uint64_t progress_n
 
 static void check_publication(struct rf_health_monitor *monitor)
 {
-    const uint64_t published_ns = rf_reconciler_thread_progress(monitor->reconciler).published_ns;
-    const bool is_stalled = is_late(monitor, published_ns, STALLED_S, monitor->is_stalled);
+    const struct rf_reconciler_progress progress =
+        rf_reconciler_thread_progress(monitor->reconciler);
+    /* A starting registry may need many seconds to load its members, and is not ready anyway. */
+    const unsigned limit_s = progress.ready_ns == 0 ? HUNG_S : STALLED_S;
+    const bool is_stalled = is_late(monitor, MAX(progress.published_ns, progress.ready_ns), limit_s,
+                                    monitor->is_stalled);
     if (is_stalled == monitor->is_stalled) {
         return;
     }
@@ -33,9 +38,9 @@ static void check_publication(struct rf_health_monitor *monitor)
     rf_server_notify(monitor->server);
     if (is_stalled) {
         rf_log(monitor->log, RF_LOG_ERROR,
-               "publication_stalled text=\"changes have not been published for %d s, so this "
+               "publication_stalled text=\"changes have not been published for %u s, so this "
                "registry is stale and not ready; check its memory and CPU, or restart it\"",
-               STALLED_S);
+               limit_s);
     } else {
         rf_log(monitor->log, RF_LOG_INFO, "publication_resumed");
     }
