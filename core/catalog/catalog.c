@@ -472,15 +472,27 @@ void rf_catalog_free(struct rf_catalog *catalog)
     free(catalog);
 }
 
+bool rf_group_is_deferred(const struct rf_group *group)
+{
+    const struct rf_ring_use *use = group != NULL ? rf_group_block_of(group)->use : NULL;
+    return use != NULL && use->is_deferred;
+}
+
 bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct rf_ring_wait *wait,
                       uint64_t now_ns)
 {
     const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
-    if (group != NULL && wait->version == 0) {
-        *wait = (struct rf_ring_wait){group->version, now_ns + RF_SHOW_WAIT_MS * RF_MS};
+    if (group == NULL) {
+        return true;
     }
-    return group == NULL || rf_group_oldest_for_lookups(group)->version >= wait->version ||
-           now_ns >= wait->end_ns;
+    if (wait->version == 0) {
+        wait->version = rf_group_is_deferred(group) ? group->version + 1 : group->version;
+        wait->end_ns = UINT64_MAX;
+    }
+    if (group->version >= wait->version) {
+        wait->end_ns = rf_earlier(wait->end_ns, now_ns + RF_SHOW_WAIT_MS * RF_MS);
+    }
+    return rf_group_oldest_for_lookups(group)->version >= wait->version || now_ns >= wait->end_ns;
 }
 
 /* ---- invariants ---- */

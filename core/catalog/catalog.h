@@ -316,6 +316,10 @@ static inline const struct rf_member *rf_group_slot(const struct rf_group *group
     return group->slots[slot / RF_GROUP_PAGE_SLOTS][slot % RF_GROUP_PAGE_SLOTS];
 }
 
+/* Identifies a page of RF_GROUP_PAGE_SLOTS slots of the group's ring. Pages with the same serial
+ * have the same slots in use, with the same weights and metadata. Never 0. */
+uint64_t rf_group_page_serial(const struct rf_group *group, size_t number);
+
 /* The member that owns `hash`, or NULL if the group has no ring. */
 static inline const struct rf_member *rf_group_owner(const struct rf_group *group, uint64_t hash)
 {
@@ -393,15 +397,20 @@ void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_
  */
 const struct rf_group *rf_group_oldest_for_lookups(const struct rf_group *group);
 
+/* Whether the group has changes that wait for a later round: see rf_member_table_begin_round. It is
+ * false for NULL. */
+bool rf_group_is_deferred(const struct rf_group *group);
+
 enum { RF_SHOW_WAIT_MS = 500 }; /* only a very large ring takes longer to build */
 
 struct rf_ring_wait {
-    uint64_t version; /* of the group, in the first catalog that had the change */
-    uint64_t end_ns;
+    uint64_t version; /* the group has the change from this version on */
+    uint64_t end_ns;  /* UINT64_MAX while the change is deferred */
 };
 
-/* Returns whether lookups show a change of the group `name`, or RF_SHOW_WAIT_MS have passed. The
- * catalog must have the change. Zero `wait` before the first call for each change. */
+/* Returns whether lookups show a change of the group `name`, or lists have shown it for
+ * RF_SHOW_WAIT_MS. The catalog must be the newest, and its commit must have applied or deferred the
+ * change. Zero `wait` before the first call for each change. */
 bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct rf_ring_wait *wait,
                       uint64_t now_ns);
 

@@ -390,10 +390,15 @@ static bool publish_groups(struct rf_member_table *table)
 static int commit_groups(struct rf_member_table *table, struct rf_error *err)
 {
     int code = 0;
+    table->has_deferred = false;
     struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_DIRTY, NULL);
     while (next != NULL) {
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, RF_GROUPS_DIRTY, group);
+        if (rf_ring_cache_defer(table, group)) {
+            continue;
+        }
+        table->is_dirty = true; /* a group that was deferred needs a new version too */
         const int ret = commit_group(table, group, err);
         code = ret != 0 ? ret : code;
     }

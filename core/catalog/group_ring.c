@@ -32,6 +32,7 @@ struct page {
     alignas(64) const struct rf_member *members[RF_GROUP_PAGE_SLOTS];
     size_t refs;
     size_t count;
+    uint64_t serial; /* see rf_group_page_serial */
 };
 
 static struct page *page_at(const struct rf_group_ring *ring, size_t number)
@@ -100,6 +101,7 @@ struct update {
     size_t edits_capacity;
     uint16_t *removed_slots;
     size_t removed_count;
+    struct rf_group_patch *patch; /* NULL unless a table is patched */
 };
 
 static bool add_edit(struct update *update, struct edit edit)
@@ -250,11 +252,14 @@ static int change_ring(const struct update *update, const struct rf_ring_member 
             ? rf_ring_derive(old != NULL ? old->ring : NULL, &change, &shared->ring, NULL)
         : old == NULL
             ? rf_ring_build(update->group->spec.placement, added, added_count, &shared->ring, NULL)
-            : rf_ring_patch(old->ring, update->removed_slots, update->removed_count, added,
-                            added_count, ret_slots, &shared->ring, NULL);
+            : rf_ring_patch_begin(old->ring, &change, &shared->ring, NULL);
     if (code < 0) {
         free(shared);
         return code;
+    }
+    if (update->patch != NULL) {
+        update->patch->change = change;
+        update->patch->change.added = NULL; /* it is freed before the patch runs */
     }
     *ret_shared = shared;
     return 0;
@@ -300,12 +305,18 @@ static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
     if (old != NULL) {
         struct rf_wire_owner_short *owners = (void *)(page + 1);
         const size_t kept_count = old->count < count ? old->count : count;
+        page->serial = old->serial;
         memcpy(page->members, old->members, sizeof(page->members));
         memcpy(owners, ring->owners[number], kept_count * sizeof(owners[0]));
         release_page(old);
     }
     set_page(ring, number, page);
     return page;
+}
+
+static bool has_same_weight_and_meta(const struct rf_member *a, const struct rf_member *b)
+{
+    return a != NULL && b != NULL && a->weight == b->weight && rf_text_is_equal(a->meta, b->meta);
 }
 
 /* `member` is NULL for a free slot. Returns false if out of memory. */
@@ -320,6 +331,10 @@ static bool write_slot(struct rf_group_ring *ring, size_t slot, const struct rf_
     }
     const size_t at = slot % RF_GROUP_PAGE_SLOTS;
     struct rf_wire_owner_short *owners = (void *)(page + 1);
+    if (!has_same_weight_and_meta(page->members[at], member)) {
+        static _Atomic(uint64_t) last_serial;
+        page->serial = atomic_fetch_add(&last_serial, 1) + 1;
+    }
     page->members[at] = member;
     if (member != NULL && page->count > 0) {
         rf_wire_owner_short_init(&owners[at], member->id, member->addr);
@@ -382,12 +397,12 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
 
 enum method { BUILD_TABLE, PATCH_TABLE, NO_TABLE };
 
-/* `from` may be NULL, except for a patch. */
+/* `from` may be NULL, except for PATCH_TABLE. Only that method has a `patch`. */
 static int derive(const struct rf_group *from, const struct rf_group *group, enum method method,
-                  struct rf_group_ring **ret_ring)
+                  struct rf_group_patch *patch, struct rf_group_ring **ret_ring)
 {
     RF_ASSERT(group->in_ring_count > 0);
-    struct update update = {.group = group, .with_table = method != NO_TABLE};
+    struct update update = {.group = group, .with_table = method != NO_TABLE, .patch = patch};
     if (from != NULL) {
         const struct rf_group_ring *old = rf_group_block_of(from)->ring;
         update.old = method == BUILD_TABLE ? NULL : old;
@@ -404,31 +419,65 @@ static int derive(const struct rf_group *from, const struct rf_group *group, enu
     }
     rf_tree_release(update.in_ring, NULL);
     free(update.edits);
-    free(update.removed_slots);
+    if (patch != NULL) {
+        patch->slots = update.removed_slots;
+    } else {
+        free(update.removed_slots);
+    }
     return code;
 }
 
 int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
                         struct rf_group_ring **ret_ring)
 {
-    return derive(from, group, BUILD_TABLE, ret_ring);
+    return derive(from, group, BUILD_TABLE, NULL, ret_ring);
 }
 
-int rf_group_ring_patch(const struct rf_group *from, const struct rf_group *group,
-                        struct rf_group_ring **ret_ring)
+struct rf_group_patch rf_group_patch_begin(const struct rf_group *from,
+                                           const struct rf_group *group)
 {
-    return from->spec.placement == group->spec.placement
-               ? derive(from, group, PATCH_TABLE, ret_ring)
-               : -EAGAIN;
+    if (from->spec.placement != group->spec.placement) {
+        return (struct rf_group_patch){.code = -EAGAIN};
+    }
+    struct rf_group_patch patch = {.old = from->ring};
+    patch.code = derive(from, group, PATCH_TABLE, &patch, &patch.ring);
+    if (patch.code == 0 && patch.ring->ring != patch.old) {
+        patch.code = -EINPROGRESS;
+        patch.work = rf_ring_patch_work(patch.old, &patch.change, patch.ring->ring);
+    }
+    return patch;
+}
+
+void rf_group_patch_run(struct rf_group_patch *patch)
+{
+    if (patch->code == -EINPROGRESS) {
+        patch->code = rf_ring_patch_finish(patch->old, &patch->change, patch->ring->ring, NULL);
+    }
+}
+
+int rf_group_patch_end(struct rf_group_patch *patch, struct rf_group_ring **ret_ring)
+{
+    free(patch->slots);
+    if (patch->code < 0) {
+        rf_group_ring_release(patch->ring);
+        return patch->code;
+    }
+    *ret_ring = patch->ring;
+    return 0;
 }
 
 int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *group,
                          struct rf_group_ring **ret_ring)
 {
-    return derive(from, group, NO_TABLE, ret_ring);
+    return derive(from, group, NO_TABLE, NULL, ret_ring);
 }
 
 /* ---- for readers ---- */
+
+uint64_t rf_group_page_serial(const struct rf_group *group, size_t number)
+{
+    return page_at(rf_group_block_of(group)->ring, number)->serial;
+}
 
 bool rf_group_find_slot(const struct rf_group *group, const char *id, uint16_t *ret_slot)
 {

@@ -203,10 +203,25 @@ void rf_member_table_cache_rings(struct rf_member_table *table,
  */
 void rf_member_table_build_table(struct rf_member_table *table, const char *name);
 
+/*
+ * Where rings are cached: limits the work on tables until the next call. The unit of work is one
+ * point of a build. 0 means no limit, as before the first call. The commits of a round begin no
+ * build or patch after `work_max`, and rf_member_table_update_rings renews that budget once.
+ *
+ * Beyond the budget, a commit *defers* each group whose lookups need its table: lists and lookups
+ * both keep the old version, and later rounds take such groups in the order of their changes. A v2
+ * group is never deferred, but is scanned until its table has caught up.
+ */
+void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max);
+
+/* Whether the last commit has deferred a group. If so, begin a round and commit again at once. */
+bool rf_member_table_has_deferred(const struct rf_member_table *table);
+
 struct rf_ring_progress {
     bool is_changed;  /* commit the result */
     bool is_answered; /* a request found its ring in place: notify the readers */
     bool is_waiting; /* for old catalogs to be freed, or for room: call again within milliseconds */
+    bool has_more;   /* it has used up its budget: call again at once */
 };
 
 /*
@@ -228,13 +243,15 @@ bool rf_member_table_is_lagging(const struct rf_member_table *table);
  *   rf_ring_job_run(job);                     on any thread; the table may change meanwhile
  *   code = rf_ring_job_end(table, job, now_ns, err);
  *
- * Jobs wait in one queue, and take turns. rf_group_without in v2 is urgent: one such job can run
- * beside one other, so that lookups never wait for a table or shares. rf_ring_job_take returns NULL
- * if no job can start.
+ * Jobs also make the large patches of v2 tables. They wait in one queue, and take turns. Up to
+ * RF_RING_JOBS_MAX of different kinds run together, so that lookups do not wait for a v2 table or
+ * shares. rf_ring_job_take returns NULL if no job can start.
  * rf_ring_job_end frees `job`; commit its result.
  * Errors: -ENOMEM; the job is due again.
  */
 struct rf_ring_job;
+
+enum { RF_RING_JOBS_MAX = 4 };
 
 struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns);
 void rf_ring_job_run(struct rf_ring_job *job);

@@ -52,10 +52,14 @@ struct rf_ring_task {
 
 /* One job of each priority runs at a time. */
 enum rf_ring_priority {
-    RF_RING_URGENT, /* rf_group_without in v2: lookups wait for it, and it builds no table */
-    RF_RING_NORMAL,
+    RF_RING_URGENT,   /* rf_group_without in v2: lookups wait for it, and it builds no table */
+    RF_RING_NORMAL,   /* a ring of another placement: lookups wait for it */
+    RF_RING_PATCH,    /* a large patch of a v2 table: lookups scan meanwhile */
+    RF_RING_OPTIONAL, /* a new v2 table, or shares: these can take seconds */
     RF_RING_PRIORITIES_COUNT,
 };
+
+static_assert((int)RF_RING_PRIORITIES_COUNT == RF_RING_JOBS_MAX, "each priority has one job");
 
 /* How many members or groups have each waiting time (rf_freshness_wait_s). */
 struct rf_wait_counts {
@@ -80,7 +84,7 @@ struct rf_member_table_group {
     struct rf_ring_use *use; /* NULL if rings are not cached */
     bool wants_ring;   /* it was requested, and has not been evicted since; in v2, its shares */
     bool wants_table;  /* v2 only */
-    bool needs_build;  /* only a job can give it a ring, or a better one */
+    bool needs_build;  /* only a job can give it a ring, or a better one, or patch its v2 table */
     size_t rings_size; /* bytes, in `current` */
     struct rf_ring_task build_task, without_task;
     uint64_t evicted_ns; /* when it lost a table that lookups need; 0 once they have asked again */
@@ -111,6 +115,8 @@ struct rf_member_table {
     bool job_awaits_room;                               /* new small rings must not take it */
     size_t lagging_count; /* groups whose lookups use a `previous` version */
     uint64_t sweep_at_ns;
+    uint64_t work, work_max; /* see rf_member_table_begin_round */
+    bool has_deferred;
 };
 
 /* ---- member_table.c ---- */
@@ -157,6 +163,9 @@ void rf_ring_cache_fail(struct rf_member_table *table, struct rf_member_table_gr
                         const struct rf_group_block *block);
 
 /* ---- tables/ring_cache.c ---- */
+
+/* Decides whether the changes of a dirty group wait for a later round, and records that. */
+bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_group *group);
 
 /*
  * Gives the group's next block, a changed copy of the current one, the ring that it should have.

@@ -49,6 +49,7 @@ struct rf_ring_use {
     uint64_t built_ns;
     const struct rf_group *building;     /* the version whose ring a job is building, or NULL */
     struct rf_member_table_group *group; /* NULL: it was removed */
+    bool is_deferred;                    /* the group has changes that wait for a later round */
 };
 
 void rf_ring_use_release(struct rf_ring_use *use);
@@ -145,16 +146,34 @@ void rf_group_ring_release(struct rf_group_ring *ring);
 RF_NODISCARD int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
                                      struct rf_group_ring **ret_ring);
 
-/*
- * Derives the ring of `group`, which has members in it, from another version that has a table.
- * Errors: -EAGAIN as for rf_ring_patch; -ENOMEM.
- * Cost: that of the differences; O(members in the ring) if rf_placement_counts_by_group.
- */
-RF_NODISCARD int rf_group_ring_patch(const struct rf_group *from, const struct rf_group *group,
-                                     struct rf_group_ring **ret_ring);
+/* A patch in progress. */
+struct rf_group_patch {
+    uint64_t work; /* as rf_ring_patch_work */
+
+    /* private */
+    struct rf_group_ring *ring;
+    const struct rf_ring *old;
+    struct rf_ring_change change;
+    uint16_t *slots; /* owns the two arrays of slots in `change` */
+    int code;        /* -EINPROGRESS until it has run or failed */
+};
 
 /*
- * The same for a v2 group, from NULL or any version with a v2 ring. The result has no table.
+ * These three derive the ring of `group`, which has members in it, from another version that has a
+ * table. Both versions must stay allocated until the end, and `from` must have no other patch.
+ * Always call rf_group_patch_end, which reports the errors of all three.
+ *
+ * Threads: any may call rf_group_patch_run, which does nearly all the work.
+ * Errors: -EAGAIN as for rf_ring_patch; -ENOMEM; -EINPROGRESS the patch was not run.
+ * Cost: that of the differences; O(members in the ring) if rf_placement_counts_by_group.
+ */
+struct rf_group_patch rf_group_patch_begin(const struct rf_group *from,
+                                           const struct rf_group *group);
+void rf_group_patch_run(struct rf_group_patch *patch);
+RF_NODISCARD int rf_group_patch_end(struct rf_group_patch *patch, struct rf_group_ring **ret_ring);
+
+/*
+ * Derives the ring of a v2 group from NULL or any version with a v2 ring. The result has no table.
  * Errors: -ENOMEM.
  */
 RF_NODISCARD int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *group,

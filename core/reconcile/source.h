@@ -127,7 +127,8 @@ struct rf_source {
 
     /* Optional. Called each time that the reconciler has processed the pending events. `catalog` is
      * the published catalog, and is valid until the next call. `is_complete` says that it has all
-     * events that `next` has returned, which is not so after a failed allocation. Returns the time
+     * events that `next` has returned, which is not so after a failed allocation. It does not cover
+     * deferred groups: see rf_catalog_shows. Returns the time
      * (rf_clock_ns) by which the source wants to be called again, or UINT64_MAX for no deadline. */
     uint64_t (*published)(struct rf_source *source, const struct rf_catalog *catalog,
                           bool is_complete);

@@ -90,6 +90,23 @@ struct rf_ring_change {
 };
 
 /*
+ * rf_ring_patch in two steps, with its errors. The first is short, and sets change->added_slots.
+ * Its result must not be used for lookups until the second has succeeded; the caller frees it in
+ * any case. The second step does not read change->added.
+ * Threads: any may take the second step, while `ring` stays allocated and is not patched again.
+ */
+RF_NODISCARD int rf_ring_patch_begin(const struct rf_ring *ring,
+                                     const struct rf_ring_change *change, struct rf_ring **ret_next,
+                                     struct rf_error *err);
+RF_NODISCARD int rf_ring_patch_finish(const struct rf_ring *ring,
+                                      const struct rf_ring_change *change, struct rf_ring *next,
+                                      struct rf_error *err);
+
+/* The cost of rf_ring_patch_finish, as the number of points of a build that takes as long. */
+uint64_t rf_ring_patch_work(const struct rf_ring *ring, const struct rf_ring_change *change,
+                            const struct rf_ring *next);
+
+/*
  * Like rf_ring_patch for any v2 ring, or for NULL as the empty one, but the result has neither a
  * table nor shares. The caller ensures that ids are unique.
  * Errors: -ERANGE too many members or layers, or replicas out of range; -ENOMEM.

@@ -21,9 +21,9 @@ enum {
     /* If more than 1/8 of the old or new points change, almost every line changes, and a rebuild
      * is faster. */
     CHANGED_SHARE_MAX = 8,
-    /* A registry patches on the thread that publishes all groups, but rebuilds a large ring on
-     * another one. So a patch is kept short, however large the ring is. */
+    /* This bounds the time of a patch and the size of its overlay, however large the ring is. */
     CHANGED_POINTS_MAX = 256 * 1024,
+    WORK_PER_POINT = 8, /* a point costs about this many times more in a patch than in a build */
     /* Prefetch distances in points: for a line, and for the members of its points. */
     LINES_AHEAD = 12,
     MEMBERS_AHEAD = 4,
@@ -176,47 +176,84 @@ bool rf_ring_can_patch(const struct rf_ring *ring)
 static void merge_overlay(const struct rf_ring *ring)
 {
     const struct rf_ring_overlay *overlay = ring->overlay;
-    RF_ASSERT(rf_ring_can_patch(ring));
     for (size_t i = 0; overlay != NULL && i < overlay->count; i++) {
         ring->lines[overlay->numbers[i]] = overlay->lines[i];
         ring->cold[overlay->numbers[i]] = overlay->cold[i];
     }
 }
 
-/* Gives the new version `ring` its lines. Errors: as for rf_ring_patch. */
-static int patch_lines(struct rf_ring *ring, const struct rf_ring *old,
-                       const struct rf_ring_change *change, struct rf_error *err)
+static size_t count_changed(const struct rf_ring *ring, const struct rf_ring_change *change,
+                            const struct rf_ring *next)
 {
-    struct patch patch = {
-        .old = old,
-        .ring = ring,
-        .removed.count = rf_ring_points_sum(old, change->removed_slots, change->removed_count),
-        .added.count = rf_ring_points_sum(ring, change->added_slots, change->added_count),
-    };
-    const size_t count = patch.removed.count + patch.added.count;
-    if (!rf_ring_can_patch(old) || count > old->points_count / CHANGED_SHARE_MAX ||
-        count > ring->points_count / CHANGED_SHARE_MAX || count > CHANGED_POINTS_MAX ||
-        (count > 0 && rf_ring_takes_nearest(ring->placement))) { /* other points would move */
+    return rf_ring_points_sum(ring, change->removed_slots, change->removed_count) +
+           rf_ring_points_sum(next, change->added_slots, change->added_count);
+}
+
+/* Gives `next` the block of `ring`, and an empty overlay for a change of `count` points.
+ * Errors: -EAGAIN, -ENOMEM. */
+static int share_lines(const struct rf_ring *ring, size_t count, struct rf_ring *next,
+                       struct rf_error *err)
+{
+    if (!rf_ring_can_patch(ring) || count > ring->points_count / CHANGED_SHARE_MAX ||
+        count > next->points_count / CHANGED_SHARE_MAX || count > CHANGED_POINTS_MAX ||
+        (count > 0 && rf_ring_takes_nearest(next->placement))) { /* other points would move */
         return -EAGAIN;
     }
-    merge_overlay(old);
     /* A point changes its own line, and at times the follower in the lines before. */
     const size_t capacity = count == 0 ? 0 : count + count / 2 + RF_RING_MEAN_POINTS;
-    patch.moved = malloc((count + 1) * sizeof(patch.moved[0]));
-    int code = patch.moved != NULL && rf_ring_share_block(ring, old, capacity)
-                   ? rf_ring_points_make(old, change->removed_slots, change->removed_count,
+    return rf_ring_share_block(next, ring, capacity) ? 0 : rf_ring_fail(next->points_count, err);
+}
+
+int rf_ring_patch_begin(const struct rf_ring *ring, const struct rf_ring_change *change,
+                        struct rf_ring **ret_next, struct rf_error *err)
+{
+    struct rf_ring *next = NULL;
+    int code = rf_ring_new(ring, change, &next, err);
+    if (code >= 0) {
+        code = share_lines(ring, count_changed(ring, change, next), next, err);
+    }
+    if (code < 0) {
+        rf_ring_free(next);
+        return code;
+    }
+    *ret_next = next;
+    return 0;
+}
+
+uint64_t rf_ring_patch_work(const struct rf_ring *ring, const struct rf_ring_change *change,
+                            const struct rf_ring *next)
+{
+    const size_t merged_count = ring->overlay != NULL ? ring->overlay->count : 0;
+    return merged_count + WORK_PER_POINT * count_changed(ring, change, next);
+}
+
+int rf_ring_patch_finish(const struct rf_ring *ring, const struct rf_ring_change *change,
+                         struct rf_ring *next, struct rf_error *err)
+{
+    struct patch patch = {
+        .old = ring,
+        .ring = next,
+        .removed.count = rf_ring_points_sum(ring, change->removed_slots, change->removed_count),
+        .added.count = rf_ring_points_sum(next, change->added_slots, change->added_count),
+    };
+    merge_overlay(ring);
+    patch.moved = malloc((patch.removed.count + patch.added.count + 1) * sizeof(patch.moved[0]));
+    int code = patch.moved != NULL
+                   ? rf_ring_points_make(ring, change->removed_slots, change->removed_count,
                                          &patch.removed.points, err)
-                   : rf_ring_fail(ring->points_count, err);
+                   : rf_ring_fail(next->points_count, err);
     if (code == 0) {
-        code = rf_ring_points_make(ring, change->added_slots, change->added_count,
+        code = rf_ring_points_make(next, change->added_slots, change->added_count,
                                    &patch.added.points, err);
     }
-    const size_t overflow_count = old->block->overflow_count;
+    const size_t overflow_count = ring->block->overflow_count;
     if (code == 0) {
         code = edit_lines(&patch, err);
     }
     if (code < 0) {
-        old->block->overflow_count = overflow_count;
+        ring->block->overflow_count = overflow_count;
+    } else if (next->overlay != NULL) {
+        RF_DEBUG_CHECK(rf_ring_check(next));
     }
     free(patch.removed.points);
     free(patch.added.points);
@@ -232,16 +269,14 @@ int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots, siz
     const struct rf_ring_change change = {removed_slots, removed_count, added, added_count,
                                           ret_slots};
     struct rf_ring *next = NULL;
-    int code = rf_ring_new(ring, &change, &next, err);
-    if (code >= 0) {
-        code = patch_lines(next, ring, &change, err);
+    int code = rf_ring_patch_begin(ring, &change, &next, err);
+    if (code < 0) {
+        return code;
     }
+    code = rf_ring_patch_finish(ring, &change, next, err);
     if (code < 0) {
         rf_ring_free(next);
         return code;
-    }
-    if (next->overlay != NULL) {
-        RF_DEBUG_CHECK(rf_ring_check(next));
     }
     *ret_ring = next;
     return 0;

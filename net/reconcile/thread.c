@@ -50,6 +50,7 @@ enum {
     /* Rings with more points than this are built on a helper thread. On this thread they would
      * delay all other groups by more than about 5 ms. */
     LARGE_POINTS = 256 * 1024,
+    ROUND_WORK = 8 * 1024, /* about 1 ms: see rf_member_table_begin_round */
 };
 
 struct input {
@@ -61,7 +62,7 @@ struct input {
     uint64_t omissions_at_ns;
 };
 
-enum { BUILDERS_COUNT = 2 }; /* see rf_ring_job_take */
+enum { BUILDERS_COUNT = RF_RING_JOBS_MAX };
 
 struct builder {
     struct rf_ring_job *job; /* NULL: idle */
@@ -233,7 +234,10 @@ static uint64_t report_catalog(struct rf_reconciler_thread *thread)
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&thread->publisher));
     /* An empty diff only extends the time span that the history covers. */
     add_history(thread, &(struct rf_catalog_diff){.before = catalog, .after = catalog});
-    uint64_t next_ns = thread->has_more_writes ? 0 : UINT64_MAX;
+    uint64_t next_ns = thread->has_more_writes || thread->rings.has_more ? 0 : UINT64_MAX;
+    if (rf_member_table_has_deferred(thread->reconciler.table)) {
+        next_ns = rf_earlier(next_ns, thread->commit_at_ns);
+    }
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
         const bool is_complete = !thread->is_commit_wanted && !thread->inputs[i].is_incomplete;
@@ -288,12 +292,13 @@ static void set_freshness(struct rf_reconciler_thread *thread, struct rf_freshne
  * members as current. The wait for rings ends after LARGE_WAIT_MS. */
 static void improve_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness)
 {
-    const bool is_building = rf_member_table_is_lagging(thread->reconciler.table);
+    const bool has_deferred = rf_member_table_has_deferred(thread->reconciler.table);
+    const bool is_building = has_deferred || rf_member_table_is_lagging(thread->reconciler.table);
     if (rf_freshness_is_equal(freshness, thread->freshness)) {
         thread->improve_at_ns = 0;
     } else if (is_building && thread->improve_at_ns == 0) {
         thread->improve_at_ns = rf_clock_ns() + LARGE_WAIT_MS * RF_MS;
-    } else if (!thread->is_commit_wanted &&
+    } else if (!thread->is_commit_wanted && !has_deferred &&
                (!is_building || rf_clock_ns() >= thread->improve_at_ns)) {
         set_freshness(thread, freshness);
     }
@@ -379,6 +384,15 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
         }
     }
     rf_catalog_diff_fini(&diff);
+}
+
+/* Constant changes could always leave some group deferred. So there is no limit on the work once an
+ * improvement of the cluster state has waited for too long. */
+static void begin_round(struct rf_reconciler_thread *thread)
+{
+    const bool must_catch_up = thread->improve_at_ns != 0 && rf_clock_ns() >= thread->improve_at_ns;
+    rf_member_table_begin_round(thread->reconciler.table, must_catch_up ? 0 : ROUND_WORK);
+    thread->is_commit_wanted |= rf_member_table_has_deferred(thread->reconciler.table);
 }
 
 /* Returns false if memory ran out, for some groups or for the whole catalog. */
@@ -551,6 +565,7 @@ static void *run(void *context)
          * its older version, which those catalogs hold. The ring cannot be patched again until that
          * version is freed, so the commit would have to rebuild it from scratch. */
         reclaim(thread);
+        begin_round(thread);
         publish_catalog(thread);
         improve_freshness(thread, freshness);
         publish_catalog(thread);

@@ -529,7 +529,11 @@ static bool process(struct rf_lease_writes *writes, struct rf_pending_write *wri
     struct rf_lease_view view;
     const bool has_changes = rf_lease_op_is_mark(write->request.op) ||
                              rf_leases_peek_change(writes->shared->leases, &view);
-    if (write->version == 0 || (!has_changes && settle(writes, write, false))) {
+    /* A write that changes nothing may repeat one that is still deferred. */
+    const bool is_shown =
+        !has_changes &&
+        !rf_group_is_deferred(find_group(writes, write->request.lease.member.group));
+    if (write->version == 0 || (is_shown && settle(writes, write, false))) {
         rf_list_append(&writes->done, &write->link);
         return has_changes;
     }
@@ -595,7 +599,7 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
             next_ns = rf_earlier(next_ns, is_shown ? end_ns : write->ring_wait.end_ns);
         }
     }
-    atomic_store(&writes->shared->has_waiting_writes, next_ns != UINT64_MAX);
+    atomic_store(&writes->shared->has_waiting_writes, writes->waiting.first != NULL);
     rf_lease_unlock(writes->shared);
     rf_lease_writes_flush(writes);
     return next_ns;

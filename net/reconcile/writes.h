@@ -53,8 +53,9 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes);
 void rf_lease_writes_flush(struct rf_lease_writes *writes);
 
 /* Completes each write whose waits are over. The published catalog must have the changes of all
- * executed writes. Returns the time (rf_clock_ns) by which this function must be called again, or
- * UINT64_MAX. It must also be called after a publication, and after a peer's acknowledgement. */
+ * executed writes, except in deferred groups. Returns the time (rf_clock_ns) by which this function
+ * must be called again, or UINT64_MAX. It must also be called after a publication, and after a
+ * peer's acknowledgement. */
 uint64_t rf_lease_writes_review(struct rf_lease_writes *writes);
 
 /* Replaces the access tokens, and ends the leases that the new tokens do not allow. The previous

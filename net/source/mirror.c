@@ -98,7 +98,6 @@ struct rf_mirror {
     struct rf_map entries;
     struct rf_list queues[QUEUES_COUNT];
     uint64_t sequence; /* the sequence number of the last put */
-    uint64_t published;
     uint64_t list_number;
     struct confirmation confirmed;
     struct rf_external_status status;
@@ -421,12 +420,20 @@ uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
     return token;
 }
 
-uint64_t rf_mirror_published(struct rf_mirror *mirror)
+/* Whether a put up to `sequence` is in the queue. */
+static bool is_waiting(const struct entry *entry, enum queue queue, uint64_t sequence)
+{
+    return entry != NULL && entry->sequences[queue] != 0 && entry->sequences[queue] <= sequence;
+}
+
+bool rf_mirror_shows(struct rf_mirror *mirror, const char *group, uint64_t sequence)
 {
     (void)pthread_mutex_lock(&mirror->lock);
-    const uint64_t published = mirror->published;
+    const struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
+    const bool is_shown =
+        !is_waiting(entry, UNREPORTED, sequence) && !is_waiting(entry, UNPUBLISHED, sequence);
     (void)pthread_mutex_unlock(&mirror->lock);
-    return published;
+    return is_shown;
 }
 
 int rf_mirror_published_fd(const struct rf_mirror *mirror)
@@ -575,21 +582,19 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     const uint64_t now_ns = rf_clock_ns();
     uint64_t next_ns = stale_at_ns(mirror) > now_ns ? stale_at_ns(mirror) : UINT64_MAX;
     (void)pthread_mutex_lock(&mirror->lock);
-    struct entry *entry = first_of(mirror, UNREPORTED);
-    uint64_t sequence = entry != NULL ? entry->sequences[UNREPORTED] - 1 : mirror->sequence;
+    bool has_shown = false;
+    struct entry *entry;
     for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != NULL;) {
         later = entry_of(entry->links[UNPUBLISHED].next, UNPUBLISHED);
         if (is_complete && rf_catalog_shows(catalog, entry->key.name, &entry->wait, now_ns)) {
             dequeue(mirror, UNPUBLISHED, entry);
+            has_shown = true;
         } else {
-            sequence = rf_earlier(sequence, entry->sequences[UNPUBLISHED] - 1);
             next_ns = is_complete ? rf_earlier(next_ns, entry->wait.end_ns) : next_ns;
         }
     }
-    const bool has_risen = sequence > mirror->published;
-    mirror->published = has_risen ? sequence : mirror->published;
     (void)pthread_mutex_unlock(&mirror->lock);
-    if (has_risen) {
+    if (has_shown) {
         wake(mirror->published_fd);
     }
     log_state(mirror, catalog->freshness.external[source->external]);

@@ -59,7 +59,7 @@ struct rf_source *rf_mirror_source(struct rf_mirror *mirror);
  * claimed. If a member's `since_ms` is 0, the reconciler sets the member's
  * `since_ms` and `reason`.
  *
- * Returns a positive sequence number, to compare with rf_mirror_published. Returns 0 if out of
+ * Returns a positive sequence number, to pass to rf_mirror_shows. Returns 0 if out of
  * memory, and leaves the group unchanged. Cost: O(log members) for each item of the report, here,
  * on the reconciler thread and for the file.
  */
@@ -120,12 +120,13 @@ void rf_mirror_visit(struct rf_mirror *mirror, void (*visit)(void *context, cons
  * group may be one of the forgotten ones. */
 uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group);
 
-/* Returns the sequence number (see rf_mirror_put) up to which all puts are visible to lookups. A
- * put counts as visible after 500 ms even if its group's ring is still being built. */
-uint64_t rf_mirror_published(struct rf_mirror *mirror);
+/* Returns whether the group's puts up to a sequence number (see rf_mirror_put) are visible to
+ * lookups. A put counts as visible after 500 ms even if its group's large ring is still being
+ * built. */
+bool rf_mirror_shows(struct rf_mirror *mirror, const char *group, uint64_t sequence);
 
-/* Returns a non-blocking eventfd that is signalled when the result of rf_mirror_published
- * increases. The caller must read the eventfd to reset it. */
+/* Returns a non-blocking eventfd that is signalled when a put has become visible. The caller must
+ * read the eventfd to reset it. */
 int rf_mirror_published_fd(const struct rf_mirror *mirror);
 
 #endif

@@ -25,7 +25,20 @@ bool rf_v2_cache_needs_patch(const struct rf_group_block *block);
 /* The bytes of the group's own ring that count against the budget. `block` may be NULL. */
 size_t rf_ring_cache_own_size(const struct rf_group_block *block);
 
+/* Queues a task of the group. A task that is queued already keeps its turn. */
+void rf_ring_cache_queue_task(struct rf_member_table *table, struct rf_member_table_group *group,
+                              struct rf_ring_task *task);
+
+/* Sets `needs_build`, and queues that task. */
+void rf_ring_cache_need_build(struct rf_member_table *table, struct rf_member_table_group *group);
+
 /* ---- ring_cache.c ---- */
+
+/* Whether this round may begin another build or patch. */
+static inline bool rf_ring_cache_has_budget(const struct rf_member_table *table)
+{
+    return table->work_max == 0 || table->work < table->work_max;
+}
 
 /*
  * Gives `next` a ring, derived from that of `from` unless that is NULL. If it has to wait for one,
@@ -52,8 +65,8 @@ bool rf_ring_cache_needs_without(const struct rf_member_table *table,
  * Gives `next`, a v2 block with members in its ring, that ring. It carries over the table or shares
  * of the version `from` if it can. `from` may be NULL. Errors: -ENOMEM; nothing has changed.
  */
-int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_group_block *from,
-                       struct rf_group_block *next);
+int rf_v2_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
+                       struct rf_group_block *from, struct rf_group_block *next);
 
 /* The same for a copy of the current block, which it installs. Returns false if out of memory. */
 bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_group *group,

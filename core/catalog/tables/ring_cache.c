@@ -33,35 +33,59 @@ static bool is_large(const struct rf_member_table *table, const struct rf_member
     return table->caches_rings && points_of(group) >= table->large_points;
 }
 
-/* ---- following a group ---- */
+/* ---- the budget of a round ---- */
 
-/* A task that is queued already keeps its turn. */
-static void queue_task(struct rf_member_table *table, struct rf_member_table_group *group,
-                       struct rf_ring_task *task)
+void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max)
 {
-    task->group = group;
-    rf_list_set(&table->tasks, &task->link, true);
+    RF_ASSERT(table->caches_rings);
+    table->work = 0;
+    table->work_max = work_max;
+    table->is_dirty |= table->has_deferred;
 }
 
-static void need_build(struct rf_member_table *table, struct rf_member_table_group *group)
+bool rf_member_table_has_deferred(const struct rf_member_table *table)
 {
-    group->needs_build = true;
-    queue_task(table, group, &group->build_task);
+    return table->has_deferred;
+}
+
+bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_group *group)
+{
+    if (!table->caches_rings) {
+        return false;
+    }
+    const bool is_deferred =
+        !rf_ring_cache_has_budget(table) && rf_ring_cache_ring_block(group->current) != NULL;
+    group->use->is_deferred = is_deferred;
+    table->has_deferred |= is_deferred;
+    return is_deferred;
+}
+
+/* ---- following a group ---- */
+
+/* Errors: -EAGAIN, -ENOMEM. */
+static int patch_ring(struct rf_member_table *table, const struct rf_group *from,
+                      const struct rf_group *group, struct rf_group_ring **ret_ring)
+{
+    struct rf_group_patch patch = rf_group_patch_begin(from, group);
+    rf_group_patch_run(&patch);
+    table->work += patch.work;
+    return rf_group_patch_end(&patch, ret_ring);
 }
 
 int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
                          struct rf_group_block *from, struct rf_group_block *next)
 {
     struct rf_group_ring *ring = NULL;
-    int code = from != NULL ? rf_group_ring_patch(&from->group, &next->group, &ring) : -EAGAIN;
+    int code = from != NULL ? patch_ring(table, &from->group, &next->group, &ring) : -EAGAIN;
     const bool wants_build = code == 0 ? rf_ring_wants_rebuild(ring->ring) : code == -EAGAIN;
     if (wants_build && !is_large(table, group)) {
         rf_group_ring_release(ring);
         ring = NULL;
         code = rf_group_ring_build(from != NULL ? &from->group : NULL, &next->group, &ring);
+        table->work += code == 0 ? rf_ring_points_count(ring->ring) : 0;
     } else if (wants_build &&
                (ring != NULL || from == NULL || rf_ring_can_patch(from->group.ring))) {
-        need_build(table, group);
+        rf_ring_cache_need_build(table, group);
     }
     rf_group_block_set_ring(next, ring, ring == NULL ? rf_group_block_retain(from) : NULL);
     if (code != -ENOMEM) {
@@ -82,7 +106,7 @@ int rf_ring_cache_follow(struct rf_member_table *table, struct rf_member_table_g
         }
     }
     if (rf_block_is_v2(next) && next->group.in_ring_count > 0) {
-        return rf_v2_cache_derive(group, group->current, next);
+        return rf_v2_cache_derive(table, group, group->current, next);
     }
     struct rf_group_block *from = rf_ring_cache_ring_block(group->current);
     if (next->group.in_ring_count == 0 || (from == NULL && table->caches_rings)) {
@@ -145,7 +169,8 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
     } else if (rf_block_is_v2(block) && has_members && rf_v2_cache_size(block) == 0) {
         group->wants_ring |= is_wanted && !is_answered;
         group->wants_table |= is_table_wanted;
-        need_build(table, group); /* rf_ring_job_take decides what to build, if anything */
+        rf_ring_cache_need_build(table,
+                                 group); /* rf_ring_job_take decides what to build, if anything */
     }
     const uint64_t hash = atomic_load(&group->use->wanted_without);
     const struct rf_member *excluded;
@@ -153,7 +178,7 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
         atomic_store(&group->use->wanted_without, 0);
         is_answered = true;
     } else if (hash != 0) {
-        queue_task(table, group, &group->without_task);
+        rf_ring_cache_queue_task(table, group, &group->without_task);
     }
     return is_answered;
 }
@@ -196,6 +221,9 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
                         uint64_t now_ns, uint64_t *points_left)
 {
     if (rf_block_is_v2(group->current)) {
+        if (group->needs_build) { /* a job patches the table */
+            return true;
+        }
         if (rf_v2_cache_needs_patch(group->current) &&
             rf_ring_can_patch(rf_group_for_shares(&group->current->group)->ring)) {
             (void)rf_v2_cache_replace(table, group, group->current); /* or in the next round */
@@ -234,13 +262,20 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
     struct rf_ring_progress progress = {.is_answered = take_requests(table, now_ns)};
     uint64_t points_left = table->job_awaits_room ? 0 : table->large_points;
     struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_RING_DUE, NULL);
-    while (next != NULL) {
+    table->work = 0;
+    while (next != NULL && rf_ring_cache_has_budget(table)) {
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, RF_GROUPS_RING_DUE, group);
+        const uint64_t work_before = table->work;
         if (update_ring(table, group, now_ns, &points_left)) {
             rf_groups_remove(table, RF_GROUPS_RING_DUE, group);
+        } else if (table->work_max != 0 && table->work > work_before) {
+            /* Its next turn is last, or a group that always changes would starve the others. */
+            rf_groups_remove(table, RF_GROUPS_RING_DUE, group);
+            rf_groups_add(table, RF_GROUPS_RING_DUE, group);
         }
     }
+    progress.has_more = next != NULL;
     progress.is_waiting = !rf_eviction_trim(table, now_ns) ||
                           table->queues[RF_GROUPS_RING_DUE].first != NULL ||
                           (table->jobs[RF_RING_NORMAL] == NULL && table->tasks.first != NULL);

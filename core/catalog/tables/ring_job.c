@@ -15,7 +15,10 @@ struct rf_ring_job {
     struct rf_group_block *source; /* the group when the job was taken */
     struct rf_without *without;    /* NULL: the job builds the group's own ring */
     bool with_table;               /* false: only the shares of a v2 ring */
-    struct rf_group_ring *ring;    /* the result of a build */
+    struct rf_group_ring *ring;    /* the result of a build or patch */
+    struct rf_group_block *base;   /* the version whose table it patches, or NULL */
+    struct rf_group_patch patch;
+    uint64_t table_size; /* see new_table_size */
     int code;
 };
 
@@ -23,6 +26,7 @@ static void job_free(struct rf_ring_job *job)
 {
     rf_without_free(job->without);
     rf_group_block_release(job->source);
+    rf_group_block_release(job->base);
     rf_group_ring_release(job->ring);
     free(job);
 }
@@ -36,8 +40,56 @@ static bool is_build(const struct rf_ring_task *task)
 
 static enum rf_ring_priority priority_of(const struct rf_ring_task *task)
 {
-    return !is_build(task) && rf_block_is_v2(task->group->current) ? RF_RING_URGENT
-                                                                   : RF_RING_NORMAL;
+    const struct rf_group_block *block = task->group->current;
+    if (!rf_block_is_v2(block)) {
+        return RF_RING_NORMAL;
+    }
+    if (!is_build(task)) {
+        return RF_RING_URGENT;
+    }
+    return rf_v2_cache_size(block) > 0 ? RF_RING_PATCH : RF_RING_OPTIONAL;
+}
+
+/* An upper bound for the bytes of the table that a task would allocate, or 0. */
+static uint64_t new_table_size(const struct rf_ring_task *task)
+{
+    const struct rf_member_table_group *group = task->group;
+    const struct rf_totals *totals = &group->totals;
+    if (priority_of(task) == RF_RING_NORMAL) {
+        return rf_group_ring_size_bound(totals->points[totals->spec.placement],
+                                        totals->in_ring_count);
+    }
+    if (priority_of(task) == RF_RING_OPTIONAL && group->wants_table) {
+        return rf_group_ring_size_bound(rf_ring_points_count(group->current->group.ring),
+                                        totals->in_ring_count);
+    }
+    return 0;
+}
+
+/* Whether a task has to wait for the end of a running job. */
+static bool conflicts(const struct rf_member_table *table, const struct rf_ring_task *task,
+                      const struct rf_ring_job *job)
+{
+    const bool is_same_task =
+        job->source->use == task->group->use && is_build(task) == (job->without == NULL);
+    if (is_same_task || job->priority == priority_of(task)) {
+        return true;
+    }
+    /* Two tables are built together only if both fit beside the cached ones. */
+    const uint64_t size = new_table_size(task);
+    return size > 0 && job->table_size > 0 &&
+           table->catalog->rings_size + job->table_size + size > table->catalog->rings_size_max;
+}
+
+static bool must_wait(const struct rf_member_table *table, const struct rf_ring_task *task)
+{
+    for (size_t i = 0; i < RF_RING_PRIORITIES_COUNT; i++) {
+        if (table->jobs[i] != NULL && conflicts(table, task, table->jobs[i])) {
+            return true;
+        }
+    }
+    /* rf_without_new reads the table's entries, which must be those of the current version. */
+    return !is_build(task) && task->group->use->is_deferred;
 }
 
 /* Whether a task still needs a job. Sets *ret_excluded as rf_ring_cache_needs_without does. */
@@ -49,7 +101,7 @@ static bool is_due(struct rf_member_table *table, const struct rf_ring_task *tas
         const uint64_t hash = atomic_load(&group->use->wanted_without);
         return rf_ring_cache_needs_without(table, group, hash, ret_excluded);
     }
-    if (rf_block_is_v2(group->current)) {
+    if (priority_of(task) == RF_RING_OPTIONAL) {
         group->wants_table = group->wants_table && rf_eviction_admit_v2(table, group, now_ns);
         group->needs_build = group->wants_table || group->wants_ring;
     }
@@ -78,11 +130,17 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
         return NULL;
     }
     job->priority = priority_of(task);
+    job->table_size = new_table_size(task);
     job->source = rf_group_block_copy(group->current);
     if (job->source == NULL) {
         goto fail;
     }
     rf_group_block_set_ring(job->source, NULL, NULL); /* an old ring would block patches */
+    if (job->priority == RF_RING_PATCH) {
+        job->base = rf_group_block_retain(rf_v2_cache_block(group->current));
+        job->patch = rf_group_patch_begin(&job->base->group, &job->source->group);
+        return job;
+    }
     if (is_build(task)) {
         const bool is_v2 = rf_block_is_v2(job->source);
         job->with_table = !is_v2 || group->wants_table;
@@ -106,8 +164,7 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
     struct rf_ring_task *next = RF_LIST_FIRST(&table->tasks, struct rf_ring_task, link);
     for (struct rf_ring_task *task; (task = next) != NULL;) {
         next = RF_LIST_NEXT(task, struct rf_ring_task, link);
-        struct rf_ring_job **running = &table->jobs[priority_of(task)];
-        if (*running != NULL) {
+        if (must_wait(table, task)) {
             continue;
         }
         const struct rf_member *excluded = NULL;
@@ -119,6 +176,7 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
             table->job_awaits_room = true; /* later tasks wait too, or they could take that room */
             return NULL;
         }
+        struct rf_ring_job **running = &table->jobs[priority_of(task)];
         *running = job_new(table, task, excluded);
         if (*running == NULL && is_build(task)) {
             rf_ring_cache_fail(table, task->group, task->group->current);
@@ -134,6 +192,8 @@ void rf_ring_job_run(struct rf_ring_job *job)
 {
     if (job->without != NULL) {
         job->code = rf_without_compute(job->without);
+    } else if (job->base != NULL) {
+        rf_group_patch_run(&job->patch);
     } else if (job->with_table) {
         job->code = rf_group_ring_build(NULL, &job->source->group, &job->ring);
     } else {
@@ -153,13 +213,14 @@ static void use_ring(struct rf_member_table *table, struct rf_member_table_group
     job->ring = NULL;
     group->needs_build = false;
     rf_groups_remove(table, RF_GROUPS_RING_FAILED, group);
-    if (old == NULL) {
+    if (old == NULL && job->base == NULL) {
         rf_ring_cache_mark_built(table, group->use, now_ns);
     }
     if (rf_block_is_v2(next)) {
         group->wants_ring = false;
         group->wants_table &= !job->with_table;
-        (void)rf_v2_cache_derive(group, job->source, next); /* without memory, readers ask again */
+        /* Without memory, readers ask again. After a failed patch, this drops the table. */
+        (void)rf_v2_cache_derive(table, group, job->source, next);
         return;
     }
     /* Without memory, it is tried again. */
@@ -177,6 +238,9 @@ static int use_result(struct rf_member_table *table, struct rf_member_table_grou
     if (job->without == NULL &&
         (!group->needs_build || rf_block_is_v2(group->current) != rf_block_is_v2(job->source))) {
         return 0; /* the ring is no longer wanted */
+    }
+    if (job->base != NULL && job->base != rf_v2_cache_block(group->current)) {
+        return 0; /* the table was evicted during the patch */
     }
     struct rf_ring_task *task = job->without != NULL ? &group->without_task : &group->build_task;
     rf_list_set(&table->tasks, &task->link, false);
@@ -205,6 +269,9 @@ int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint
     struct rf_ring_use *use = job->source->use;
     if (job->without == NULL) {
         use->building = NULL;
+    }
+    if (job->base != NULL && rf_group_patch_end(&job->patch, &job->ring) < 0) {
+        job->ring = NULL;
     }
     int code = 0;
     if (use->group != NULL && use->group->current != NULL) {

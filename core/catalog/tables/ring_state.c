@@ -38,6 +38,19 @@ size_t rf_ring_cache_own_size(const struct rf_group_block *block)
     return ringed != NULL ? ringed->ring->size : rf_v2_cache_size(block);
 }
 
+void rf_ring_cache_queue_task(struct rf_member_table *table, struct rf_member_table_group *group,
+                              struct rf_ring_task *task)
+{
+    task->group = group;
+    rf_list_set(&table->tasks, &task->link, true);
+}
+
+void rf_ring_cache_need_build(struct rf_member_table *table, struct rf_member_table_group *group)
+{
+    group->needs_build = true;
+    rf_ring_cache_queue_task(table, group, &group->build_task);
+}
+
 static size_t size_of(const struct rf_group_block *block)
 {
     size_t size = rf_ring_cache_own_size(block);

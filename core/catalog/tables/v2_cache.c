@@ -5,25 +5,63 @@
  * A group gets a table when its recent scans have cost as much as the build (the ski rental
  * problem). The table follows the group by patches, and is dropped when a patch is not possible or
  * the lookups have stopped. Shares are computed on request, and last until the ring changes.
+ *
+ * While a patch waits or runs in a job, the table stays in the group's `previous` version, and
+ * lookups scan the current one.
  */
 #include <errno.h>
 
 #include "core/catalog/tables/private.h"
 
-int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_group_block *from,
-                       struct rf_group_block *next)
+enum { PATCH_ROUNDS_MAX = 4 }; /* a job makes a patch that takes the budget of more rounds */
+
+enum patch_outcome {
+    PATCH_DONE,
+    PATCH_FAILED, /* the table is dropped */
+    PATCH_WAITS,
+    PATCH_NEEDS_JOB,
+};
+
+/* Sets *ret_ring only with PATCH_DONE. */
+static enum patch_outcome patch_table(struct rf_member_table *table, const struct rf_group *from,
+                                      const struct rf_group *group, struct rf_group_ring **ret_ring)
+{
+    if (!rf_ring_cache_has_budget(table)) {
+        return PATCH_WAITS;
+    }
+    struct rf_group_patch patch = rf_group_patch_begin(from, group);
+    if (table->work_max == 0 || patch.work <= PATCH_ROUNDS_MAX * table->work_max) {
+        rf_group_patch_run(&patch);
+    }
+    table->work += patch.work; /* even the beginning of a large patch is enough for one round */
+    struct rf_group_ring *ring = NULL;
+    const int code = rf_group_patch_end(&patch, &ring);
+    if (code == -EINPROGRESS) {
+        return PATCH_NEEDS_JOB;
+    }
+    if (code == 0 && !rf_ring_wants_rebuild(ring->ring)) {
+        *ret_ring = ring;
+        return PATCH_DONE;
+    }
+    rf_group_ring_release(ring);
+    /* A patch may become possible when old catalogs are freed. */
+    return rf_ring_can_patch(from->ring) ? PATCH_FAILED : PATCH_WAITS;
+}
+
+int rf_v2_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
+                       struct rf_group_block *from, struct rf_group_block *next)
 {
     struct rf_group_block *cached = rf_v2_cache_block(from);
     const struct rf_group_block *base = group->current;
     struct rf_group_ring *ring = NULL;
     bool keeps_cached = false;
+    bool needs_job = false;
     if (rf_v2_cache_size(cached) > 0) {
-        if (rf_group_ring_patch(&cached->group, &next->group, &ring) == 0 &&
-            rf_ring_wants_rebuild(ring->ring)) {
-            rf_group_ring_release(ring);
-            ring = NULL;
-        }
-        keeps_cached = !rf_ring_can_patch(cached->group.ring); /* until old catalogs are freed */
+        const enum patch_outcome outcome =
+            group->needs_build ? PATCH_WAITS
+                               : patch_table(table, &cached->group, &next->group, &ring);
+        needs_job = outcome == PATCH_NEEDS_JOB;
+        keeps_cached = needs_job || outcome == PATCH_WAITS;
     } else if (cached != NULL) {
         base = cached->group.digest == next->group.digest ? cached : base;
         keeps_cached = true;
@@ -32,6 +70,9 @@ int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_grou
     if (ring == NULL &&
         rf_group_ring_derive(has_base ? &base->group : NULL, &next->group, &ring) < 0) {
         return -ENOMEM;
+    }
+    if (needs_job) {
+        rf_ring_cache_need_build(table, group);
     }
     keeps_cached &= !rf_ring_has_shares(ring->ring);
     rf_group_block_set_ring(next, ring, keeps_cached ? rf_group_block_retain(cached) : NULL);
@@ -42,7 +83,7 @@ bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_g
                          struct rf_group_block *from)
 {
     struct rf_group_block *next = rf_group_block_copy(group->current);
-    if (next == NULL || rf_v2_cache_derive(group, from, next) < 0) {
+    if (next == NULL || rf_v2_cache_derive(table, group, from, next) < 0) {
         rf_group_block_release(next);
         return false;
     }

@@ -236,7 +236,7 @@ static bool shows(struct rf_etcd_source *source, const char *group, struct rf_et
         }
         wait->sequence = source->sequence;
     }
-    return rf_mirror_published(source->mirror) >= wait->sequence;
+    return rf_mirror_shows(source->mirror, group, wait->sequence);
 }
 
 /* ---- the thread ---- */

@@ -434,9 +434,9 @@ static void a_new_token_alone_is_a_new_version(void **state)
     assert_true(put(ETCD, true, 3, 5) > 0);
     assert_int_equal(publish()->version, version);
     const uint64_t sequence = put(ETCD, true, 3, 6);
-    assert_true(rf_mirror_published(mirrors[ETCD]) < sequence);
+    assert_false(rf_mirror_shows(mirrors[ETCD], "web", sequence));
     assert_true(publish()->version > version);
-    assert_int_equal(rf_mirror_published(mirrors[ETCD]), sequence);
+    assert_true(rf_mirror_shows(mirrors[ETCD], "web", sequence));
 }
 
 static void a_failed_commit_publishes_no_put(void **state)
@@ -449,9 +449,9 @@ static void a_failed_commit_publishes_no_put(void **state)
     assert_int_equal(source->next(source, &event), 1);
     assert_true(rf_reconciler_apply(reconciler, ETCD, &event));
     (void)source->published(source, catalog, false);
-    assert_true(rf_mirror_published(mirrors[ETCD]) < sequence);
+    assert_false(rf_mirror_shows(mirrors[ETCD], "web", sequence));
     assert_non_null(publish());
-    assert_int_equal(rf_mirror_published(mirrors[ETCD]), sequence);
+    assert_true(rf_mirror_shows(mirrors[ETCD], "web", sequence));
 }
 
 static void settings_of_the_registries_change_no_owner_in_etcd(void **state)
