@@ -102,6 +102,22 @@ struct rf_hash_table_link *rf_hash_table_next(const struct rf_hash_table_link *l
     return first_of_hash(link->next, link->hash);
 }
 
+/* When the table grows, no item moves to an earlier bucket. */
+size_t rf_hash_table_scan(const struct rf_hash_table *table, size_t cursor, size_t buckets_count,
+                          void (*visit)(void *context, struct rf_hash_table_link *link),
+                          void *context)
+{
+    const size_t end = cursor + buckets_count;
+    for (size_t i = cursor; i < end && i < table->buckets_count; i++) {
+        struct rf_hash_table_link *next = NULL;
+        for (struct rf_hash_table_link *link = table->buckets[i]; link != NULL; link = next) {
+            next = link->next;
+            visit(context, link);
+        }
+    }
+    return end < table->buckets_count ? end : 0;
+}
+
 void *rf_hash_table_after(const struct rf_hash_table *table, const struct rf_hash_table_link *link,
                           size_t link_offset)
 {

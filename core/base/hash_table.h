@@ -57,6 +57,16 @@ void rf_hash_table_shrink(struct rf_hash_table *table);
 struct rf_hash_table_link *rf_hash_table_find(const struct rf_hash_table *table, uint64_t hash);
 struct rf_hash_table_link *rf_hash_table_next(const struct rf_hash_table_link *link);
 
+/*
+ * Visits the items of up to `buckets_count` buckets, so that a long walk can be interrupted. Pass 0
+ * as `cursor`, and then each result until that is 0 again. Between the calls the table may change,
+ * but must not shrink. An item that stays in it is visited at least once, and perhaps again if the
+ * table grows. `visit` may remove its item, but must not otherwise modify the table.
+ */
+size_t rf_hash_table_scan(const struct rf_hash_table *table, size_t cursor, size_t buckets_count,
+                          void (*visit)(void *context, struct rf_hash_table_link *link),
+                          void *context);
+
 /* For the macro below. Returns the item after `link`, the first one for NULL, or NULL at the end.
  */
 void *rf_hash_table_after(const struct rf_hash_table *table, const struct rf_hash_table_link *link,

@@ -29,12 +29,3 @@ void rf_lease_member_recall(struct rf_leases *leases, const struct rf_lease_memb
         rf_lease_record_recall(leases, at);
     }
 }
-
-void rf_leases_recall_all(struct rf_leases *leases)
-{
-    for (size_t i = 0; i < leases->own->log_count; i++) {
-        if (leases->own->log[i].record != NULL) {
-            rf_lease_record_recall(leases, leases->own->log[i].record);
-        }
-    }
-}

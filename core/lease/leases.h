@@ -192,9 +192,6 @@ void rf_leases_share_renewals(struct rf_leases *leases, struct rf_renewals *rene
  * a new delegation of that lease, or NULL. */
 struct rf_delegation *rf_leases_delegate(struct rf_leases *leases, const struct rf_lease *request);
 
-/* Recalls all delegations. Cost: O(local records). */
-void rf_leases_recall_all(struct rf_leases *leases);
-
 /* How much of its quota the access token of a request uses in the whole cluster. Points are
  * positions in a hash ring. */
 struct rf_lease_usage {
@@ -213,11 +210,17 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
 /* Whether the access token with this name may no longer write to `group`. */
 typedef bool rf_leases_is_revoked(void *context, const char *token, const char *group);
 
+enum { RF_REVOKE_SLICE_COUNT = 512 };
+
 /* Ends each lease, and undoes each deletion, that has an access token for which `is_revoked`
  * returns true. A peer with a recent heartbeat revokes its records itself, so those are revoked
  * here only if it falls silent within a minute. Returns the number of members that have lost a
- * lease. Cost: O(records). */
-size_t rf_leases_revoke(struct rf_leases *leases, rf_leases_is_revoked *is_revoked, void *context);
+ * lease. It also recalls the delegations of all leases, so that their next renewals are authorized.
+ *
+ * One call visits about RF_REVOKE_SLICE_COUNT members at most. Set *cursor to 0, and repeat the
+ * call until it is 0 again. The leases may change between the calls. */
+size_t rf_leases_revoke(struct rf_leases *leases, size_t *cursor, rf_leases_is_revoked *is_revoked,
+                        void *context);
 
 struct rf_lease_confirmation {
     /* Every connected peer has acknowledged the given version of the local table, so the caller

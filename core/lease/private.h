@@ -128,15 +128,16 @@ struct rf_lease_record {
     struct rf_delegation *delegation;
     struct rf_list_link timer; /* used while `deadline_ns` is not 0 */
     uint32_t log_index;
-    unsigned refs; /* the table and the view each hold a reference */
+    /* If this equals the `revocation` of struct rf_leases, the record's token was revoked here, and
+     * its registry is expected to do the same. */
+    uint32_t revocation;
     uint16_t timer_slot;
     /* By how much refused renewals have moved the deadline since the last PUT. */
     uint16_t deferred_s;
     /* The member's address refused a connection, so this local lease expires as crashed. The merge
      * then writes a tombstone. */
     bool is_refused;
-    /* Its token was revoked here, and its registry is expected to do the same. */
-    bool is_revoked;
+    uint8_t refs; /* the table and the view each hold a reference */
     /* The merge sets these two. */
     bool is_newest;  /* it is the newest live lease of its instance */
     bool is_waiting; /* it has `awaits_check`, and no record has shown a pass since it arrived */
@@ -343,7 +344,8 @@ struct rf_leases {
     struct rf_list kept;    /* members that are listed as running without a live lease */
     struct rf_list checked; /* members that have a live lease with a health check */
     uint64_t checks_version;
-    uint64_t revoked_ns; /* when `is_revoked` was last set in a record; 0: never */
+    uint64_t revoked_ns; /* when `revocation` was last set in a record; 0: never */
+    uint32_t revocation; /* counts revocations; one that follows a recent one shares its number */
     size_t running_count;
     struct rf_lease_lateness lateness; /* of all running leased members */
     struct rf_lease_visitors visitors;
@@ -465,7 +467,7 @@ void rf_lease_put_crash(struct rf_leases *leases, const struct rf_lease_record *
 
 void rf_lease_record_revoke(struct rf_leases *leases, struct rf_lease_record *record);
 
-/* Whether the records' `is_revoked` still counts. */
+/* Whether the records' `revocation` still counts. */
 bool rf_lease_has_recent_revocation(const struct rf_leases *leases);
 
 /* Call it when a table's registry is no longer heard. Applies the recent revocations that were left

@@ -365,7 +365,7 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     /* The old record is removed only now, because `value` may borrow from it. */
     struct rf_lease_record *old = rf_lease_record_find(member, table, &record->value);
     if (old != NULL) {
-        record->is_revoked = old->is_revoked && old->value.stamp == record->value.stamp;
+        record->revocation = old->value.stamp == record->value.stamp ? old->revocation : 0;
         rf_lease_record_remove(leases, old);
     }
     rf_list_set(&leases->dirty, &member->dirty, true);
@@ -505,7 +505,7 @@ void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_
 {
     for (size_t i = 0; rf_lease_has_recent_revocation(leases) && i < table->log_count; i++) {
         struct rf_lease_record *record = table->log[i].record;
-        if (record != NULL && record->is_revoked) {
+        if (record != NULL && record->revocation == leases->revocation) {
             rf_lease_record_revoke(leases, record);
         }
     }

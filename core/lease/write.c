@@ -275,35 +275,56 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
 
 /* ---- revocation ---- */
 
-size_t rf_leases_revoke(struct rf_leases *leases, rf_leases_is_revoked *is_revoked, void *context)
+struct revocation {
+    struct rf_leases *leases;
+    rf_leases_is_revoked *is_revoked;
+    void *context;
+    size_t count; /* of the members that have lost a lease */
+};
+
+/* Notes that a peer should revoke its record. See rf_lease_finish_revocation. */
+static void expect_revocation(struct rf_leases *leases, struct rf_lease_record *record)
 {
-    const bool is_recent = rf_lease_has_recent_revocation(leases);
-    size_t count = 0;
-    RF_LEASE_MEMBER_EACH(member, leases)
-    {
-        bool is_affected = false;
-        RF_LEASE_RECORD_EACH(at, member) {
-            at->is_revoked &= is_recent;
-            const struct rf_lease_value *value = &at->value;
-            const char *token = rf_lease_token(value);
-            if (token == NULL || value->kind == RF_RECORD_REVOCATION ||
-                (value->is_ended &&
-                 !(at == member->listed && rf_lease_member_is_running(member))) ||
-                !is_revoked(context, token, member->group->name)) {
-                continue;
-            }
-            if (at->table == leases->own || !at->table->is_heard) {
-                rf_lease_record_revoke(leases, at);
-                is_affected |= at->is_newest;
-            } else {
-                at->is_revoked = true;
-                leases->revoked_ns = leases->time.now_ns;
-            }
-        }
-        count += is_affected;
+    if (!rf_lease_has_recent_revocation(leases)) {
+        leases->revocation++;
     }
+    record->revocation = leases->revocation;
+    leases->revoked_ns = leases->time.now_ns;
+}
+
+static void revoke_member(void *context, struct rf_hash_table_link *link)
+{
+    struct revocation *revocation = context;
+    struct rf_leases *leases = revocation->leases;
+    struct rf_lease_member *member = RF_CONTAINER(link, struct rf_lease_member, link);
+    rf_lease_member_recall(leases, member);
+    bool is_affected = false;
+    RF_LEASE_RECORD_EACH(at, member) {
+        const struct rf_lease_value *value = &at->value;
+        const char *token = rf_lease_token(value);
+        if (token == NULL || value->kind == RF_RECORD_REVOCATION ||
+            (value->is_ended && !(at == member->listed && rf_lease_member_is_running(member))) ||
+            !revocation->is_revoked(revocation->context, token, member->group->name)) {
+            continue;
+        }
+        if (at->table == leases->own || !at->table->is_heard) {
+            rf_lease_record_revoke(leases, at);
+            is_affected |= at->is_newest;
+        } else {
+            expect_revocation(leases, at);
+        }
+    }
+    revocation->count += is_affected;
+}
+
+size_t rf_leases_revoke(struct rf_leases *leases, size_t *cursor, rf_leases_is_revoked *is_revoked,
+                        void *context)
+{
+    struct revocation revocation = {leases, is_revoked, context, 0};
+    *cursor = rf_hash_table_scan(&leases->members, *cursor, RF_REVOKE_SLICE_COUNT, revoke_member,
+                                 &revocation);
     rf_lease_update(leases);
-    return count;
+    return revocation.count;
 }
 
 /* ---- health checks ---- */

@@ -43,8 +43,8 @@ struct rf_lease_backend {
     bool (*submit)(struct rf_lease_backend *backend, const struct rf_lease_order *order);
 
     /* These four behave like the functions of the same names in core/lease/leases.h. */
-    size_t (*revoke)(struct rf_lease_backend *backend, rf_leases_is_revoked *is_revoked,
-                     void *context);
+    size_t (*revoke)(struct rf_lease_backend *backend, size_t *cursor,
+                     rf_leases_is_revoked *is_revoked, void *context);
     void (*visit_checks)(struct rf_lease_backend *backend, rf_leases_visit_check *visit,
                          void *context);
     uint64_t (*checks_version)(struct rf_lease_backend *backend);

@@ -48,10 +48,10 @@ static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order
     return false;
 }
 
-static size_t revoke_leases(struct rf_lease_backend *backend, rf_leases_is_revoked *is_revoked,
-                            void *context)
+static size_t revoke_leases(struct rf_lease_backend *backend, size_t *cursor,
+                            rf_leases_is_revoked *is_revoked, void *context)
 {
-    return rf_leases_revoke(backend->shared->leases, is_revoked, context);
+    return rf_leases_revoke(backend->shared->leases, cursor, is_revoked, context);
 }
 
 static void visit_checks(struct rf_lease_backend *backend, rf_leases_visit_check *visit,

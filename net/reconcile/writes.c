@@ -35,6 +35,9 @@ enum {
     WARNING_INTERVAL_S = 10,
     REFUSAL_INTERVAL_S = 600,
     WRITES_PER_LOCK_MAX = 64,
+    /* The pause between two slices of a revocation. A mutex is not fair, so without a pause the
+       threads that wait for it would not get it. */
+    SLICE_PAUSE_NS = 100 * 1000,
 };
 
 struct rf_lease_writes {
@@ -304,6 +307,11 @@ struct reload {
 static bool is_revoked(void *context, const char *token, const char *group)
 {
     struct reload *reload = context;
+    if (reload->after == NULL) {
+        /* This registry no longer requires tokens. Do not treat that as the removal of every token:
+         * other registries may still use the tokens, so their leases must stay. */
+        return false;
+    }
     const struct rf_token *before = rf_tokens_named(reload->before, token);
     const struct rf_token *after = rf_tokens_named(reload->after, token);
     const bool is_so =
@@ -316,21 +324,34 @@ static bool is_revoked(void *context, const char *token, const char *group)
     return is_so;
 }
 
+/* Returns the number of members that have lost a lease. The caller holds the lock, which is
+ * released between the slices. */
+static size_t revoke_in_slices(struct rf_lease_backend *backend, struct reload *reload)
+{
+    size_t cursor = 0;
+    size_t count = backend->revoke(backend, &cursor, is_revoked, reload);
+    while (cursor != 0) {
+        rf_lease_unlock(backend->shared);
+        if (count > 0) { /* one catalog with all ended leases would take long */
+            rf_lease_wake(backend->shared, RF_THREAD_RECONCILER);
+        }
+        rf_clock_sleep(SLICE_PAUSE_NS);
+        (void)rf_lease_lock(backend->shared);
+        count += backend->revoke(backend, &cursor, is_revoked, reload);
+    }
+    return count;
+}
+
+/* Visits the leases even if no token has changed. A registry that is gone may have left leases of a
+ * token that this one has never allowed. */
 static void set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)
 {
     struct reload reload = {.before = writes->tokens != NULL ? writes->tokens : tokens,
                             .after = tokens};
     writes->tokens = tokens;
-    rf_leases_recall_all(writes->shared->leases);
-    if (tokens == NULL) {
-        /* This registry no longer requires tokens. Do not treat that as the removal of every token:
-         * other registries may still use the tokens, so their leases must stay. */
-        return;
-    }
     size_t count = 0;
     for (size_t i = 0; i < writes->shared->backends_count; i++) {
-        struct rf_lease_backend *backend = writes->shared->backends[i];
-        count += backend->revoke(backend, is_revoked, &reload);
+        count += revoke_in_slices(writes->shared->backends[i], &reload);
     }
     if (count > 0) {
         rf_log(&writes->shared->log, RF_LOG_WARN,

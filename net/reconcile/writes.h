@@ -59,7 +59,8 @@ void rf_lease_writes_flush(struct rf_lease_writes *writes);
 uint64_t rf_lease_writes_review(struct rf_lease_writes *writes);
 
 /* Replaces the access tokens, and ends the leases that the new tokens do not allow. The previous
- * tokens must not be freed before this returns. Threads: any. */
+ * tokens must not be freed before this returns. It visits all leases, but holds the lock only
+ * briefly at a time. Threads: any, but one at a time. */
 void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens);
 
 #endif

@@ -147,6 +147,20 @@ def test_revocation_ends_the_streams_and_leases_of_that_token_only(cluster, is_r
     other.await_news(b"news")
 
 
+@pytest.mark.extended
+def test_a_narrowed_token_loses_more_leases_than_one_slice_holds(cluster):
+    registry = start(cluster, team="register:web register:db members=1000")
+    header = registry.secure.header("team")
+    registry.put("db", "stays", headers=header)
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda i: registry.put("web", f"m{i}", weight=1, headers=header), range(600)))
+    edit(registry.secure.tokens, "register:web ", "")
+    registry.reload()
+    assert "leases_revoked count=600 " in registry.log()
+    registry.await_alive("base", group="web")
+    registry.await_alive("stays", group="db")
+
+
 def revoke(registries, token):
     registries[0].secure.run("revoke", token)
     for registry in registries:

@@ -105,11 +105,11 @@ static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order
     return true;
 }
 
-static size_t revoke_leases(struct rf_lease_backend *backend, rf_leases_is_revoked *is_revoked,
-                            void *context)
+static size_t revoke_leases(struct rf_lease_backend *backend, size_t *cursor,
+                            rf_leases_is_revoked *is_revoked, void *context)
 {
     rf_loop_wake(of_backend(backend)->loop);
-    return rf_etcd_table_revoke(&of_backend(backend)->table, NULL, is_revoked, context);
+    return rf_etcd_table_revoke(&of_backend(backend)->table, cursor, is_revoked, context);
 }
 
 static void visit_checks(struct rf_lease_backend *backend, rf_leases_visit_check *visit,
@@ -302,7 +302,7 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
         write->lease_result.is_confirmed = true;
         (void)received_sequence(self, &job->order.request, job->result.instance != 0);
         if (!job->order.conclude(&job->order) && record != NULL) {
-            (void)rf_etcd_table_revoke(&self->table, record, has_token, (char *)lease->token);
+            (void)rf_etcd_record_revoke(&self->table, record, has_token, (char *)lease->token);
             rf_loop_wake(self->loop);
         }
     } else if (job->task == RF_ETCD_TASK_RECORD) {

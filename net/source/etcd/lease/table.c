@@ -334,9 +334,8 @@ void rf_etcd_record_plan(const struct rf_etcd_table *table, const struct rf_etcd
 
 /* ---- for other threads ---- */
 
-/* Returns whether the member loses an instance. */
-static bool revoke_record(struct rf_etcd_table *table, struct rf_etcd_record *record,
-                          rf_leases_is_revoked *is_revoked, void *context)
+bool rf_etcd_record_revoke(struct rf_etcd_table *table, struct rf_etcd_record *record,
+                           rf_leases_is_revoked *is_revoked, void *context)
 {
     bool is_affected = false;
     for (size_t i = 0; i < TOKENS_MAX; i++) {
@@ -350,17 +349,28 @@ static bool revoke_record(struct rf_etcd_table *table, struct rf_etcd_record *re
     return is_affected;
 }
 
-size_t rf_etcd_table_revoke(struct rf_etcd_table *table, struct rf_etcd_record *only,
+struct revocation {
+    struct rf_etcd_table *table;
+    rf_leases_is_revoked *is_revoked;
+    void *context;
+    size_t count; /* of the members that lose an instance */
+};
+
+static void revoke_record(void *context, struct rf_hash_table_link *link)
+{
+    struct revocation *revocation = context;
+    struct rf_etcd_record *record = RF_CONTAINER(link, struct rf_etcd_record, key.link);
+    revocation->count += rf_etcd_record_revoke(revocation->table, record, revocation->is_revoked,
+                                               revocation->context);
+}
+
+size_t rf_etcd_table_revoke(struct rf_etcd_table *table, size_t *cursor,
                             rf_leases_is_revoked *is_revoked, void *context)
 {
-    if (only != NULL) {
-        return revoke_record(table, only, is_revoked, context);
-    }
-    size_t count = 0;
-    RF_MAP_EACH(record, &table->records, struct rf_etcd_record) {
-        count += revoke_record(table, record, is_revoked, context);
-    }
-    return count;
+    struct revocation revocation = {table, is_revoked, context, 0};
+    *cursor = rf_hash_table_scan(&table->records.table, *cursor, RF_REVOKE_SLICE_COUNT,
+                                 revoke_record, &revocation);
+    return revocation.count;
 }
 
 void rf_etcd_table_visit_checks(const struct rf_etcd_table *table, rf_leases_visit_check *visit,

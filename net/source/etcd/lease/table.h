@@ -99,9 +99,12 @@ void rf_etcd_record_plan(const struct rf_etcd_table *table, const struct rf_etcd
                          struct rf_etcd_plan *plan, char output[RF_OUTPUT_SIZE_MAX + 1]);
 
 /* Calls `is_revoked` for each instance and tombstone that has an access token, and queues its
- * removal if the result is true. Examines the record `only`, or all records if `only` is NULL.
- * Returns the number of members that lose an instance. */
-size_t rf_etcd_table_revoke(struct rf_etcd_table *table, struct rf_etcd_record *only,
+ * removal if the result is true. Returns whether the member loses an instance. */
+bool rf_etcd_record_revoke(struct rf_etcd_table *table, struct rf_etcd_record *record,
+                           rf_leases_is_revoked *is_revoked, void *context);
+
+/* Does that for a slice of all records. The cursor and the result are as for rf_leases_revoke. */
+size_t rf_etcd_table_revoke(struct rf_etcd_table *table, size_t *cursor,
                             rf_leases_is_revoked *is_revoked, void *context);
 
 /* rf_etcd_table_visit_checks calls `visit` for each health check that this registry must run.

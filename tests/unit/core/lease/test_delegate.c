@@ -7,6 +7,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -123,6 +124,14 @@ static void a_healthy_member_is_listed_as_its_stored_record(void **state)
     rf_record_release(record);
 }
 
+static bool is_none(void *context, const char *token, const char *group)
+{
+    (void)context;
+    (void)token;
+    (void)group;
+    return false;
+}
+
 static bool is_any(void *context, const char *token, const char *group)
 {
     (void)context;
@@ -142,11 +151,11 @@ static void a_successor_a_reload_a_revocation_and_a_deletion_recall_it(void **st
     assert_int_equal(execute(successor, 0), 0);
 
     put_and_delegate(2);
-    rf_leases_recall_all(leases);
+    assert_int_equal(rf_leases_revoke(leases, &(size_t){0}, is_none, NULL), 0);
     assert_false(renew(3));
 
     put_and_delegate(3);
-    assert_int_equal(rf_leases_revoke(leases, is_any, NULL), 1);
+    assert_int_equal(rf_leases_revoke(leases, &(size_t){0}, is_any, NULL), 1);
     assert_false(renew(4));
 
     put_and_delegate(4);
@@ -226,11 +235,49 @@ static void a_recall_sees_every_renewal_that_succeeded(void **state)
         while (rf_delegation_last(delegation).sequence == first) {
             rf_clock_sleep(RF_MS / 100);
         }
-        rf_leases_recall_all(leases);
+        assert_int_equal(rf_leases_revoke(leases, &(size_t){0}, is_none, NULL), 0);
         assert_int_equal(pthread_join(thread, NULL), 0);
         assert_int_equal(execute(held, sequence - 1), -EEXIST);
         put_and_delegate(sequence);
     }
+}
+
+static void put_many(const char *token, int count)
+{
+    for (int i = 0; i < count; i++) {
+        char id[32];
+        (void)snprintf(id, sizeof(id), "%s-%d", token, i);
+        struct rf_lease_request request = held;
+        request.lease.member.id = id;
+        request.lease.token = token;
+        assert_int_equal(execute(request, 1), 0);
+    }
+}
+
+static bool is_leaked(void *context, const char *token, const char *group)
+{
+    (void)group;
+    size_t *visits_count = context;
+    ++*visits_count;
+    return strcmp(token, "leaked") == 0;
+}
+
+static void a_revocation_takes_short_slices_and_misses_nothing_while_the_table_grows(void **state)
+{
+    (void)state;
+    enum { COUNT = 3 * RF_REVOKE_SLICE_COUNT };
+    put_many("leaked", COUNT);
+    size_t cursor = 0;
+    size_t ended_count = 0;
+    for (int slice = 0; slice == 0 || cursor != 0; slice++) {
+        size_t visits_count = 0;
+        ended_count += rf_leases_revoke(leases, &cursor, is_leaked, &visits_count);
+        assert_true(visits_count <= 2 * RF_REVOKE_SLICE_COUNT);
+        if (slice == 1) {
+            put_many("other", COUNT);
+        }
+    }
+    assert_int_equal(ended_count, COUNT);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -246,6 +293,7 @@ int main(void)
         TEST(it_needs_a_majority_and_a_table_that_runs),
         TEST(a_lease_outlasts_refused_renewals_by_its_ttl),
         TEST(refusals_keep_a_lease_for_15_minutes_at_most),
+        TEST(a_revocation_takes_short_slices_and_misses_nothing_while_the_table_grows),
         TEST(a_recall_sees_every_renewal_that_succeeded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

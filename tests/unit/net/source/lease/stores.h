@@ -123,7 +123,7 @@ static int embedded_write(int at, const struct rf_lease_request *request, bool *
 
 static void embedded_revoke(int at, const char *token)
 {
-    (void)rf_leases_revoke(embedded[at], has_token, (char *)token);
+    (void)rf_leases_revoke(embedded[at], &(size_t){0}, has_token, (char *)token);
 }
 
 static void embedded_visit_checks(int at, rf_leases_visit_check *visit, void *context)
@@ -368,7 +368,7 @@ static int etcd_write(int at, const struct rf_lease_request *request, bool *ret_
 
 static void etcd_revoke(int at, const char *token)
 {
-    (void)rf_etcd_table_revoke(&etcd.tables[at], NULL, has_token, (char *)token);
+    (void)rf_etcd_table_revoke(&etcd.tables[at], &(size_t){0}, has_token, (char *)token);
 }
 
 static void etcd_visit_checks(int at, rf_leases_visit_check *visit, void *context)
