@@ -9,6 +9,8 @@
 /* The costs for each member of the group. */
 enum { INDEX_WORK = 24, SUBSET_WORK = 2, METADATA_WORK = 12 };
 
+enum { SMALL_SLOTS_MAX = 1024 }; /* the subset of such a group takes only microseconds */
+
 /* ---- the index ---- */
 
 void rf_balancer_fini(struct rf_balancer *balancer)
@@ -23,8 +25,7 @@ void rf_balancer_fini(struct rf_balancer *balancer)
     *balancer = (struct rf_balancer){0};
 }
 
-/* Records the mean load of each pool, and then empties it. */
-static void reset_pools(struct rf_balancer *balancer)
+static void record_mean_loads(struct rf_balancer *balancer)
 {
     balancer->all.mean_load = 0;
     RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
@@ -39,42 +40,116 @@ static void reset_pools(struct rf_balancer *balancer)
             pool->mean_load += slot->loads[RF_POOL_ZONE] / (float)pool->members_count;
         }
     }
-    balancer->all.members_count = 0;
-    RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
-        zone->pool.members_count = 0;
-        free(zone->pool.subset);
-        zone->pool.subset = NULL;
-    }
+    balancer->work += balancer->slots_count;
 }
 
-/* Fills in `slots`, except for the loads, and counts the members. False: out of memory. */
-static bool index_members(struct rf_balancer *balancer, const struct rf_group *group,
-                          struct rf_balancer_slot *slots, size_t count)
+/* False: out of memory. */
+static bool reserve_slots(struct rf_balancer *balancer, size_t count)
 {
-    balancer->round_sizes = (uint16_t *)(slots + count);
-    reset_pools(balancer);
-    for (size_t i = 0; i < count; i++) {
-        const struct rf_member *member = rf_group_slot(group, (uint16_t)i);
-        if (member == NULL) {
+    const size_t old_count = balancer->slots_capacity;
+    if (count <= old_count) {
+        return true;
+    }
+    const size_t capacity = count + count / 8;
+    const size_t pages_count = howmany(capacity, RF_GROUP_PAGE_SLOTS);
+    struct rf_balancer_slot *slots = calloc(1, capacity * (sizeof(slots[0]) + sizeof(uint16_t)) +
+                                                   pages_count * sizeof(uint64_t));
+    if (slots == NULL) {
+        return false;
+    }
+    uint64_t *page_serials = (void *)(slots + capacity);
+    uint16_t *round_sizes = (void *)(page_serials + pages_count);
+    if (old_count > 0) {
+        memcpy(slots, balancer->slots, old_count * sizeof(slots[0]));
+        memcpy(page_serials, balancer->page_serials,
+               howmany(old_count, RF_GROUP_PAGE_SLOTS) * sizeof(page_serials[0]));
+        memcpy(round_sizes, balancer->round_sizes, old_count * sizeof(round_sizes[0]));
+    }
+    free(balancer->slots);
+    balancer->slots = slots;
+    balancer->page_serials = page_serials;
+    balancer->round_sizes = round_sizes;
+    balancer->slots_capacity = capacity;
+    return true;
+}
+
+static void leave_zone(struct rf_balancer *balancer, struct rf_balancer_slot *slot)
+{
+    if (slot->zone == NULL) {
+        return;
+    }
+    struct rf_pool *pool = &slot->zone->pool;
+    pool->members_count--;
+    balancer->round_sizes[pool->members_count]--;
+    balancer->all.members_count--;
+    slot->zone = NULL;
+}
+
+/* A new member starts with the mean load, or it would get all requests of the hot keys at first. */
+static void join_zone(struct rf_balancer *balancer, struct rf_balancer_slot *slot,
+                      struct rf_zone *zone)
+{
+    balancer->round_sizes[zone->pool.members_count]++;
+    zone->pool.members_count++;
+    balancer->all.members_count++;
+    slot->zone = zone;
+    slot->loads[RF_POOL_GROUP] = balancer->all.mean_load;
+    slot->loads[RF_POOL_ZONE] = zone->pool.mean_load;
+}
+
+/* Loads stay with their slots. If a slot has passed to another member, the error soon decays.
+ * `member` is NULL for a free slot. False: out of memory. */
+static bool index_slot(struct rf_balancer *balancer, struct rf_balancer_slot *slot,
+                       const struct rf_member *member)
+{
+    if (member == NULL) {
+        leave_zone(balancer, slot);
+        return true;
+    }
+    char name[RF_ZONE_SIZE];
+    struct rf_zone *zone =
+        rf_map_get(&balancer->zones, sizeof(*zone), rf_meta_zone(member->meta, name), NULL);
+    if (zone == NULL) {
+        return false;
+    }
+    if (zone != slot->zone) {
+        strcpy(zone->name, name);
+        leave_zone(balancer, slot);
+        join_zone(balancer, slot, zone);
+    }
+    slot->inverse_weight = 1 / (float)member->weight;
+    return true;
+}
+
+/* Indexes the pages of slots that have changed. False: out of memory. */
+static bool index_pages(struct rf_balancer *balancer, const struct rf_group *group, size_t count)
+{
+    const size_t end = MAX(count, balancer->slots_count);
+    for (size_t first = 0; first < end; first += RF_GROUP_PAGE_SLOTS) {
+        const size_t page = first / RF_GROUP_PAGE_SLOTS;
+        const uint64_t serial = first < count ? rf_group_page_serial(group, page) : 0;
+        balancer->work++;
+        if (serial == balancer->page_serials[page]) {
             continue;
         }
-        char name[RF_ZONE_SIZE];
-        struct rf_zone *zone =
-            rf_map_get(&balancer->zones, sizeof(*zone), rf_meta_zone(member->meta, name), NULL);
-        if (zone == NULL) {
-            return false;
+        balancer->page_serials[page] = serial;
+        for (size_t i = first; i < MIN(first + RF_GROUP_PAGE_SLOTS, end); i++) {
+            const struct rf_member *member = i < count ? rf_group_slot(group, (uint16_t)i) : NULL;
+            if (!index_slot(balancer, &balancer->slots[i], member)) {
+                return false;
+            }
+            balancer->work += INDEX_WORK;
         }
-        strcpy(zone->name, name);
-        balancer->round_sizes[zone->pool.members_count++]++;
-        balancer->all.members_count++;
-        slots[i] = (struct rf_balancer_slot){zone, .inverse_weight = 1 / (float)member->weight};
     }
     return true;
 }
 
-/* Returns the bytes that the pool's spreader takes from now on. */
-static size_t resize_pool(struct rf_pool *pool)
+/* Drops what belongs to the previous ring. Returns the bytes that the pool takes from now on. */
+static size_t reset_pool(struct rf_pool *pool)
 {
+    free(pool->subset);
+    pool->subset = NULL;
+    pool->walk_work = 0;
     if (pool->spreader != NULL && !rf_spreader_set_members(pool->spreader, pool->members_count)) {
         free(pool->spreader);
         pool->spreader = NULL;
@@ -82,37 +157,21 @@ static size_t resize_pool(struct rf_pool *pool)
     return pool->spreader != NULL ? pool->spreader->size : 0;
 }
 
-/* A new member starts with the mean load, or it would get all requests of the hot keys at first.
- * Loads stay with their slots. If a slot has passed to another member, the error soon decays. */
-static void carry_loads(const struct rf_balancer *balancer, struct rf_balancer_slot *slots,
-                        size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (i < balancer->slots_count && balancer->slots[i].zone == slots[i].zone) {
-            memcpy(slots[i].loads, balancer->slots[i].loads, sizeof(slots[i].loads));
-        } else if (slots[i].zone != NULL) {
-            slots[i].loads[RF_POOL_GROUP] = balancer->all.mean_load;
-            slots[i].loads[RF_POOL_ZONE] = slots[i].zone->pool.mean_load;
-        }
-    }
-}
-
 int rf_balancer_index(struct rf_balancer *balancer, const struct rf_group *group)
 {
+    if (balancer->has_loads) {
+        record_mean_loads(balancer);
+    }
     const size_t count = rf_ring_slots_count(group->ring);
-    struct rf_balancer_slot *slots = calloc(count, sizeof(slots[0]) + sizeof(uint16_t));
-    if (slots == NULL || !index_members(balancer, group, slots, count)) {
-        free(slots);
+    if (!reserve_slots(balancer, count) || !index_pages(balancer, group, count)) {
         rf_balancer_fini(balancer);
         return -ENOMEM;
     }
-    carry_loads(balancer, slots, count);
-    free(balancer->slots);
-    balancer->slots = slots;
     balancer->slots_count = count;
-    balancer->size = count * sizeof(slots[0]) + resize_pool(&balancer->all);
+    balancer->size =
+        balancer->slots_capacity * sizeof(balancer->slots[0]) + reset_pool(&balancer->all);
     RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
-        balancer->size += sizeof(*zone) + strlen(zone->name) + resize_pool(&zone->pool);
+        balancer->size += sizeof(*zone) + strlen(zone->name) + reset_pool(&zone->pool);
         if (zone->pool.members_count == 0) {
             rf_map_delete(&balancer->zones, zone);
         }
@@ -120,7 +179,6 @@ int rf_balancer_index(struct rf_balancer *balancer, const struct rf_group *group
     balancer->ring = group->ring;
     balancer->serial = rf_ring_serial(group->ring);
     balancer->digest = group->digest;
-    balancer->work += INDEX_WORK * count;
     return 0;
 }
 
@@ -159,10 +217,18 @@ static void find_owners(struct rf_balancer *balancer, const struct rf_pool *pool
         balancer->ring, hash, pool == &balancer->all ? NULL : &zone.filter, count, ret_slots);
 }
 
+/* A large group gets a subset only when the lookups without one have cost as much. */
+static bool is_subset_due(const struct rf_balancer *balancer, const struct rf_pool *pool)
+{
+    return (balancer->slots_count <= SMALL_SLOTS_MAX ||
+            pool->walk_work >= SUBSET_WORK * balancer->slots_count) &&
+           rf_ring_subset_pays(balancer->ring, pool->members_count);
+}
+
 uint16_t rf_balancer_zone_owner(struct rf_balancer *balancer, struct rf_pool *pool, uint64_t hash)
 {
     const struct rf_ring *ring = balancer->ring;
-    if (pool->subset == NULL && rf_ring_subset_pays(ring, pool->members_count)) {
+    if (pool->subset == NULL && is_subset_due(balancer, pool)) {
         struct zone_filter zone = {{.accepts = is_in_zone}, balancer->slots, pool};
         pool->subset = rf_ring_subset_new(ring, &zone.filter, &balancer->size);
         balancer->work += SUBSET_WORK * balancer->slots_count;
@@ -171,7 +237,9 @@ uint16_t rf_balancer_zone_owner(struct rf_balancer *balancer, struct rf_pool *po
         return rf_ring_subset_owner(ring, pool->subset, hash, &balancer->work);
     }
     uint16_t owner;
+    const size_t work_before = balancer->work;
     find_owners(balancer, pool, hash, 1, &owner);
+    pool->walk_work += balancer->work - work_before;
     return owner;
 }
 
@@ -286,6 +354,7 @@ bool rf_balancer_renew(struct rf_balancer *balancer, struct rf_pool *pool, enum 
         factor = rf_spreader_decay(pool->spreader, now_ns);
     } else if ((pool->spreader = rf_spreader_new(pool->members_count, now_ns)) != NULL) {
         balancer->size += pool->spreader->size;
+        balancer->has_loads = true;
     } else {
         return false;
     }

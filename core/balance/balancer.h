@@ -3,8 +3,8 @@
  * balancer.h - one thread's lookups in one group that use zones, or spread hot keys.
  *
  * The registry's workers and the library's readers run this same code, and share nothing. The rules
- * are in docs/reference/placements.md. The index of zones is built by the first such lookup in each
- * version of the group, so other lookups and publications do not pay for it.
+ * are in docs/reference/placements.md. The index of zones is updated by the first such lookup in
+ * each version of the group, so other lookups and publications do not pay for it.
  */
 #ifndef RF_CORE_BALANCE_BALANCER_H
 #define RF_CORE_BALANCE_BALANCER_H
@@ -20,6 +20,7 @@ struct rf_pool {
     float mean_load;               /* of the members that it had before their last change */
     struct rf_spreader *spreader;  /* NULL until a lookup spreads */
     struct rf_ring_subset *subset; /* a zone's layers; NULL until a lookup needs them */
+    size_t walk_work;              /* of its lookups without a subset, since the last change */
 };
 
 struct rf_zone {
@@ -48,8 +49,11 @@ struct rf_balancer {
     struct rf_pool all;
     struct rf_map zones;
     struct rf_balancer_slot *slots;
-    size_t slots_count;
-    uint16_t *round_sizes; /* [n]: the zones with more than n members; allocated with `slots` */
+    size_t slots_count, slots_capacity;
+    /* These two are allocated with `slots`. */
+    uint64_t *page_serials; /* see rf_group_page_serial; 0: the page has no member */
+    uint16_t *round_sizes;  /* [n]: the zones with more than n members */
+    bool has_loads;         /* a lookup has spread */
 };
 
 struct rf_choice {
@@ -70,7 +74,7 @@ struct rf_hot_owners *rf_balancer_cache_owners(struct rf_balancer *balancer, str
 
 /*
  * Selects the version of the group for the calls below. It has a ring, and stays valid during them.
- * Errors: -ENOMEM. Cost: O(members) if the members have changed, otherwise O(1).
+ * Errors: -ENOMEM. Cost: O(1), or after a change that of indexing the changed pages of slots.
  */
 RF_NODISCARD static inline int rf_balancer_use(struct rf_balancer *balancer,
                                                const struct rf_group *group)

@@ -59,7 +59,8 @@ bool rf_spreader_set_members(struct rf_spreader *spreader, size_t members_count)
     spreader->members_count = members_count;
     spreader->copy_load *= copy_share_for(members_count) / spreader->copy_share;
     spreader->copy_share = copy_share_for(members_count);
-    clear_cache(spreader);
+    /* This empties each list of owners in its place, and need not visit the counters. */
+    memset(spreader->cache, 0, spreader->cache_size);
     return count <= 2 * spreader->sets_count && spreader->sets_count <= 4 * count;
 }
 
