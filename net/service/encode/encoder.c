@@ -20,20 +20,29 @@ enum {
     RESERVE_SIZE = 8 * 1024 * 1024, /* beyond the limit, for essential formats */
 };
 
+/* A list of all groups can take seconds, so such lists have a queue and a thread of their own. */
+enum { LANE_GROUP, LANE_CATALOG, LANES_COUNT };
+
+struct lane {
+    struct rf_encoder *encoder;
+    pthread_t thread;
+    bool has_thread;
+    struct rf_reader reader;    /* the thread's */
+    struct rf_buffer_pool pool; /* the thread's */
+    struct rf_list queue;       /* oldest first; guarded by the encoder's lock */
+};
+
 struct rf_encoder {
     uint64_t instance;
     uint64_t hash_seed;
     uint64_t size_max;
     _Atomic(uint64_t) size; /* of all bodies */
-    pthread_t thread;
-    struct rf_reader reader;    /* the thread's */
-    struct rf_buffer_pool pool; /* the thread's */
+    struct lane lanes[LANES_COUNT];
 
     pthread_mutex_t lock; /* for the fields up to `is_stopping` */
     pthread_cond_t has_work;
     /* Bodies that are queued, being encoded or complete. It holds a reference to each. */
     struct rf_hash_table table;
-    struct rf_list queue;   /* oldest first */
     struct rf_list cached;  /* the complete ones, least recently used first */
     struct rf_list garbage; /* references for the thread to drop */
     uint64_t cached_size, garbage_size;
@@ -154,7 +163,7 @@ static bool insert(struct rf_encoder *encoder, struct rf_body *body)
     return true;
 }
 
-/* ---- the thread ---- */
+/* ---- the threads ---- */
 
 /* Releases the lock meanwhile. */
 static void free_garbage(struct rf_encoder *encoder)
@@ -194,10 +203,11 @@ static void wake_clients(struct rf_encoder *encoder)
 }
 
 /* Returns the body's last phase. The caller holds the lock, which is released meanwhile. */
-static enum rf_body_phase encode(struct rf_encoder *encoder, struct rf_body *body)
+static enum rf_body_phase encode(struct rf_encoder *encoder, struct lane *lane,
+                                 struct rf_body *body)
 {
     /* No call can join between reading the catalog and leaving RF_BODY_QUEUED. */
-    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&encoder->reader));
+    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&lane->reader));
     struct rf_body_view view;
     enum rf_body_phase phase = RF_BODY_OBSOLETE;
     if (body->refs > 1 && rf_body_find_view(body, catalog, encoder->instance, &view)) {
@@ -205,11 +215,11 @@ static enum rf_body_phase encode(struct rf_encoder *encoder, struct rf_body *bod
         body->phase = RF_BODY_ENCODING;
         const uint64_t size_max = rf_size_min(encoder->size_max, UINT32_MAX);
         (void)pthread_mutex_unlock(&encoder->lock);
-        const bool is_encoded = rf_body_encode(body, &view, &encoder->pool, (uint32_t)size_max);
+        const bool is_encoded = rf_body_encode(body, &view, &lane->pool, (uint32_t)size_max);
         phase = is_encoded ? RF_BODY_COMPLETE : RF_BODY_TOO_LARGE;
         (void)pthread_mutex_lock(&encoder->lock);
     }
-    rf_reader_leave(&encoder->reader);
+    rf_reader_leave(&lane->reader);
     return phase;
 }
 
@@ -232,11 +242,11 @@ static bool admit(struct rf_encoder *encoder, struct rf_body *body)
     return false;
 }
 
-static void serve_first(struct rf_encoder *encoder)
+static void serve_first(struct rf_encoder *encoder, struct lane *lane)
 {
-    struct rf_body *body = first_of(&encoder->queue);
-    rf_list_remove(&encoder->queue, &body->link);
-    const enum rf_body_phase phase = encode(encoder, body);
+    struct rf_body *body = first_of(&lane->queue);
+    rf_list_remove(&lane->queue, &body->link);
+    const enum rf_body_phase phase = encode(encoder, lane, body);
     if (phase == RF_BODY_COMPLETE && admit(encoder, body)) {
         complete(encoder, body, rf_clock_ns());
     } else {
@@ -264,12 +274,13 @@ static void await_work(struct rf_encoder *encoder)
 
 static void *run(void *context)
 {
-    struct rf_encoder *encoder = context;
+    struct lane *lane = context;
+    struct rf_encoder *encoder = lane->encoder;
     (void)pthread_setname_np(pthread_self(), "rf-encoder"); /* cosmetic */
     (void)pthread_mutex_lock(&encoder->lock);
-    while (!encoder->is_stopping || encoder->queue.first != NULL) {
-        if (encoder->queue.first != NULL) {
-            serve_first(encoder);
+    while (!encoder->is_stopping || lane->queue.first != NULL) {
+        if (lane->queue.first != NULL) {
+            serve_first(encoder, lane);
         } else if (encoder->garbage.first == NULL) {
             await_work(encoder);
         }
@@ -283,15 +294,26 @@ static void *run(void *context)
     return NULL;
 }
 
-static void free_stopped(struct rf_encoder *encoder)
+/* Errors: -ENOMEM, -EAGAIN. */
+static int start_lane(struct rf_encoder *encoder, struct lane *lane, struct rf_publisher *publisher)
 {
-    rf_reader_fini(&encoder->reader);
-    rf_buffer_pool_fini(&encoder->pool);
-    rf_hash_table_fini(&encoder->table);
-    (void)pthread_cond_destroy(&encoder->has_work);
-    (void)pthread_mutex_destroy(&encoder->lock);
-    (void)pthread_mutex_destroy(&encoder->clients_lock);
-    free(encoder);
+    lane->encoder = encoder;
+    lane->pool.size_max = UINT64_MAX;
+    int code = rf_reader_init(&lane->reader, publisher);
+    if (code >= 0) {
+        code = rf_thread_start(&lane->thread, run, lane);
+    }
+    lane->has_thread = code >= 0;
+    return code;
+}
+
+static void join_lane(struct lane *lane)
+{
+    if (lane->has_thread) {
+        (void)pthread_join(lane->thread, NULL);
+    }
+    rf_reader_fini(&lane->reader);
+    rf_buffer_pool_fini(&lane->pool);
 }
 
 int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t size_max,
@@ -301,16 +323,15 @@ int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t
     encoder->instance = instance;
     encoder->hash_seed = rf_random_seed();
     encoder->size_max = size_max;
-    encoder->pool.size_max = UINT64_MAX;
     rf_cond_init(&encoder->has_work);
     (void)pthread_mutex_init(&encoder->lock, NULL);
     (void)pthread_mutex_init(&encoder->clients_lock, NULL);
-    int code = rf_reader_init(&encoder->reader, publisher);
-    if (code >= 0) {
-        code = rf_thread_start(&encoder->thread, run, encoder);
+    int code = 0;
+    for (size_t i = 0; code >= 0 && i < LANES_COUNT; i++) {
+        code = start_lane(encoder, &encoder->lanes[i], publisher);
     }
     if (code < 0) {
-        free_stopped(encoder);
+        rf_encoder_free(encoder);
         return rf_error_set(err, code, "encoder thread: %s", strerror(-code));
     }
     *ret_encoder = encoder;
@@ -326,9 +347,15 @@ void rf_encoder_free(struct rf_encoder *encoder)
     (void)pthread_mutex_lock(&encoder->lock);
     encoder->is_stopping = true;
     (void)pthread_mutex_unlock(&encoder->lock);
-    (void)pthread_cond_signal(&encoder->has_work);
-    (void)pthread_join(encoder->thread, NULL);
-    free_stopped(encoder);
+    (void)pthread_cond_broadcast(&encoder->has_work);
+    for (size_t i = 0; i < LANES_COUNT; i++) {
+        join_lane(&encoder->lanes[i]);
+    }
+    rf_hash_table_fini(&encoder->table);
+    (void)pthread_cond_destroy(&encoder->has_work);
+    (void)pthread_mutex_destroy(&encoder->lock);
+    (void)pthread_mutex_destroy(&encoder->clients_lock);
+    free(encoder);
 }
 
 /* ---- workers ---- */
@@ -381,6 +408,13 @@ static bool share(const struct rf_service_context *context, const struct rf_body
     return body != NULL;
 }
 
+/* An essential body, such as the metrics, must not wait for a list of all groups. */
+static struct lane *lane_of(struct rf_encoder *encoder, const struct rf_body *body)
+{
+    const bool lists_all = body->name_size == 0 && !body->format->is_essential;
+    return &encoder->lanes[lists_all ? LANE_CATALOG : LANE_GROUP];
+}
+
 /* Caches a new body that is encoded, or queues one that is not. `wait` gets it if it is kept. */
 static void submit(const struct rf_service_context *context, struct rf_body *body, bool is_encoded,
                    struct rf_body_wait *wait)
@@ -396,13 +430,13 @@ static void submit(const struct rf_service_context *context, struct rf_body *bod
         if (is_encoded) {
             complete(encoder, body, context->now_ns);
         } else {
-            rf_list_append(&encoder->queue, &body->link);
+            rf_list_append(&lane_of(encoder, body)->queue, &body->link);
         }
         hand_out(context, body, wait);
     }
     (void)pthread_mutex_unlock(&encoder->lock);
     if (!is_encoded) {
-        (void)pthread_cond_signal(&encoder->has_work);
+        (void)pthread_cond_broadcast(&encoder->has_work);
     }
 }
 

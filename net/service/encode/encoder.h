@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * encoder.h - the cache of encoded bodies, and the thread that encodes the large ones.
+ * encoder.h - the cache of encoded bodies, and the threads that encode the large ones.
  *
  * A caller gets the body of the version that it sees, or waits for one whose encoding has not begun
  * yet. So it never gets an older version, and needs one encoding however fast the group changes.
@@ -24,7 +24,7 @@ enum {
 };
 
 /*
- * Starts the thread. All bodies together, cached or still being sent, take at most `size_max`
+ * Starts the threads. All bodies together, cached or still being sent, take at most `size_max`
  * bytes, not counting those of a few KiB. Essential formats may take 8 MiB more.
  * Errors: -ENOMEM, -EAGAIN.
  */
