@@ -3,12 +3,14 @@
  * main.c - the registry program: reads the configuration, starts, and waits for signals.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <jansson.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
@@ -35,19 +37,36 @@ enum {
     FORCED_LOG_TIMEOUT_MS = 200,
 
     HAND_OVER_TIMEOUT_MS = 1000, /* replaces STOP_TIMEOUT_MS under systemd */
+
+    OTHER_FDS_COUNT = 8192, /* an allowance for descriptors other than client connections */
 };
 
-/* Each connection needs a descriptor, and the soft limit is often only 1024. */
-static void raise_descriptor_limit(const struct rf_log *log)
+/* Each connection needs a descriptor, and the soft limit is often only 1024. Returns 0 or a
+ * negative errno value. After a failure, *ret_wanted is the limit that was refused. */
+static int raise_descriptor_limit(rlim_t *ret_wanted)
 {
     struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < limit.rlim_max) {
-        limit.rlim_cur = limit.rlim_max;
-        if (setrlimit(RLIMIT_NOFILE, &limit) < 0) {
-            rf_log(log, RF_LOG_WARN,
-                   "open_files_limited wanted=%llu error=\"%s\" text=\"fewer clients can connect\"",
-                   (unsigned long long)limit.rlim_max, strerror(errno));
-        }
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur >= limit.rlim_max) {
+        return 0;
+    }
+    *ret_wanted = limit.rlim_max;
+    limit.rlim_cur = limit.rlim_max;
+    return setrlimit(RLIMIT_NOFILE, &limit) < 0 ? -errno : 0;
+}
+
+/* Call it before the first thread starts. In a process with threads, the accept that doubles the
+ * kernel's table of descriptors sleeps for an RCU grace period, and so stops its worker. The table
+ * never shrinks, and takes 8 bytes per descriptor. A failure only leaves that delay. */
+static void grow_descriptor_table(uint32_t connections_max)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0) {
+        return;
+    }
+    const rlim_t count = MIN(limit.rlim_cur, (rlim_t)connections_max + OTHER_FDS_COUNT);
+    const int fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, (int)count - 1);
+    if (fd >= 0) {
+        (void)close(fd);
     }
 }
 
@@ -448,6 +467,10 @@ static int run(struct rf_registry *registry)
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGXFSZ, SIG_IGN); /* treat a file size limit like a full disk: write fails */
 
+    rlim_t wanted_limit = 0;
+    const int limit_code = raise_descriptor_limit(&wanted_limit);
+    grow_descriptor_table(registry->config.server.connections_max);
+
     struct rf_error err = {0};
     rf_notify_init(&registry->notify, &registry->log);
     if (rf_async_log_start(STDERR_FILENO, &registry->async_log, &err) < 0) {
@@ -459,7 +482,11 @@ static int run(struct rf_registry *registry)
     atomic_init(&registry->log_level, registry->config.log_level);
     registry->log.level_now = &registry->log_level;
     rf_config_sources_log_variables(&registry->config.sources, &registry->log);
-    raise_descriptor_limit(&registry->log);
+    if (limit_code < 0) {
+        rf_log(&registry->log, RF_LOG_WARN,
+               "open_files_limited wanted=%llu error=\"%s\" text=\"fewer clients can connect\"",
+               (unsigned long long)wanted_limit, strerror(-limit_code));
+    }
     rf_process_metrics_sample(&registry->process_metrics);
     if (rf_registry_start(registry, &err) < 0 || rf_registry_begin_serving(registry, &err) < 0) {
         char text[sizeof(err.text) + 16];
