@@ -25,6 +25,7 @@ enum { IDS = 40, HELD = 3 };
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static uint64_t now_ns;
+static uint64_t round_work; /* 0: no limit */
 
 static void start_with(enum rf_placement placement, size_t size_max, uint64_t large_points)
 {
@@ -46,6 +47,7 @@ static int tear_down(void **state)
     rf_member_table_free(table);
     catalog = NULL;
     table = NULL;
+    round_work = 0;
     return 0;
 }
 
@@ -71,6 +73,7 @@ static struct rf_catalog *commit_and_hold(void)
 
 static struct rf_ring_progress update(void)
 {
+    rf_member_table_begin_round(table, round_work);
     rf_catalog_free(commit_and_hold());
     const struct rf_ring_progress progress = rf_member_table_update_rings(table, now_ns += RF_MS);
     rf_catalog_free(commit_and_hold());
@@ -85,7 +88,7 @@ static void finish(struct rf_ring_job *job)
 
 static void settle(void)
 {
-    for (int i = 0; update().is_waiting; i++) {
+    for (int i = 0; update().is_waiting || rf_member_table_has_deferred(table); i++) {
         struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
         if (job != NULL) {
             finish(job);
@@ -512,6 +515,9 @@ static void step(struct rf_random *random, struct rf_catalog **held, struct rf_r
     const size_t g = rf_random_below(random, 3);
     failing_alloc_in = rf_random_below(random, 4) == 0 ? 1 + rf_random_below(random, 40) : 0;
     change(random, g);
+    for (int i = 0; round_work != 0 && i < 2; i++) { /* several groups compete for the budget */
+        change(random, rf_random_below(random, 3));
+    }
     if (rf_member_table_update_panic(table, NULL, NULL)) {
         struct rf_catalog **slot = &held[rf_random_below(random, HELD)];
         rf_catalog_free(*slot);
@@ -726,6 +732,201 @@ static void v2_shares_need_no_table_and_arrive_despite_changes(void **state)
     assert_null(group_of(names[0])->previous);
 }
 
+/* ---- the budget of a round ---- */
+
+/* Three groups with tables of 1000 points. One build uses up a round. */
+static void start_with_budget(void)
+{
+    start(1 << 20, 1 << 20);
+    for (size_t g = 0; g < 3; g++) {
+        put(names[g], "first", 1000);
+        settle();
+        look_up(names[g]);
+    }
+    round_work = 1000;
+}
+
+static void put_in_all(const char *id, uint32_t weight)
+{
+    for (size_t g = 0; g < 3; g++) {
+        put(names[g], id, weight);
+    }
+}
+
+static void commit_round(void)
+{
+    rf_member_table_begin_round(table, round_work);
+    rf_catalog_free(commit_and_hold());
+}
+
+static void a_round_defers_whole_groups_beyond_its_budget(void **state)
+{
+    (void)state;
+    start_with_budget();
+    put_in_all("second", 1000);
+    for (size_t round = 0; round < 3; round++) {
+        put("bystander", ids[round], 1);
+        commit_round();
+        assert_int_equal(group_of("bystander")->members_count, round + 1);
+        for (size_t g = 0; g < 3; g++) {
+            const struct rf_group *group = group_of(names[g]);
+            assert_int_equal(group->members_count, g <= round ? 2 : 1);
+            assert_int_equal(rf_ring_members_count(group->ring), group->members_count);
+        }
+        assert_int_equal(rf_member_table_has_deferred(table), round < 2);
+        assert_null(commit_and_hold());
+    }
+}
+
+static void groups_that_always_change_take_turns(void **state)
+{
+    (void)state;
+    start_with_budget();
+    for (uint32_t round = 0; round < 12; round++) {
+        put_in_all("first", 2000 + round);
+        commit_round();
+        assert_int_equal(rf_ring_points_count(group_of(names[round % 3])->ring), 2000 + round);
+    }
+}
+
+static void the_wait_for_a_deferred_change_has_no_timeout(void **state)
+{
+    (void)state;
+    start_with_budget();
+    put_in_all("second", 1000);
+    struct rf_ring_wait wait = {0};
+    for (size_t round = 0; round < 3; round++) {
+        commit_round();
+        now_ns += 60 * RF_S;
+        assert_int_equal(rf_catalog_shows(catalog, names[2], &wait, now_ns), round == 2);
+    }
+}
+
+static void a_ring_without_a_member_shows_no_deferred_change(void **state)
+{
+    (void)state;
+    start_with_budget();
+    put_in_all("second", 1000);
+    request_without(names[2], "first");
+    (void)update();
+    assert_null(rf_ring_job_take(table, now_ns));
+    settle();
+    const struct rf_group *without = rf_group_without(group_of(names[2]), rf_slice_text("first"));
+    assert_int_equal(without->version, group_of(names[2])->version);
+}
+
+static void requested_rings_keep_the_budget(void **state)
+{
+    (void)state;
+    start(1 << 20, 1 << 20);
+    put_in_all("first", 1000);
+    settle();
+    round_work = 1000;
+    for (size_t g = 0; g < 3; g++) {
+        rf_group_request(group_of(names[g]));
+    }
+    for (size_t round = 1; round <= 3; round++) {
+        assert_int_equal(update().has_more, round < 3);
+        size_t built_count = 0;
+        for (size_t g = 0; g < 3; g++) {
+            built_count += group_of(names[g])->ring != NULL;
+        }
+        assert_int_equal(built_count, round);
+    }
+}
+
+/* Removes two members of a v2 group that has a table, and returns the job that patches it. */
+static struct rf_ring_job *begin_large_patch(void)
+{
+    start_v2();
+    assert_int_equal(serve(100000, 0, 0), 1);
+    round_work = 3000;
+    assert_int_equal(rf_member_table_remove(table, names[0], ids[0]), 1);
+    assert_int_equal(rf_member_table_remove(table, names[0], ids[1]), 1);
+    (void)update();
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    assert_non_null(job);
+    return job;
+}
+
+static void v2_scans_the_new_members_while_a_job_patches_its_table(void **state)
+{
+    (void)state;
+    struct rf_ring_job *job = begin_large_patch();
+    const uint64_t built_ns = catalog->ring_built_ns;
+    put(names[0], "late", 1000);
+    (void)update();
+    assert_false(rf_ring_has_table(group_of(names[0])->ring) || rf_member_table_is_lagging(table));
+    assert_int_equal(rf_ring_members_count(group_of(names[0])->ring), IDS - 1);
+    assert_int_equal(rf_group_for_shares(group_of(names[0]))->members_count, IDS);
+    finish(job);
+    assert_int_equal(serve(0, 0, 0), 1);
+    assert_int_equal(catalog->ring_built_ns, built_ns);
+    assert_false(rf_ring_has_overlay(group_of(names[0])->ring));
+    assert_ring_as_built(group_of(names[0]));
+}
+
+static void a_patch_does_not_bring_back_an_evicted_table(void **state)
+{
+    (void)state;
+    struct rf_ring_job *job = begin_large_patch();
+    now_ns += 60 * RF_S;
+    (void)update();
+    assert_int_equal(catalog->rings_size, 0);
+    finish(job);
+    settle();
+    assert_int_equal(catalog->rings_size, 0);
+}
+
+static void a_patch_without_memory_drops_the_table(void **state)
+{
+    (void)state;
+    struct rf_ring_job *job = begin_large_patch();
+    failing_alloc_in = 1;
+    finish(job);
+    settle();
+    assert_int_equal(catalog->rings_size, 0);
+    assert_ring_as_built(group_of(names[0]));
+}
+
+static void a_needed_ring_is_built_beside_a_v2_table_if_both_fit(void **state)
+{
+    (void)state;
+    for (uint32_t weight = 30000; weight <= 60000; weight *= 2) {
+        start_v2();
+        const struct rf_member needs_table = {
+            .id = "a", .group = "go", .addr = "h:1", .weight = weight, .placement = "crc32"};
+        assert_int_equal(rf_member_table_put(table, &needs_table, NULL), 1);
+        count_lookups(group_of(names[0]), 100000);
+        (void)update();
+        struct rf_ring_job *optional = rf_ring_job_take(table, now_ns);
+        rf_group_request(group_of("go"));
+        (void)update();
+        struct rf_ring_job *needed = rf_ring_job_take(table, now_ns);
+        assert_int_equal(needed != NULL, weight == 30000);
+        if (needed != NULL) {
+            finish(needed);
+        }
+        finish(optional);
+        settle();
+        assert_non_null(group_of("go")->ring);
+        (void)tear_down(NULL);
+    }
+}
+
+/* Each step compares the ring with one that is built from the listed members. */
+static void no_budget_changes_an_owner(void **state)
+{
+    (void)state;
+    for (enum rf_placement placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32;
+         placement++) {
+        round_work = 1;
+        run_history(placement, 1 << 20, 1 << 20);
+        round_work = 100;
+        run_history(placement, 100000, 1000);
+    }
+}
+
 int main(void)
 {
     for (unsigned i = 0; i < IDS; i++) {
@@ -756,6 +957,17 @@ int main(void)
         cmocka_unit_test_teardown(the_next_v2_ring_does_not_wait_for_shares, tear_down),
         cmocka_unit_test_teardown(urgent_jobs_do_not_starve_a_build, tear_down),
         cmocka_unit_test_teardown(v2_shares_need_no_table_and_arrive_despite_changes, tear_down),
+        cmocka_unit_test_teardown(a_round_defers_whole_groups_beyond_its_budget, tear_down),
+        cmocka_unit_test_teardown(groups_that_always_change_take_turns, tear_down),
+        cmocka_unit_test_teardown(the_wait_for_a_deferred_change_has_no_timeout, tear_down),
+        cmocka_unit_test_teardown(a_ring_without_a_member_shows_no_deferred_change, tear_down),
+        cmocka_unit_test_teardown(requested_rings_keep_the_budget, tear_down),
+        cmocka_unit_test_teardown(v2_scans_the_new_members_while_a_job_patches_its_table,
+                                  tear_down),
+        cmocka_unit_test_teardown(a_patch_does_not_bring_back_an_evicted_table, tear_down),
+        cmocka_unit_test_teardown(a_patch_without_memory_drops_the_table, tear_down),
+        cmocka_unit_test_teardown(a_needed_ring_is_built_beside_a_v2_table_if_both_fit, tear_down),
+        cmocka_unit_test_teardown(no_budget_changes_an_owner, tear_down),
         cmocka_unit_test(any_history_ends_as_if_the_members_had_come_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -439,6 +439,32 @@ static void a_new_token_alone_is_a_new_version(void **state)
     assert_true(rf_mirror_shows(mirrors[ETCD], "web", sequence));
 }
 
+static void a_put_does_not_wait_for_a_deferred_group(void **state)
+{
+    (void)state;
+    rf_member_table_cache_rings(reconciler->table,
+                                &(struct rf_ring_cache_config){
+                                    .size_max = 1 << 20, .large_points = 1 << 20, .wake_fd = -1});
+    struct rf_member member = {
+        .id = "a", .group = "go", .addr = "h:1", .weight = 100, .placement = "crc32"};
+    const struct rf_source_group group = {
+        .name = "go", .is_claimed = true, .members = &member, .count = 1};
+    assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
+    (void)publish();
+    rf_group_request(rf_catalog_group(catalog, "go", 2));
+    rf_member_table_begin_round(reconciler->table, 1);
+    assert_true(rf_member_table_update_rings(reconciler->table, 1).is_changed); /* uses it up */
+    member.weight = 200;
+    assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
+    const uint64_t sequence = put(ETCD, true, 3, 5);
+    (void)publish();
+    assert_true(rf_mirror_shows(mirrors[ETCD], "web", sequence));
+    assert_false(rf_mirror_shows(mirrors[ETCD], "go", sequence));
+    rf_member_table_begin_round(reconciler->table, 1);
+    (void)publish();
+    assert_true(rf_mirror_shows(mirrors[ETCD], "go", sequence));
+}
+
 static void a_failed_commit_publishes_no_put(void **state)
 {
     (void)state;
@@ -667,6 +693,7 @@ int main(void)
         TEST(a_token_never_comes_with_part_of_a_difference),
         TEST(an_event_names_only_what_has_changed),
         TEST(a_new_token_alone_is_a_new_version),
+        TEST(a_put_does_not_wait_for_a_deferred_group),
         TEST(a_failed_commit_publishes_no_put),
         TEST(settings_of_the_registries_change_no_owner_in_etcd),
         TEST(a_ring_over_the_budget_is_not_served_in_part),
