@@ -489,7 +489,7 @@ bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct
         wait->version = rf_group_is_deferred(group) ? group->version + 1 : group->version;
         wait->end_ns = UINT64_MAX;
     }
-    if (group->version >= wait->version) {
+    if (group->version >= wait->version || group->is_overdue) {
         wait->end_ns = rf_earlier(wait->end_ns, now_ns + RF_SHOW_WAIT_MS * RF_MS);
     }
     return rf_group_oldest_for_lookups(group)->version >= wait->version || now_ns >= wait->end_ns;

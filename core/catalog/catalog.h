@@ -408,9 +408,9 @@ struct rf_ring_wait {
     uint64_t end_ns;  /* UINT64_MAX while the change is deferred */
 };
 
-/* Returns whether lookups show a change of the group `name`, or lists have shown it for
- * RF_SHOW_WAIT_MS. The catalog must be the newest, and its commit must have applied or deferred the
- * change. Zero `wait` before the first call for each change. */
+/* Returns whether lookups show a change of the group `name`, or RF_SHOW_WAIT_MS have passed since
+ * the change was listed or became overdue. The catalog must be the newest, and its commit must have
+ * seen the change. Zero `wait` before the first call for each change. */
 bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct rf_ring_wait *wait,
                       uint64_t now_ns);
 

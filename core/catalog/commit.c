@@ -469,7 +469,9 @@ bool rf_member_table_postpone_failed(struct rf_member_table *table)
 {
     struct rf_member_table_group *group = NULL;
     while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != NULL) {
-        rf_groups_remove(table, RF_GROUPS_DIRTY, group);
+        if (group->use == NULL || !group->use->is_deferred) { /* a deferred retry keeps its turn */
+            rf_groups_remove(table, RF_GROUPS_DIRTY, group);
+        }
     }
     return mark_overdue(table, RF_GROUPS_COMMIT_FAILED) &&
            mark_overdue(table, RF_GROUPS_RING_FAILED);

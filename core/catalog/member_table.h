@@ -212,10 +212,13 @@ void rf_member_table_build_table(struct rf_member_table *table, const char *name
  * both keep the old version, and later rounds take such groups in the order of their changes. A v2
  * group is never deferred, but is scanned until its table has caught up.
  */
-void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max);
+void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max, uint64_t now_ns);
 
 /* Whether the last commit has deferred a group. If so, begin a round and commit again at once. */
 bool rf_member_table_has_deferred(const struct rf_member_table *table);
+
+/* The time of the oldest round whose changes are still deferred, or else that of this round. */
+uint64_t rf_member_table_oldest_round_ns(const struct rf_member_table *table);
 
 struct rf_ring_progress {
     bool is_changed;  /* commit the result */

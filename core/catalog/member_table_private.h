@@ -87,7 +87,8 @@ struct rf_member_table_group {
     bool needs_build;  /* only a job can give it a ring, or a better one, or patch its v2 table */
     size_t rings_size; /* bytes, in `current` */
     struct rf_ring_task build_task, without_task;
-    uint64_t evicted_ns; /* when it lost a table that lookups need; 0 once they have asked again */
+    uint64_t evicted_ns;  /* when it lost a table that lookups need; 0 once they have asked again */
+    uint64_t deferred_ns; /* while it is deferred: the time of the round in which that began */
     uint64_t answered_version; /* the newest from which lookups could get an answer */
 
     char name[];
@@ -116,6 +117,7 @@ struct rf_member_table {
     size_t lagging_count; /* groups whose lookups use a `previous` version */
     uint64_t sweep_at_ns;
     uint64_t work, work_max; /* see rf_member_table_begin_round */
+    uint64_t round_ns;
     bool has_deferred;
 };
 

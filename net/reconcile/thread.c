@@ -388,10 +388,10 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
 
 /* Constant changes could always leave some group deferred. So there is no limit on the work once an
  * improvement of the cluster state has waited for too long. */
-static void begin_round(struct rf_reconciler_thread *thread)
+static void begin_round(struct rf_reconciler_thread *thread, uint64_t now_ns)
 {
-    const bool must_catch_up = thread->improve_at_ns != 0 && rf_clock_ns() >= thread->improve_at_ns;
-    rf_member_table_begin_round(thread->reconciler.table, must_catch_up ? 0 : ROUND_WORK);
+    const bool must_catch_up = thread->improve_at_ns != 0 && now_ns >= thread->improve_at_ns;
+    rf_member_table_begin_round(thread->reconciler.table, must_catch_up ? 0 : ROUND_WORK, now_ns);
     thread->is_commit_wanted |= rf_member_table_has_deferred(thread->reconciler.table);
 }
 
@@ -525,7 +525,8 @@ static void trim(struct rf_reconciler_thread *thread)
     }
 }
 
-/* Whether the catalog has all that the sources had to report, apart from its overdue groups. */
+/* Whether the catalog has all that the sources had to report, apart from overdue and deferred
+ * groups. */
 static bool is_up_to_date(const struct rf_reconciler_thread *thread)
 {
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
@@ -565,13 +566,14 @@ static void *run(void *context)
          * its older version, which those catalogs hold. The ring cannot be patched again until that
          * version is freed, so the commit would have to rebuild it from scratch. */
         reclaim(thread);
-        begin_round(thread);
+        begin_round(thread, round_ns);
         publish_catalog(thread);
         improve_freshness(thread, freshness);
         publish_catalog(thread);
         update_rings(thread);
         if (is_up_to_date(thread)) {
-            atomic_store(&thread->published_ns, round_ns);
+            atomic_store(&thread->published_ns,
+                         rf_member_table_oldest_round_ns(thread->reconciler.table));
         }
         const uint64_t next_ns = report_catalog(thread);
         trim(thread);

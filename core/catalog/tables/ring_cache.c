@@ -35,17 +35,24 @@ static bool is_large(const struct rf_member_table *table, const struct rf_member
 
 /* ---- the budget of a round ---- */
 
-void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max)
+void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max, uint64_t now_ns)
 {
     RF_ASSERT(table->caches_rings);
     table->work = 0;
     table->work_max = work_max;
+    table->round_ns = now_ns;
     table->is_dirty |= table->has_deferred;
 }
 
 bool rf_member_table_has_deferred(const struct rf_member_table *table)
 {
     return table->has_deferred;
+}
+
+uint64_t rf_member_table_oldest_round_ns(const struct rf_member_table *table)
+{
+    const struct rf_member_table_group *first = rf_groups_next(table, RF_GROUPS_DIRTY, NULL);
+    return first != NULL && first->use->is_deferred ? first->deferred_ns : table->round_ns;
 }
 
 bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_group *group)
@@ -55,6 +62,9 @@ bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_g
     }
     const bool is_deferred =
         !rf_ring_cache_has_budget(table) && rf_ring_cache_ring_block(group->current) != NULL;
+    if (!group->use->is_deferred) {
+        group->deferred_ns = table->round_ns;
+    }
     group->use->is_deferred = is_deferred;
     table->has_deferred |= is_deferred;
     return is_deferred;

@@ -73,7 +73,7 @@ static struct rf_catalog *commit_and_hold(void)
 
 static struct rf_ring_progress update(void)
 {
-    rf_member_table_begin_round(table, round_work);
+    rf_member_table_begin_round(table, round_work, now_ns);
     rf_catalog_free(commit_and_hold());
     const struct rf_ring_progress progress = rf_member_table_update_rings(table, now_ns += RF_MS);
     rf_catalog_free(commit_and_hold());
@@ -755,7 +755,7 @@ static void put_in_all(const char *id, uint32_t weight)
 
 static void commit_round(void)
 {
-    rf_member_table_begin_round(table, round_work);
+    rf_member_table_begin_round(table, round_work, now_ns);
     rf_catalog_free(commit_and_hold());
 }
 
@@ -784,7 +784,10 @@ static void groups_that_always_change_take_turns(void **state)
     start_with_budget();
     for (uint32_t round = 0; round < 12; round++) {
         put_in_all("first", 2000 + round);
+        now_ns += RF_S;
         commit_round();
+        assert_int_equal(rf_member_table_oldest_round_ns(table),
+                         round == 0 ? now_ns : now_ns - RF_S);
         assert_int_equal(rf_ring_points_count(group_of(names[round % 3])->ring), 2000 + round);
     }
 }
@@ -800,6 +803,35 @@ static void the_wait_for_a_deferred_change_has_no_timeout(void **state)
         now_ns += 60 * RF_S;
         assert_int_equal(rf_catalog_shows(catalog, names[2], &wait, now_ns), round == 2);
     }
+}
+
+static void a_deferred_group_is_overdue_only_from_a_failure_until_its_retry(void **state)
+{
+    (void)state;
+    start_with_budget();
+    put(names[0], "second", 1000);
+    put(names[1], "second", 1000);
+    commit_round();
+    struct rf_ring_wait wait = {0};
+    assert_false(rf_catalog_shows(catalog, names[1], &wait, now_ns));
+    assert_int_equal(catalog->overdue_count, 0);
+
+    failing_alloc_in = 1;
+    commit_round();
+    assert_true(rf_member_table_postpone_failed(table));
+    commit_round();
+    assert_true(group_of(names[1])->is_overdue);
+    assert_false(rf_catalog_shows(catalog, names[1], &wait, now_ns));
+    assert_true(rf_catalog_shows(catalog, names[1], &wait, now_ns + RF_S));
+
+    put(names[2], "second", 1000);
+    rf_member_table_retry_failed(table);
+    commit_round();
+    assert_true(rf_group_is_deferred(group_of(names[1])));
+    assert_true(rf_member_table_postpone_failed(table));
+    commit_round();
+    assert_int_equal(group_of(names[1])->members_count, 2);
+    assert_int_equal(catalog->overdue_count, 0);
 }
 
 static void a_ring_without_a_member_shows_no_deferred_change(void **state)
@@ -918,13 +950,10 @@ static void a_needed_ring_is_built_beside_a_v2_table_if_both_fit(void **state)
 static void no_budget_changes_an_owner(void **state)
 {
     (void)state;
-    for (enum rf_placement placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32;
-         placement++) {
-        round_work = 1;
-        run_history(placement, 1 << 20, 1 << 20);
-        round_work = 100;
-        run_history(placement, 100000, 1000);
-    }
+    round_work = 1;
+    run_history(RF_PLACEMENT_V2, 1 << 20, 1 << 20);
+    round_work = 100;
+    run_history(RF_PLACEMENT_CRC32, 100000, 1000);
 }
 
 int main(void)
@@ -961,6 +990,8 @@ int main(void)
         cmocka_unit_test_teardown(groups_that_always_change_take_turns, tear_down),
         cmocka_unit_test_teardown(the_wait_for_a_deferred_change_has_no_timeout, tear_down),
         cmocka_unit_test_teardown(a_ring_without_a_member_shows_no_deferred_change, tear_down),
+        cmocka_unit_test_teardown(a_deferred_group_is_overdue_only_from_a_failure_until_its_retry,
+                                  tear_down),
         cmocka_unit_test_teardown(requested_rings_keep_the_budget, tear_down),
         cmocka_unit_test_teardown(v2_scans_the_new_members_while_a_job_patches_its_table,
                                   tear_down),

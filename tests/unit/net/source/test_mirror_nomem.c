@@ -452,7 +452,7 @@ static void a_put_does_not_wait_for_a_deferred_group(void **state)
     assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
     (void)publish();
     rf_group_request(rf_catalog_group(catalog, "go", 2));
-    rf_member_table_begin_round(reconciler->table, 1);
+    rf_member_table_begin_round(reconciler->table, 1, 0);
     assert_true(rf_member_table_update_rings(reconciler->table, 1).is_changed); /* uses it up */
     member.weight = 200;
     assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
@@ -460,7 +460,7 @@ static void a_put_does_not_wait_for_a_deferred_group(void **state)
     (void)publish();
     assert_true(rf_mirror_shows(mirrors[ETCD], "web", sequence));
     assert_false(rf_mirror_shows(mirrors[ETCD], "go", sequence));
-    rf_member_table_begin_round(reconciler->table, 1);
+    rf_member_table_begin_round(reconciler->table, 1, 0);
     (void)publish();
     assert_true(rf_mirror_shows(mirrors[ETCD], "go", sequence));
 }
