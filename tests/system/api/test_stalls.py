@@ -57,6 +57,7 @@ def test_lookups_show_what_was_confirmed_or_listed_while_many_tables_change(clus
         list(pool.map(grow, groups))
 
 
+@pytest.mark.extended  # A group gets its table only at a high rate of lookups.
 def test_a_table_that_jobs_patch_has_the_owners_of_a_scan(cluster):
     patched = start(cluster, placement="v2")
     scanned = start(cluster, "-max-ring-memory", "1MiB", placement="v2")
