@@ -15,7 +15,8 @@ struct cached {
     struct rf_hash_table_link by_name;
     struct rf_list_link by_use;
     size_t size;
-    uint64_t version;
+    uint64_t version, owners_version; /* of the group from which it was built */
+    size_t entries_count;             /* one for each member in the ring */
     struct rf_dns_hosts hosts;
     char name[RF_NAME_SIZE_MAX + 1];
 };
@@ -30,9 +31,9 @@ struct seen {
 static bool is_new(struct seen *seen, const uint8_t *host, size_t size, uint16_t port)
 {
     const uint64_t hash = XXH3_64bits_withSeed(host, size, seen->seed + port) | 1;
-    size_t slot = (hash >> 1) % seen->slots_count;
+    size_t slot = ((hash >> 32) * seen->slots_count) >> 32; /* faster than a division */
     while (seen->slots[slot] != 0 && seen->slots[slot] != hash) {
-        slot = (slot + 1) % seen->slots_count;
+        slot = slot + 1 == seen->slots_count ? 0 : slot + 1;
     }
     const bool is_free = seen->slots[slot] == 0;
     seen->slots[slot] = hash;
@@ -62,31 +63,62 @@ static void add_host(struct rf_dns_hosts *hosts, struct seen *seen, const struct
     }
 }
 
-static void add_hosts(struct rf_dns_hosts *hosts, struct seen *seen, const struct rf_group *group)
+/* One pass over the entries of an earlier version of the group. */
+struct reuse {
+    const struct cached *old; /* may be NULL */
+    size_t next;
+};
+
+/* Finds the IP address of a member that last changed in `version`. A record that is not newer than
+ * the old entries existed when they were built, so no other record was at its place in memory. */
+static bool find_parsed(struct reuse *reuse, const struct rf_member *member, uint64_t version,
+                        struct rf_address *ret_address)
 {
+    if (reuse->old == NULL || version > reuse->old->version) {
+        return false;
+    }
+    while (reuse->next < reuse->old->entries_count) {
+        const struct rf_dns_hosts_entry *entry = &reuse->old->hosts.entries[reuse->next];
+        reuse->next++;
+        if (entry->record == (uintptr_t)member) {
+            *ret_address = entry->address;
+            return entry->address.ip_size > 0;
+        }
+    }
+    return false;
+}
+
+/* Returns the number of addresses that it has parsed. */
+static size_t add_hosts(struct rf_dns_hosts *hosts, struct seen *seen, const struct rf_group *group,
+                        const struct cached *old)
+{
+    struct reuse reuse = {.old = old};
     struct rf_tree_cursor members = rf_group_members(group, rf_slice_text(""), 0);
     const struct rf_member *member;
     uint32_t count = 0;
+    size_t parsed_count = 0;
     for (uint32_t i = 0; (member = rf_group_next(&members)) != NULL; i++) {
-        struct rf_dns_host host;
-        if (rf_member_is_in_ring(member) && rf_dns_host_parse(member->addr, &host)) {
-            RF_ASSERT(count < group->in_ring_count);
-            hosts->entries[count] = (struct rf_dns_hosts_entry){host.address, i};
-            add_host(hosts, seen, &host, count++);
+        if (!rf_member_is_in_ring(member)) {
+            continue;
         }
+        RF_ASSERT(count < group->in_ring_count);
+        hosts->entries[count] = (struct rf_dns_hosts_entry){
+            .member_index = i, .weight = member->weight, .record = (uintptr_t)member};
+        struct rf_dns_host host;
+        const bool is_known = find_parsed(&reuse, member, members.value, &host.address);
+        if (is_known || rf_dns_host_parse(member->addr, &host)) {
+            hosts->entries[count].address = host.address;
+            add_host(hosts, seen, &host, count);
+        }
+        parsed_count += !is_known;
+        count++;
     }
+    return parsed_count;
 }
 
 static uint32_t haproxy_weight(uint32_t srv_weight)
 {
     return (srv_weight + HAPROXY_DIVISOR - 1) / HAPROXY_DIVISOR;
-}
-
-static uint32_t service_weight(const struct rf_dns_hosts *hosts, const struct rf_group *group,
-                               size_t i)
-{
-    const uint32_t entry = hosts->lists[RF_DNS_HOSTS_SERVICE][i];
-    return rf_group_member_at(group, hosts->entries[entry].member_index)->weight;
 }
 
 /*
@@ -103,7 +135,7 @@ static uint32_t weight_factor(const struct rf_dns_hosts *hosts, const struct rf_
     uint32_t max = HAPROXY_DIVISOR;
     bool keeps_ratios = true;
     for (size_t i = 0; i < hosts->counts[RF_DNS_HOSTS_SERVICE]; i++) {
-        const uint32_t weight = service_weight(hosts, group, i);
+        const uint32_t weight = hosts->entries[hosts->lists[RF_DNS_HOSTS_SERVICE][i]].weight;
         first = i == 0 ? weight : first;
         max = weight > max ? weight : max;
         keeps_ratios &= haproxy_weight(weight) * first == haproxy_weight(first) * weight;
@@ -111,7 +143,9 @@ static uint32_t weight_factor(const struct rf_dns_hosts *hosts, const struct rf_
     return keeps_ratios ? 1 : (UINT16_MAX + 1) / max;
 }
 
-static struct cached *build(const struct rf_group *group)
+/* `old` is NULL, or was built from an earlier version of the group. */
+static struct cached *build(struct rf_dns_cache *cache, const struct rf_group *group,
+                            const struct cached *old)
 {
     const size_t count = group->in_ring_count;
     const size_t size = sizeof(struct cached) + count * sizeof(struct rf_dns_hosts_entry) +
@@ -120,14 +154,17 @@ static struct cached *build(const struct rf_group *group)
     seen.slots = calloc(seen.slots_count, sizeof(seen.slots[0]));
     struct cached *cached = seen.slots == NULL ? NULL : malloc(size);
     if (cached != NULL) {
-        *cached = (struct cached){.size = size, .version = group->version};
+        *cached = (struct cached){.size = size,
+                                  .version = group->version,
+                                  .owners_version = group->owners_version,
+                                  .entries_count = count};
         memcpy(cached->name, group->name, group->name_size);
         cached->hosts.entries = (void *)(cached + 1);
         uint32_t *lists = (void *)(cached->hosts.entries + count);
         for (size_t kind = 0; kind < RF_DNS_HOSTS_KINDS_COUNT; kind++) {
             cached->hosts.lists[kind] = lists + kind * count;
         }
-        add_hosts(&cached->hosts, &seen, group);
+        cache->parsed_count += add_hosts(&cached->hosts, &seen, group, old);
         cached->hosts.weight_factor = weight_factor(&cached->hosts, group);
     }
     free(seen.slots);
@@ -164,16 +201,20 @@ static struct cached *find(const struct rf_dns_cache *cache, const char *name, u
 const struct rf_dns_hosts *rf_dns_hosts_of(struct rf_dns_cache *cache, const struct rf_group *group)
 {
     const uint64_t hash = rf_journal_hash(rf_slice(group->name, group->name_size));
-    struct cached *cached = find(cache, group->name, hash);
-    if (cached != NULL && cached->version == group->version) {
-        rf_list_remove(&cache->by_use, &cached->by_use);
-        rf_list_append(&cache->by_use, &cached->by_use);
-        return &cached->hosts;
+    struct cached *old = find(cache, group->name, hash);
+    if (old != NULL && old->owners_version == group->owners_version) {
+        rf_list_remove(&cache->by_use, &old->by_use);
+        rf_list_append(&cache->by_use, &old->by_use);
+        return &old->hosts;
     }
-    if (cached != NULL) {
-        evict(cache, cached);
+    if (!rf_hash_table_reserve(&cache->by_name)) {
+        return NULL;
     }
-    cached = rf_hash_table_reserve(&cache->by_name) ? build(group) : NULL;
+    const bool is_earlier = old != NULL && old->version < group->version;
+    struct cached *cached = build(cache, group, is_earlier ? old : NULL);
+    if (old != NULL) {
+        evict(cache, old);
+    }
     if (cached == NULL) {
         return NULL;
     }

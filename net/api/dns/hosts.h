@@ -12,7 +12,7 @@
 #include "core/catalog/catalog.h"
 #include "core/encoding/address.h"
 
-/* Above this, the least recently used groups are evicted. A member takes 44 bytes. */
+/* Above this, the least recently used groups are evicted. A member takes 60 bytes. */
 enum { RF_DNS_CACHE_SIZE_MAX = 32 << 20 };
 
 enum rf_dns_hosts_kind {
@@ -27,6 +27,8 @@ enum rf_dns_hosts_kind {
 struct rf_dns_hosts_entry {
     struct rf_address address; /* as in struct rf_dns_host */
     uint32_t member_index;     /* for rf_group_member_at */
+    uint32_t weight;           /* of the member */
+    uintptr_t record; /* private: the address of the member, which may have been freed since */
 };
 
 /* Lists of members in the ring, each in the order of ids. */
@@ -42,12 +44,13 @@ struct rf_dns_cache { /* zeroed: empty */
     struct rf_list by_use; /* the least recently used first */
     size_t size;           /* bytes */
     uint64_t builds_count;
+    uint64_t parsed_count; /* addresses */
 };
 
 /*
  * The hosts of a group, or NULL if out of memory. All groups come from one member table.
  * Lifetime: until the next call.
- * Cost: O(1), but O(members) for the first call with each version.
+ * Cost: O(1), but O(members) for the first call after a change other than a load report.
  */
 const struct rf_dns_hosts *rf_dns_hosts_of(struct rf_dns_cache *cache,
                                            const struct rf_group *group);

@@ -2,11 +2,11 @@
 #include "net/api/dns/names.h"
 
 #include <arpa/inet.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "core/base/search.h"
 #include "core/encoding/bytes.h"
+#include "net/base/writer.h"
 #include "net/service/authorize.h"
 
 #define BY_IP "by-ip"
@@ -53,7 +53,7 @@ static void replace(char *text, char from, char to)
     }
 }
 
-/* Reads the label that format_address writes, and changes it. */
+/* Reads the label that encode_address writes, and changes it. */
 static bool parse_address(char *label, struct rf_address *address)
 {
     char *port = strrchr(label, '-');
@@ -69,18 +69,38 @@ static bool parse_address(char *label, struct rf_address *address)
     return parse_ip(label, address);
 }
 
-/* The port is in the name because HAProxy gives an address to only one server of each name. */
-static void format_address(const struct rf_address *address, char text[RF_DNS_NAME_SIZE_MAX])
+/* Writes a number without leading zeros, and returns the end. */
+static char *write_hexadecimal(char *text, uint16_t number)
 {
-    const uint8_t *ip = address->ip;
-    if (address->ip_size == 4) {
-        text += sprintf(text, "%u-%u-%u-%u-", ip[0], ip[1], ip[2], ip[3]);
-    } else {
-        for (size_t i = 0; i < address->ip_size; i += 2) {
-            text += sprintf(text, "%x-", rf_load_be16(ip + i));
+    for (int shift = 12; shift >= 0; shift -= 4) {
+        if (number >> shift != 0 || shift == 0) {
+            *text++ = "0123456789abcdef"[(number >> shift) & 0xf];
         }
     }
-    (void)sprintf(text, "%u." BY_IP "." RF_DNS_ZONE, address->port); /* 60 bytes in all at most */
+    return text;
+}
+
+/* The port is in the name because HAProxy gives an address to only one server of each name. */
+static size_t encode_address(const struct rf_address *address, uint8_t out[RF_DNS_NAME_SIZE_MAX])
+{
+    static const char parent[] = "\5" BY_IP "\7" RF_DNS_ZONE;
+    char *label = (char *)out + 1;
+    char *end = label;
+    if (address->ip_size == 4) {
+        for (size_t i = 0; i < address->ip_size; i++) {
+            end = rf_decimal(end, address->ip[i]);
+            *end++ = '-';
+        }
+    } else {
+        for (size_t i = 0; i < address->ip_size; i += 2) {
+            end = write_hexadecimal(end, rf_load_be16(address->ip + i));
+            *end++ = '-';
+        }
+    }
+    end = rf_decimal(end, address->port);
+    out[0] = (uint8_t)(end - label); /* at most 45 */
+    memcpy(end, parent, sizeof(parent));
+    return 1 + (size_t)out[0] + sizeof(parent);
 }
 
 /* `labels` begin with the zone's, and are empty after the last one. */
@@ -222,12 +242,10 @@ bool rf_dns_host_parse(const char *addr, struct rf_dns_host *ret_host)
 
 size_t rf_dns_host_encode(const struct rf_dns_host *host, uint8_t out[RF_DNS_NAME_SIZE_MAX])
 {
-    char made[RF_DNS_NAME_SIZE_MAX];
-    const char *text = host->text.host;
     if (host->address.ip_size > 0) {
-        format_address(&host->address, made);
-        text = made;
+        return encode_address(&host->address, out);
     }
+    const char *text = host->text.host;
     size_t size = 0;
     while (*text != '\0') {
         out[size++] = (uint8_t)strcspn(text, ".");

@@ -46,7 +46,7 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const struct rf_token
 /* A member's `addr`, parsed for DNS. */
 struct rf_dns_host {
     struct rf_address address; /* without an IP address if `addr` has a name; port 0: it has none */
-    struct rf_host_port text;
+    struct rf_host_port text;  /* need not be set if there is an IP address */
 };
 
 /* False if `addr` is not HOST or HOST:PORT with an IP address or a host name. */

@@ -83,24 +83,43 @@ struct target {
     struct rf_address address;
 };
 
-static struct target add_service(struct rf_dns_reply *reply, const struct rf_member *member,
-                                 uint32_t weight_factor)
+static struct target add_service(struct rf_dns_reply *reply, const struct rf_dns_host *host,
+                                 uint32_t weight)
+{
+    uint8_t data[SRV_TARGET_AT + RF_DNS_NAME_SIZE_MAX];
+    rf_store_be16(data, 0);
+    rf_store_be16(data + SRV_WEIGHT_AT, weight < UINT16_MAX ? (uint16_t)weight : UINT16_MAX);
+    rf_store_be16(data + SRV_PORT_AT, host->address.port);
+    const size_t size = SRV_TARGET_AT + rf_dns_host_encode(host, data + SRV_TARGET_AT);
+    const size_t at = rf_dns_reply_add(
+        reply, RF_DNS_ANSWER,
+        (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_SRV, data, size, RF_DNS_TTL_S});
+    const bool is_needed =
+        at > 0 && at + SRV_TARGET_AT <= RF_DNS_POINTER_MAX && host->address.ip_size > 0;
+    return (struct target){is_needed ? at + SRV_TARGET_AT : 0, host->address};
+}
+
+static struct target add_member_service(struct rf_dns_reply *reply, const struct rf_member *member,
+                                        uint32_t weight)
 {
     struct rf_dns_host host;
     if (!rf_dns_host_parse(member->addr, &host) || host.address.port == 0) {
         return (struct target){0};
     }
-    uint8_t data[SRV_TARGET_AT + RF_DNS_NAME_SIZE_MAX] = {0};
-    const uint32_t weight = member->weight * weight_factor;
-    rf_store_be16(data + SRV_WEIGHT_AT, weight < UINT16_MAX ? (uint16_t)weight : UINT16_MAX);
-    rf_store_be16(data + SRV_PORT_AT, host.address.port);
-    const size_t size = SRV_TARGET_AT + rf_dns_host_encode(&host, data + SRV_TARGET_AT);
-    const size_t at = rf_dns_reply_add(
-        reply, RF_DNS_ANSWER,
-        (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_SRV, data, size, RF_DNS_TTL_S});
-    const bool is_needed =
-        at > 0 && at + SRV_TARGET_AT <= RF_DNS_POINTER_MAX && host.address.ip_size > 0;
-    return (struct target){is_needed ? at + SRV_TARGET_AT : 0, host.address};
+    return add_service(reply, &host, weight);
+}
+
+static struct target add_cached_service(struct rf_dns_reply *reply, const struct rf_group *group,
+                                        const struct rf_dns_hosts *hosts, size_t position)
+{
+    const struct rf_dns_hosts_entry *entry = entry_at(hosts, RF_DNS_HOSTS_SERVICE, position);
+    const uint32_t weight = entry->weight * hosts->weight_factor;
+    if (entry->address.ip_size == 0) { /* the cache holds no host names */
+        return add_member_service(reply, rf_group_member_at(group, entry->member_index), weight);
+    }
+    struct rf_dns_host host;
+    host.address = entry->address;
+    return add_service(reply, &host, weight);
 }
 
 static void add_target(struct rf_dns_reply *reply, const struct target *target)
@@ -113,7 +132,7 @@ static void add_target(struct rf_dns_reply *reply, const struct target *target)
 
 bool rf_dns_add_service(struct rf_dns_reply *reply, const struct rf_member *member)
 {
-    const struct target target = add_service(reply, member, 1);
+    const struct target target = add_member_service(reply, member, member->weight);
     add_target(reply, &target);
     return rf_dns_reply_count(reply, RF_DNS_ANSWER) > 0;
 }
@@ -125,9 +144,7 @@ bool rf_dns_add_services(struct rf_dns_reply *reply, const struct rf_group *grou
     size_t count = 0;
     for (size_t i = 0;
          i < hosts->counts[RF_DNS_HOSTS_SERVICE] && i < count_max && !reply->is_truncated; i++) {
-        const size_t index = entry_at(hosts, RF_DNS_HOSTS_SERVICE, i)->member_index;
-        const struct target target =
-            add_service(reply, rf_group_member_at(group, index), hosts->weight_factor);
+        const struct target target = add_cached_service(reply, group, hosts, i);
         if (target.name_at > 0 && count < TARGETS_MAX) {
             targets[count++] = target;
         }

@@ -411,6 +411,59 @@ static void wrong_queries_get_an_error_or_no_reply(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static void only_changed_addresses_are_parsed_again(void **state)
+{
+    (void)state;
+    struct rf_member member = {.id = "a",
+                               .group = "web",
+                               .addr = "[2001:db8::f0:a]:80",
+                               .weight = 1,
+                               .state = RF_MEMBER_ALIVE};
+    add("web", "not an address");
+    add_many("web", 20);
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    EXPECT("web.regfast", aaaa, "OK; 2001:db8::f0:a");
+    assert_int_equal(cache.parsed_count, 22);
+
+    member.load = 5;
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    EXPECT("web.regfast", aaaa, "OK; 2001:db8::f0:a");
+    assert_int_equal(cache.builds_count, 1);
+
+    member.addr = "[2001:db8::2]:80";
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    EXPECT("web.regfast", aaaa, "OK; 2001:db8::2");
+    assert_int_equal(cache.parsed_count, 22 + 2); /* the invalid address is tried again */
+}
+
+static void services_from_reused_addresses_equal_fresh_ones(void **state)
+{
+    (void)state;
+    static const char *const addrs[] = {"10.0.0.1:80",        "10.0.0.1:81",    "10.0.0.2",
+                                        "[2001:db8::f0:a]:1", "example.org:80", "?"};
+    struct rf_random random = {.state = 1};
+    edns_size = 1232;
+    for (int round = 0; round < 500; round++) {
+        const char id[] = {(char)('a' + rf_random_below(&random, 5)), '\0'};
+        const char *addr = addrs[rf_random_below(&random, 6)];
+        const uint32_t weight = (uint32_t)rf_random_below(&random, 4);
+        if (weight == 0) {
+            rf_member_table_remove(table, "web", id);
+        } else {
+            sample_put(table, "web", id, addr, weight, RF_MEMBER_ALIVE);
+        }
+        struct rf_dns_cache empty = {0};
+        context.cache = &empty;
+        char *fresh = strdup(ask("_web._tcp.regfast", ns_t_srv));
+        rf_dns_cache_fini(&empty);
+        context.cache = &cache;
+        if (rf_random_below(&random, 2) == 0) {
+            EXPECT("_web._tcp.regfast", srv, fresh);
+        }
+        free(fresh);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -427,6 +480,8 @@ int main(void)
         TEST(the_search_for_a_label_finds_what_a_full_scan_finds),
         TEST(missing_addresses_of_targets_are_no_truncation),
         TEST(wrong_queries_get_an_error_or_no_reply),
+        TEST(only_changed_addresses_are_parsed_again),
+        TEST(services_from_reused_addresses_equal_fresh_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
