@@ -99,6 +99,9 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
         rf_writer_clear(&request->head);
         request->target_offset = request->target_size = 0;
         rf_writer_clear(&request->body);
+    } else if (call->watch != NULL) { /* it may keep its request for days */
+        rf_buffer_shrink(context->pool, &request->head.buffer);
+        rf_buffer_shrink(context->pool, &request->body.buffer);
     }
     return work_size;
 }

@@ -81,6 +81,39 @@ struct rf_buffer *rf_buffer_detach(struct rf_buffer_pool *pool, struct rf_buffer
     return trimmed != NULL ? trimmed : buffer;
 }
 
+void rf_buffer_shrink(struct rf_buffer_pool *pool, struct rf_buffer **buffer)
+{
+    struct rf_buffer *old = *buffer;
+    const uint32_t used = (uint32_t)rf_buffer_used(old);
+    if (old == NULL || used == old->size_max) {
+        return;
+    }
+    struct rf_buffer *exact = malloc(sizeof(*exact) + used);
+    if (exact == NULL) {
+        return;
+    }
+    *exact = (struct rf_buffer){.size_max = used, .end = used};
+    memcpy(exact->data, old->data + old->begin, used);
+    rf_buffer_put(pool, old);
+    pool->size += rf_buffer_size(exact);
+    *buffer = exact;
+}
+
+bool rf_buffer_pool_charge(struct rf_buffer_pool *pool, size_t size)
+{
+    if (size > pool->size_max - pool->size) {
+        return false;
+    }
+    pool->size += size;
+    return true;
+}
+
+void rf_buffer_pool_refund(struct rf_buffer_pool *pool, size_t size)
+{
+    RF_ASSERT(pool->size >= size);
+    pool->size -= size;
+}
+
 bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, size_t size)
 {
     struct rf_buffer *old = *buffer;

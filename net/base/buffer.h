@@ -53,6 +53,15 @@ void rf_buffer_disown(struct rf_buffer_pool *pool, const struct rf_buffer *buffe
 /* Takes a buffer out of the pool's accounting, and trims it. The caller frees the result. */
 struct rf_buffer *rf_buffer_detach(struct rf_buffer_pool *pool, struct rf_buffer *buffer);
 
+/* Moves the bytes of *buffer, which may be NULL, into a buffer of exactly their size. If out of
+ * memory, nothing changes. */
+void rf_buffer_shrink(struct rf_buffer_pool *pool, struct rf_buffer **buffer);
+
+/* Counts `size` bytes that are not in a buffer against the pool's limit, until they are refunded.
+ * False: they would exceed the limit, and are not counted. */
+bool rf_buffer_pool_charge(struct rf_buffer_pool *pool, size_t size);
+void rf_buffer_pool_refund(struct rf_buffer_pool *pool, size_t size);
+
 /* Ensures `size` free bytes in *buffer, which may be NULL and may be reallocated. False: out of
  * memory, and nothing has changed. */
 bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, size_t size);

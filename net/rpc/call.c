@@ -106,6 +106,7 @@ void rf_rpc_fini(struct rf_rpc *call)
                       call->method, is_cancelled ? RF_CODE_CANCELLED : call->reply.code, 1);
     if (call->watch != NULL) {
         rf_watch_end(call->watches, call->watch);
+        rf_buffer_pool_refund(call->request.head.pool, RF_RPC_WATCH_SIZE);
     }
     if (call->state_fini != NULL) {
         call->state_fini(call->state);

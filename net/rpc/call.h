@@ -35,6 +35,9 @@ enum {
     RF_RPC_EXTRA_SIZE_MAX = 2304,                    /* their names and values, in bytes */
     RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX, /* all headers of a reply */
     RF_RPC_FIELDS_SIZE_MAX = 256 + RF_RPC_EXTRA_SIZE_MAX,
+    /* What a call with a watch counts in the buffer pool besides its buffers. It covers the call,
+     * the watch, the entry of its group, and the stream in libnghttp2. */
+    RF_RPC_WATCH_SIZE = 1536,
 };
 
 enum rf_http_method {

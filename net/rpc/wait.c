@@ -58,13 +58,15 @@ static bool start_watch(struct rf_rpc *call, const struct rf_service_context *co
     }
     /* A waiting call holds on to its buffers. */
     struct call_watch *own = rf_buffer_pool_is_low(context->pool) ? NULL : malloc(sizeof(*own));
-    if (own == NULL) {
+    if (own == NULL || !rf_buffer_pool_charge(context->pool, RF_RPC_WATCH_SIZE)) {
+        free(own);
         rf_rpc_fail_memory(call);
         return false;
     }
     struct rf_error err = {0};
     const int code = rf_watch_start(call->watches, call->watcher, &own->watch, name, &err);
     if (code < 0) {
+        rf_buffer_pool_refund(context->pool, RF_RPC_WATCH_SIZE);
         free(own);
         rf_rpc_fail_error(call, &err);
         return false;

@@ -29,6 +29,16 @@ static inline bool rf_rpc_is_due(const struct rf_rpc *call,
             (call->wake_ns != 0 && (is_early || call->wake_ns <= context->now_ns)));
 }
 
+/* Whether the call is a watch or a long poll that has nothing to do until its `wake_ns`,
+ * rf_rpcs_wake, rf_rpc_reauthorize, or the server's stop. */
+static inline bool rf_rpc_is_idle(const struct rf_rpc *call,
+                                  const struct rf_service_context *context)
+{
+    return call->watch != NULL && call->request.is_complete && !call->reply.is_complete &&
+           rf_rpc_unsent_size(call) == 0 && call->wait.body == NULL && !call->ring.is_waiting &&
+           !rf_rpc_is_due(call, context);
+}
+
 /* Wakes those calls of a connection whose groups have changed. */
 void rf_rpcs_wake(struct rf_watcher *watcher, struct rf_watches *watches);
 

@@ -6,6 +6,7 @@
 #include "net/protocol/http2/receive.h"
 #include "net/protocol/http2/send.h"
 #include "net/rpc/access.h"
+#include "net/rpc/wait.h"
 #include "net/service/lookup.h"
 
 enum {
@@ -55,8 +56,7 @@ static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream 
 static void limit(struct rf_http2_session *session, struct rf_http2_stream *stream,
                   struct pass *pass)
 {
-    const struct rf_rpc_request *request = &stream->call.request;
-    const size_t size = rf_writer_size(&request->head) + rf_writer_size(&request->body);
+    const size_t size = rf_http2_request_size(stream);
     /* No watch starts while buffers are low. A write holds none once it has begun, and cannot be
      * recognized before. */
     const bool is_over_limit = stream->call.watch == NULL && !session->watcher->is_writer &&
@@ -66,21 +66,25 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
         stream->call.reply.code = RF_CODE_RESOURCE_EXHAUSTED;
         rf_http2_reset(session, stream,
                        stream->is_submitted ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_REFUSED_STREAM);
+        return;
+    }
+    pass->requests_size += size;
+    if (rf_rpc_is_idle(&stream->call, session->context)) {
+        rf_http2_park(session, stream);
     } else {
-        pass->requests_size += size;
         pass->deadline_ns = rf_earlier(pass->deadline_ns, expire(session, stream));
     }
 }
 
-/* Serves all streams, oldest first, and enforces the limits. Returns the next deadline, or 0 if
- * another pass is needed. */
+/* Serves the active streams, oldest first, and enforces the limits. Returns the next deadline, or 0
+ * if another pass is needed. */
 static uint64_t serve_streams(struct rf_http2_session *session)
 {
-    struct pass pass = {.deadline_ns = UINT64_MAX};
-    session->next = RF_LIST_FIRST(&session->streams, struct rf_http2_stream, link);
+    struct pass pass = {.requests_size = session->parked_size, .deadline_ns = UINT64_MAX};
+    session->next = RF_LIST_FIRST(&session->active, struct rf_http2_stream, in_active);
     while (session->next != NULL && rf_http2_can_continue(session)) {
         struct rf_http2_stream *stream = session->next;
-        session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, link);
+        session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, in_active);
         session->other_work_size += WORK_PER_STREAM;
         const size_t unsent_size = session->unsent_size;
         if (rf_http2_serve(session, stream) && rf_http2_can_continue(session)) {
@@ -90,7 +94,7 @@ static uint64_t serve_streams(struct rf_http2_session *session)
             pass.deadline_ns = 0;
         }
     }
-    return pass.deadline_ns;
+    return rf_earlier(pass.deadline_ns, session->parked_until_ns);
 }
 
 /* Graceful shutdown (RFC 9113, 6.8). The first GOAWAY refuses no stream, because some clients do
@@ -162,6 +166,9 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
 static enum rf_protocol_status serve_session(struct rf_http2_session *session, const uint8_t *in,
                                              size_t in_size, struct rf_protocol_result *result)
 {
+    if (session->context->now_ns >= session->parked_until_ns || session->context->is_stopping) {
+        rf_http2_unpark_all(session);
+    }
     /* A backlog of DATA would fill the output, and keep resets, PINGs and our GOAWAY waiting. */
     session->is_data_paused = session->unsent_size > 0;
     rf_http2_flush(session, 0); /* our SETTINGS, or what did not fit before */
@@ -253,11 +260,21 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     return status;
 }
 
+static enum rf_protocol_status notify(struct rf_peer *peer,
+                                      const struct rf_service_context *context, uint8_t *out,
+                                      size_t out_size, struct rf_protocol_result *ret_result)
+{
+    struct rf_http2_session *session = peer->state;
+    session->parked_until_ns = 0;
+    return rf_http_notify(peer, context, out, out_size, ret_result);
+}
+
 static bool reauthorize(struct rf_peer *peer, const struct rf_service_context *context)
 {
     struct rf_http2_session *session = peer->state;
     bool is_due = false;
     if (session != NULL) {
+        session->parked_until_ns = 0;
         RF_LIST_EACH(stream, &session->streams, struct rf_http2_stream, link) {
             is_due |= rf_rpc_reauthorize(&stream->call, context);
         }
@@ -278,7 +295,7 @@ static void end(struct rf_peer *peer)
 }
 
 const struct rf_protocol rf_http2_protocol = {.feed = feed,
-                                              .notify = rf_http_notify,
+                                              .notify = notify,
                                               .reauthorize = reauthorize,
                                               .write_close_notice = write_close_notice,
                                               .end = end,

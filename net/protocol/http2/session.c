@@ -16,6 +16,9 @@ enum {
     WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16, /* resets shorten the turn */
 };
 
+static_assert(sizeof(struct rf_http2_stream) <= RF_RPC_WATCH_SIZE / 2,
+              "a watch counts its stream, and as much again for its other parts");
+
 /* ---- streams ---- */
 
 bool rf_http2_open(struct rf_http2_session *session, int32_t id)
@@ -29,7 +32,25 @@ bool rf_http2_open(struct rf_http2_session *session, int32_t id)
     rf_rpc_init(&stream->call, session->watcher, session->context);
     stream->call.request.is_http2 = true;
     rf_list_append(&session->streams, &stream->link);
+    rf_list_append(&session->active, &stream->in_active);
     return true;
+}
+
+void rf_http2_park(struct rf_http2_session *session, struct rf_http2_stream *stream)
+{
+    rf_list_remove(&session->active, &stream->in_active);
+    session->parked_size += rf_http2_request_size(stream);
+    session->parked_until_ns = rf_earlier(session->parked_until_ns, stream->call.wake_ns);
+}
+
+void rf_http2_unpark_all(struct rf_http2_session *session)
+{
+    session->active = (struct rf_list){0};
+    RF_LIST_EACH(stream, &session->streams, struct rf_http2_stream, link) {
+        rf_list_append(&session->active, &stream->in_active);
+    }
+    session->parked_size = 0;
+    session->parked_until_ns = UINT64_MAX;
 }
 
 static void stream_free(struct rf_http2_session *session, struct rf_http2_stream *stream)
@@ -37,7 +58,12 @@ static void stream_free(struct rf_http2_session *session, struct rf_http2_stream
     RF_ASSERT(session->unsent_size >= stream->unsent_size);
     session->unsent_size -= stream->unsent_size;
     if (session->next == stream) {
-        session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, link);
+        session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, in_active);
+    }
+    if (rf_list_has(&session->active, &stream->in_active)) {
+        rf_list_remove(&session->active, &stream->in_active);
+    } else {
+        session->parked_size -= rf_http2_request_size(stream);
     }
     rf_list_remove(&session->streams, &stream->link);
     rf_rpc_fini(&stream->call);

@@ -28,6 +28,7 @@ enum {
 struct rf_http2_stream {
     struct rf_rpc call;
     struct rf_list_link link;
+    struct rf_list_link in_active;
     int32_t id;
     bool has_length;
     uint64_t length;        /* content-length */
@@ -49,7 +50,10 @@ struct rf_http2_block {
 struct rf_http2_session {
     nghttp2_session *nghttp2;
     struct rf_list streams;       /* the open ones, oldest first */
-    struct rf_http2_stream *next; /* of a loop over `streams`; it advances if that one closes */
+    struct rf_list active;        /* those that are not parked, in the same order */
+    uint64_t parked_until_ns;     /* when the parked streams need a pass; UINT64_MAX: never */
+    size_t parked_size;           /* of their requests */
+    struct rf_http2_stream *next; /* of a loop over `active`; it advances if that one closes */
     int32_t block_id;             /* the stream whose header block is incomplete; 0: none */
     struct rf_http2_block block;
     uint64_t resets_ns;     /* when the reset rate limiter's bucket is empty again */
@@ -79,6 +83,18 @@ void rf_http2_session_free(struct rf_http2_session *session); /* NULL is allowed
 
 /* Creates the call of a stream that libnghttp2 has opened. False: out of memory. */
 bool rf_http2_open(struct rf_http2_session *session, int32_t id);
+
+/* Leaves a stream whose call is idle (rf_rpc_is_idle) out of the passes over the streams. */
+void rf_http2_park(struct rf_http2_session *session, struct rf_http2_stream *stream);
+
+/* Makes all streams active again. Cost: O(streams). */
+void rf_http2_unpark_all(struct rf_http2_session *session);
+
+/* The bytes that the stream keeps of its request. */
+static inline size_t rf_http2_request_size(const struct rf_http2_stream *stream)
+{
+    return rf_writer_size(&stream->call.request.head) + rf_writer_size(&stream->call.request.body);
+}
 
 /* NULL: it is not open. */
 static inline struct rf_http2_stream *rf_http2_find(const struct rf_http2_session *session,
