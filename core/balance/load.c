@@ -46,6 +46,9 @@ double rf_load_mean(struct rf_load_report *reports, size_t count)
 
 double rf_group_load_mean(const struct rf_group *group)
 {
+    if (group->loads_count == 0) {
+        return 0;
+    }
     struct rf_load_report *reports = calloc(group->members_count + 1, sizeof(reports[0]));
     if (reports == NULL) {
         return 0;

@@ -99,6 +99,7 @@ struct rf_group {
     size_t kept_count;                             /* members that have `is_kept` */
     size_t go_weight_count;    /* active members with the weight RF_REPLICAS_GO */
     size_t next_weights_count; /* members that have announced a next weight */
+    size_t loads_count;        /* members that have reported a load */
     uint32_t handover_problem_counts[RF_HANDOVER_PROBLEMS_COUNT]; /* members that report each */
     bool is_panic;       /* the ring has unhealthy members; see rf_member_table_update_panic */
     bool has_exceptions; /* a member in the ring has disabled points or pins */

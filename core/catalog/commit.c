@@ -106,6 +106,7 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     group->members_count += sign;
     group->state_counts[member->state] += (uint32_t)sign;
     group->next_weights_count += rf_member_next_weight(member) >= 0 ? sign : 0;
+    group->loads_count += member->load != 0 ? sign : 0;
     group->kept_count += member->is_kept ? sign : 0;
     block->leases_count += member->source == RF_MEMBER_LEASE ? sign : 0;
     block->in_panic_count += member->in_panic ? sign : 0;

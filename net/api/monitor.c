@@ -524,25 +524,29 @@ static void write_meta_labels(struct rf_writer *out, const char *meta)
     }
 }
 
-static void write_targets(struct rf_writer *out, const struct rf_group *group)
+static void write_target(struct rf_writer *out, const struct rf_member *member)
+{
+    rf_write_json(out, "{\"targets\":[", member->addr);
+    rf_write_json(out, "],\"labels\":{\"__meta_regfast_group\":", member->group);
+    rf_write_json(out, ",\"__meta_regfast_id\":", member->id);
+    rf_write_json(out, ",\"__meta_regfast_state\":", rf_member_state_name(member->state));
+    rf_write_json(out, ",\"__meta_regfast_health\":", rf_member_health_name(member->is_unhealthy));
+    rf_write_json(out,
+                  ",\"__meta_regfast_in_ring\":", rf_member_is_in_ring(member) ? "true" : "false");
+    rf_write_json(out, ",\"__meta_regfast_source\":", rf_member_source_name(member->source));
+    write_meta_labels(out, member->meta);
+    rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->weight);
+}
+
+static void write_targets(struct rf_writer *out, const struct rf_body_view *view,
+                          const struct rf_group *group)
 {
     struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), 0);
     const struct rf_member *member;
     while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
         if (member->state != RF_MEMBER_LEFT && member->state != RF_MEMBER_FAILED) {
             rf_write_comma(out);
-            rf_write_json(out, "{\"targets\":[", member->addr);
-            rf_write_json(out, "],\"labels\":{\"__meta_regfast_group\":", member->group);
-            rf_write_json(out, ",\"__meta_regfast_id\":", member->id);
-            rf_write_json(out, ",\"__meta_regfast_state\":", rf_member_state_name(member->state));
-            rf_write_json(
-                out, ",\"__meta_regfast_health\":", rf_member_health_name(member->is_unhealthy));
-            rf_write_json(out, ",\"__meta_regfast_in_ring\":",
-                          rf_member_is_in_ring(member) ? "true" : "false");
-            rf_write_json(out,
-                          ",\"__meta_regfast_source\":", rf_member_source_name(member->source));
-            write_meta_labels(out, member->meta);
-            rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->weight);
+            rf_body_write_member(out, view, member, cursor.value, write_target);
         }
     }
 }
@@ -551,12 +555,12 @@ static void encode_targets(struct rf_writer *out, const struct rf_body_view *vie
 {
     rf_write(out, "[");
     if (view->group != NULL) {
-        write_targets(out, view->group);
+        write_targets(out, view, view->group);
     }
     struct rf_group_list list = rf_group_list(view->catalog, view->readable, rf_slice_text(""));
     const struct rf_group *group;
     while (view->group == NULL && !out->has_failed && (group = rf_group_list_next(&list)) != NULL) {
-        write_targets(out, group);
+        write_targets(out, view, group);
     }
     rf_write(out, "]\n");
 }

@@ -55,13 +55,22 @@ void rf_member_list_init(struct rf_member_list *list, const struct rf_group *gro
     }
 }
 
+static bool is_listed(struct rf_member_list *list, const struct rf_member *member)
+{
+    if (is_omitted(departed_of(list, member), member)) {
+        return false;
+    }
+    /* Most lists have no filter, and need not fetch the metadata from memory. */
+    return !rf_member_filter_is_set(&list->filter) ||
+           rf_member_filter_matches(&list->filter, member);
+}
+
 const struct rf_member *rf_member_list_next(struct rf_member_list *list)
 {
     const struct rf_member *member;
     do {
         member = rf_group_next(&list->cursor);
-    } while (member != NULL && (is_omitted(departed_of(list, member), member) ||
-                                !rf_member_filter_matches(&list->filter, member)));
+    } while (member != NULL && !is_listed(list, member));
     return member;
 }
 

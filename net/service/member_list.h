@@ -29,6 +29,12 @@ void rf_member_list_init(struct rf_member_list *list, const struct rf_group *gro
 /* Returns the members in the order of ids, and then NULL. */
 const struct rf_member *rf_member_list_next(struct rf_member_list *list);
 
+/* The version in which the member that was returned last has changed. */
+static inline uint64_t rf_member_list_version(const struct rf_member_list *list)
+{
+    return list->cursor.value;
+}
+
 /* Whether any member matches. Cost: O(members) if the filter is set. */
 bool rf_group_has_match(const struct rf_group *group, const struct rf_member_filter *filter);
 

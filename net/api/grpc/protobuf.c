@@ -99,11 +99,38 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
 
 void rf_protobuf_write(struct rf_writer *out, const ProtobufCMessage *part)
 {
-    const size_t size = protobuf_c_message_get_packed_size(part);
+    rf_protobuf_write_sized(out, part, protobuf_c_message_get_packed_size(part));
+}
+
+void rf_protobuf_write_sized(struct rf_writer *out, const ProtobufCMessage *part, size_t size)
+{
     uint8_t *space = size == 0 ? NULL : rf_writer_extend(out, size);
     if (space != NULL) {
         (void)protobuf_c_message_pack(part, space);
     }
+}
+
+static void write_byte(struct rf_writer *out, uint8_t byte)
+{
+    rf_write_bytes(out, &byte, 1);
+}
+
+void rf_protobuf_write_length(struct rf_writer *out, unsigned field, size_t size)
+{
+    write_byte(out, (uint8_t)(field << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED));
+    for (; size >= 0x80; size >>= 7) {
+        write_byte(out, (uint8_t)(size | 0x80));
+    }
+    write_byte(out, (uint8_t)size);
+}
+
+void rf_protobuf_write_double(struct rf_writer *out, unsigned field, double value)
+{
+    uint8_t bytes[RF_PROTOBUF_DOUBLE_SIZE] = {(uint8_t)(field << 3 | PROTOBUF_C_WIRE_TYPE_64BIT)};
+    uint64_t bits;
+    memcpy(&bits, &value, sizeof(bits));
+    rf_store_le64(bytes + 1, bits);
+    rf_write_bytes(out, bytes, sizeof(bytes));
 }
 
 size_t rf_protobuf_begin(struct rf_writer *out)

@@ -32,6 +32,16 @@ void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part);
 /* The same for a shared body, which is a message without its prefix. */
 void rf_protobuf_write(struct rf_writer *out, const ProtobufCMessage *part);
 
+/* The same for a part whose packed size is known. */
+void rf_protobuf_write_sized(struct rf_writer *out, const ProtobufCMessage *part, size_t size);
+
+/* Begins the field with the number `field`, 1..15. The caller then writes its `size` bytes. */
+void rf_protobuf_write_length(struct rf_writer *out, unsigned field, size_t size);
+
+/* Writes the field with the number `field`, 1..15, in RF_PROTOBUF_DOUBLE_SIZE bytes. */
+enum { RF_PROTOBUF_DOUBLE_SIZE = 9 };
+void rf_protobuf_write_double(struct rf_writer *out, unsigned field, double value);
+
 /* Begins the reply for a body that was just attached to it. NULL: does nothing. */
 void rf_protobuf_reply(struct rf_rpc *call, const struct rf_body *body);
 

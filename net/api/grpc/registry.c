@@ -21,6 +21,12 @@ enum { DIGEST_TEXT_SIZE = 17, OWNER_WORK_SIZE = 32 };
 /* A page of a watch ends with the member that passes this size. Clients accept 4 MiB by default. */
 enum { WATCH_PAGE_SIZE = 1024 * 1024 };
 
+/* Field numbers of regfast.proto. */
+enum {
+    MEMBERS_FIELD = 3, /* in MembersResponse and in WatchResponse */
+    SHARE_FIELD = 5,   /* in Member */
+};
+
 /* Memory for the fields of one member. */
 struct names {
     struct rf_protobuf_name id, group, addr;
@@ -51,18 +57,23 @@ void rf_grpc_legacy_match(struct rf_rpc *call, const struct rf_service_context *
     }
 }
 
+static void write_service(struct rf_writer *out, const struct rf_member *member)
+{
+    struct names names;
+    MatchResponse service = service_of(member, &names);
+    MembersResponse part = MEMBERS_RESPONSE__INIT;
+    part.n_services = 1;
+    part.services = (MatchResponse *[]){&service};
+    rf_protobuf_write(out, &part.base);
+}
+
 static void encode_services(struct rf_writer *out, const struct rf_body_view *view)
 {
     struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), 0);
     const struct rf_member *member;
     while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
         if (rf_member_is_in_ring(member)) {
-            struct names names;
-            MatchResponse service = service_of(member, &names);
-            MembersResponse part = MEMBERS_RESPONSE__INIT;
-            part.n_services = 1;
-            part.services = (MatchResponse *[]){&service};
-            rf_protobuf_write(out, &part.base);
+            rf_body_write_member(out, view, member, cursor.value, write_service);
         }
     }
 }
@@ -343,16 +354,30 @@ static void fill_member(struct member_message *message, const struct rf_member *
     fill_meta(message, member->meta);
 }
 
-/* `group` is as for fill_member. */
-static void write_member(struct rf_writer *out, const struct rf_member *member,
-                         const struct rf_group *group)
+/*
+ * Writes an item of `members`. Each change moves all shares, so the share follows the bytes that
+ * the next version can reuse. Protobuf allows fields in any order.
+ */
+static void write_member(struct rf_writer *out, const struct rf_body_view *view,
+                         const struct rf_member *member, uint64_t version, bool has_share)
 {
-    struct member_message message;
-    fill_member(&message, member, group);
-    Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
-    part.n_members = 1;
-    part.members = (Regfast__V1__Member *[]){&message.item};
-    rf_protobuf_write(out, &part.base);
+    const size_t share_size = has_share ? RF_PROTOBUF_DOUBLE_SIZE : 0;
+    const struct rf_slice known = rf_body_find_member(view, member, version);
+    size_t size = known.size;
+    if (size > 0) {
+        rf_protobuf_write_length(out, MEMBERS_FIELD, size + share_size);
+        rf_write_bytes(out, known.data, size);
+    } else {
+        struct member_message message;
+        fill_member(&message, member, NULL);
+        size = protobuf_c_message_get_packed_size(&message.item.base);
+        rf_protobuf_write_length(out, MEMBERS_FIELD, size + share_size);
+        rf_protobuf_write_sized(out, &message.item.base, size);
+    }
+    rf_body_record_member(out, view, member, size);
+    if (has_share) {
+        rf_protobuf_write_double(out, SHARE_FIELD, (double)rf_group_share(view->group, member));
+    }
 }
 
 void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *context,
@@ -376,9 +401,10 @@ static void encode_members(struct rf_writer *out, const struct rf_body_view *vie
     write_version(out, view);
     struct rf_member_list list;
     rf_member_list_init(&list, view->group, &view->filter);
+    const bool has_shares = rf_api_has_shares(view->group);
     const struct rf_member *member;
     while (!out->has_failed && (member = rf_member_list_next(&list)) != NULL) {
-        write_member(out, member, view->group);
+        write_member(out, view, member, rf_member_list_version(&list), has_shares);
     }
     Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
     part.omitted_failed = (uint32_t)list.failed.omitted_count;
@@ -460,7 +486,7 @@ static void encode_update(struct rf_writer *out, const struct rf_body_view *view
             end_page(out, view, start, true);
             start = rf_protobuf_begin(out);
         }
-        write_member(out, member, NULL);
+        write_member(out, view, member, cursor.value, false);
     }
     write_version(out, view);
     end_page(out, view, start, false);

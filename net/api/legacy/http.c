@@ -24,7 +24,7 @@ static void encode_services(struct rf_writer *out, const struct rf_body_view *vi
     while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
         if (rf_member_is_in_ring(member)) {
             rf_write_comma(out);
-            write_service(out, member);
+            rf_body_write_member(out, view, member, cursor.value, write_service);
         }
     }
     rf_write(out, "]}");

@@ -100,7 +100,10 @@ static void write_share(struct rf_writer *out, const struct rf_group *group,
 {
     if (rf_api_has_shares(group)) {
         const unsigned ppm = (unsigned)((double)rf_group_share(group, member) * 1e6 + 0.5);
-        rf_write_format(out, ",\"share\":%u.%06u", ppm / 1000000, ppm % 1000000);
+        char digits[RF_DECIMAL_SIZE];
+        (void)rf_decimal(digits, 1000000 + ppm); /* the first digit keeps the zeros after it */
+        rf_write(out, ppm < 1000000 ? ",\"share\":0." : ",\"share\":1.");
+        rf_write(out, digits + 1);
     }
 }
 
@@ -512,7 +515,7 @@ static void encode_update(struct rf_writer *out, const struct rf_body_view *view
     const struct rf_member *member;
     while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
         rf_write_comma(out);
-        begin_member(out, member);
+        rf_body_write_member(out, view, member, cursor.value, begin_member);
         rf_write(out, "}");
     }
     rf_write(out, "]}\n");
@@ -559,7 +562,9 @@ static void encode_group(struct rf_writer *out, const struct rf_body_view *view)
     const struct rf_member *member;
     while (!out->has_failed && (member = rf_member_list_next(&list)) != NULL) {
         rf_write_comma(out);
-        write_member(out, group, member);
+        rf_body_write_member(out, view, member, rf_member_list_version(&list), begin_member);
+        write_share(out, group, member);
+        rf_write(out, "}");
     }
     rf_write(out, "]}\n");
 }

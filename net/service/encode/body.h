@@ -14,6 +14,9 @@
 #include "core/value/member_filter.h"
 #include "net/base/writer.h"
 
+struct rf_body_piece;
+struct rf_body_reuse;
+
 /* All that an encoding may depend on. Lifetime: one epoch section. */
 struct rf_body_view {
     const struct rf_catalog *catalog;
@@ -24,6 +27,7 @@ struct rf_body_view {
     struct rf_member_filter filter; /* for the formats that have one */
     enum rf_cluster_state state;    /* of the group, or of the list of groups */
     bool needs_shares; /* `group` has shares, and is rf_group_for_shares of the newest version */
+    struct rf_body_reuse *reuse; /* private: set by rf_body_encode_after */
 };
 
 /* Static: its address identifies the format. Threads: both functions run on any. */
@@ -58,6 +62,8 @@ struct rf_body {
 
     /* private to this directory */
     atomic_size_t refs;
+    struct rf_body_piece *pieces; /* where `buffer` has each member, in its order */
+    size_t pieces_count;
     struct rf_encoder *encoder; /* whose limit it counts against; may be NULL */
     struct rf_hash_table_link by_key;
     struct rf_list_link link;
@@ -72,6 +78,23 @@ struct rf_body {
 /* The `variant` of a format that shows shares if the group has a ring: 1 if it has. */
 uint64_t rf_body_has_shares(const struct rf_body_view *view);
 
+/*
+ * Calls `write`, or copies what it wrote into the previous version of the body. So its output must
+ * depend only on the member, and a format must always pass the same function. `version` is that of
+ * the member's last change, which is the `value` of the cursor that has returned it.
+ */
+void rf_body_write_member(struct rf_writer *out, const struct rf_body_view *view,
+                          const struct rf_member *member, uint64_t version,
+                          void (*write)(struct rf_writer *out, const struct rf_member *member));
+
+/* The two steps of rf_body_write_member, for a format that needs the size before the bytes. The
+ * first returns the member's bytes in the previous version, or an empty slice. The second records
+ * that the last `size` bytes of `out` are the member's. */
+struct rf_slice rf_body_find_member(const struct rf_body_view *view, const struct rf_member *member,
+                                    uint64_t version);
+void rf_body_record_member(const struct rf_writer *out, const struct rf_body_view *view,
+                           const struct rf_member *member, size_t size);
+
 /* ---- for the encoder ---- */
 
 /* Creates a queued body with one reference. NULL: out of memory. */
@@ -80,6 +103,10 @@ void rf_body_free(struct rf_body *body);
 
 /* The memory that it takes, in bytes. */
 size_t rf_body_memory_size(const struct rf_body *body);
+
+/* The part of that memory that the encoding has added, and a function that frees this part. */
+size_t rf_body_encoding_size(const struct rf_body *body);
+void rf_body_discard_encoding(struct rf_body *body);
 
 /* Whether both have the same format and subject, whatever their versions. */
 bool rf_body_has_same_key(const struct rf_body *a, const struct rf_body *b);
@@ -94,5 +121,11 @@ void rf_body_stamp(struct rf_body *body, const struct rf_body_view *view);
 /* Sets `buffer`. False: the encoding needs much more than `size_max` bytes, or `pool` is full. */
 bool rf_body_encode(struct rf_body *body, const struct rf_body_view *view,
                     struct rf_buffer_pool *pool, uint32_t size_max);
+
+/* The same, but it copies the unchanged members from `previous`, and lets the next version do so.
+ * `previous` is NULL, or a complete body with the same key whose version is not newer. */
+bool rf_body_encode_after(struct rf_body *body, const struct rf_body *previous,
+                          const struct rf_body_view *view, struct rf_buffer_pool *pool,
+                          uint32_t size_max);
 
 #endif

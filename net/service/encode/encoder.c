@@ -118,14 +118,33 @@ static struct rf_body *find(const struct rf_encoder *encoder, const struct rf_bo
     return queued;
 }
 
+/* The complete body with the key of `body`, or NULL. There is at most one. */
+static struct rf_body *predecessor_of(const struct rf_encoder *encoder, const struct rf_body *body)
+{
+    struct rf_body *old = next_of_key(encoder, body, NULL);
+    while (old != NULL && old->phase != RF_BODY_COMPLETE) {
+        old = next_of_key(encoder, body, old);
+    }
+    return old;
+}
+
+/* Returns a reference to the body whose bytes `body` can reuse, or NULL. */
+static struct rf_body *retain_previous(const struct rf_encoder *encoder, const struct rf_body *body)
+{
+    struct rf_body *previous = predecessor_of(encoder, body);
+    if (previous == NULL || previous->version > body->version) { /* shares can lag behind */
+        return NULL;
+    }
+    previous->refs++;
+    return previous;
+}
+
 /* Completes a body of the table, in place of its predecessor. */
 static void complete(struct rf_encoder *encoder, struct rf_body *body, uint64_t now_ns)
 {
-    for (struct rf_body *old = NULL; (old = next_of_key(encoder, body, old)) != NULL;) {
-        if (old->phase == RF_BODY_COMPLETE) {
-            evict(encoder, old);
-            break;
-        }
+    struct rf_body *old = predecessor_of(encoder, body);
+    if (old != NULL) {
+        evict(encoder, old);
     }
     if (encoder->cached.first == NULL) { /* the thread has no timer */
         (void)pthread_cond_signal(&encoder->has_work);
@@ -214,8 +233,11 @@ static enum rf_body_phase encode(struct rf_encoder *encoder, struct lane *lane,
         rf_body_stamp(body, &view);
         body->phase = RF_BODY_ENCODING;
         const uint64_t size_max = rf_size_min(encoder->size_max, UINT32_MAX);
+        struct rf_body *previous = retain_previous(encoder, body);
         (void)pthread_mutex_unlock(&encoder->lock);
-        const bool is_encoded = rf_body_encode(body, &view, &lane->pool, (uint32_t)size_max);
+        const bool is_encoded =
+            rf_body_encode_after(body, previous, &view, &lane->pool, (uint32_t)size_max);
+        rf_body_release(previous);
         phase = is_encoded ? RF_BODY_COMPLETE : RF_BODY_TOO_LARGE;
         (void)pthread_mutex_lock(&encoder->lock);
     }
@@ -226,7 +248,7 @@ static enum rf_body_phase encode(struct rf_encoder *encoder, struct lane *lane,
 /* Counts the body's bytes, or frees them. Releases the lock meanwhile. */
 static bool admit(struct rf_encoder *encoder, struct rf_body *body)
 {
-    const size_t size = rf_buffer_used(body->buffer);
+    const size_t size = rf_body_encoding_size(body);
     if (encoder->size + size > encoder->size_max) {
         free_garbage(encoder);
         evict_used_before(encoder, rf_clock_ns());
@@ -236,8 +258,7 @@ static bool admit(struct rf_encoder *encoder, struct rf_body *body)
         return true;
     }
     (void)pthread_mutex_unlock(&encoder->lock);
-    free(body->buffer);
-    body->buffer = NULL;
+    rf_body_discard_encoding(body);
     (void)pthread_mutex_lock(&encoder->lock);
     return false;
 }
