@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <stdatomic.h>
 
+#include "bench/load/interrupt.h"
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
@@ -38,6 +39,7 @@ struct caller {
     pthread_t thread;
     uint32_t position;            /* of its latest key */
     uint64_t now_ns;              /* when its latest timed call ended */
+    uint32_t submitted_count;     /* calls in flight */
     struct request *requests;     /* config->depth of them */
     struct regfast_owner *owners; /* one for each request */
     struct rf_error err;
@@ -45,7 +47,8 @@ struct caller {
 
 static bool is_running(const struct caller *caller)
 {
-    return caller->now_ns < caller->run->end_ns && !atomic_load(&caller->run->has_failed);
+    return caller->now_ns < caller->run->end_ns && !atomic_load(&caller->run->has_failed) &&
+           !rf_bench_is_interrupted();
 }
 
 static bool is_measuring(const struct caller *caller)
@@ -67,7 +70,7 @@ static const char *next_key(struct caller *caller, size_t index)
 static void record_latency(struct caller *caller, uint64_t started_ns)
 {
     caller->now_ns = rf_clock_ns();
-    if (is_measuring(caller)) {
+    if (caller->now_ns >= caller->run->begin_ns) {
         rf_histogram_record(&caller->result.latencies, caller->now_ns - started_ns);
     }
 }
@@ -148,6 +151,7 @@ static int match_locally(struct caller *caller)
 static int submit(struct caller *caller, size_t index)
 {
     const struct run *run = caller->run;
+    caller->submitted_count++;
     caller->requests[index].started_ns = caller->now_ns;
     return regfast_submit_match(run->client, run->group, next_key(caller, index), RF_BENCH_KEY_SIZE,
                                 &caller->owners[index], &caller->requests[index], caller->err.text,
@@ -156,6 +160,7 @@ static int submit(struct caller *caller, size_t index)
 
 static int submit_again(struct caller *caller, const struct regfast_completion *completion)
 {
+    caller->submitted_count--;
     if (completion->code < 0) {
         return rf_error_set(&caller->err, completion->code, "%s", completion->error);
     }
@@ -163,7 +168,7 @@ static int submit_again(struct caller *caller, const struct regfast_completion *
     const size_t index = (size_t)(request - caller->requests);
     record_latency(caller, request->started_ns);
     const int code = record_answer(caller, index);
-    return code < 0 ? code : submit(caller, index);
+    return code < 0 || !is_running(caller) ? code : submit(caller, index);
 }
 
 static int run_event_loop(struct caller *caller)
@@ -173,7 +178,7 @@ static int run_event_loop(struct caller *caller)
     for (size_t i = 0; code == 0 && i < caller->run->config->depth; i++) {
         code = submit(caller, i);
     }
-    while (code >= 0 && is_running(caller)) {
+    while (code >= 0 && caller->submitted_count > 0) {
         struct pollfd input = {.fd = regfast_fd(client), .events = POLLIN};
         (void)poll(&input, 1, regfast_timeout_ms(client)); /* an early return is harmless */
         code = regfast_process(client, caller->err.text, sizeof(caller->err.text));
@@ -235,7 +240,12 @@ static int run_callers(struct run *run, struct caller *callers, struct rf_bench_
             code = rf_error_set(err, caller->err.code, "%s", caller->err.text);
         }
     }
-    return code == 0 && total->lookups == 0 ? rf_error_set(err, -EIO, RF_BENCH_NO_ANSWER) : code;
+    const uint64_t end_ns = rf_earlier(run->end_ns, rf_clock_ns());
+    total->duration_ns = end_ns - rf_earlier(end_ns, run->begin_ns);
+    if (code == 0 && total->lookups == 0 && !rf_bench_is_interrupted()) {
+        return rf_error_set(err, -EIO, RF_BENCH_NO_ANSWER);
+    }
+    return code;
 }
 
 static int open_reader(struct run *run, struct rf_error *err)

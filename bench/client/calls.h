@@ -22,9 +22,11 @@ struct rf_bench_calls_config {
     uint64_t warmup_ns, duration_ns;
 };
 
-/* Of the lookups that ended after the warmup and within the duration. */
+/* Of the lookups that ended after the warmup and within the duration. The latencies also have the
+ * calls that were under way at its end. */
 struct rf_bench_calls_result {
     struct rf_histogram latencies; /* of whole calls; local lookups are sampled */
+    uint64_t duration_ns;          /* less than configured after an interruption (interrupt.h) */
     uint64_t lookups;
     uint64_t checked; /* answers that agree with the oracle */
     uint64_t skipped; /* answers that differ from it, and are from another version of the group */
@@ -34,7 +36,7 @@ struct rf_bench_calls_result {
  * Opens a client for the target, whose workload must have the binary protocol and one key in each
  * request, and looks up its keys. The first failed call or wrong answer ends the measurement.
  * Errors: those of libregfast; RF_EMALFORMED a wrong answer; -EAGAIN a thread could not be started;
- * -EIO no call ended within the duration.
+ * -EIO no call ended within the whole duration.
  */
 RF_NODISCARD int rf_bench_calls_run(const struct rf_bench_target *target,
                                     const struct rf_bench_calls_config *config,

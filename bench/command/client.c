@@ -6,6 +6,7 @@
 
 #include "bench/client/calls.h"
 #include "bench/command/command.h"
+#include "bench/load/interrupt.h"
 #include "bench/report/report.h"
 
 static const char *const call_names[] = {
@@ -24,7 +25,7 @@ static json_t *result_json(const struct rf_bench_calls_config *row,
         "call", call_names[row->call],
         "threads", (int)row->threads,
         "keys_in_flight", (int)(row->threads * row->depth),
-        "lookups_per_second", (double)result->lookups * 1e9 / (double)row->duration_ns,
+        "lookups_per_second", (double)result->lookups * 1e9 / (double)result->duration_ns,
         "lookups", (json_int_t)result->lookups,
         "checked", (json_int_t)result->checked,
         "skipped", (json_int_t)result->skipped,
@@ -55,7 +56,9 @@ static int measure(const struct rf_bench_options *options, const struct rf_bench
     if (code < 0) {
         return rf_error_prefix(err, code, "%s", call_names[row->call]);
     }
-    (void)json_array_append_new(results, result_json(row, &result));
+    if (result.lookups > 0) {
+        (void)json_array_append_new(results, result_json(row, &result));
+    }
     return 0;
 }
 
@@ -74,7 +77,7 @@ int rf_bench_command_client(struct rf_bench_context *context)
     json_t *results = json_array();
     struct rf_error err = {0};
     int code = 0;
-    for (size_t i = 0; code == 0 && i < count; i++) {
+    for (size_t i = 0; code == 0 && i < count && !rf_bench_is_interrupted(); i++) {
         if (load->progress != NULL) {
             (void)fprintf(load->progress, "\rmeasuring row %zu of %zu", i + 1, count);
         }
@@ -86,6 +89,10 @@ int rf_bench_command_client(struct rf_bench_context *context)
     if (code < 0) {
         json_decref(results);
         return rf_bench_fail(&err);
+    }
+    if (json_array_size(results) == 0) {
+        json_decref(results);
+        return RF_BENCH_INTERRUPTED;
     }
     return rf_bench_print(context, "client", json_pack("{s:o}", "results", results));
 }

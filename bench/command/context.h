@@ -20,8 +20,11 @@ enum {
     RF_BENCH_OK = 0,
     RF_BENCH_FAILED = 1, /* the measurement failed or had errors */
     RF_BENCH_USAGE = 2,
-    RF_BENCH_UNAVAILABLE = 4, /* no server; the same code as in regfast */
+    RF_BENCH_UNAVAILABLE = 4,   /* no server; the same code as in regfast */
+    RF_BENCH_INTERRUPTED = 130, /* as shells report SIGINT */
 };
+
+enum { RF_BENCH_RATES_MAX = 64 };
 
 /* Validated, except for the grid, the protocols and the rows. */
 struct rf_bench_options {
@@ -34,6 +37,8 @@ struct rf_bench_options {
     const char *registry_arguments;       /* separated by spaces; may be NULL */
     const char *listen, *distribution, *cpu, *server_cpu, *grid, *plot, *protocols, *baseline,
         *rows;
+    uint64_t rates[RF_BENCH_RATES_MAX]; /* each becomes `load.rate` in turn */
+    size_t rates_count;
     uint32_t rounds, request_size, churn_ms, idle, pid;
     uint32_t callers, in_flight, batch; /* of client */
     bool check, peers, tls, quick, json, csv, help, version;

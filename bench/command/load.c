@@ -14,6 +14,7 @@
 #include "bench/fixture/process.h"
 #include "bench/fixture/respond.h"
 #include "bench/fixture/targets.h"
+#include "bench/load/interrupt.h"
 #include "bench/load/thread.h"
 #include "bench/report/report.h"
 #include "core/base/clock.h"
@@ -41,37 +42,53 @@ static int measure(const struct rf_bench_options *options, const struct rf_bench
     return code;
 }
 
-static int measure_and_print(struct rf_bench_context *context, const struct rf_bench_target *target)
+/* The results of all rates so far. */
+struct outcome {
+    json_t *results;
+    uint64_t requests, errors;
+    struct rf_error first_error;
+};
+
+static int add_result(const struct rf_bench_options *options, const struct rf_bench_target *target,
+                      struct outcome *outcome, struct rf_error *err)
 {
     struct bench_result result = {0};
-    struct rf_error first_error = {0};
-    struct rf_error err = {0};
-    if (measure(&context->options, target, &result, &first_error, &err) < 0) {
-        return rf_bench_fail(&err);
+    const int code = measure(options, target, &result, &outcome->first_error, err);
+    if (code == 0 && result.duration_ns > 0) {
+        outcome->requests += result.requests;
+        outcome->errors += result.errors;
+        (void)json_array_append_new(outcome->results, rf_bench_result_json(&result));
     }
-    if (result.errors > 0) {
-        (void)rf_error_set(&err, -EIO, "%llu requests, %llu errors%s%s",
-                           (unsigned long long)result.requests, (unsigned long long)result.errors,
-                           first_error.code != 0 ? ", the first: " : "", first_error.text);
-    } else if (result.requests == 0) {
+    rf_bench_result_fini(&result);
+    return code;
+}
+
+/* Returns the exit code. */
+static int print_outcome(struct rf_bench_context *context, const struct outcome *outcome)
+{
+    struct rf_error err = {0};
+    if (outcome->errors > 0) {
+        (void)rf_error_set(
+            &err, -EIO, "%llu requests, %llu errors%s%s", (unsigned long long)outcome->requests,
+            (unsigned long long)outcome->errors,
+            outcome->first_error.code != 0 ? ", the first: " : "", outcome->first_error.text);
+    } else if (outcome->requests == 0) {
         (void)rf_error_set(&err, -EIO, RF_BENCH_NO_ANSWER);
     }
-    if (result.requests == 0) {
+    if (outcome->requests == 0) {
         context->options.plot = NULL; /* there is nothing to draw */
     }
-    const int code = rf_bench_print(context, "load",
-                                    json_pack("{s:[o]}", "results", rf_bench_result_json(&result)));
-    rf_bench_result_fini(&result);
+    const int code =
+        rf_bench_print(context, "load", json_pack("{s:O}", "results", outcome->results));
     return code == RF_BENCH_OK && err.code < 0 ? rf_bench_fail(&err) : code;
 }
 
-/* Measures the given server, or else a ceiling that is started here. */
-static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol, bool is_ours)
+/* Measures the given server at one rate, or else a ceiling that is started here. */
+static int run_rate(const struct rf_bench_options *options, enum rf_bench_protocol protocol,
+                    bool is_ours, struct outcome *outcome, struct rf_error *err)
 {
-    const struct rf_bench_options *options = &context->options;
     const struct rf_bench_load_config *load = &options->load;
     struct rf_bench_target target = {.pid = (pid_t)options->pid};
-    struct rf_error err = {0};
     struct rf_bench_workload_config workload = options->workload;
     workload.protocol = protocol;
     (void)snprintf(target.server, sizeof(target.server), "%s", load->server);
@@ -79,25 +96,40 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
     workload.credentials = &credentials;
     target.access = options->access;
     int code =
-        protocol != RF_BENCH_CEILING ? rf_credentials_init(&credentials, &target.access, &err) : 0;
+        protocol != RF_BENCH_CEILING ? rf_credentials_init(&credentials, &target.access, err) : 0;
     if (code == 0) {
-        code = rf_bench_workload_init(&target.workload, &workload, &err);
+        code = rf_bench_workload_init(&target.workload, &workload, err);
     }
     if (code == 0 && is_ours) {
         code = rf_bench_target_start_ceiling(&target, load->engine, load->connections,
-                                             load->busy_poll, options->server_cpu_number, &err);
+                                             load->busy_poll, options->server_cpu_number, err);
     }
     if (code == 0) {
-        code = rf_bench_target_prepare(&target, options->check, &err);
+        code = rf_bench_target_prepare(&target, options->check, err);
     }
-    if (code < 0) {
-        code = rf_bench_fail(&err);
-    } else {
-        code = measure_and_print(context, &target);
+    if (code == 0) {
+        code = add_result(options, &target, outcome, err);
     }
     rf_bench_target_fini(&target);
     rf_credentials_fini(&credentials);
     return code;
+}
+
+/* After a failure or an interruption, the rates that were measured until then are still printed. */
+static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol, bool is_ours)
+{
+    struct rf_bench_options *options = &context->options;
+    struct outcome outcome = {.results = json_array()};
+    struct rf_error err = {0};
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < options->rates_count && !rf_bench_is_interrupted(); i++) {
+        options->load.rate = options->rates[i];
+        code = run_rate(options, protocol, is_ours, &outcome, &err);
+    }
+    const int status =
+        json_array_size(outcome.results) > 0 ? print_outcome(context, &outcome) : RF_BENCH_FAILED;
+    json_decref(outcome.results);
+    return code < 0 ? rf_bench_fail(&err) : status;
 }
 
 int rf_bench_command_load(struct rf_bench_context *context)

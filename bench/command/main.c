@@ -16,6 +16,7 @@
 #include "bench/fixture/fake_members.h"
 #include "bench/fixture/idle_memory.h"
 #include "bench/fixture/process.h"
+#include "bench/load/interrupt.h"
 #include "bench/load/schedule.h"
 #include "bench/local/local.h"
 #include "bench/report/environment.h"
@@ -100,7 +101,8 @@ enum { COMMANDS_COUNT = sizeof(commands) / sizeof(commands[0]) };
 static struct rf_bench_options values;
 static struct rf_options_given given;
 static uint64_t warmup_ms, duration_ms;
-static bool has_registries;
+static const char *rates;
+static bool has_registries, has_engine;
 
 static const char *const io_choices[] = {"uring", "epoll", NULL};
 
@@ -169,19 +171,24 @@ static const struct rf_option table[] = {
     {"match-many", "K", "Keys in each request.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_WIRE_KEYS_MAX, .scope = RUNS | RESPOND, .default_value = "1",
      .number32 = &values.workload.keys_per_request},
-    {"rate", "R",
+    {"zone", "ZONE", "Look up each key among the members of this zone.", RF_OPTION_TEXT,
+     .scope = LOAD, .text = &values.workload.zone},
+    {"spread", NULL, "Let the registry spread hot keys. -distribution zipf has such keys.",
+     RF_OPTION_FLAG, .scope = LOAD, .flag = &values.workload.spread},
+    {"rate", "R,...",
      "Open loop: total requests per second, on a fixed schedule. Latency counts from the scheduled "
-     "time. 0 selects a closed loop, where each reply triggers the next request.",
-     RF_OPTION_NUMBER, .max = RF_BENCH_RATE_MAX, .scope = RUNS, .default_value = "0",
-     .number = &values.load.rate},
+     "time. Several rates are measured in turn, and -plot draws the latency over them. 0 selects a "
+     "closed loop, where each reply triggers the next request.",
+     RF_OPTION_TEXT, .scope = RUNS, .default_value = "0", .text = &rates},
     {"warmup", "DURATION", "Time under load before the measurement begins.", RF_OPTION_DURATION,
      .max = DAY_MS, .scope = RUNS | CLIENT, .default_value = "500ms", .number = &warmup_ms},
     {"duration", "DURATION", "Length of the measurement.", RF_OPTION_DURATION, .min = 1,
      .max = DAY_MS, .scope = RUNS | CLIENT, .default_value = "2s", .number = &duration_ms},
     {"io", "ENGINE",
-     "I/O engine of the load generator and of the ceiling's server: uring or epoll.",
+     "I/O engine of the load generator and of the ceiling's server: uring or epoll. Default: "
+     "uring, if the system allows it.",
      RF_OPTION_CHOICE, .choices = io_choices, .scope = LOAD | CEILING | RESPOND,
-     .default_value = "uring", .number32 = &values.load.engine},
+     .is_given = &has_engine, .number32 = &values.load.engine},
     {"busy-poll", NULL, "Spin instead of waiting for the kernel.", RF_OPTION_FLAG,
      .scope = RUNS | RESPOND, .flag = &values.load.busy_poll},
     {"cpu", "LIST",
@@ -192,8 +199,10 @@ static const struct rf_option table[] = {
      "CPU for the server that is started here; none for any CPU. Default: 0, if there are two "
      "CPUs.",
      RF_OPTION_TEXT, .scope = CEILING | COMPARE | RESPOND, .text = &values.server_cpu},
-    {"grid", "CxD,...", "Points to measure, each CONNECTIONSxDEPTH.", RF_OPTION_TEXT,
-     .scope = COMPARE, .default_value = "1x1,8x1,8x16,8x64,64x64,8x256", .text = &values.grid},
+    {"grid", "CxD,...",
+     "Points to measure, each CONNECTIONSxDEPTH. Default: 1x1,8x1,8x16,8x64,64x64,8x256, or 8x1024 "
+     "with -rate.",
+     RF_OPTION_TEXT, .scope = COMPARE, .text = &values.grid},
     {"rounds", "N", "Rounds at each point. The median is reported, so use an odd number.",
      RF_OPTION_NUMBER, .min = 1, .max = 101, .scope = COMPARE, .default_value = "5",
      .number32 = &values.rounds},
@@ -338,25 +347,75 @@ static int parse_distribution(const char *text, double *ret_exponent, struct rf_
     return 0;
 }
 
-static int parse_cpus(const char *text, struct rf_error *err)
+/* Parses the option `name`: numbers up to `max`, separated by commas. Returns their count. */
+static int parse_numbers(const char *name, const char *text, uint64_t max, uint64_t *ret_numbers,
+                         int count_max, struct rf_error *err)
 {
-    for (const char *at = text; at != NULL;) {
-        uint64_t cpu;
+    int count = 0;
+    for (const char *at = text; at != NULL; count++) {
+        if (count == count_max) {
+            return rf_error_set(err, -EINVAL, "option -%s: at most %d values are allowed", name,
+                                count_max);
+        }
         char one[24];
         size_t size = strcspn(at, ",");
         (void)snprintf(one, sizeof(one), "%.*s", (int)(size < 20 ? size : 20), at);
-        int code = rf_options_parse_number("cpu", one, 0, CPU_SETSIZE - 1, &cpu, err);
+        int code = rf_options_parse_number(name, one, 0, max, &ret_numbers[count], err);
         if (code < 0) {
             return code;
         }
-        if (values.load.cpus_count == RF_BENCH_CPUS_MAX) {
-            return rf_error_set(err, -EINVAL, "option -cpu: at most %d CPUs are allowed",
-                                RF_BENCH_CPUS_MAX);
-        }
-        values.load.cpus[values.load.cpus_count++] = (uint32_t)cpu;
         at = at[size] == ',' ? at + size + 1 : NULL;
     }
+    return count;
+}
+
+static int parse_cpus(const char *text, struct rf_error *err)
+{
+    uint64_t cpus[RF_BENCH_CPUS_MAX] = {0};
+    const int count = parse_numbers("cpu", text, CPU_SETSIZE - 1, cpus, RF_BENCH_CPUS_MAX, err);
+    for (int i = 0; i < count; i++) {
+        values.load.cpus[values.load.cpus_count++] = (uint32_t)cpus[i];
+    }
+    return count < 0 ? count : 0;
+}
+
+static int parse_rates(struct rf_error *err)
+{
+    const int count =
+        parse_numbers("rate", rates, RF_BENCH_RATE_MAX, values.rates, RF_BENCH_RATES_MAX, err);
+    if (count < 0) {
+        return count;
+    }
+    values.rates_count = (size_t)count;
     return 0;
+}
+
+static int check_lookup_options(const struct rf_bench_workload_config *workload,
+                                struct rf_error *err)
+{
+    if (workload->zone != NULL && workload->zone[0] == '\0') {
+        return rf_error_set(err, -EINVAL, "option -zone is empty; name a zone, or leave it out");
+    }
+    if (rf_bench_has_options(workload) &&
+        (!rf_bench_is_registry(workload->protocol) || workload->keys_per_request > 1)) {
+        return rf_error_set(
+            err, -EINVAL, "options -zone and -spread are only for a registry, without -match-many");
+    }
+    return 0;
+}
+
+/* Containers commonly forbid io_uring. */
+static enum rf_bench_engine choose_engine(void)
+{
+    struct rf_bench_io *io;
+    const int code = rf_bench_io_new(RF_BENCH_URING, 1, false, &io, NULL);
+    if (code < 0) {
+        (void)fprintf(stderr, "regfast bench: using epoll, because io_uring is unavailable: %s\n",
+                      rf_strerror(code));
+        return RF_BENCH_EPOLL;
+    }
+    rf_bench_io_free(io);
+    return RF_BENCH_URING;
 }
 
 /* Gives the server and the generator separate CPUs, if we start both and have two CPUs. */
@@ -416,6 +475,12 @@ static int check_values(uint32_t scope, struct rf_error *err)
     values.load.duration_ns = duration_ms * RF_MS;
     int code = parse_distribution(values.distribution, &values.workload.zipf_exponent, err);
     if (code == 0) {
+        code = parse_rates(err);
+    }
+    if (code == 0) {
+        code = check_lookup_options(&values.workload, err);
+    }
+    if (code == 0) {
         code = set_cpus(scope, err);
     }
     if (code == 0) {
@@ -457,7 +522,7 @@ static void print_help(const struct command *command)
     rf_options_print(&options, command->scope, stdout);
     (void)printf("\n");
     rf_options_print_text("Exit status: 0 success, 1 the benchmark failed or saw errors, 2 usage "
-                          "error, 4 no server answers.",
+                          "error, 4 no server answers, 130 interrupted.",
                           0, stdout);
 }
 
@@ -504,6 +569,12 @@ static int run(const struct command *command, struct rf_bench_context *context)
         (void)unsetenv("REGFAST_CA");
         (void)unsetenv("REGFAST_SERVER_NAME");
         (void)unsetenv("REGFAST_TOKEN_FILE");
+    }
+    if ((command->scope & (LOAD | CEILING | RESPOND)) != 0 && !has_engine) {
+        values.load.engine = choose_engine();
+    }
+    if ((command->scope & (LOAD | CEILING | CLIENT)) != 0) {
+        rf_bench_catch_interrupt();
     }
     values.load.progress = isatty(STDERR_FILENO) ? stderr : NULL;
     context->options = values;
@@ -555,5 +626,10 @@ int main(int argc, char **argv)
                            stray->name, command->name, command->name);
         return fail_usage(err.text);
     }
-    return run(command, &context);
+    const int status = run(command, &context);
+    if (rf_bench_is_interrupted()) {
+        (void)fprintf(stderr, "regfast bench: interrupted\n");
+        return RF_BENCH_INTERRUPTED;
+    }
+    return status;
 }

@@ -5,16 +5,16 @@
 #include <nghttp2/nghttp2.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 
 struct call {
     struct call *next_free;
     uint32_t position;
-    size_t sent_size;  /* of the request's message */
-    size_t right_size; /* size of the expected message */
-    bool is_wrong;
-    char status[4]; /* grpc-status; empty until received */
+    size_t sent_size;     /* of the request's message */
+    size_t received_size; /* of the reply's message, which is cut off if it exceeds any answer */
+    char status[4];       /* grpc-status; empty until received */
 };
 
 struct rf_bench_grpc {
@@ -26,6 +26,7 @@ struct rf_bench_grpc {
     size_t output_size, output_max;
     char authorization[RF_BENCH_AUTHORIZATION_SIZE];
     size_t authorization_size;
+    uint8_t (*messages)[RF_BENCH_ANSWER_SIZE_MAX + 1]; /* the reply of each call */
     struct call *first_free;
     struct call calls[];
 };
@@ -83,18 +84,11 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
                    size_t size, void *user)
 {
     (void)flags;
-    const struct rf_bench_oracle *oracle = ((struct rf_bench_grpc *)user)->oracle;
-    if (oracle == NULL) {
-        return 0;
-    }
+    struct rf_bench_grpc *grpc = user;
     struct call *call = nghttp2_session_get_stream_user_data(session, stream);
-    const struct rf_bench_answer *answer = rf_bench_oracle_answer(oracle, call->position);
-    if (call->right_size + size <= answer->size &&
-        memcmp(data, answer->bytes + call->right_size, size) == 0) {
-        call->right_size += size;
-    } else {
-        call->is_wrong = true;
-    }
+    size = MIN(size, sizeof(grpc->messages[0]) - call->received_size);
+    memcpy(grpc->messages[call - grpc->calls] + call->received_size, data, size);
+    call->received_size += size;
     return 0;
 }
 
@@ -105,14 +99,9 @@ static void classify(const struct rf_bench_grpc *grpc, const struct call *call)
         const char *status = call->status[0] != '\0' ? call->status : "none";
         rf_bench_totals_note(totals, &totals->refused, call->position, "refused: gRPC status ",
                              status, strlen(status));
-    } else if (grpc->oracle == NULL) {
-        return;
-    } else if (call->is_wrong ||
-               call->right_size != rf_bench_oracle_answer(grpc->oracle, call->position)->size) {
-        rf_bench_totals_note(totals, &totals->wrong, call->position,
-                             "not the member that the local ring gives", "", 0);
-    } else {
-        totals->checked++;
+    } else if (grpc->oracle != NULL) {
+        rf_bench_totals_check(totals, grpc->oracle, call->position,
+                              rf_slice(grpc->messages[call - grpc->calls], call->received_size));
     }
 }
 
@@ -152,7 +141,11 @@ static bool start_session(struct rf_bench_grpc *grpc)
 struct rf_bench_grpc *rf_bench_grpc_new(const struct rf_bench_workload *workload, uint32_t depth)
 {
     struct rf_bench_grpc *grpc = calloc(1, sizeof(*grpc) + depth * sizeof(grpc->calls[0]));
-    if (grpc == NULL || !start_session(grpc)) {
+    if (grpc == NULL) {
+        return NULL;
+    }
+    grpc->messages = malloc(depth * sizeof(grpc->messages[0]));
+    if (grpc->messages == NULL || !start_session(grpc)) {
         rf_bench_grpc_free(grpc);
         return NULL;
     }
@@ -171,6 +164,7 @@ void rf_bench_grpc_free(struct rf_bench_grpc *grpc)
     if (grpc != NULL) {
         nghttp2_session_del(grpc->session);
         free(grpc->output);
+        free(grpc->messages);
         free(grpc);
     }
 }
@@ -184,10 +178,12 @@ void rf_bench_grpc_free(struct rf_bench_grpc *grpc)
 /* Returns the stream's id, or an error of libnghttp2. */
 static int begin_call(struct rf_bench_grpc *grpc, uint32_t position)
 {
+    static const nghttp2_nv legacy_path = FIELD(":path", "/R/Match");
+    static const nghttp2_nv v1_path = FIELD(":path", "/regfast.v1.Registry/Match");
     nghttp2_nv fields[] = {
         FIELD(":method", "POST"),
         FIELD(":scheme", "http"),
-        FIELD(":path", "/R/Match"),
+        rf_bench_has_options(&grpc->workload->config) ? v1_path : legacy_path,
         FIELD(":authority", "localhost"),
         FIELD("content-type", "application/grpc"),
         FIELD("user-agent", "regfast-bench"),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * grpc.h - the client side of one gRPC connection: unary calls of /R/Match through libnghttp2. It
- * does no I/O.
+ * grpc.h - the client side of one gRPC connection: unary calls of /R/Match through libnghttp2, or
+ * of Match in regfast.proto for a zone or spreading. It does no I/O.
  *
  * The other protocols need no such state: their requests are slices of the workload, and their
  * replies arrive in order. For gRPC, the workload and the oracle hold only the messages.

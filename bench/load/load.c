@@ -4,8 +4,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
+#include "bench/load/interrupt.h"
 #include "bench/load/schedule.h"
 #include "bench/load/thread.h"
 #include "core/base/alloc.h"
@@ -16,7 +18,7 @@ enum {
     START_IN_NS = 1000 * 1000,  /* time for all threads to wake up */
     TICK_NS = 20 * 1000 * 1000, /* how soon a new version of the group is noticed */
     PROGRESS_TICKS = 25,
-    RETRY_TICKS = 5, /* after the group could not be fetched */
+    RETRY_TICKS = 5, /* after the group could not be fetched, or has not changed */
     ORACLES_MAX = 2, /* the current one and the next */
 };
 
@@ -113,6 +115,13 @@ static void free_old_oracles(struct run *run)
     }
 }
 
+static bool is_current(const struct run *run, const struct rf_bench_oracle *oracle)
+{
+    const struct rf_bench_load_config *config = run->config;
+    return config->client == NULL ||
+           rf_bench_oracle_is_current(config->workload, config->client, oracle);
+}
+
 static void replace_oracle(struct run *run)
 {
     struct rf_bench_oracle **place = NULL;
@@ -136,12 +145,18 @@ static void replace_oracle(struct run *run)
         return;
     }
     *place = oracle;
+    /* A reply without a version does not show that its lookup has used an older ring. */
+    if (run->config->workload->config.protocol != RF_BENCH_REGISTRY && !is_current(run, oracle)) {
+        return;
+    }
     atomic_store_explicit(&run->shared.oracle, oracle, memory_order_release);
 }
 
 static void poll_group_version(struct run *run)
 {
-    if (run->config->oracle == NULL || run->config->client == NULL) {
+    /* Once one of several groups has changed, no single ring describes them. */
+    if (run->config->oracle == NULL || run->config->client == NULL ||
+        run->config->oracle->ignores_version) {
         return;
     }
     if (run->retry_ticks > 0) {
@@ -149,13 +164,39 @@ static void poll_group_version(struct run *run)
         return;
     }
     const struct rf_bench_oracle *current = atomic_load(&run->shared.oracle);
+    bool has_doubts = false;
     for (uint32_t i = 0; i < run->started; i++) {
+        has_doubts |= run->threads[i].has_doubts;
         if (atomic_load_explicit(&run->threads[i].newest_version, memory_order_relaxed) >
             current->version) {
             replace_oracle(run);
             return;
         }
     }
+    if (!has_doubts) {
+        return;
+    }
+    if (is_current(run, current)) {
+        run->retry_ticks = RETRY_TICKS;
+    } else {
+        replace_oracle(run);
+    }
+}
+
+static uint64_t measured_ns(const struct run *run)
+{
+    const uint64_t stop_ns = run->shared.stop_ns;
+    return stop_ns - rf_earlier(stop_ns, run->shared.measure_ns);
+}
+
+static void close_seconds(struct run *run)
+{
+    uint32_t end = UINT32_MAX;
+    for (uint32_t i = 0; i < run->started; i++) {
+        const uint32_t second = run->threads[i].second;
+        end = MIN(end, second);
+    }
+    rf_bench_series_close(&run->shared.series, end, measured_ns(run));
 }
 
 static uint64_t answered_by_all(const struct run *run)
@@ -192,10 +233,16 @@ static void print_progress(const struct run *run, uint64_t now_ns, uint64_t *las
     const char *phase = now_ns < run->shared.measure_ns ? "warming up" : "measuring";
     uint64_t end_ns =
         now_ns < run->shared.measure_ns ? run->shared.measure_ns : run->shared.stop_ns;
-    (void)fprintf(run->config->progress, "\r\033[K%u x %u: %s, %.1f s left, %.0f requests/s",
+    (void)fprintf(run->config->progress, "\r\033[K%u x %u: %s, %.1f s left, %.0f/s",
                   run->config->connections, run->config->depth, phase,
                   end_ns > now_ns ? (double)(end_ns - now_ns) / 1e9 : 0.0,
                   (double)(answered - *last_answered) / seconds);
+    const struct rf_bench_series *series = &run->shared.series;
+    if (series->closed_count > 0) {
+        const struct bench_second *last = &series->seconds[series->closed_count - 1];
+        (void)fprintf(run->config->progress, ", p99 %.0f us, max %.0f us",
+                      (double)last->p99_ns / 1000, (double)last->max_ns / 1000);
+    }
     (void)fflush(run->config->progress);
     *last_ns = now_ns;
     *last_answered = answered;
@@ -215,6 +262,11 @@ static void watch(struct run *run)
         }
         uint64_t left_ns = run->shared.stop_ns - now_ns;
         rf_clock_sleep(left_ns < TICK_NS ? left_ns : TICK_NS);
+        if (rf_bench_is_interrupted()) {
+            run->shared.stop_ns = rf_earlier(run->shared.stop_ns, rf_clock_ns());
+            break;
+        }
+        close_seconds(run);
         poll_group_version(run);
         if (run->config->progress != NULL && ++ticks % PROGRESS_TICKS == 0) {
             print_progress(run, rf_clock_ns(), &last_ns, &last_answered);
@@ -235,7 +287,36 @@ static void note_error(struct rf_error *into, const struct rf_error *from)
     }
 }
 
-static void sum_up(const struct run *run, struct bench_result *result, struct rf_error *first_error)
+/* The doubtful replies that remain afterwards are wrong. */
+static void settle_doubts(struct run *run)
+{
+    for (uint32_t i = 0; i < run->started; i++) {
+        struct rf_bench_thread *thread = &run->threads[i];
+        if (thread->totals.doubtful > 0 && !is_current(run, thread->oracle_in_use)) {
+            rf_bench_totals_excuse(&thread->totals, thread->oracle_in_use, thread->totals.doubtful);
+        }
+    }
+}
+
+static void sum_up_delays(const struct run *run, struct bench_result *result)
+{
+    struct rf_histogram delays;
+    rf_histogram_clear(&delays);
+    uint64_t round_trip_ns = UINT64_MAX;
+    for (uint32_t i = 0; i < run->started; i++) {
+        const struct rf_bench_thread *thread = &run->threads[i];
+        rf_histogram_merge(&delays, &thread->delays);
+        round_trip_ns = MIN(round_trip_ns, thread->round_trip_ns);
+        result->send_delay_max_ns = MAX(result->send_delay_max_ns, thread->send_delay_max_ns);
+        result->depth_limited += thread->depth_limited;
+        result->unsent += thread->unsent;
+    }
+    result->round_trip_ns = round_trip_ns == UINT64_MAX ? 0 : round_trip_ns;
+    result->generator_delay_p99_ns = rf_histogram_quantile_ns(&delays, 990000);
+    result->generator_delay_max_ns = rf_histogram_max_ns(&delays);
+}
+
+static void sum_up(struct run *run, struct bench_result *result, struct rf_error *first_error)
 {
     const struct rf_bench_load_config *config = run->config;
     struct rf_histogram *latencies =
@@ -248,10 +329,16 @@ static void sum_up(const struct run *run, struct bench_result *result, struct rf
         .depth = config->depth,
         .threads = config->threads,
         .keys_per_request = config->workload->config.keys_per_request,
+        .zone = config->workload->config.zone,
+        .spread = config->workload->config.spread,
         .rate = (double)config->rate,
-        .duration_ns = config->duration_ns,
+        .duration_ns = measured_ns(run),
+        .seconds = run->shared.series.seconds,
+        .seconds_count = run->shared.series.closed_count,
         .latencies = latencies,
     };
+    run->shared.series.seconds = NULL;
+    sum_up_delays(run, result);
     rf_bench_channel_describe(&run->threads[0].channels[0], result->tls);
     uint64_t answered = 0;
     for (uint32_t i = 0; i < run->started; i++) {
@@ -263,12 +350,13 @@ static void sum_up(const struct run *run, struct bench_result *result, struct rf
         result->bytes_received += thread->counts.bytes_received;
         result->checked += thread->totals.checked;
         result->skipped += thread->totals.skipped;
-        result->errors +=
-            thread->totals.refused + thread->totals.wrong + thread->lost + thread->lost_connections;
+        result->errors += thread->totals.refused + thread->totals.wrong + thread->totals.doubtful +
+                          thread->lost + thread->lost_connections;
         note_error(first_error, &thread->totals.first_error);
+        note_error(first_error, &thread->totals.first_doubt);
         note_error(first_error, &thread->lost_error);
     }
-    result->requests_per_second = (double)answered * 1e9 / (double)config->duration_ns;
+    result->requests_per_second = (double)answered * 1e9 / (double)MAX(result->duration_ns, 1);
     if (run->last.cpu_ns > run->first.cpu_ns) {
         const double cpu_ns = (double)(run->last.cpu_ns - run->first.cpu_ns);
         result->requests_per_cpu_second =
@@ -298,6 +386,7 @@ static void free_run(struct run *run)
         free(thread->channels);
     }
     free(run->threads);
+    rf_bench_series_fini(&run->shared.series);
     for (size_t i = 0; i < ORACLES_MAX; i++) {
         rf_bench_oracle_free(run->oracles[i]);
     }
@@ -329,6 +418,7 @@ int rf_bench_load_run(const struct rf_bench_load_config *config, struct bench_re
         return rf_error_set(err, -EINVAL, "%u connections are too few for %u threads",
                             config->connections, config->threads);
     }
+    rf_bench_series_init(&run.shared.series, config->duration_ns);
     atomic_init(&run.shared.oracle, config->oracle);
     size_t size = config->threads * sizeof(*run.threads);
     run.threads = RF_MUST(aligned_alloc(_Alignof(struct rf_bench_thread), size));
@@ -338,6 +428,8 @@ int rf_bench_load_run(const struct rf_bench_load_config *config, struct bench_re
         code = run_threads(&run, err);
     }
     if (code == 0) {
+        settle_doubts(&run);
+        close_seconds(&run);
         sum_up(&run, ret_result, ret_first_error);
     }
     free_run(&run);
@@ -347,5 +439,7 @@ int rf_bench_load_run(const struct rf_bench_load_config *config, struct bench_re
 void rf_bench_result_fini(struct bench_result *result)
 {
     free(result->latencies);
+    free(result->seconds);
     result->latencies = NULL;
+    result->seconds = NULL;
 }

@@ -17,7 +17,8 @@
 /*
  * Runs the load in its own threads and waits for them. Fills `*ret_result`, except for its name and
  * engine; release it with rf_bench_result_fini. `*ret_first_error` gets the first of
- * the errors counted in the result.
+ * the errors counted in the result. An interruption (interrupt.h) shortens the result's duration,
+ * to 0 if it comes during the warm-up.
  *
  * Fails without a result if the server is unreachable, a CPU does not exist, or memory runs out.
  */

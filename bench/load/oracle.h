@@ -20,6 +20,8 @@
 /* The body of an HTTP answer. Ids and addresses of the benchmark's own members need no escapes. */
 #define RF_BENCH_JSON_ANSWER "{\"id\":\"%s\",\"addr\":\"%s\"}\n"
 
+enum { RF_BENCH_ANSWER_SIZE_MAX = 3 * RF_NAME_SIZE_MAX + 64 }; /* three names, and their framing */
+
 /*
  * The expected bytes when a given member is the owner: the reply to MATCH with request id 0, an
  * entry of MATCH_MANY, a gRPC message, or an HTTP body.
@@ -35,6 +37,11 @@ struct rf_bench_oracle {
     const uint16_t *slots;           /* indexed by draw */
     struct rf_bench_answer *answers; /* indexed by slot */
     uint32_t answers_count;
+    /* What each member that may get a spread key would answer, in a private order. For the binary
+     * protocol, these are only the bytes after the version. */
+    struct rf_bench_answer *spread_answers;
+    uint32_t spread_answers_count;
+    uint64_t versions_sum; /* of all groups, if there are several; private */
     uint32_t keys_per_request;
     uint32_t id_mask; /* UINT32_MAX, or 0 if replies do not echo the request id */
     void *memory;     /* backs the pointers above; private */
@@ -57,6 +64,10 @@ static inline bool rf_bench_oracle_covers(const struct rf_bench_oracle *oracle, 
 bool rf_bench_oracle_has_owner(const struct rf_bench_oracle *oracle, uint32_t position,
                                const struct regfast_owner *owner);
 
+/* Whether `answer` is one of `spread_answers`. Which member gets a hot key depends on the load that
+ * the registry's worker has seen, so the benchmark cannot tell. */
+bool rf_bench_oracle_allows_spread(const struct rf_bench_oracle *oracle, struct rf_slice answer);
+
 /* A possible owner. The strings are borrowed. */
 struct rf_bench_member {
     const char *id;
@@ -64,6 +75,7 @@ struct rf_bench_member {
     uint32_t replicas;
     const char *hash_key;               /* NULL: the id */
     const char *disabled_points, *pins; /* as in struct regfast_member */
+    const char *zone;                   /* at most 255 bytes; NULL: none */
 };
 
 /*
@@ -84,6 +96,12 @@ RF_NODISCARD int rf_bench_oracle_build(const struct rf_bench_workload *workload,
 RF_NODISCARD int rf_bench_oracle_fetch(const struct rf_bench_workload *workload,
                                        struct regfast_client *client,
                                        struct rf_bench_oracle **ret_oracle, struct rf_error *err);
+
+/* Asks the registry whether the workload's groups are unchanged since `oracle` was fetched. Also
+ * returns false if the registry does not answer. */
+bool rf_bench_oracle_is_current(const struct rf_bench_workload *workload,
+                                struct regfast_client *client,
+                                const struct rf_bench_oracle *oracle);
 
 /* Accepts NULL. */
 void rf_bench_oracle_free(struct rf_bench_oracle *oracle);

@@ -13,6 +13,8 @@ enum {
     HTTP_HEAD_MAX = 1024, /* the registry and nginx send less than 200 bytes */
 };
 
+static const char mismatch[] = "not the member that the local ring gives: ";
+
 struct reader {
     const struct rf_bench_workload *workload;
     const struct rf_bench_oracle *oracle;
@@ -55,10 +57,44 @@ static void next(struct reader *reader)
 void rf_bench_totals_note(struct rf_bench_totals *totals, uint64_t *counter, uint32_t position,
                           const char *what, const void *text, size_t text_size)
 {
-    if ((*counter)++ == 0 && totals->first_error.code == 0) {
+    struct rf_error *first =
+        counter == &totals->doubtful ? &totals->first_doubt : &totals->first_error;
+    (*counter)++;
+    if (first->code == 0) {
         int shown = text_size < 120 ? (int)text_size : 120;
-        (void)rf_error_set(&totals->first_error, RF_EMALFORMED, "request %u: %s%.*s", position,
-                           what, shown, (const char *)text);
+        (void)rf_error_set(first, RF_EMALFORMED, "request %u: %s%.*s", position, what, shown,
+                           (const char *)text);
+    }
+}
+
+/* Whether `answer` is right. It lacks the first `head_size` bytes of the owner's answer. */
+static bool is_right(const struct rf_bench_oracle *oracle, uint32_t position, size_t head_size,
+                     struct rf_slice answer)
+{
+    const struct rf_bench_answer *owner = rf_bench_oracle_answer(oracle, position);
+    const bool is_owner = head_size + answer.size == owner->size &&
+                          memcmp(answer.data, owner->bytes + head_size, answer.size) == 0;
+    return is_owner || rf_bench_oracle_allows_spread(oracle, answer);
+}
+
+void rf_bench_totals_check(struct rf_bench_totals *totals, const struct rf_bench_oracle *oracle,
+                           uint32_t position, struct rf_slice answer)
+{
+    if (is_right(oracle, position, 0, answer)) {
+        totals->checked++;
+    } else {
+        rf_bench_totals_note(totals, &totals->doubtful, position, mismatch, answer.data,
+                             answer.size);
+    }
+}
+
+void rf_bench_totals_excuse(struct rf_bench_totals *totals, const struct rf_bench_oracle *oracle,
+                            uint64_t count)
+{
+    totals->skipped += count * oracle->keys_per_request;
+    totals->doubtful -= count;
+    if (totals->doubtful == 0) {
+        totals->first_doubt.code = 0;
     }
 }
 
@@ -103,6 +139,24 @@ static bool is_many_right(const struct reader *reader, const uint8_t *payload, s
            are_entries_right(reader, payload + 10, payload + size);
 }
 
+/* `payload` has at least the 8 bytes of the version. */
+static bool is_payload_right(const struct reader *reader, const uint8_t *payload, size_t size)
+{
+    if (reader->oracle->keys_per_request > 1) {
+        return is_many_right(reader, payload, size);
+    }
+    return is_right(reader->oracle, reader->position, RF_WIRE_HEADER_SIZE + 8,
+                    rf_slice(payload + 8, size - 8));
+}
+
+static enum rf_wire_op op_of(const struct rf_bench_workload_config *config)
+{
+    if (rf_bench_has_options(config)) {
+        return RF_WIRE_MATCH_WITH;
+    }
+    return config->keys_per_request == 1 ? RF_WIRE_MATCH : RF_WIRE_MATCH_MANY;
+}
+
 /* Classifies a reply that differs from the oracle, or has none to compare with. */
 static void classify(struct reader *reader, const struct rf_wire_header *header,
                      const uint8_t *payload)
@@ -111,7 +165,7 @@ static void classify(struct reader *reader, const struct rf_wire_header *header,
     uint32_t keys_count = reader->workload->config.keys_per_request;
     const struct rf_bench_oracle *oracle = reader->oracle;
     bool has_ids = reader->workload->config.protocol == RF_BENCH_REGISTRY;
-    uint8_t op = keys_count == 1 ? RF_WIRE_MATCH : RF_WIRE_MATCH_MANY;
+    const enum rf_wire_op op = op_of(&reader->workload->config);
     if (has_ids && header->request_id != reader->position) {
         note(reader, &totals->wrong, "the reply has another request id", "", 0);
     } else if (header->status != RF_WIRE_OK) {
@@ -123,11 +177,11 @@ static void classify(struct reader *reader, const struct rf_wire_header *header,
     } else if (!rf_bench_oracle_covers(oracle, rf_load_le64(payload))) {
         totals->skipped += keys_count;
         totals->newest_version = rf_load_le64(payload);
-    } else if (keys_count > 1 && is_many_right(reader, payload, header->payload_size)) {
+    } else if (is_payload_right(reader, payload, header->payload_size)) {
         totals->checked += keys_count;
     } else {
-        note(reader, &totals->wrong, "not the member that the local ring gives: ", payload + 8,
-             header->payload_size - 8);
+        note(reader, oracle->ignores_version ? &totals->doubtful : &totals->wrong, mismatch,
+             payload + 8, header->payload_size - 8);
     }
 }
 
@@ -283,14 +337,8 @@ static void classify_http(struct reader *reader, const char *head, const uint8_t
     if (strncmp(head, "HTTP/1.1 200 ", 13) != 0) {
         note(reader, &reader->totals->refused, "refused: ", head, strcspn(head, "\r"));
     } else if (reader->oracle != NULL) {
-        const struct rf_bench_answer *answer =
-            rf_bench_oracle_answer(reader->oracle, reader->position);
-        if (size == answer->size && memcmp(body, answer->bytes, size) == 0) {
-            reader->totals->checked++;
-        } else {
-            note(reader, &reader->totals->wrong, "not the member that the local ring gives: ", body,
-                 size);
-        }
+        rf_bench_totals_check(reader->totals, reader->oracle, reader->position,
+                              rf_slice(body, size));
     }
 }
 

@@ -26,11 +26,23 @@ struct rf_bench_totals {
     uint64_t wrong;              /* replies with a wrong request id, answer or count */
     uint64_t newest_version;     /* among the skipped replies; 0: none */
     struct rf_error first_error; /* describes the first refused or wrong reply */
+    /* Replies that differ from the oracle, and have no version to compare with it. They are wrong
+     * unless the group has changed. */
+    uint64_t doubtful;
+    struct rf_error first_doubt; /* describes the first of them */
 };
 
 /* Increments `counter`, a field of `totals`. Only the first error's message is kept. */
 void rf_bench_totals_note(struct rf_bench_totals *totals, uint64_t *counter, uint32_t position,
                           const char *what, const void *text, size_t text_size);
+
+/* Counts an HTTP body or a gRPC message as checked or as doubtful. */
+void rf_bench_totals_check(struct rf_bench_totals *totals, const struct rf_bench_oracle *oracle,
+                           uint32_t position, struct rf_slice answer);
+
+/* Counts the last `count` doubtful replies as skipped instead, because the group has changed. */
+void rf_bench_totals_excuse(struct rf_bench_totals *totals, const struct rf_bench_oracle *oracle,
+                            uint64_t count);
 
 /*
  * Parses the complete replies at the start of `data`, at most `in_flight`, for the requests from

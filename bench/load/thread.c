@@ -5,6 +5,7 @@
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "bench/load/grpc.h"
 #include "bench/load/schedule.h"
@@ -28,6 +29,8 @@ struct connection {
     uint64_t due;  /* requests that should have been sent so far */
     uint64_t sent; /* handed to the kernel */
     uint64_t answered;
+    uint64_t sent_before_oracle; /* replies to these may be older than the oracle */
+    uint64_t lost_ns;
     uint32_t position; /* of the next reply in the workload */
     uint32_t send_position;
     uint32_t batch_first, batch_end; /* indexes into `batches`, a ring of depth + 1 entries */
@@ -55,9 +58,20 @@ struct loop {
     uint64_t round_ns;  /* when this round's wait returned */
     bool is_measuring;
     bool is_stopping;
+    bool has_given_up;             /* on the requests that are not sent yet */
     struct rf_bench_counts before; /* what was counted before the measurement began */
     struct rf_bench_counts counts;
+    uint64_t reported;             /* the part of `counts.answered` that is in the series */
+    struct rf_histogram latencies; /* of the current second */
 };
+
+/* Open loop: when the connection's request `number` is due. */
+static uint64_t due_ns_of(const struct loop *loop, const struct connection *connection,
+                          uint64_t number)
+{
+    const uint64_t index = (uint64_t)(connection - loop->connections);
+    return rf_bench_due_ns(&loop->schedule, number * loop->thread->connections_count + index);
+}
 
 static void lose(struct loop *loop, uint32_t index, const char *why)
 {
@@ -67,6 +81,7 @@ static void lose(struct loop *loop, uint32_t index, const char *why)
         return;
     }
     connection->is_lost = true;
+    connection->lost_ns = rf_clock_ns();
     thread->lost_connections++;
     loop->in_ring_count--;
     if (thread->lost_error.code == 0) {
@@ -90,6 +105,15 @@ static void note_batch(struct loop *loop, struct connection *connection, uint64_
     uint32_t places = loop->config->depth + 1;
     connection->batches[connection->batch_end] = (struct batch){connection->sent, now_ns};
     connection->batch_end = connection->batch_end + 1 == places ? 0 : connection->batch_end + 1;
+}
+
+/* Open loop: call it before the connection's next request is sent. */
+static void note_send_delay(struct loop *loop, const struct connection *connection, uint64_t now_ns)
+{
+    if (loop->is_measuring || loop->is_stopping) {
+        const uint64_t delay_ns = now_ns - due_ns_of(loop, connection, connection->sent);
+        loop->thread->send_delay_max_ns = MAX(loop->thread->send_delay_max_ns, delay_ns);
+    }
 }
 
 /* The bytes to send for the connection's next `count` requests. Returns their size. */
@@ -118,10 +142,13 @@ static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
     while (!connection->is_lost && !rf_bench_io_is_sending(loop->io, index)) {
         uint64_t limit = connection->answered + loop->config->depth;
         uint64_t until = connection->due < limit ? connection->due : limit;
-        uint64_t count = until - connection->sent;
+        uint64_t count = loop->has_given_up ? 0 : until - connection->sent;
         uint64_t in_row = workload->requests_count - connection->send_position;
         if (count > in_row) {
             count = in_row; /* the rest wraps around, in another send */
+        }
+        if (loop->config->rate > 0 && count > 0) {
+            note_send_delay(loop, connection, now_ns);
         }
         const uint8_t *data = NULL;
         size_t size = write_requests(loop, index, (uint32_t)count, &data);
@@ -154,10 +181,17 @@ static void schedule(struct loop *loop, uint64_t now_ns)
     uint64_t last_ns = loop->thread->shared->stop_ns - 1;
     last_ns = now_ns < last_ns ? now_ns : last_ns;
     RF_ASSERT(count > 0);
-    while (rf_bench_due_ns(&loop->schedule, loop->scheduled) <= last_ns) {
+    uint64_t due_ns;
+    while ((due_ns = rf_bench_due_ns(&loop->schedule, loop->scheduled)) <= last_ns) {
         uint32_t index = (uint32_t)(loop->scheduled % count);
+        struct connection *connection = &loop->connections[index];
+        if (due_ns >= loop->thread->shared->measure_ns && !connection->is_lost) {
+            rf_histogram_record(&loop->thread->delays, now_ns - due_ns);
+            loop->thread->depth_limited +=
+                connection->due - connection->answered >= loop->config->depth;
+        }
         loop->scheduled++;
-        loop->connections[index].due++;
+        connection->due++;
         mark(loop, index);
     }
 }
@@ -179,7 +213,8 @@ static void flush(struct loop *loop)
 /* ---- receiving ---- */
 
 /* Closed loop: replies answered .. answered + count - 1, batch by batch. */
-static void record_batches(struct loop *loop, struct connection *connection, uint64_t count)
+static void record_batches(struct loop *loop, struct connection *connection, uint64_t count,
+                           uint64_t end_ns)
 {
     uint32_t places = loop->config->depth + 1;
     uint64_t number = connection->answered;
@@ -188,9 +223,8 @@ static void record_batches(struct loop *loop, struct connection *connection, uin
         RF_ASSERT(connection->batch_first != connection->batch_end);
         const struct batch *batch = &connection->batches[connection->batch_first];
         uint64_t until = batch->end < end ? batch->end : end;
-        if (loop->is_measuring) {
-            rf_histogram_add(&loop->thread->latencies, loop->round_ns - batch->sent_ns,
-                             until - number);
+        if (loop->is_measuring || loop->is_stopping) {
+            rf_histogram_add(&loop->latencies, end_ns - batch->sent_ns, until - number);
         }
         number = until;
         if (number == batch->end) {
@@ -212,13 +246,29 @@ static void record_batches(struct loop *loop, struct connection *connection, uin
 /* Open loop: records latency from the due time, for requests due during the measurement. */
 static void record_due(struct loop *loop, struct connection *connection, uint64_t count)
 {
-    uint32_t index = (uint32_t)(connection - loop->connections);
-    uint64_t connections_count = loop->thread->connections_count;
+    struct rf_bench_thread *thread = loop->thread;
     for (uint64_t number = connection->answered; number < connection->answered + count; number++) {
-        uint64_t due_ns = rf_bench_due_ns(&loop->schedule, number * connections_count + index);
-        if (due_ns >= loop->thread->shared->measure_ns) {
-            rf_histogram_record(&loop->thread->latencies, loop->round_ns - due_ns);
+        const uint64_t due_ns = due_ns_of(loop, connection, number);
+        const uint64_t latency_ns = loop->round_ns - due_ns;
+        thread->round_trip_ns = MIN(thread->round_trip_ns, latency_ns);
+        if (due_ns >= thread->shared->measure_ns) {
+            rf_histogram_record(&loop->latencies, latency_ns);
             loop->counts.requests++;
+        }
+    }
+}
+
+/* A request without a reply counts with the time that it has waited until `end_ns`. */
+static void record_unanswered(struct loop *loop, struct connection *connection, uint64_t end_ns)
+{
+    if (loop->config->rate == 0) {
+        record_batches(loop, connection, connection->sent - connection->answered, end_ns);
+        return;
+    }
+    for (uint64_t number = connection->answered; number < connection->due; number++) {
+        const uint64_t due_ns = due_ns_of(loop, connection, number);
+        if (due_ns >= loop->thread->shared->measure_ns && due_ns < end_ns) {
+            rf_histogram_record(&loop->latencies, end_ns - due_ns);
         }
     }
 }
@@ -230,6 +280,7 @@ static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *dat
     struct rf_bench_totals *totals = &loop->thread->totals;
     struct rf_error err = {0};
     uint64_t before = totals->answered;
+    const uint64_t doubtful_before = totals->doubtful;
     ptrdiff_t used =
         connection->grpc != NULL
             ? rf_bench_grpc_read(connection->grpc, loop->oracle, data, size, totals, &err)
@@ -240,10 +291,13 @@ static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *dat
         lose(loop, index, err.text);
         return size;
     }
+    if (connection->answered < connection->sent_before_oracle) {
+        rf_bench_totals_excuse(totals, loop->oracle, totals->doubtful - doubtful_before);
+    }
     uint64_t count = totals->answered - before;
     loop->counts.answered += loop->is_measuring ? count : 0;
     if (loop->config->rate == 0) {
-        record_batches(loop, connection, count);
+        record_batches(loop, connection, count, loop->round_ns);
         if (!loop->is_stopping) {
             connection->due += count;
         }
@@ -351,6 +405,27 @@ static void begin_measuring(struct loop *loop)
     loop->before = loop->counts;
 }
 
+/* Hands in the samples of the current second, and continues with the second `next`. */
+static void end_second(struct loop *loop, uint32_t next)
+{
+    struct rf_bench_thread *thread = loop->thread;
+    rf_bench_series_add(&thread->shared->series, thread->second,
+                        loop->counts.answered - loop->reported, &loop->latencies);
+    rf_histogram_merge(&thread->latencies, &loop->latencies);
+    rf_histogram_clear(&loop->latencies);
+    loop->reported = loop->counts.answered;
+    thread->second = next;
+}
+
+static void advance_second(struct loop *loop)
+{
+    const struct rf_bench_shared *shared = loop->thread->shared;
+    const uint64_t now_ns = rf_earlier(loop->round_ns, shared->stop_ns - 1);
+    if (now_ns >= shared->measure_ns + (loop->thread->second + 1) * RF_S) {
+        end_second(loop, (uint32_t)((now_ns - shared->measure_ns) / RF_S));
+    }
+}
+
 /* The oracle may be replaced by another at any time; the one in use is not freed. */
 static void refresh_oracle(struct loop *loop)
 {
@@ -359,9 +434,14 @@ static void refresh_oracle(struct loop *loop)
         atomic_load_explicit(&thread->shared->oracle, memory_order_acquire);
     if (oracle != loop->oracle) {
         loop->oracle = oracle;
+        rf_bench_totals_excuse(&thread->totals, oracle, thread->totals.doubtful);
+        for (uint32_t i = 0; i < thread->connections_count; i++) {
+            loop->connections[i].sent_before_oracle = loop->connections[i].sent;
+        }
         atomic_store_explicit(&thread->oracle_in_use, oracle, memory_order_release);
     }
     atomic_store_explicit(&thread->answered, thread->totals.answered, memory_order_relaxed);
+    atomic_store_explicit(&thread->has_doubts, thread->totals.doubtful > 0, memory_order_relaxed);
     if (thread->totals.newest_version != 0) {
         atomic_store_explicit(&thread->newest_version, thread->totals.newest_version,
                               memory_order_relaxed);
@@ -386,30 +466,68 @@ static uint64_t wait_ns(const struct loop *loop, uint64_t now_ns, uint64_t until
     return left_ns;
 }
 
+static bool awaits_replies(const struct loop *loop)
+{
+    for (uint32_t i = 0; i < loop->thread->connections_count; i++) {
+        const struct connection *connection = &loop->connections[i];
+        const uint64_t expected = loop->has_given_up ? connection->sent : connection->due;
+        if (!connection->is_lost && connection->answered < expected) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int run_until(struct loop *loop, uint64_t until_ns)
 {
+    struct rf_bench_thread *thread = loop->thread;
     uint64_t now_ns = rf_clock_ns();
     while (now_ns < until_ns && loop->in_ring_count > 0) {
-        if (loop->is_stopping && loop->thread->lost == 0) {
+        if (loop->is_stopping ? !awaits_replies(loop) : now_ns >= thread->shared->stop_ns) {
             break;
         }
-        int code = rf_bench_io_wait(loop->io, wait_ns(loop, now_ns, until_ns));
+        const uint64_t timeout_ns = wait_ns(loop, now_ns, until_ns);
+        const uint64_t latest_ns = now_ns + timeout_ns;
+        int code = rf_bench_io_wait(loop->io, timeout_ns);
         if (code < 0) {
-            return rf_error_set(&loop->thread->err, code, "waiting: %s", rf_strerror(code));
+            return rf_error_set(&thread->err, code, "waiting: %s", rf_strerror(code));
         }
         now_ns = loop->round_ns = rf_clock_ns();
+        /* Without a schedule, only an overrun of the timeout shows that this thread was paused. */
+        if (loop->config->rate == 0 && loop->is_measuring && now_ns > latest_ns) {
+            rf_histogram_record(&thread->delays, now_ns - latest_ns);
+        }
+        advance_second(loop);
         refresh_oracle(loop);
         handle_events(loop);
         flush(loop);
-        if (loop->is_stopping) {
-            loop->thread->lost = 0;
-            for (uint32_t i = 0; i < loop->thread->connections_count; i++) {
-                const struct connection *connection = &loop->connections[i];
-                loop->thread->lost += connection->due - connection->answered;
-            }
-        }
     }
     return 0;
+}
+
+/* Waits for the outstanding replies. If the server is too slow for an open loop, some requests are
+ * never sent. Those are no errors, so the last ones that were sent get their own time to finish. */
+static int drain(struct loop *loop)
+{
+    const int code = run_until(loop, rf_clock_ns() + RF_BENCH_DRAIN_MS * RF_MS);
+    if (code < 0 || loop->config->rate == 0) {
+        return code;
+    }
+    loop->has_given_up = true;
+    return run_until(loop, rf_clock_ns() + RF_BENCH_DRAIN_MS * RF_MS);
+}
+
+static void count_unanswered(struct loop *loop)
+{
+    struct rf_bench_thread *thread = loop->thread;
+    const uint64_t now_ns = rf_clock_ns();
+    for (uint32_t i = 0; i < thread->connections_count; i++) {
+        struct connection *connection = &loop->connections[i];
+        const uint64_t unsent = connection->is_lost ? 0 : connection->due - connection->sent;
+        thread->unsent += unsent;
+        thread->lost += connection->due - connection->answered - unsent;
+        record_unanswered(loop, connection, connection->is_lost ? connection->lost_ns : now_ns);
+    }
 }
 
 static void begin(struct loop *loop)
@@ -438,6 +556,7 @@ static int run(struct loop *loop)
 {
     struct rf_bench_thread *thread = loop->thread;
     const struct rf_bench_shared *shared = thread->shared;
+    thread->round_trip_ns = UINT64_MAX;
     begin(loop);
     int code = run_until(loop, shared->measure_ns);
     begin_measuring(loop);
@@ -445,10 +564,7 @@ static int run(struct loop *loop)
         code = run_until(loop, shared->stop_ns);
         flush(loop); /* what fell due since the last round */
     }
-    /*
-     * In a closed loop, later replies are checked but not counted. In an open loop, every request
-     * due before the end is counted, however late its reply.
-     */
+    /* Later replies count for the latency, but not for the throughput. */
     thread->counts.bytes_sent = loop->counts.bytes_sent - loop->before.bytes_sent;
     thread->counts.bytes_received = loop->counts.bytes_received - loop->before.bytes_received;
     loop->is_stopping = true;
@@ -458,11 +574,12 @@ static int run(struct loop *loop)
         if (loop->config->rate == 0) {
             connection->due = connection->sent;
         }
-        thread->lost += connection->due - connection->answered;
     }
     if (code == 0) {
-        code = run_until(loop, shared->stop_ns + RF_BENCH_DRAIN_MS * RF_MS);
+        code = drain(loop);
     }
+    count_unanswered(loop);
+    end_second(loop, UINT32_MAX);
     thread->counts.requests = loop->counts.requests;
     thread->counts.answered = loop->counts.answered;
     if (thread->lost > 0 && thread->lost_error.code == 0) {

@@ -11,6 +11,7 @@
 #include "bench/load/channel.h"
 #include "bench/load/config.h"
 #include "bench/load/replies.h"
+#include "bench/load/series.h"
 #include "core/metrics/histogram.h"
 
 /* The state of the start barrier, at which threads wait after their setup. */
@@ -27,7 +28,9 @@ struct rf_bench_shared {
     pthread_cond_t changed; /* signals a change of the next two fields */
     uint32_t ready_count;   /* threads that finished or failed their setup */
     enum rf_bench_barrier barrier;
-    uint64_t start_ns, measure_ns, stop_ns;
+    uint64_t start_ns, measure_ns;
+    _Atomic(uint64_t) stop_ns; /* an interruption makes it earlier, even than `measure_ns` */
+    struct rf_bench_series series;
     _Atomic(const struct rf_bench_oracle *) oracle;
     _Atomic(uint32_t) ended_count; /* threads that exited; all do if the server is gone */
 };
@@ -49,9 +52,14 @@ struct rf_bench_thread {
     _Alignas(64) _Atomic(uint64_t) answered;
     _Atomic(const struct rf_bench_oracle *) oracle_in_use;
     _Atomic(uint64_t) newest_version; /* seen in replies that could not be checked */
+    atomic_bool has_doubts;           /* `totals.doubtful` is not 0 */
+    _Atomic(uint32_t) second;         /* it adds no more to the earlier seconds of the series */
 
     /* Valid after the thread has ended. */
     _Alignas(64) struct rf_histogram latencies;
+    struct rf_histogram delays;                        /* of the generator itself */
+    uint64_t send_delay_max_ns, depth_limited, unsent; /* as in struct bench_result */
+    uint64_t round_trip_ns;        /* the same, but UINT64_MAX if no reply came */
     struct rf_bench_counts counts; /* during the measurement only */
     struct rf_bench_totals totals; /* during the entire run */
     uint64_t lost;                 /* requests without a reply */

@@ -10,7 +10,10 @@
 
 #include "core/base/assert.h"
 #include "core/base/random.h"
+#include "core/encoding/bytes.h"
 #include "core/wire/wire.h"
+
+enum { ESCAPED_SIZE = 3 * RF_NAME_SIZE_MAX + 1, GRPC_PREFIX_SIZE = 5 };
 
 const char *const rf_bench_protocol_names[] = {
     "registry", "ceiling",       "redis", "memcached", "registry-grpc",
@@ -113,51 +116,110 @@ static size_t encode_text(uint8_t *out, size_t out_size, const char *before, uin
     return size > 0 && (size_t)size < out_size ? (size_t)size : 0;
 }
 
+/* Percent-encodes a name. Returns `escaped`. */
+static const char *escape(const char *name, char escaped[ESCAPED_SIZE])
+{
+    size_t size = 0;
+    escaped[0] = '\0';
+    for (const uint8_t *at = (const uint8_t *)name; *at != '\0'; at++) {
+        const bool is_plain = isalnum(*at) || *at == '-' || *at == '_';
+        size += (size_t)snprintf(escaped + size, 4, is_plain ? "%c" : "%%%02X", *at);
+    }
+    return escaped;
+}
+
 static size_t encode_get(uint8_t *out, size_t out_size,
                          const struct rf_bench_workload_config *config, const char *group,
                          uint32_t number)
 {
-    char before[3 * RF_NAME_SIZE_MAX + 32] = "GET /v1/match/";
-    size_t size = strlen(before);
-    for (const uint8_t *at = (const uint8_t *)group; *at != '\0'; at++) {
-        const bool is_plain = isalnum(*at) || *at == '-' || *at == '_';
-        size += (size_t)snprintf(before + size, 4, is_plain ? "%c" : "%%%02X", *at);
+    char escaped[ESCAPED_SIZE];
+    char before[ESCAPED_SIZE + 32];
+    (void)snprintf(before, sizeof(before), "GET /v1/match/%s/", escape(group, escaped));
+    char query[ESCAPED_SIZE + 32] = "";
+    if (config->zone != NULL) {
+        (void)snprintf(query, sizeof(query), "?zone=%s%s", escape(config->zone, escaped),
+                       config->spread ? "&spread=true" : "");
+    } else if (config->spread) {
+        strcpy(query, "?spread=true");
     }
-    memcpy(before + size, "/", 2);
     char value[RF_BENCH_AUTHORIZATION_SIZE];
-    char after[sizeof(value) + 128];
+    char after[sizeof(query) + sizeof(value) + 128];
     const bool has_token = rf_bench_authorization(config->credentials, value)[0] != '\0';
     (void)snprintf(after, sizeof(after),
-                   " HTTP/1.1\r\nHost: localhost\r\nUser-Agent: regfast-bench%s%s\r\n\r\n",
+                   "%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: regfast-bench%s%s\r\n\r\n", query,
                    has_token ? "\r\nAuthorization: " : "", value);
     return encode_text(out, out_size, before, number, after);
 }
 
-size_t rf_bench_grpc_message(uint8_t *out, const char *const *texts, size_t count)
+/* Returns the end of the field. */
+static uint8_t *write_text_field(uint8_t *at, size_t field, const char *text)
 {
-    enum { PREFIX_SIZE = 5, LENGTH_DELIMITED = 2 };
-    uint8_t *at = out + PREFIX_SIZE;
-    for (size_t i = 0; i < count; i++) {
-        const size_t length = strlen(texts[i]);
-        RF_ASSERT(length <= UINT8_MAX);
-        *at++ = (uint8_t)((i + 1) << 3 | LENGTH_DELIMITED);
-        *at++ = (uint8_t)length;
-        if (length >= 128) {
-            *at++ = 1; /* the varint's second byte */
-        }
-        at = mempcpy(at, texts[i], length);
+    enum { LENGTH_DELIMITED = 2 };
+    const size_t length = strlen(text);
+    RF_ASSERT(length <= UINT8_MAX);
+    *at++ = (uint8_t)(field << 3 | LENGTH_DELIMITED);
+    *at++ = (uint8_t)length;
+    if (length >= 128) {
+        *at++ = 1; /* the varint's second byte */
     }
-    const size_t size = (size_t)(at - out) - PREFIX_SIZE;
-    const uint8_t prefix[PREFIX_SIZE] = {0, 0, 0, (uint8_t)(size >> 8), (uint8_t)size};
-    memcpy(out, prefix, PREFIX_SIZE);
-    return PREFIX_SIZE + size;
+    return mempcpy(at, text, length);
 }
 
-static size_t encode_call(uint8_t *out, const char *group, uint32_t number)
+/* Writes the prefix of a gRPC message, and returns the size of both. */
+static size_t end_message(uint8_t *message, const uint8_t *end)
+{
+    const size_t size = (size_t)(end - message);
+    message[0] = 0;
+    rf_store_be32(message + 1, (uint32_t)(size - GRPC_PREFIX_SIZE));
+    return size;
+}
+
+size_t rf_bench_grpc_message(uint8_t *out, const char *const *texts, size_t count)
+{
+    uint8_t *at = out + GRPC_PREFIX_SIZE;
+    for (size_t i = 0; i < count; i++) {
+        at = write_text_field(at, i + 1, texts[i]);
+    }
+    return end_message(out, at);
+}
+
+size_t rf_bench_grpc_add_options(uint8_t *message, size_t size, const char *zone, bool flag)
+{
+    enum { ZONE_FIELD = 5, FLAG_FIELD = 6 };
+    uint8_t *at = message + size;
+    if (zone != NULL && zone[0] != '\0') {
+        at = write_text_field(at, ZONE_FIELD, zone);
+    }
+    if (flag) {
+        *at++ = FLAG_FIELD << 3;
+        *at++ = 1;
+    }
+    return end_message(message, at);
+}
+
+static size_t encode_call(uint8_t *out, const struct rf_bench_workload_config *config,
+                          const char *group, uint32_t number)
 {
     char key[RF_BENCH_KEY_SIZE + 1] = "";
     rf_bench_key(number, key);
-    return rf_bench_grpc_message(out, (const char *[]){group, key}, 2);
+    const size_t size = rf_bench_grpc_message(out, (const char *[]){group, key}, 2);
+    return rf_bench_grpc_add_options(out, size, config->zone, config->spread);
+}
+
+static struct rf_match_options options_of(const struct rf_bench_workload_config *config)
+{
+    return (struct rf_match_options){
+        .zone = rf_slice_text(config->zone != NULL ? config->zone : ""), .spread = config->spread};
+}
+
+static size_t encode_match_with(uint8_t *out, size_t out_size, uint32_t position, const char *group,
+                                uint32_t number, struct rf_match_options options)
+{
+    char key[RF_BENCH_KEY_SIZE];
+    rf_bench_key(number, key);
+    const struct rf_wire_match_with_request request = {rf_slice_text(group),
+                                                       rf_slice(key, sizeof(key)), options};
+    return rf_wire_match_with_request_encode(out, out_size, position, &request);
 }
 
 static size_t encode_match(uint8_t *out, size_t out_size, uint32_t position, const char *group,
@@ -184,6 +246,9 @@ static size_t encode(const struct rf_bench_workload_config *config, uint8_t *out
     switch (config->protocol) {
     case RF_BENCH_REGISTRY:
     case RF_BENCH_CEILING:
+        if (rf_bench_has_options(config)) {
+            return encode_match_with(out, out_size, position, group, draws[0], options_of(config));
+        }
         return encode_match(out, out_size, position, group, draws, config->keys_per_request);
     case RF_BENCH_REDIS:
         return encode_text(out, out_size, "*2\r\n$3\r\nGET\r\n$16\r\n", draws[0], "\r\n");
@@ -191,7 +256,7 @@ static size_t encode(const struct rf_bench_workload_config *config, uint8_t *out
         return encode_text(out, out_size, "mg ", draws[0], " v\r\n");
     case RF_BENCH_REGISTRY_GRPC:
     case RF_BENCH_GRPC_GO:
-        return encode_call(out, group, draws[0]);
+        return encode_call(out, config, group, draws[0]);
     case RF_BENCH_REGISTRY_HTTP:
     case RF_BENCH_NGINX:
         return encode_get(out, out_size, config, group, draws[0]);
@@ -227,7 +292,8 @@ static int check(const struct rf_bench_workload_config *config, struct rf_error 
         return rf_error_set(err, -EINVAL, "group '%.20s': %zu bytes, allowed 1..%zu", config->group,
                             strlen(config->group), size_max);
     }
-    return 0;
+    const struct rf_match_options options = options_of(config);
+    return rf_match_options_check(&options, err);
 }
 
 static int draw(struct rf_bench_workload *workload, struct rf_error *err)

@@ -61,8 +61,16 @@ struct rf_bench_workload_config {
     double zipf_exponent;      /* above 0: key i is drawn in proportion to 1 / (i + 1)^exponent; 0:
                                   uniform, as repeated random permutations */
     uint64_t seed;
+    const char *zone; /* of all lookups: 1..255 bytes, borrowed; NULL: none */
+    bool spread;      /* hot keys may go to other members than their owners */
     const struct rf_credentials *credentials; /* borrowed; NULL: plaintext, and no token */
 };
+
+/* Whether the lookups have a zone or are spread, which changes their requests and replies. */
+static inline bool rf_bench_has_options(const struct rf_bench_workload_config *config)
+{
+    return config->zone != NULL || config->spread;
+}
 
 /* The value of the header Authorization, or an empty text if there is no token. */
 enum { RF_BENCH_AUTHORIZATION_SIZE = sizeof("Bearer ") + RF_TOKEN_SIZE_MAX };
@@ -96,6 +104,11 @@ static inline const uint8_t *rf_bench_request(const struct rf_bench_workload *wo
 /* Writes a gRPC message whose fields 1 to `count` are these texts, each of at most 255 bytes.
  * Returns its size: at most 5, and for each text 3 more than its length. */
 size_t rf_bench_grpc_message(uint8_t *out, const char *const *texts, size_t count);
+
+/* Appends a zone, unless it is NULL or empty, and a flag to such a message of `size` bytes. They
+ * are fields 5 and 6 of both MatchRequest and MatchResponse in regfast.proto. Returns the new size.
+ */
+size_t rf_bench_grpc_add_options(uint8_t *message, size_t size, const char *zone, bool flag);
 
 /* The text of key `number`: RF_BENCH_KEY_SIZE bytes, no NUL. */
 void rf_bench_key(uint32_t number, char ret_key[RF_BENCH_KEY_SIZE]);

@@ -46,6 +46,51 @@ static json_t *quantiles_json(const struct rf_histogram *latencies)
     return array;
 }
 
+static json_t *us_if(bool is_known, uint64_t ns)
+{
+    return number_if(is_known, (double)ns / 1000);
+}
+
+static json_t *seconds_json(const struct bench_result *result)
+{
+    json_t *array = json_array();
+    for (uint32_t i = 0; i < result->seconds_count; i++) {
+        const struct bench_second *second = &result->seconds[i];
+        const double duration_s = (double)second->duration_ns / 1e9;
+        /* clang-format off */
+        (void)json_array_append_new(array, json_pack(
+            "{s:f, s:f, s:o, s:o}",
+            "end_s", i + duration_s,
+            "requests_per_second", (double)second->answered / duration_s,
+            "p99_us", us_if(second->max_ns > 0, second->p99_ns),
+            "max_us", us_if(second->max_ns > 0, second->max_ns)));
+        /* clang-format on */
+    }
+    return array;
+}
+
+/* Whether the replies kept up with the rate. They may lag by a round trip, by one request, and by a
+ * pause of the scheduler. In a very short run, that hides the difference. */
+static json_t *sustained_json(const struct bench_result *result)
+{
+    static const double duration_min_s = 0.25;
+    static const double pause_s = 0.05;
+    static const double tolerance = 0.02;
+    const double duration_s = (double)result->duration_ns / 1e9;
+    if (result->unsent > 0) {
+        return json_false();
+    }
+    if (result->rate <= 0 || duration_s < duration_min_s) {
+        return json_null();
+    }
+    if (result->depth_limited > 0 && result->depth_limited >= result->requests) {
+        return json_false(); /* the backlog has lasted for the whole run */
+    }
+    const double lag_s = duration_s * (1 - result->requests_per_second / result->rate);
+    const double usual_s = (double)result->round_trip_ns / 1e9 + 1 / result->rate + pause_s;
+    return json_boolean(lag_s <= usual_s + tolerance * duration_s);
+}
+
 json_t *rf_bench_result_json(const struct bench_result *result)
 {
     const struct rf_histogram *latencies = result->latencies;
@@ -57,7 +102,8 @@ json_t *rf_bench_result_json(const struct bench_result *result)
         "{s:s+, s:s?, s:i, s:i, s:i, s:i, s:s, s:b, s:o,"
         " s:o, s:f, s:I, s:I, s:I, s:I, s:I, s:I,"
         " s:f, s:f, s:f, s:f, s:f, s:f, s:f, s:f,"
-        " s:o, s:o, s:i, s:o, s:o, s:o, s:s?, s:o}",
+        " s:o, s:o, s:i, s:o, s:o, s:o, s:s?,"
+        " s:s?, s:b, s:o, s:o, s:o, s:o, s:I, s:I, s:o, s:o}",
         "name", result->name, is_tls ? "-tls" : "",
         "engine", result->engine,
         "connections", (int)result->connections,
@@ -93,6 +139,16 @@ json_t *rf_bench_result_json(const struct bench_result *result)
         "idle_kib", kib_if(has_idle, idle->with_size),
         "idle_bytes_each", has_idle ? json_real(growth / idle->connections) : json_null(),
         "tls", is_tls ? result->tls : NULL,
+
+        "zone", result->zone,
+        "spread", (int)result->spread,
+        "sustained", sustained_json(result),
+        "generator_delay_p99_us", us_if(result->rate > 0, result->generator_delay_p99_ns),
+        "generator_delay_max_us", us_if(true, result->generator_delay_max_ns),
+        "send_delay_max_us", us_if(result->rate > 0, result->send_delay_max_ns),
+        "depth_limited", (json_int_t)result->depth_limited,
+        "unsent", (json_int_t)result->unsent,
+        "seconds", seconds_json(result),
         "quantiles_us", quantiles_json(latencies));
     /* clang-format on */
 }

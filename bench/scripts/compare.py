@@ -37,10 +37,12 @@ REDIS = "valkey" if shutil.which("valkey-server") else "redis"  # the peer that 
 ID, ADDR = "instance-000", "10.20.30.100:80"  # the answer of every peer: rf_bench_ceiling_member
 CONNECTIONS_MAX = DEPTH_MAX = 65536
 START_S = 30
+CLOSED_LOOP_GRID = "1x1,8x1,8x16,8x64,64x64,8x256"
+OPEN_LOOP_GRID = "8x1024"  # so deep that requests rarely wait in the generator
 WRITERS, WRITE_DEPTH = 128, 16  # connections that register leases, and requests in flight on each
 PR_SET_PDEATHSIG = 1
 FLAGS = "busy-poll check peers tls json csv".split()
-LOAD_OPTIONS = "threads group groups keys distribution match-many rate warmup duration busy-poll cpu check seed".split()
+LOAD_OPTIONS = "threads group groups keys distribution match-many warmup duration busy-poll cpu check seed".split()
 
 # For each value of -protocols, the registry's name for regfast bench load -protocol, and its peers.
 PROTOCOLS = {
@@ -454,15 +456,20 @@ def measure_idle(subject, directory):
 
 
 def median_round(rounds):
-    """The round with the median throughput, with the range and the totals of all. CPU time has a separate median."""
-    rounds = sorted(rounds, key=lambda result: result["requests_per_second"])
+    """The median round, with the range and the totals of all. CPU time has a separate median.
+
+    The rounds of an open loop have about the same throughput, so their p99 decides.
+    """
+    figure = "p99_us" if rounds[0]["rate"] else "requests_per_second"
+    rounds = sorted(rounds, key=lambda result: result[figure])
+    throughputs = [result["requests_per_second"] for result in rounds]
     costs = sorted(result["requests_per_cpu_second"] or 0 for result in rounds)
     return {
         **rounds[len(rounds) // 2],
         "rounds": len(rounds),
         "requests_per_cpu_second": costs[len(rounds) // 2] or None,
-        "requests_per_second_min": rounds[0]["requests_per_second"],
-        "requests_per_second_max": rounds[-1]["requests_per_second"],
+        "requests_per_second_min": min(throughputs),
+        "requests_per_second_max": max(throughputs),
         **{name: sum(result[name] for result in rounds) for name in ("checked", "skipped", "errors")},
     }
 
@@ -497,7 +504,8 @@ def show_progress(text):
         print(f"\r\033[K{text}", end="", file=sys.stderr, flush=True)
 
 
-def measure_all(cleanup, grid, protocols):
+def measure_all(cleanup, points, protocols):
+    """Yields a key for the row of the report, the result and the error message of each round."""
     directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="regfast-bench-")))
     if options["tls"]:
         secure = options["regfast"], "secure"
@@ -524,20 +532,13 @@ def measure_all(cleanup, grid, protocols):
         if subject.protocol in PEERS:
             note(f"{subject.name}: version {subject.facts['peer_version']}")
         suspend(subject)
-    results, first_error = [], ""
     cleanup.callback(show_progress, "")
-    for connections, depth in grid:
-        rounds = [[] for _ in subjects]
+    for point, ((connections, depth), rate) in enumerate(points):
+        load = f"{connections} x {depth}" + (f" at {rate}/s" if rate else "")
         for number in range(int(options["rounds"])):
-            for subject, measured in zip(subjects, rounds):
-                show_progress(
-                    f"{connections} x {depth}, round {number + 1} of {options['rounds']}: {subject.name} {subject.engine}"
-                )
-                result, error = measure(subject, directory, connections, depth)
-                measured.append(result)
-                first_error = first_error or error
-        results += map(median_round, rounds)
-    return results, first_error
+            for index, subject in enumerate(subjects):
+                show_progress(f"{load}, round {number + 1} of {options['rounds']}: {subject.name} {subject.engine}")
+                yield (point, index), *measure(subject, directory, connections, depth, rate=rate)
 
 
 def parse_point(text):
@@ -549,24 +550,9 @@ def parse_point(text):
     return int(match[1]), int(match[2])
 
 
-def main():
-    report = json.loads(sys.argv[1])
-    options.update(argument.split("=", 1) for argument in sys.argv[2:])
-    options.update({name: options.get(name) == "true" for name in FLAGS})
-    grid, protocols = list(map(parse_point, options["grid"].split(","))), options["protocols"].split(",")
-    for protocol in protocols:
-        if protocol not in PROTOCOLS:
-            fail(f"option -protocols: '{protocol:.40}': expected binary, grpc or http, separated by commas", 2)
-        if protocol != "binary" and int(options["match-many"]) > 1:
-            fail("option -match-many is only for -protocols binary", 2)
-        if protocol == "grpc" and int(options["groups"]) > 1:
-            fail("option -groups is only for -protocols binary and http", 2)
-    os.environ.pop("REGFAST_REGISTRIES", None)  # never join a real cluster
-    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
-        if signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(number, lambda number, _: sys.exit(128 + number))  # so that the servers and files are removed
-    with contextlib.ExitStack() as cleanup:
-        report["results"], first_error = measure_all(cleanup, grid, protocols)
+def finish(report, rounds, first_error):
+    """Prints the report. `rounds` has the results of each of its rows."""
+    report["results"] = list(map(median_round, rounds.values()))
     add_ratios(report)
     requests, errors = (sum(result[name] for result in report["results"]) for name in ("requests", "errors"))
     show(
@@ -581,8 +567,42 @@ def main():
         fail("no request was answered during the measurement; use a longer -duration or a less busy host")
 
 
+def main():
+    report = json.loads(sys.argv[1])
+    options.update(argument.split("=", 1) for argument in sys.argv[2:])
+    options.update({name: options.get(name) == "true" for name in FLAGS})
+    rates = list(map(int, options["rate"].split(",")))
+    grid = options.get("grid", OPEN_LOOP_GRID if any(rates) else CLOSED_LOOP_GRID)
+    points = list(itertools.product(map(parse_point, grid.split(",")), rates))
+    protocols = options["protocols"].split(",")
+    for protocol in protocols:
+        if protocol not in PROTOCOLS:
+            fail(f"option -protocols: '{protocol:.40}': expected binary, grpc or http, separated by commas", 2)
+        if protocol != "binary" and int(options["match-many"]) > 1:
+            fail("option -match-many is only for -protocols binary", 2)
+        if protocol == "grpc" and int(options["groups"]) > 1:
+            fail("option -groups is only for -protocols binary and http", 2)
+    os.environ.pop("REGFAST_REGISTRIES", None)  # never join a real cluster
+    for number in signal.SIGTERM, signal.SIGHUP:
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, lambda number, _: sys.exit(128 + number))  # so that the servers and files are removed
+    rounds, first_error = {}, ""
+    try:
+        with contextlib.ExitStack() as cleanup:
+            for row, result, error in measure_all(cleanup, points, protocols):
+                rounds.setdefault(row, []).append(result)
+                first_error = first_error or error
+    except KeyboardInterrupt:
+        if rounds:
+            finish(report, rounds, first_error)
+        raise
+    finish(report, rounds, first_error)
+
+
 if __name__ == "__main__":
     try:
         main()
     except (OSError, http.client.HTTPException) as error:
         fail(error)
+    except KeyboardInterrupt:
+        fail("interrupted", 128 + signal.SIGINT)

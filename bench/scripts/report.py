@@ -18,9 +18,21 @@ from collections import defaultdict
 
 STEADY_RANGE = 0.2  # the rounds on an idle host differ by a few percent
 QUANTILES_PER_DECADE = 12  # of quantiles_us, as in bench/report/report.c
+# The generator's own delay is worth a warning if it is half of the latency, and at least this many microseconds.
+GENERATOR_DELAYS_US = {"p99": 200, "max": 50_000}
+DEPTH_LIMITED_SHARE = 0.01  # so many requests can decide the p99
+UNSUSTAINED = "not sustained"  # in a plot, the name of the marks on such points
+RATE_TICS = ", ".join(
+    f"'{number}{suffix}' {number * unit}"
+    for suffix, unit in (("", 1), ("k", 10**3), ("M", 10**6))
+    for number in (1, 2, 5, 10, 20, 50, 100, 200, 500)
+)
 AXES = {
     "linear": "unset logscale; set autoscale; set xtics autofreq",
     "log": "set logscale xy; set autoscale; set xtics autofreq",
+    "rates": f"set logscale xy; set autoscale; set xtics ({RATE_TICS})",
+    "time": "unset logscale; set autoscale; set xrange [0:*]; set yrange [0:*]; set xtics autofreq",
+    "log over time": "unset logscale; set logscale y; set autoscale; set xrange [0:*]; set xtics autofreq",
     "percentiles": "set logscale xy; set autoscale; set xrange [1:1e5]; "
     "set xtics ('0' 1, '50' 2, '90' 10, '99' 100, '99.9' 1e3, '99.99' 1e4, '99.999' 1e5)",
 }
@@ -66,9 +78,15 @@ def load_text(result):
     return (
         f"{result['connections']} x {result['depth']}"
         + (f" x {result['keys_per_request']} keys" if result["keys_per_request"] > 1 else "")
+        + (f" in {result['zone']}" if result.get("zone") else "")
+        + (" spread" if result.get("spread") else "")
         + (f" at {result['rate']:.0f}/s" if result["rate"] else "")
         + (" spin" if result["busy_poll"] else "")
     )
+
+
+def server_text(result):
+    return f"{result['name']} {result['engine'] or ''}".strip()
 
 
 def range_percent(result):
@@ -84,10 +102,44 @@ def print_checked(results):
     )
 
 
+def warnings_of(result):
+    """Yields the reasons why the latencies of a result are not those of its server at that rate."""
+    if result["sustained"] is False:
+        yield f"{UNSUSTAINED}: only {result['requests_per_second']:.0f} requests a second were answered"
+    if result["depth_limited"] > DEPTH_LIMITED_SHARE * result["requests"]:
+        yield (
+            f"{result['depth_limited']} requests waited up to {result['send_delay_max_us'] / 1000:.1f} ms to be sent; "
+            "raise -depth (in compare: -grid), unless the server is saturated"
+        )
+    for figure, least_us in GENERATOR_DELAYS_US.items():
+        delay_us = result[f"generator_delay_{figure}_us"] or 0
+        if delay_us >= max(least_us, result[f"{figure}_us"] / 2):
+            yield f"the generator itself was late by {delay_us / 1000:.1f} ms ({figure}); give it idle CPUs, or more -threads"
+            return
+
+
+def print_seconds(results):
+    """The seconds of compare would be those of one round among many, so only its JSON and its plot have them."""
+    table(
+        [
+            {**second, "load": result["load"]}
+            for result in results
+            if "rounds" not in result and len(result["seconds"]) > 1
+            for second in result["seconds"]
+        ],
+        ("load", "load", ""),
+        ("second", "end_s", "g"),
+        ("requests/s", "requests_per_second", "_.0f"),
+        ("p99 us", "p99_us", ".1f"),
+        ("max us", "max_us", ".1f"),
+    )
+
+
 def print_load(report):
     results = [{**result, "load": load_text(result), "range": range_percent(result)} for result in report["results"]]
     ratios = [{**ratio, "load": load_text(ratio)} for ratio in report.get("ratios", [])]
     server, load = [("server", "name", ""), ("engine", "engine", "")], ("load", "load", "")
+    print_seconds(results)
     table(
         results,
         *server,
@@ -106,6 +158,9 @@ def print_load(report):
     print_checked(results)
     for tls in sorted({result["tls"] for result in results if result["tls"]}):
         print(f"tls      {tls}")
+    for result in results:
+        for warning in warnings_of(result):
+            print(f"warning  {server_text(result)}, {result['load']}: {warning}")
     unsteady = [result["range"] for result in results if (result["range"] or 0) > 100 * STEADY_RANGE]
     if unsteady:
         print(
@@ -254,7 +309,10 @@ def print_tables(kind, report):
 
 def print_csv(results):
     writer = csv.DictWriter(
-        sys.stdout, [key for key in results[0] if key != "quantiles_us"], extrasaction="ignore", lineterminator="\n"
+        sys.stdout,
+        [key for key in results[0] if key not in ("quantiles_us", "seconds")],
+        extrasaction="ignore",
+        lineterminator="\n",
     )
     writer.writeheader()
     writer.writerows(
@@ -264,6 +322,54 @@ def print_csv(results):
 
 
 # ---- plots ----
+
+
+def add_throughput(panels, results):
+    for result in sorted(results, key=lambda result: result["depth"]):
+        if not result["rate"] and result["requests_per_second"] >= 1:  # an open loop's throughput is its rate
+            title = f"Throughput: {result['connections']} connection{'s' if result['connections'] > 1 else ''}"
+            curves = panels[title, "depth: requests in flight on each connection", "requests a second", "log"]
+            curves[server_text(result)].append((result["depth"], result["requests_per_second"]))
+
+
+def add_percentiles(panels, results):
+    for result in results:
+        for step, us in enumerate(result["quantiles_us"]):
+            curves = panels[f"Latency: {load_text(result)}", "percentile of requests", "latency, us", "percentiles"]
+            curves[server_text(result)].append((10 ** (step / QUANTILES_PER_DECADE), max(us, 0.001)))
+
+
+def add_curves(panels, results):
+    """Latency over the achieved rate."""
+    for result in sorted(results, key=lambda result: result["rate"]):
+        if not result["requests_per_second"]:  # a logarithmic axis has no 0
+            continue
+        load = load_text({**result, "rate": None})
+        for title, field in ("p50", "p50_us"), ("p99", "p99_us"), ("p99.9", "p999_us"):
+            curves = panels[f"{title}: {load}", "achieved requests a second", "latency, us", "rates"]
+            point = result["requests_per_second"], max(result[field], 0.001)
+            curves[server_text(result)].append(point)
+            if result["sustained"] is False:
+                curves[UNSUSTAINED].append(point)
+
+
+def add_seconds(panels, results):
+    """Draws a curve for each server, or for each rate of one server. There is no room for both."""
+    has_one_load = len(set(map(load_text, results))) == 1
+    if not has_one_load and len(set(map(server_text, results))) > 1:
+        return
+    for result in results:
+        if len(result["seconds"]) < 2:
+            continue
+        name = server_text(result) if has_one_load else load_text(result)
+        for title, field, unit, axes in (
+            ("Rate", "requests_per_second", "requests a second", "time"),
+            ("p99", "p99_us", "latency, us", "log over time"),
+            ("Maximum", "max_us", "latency, us", "log over time"),
+        ):
+            points = [(second["end_s"], second[field]) for second in result["seconds"] if second[field] is not None]
+            if points:
+                panels[f"{title} of each second", "seconds since the warm-up", unit, axes][name] = points
 
 
 def panels_of(kind, report):
@@ -279,18 +385,12 @@ def panels_of(kind, report):
                     if value is not None:
                         panels[row["title"], "round", row["unit"], "linear"][system].append((number, value))
     else:
-        named = [(f"{result['name']} {result['engine'] or ''}", result) for result in report["results"]]
-        for name, result in sorted(named, key=lambda pair: pair[1]["depth"]):
-            if not result["rate"] and result["requests_per_second"] >= 1:  # an open loop's throughput is its rate
-                title = f"Throughput: {result['connections']} connection{'s' if result['connections'] > 1 else ''}"
-                panels[title, "depth: requests in flight on each connection", "requests a second", "log"][name].append(
-                    (result["depth"], result["requests_per_second"])
-                )
-        for name, result in named:
-            for step, us in enumerate(result["quantiles_us"]):
-                panels[f"Latency: {load_text(result)}", "percentile of requests", "latency, us", "percentiles"][
-                    name
-                ].append((10 ** (step / QUANTILES_PER_DECADE), max(us, 0.001)))
+        results = report["results"]
+        has_curves = len({result["rate"] for result in results if result["rate"]}) > 1
+        add_throughput(panels, results)
+        add_curves(panels, [result for result in results if has_curves and result["rate"]])
+        add_percentiles(panels, [result for result in results if not (has_curves and result["rate"])])
+        add_seconds(panels, results)
     return panels
 
 
@@ -299,21 +399,28 @@ def quoted(text):
     return "'" + "".join(c if " " <= c <= "~" and c != "`" else "?" for c in text[:130]).replace("'", "''") + "'"
 
 
+def curve_style(name, number, points, axes):
+    if name == UNSUSTAINED:
+        return "points pointtype 6 pointsize 2.2 linecolor 'red'"
+    # gnuplot has eight colours. About six markers on each curve tell further ones apart, also in grey.
+    interval = 1 if axes == "rates" else 1 + (len(points) - 1) // 6
+    return f"linespoints linetype {number} pointinterval {interval}"
+
+
 def gnuplot_script(title, subtitle, panels):
     styles = list(dict.fromkeys(name for curves in panels.values() for name in curves))
     lines = [
         f"set terminal svg size 900,{60 + 320 * len(panels)} noenhanced font 'sans-serif,12' background 'white'",
         "set grid; set key outside Left reverse; set lmargin 12; set rmargin 32; set format y '%.10g'",
+        "set linetype 5 linecolor 'brown'",  # its yellow is hard to see
         f'set multiplot layout {len(panels)},1 title {quoted(title)} . "\\n" . {quoted(subtitle)}',
     ]
     for (panel, x_title, y_title, axes), curves in panels.items():
         lines += [f"set title {quoted(panel)}; set xlabel {quoted(x_title)}; set ylabel {quoted(y_title)}", AXES[axes]]
-        # gnuplot has eight colours. About six markers on each curve tell further ones apart, also in grey.
         lines.append(
             "plot "
             + ", ".join(
-                f"'-' with linespoints linetype {styles.index(name) + 1} "
-                f"pointinterval {1 + (len(points) - 1) // 6} title {quoted(name)}"
+                f"'-' with {curve_style(name, styles.index(name) + 1, points, axes)} title {quoted(name)}"
                 for name, points in curves.items()
             )
         )

@@ -26,11 +26,16 @@ A registry:
 	*-protocol* _registry-grpc_ or _registry-http_ selects another protocol. With *-pid* _PID_ it also measures the CPU
 	time of a server on this host, and with *-idle* _N_ its memory.
 
-	Only the binary protocol follows a group that changes. With gRPC and HTTP, answers from a changed group count as
-	wrong. So do HTTP answers with more fields than _id_ and _addr_, such as a fencing token. Use *-check=false* then.
+	*-zone* _ZONE_ looks up the keys among the members of a zone, or among all if it has none. *-spread* lets the
+	registry spread hot keys. An answer that does not claim to be the owner may then be any of those members.
+
+	Answers during a change of the group are skipped. With gRPC and HTTP, an answer that differs is wrong only if the
+	group does not change in the rest of the run. HTTP answers with a fencing token or with escaped characters count as
+	wrong. Use *-check=false* then.
 
 	*-groups* _N_ spreads the keys over the groups _GROUP_-00000 and up, with the binary protocol or HTTP. All answers
-	are compared with the ring of the first, so the groups must have the same members, and must not change.
+	are compared with the ring of the first, so the groups must have the same members. If one changes during the run,
+	all answers that differ are skipped.
 
 *client*
 	Looks up keys through libregfast, and prints the rate and the latency percentiles of each kind of call:
@@ -116,7 +121,17 @@ Single lookups, without a network:
 when one is answered. This finds the greatest throughput.
 
 *Open loop*, with *-rate* _R_: requests are due at fixed times, and their latency counts from that time. If the registry stops
-for a second, every request of that second counts as slow. Use it to measure latency.
+for a second, every request of that second counts as slow. Use it to measure latency. Several rates, separated by commas, are
+measured in turn. A line that begins with _warning_ reports each of these cases:
+
+- The rate was not sustained: the replies fell behind by more than 2 % of the run, plus 50 ms and a round trip, or all requests
+  had to wait for *-depth*. A run of less than 250 ms is too short to tell.
+  Requests that are still unsent 2 seconds after the end count as slow, but not as errors.
+- More than 1 % of the requests waited in the generator, because *-depth* requests were in flight.
+- The generator itself was late by at least half of the p99 or of the maximum.
+
+*load* and *ceiling* also print the rate, p99 and maximum of the replies that arrived in each second. The last second
+includes the latencies of the requests that were outstanding at its end.
 
 # OPTIONS
 
@@ -127,6 +142,8 @@ for a second, every request of that second counts as slow. Use it to measure lat
 	A result has _name_ (such as ceiling, registry, registry-grpc, nginx), _engine_ (uring, epoll or null), _connections_, _depth_, _threads_,
 	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_, _tls_ (the negotiated group and cipher suite, or null) and more.
 	Entry _i_ of _quantiles_us_ is the latency that one in 10^(_i_/12) requests reaches.
+	Each entry of _seconds_ has _end_s_, _requests_per_second_, _p99_us_ and _max_us_. The warnings follow from _sustained_ (true, false or null),
+	_unsent_, _depth_limited_, _send_delay_max_us_, _generator_delay_p99_us_ and _generator_delay_max_us_.
 	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _peer_version_, _idle_kib_ and _idle_bytes_each_.
 
 	A result of *client* has _call_, _threads_, _keys_in_flight_, _lookups_per_second_, _lookups_, _checked_, _skipped_,
@@ -144,6 +161,7 @@ for a second, every request of that second counts as slow. Use it to measure lat
 
 *-plot* _FILE_
 	Also plots the results as SVG: throughput against depth, and latency at each percentile; for *scale*, each round.
+	With several rates, it draws p50, p99 and p99.9 over the achieved rate instead. For one server or one load, it adds each second.
 	Needs *gnuplot*(1). Not for *client*, *ring* and *local*.
 
 *-quick*
@@ -170,6 +188,9 @@ tables, CSV and plots. The other benchmarks run without Python if they have *-js
 
 *4*
 	No server answers.
+
+*130*
+	Interrupted by Ctrl-C. *load*, *ceiling* and *client* first print their figures so far, and *compare* its completed rounds.
 
 # EXAMPLES
 

@@ -60,6 +60,12 @@ def result(name, engine="uring", per_second=1e6, **fields):
         "idle_bytes_each": None,
         "tls": None,
         "quantiles_us": [0, 1.5],
+        "requests": 900,
+        "sustained": None,
+        "depth_limited": 0,
+        "generator_delay_p99_us": None,
+        "generator_delay_max_us": 0,
+        "seconds": [],
         **fields,
     }
 
@@ -152,6 +158,42 @@ def test_the_median_round_has_the_totals_and_a_median_of_its_own_for_cpu_time(co
         "checked": 2700,
         "rounds": 3,
     }.items() <= median.items()
+
+
+@pytest.mark.parametrize("stalled", range(5))
+def test_the_median_round_of_an_open_loop_is_chosen_by_its_p99(compare, stalled):
+    rounds = [result("registry", rate=100, per_second=100 + n, p99_us=5e5 if n == stalled else 20) for n in range(5)]
+    median = compare.median_round(rounds)
+    assert (median["p99_us"], median["requests_per_second_min"], median["requests_per_second_max"]) == (20, 100, 104)
+
+
+@pytest.mark.parametrize(
+    "fields, text",
+    [
+        ({"sustained": False}, "not sustained"),
+        ({"depth_limited": 10, "send_delay_max_us": 5000}, "waited up to 5.0 ms to be sent; raise -depth"),
+        ({"generator_delay_p99_us": 900, "p99_us": 1000}, "generator itself was late by 0.9 ms"),
+        ({"generator_delay_p99_us": 900, "p99_us": 9000, "depth_limited": 1, "sustained": True}, None),
+    ],
+)
+def test_delays_that_are_not_the_servers_have_a_warning(script, fields, text):
+    warnings = list(script.warnings_of(result("registry", rate=100, **fields)))
+    assert [text in warning for warning in warnings] == ([True] if text else [])
+
+
+def test_several_rates_are_drawn_as_a_curve_for_each_server(compare, script):
+    rows = [
+        result(name, None, min(rate, most), rate=rate, sustained=rate <= most)
+        for rate in (300, 100)
+        for name, most in (("registry", 500), ("valkey", 200))
+    ]
+    panels = {key[0]: curves for key, curves in script.panels_of("load", report_of(compare, *rows)).items()}
+    assert list(panels) == ["p50: 8 x 64", "p99: 8 x 64", "p99.9: 8 x 64"]
+    assert panels["p99: 8 x 64"] == {
+        "registry": [(100, 20), (300, 20)],
+        "valkey": [(100, 20), (200, 20)],
+        "not sustained": [(200, 20)],
+    }
 
 
 def test_the_table_names_the_host_and_aligns_its_rows(compare):

@@ -90,14 +90,14 @@ static void replies_in_any_order_are_checked_and_make_room(void **state)
     assert_int_equal(totals.checked, DEPTH + 1);
 }
 
-static void any_other_message_is_wrong(void **state)
+static void any_other_message_is_doubtful(void **state)
 {
     (void)state;
     reply(0, messages[1 - oracle->slots[0]], MESSAGE_SIZE, '0');
     reply(1, right(1), MESSAGE_SIZE - 1, '0');
     reply(2, right(2), MESSAGE_SIZE + 1, '0');
     reply(3, "", 0, '0');
-    assert_int_equal(totals.wrong, 4);
+    assert_int_equal(totals.doubtful, 4);
     assert_int_equal(totals.checked, 0);
 }
 
@@ -139,7 +139,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(replies_in_any_order_are_checked_and_make_room, begin, end),
-        cmocka_unit_test_setup_teardown(any_other_message_is_wrong, begin, end),
+        cmocka_unit_test_setup_teardown(any_other_message_is_doubtful, begin, end),
         cmocka_unit_test_setup_teardown(a_call_without_status_0_is_refused, begin, end),
         cmocka_unit_test_setup_teardown(a_ping_is_answered_without_a_call, begin, end),
         cmocka_unit_test_setup_teardown(goaway_ends_the_connection, begin, end),

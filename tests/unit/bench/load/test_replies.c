@@ -402,7 +402,7 @@ static void http_replies_are_checked_when_they_are_whole(void **state)
     assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, REPLIES), fixture->size);
     assert_int_equal(fixture->totals.checked, REPLIES - 2);
     assert_int_equal(fixture->totals.refused, 1);
-    assert_int_equal(fixture->totals.wrong, 1);
+    assert_int_equal(fixture->totals.doubtful, 1);
     assert_string_equal(fixture->totals.first_error.text, "request 1: refused: HTTP/1.1 500 OK");
     fixture_free(fixture);
 }
@@ -417,6 +417,40 @@ static void http_without_a_request_a_length_or_an_end_ends_the_connection(void *
     assert_int_equal(read_stream(fixture, no_length, sizeof(no_length) - 1, 1), RF_EMALFORMED);
     assert_int_equal(read_stream(fixture, no_end, sizeof(no_end), 1), RF_EMALFORMED);
     fixture_free(fixture);
+}
+
+static void a_spread_key_may_go_to_any_member_of_its_zone_but_has_one_owner(void **state)
+{
+    (void)state;
+    static const struct rf_bench_member zoned[] = {
+        {.id = "a", .addr = "a:1", .replicas = 50, .zone = "eu"},
+        {.id = "b", .addr = "b:1", .replicas = 50, .zone = "eu"},
+        {.id = "c", .addr = "c:1", .replicas = 5000, .zone = "us"},
+    };
+    for (int spread = 0; spread < 2; spread++) {
+        const struct rf_bench_workload_config config = {
+            .group = "web", .keys_count = 1, .keys_per_request = 1, .zone = "eu", .spread = spread};
+        struct fixture *fixture = calloc(1, sizeof(*fixture));
+        assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, NULL), 0);
+        assert_int_equal(rf_bench_oracle_build(&fixture->workload,
+                                               RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), VERSION, zoned,
+                                               3, &fixture->oracle, NULL),
+                         0);
+        assert_true(fixture->oracle->slots[0] < 2);
+        for (uint32_t i = 0; i < 6; i++) {
+            const uint32_t index = i % 3;
+            const struct rf_wire_choice choice = {VERSION, wire_owner(&zoned[index]),
+                                                  rf_slice_text(zoned[index].zone), i < 3};
+            const size_t size = rf_wire_choice_encode(fixture->stream, STREAM_MAX, i, &choice);
+            const bool is_right =
+                choice.is_owner ? index == fixture->oracle->slots[0] : spread && index < 2;
+            fixture->totals = (struct rf_bench_totals){0};
+            assert_int_equal(read_stream(fixture, fixture->stream, size, 1), size);
+            assert_int_equal(fixture->totals.checked, is_right);
+            assert_int_equal(fixture->totals.wrong, !is_right);
+        }
+        fixture_free(fixture);
+    }
 }
 
 int main(void)
@@ -437,6 +471,7 @@ int main(void)
         cmocka_unit_test(the_ceiling_gives_everybody_the_same_bytes),
         cmocka_unit_test(http_replies_are_checked_when_they_are_whole),
         cmocka_unit_test(http_without_a_request_a_length_or_an_end_ends_the_connection),
+        cmocka_unit_test(a_spread_key_may_go_to_any_member_of_its_zone_but_has_one_owner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,9 @@
 
 #include <cmocka.h>
 
+#include "bench/load/series.h"
+#include "core/base/clock.h"
+
 static struct rf_histogram latencies;
 
 /* The latencies are 1, 2 and so on, up to `count` microseconds. */
@@ -83,12 +86,72 @@ static void the_quantiles_end_where_the_samples_do(void **state)
     }
 }
 
+static void a_rate_is_sustained_unless_its_replies_fall_behind(void **state)
+{
+    (void)state;
+    static const struct {
+        double rate, achieved;
+        uint64_t duration_ms, round_trip_ms;
+        json_type expected;
+    } cases[] = {
+        {1000, 999, 2000, 0, JSON_TRUE},   {1000, 900, 2000, 0, JSON_FALSE},
+        {1000, 900, 4000, 400, JSON_TRUE}, /* the last replies are still on their way */
+        {1000, 900, 300, 0, JSON_TRUE},    /* a pause of 30 ms */
+        {2, 1, 1000, 0, JSON_TRUE},        /* one request */
+        {1000, 0, 10, 0, JSON_NULL},       {0, 1000, 2000, 0, JSON_NULL},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct bench_result result = result_with(1);
+        result.rate = cases[i].rate;
+        result.requests_per_second = cases[i].achieved;
+        result.duration_ns = cases[i].duration_ms * 1000000;
+        result.round_trip_ns = cases[i].round_trip_ms * 1000000;
+        json_t *object = rf_bench_result_json(&result);
+        assert_int_equal(json_typeof(json_object_get(object, "sustained")), cases[i].expected);
+        json_decref(object);
+
+        result.requests = 1000;
+        result.depth_limited = result.requests;
+        object = rf_bench_result_json(&result);
+        assert_false(json_is_true(json_object_get(object, "sustained")));
+        json_decref(object);
+    }
+}
+
+static void each_second_has_the_samples_of_all_threads(void **state)
+{
+    (void)state;
+    struct rf_bench_series series;
+    rf_bench_series_init(&series, 60 * RF_S);
+    rf_bench_series_add(&series, 0, 100, result_with(100).latencies);
+    rf_bench_series_add(&series, 2, 5, result_with(5).latencies);
+    rf_bench_series_add(&series, 0, 900, result_with(900).latencies);
+    rf_bench_series_close(&series, 1, 60 * RF_S);
+    rf_bench_series_close(&series, UINT32_MAX, 2500 * RF_MS); /* an interruption */
+    struct bench_result result = result_with(1);
+    result.seconds = series.seconds;
+    result.seconds_count = series.closed_count;
+    json_t *object = rf_bench_result_json(&result);
+    const json_t *seconds = json_object_get(object, "seconds");
+    assert_int_equal(json_array_size(seconds), 3);
+    expect_between(json_array_get(seconds, 0), "requests_per_second", 1000, 1000);
+    expect_between(json_array_get(seconds, 0), "p99_us", 890, 897);
+    expect_between(json_array_get(seconds, 0), "max_us", 900, 900);
+    assert_true(json_is_null(json_object_get(json_array_get(seconds, 1), "max_us")));
+    expect_between(json_array_get(seconds, 2), "end_s", 2.5, 2.5);
+    expect_between(json_array_get(seconds, 2), "requests_per_second", 10, 10);
+    json_decref(object);
+    rf_bench_series_fini(&series);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(json_has_the_fields_that_were_promised),
         cmocka_unit_test(what_is_unknown_is_null),
         cmocka_unit_test(the_quantiles_end_where_the_samples_do),
+        cmocka_unit_test(a_rate_is_sustained_unless_its_replies_fall_behind),
+        cmocka_unit_test(each_second_has_the_samples_of_all_threads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * interrupt.h - lets Ctrl-C end a measurement early, so that its figures are still reported.
+ */
+#ifndef RF_BENCH_LOAD_INTERRUPT_H
+#define RF_BENCH_LOAD_INTERRUPT_H
+
+#include <stdbool.h>
+
+/* Catches the next SIGINT, unless that signal is ignored. A second one ends the process. */
+void rf_bench_catch_interrupt(void);
+
+/* Threads: any. */
+bool rf_bench_is_interrupted(void);
+
+#endif
