@@ -6,17 +6,25 @@
  * therefore first partitioned into sectors, runs of lines that fit the per-core cache, and each
  * sector is then sorted and written. The partitioned points are kept in the ring's own lines, so a
  * build needs little extra memory.
+ *
+ * A build consists of phases, and each phase of small items. It can pause after any item.
  */
+#include "core/ring/build.h"
+
 #include <stdlib.h>
 
 #include "core/ring/line.h"
 #include "core/ring/points.h"
 
 enum {
-    SECTOR_LINES = 1024, /* two copies of a sector's points take 256 KiB */
-    RADIX_BITS = 9,      /* residue bits that are radix-sorted; the rest rarely matter */
-    RECORDS_AHEAD = 16,  /* prefetch distance: more than a cache line */
+    SECTOR_LINES = 1024,     /* two copies of a sector's points take 256 KiB */
+    RADIX_BITS = 9,          /* residue bits that are radix-sorted; the rest rarely matter */
+    RECORDS_AHEAD = 16,      /* prefetch distance: more than a cache line */
+    MEMORY_PAGE_SIZE = 4096, /* the smallest of all supported systems */
+    PAGE_FAULT_POINTS = 64,  /* a page fault costs about as much as visiting this many points */
 };
+
+enum phase { COUNT_POINTS, TOUCH_RECORDS, ADD_RECORDS, WRITE_SECTORS, DONE };
 
 static_assert(RF_RING_SLOTS_MAX <= UINT16_MAX, "a slot is 16 bits");
 
@@ -26,7 +34,13 @@ struct __attribute__((packed, may_alias)) record {
     uint16_t slot;
 };
 
-struct build {
+struct rf_ring_builder {
+    enum phase phase;
+    size_t at;   /* the next item of the phase */
+    size_t work; /* of the current step, in points visited */
+    size_t work_max;
+    uint16_t follower; /* both are unknown for the last line, and fixed at the end */
+    uint32_t next_line;
     uint64_t lines_count;
     size_t sectors_count;
     uint32_t *starts; /* [lines_count + 1]: the number of points before each line */
@@ -40,37 +54,59 @@ struct build {
     struct rf_ring *ring;
 };
 
+static bool may_continue(const struct rf_ring_builder *build)
+{
+    return build->work < build->work_max;
+}
+
+/* Begins the next phase if all `items_count` items of this one are done. Returns whether it did. */
+static bool end_phase(struct rf_ring_builder *build, size_t items_count)
+{
+    if (build->at < items_count) {
+        return false;
+    }
+    build->phase++;
+    build->at = 0;
+    return true;
+}
+
 /* ---- from members to sectors ---- */
 
-typedef void visitor(struct build *build, uint16_t slot, const uint64_t *hashes, size_t count);
+typedef void visitor(struct rf_ring_builder *build, uint16_t slot, const uint64_t *hashes,
+                     size_t count);
 
-static void visit_all(struct build *build, visitor *visit)
+/* Continues a pass over all points. Returns whether it has ended, and with it the phase. */
+static bool visit_points(struct rf_ring_builder *build, visitor *visit)
 {
     const struct rf_ring *ring = build->ring;
     if (build->moved != NULL) {
-        for (size_t i = 0; i < ring->points_count; i++) {
-            visit(build, build->moved[i].slot, &build->moved[i].hash, 1);
+        for (; build->at < ring->points_count; build->at++) {
+            visit(build, build->moved[build->at].slot, &build->moved[build->at].hash, 1);
         }
-        return;
+        return end_phase(build, ring->points_count);
     }
-    for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
+    for (; build->at < ring->slots_count && may_continue(build); build->at++) {
+        const uint16_t slot = (uint16_t)build->at;
+        const struct rf_ring_member *member = rf_ring_member(ring, slot);
         if (member != NULL) {
             rf_placement_points(ring->placement, rf_ring_member_hash_key(member), 0,
                                 member->replicas, build->hashes);
             build->disabled = rf_slice_text(member->disabled_points);
-            visit(build, (uint16_t)slot, build->hashes, member->replicas);
+            visit(build, slot, build->hashes, member->replicas);
+            build->work += member->replicas;
         }
     }
+    return end_phase(build, ring->slots_count);
 }
 
-static inline bool is_disabled(const struct build *build, size_t number)
+static inline bool is_disabled(const struct rf_ring_builder *build, size_t number)
 {
     return RF_UNLIKELY(build->disabled.size > 0) &&
            rf_disabled_has(build->disabled, (uint32_t)number);
 }
 
-static void count_by_line(struct build *build, uint16_t slot, const uint64_t *hashes, size_t count)
+static void count_by_line(struct rf_ring_builder *build, uint16_t slot, const uint64_t *hashes,
+                          size_t count)
 {
     (void)slot;
     for (size_t i = 0; i < count; i++) {
@@ -78,8 +114,8 @@ static void count_by_line(struct build *build, uint16_t slot, const uint64_t *ha
     }
 }
 
-static void add_records(struct build *restrict build, uint16_t slot, const uint64_t *hashes,
-                        size_t count)
+static void add_records(struct rf_ring_builder *restrict build, uint16_t slot,
+                        const uint64_t *hashes, size_t count)
 {
     const bool is_position = build->ring->position_bits == 32;
     for (size_t i = 0; i < count; i++) {
@@ -93,9 +129,13 @@ static void add_records(struct build *restrict build, uint16_t slot, const uint6
     }
 }
 
-static int count_points(struct build *build, struct rf_error *err)
+/* Takes over `ring`. Call build_fini in any case. */
+static int build_init(struct rf_ring_builder *build, struct rf_ring *ring, struct rf_error *err)
 {
-    const struct rf_ring *ring = build->ring;
+    *build = (struct rf_ring_builder){.ring = ring,
+                                      .lines_count = rf_ring_lines_for(ring->points_count),
+                                      .next_line = UINT32_MAX};
+    build->sectors_count = (build->lines_count + SECTOR_LINES - 1) / SECTOR_LINES;
     uint32_t replicas_max = 1;
     for (size_t slot = 0; slot < ring->slots_count; slot++) {
         const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
@@ -116,18 +156,17 @@ static int count_points(struct build *build, struct rf_error *err)
         }
         rf_ring_points_move_to_gaps(ring->placement, build->moved, ring->points_count);
     }
-    visit_all(build, count_by_line);
     return 0;
 }
 
-static uint64_t sector_end(const struct build *build, uint64_t first_line)
+static uint64_t sector_end(const struct rf_ring_builder *build, uint64_t first_line)
 {
     const uint64_t end = first_line + SECTOR_LINES;
     return end < build->lines_count ? end : build->lines_count;
 }
 
 /* Computes prefix sums of the counts and allocates the lines. Returns false if out of memory. */
-static bool allocate_lines(struct build *build)
+static bool allocate_lines(struct rf_ring_builder *build)
 {
     uint32_t *starts = build->starts;
     size_t overflow_count = 0;
@@ -156,6 +195,17 @@ static bool allocate_lines(struct build *build)
     return build->records != NULL;
 }
 
+/* The points of one member go to all sectors, so the first would cause all huge page faults. */
+static void touch_records(struct rf_ring_builder *build)
+{
+    const size_t pages_count = build->ring->points_count * sizeof(struct record) / MEMORY_PAGE_SIZE;
+    for (; build->at < pages_count && may_continue(build); build->at++) {
+        ((char *)build->records)[build->at * MEMORY_PAGE_SIZE] = 0;
+        build->work += PAGE_FAULT_POINTS;
+    }
+    (void)end_phase(build, pages_count);
+}
+
 /* ---- from sectors to lines ---- */
 
 static size_t digit_of(const struct rf_ring *ring, uint64_t hash)
@@ -167,8 +217,8 @@ static size_t digit_of(const struct rf_ring *ring, uint64_t hash)
  * Loads the points of lines [first, end) into build->points, grouped by line and nearly sorted. A
  * radix sort avoids branch mispredictions.
  */
-__attribute__((flatten)) static void read_sector(const struct build *build, uint64_t first,
-                                                 uint64_t end)
+__attribute__((flatten)) static void read_sector(const struct rf_ring_builder *build,
+                                                 uint64_t first, uint64_t end)
 {
     const struct rf_ring ring = *build->ring; /* a copy stays in registers */
     const struct record *records = &build->records[build->starts[first]];
@@ -202,14 +252,12 @@ __attribute__((flatten)) static void read_sector(const struct build *build, uint
 }
 
 /* Writes lines last to first, so that each line's follower is known. */
-static int write_lines(struct build *build, struct rf_error *err)
+static int write_lines(struct rf_ring_builder *build, struct rf_error *err)
 {
     struct rf_ring *ring = build->ring;
     const uint32_t *starts = build->starts;
-    uint16_t follower = 0; /* both are unknown for the last line, and fixed at the end */
-    uint32_t next_line = UINT32_MAX;
-    for (size_t sector = build->sectors_count; sector-- > 0;) {
-        const uint64_t first = sector * SECTOR_LINES;
+    for (; build->at < build->sectors_count && may_continue(build); build->at++) {
+        const uint64_t first = (build->sectors_count - 1 - build->at) * SECTOR_LINES;
         const uint64_t end = sector_end(build, first);
         read_sector(build, first, end);
         const int code = rf_ring_points_sort(ring, build->points, starts[end] - starts[first], err);
@@ -219,41 +267,84 @@ static int write_lines(struct build *build, struct rf_error *err)
         for (uint64_t k = end; k-- > first;) {
             const size_t count = starts[k + 1] - starts[k];
             const bool fits = rf_ring_line_write(ring, k, &build->points[starts[k] - starts[first]],
-                                                 count, follower, next_line);
+                                                 count, build->follower, build->next_line);
             RF_ASSERT(fits);
-            next_line = count > 0 ? (uint32_t)k : next_line;
-            follower = ring->lines[k].slots[0];
+            build->next_line = count > 0 ? (uint32_t)k : build->next_line;
+            build->follower = ring->lines[k].slots[0];
         }
+        build->work += starts[end] - starts[first];
     }
-    (void)rf_ring_line_update_followers(ring, 0); /* only an overlay can be full */
+    if (end_phase(build, build->sectors_count)) {
+        (void)rf_ring_line_update_followers(ring, 0); /* only an overlay can be full */
+    }
     return 0;
 }
 
-/* Frees `ring` on failure. */
-static int build_lines(struct rf_ring *ring, struct rf_ring **ret_ring, struct rf_error *err)
+/* ---- steps ---- */
+
+static void build_fini(struct rf_ring_builder *build)
 {
-    struct build build = {.ring = ring, .lines_count = rf_ring_lines_for(ring->points_count)};
-    build.sectors_count = (build.lines_count + SECTOR_LINES - 1) / SECTOR_LINES;
-    int code = count_points(&build, err);
-    if (code == 0 && !allocate_lines(&build)) {
-        code = rf_ring_fail(ring->points_count, err);
+    rf_ring_free(build->ring);
+    free(build->starts);
+    free(build->own_records);
+    free(build->hashes);
+    free(build->moved);
+    free(build->points);
+}
+
+int rf_ring_builder_step(struct rf_ring_builder *build, size_t points_count,
+                         struct rf_ring **ret_ring, struct rf_error *err)
+{
+    RF_ASSERT(build->phase != DONE && points_count > 0);
+    build->work = 0;
+    build->work_max = points_count;
+    if (build->phase == COUNT_POINTS && visit_points(build, count_by_line) &&
+        !allocate_lines(build)) {
+        return rf_ring_fail(build->ring->points_count, err);
     }
-    if (code == 0) {
-        visit_all(&build, add_records);
-        code = write_lines(&build, err);
+    if (build->phase == TOUCH_RECORDS) {
+        touch_records(build);
     }
-    if (code == 0) {
-        RF_DEBUG_CHECK(rf_ring_check(build.ring));
-        *ret_ring = build.ring;
-    } else {
-        rf_ring_free(build.ring);
+    if (build->phase == ADD_RECORDS) {
+        (void)visit_points(build, add_records);
     }
-    free(build.starts);
-    free(build.own_records);
-    free(build.hashes);
-    free(build.moved);
-    free(build.points);
-    return code;
+    const int code = build->phase == WRITE_SECTORS ? write_lines(build, err) : 0;
+    if (build->phase != DONE) {
+        return code < 0 ? code : -EINPROGRESS;
+    }
+    RF_DEBUG_CHECK(rf_ring_check(build->ring));
+    *ret_ring = build->ring;
+    build->ring = NULL;
+    return 0;
+}
+
+int rf_ring_builder_new(const struct rf_ring *ring, struct rf_ring_builder **ret_build,
+                        struct rf_error *err)
+{
+    RF_ASSERT(ring->placement == RF_PLACEMENT_V2 && !rf_ring_has_shares(ring));
+    struct rf_ring_builder *build = calloc(1, sizeof(*build));
+    if (build == NULL) {
+        return rf_ring_fail(ring->points_count, err);
+    }
+    struct rf_ring *copy = NULL;
+    int code = rf_ring_new(ring, &(struct rf_ring_change){0}, &copy, err);
+    if (code >= 0) {
+        code = build_init(build, copy, err);
+    }
+    if (code < 0) {
+        rf_ring_builder_free(build);
+        return code;
+    }
+    *ret_build = build;
+    return 0;
+}
+
+void rf_ring_builder_free(struct rf_ring_builder *build)
+{
+    if (build != NULL) {
+        build_fini(build);
+        free(build);
+    }
 }
 
 int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *members,
@@ -262,9 +353,15 @@ int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *memb
     const struct rf_ring empty = {.placement = placement, .form = rf_ring_form_best()};
     const struct rf_ring_change change = {.added = members, .added_count = members_count};
     struct rf_ring *ring = NULL;
-    const int code = rf_ring_new(&empty, &change, &ring, err);
+    int code = rf_ring_new(&empty, &change, &ring, err);
     if (code < 0) {
         return code;
     }
-    return build_lines(ring, ret_ring, err);
+    struct rf_ring_builder build;
+    code = build_init(&build, ring, err);
+    if (code == 0) {
+        code = rf_ring_builder_step(&build, SIZE_MAX, ret_ring, err);
+    }
+    build_fini(&build);
+    return code;
 }

@@ -370,7 +370,7 @@ int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *cha
         rf_ring_free(ring);
         return code;
     }
-    if (previous->slots_count > 0) {
+    if (previous->shares != NULL) {
         memcpy(ring->shares, previous->shares, previous->slots_count * sizeof(ring->shares[0]));
     }
     *ret_ring = ring;
