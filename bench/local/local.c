@@ -291,6 +291,9 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
         struct result result = {0};
         rf_bench_micro_progress(results->set, "case", i + 1, plan->rounds * CASES_COUNT);
         rf_replica_tidy(feed->replica, rf_clock_ns()); /* lets it build the table */
+        while (rf_replica_is_building(feed->replica)) {
+            rf_replica_build(feed->replica, rf_clock_ns());
+        }
         if (cases[id].has_updates) {
             code = local_feed_start(feed, err);
         }

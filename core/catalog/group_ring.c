@@ -16,6 +16,7 @@
 #include "core/base/text.h"
 #include "core/catalog/private.h"
 #include "core/ring/arcs.h"
+#include "core/ring/build.h"
 
 enum {
     NO_SLOT = RF_RING_SLOTS_MAX + 1, /* the value in `in_ring` of a member without points */
@@ -455,8 +456,22 @@ void rf_group_patch_run(struct rf_group_patch *patch)
     }
 }
 
+bool rf_group_patch_step(struct rf_group_patch *patch, size_t work_max)
+{
+    if (patch->code != -EINPROGRESS) {
+        return true;
+    }
+    if (patch->patcher == NULL) {
+        patch->patcher = rf_ring_patcher_new(patch->old, &patch->change, patch->ring->ring);
+    }
+    patch->code =
+        patch->patcher != NULL ? rf_ring_patcher_step(patch->patcher, work_max, NULL) : -ENOMEM;
+    return patch->code != -EINPROGRESS;
+}
+
 int rf_group_patch_end(struct rf_group_patch *patch, struct rf_group_ring **ret_ring)
 {
+    rf_ring_patcher_free(patch->patcher);
     free(patch->slots);
     if (patch->code < 0) {
         rf_group_ring_release(patch->ring);
@@ -470,6 +485,21 @@ int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *gro
                          struct rf_group_ring **ret_ring)
 {
     return derive(from, group, NO_TABLE, NULL, ret_ring);
+}
+
+struct rf_group_ring *rf_group_ring_adopt(const struct rf_group *group, struct rf_ring *built)
+{
+    struct rf_shared_ring *shared = malloc(sizeof(*shared));
+    if (shared == NULL) {
+        rf_ring_free(built);
+        return NULL;
+    }
+    *shared = (struct rf_shared_ring){.ring = built, .refs = 1};
+    const struct rf_group_ring *old = rf_group_block_of(group)->ring;
+    struct update update = {.group = group, .old = old, .in_ring = rf_tree_retain(old->in_ring)};
+    struct rf_group_ring *ring = assemble(&update, shared);
+    rf_tree_release(update.in_ring, NULL);
+    return ring;
 }
 
 /* ---- for readers ---- */

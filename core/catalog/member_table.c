@@ -226,6 +226,7 @@ static void unlink_entry(struct rf_member_table *table, struct rf_member_table_e
 
 void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_table_group *group)
 {
+    rf_table_steps_cancel(group);
     const struct rf_list *lists[] = {&group->running, &group->departed};
     struct rf_member_table_entry *entry;
     for (size_t i = 0; i < 2; i++) {

@@ -198,10 +198,14 @@ void rf_member_table_cache_rings(struct rf_member_table *table,
                                  const struct rf_ring_cache_config *config);
 
 /*
- * Where rings are not cached: builds the table of a v2 group for the next commit. Does nothing for
- * other groups, or if out of memory.
+ * Where rings are not cached, the table of a v2 group is built on request, in steps of a few
+ * milliseconds. So is a large patch. The group is scanned meanwhile, and may change between steps.
+ * Take steps while there are any, and then commit. If memory runs out, the group has no table.
+ * A request for any other group is ignored.
  */
-void rf_member_table_build_table(struct rf_member_table *table, const char *name);
+void rf_member_table_request_table(struct rf_member_table *table, const char *name);
+bool rf_member_table_has_steps(const struct rf_member_table *table, const char *name);
+void rf_member_table_step(struct rf_member_table *table, const char *name);
 
 /*
  * Where rings are cached: limits the work on tables until the next call. The unit of work is one

@@ -86,6 +86,7 @@ struct rf_member_table_group {
     bool wants_table;  /* v2 only */
     bool needs_build;  /* only a job can give it a ring, or a better one, or patch its v2 table */
     size_t rings_size; /* bytes, in `current` */
+    struct rf_table_steps *steps; /* the build or patch in progress where rings are not cached */
     struct rf_ring_task build_task, without_task;
     uint64_t evicted_ns;  /* when it lost a table that lookups need; 0 once they have asked again */
     uint64_t deferred_ns; /* while it is deferred: the time of the round in which that began */
@@ -176,5 +177,8 @@ bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_g
 RF_NODISCARD int rf_ring_cache_follow(struct rf_member_table *table,
                                       struct rf_member_table_group *group,
                                       struct rf_group_block *next);
+
+/* Abandons the build or patch of rf_member_table_step, if there is one. */
+void rf_table_steps_cancel(struct rf_member_table_group *group);
 
 #endif

@@ -154,8 +154,9 @@ struct rf_group_patch {
     struct rf_group_ring *ring;
     const struct rf_ring *old;
     struct rf_ring_change change;
-    uint16_t *slots; /* owns the two arrays of slots in `change` */
-    int code;        /* -EINPROGRESS until it has run or failed */
+    struct rf_ring_patcher *patcher; /* NULL before rf_group_patch_step */
+    uint16_t *slots;                 /* owns the two arrays of slots in `change` */
+    int code;                        /* -EINPROGRESS until it has run or failed */
 };
 
 /*
@@ -171,6 +172,12 @@ struct rf_group_patch rf_group_patch_begin(const struct rf_group *from,
                                            const struct rf_group *group);
 void rf_group_patch_run(struct rf_group_patch *patch);
 RF_NODISCARD int rf_group_patch_end(struct rf_group_patch *patch, struct rf_group_ring **ret_ring);
+
+/* Does a part of rf_group_patch_run, as rf_ring_patcher_step. Returns false if more remains. */
+bool rf_group_patch_step(struct rf_group_patch *patch, size_t work_max);
+
+/* Takes over `built`, which a builder has made from the ring of `group`. NULL: out of memory. */
+struct rf_group_ring *rf_group_ring_adopt(const struct rf_group *group, struct rf_ring *built);
 
 /*
  * Derives the ring of a v2 group from NULL or any version with a v2 ring. The result has no table.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * build.h - builds the table of a v2 ring in steps, for a thread that has other work too.
+ * build.h - builds or patches the table of a v2 ring in steps, for a thread that has other work
+ * too.
  *
  * Threads: a builder counts as a version of its ring; see rf_ring_patch.
  */
@@ -32,5 +33,26 @@ RF_NODISCARD int rf_ring_builder_step(struct rf_ring_builder *build, size_t poin
 
 /* Abandons a build that is not complete. NULL is allowed. */
 void rf_ring_builder_free(struct rf_ring_builder *build);
+
+struct rf_ring_patcher;
+
+/*
+ * Prepares to do the work of rf_ring_patch_finish in steps. Returns NULL if out of memory.
+ * Ownership: it borrows both rings and the slots of `change` until rf_ring_patcher_free.
+ */
+struct rf_ring_patcher *rf_ring_patcher_new(const struct rf_ring *ring,
+                                            const struct rf_ring_change *change,
+                                            struct rf_ring *next);
+
+/*
+ * Does about `work_max` of rf_ring_patch_work, at least 1. One of the steps instead computes all
+ * changed points, whose number rf_ring_patch limits. Returns 0 when the patch is complete.
+ * Errors: -EINPROGRESS another step must follow; otherwise as for rf_ring_patch_finish.
+ */
+RF_NODISCARD int rf_ring_patcher_step(struct rf_ring_patcher *patch, size_t work_max,
+                                      struct rf_error *err);
+
+/* NULL is allowed. */
+void rf_ring_patcher_free(struct rf_ring_patcher *patch);
 
 #endif

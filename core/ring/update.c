@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "core/base/grow.h"
+#include "core/ring/build.h"
 #include "core/ring/line.h"
 #include "core/ring/points.h"
 
@@ -36,13 +37,18 @@ struct side {
     size_t at;
 };
 
-struct patch {
+struct rf_ring_patcher {
     const struct rf_ring *old;
     struct rf_ring *ring;
+    struct rf_ring_change change;
+    size_t work; /* of the current step, in the unit of rf_ring_patch_work */
+    size_t work_max;
+    size_t merged_count;   /* lines of the old overlay */
+    size_t overflow_count; /* of the block, before the patch */
     struct side removed, added;
     struct rf_ring_point *points; /* scratch space for one line */
     size_t points_capacity;
-    uint32_t *moved; /* the lines whose first point has changed */
+    uint32_t *moved; /* the lines whose first point has changed; NULL before make_points */
     size_t moved_count;
 };
 
@@ -57,7 +63,7 @@ static uint64_t next_line_of(const struct rf_ring *ring, const struct side *side
  * In a large ring, a line and the member of each of its points are cache misses. Unless it is
  * inlined first, gcc finds that this function has no effect, and drops the prefetches.
  */
-__attribute__((always_inline)) static inline void prefetch(const struct patch *patch,
+__attribute__((always_inline)) static inline void prefetch(const struct rf_ring_patcher *patch,
                                                            const struct side *side)
 {
     const struct rf_ring *old = patch->old;
@@ -79,7 +85,7 @@ __attribute__((always_inline)) static inline void prefetch(const struct patch *p
 }
 
 /* Returns false if out of memory. */
-static bool reserve_points(struct patch *patch, size_t count)
+static bool reserve_points(struct rf_ring_patcher *patch, size_t count)
 {
     while (patch->points_capacity <= count) {
         if (!RF_GROW(patch->points, patch->points_capacity, patch->points_capacity)) {
@@ -90,7 +96,7 @@ static bool reserve_points(struct patch *patch, size_t count)
 }
 
 /* Drops the removed points from the `count` old ones of a line. Both are in the same order. */
-static size_t drop_removed(struct patch *patch, size_t count)
+static size_t drop_removed(struct rf_ring_patcher *patch, size_t count)
 {
     struct side *removed = &patch->removed;
     size_t kept_count = 0;
@@ -107,7 +113,7 @@ static size_t drop_removed(struct patch *patch, size_t count)
 }
 
 /* Writes a changed line, with its old follower. Errors: -EAGAIN, -EEXIST, -ENOMEM. */
-static int edit_line(struct patch *patch, uint64_t k, struct rf_error *err)
+static int edit_line(struct rf_ring_patcher *patch, uint64_t k, struct rf_error *err)
 {
     const struct rf_ring *old = patch->old;
     struct rf_ring *ring = patch->ring;
@@ -141,10 +147,23 @@ static int edit_line(struct patch *patch, uint64_t k, struct rf_error *err)
     return 0;
 }
 
-static int edit_lines(struct patch *patch, struct rf_error *err)
+/* Counts work that is about to be done. Returns false if it has to wait for the next step. */
+static bool spend(struct rf_ring_patcher *patch, size_t work)
+{
+    if (patch->work >= patch->work_max) {
+        return false;
+    }
+    patch->work += work;
+    return true;
+}
+
+static int edit_lines(struct rf_ring_patcher *patch, struct rf_error *err)
 {
     struct rf_ring *ring = patch->ring;
     while (patch->removed.at < patch->removed.count || patch->added.at < patch->added.count) {
+        if (!spend(patch, WORK_PER_POINT)) {
+            return -EINPROGRESS;
+        }
         const uint64_t removed_line = next_line_of(ring, &patch->removed);
         const uint64_t added_line = next_line_of(ring, &patch->added);
         prefetch(patch, removed_line < added_line ? &patch->removed : &patch->added);
@@ -155,6 +174,9 @@ static int edit_lines(struct patch *patch, struct rf_error *err)
         }
     }
     while (patch->moved_count > 0) { /* backwards, so that empty lines are updated once */
+        if (!spend(patch, WORK_PER_POINT)) {
+            return -EINPROGRESS;
+        }
         if (!rf_ring_line_update_followers(ring, patch->moved[--patch->moved_count])) {
             return -EAGAIN;
         }
@@ -172,14 +194,21 @@ bool rf_ring_can_patch(const struct rf_ring *ring)
     return ring->overlay == NULL || ring->block->refs == 1;
 }
 
-/* Merges the overlay into the block. Readers of `ring` take these lines from the overlay. */
-static void merge_overlay(const struct rf_ring *ring)
+/* Merges the old overlay into the block. Readers of that version take these lines from the overlay.
+ * Errors: -EINPROGRESS. */
+static int merge_overlay(struct rf_ring_patcher *patch)
 {
+    const struct rf_ring *ring = patch->old;
     const struct rf_ring_overlay *overlay = ring->overlay;
-    for (size_t i = 0; overlay != NULL && i < overlay->count; i++) {
+    for (; overlay != NULL && patch->merged_count < overlay->count; patch->merged_count++) {
+        if (!spend(patch, 1)) {
+            return -EINPROGRESS;
+        }
+        const size_t i = patch->merged_count;
         ring->lines[overlay->numbers[i]] = overlay->lines[i];
         ring->cold[overlay->numbers[i]] = overlay->cold[i];
     }
+    return 0;
 }
 
 static size_t count_changed(const struct rf_ring *ring, const struct rf_ring_change *change,
@@ -227,38 +256,92 @@ uint64_t rf_ring_patch_work(const struct rf_ring *ring, const struct rf_ring_cha
     return merged_count + WORK_PER_POINT * count_changed(ring, change, next);
 }
 
-int rf_ring_patch_finish(const struct rf_ring *ring, const struct rf_ring_change *change,
-                         struct rf_ring *next, struct rf_error *err)
+static struct rf_ring_patcher patch_of(const struct rf_ring *ring,
+                                       const struct rf_ring_change *change, struct rf_ring *next)
 {
-    struct patch patch = {
+    return (struct rf_ring_patcher){
         .old = ring,
         .ring = next,
+        .change = *change,
+        .overflow_count = ring->block->overflow_count,
         .removed.count = rf_ring_points_sum(ring, change->removed_slots, change->removed_count),
         .added.count = rf_ring_points_sum(next, change->added_slots, change->added_count),
     };
-    merge_overlay(ring);
-    patch.moved = malloc((patch.removed.count + patch.added.count + 1) * sizeof(patch.moved[0]));
-    int code = patch.moved != NULL
-                   ? rf_ring_points_make(ring, change->removed_slots, change->removed_count,
-                                         &patch.removed.points, err)
-                   : rf_ring_fail(next->points_count, err);
-    if (code == 0) {
-        code = rf_ring_points_make(next, change->added_slots, change->added_count,
-                                   &patch.added.points, err);
+}
+
+static void patch_fini(struct rf_ring_patcher *patch)
+{
+    free(patch->removed.points);
+    free(patch->added.points);
+    free(patch->points);
+    free(patch->moved);
+}
+
+static int make_points(struct rf_ring_patcher *patch, struct rf_error *err)
+{
+    const struct rf_ring_change *change = &patch->change;
+    const size_t count = patch->removed.count + patch->added.count;
+    patch->work += count;
+    patch->moved = malloc((count + 1) * sizeof(patch->moved[0]));
+    if (patch->moved == NULL) {
+        return rf_ring_fail(patch->ring->points_count, err);
     }
-    const size_t overflow_count = ring->block->overflow_count;
+    const int code = rf_ring_points_make(patch->old, change->removed_slots, change->removed_count,
+                                         &patch->removed.points, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_ring_points_make(patch->ring, change->added_slots, change->added_count,
+                               &patch->added.points, err);
+}
+
+int rf_ring_patcher_step(struct rf_ring_patcher *patch, size_t work_max, struct rf_error *err)
+{
+    patch->work = 0;
+    patch->work_max = work_max;
+    int code = merge_overlay(patch);
+    if (code == 0 && patch->moved == NULL) {
+        code = make_points(patch, err);
+    }
     if (code == 0) {
-        code = edit_lines(&patch, err);
+        code = edit_lines(patch, err);
+    }
+    if (code == -EINPROGRESS) {
+        return code;
     }
     if (code < 0) {
-        ring->block->overflow_count = overflow_count;
-    } else if (next->overlay != NULL) {
-        RF_DEBUG_CHECK(rf_ring_check(next));
+        patch->old->block->overflow_count = patch->overflow_count;
+    } else if (patch->ring->overlay != NULL) {
+        RF_DEBUG_CHECK(rf_ring_check(patch->ring));
     }
-    free(patch.removed.points);
-    free(patch.added.points);
-    free(patch.points);
-    free(patch.moved);
+    return code;
+}
+
+struct rf_ring_patcher *rf_ring_patcher_new(const struct rf_ring *ring,
+                                            const struct rf_ring_change *change,
+                                            struct rf_ring *next)
+{
+    struct rf_ring_patcher *patch = malloc(sizeof(*patch));
+    if (patch != NULL) {
+        *patch = patch_of(ring, change, next);
+    }
+    return patch;
+}
+
+void rf_ring_patcher_free(struct rf_ring_patcher *patch)
+{
+    if (patch != NULL) {
+        patch_fini(patch);
+        free(patch);
+    }
+}
+
+int rf_ring_patch_finish(const struct rf_ring *ring, const struct rf_ring_change *change,
+                         struct rf_ring *next, struct rf_error *err)
+{
+    struct rf_ring_patcher patch = patch_of(ring, change, next);
+    const int code = rf_ring_patcher_step(&patch, SIZE_MAX, err);
+    patch_fini(&patch);
     return code;
 }
 

@@ -448,6 +448,7 @@ void rf_client_step(struct regfast_client *client)
     connect_registry(client);
     flush(client);
     rf_client_watches_tidy(client, now_ns);
+    rf_client_watches_build(client, now_ns);
     check(client);
 }
 
@@ -459,7 +460,7 @@ void rf_client_process(struct regfast_client *client)
     rf_client_step(client);
 }
 
-uint64_t rf_client_next_ns(const struct regfast_client *client)
+static uint64_t connection_next_ns(const struct regfast_client *client)
 {
     if (client->registry == NULL) {
         return wanted_ns(client);
@@ -480,6 +481,12 @@ uint64_t rf_client_next_ns(const struct regfast_client *client)
         next_ns = client->connect_deadline_ns;
     }
     return other_ns < next_ns ? other_ns : next_ns;
+}
+
+uint64_t rf_client_next_ns(const struct regfast_client *client)
+{
+    const uint64_t build_ns = client->watches.build_ns;
+    return rf_earlier(connection_next_ns(client), build_ns != 0 ? build_ns : UINT64_MAX);
 }
 
 void rf_client_wait(struct regfast_client *client, uint64_t until_ns)

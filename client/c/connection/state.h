@@ -35,7 +35,8 @@ struct rf_client_watches {
     struct rf_list list;
     size_t count;
     uint64_t publish_ns; /* when a deferred update is next due; 0: there is none */
-    uint64_t page_ns;    /* when the last page arrived */
+    uint64_t page_ns;    /* when the last page arrived, or a table was completed */
+    uint64_t build_ns;   /* when rf_client_watches_build is next due; 0: never */
     uint64_t tidy_ns;    /* when rf_client_watches_tidy is next due; 0: never */
     bool is_incomplete;  /* a watch could not be started on this connection */
 };

@@ -32,6 +32,20 @@ static void renew(struct regfast_watch *watch)
     rf_replica_renew(watch->replica, watch->state == RF_CLUSTER_CURRENT ? until_ns : 0);
 }
 
+/* Call after anything that may have begun the work on a table. */
+static void schedule_build(struct regfast_watch *watch, uint64_t now_ns)
+{
+    if (watch->client->watches.build_ns == 0 && rf_replica_is_building(watch->replica)) {
+        watch->client->watches.build_ns = now_ns;
+    }
+}
+
+static void schedule_tidy(struct regfast_client *client, uint64_t now_ns)
+{
+    client->watches.page_ns = now_ns;
+    client->watches.tidy_ns = now_ns + RF_TIDY_FIRST_MS * RF_MS;
+}
+
 /* ---- coalescing ---- */
 
 static int flush(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *err)
@@ -39,6 +53,7 @@ static int flush(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *
     const int code = rf_replica_flush(watch->replica, now_ns, err);
     watch->is_deferred = false;
     watch->client->is_changed |= code != 0;
+    schedule_build(watch, now_ns);
     renew(watch);
     return code < 0 ? code : 0;
 }
@@ -303,6 +318,7 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
         worst = watch->state > worst ? watch->state : worst;
         rf_replica_heartbeat(watch->replica, now_ns);
+        schedule_build(watch, now_ns);
         has_waited |= rf_replica_wait_for_members(watch->replica, client->session.heartbeat_ns / 2);
         renew(watch);
         if (watch->retry_ns != 0 && now_ns >= watch->retry_ns) { /* at the next registry */
@@ -327,9 +343,32 @@ void rf_client_watches_tidy(struct regfast_client *client, uint64_t now_ns)
     }
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
         rf_replica_tidy(watch->replica, now_ns);
+        schedule_build(watch, now_ns);
     }
     const uint64_t pause_ns = now_ns - client->watches.page_ns;
     client->watches.tidy_ns = pause_ns < client->session.heartbeat_ns / 2 ? now_ns + pause_ns : 0;
+}
+
+void rf_client_watches_build(struct regfast_client *client, uint64_t now_ns)
+{
+    if (client->watches.build_ns == 0 || now_ns < client->watches.build_ns) {
+        return;
+    }
+    struct regfast_watch *watch = first(client);
+    while (watch != NULL && !rf_replica_is_building(watch->replica)) {
+        watch = next(watch);
+    }
+    if (watch == NULL) {
+        client->watches.build_ns = 0;
+        return;
+    }
+    rf_replica_build(watch->replica, now_ns);
+    rf_list_remove(&client->watches.list, &watch->link); /* the watches take turns */
+    rf_list_append(&client->watches.list, &watch->link);
+    if (!rf_replica_is_building(watch->replica)) {
+        schedule_tidy(client, now_ns);
+    }
+    client->watches.build_ns = rf_clock_ns() + RF_BUILD_PAUSE_MS * RF_MS;
 }
 
 int rf_client_watches_event(struct regfast_client *client, const struct rf_session_event *event,
@@ -341,9 +380,9 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
         return on_heartbeat(client, now_ns, err);
     }
     struct regfast_watch *watch = event->token;
-    client->watches.page_ns = now_ns;
-    client->watches.tidy_ns = now_ns + RF_TIDY_FIRST_MS * RF_MS;
+    schedule_tidy(client, now_ns);
     const int code = on_page(watch, event, now_ns, err);
+    schedule_build(watch, now_ns);
     renew(watch);
     return code < 0 ? rf_error_prefix(err, code, "watch of group %s", RF_QUOTED(watch->group))
                     : code;

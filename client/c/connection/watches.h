@@ -21,6 +21,7 @@ enum {
     RF_OVERSIZED_MS_MIN = 1000, /* until a group that was too large is requested again */
     RF_OVERSIZED_MS_MAX = 30 * 1000,
     RF_TIDY_FIRST_MS = 20, /* see rf_client_watches_tidy */
+    RF_BUILD_PAUSE_MS = 1, /* see rf_client_watches_build */
 };
 
 struct regfast_watch {
@@ -73,6 +74,12 @@ RF_NODISCARD int rf_client_watches_publish(struct regfast_client *client, struct
  * make no system calls, so they cannot report that they need a table.
  */
 void rf_client_watches_tidy(struct regfast_client *client, uint64_t now_ns);
+
+/*
+ * Takes one step in the table of one watch, if that is due. The pause after a step lets a call
+ * complete, and lets other threads take the client's lock or fork.
+ */
+void rf_client_watches_build(struct regfast_client *client, uint64_t now_ns);
 
 /*
  * Creates and starts a watch. It starts with the copy of `inherited`, which may be NULL.

@@ -9,7 +9,9 @@
  * These functions use the local copy of a group (regfast_watch). Each thread needs its own reader.
  * A lookup takes nanoseconds, uses no lock, allocation or system call, and gives the same answer as
  * the registry. In the placement v2 it scans the members, which takes 2 us among 10000. If lookups
- * are frequent, the client builds a faster table within a heartbeat.
+ * are frequent, the client begins to build a faster table within a heartbeat. It does so in steps
+ * of a few milliseconds, between its other work. Other placements need their table at once, so a
+ * large change delays the client's calls; the reference of limits has the cost.
  *
  * Lookups keep working while no registry is reachable; regfast_watch_status reports the age of the
  * copy. A current registry is believed at once. The one exception is a group of gossiping members

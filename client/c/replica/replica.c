@@ -357,12 +357,27 @@ void rf_replica_tidy(struct rf_replica *replica, uint64_t now_ns)
         return;
     }
     if (table_pays(replica, view->ring, now_ns)) {
-        rf_member_table_build_table(replica->table, replica->group);
+        rf_member_table_request_table(replica->table, replica->group);
     }
     if (rf_member_table_update_rings(replica->table, now_ns).is_changed &&
         commit(replica, NULL) == 0) {
         (void)swap_view(replica, view->instance, rf_view_wire_version(view),
                         NULL); /* or with the next update */
+    }
+}
+
+bool rf_replica_is_building(const struct rf_replica *replica)
+{
+    return replica->table != NULL && !replica->is_inherited &&
+           rf_member_table_has_steps(replica->table, replica->group);
+}
+
+void rf_replica_build(struct rf_replica *replica, uint64_t now_ns)
+{
+    rf_member_table_step(replica->table, replica->group);
+    if (!rf_replica_is_building(replica)) {
+        atomic_store(&replica->scans_count, 0); /* only new scans justify another build */
+        rf_replica_tidy(replica, now_ns);
     }
 }
 

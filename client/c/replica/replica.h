@@ -120,10 +120,17 @@ bool rf_replica_wait_for_members(struct rf_replica *replica, uint64_t interval_n
 void rf_replica_set_error(struct rf_replica *replica, int code);
 
 /*
- * Once readers have left the old views, frees them, and replaces the ring by a faster one: with a
- * table if that pays, or without an overlay. Updates and heartbeats do this too.
+ * Once readers have left the old views, frees them, and replaces the ring by a faster one
+ * without an overlay. Begins to build a table if that pays. Updates and heartbeats do this too.
  */
 void rf_replica_tidy(struct rf_replica *replica, uint64_t now_ns);
+
+/* Whether a table is being built or patched. Any update and rf_replica_tidy may begin that. */
+bool rf_replica_is_building(const struct rf_replica *replica);
+
+/* Only while it is building: does a few milliseconds of that work, and publishes a complete table.
+ */
+void rf_replica_build(struct rf_replica *replica, uint64_t now_ns);
 
 /* Call when a heartbeat is answered, which confirms the copy. */
 void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns);

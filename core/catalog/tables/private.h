@@ -72,6 +72,10 @@ int rf_v2_cache_derive(struct rf_member_table *table, struct rf_member_table_gro
 bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_group *group,
                          struct rf_group_block *from);
 
+/* ---- steps.c ---- */
+
+enum { RF_STEP_WORK = 32 * 1024 }; /* in points of a build: a few milliseconds */
+
 /* ---- without.c ---- */
 
 /* One result of rf_group_without in the making. It shares no tree with the member table. */

@@ -22,6 +22,14 @@ enum patch_outcome {
     PATCH_NEEDS_JOB,
 };
 
+static bool is_small(const struct rf_member_table *table, const struct rf_group_patch *patch)
+{
+    if (!table->caches_rings) {
+        return patch->work <= RF_STEP_WORK; /* steps.c takes the place of the job */
+    }
+    return table->work_max == 0 || patch->work <= PATCH_ROUNDS_MAX * table->work_max;
+}
+
 /* Sets *ret_ring only with PATCH_DONE. */
 static enum patch_outcome patch_table(struct rf_member_table *table, const struct rf_group *from,
                                       const struct rf_group *group, struct rf_group_ring **ret_ring)
@@ -30,7 +38,7 @@ static enum patch_outcome patch_table(struct rf_member_table *table, const struc
         return PATCH_WAITS;
     }
     struct rf_group_patch patch = rf_group_patch_begin(from, group);
-    if (table->work_max == 0 || patch.work <= PATCH_ROUNDS_MAX * table->work_max) {
+    if (is_small(table, &patch)) {
         rf_group_patch_run(&patch);
     }
     table->work += patch.work; /* even the beginning of a large patch is enough for one round */
@@ -89,21 +97,4 @@ bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_g
     }
     rf_ring_cache_install(table, group, next);
     return true;
-}
-
-void rf_member_table_build_table(struct rf_member_table *table, const char *name)
-{
-    struct rf_member_table_group *group = rf_member_table_find_group(table, name);
-    if (group == NULL || !rf_block_is_v2(group->current) || group->current->ring == NULL ||
-        rf_v2_cache_size(group->current) > 0) {
-        return;
-    }
-    struct rf_group_ring *ring = NULL;
-    struct rf_group_block *next = rf_group_block_copy(group->current);
-    if (next == NULL || rf_group_ring_build(NULL, &next->group, &ring) < 0) {
-        rf_group_block_release(next);
-        return;
-    }
-    rf_group_block_set_ring(next, ring, NULL);
-    rf_ring_cache_install(table, group, next);
 }

@@ -13,6 +13,7 @@
 #include <stdint.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -20,10 +21,12 @@
 #include "client/c/connection/client.h"
 #include "client/c/connection/watches.h"
 #include "client/c/regfast.h"
+#include "client/c/replica/private.h"
 #include "core/base/clock.h"
 #include "core/wire/wire.h"
 #include "tests/support/listener.h"
 #include "tests/support/served_io.h"
+#include "tests/support/time_limit.h"
 
 enum {
     HEARTBEAT_MS = 400, /* two of them must do for an answer of a busy host */
@@ -689,6 +692,53 @@ static void watch_misused_says_so(void **state)
     regfast_close(client);
 }
 
+/* Makes the copy busy. Returns with the client's lock, during the build or after it. */
+static void enter_at_table(bool is_complete)
+{
+    for (const uint64_t end_ms = served_now_ms() + TIMEOUT_MS;;) {
+        assert_int_equal(rf_client_enter(client, UINT64_MAX, NULL), 0);
+        if (is_complete ? rf_replica_view(watch->replica)->has_table
+                        : rf_replica_is_building(watch->replica)) {
+            return;
+        }
+        atomic_store(&watch->replica->scans_count, UINT32_MAX);
+        rf_client_leave(client);
+        assert_in_time(served_now_ms() < end_ms);
+        (void)regfast_watch_wait(watch, status().updates, 1, NULL, 0);
+    }
+}
+
+static void watch_allows_calls_forks_and_closing_while_it_builds_its_table(void **state)
+{
+    (void)state;
+    assert_int_equal(served_start(&first, NULL, RF_IO_EPOLL, NULL), 0);
+    for (int i = 0; i < 2000; i++) {
+        char id[16];
+        (void)snprintf(id, sizeof(id), "m%d", i);
+        served_put(&first, "web", id, "h:1", 1000, RF_MEMBER_ALIVE);
+    }
+    served_publish(&first);
+    for (int round = 0; round < 4; round++) {
+        const bool is_background = round % 2 == 1;
+        open_client(first.addr, is_background, false);
+        enter_at_table(false);
+        rf_client_leave(client);
+        assert_int_equal(regfast_ping(client, NULL, error, sizeof(error)), 0);
+        assert_true(is_background || regfast_timeout_ms(client) <= RF_BUILD_PAUSE_MS + 1);
+        if (fork() == 0) {
+            regfast_close(client);
+            (void)raise(SIGKILL); /* without the sanitizers' checks for the parent's threads */
+        }
+        int child_status = 0;
+        assert_true(wait(&child_status) > 0);
+        assert_int_equal(WTERMSIG(child_status), SIGKILL);
+        enter_at_table(round >= 2);
+        rf_client_leave(client);
+        regfast_close(client);
+    }
+    served_stop(&first);
+}
+
 int main(int argc, char **argv)
 {
     served_choose_io(argc, argv);
@@ -712,6 +762,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(watch_leaves_a_registry_that_sends_half),
         cmocka_unit_test(watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it),
         cmocka_unit_test(watch_leaves_a_server_that_is_no_registry),
+        cmocka_unit_test(watch_allows_calls_forks_and_closing_while_it_builds_its_table),
         cmocka_unit_test(watch_misused_says_so),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -458,6 +458,78 @@ static void invalid_options_and_an_empty_ring_are_errors(void **state)
     assert_int_equal(regfast_local_match_with(reader, "k", 1, NULL, NULL), -EINVAL);
 }
 
+/* Returns the number of steps. */
+static int finish_table(void)
+{
+    int count = 0;
+    for (; rf_replica_is_building(replica); count++) {
+        rf_replica_build(replica, 0);
+        rf_replica_tidy(replica, 0);
+    }
+    return count;
+}
+
+static void assert_answers(bool has_table)
+{
+    assert_int_equal(rf_replica_view(replica)->has_table, has_table);
+    for (uint64_t key = 0; key < 2000; key++) {
+        struct regfast_owner owner;
+        const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V2, &key, sizeof(key));
+        assert_int_equal(regfast_local_match(reader, &key, sizeof(key), &owner), 0);
+        const uint16_t slot = rf_ring_owner(group_now()->ring, hash);
+        assert_string_equal(owner.id, rf_group_slot(group_now(), slot)->id);
+    }
+}
+
+static void transmit_range(int first, int end, enum rf_member_state state)
+{
+    for (int i = first; i < end; i++) {
+        put_number(i, 1000, state);
+    }
+    assert_int_equal(transmit(), 1);
+}
+
+/* Its ring has free slots. */
+static void begin_large_table(void)
+{
+    transmit_range(0, 400, RF_MEMBER_ALIVE);
+    transmit_range(100, 103, RF_MEMBER_LEFT);
+    atomic_store(&replica->scans_count, UINT32_MAX);
+    rf_replica_heartbeat(replica, 0);
+    rf_replica_build(replica, 0);
+    assert_true(rf_replica_is_building(replica));
+}
+
+static void large_builds_and_patches_take_steps_while_the_group_changes(void **state)
+{
+    (void)state;
+    begin_large_table();
+    transmit_range(400, 410, RF_MEMBER_ALIVE);
+    assert_answers(false);
+    assert_true(finish_table() > 30);
+    assert_answers(true);
+
+    transmit_range(0, 40, RF_MEMBER_FAILED);
+    rf_replica_build(replica, 0);
+    transmit_range(0, 2, RF_MEMBER_ALIVE);
+    assert_answers(false);
+    assert_uint_in_range(finish_table(), 5, 30);
+    assert_answers(true);
+
+    transmit_range(50, 60, RF_MEMBER_FAILED);
+    rf_replica_build(replica, 0);
+    assert_true(rf_replica_is_building(replica)); /* it is freed within a patch */
+}
+
+static void a_build_ends_with_its_ring_or_its_replica(void **state)
+{
+    (void)state;
+    begin_large_table();
+    transmit_range(0, 400, RF_MEMBER_FAILED);
+    assert_int_equal(finish_table(), 1);
+    begin_large_table();
+}
+
 static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **state)
 {
     (void)state;
@@ -470,6 +542,7 @@ static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **state)
     assert_int_equal(transmit(), 1);
     for (int round = 0; round < 2; round++) {
         rf_replica_heartbeat(replica, 0);
+        (void)finish_table();
         assert_int_equal(rf_ring_has_table(rf_replica_view(replica)->ring), round);
         for (uint64_t key = 0; key < KEYS; key++) {
             assert_int_equal(regfast_local_match(reader, &key, sizeof(key), &owner), 0);
@@ -487,6 +560,10 @@ static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(large_builds_and_patches_take_steps_while_the_group_changes,
+                                        start, tear_down),
+        cmocka_unit_test_setup_teardown(a_build_ends_with_its_ring_or_its_replica, start,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(
             all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size, start, tear_down),
         cmocka_unit_test_setup_teardown(

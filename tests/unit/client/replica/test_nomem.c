@@ -15,6 +15,7 @@
 
 #include <cmocka.h>
 
+#include "client/c/replica/private.h"
 #include "core/catalog/digest.h"
 #include "tests/support/failing_alloc.h"
 
@@ -128,6 +129,13 @@ static void run_scenario(void)
     code = regfast_local_match_with(reader, "k", 1, &options, &choice);
     assert_true(code == 0 || code == -ENOMEM);
     assert_true(code == 0 || regfast_local_match_with(reader, "k", 1, &options, &choice) == 0);
+    atomic_store(&replica->scans_count, UINT32_MAX);
+    rf_replica_tidy(replica, 1);
+    while (rf_replica_is_building(replica)) {
+        rf_replica_build(replica, 1);
+    }
+    assert_true(rf_replica_view(replica)->has_table || failing_alloc_in == 0);
+    assert_published(&first);
     send_again(&first, &second);
     assert_published(&second);
     send_again(&second, &third);
