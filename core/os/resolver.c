@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <resolv.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,13 +13,15 @@
 
 #include "core/base/assert.h"
 #include "core/base/thread.h"
+#include "core/os/file.h"
 
 /* Shared by the requester and the resolving thread; the last one frees it. `is_done` publishes the
  * fields below it. */
 struct rf_lookup {
     struct rf_host_port host_port;
     rf_resolve *resolve;
-    int event_fd; /* a duplicate, so that the number cannot be reused; or -1 */
+    int event_fd; /* a duplicate, so that the number cannot be reused; or -1. The thread closes it.
+                   */
     atomic_int refs;
     atomic_bool is_done;
     int result; /* count, or a negative code */
@@ -28,13 +31,9 @@ struct rf_lookup {
 
 static void lookup_unref(struct rf_lookup *lookup)
 {
-    if (atomic_fetch_sub_explicit(&lookup->refs, 1, memory_order_acq_rel) != 1) {
-        return;
+    if (atomic_fetch_sub_explicit(&lookup->refs, 1, memory_order_acq_rel) == 1) {
+        free(lookup);
     }
-    if (lookup->event_fd >= 0) {
-        close(lookup->event_fd);
-    }
-    free(lookup);
 }
 
 static bool parse_literal(const struct rf_host_port *host_port, struct rf_address *ret_address)
@@ -59,13 +58,27 @@ static void wake(int event_fd)
     }
 }
 
+/*
+ * In a forked child, glibc can give a new thread the resolver state of one of the parent's threads.
+ * Both processes would then read replies from one socket. res_init would close that descriptor,
+ * whose number the child may have reused.
+ */
+static void reset_resolver_state(void)
+{
+#ifdef __GLIBC__
+    memset(&_res, 0, sizeof(_res));
+#endif
+}
+
 static void *run(void *context)
 {
     struct rf_lookup *lookup = context;
+    reset_resolver_state();
     lookup->result = lookup->resolve(&lookup->host_port, lookup->addresses, RF_LOOKUP_ADDRESSES_MAX,
                                      &lookup->err);
     atomic_store_explicit(&lookup->is_done, true, memory_order_release);
     wake(lookup->event_fd);
+    rf_close(&lookup->event_fd);
     lookup_unref(lookup);
     return NULL;
 }
@@ -113,6 +126,7 @@ int rf_lookup_start_by(rf_resolve *resolve, const struct rf_host_port *host_port
     int code = thread_start(lookup);
     if (code < 0) {
         atomic_store_explicit(&lookup->refs, 1, memory_order_relaxed);
+        rf_close(&lookup->event_fd);
         lookup_unref(lookup);
         return rf_error_set(err, code, "lookup of %s: no thread: %s", host_port->host,
                             rf_strerror(code));

@@ -43,7 +43,7 @@ RF_NODISCARD int rf_lookup_take(struct rf_lookup *lookup,
                                 struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX],
                                 struct rf_error *err);
 
-/* Releases a lookup, complete or not. Accepts NULL. */
+/* Releases a lookup, complete or not. Accepts NULL. It closes nothing, so a child may call it. */
 void rf_lookup_free(struct rf_lookup *lookup);
 
 #endif

@@ -376,6 +376,7 @@ static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
         seed_failed(joiner, seed, err.text);
     } else {
         seed->state = RF_SEED_RESOLVING;
+        seed->last.next_ns = joiner->now_ns + RF_JOIN_PAUSE_MIN_NS;
     }
 }
 
@@ -477,6 +478,37 @@ int rf_joiner_stay_on_host(struct rf_joiner *joiner, struct rf_error *err)
     return 0;
 }
 
+static void remember_last(struct rf_seed *seed, const struct rf_output *output)
+{
+    struct rf_seed_last *last = &seed->last;
+    if (rf_host_is_ip(seed->host_port.host) || output->name_size == 0 ||
+        output->name_size > sizeof(last->name)) {
+        return;
+    }
+    last->address = output->address;
+    last->name_size = output->name_size;
+    memcpy(last->name, output->name, output->name_size);
+}
+
+/* Runs beside the seed's own attempt. A newer answer without that address has taken it out of
+ * `joined`. */
+static void rejoin_last(struct rf_joiner *joiner, struct rf_seed *seed)
+{
+    struct rf_seed_last *last = &seed->last;
+    if (!has_address(seed->joined, seed->joined_count, &last->address) ||
+        (joiner->is_settled && rf_serf_is_alive_at(joiner->serf, &last->address))) {
+        return;
+    }
+    last->next_ns = next_after(joiner, seed->since_ns);
+    const struct rf_slice name = rf_slice(last->name, last->name_size);
+    struct rf_error err = {0};
+    uint64_t join_id;
+    if (rf_serf_rejoin(joiner->serf, joiner->now_ns, &last->address, &name, 1, &join_id, &err) <
+        0) {
+        rf_log(joiner->log, RF_LOG_DEBUG, "rejoin_failed error=\"%s\"", err.text);
+    }
+}
+
 /* Joins the resolved addresses, if the lookup is complete. */
 static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
 {
@@ -486,6 +518,9 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
     struct rf_error err = {0};
     int found_count = rf_lookup_take(seed->lookup, found, &err);
     if (found_count == -EINPROGRESS) {
+        if (joiner->now_ns >= seed->last.next_ns) { /* the next tick is soon enough */
+            rejoin_last(joiner, seed);
+        }
         return;
     }
     rf_lookup_free(seed->lookup);
@@ -496,6 +531,7 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
         return;
     }
     if (found_count < 0) {
+        rejoin_last(joiner, seed);
         seed_failed(joiner, seed, err.text);
         return;
     }
@@ -710,6 +746,7 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
     rf_log(joiner->log, is_new || seed->is_failing ? RF_LOG_INFO : RF_LOG_DEBUG,
            "joined seed=%s address=%s members=%zu", name, address,
            rf_serf_members_count(joiner->serf));
+    remember_last(seed, output);
     seed->has_success = true;
     seed->is_failing = false;
     settle(joiner);
@@ -778,7 +815,7 @@ void rf_joiner_result(struct rf_joiner *joiner, uint64_t now_ns, const struct rf
         }
     }
     if (output->code == 0) {
-        settle(joiner); /* started by rf_joiner_heard */
+        settle(joiner); /* started by rf_joiner_heard or rejoin_last */
     }
 }
 

@@ -13,6 +13,9 @@
  * find a registry informs the rest, so the delays are longer: all nodes together make 50 attempts
  * per second at first, and 5 later.
  *
+ * While the lookup of a seed's name is slow or fails, the node that was last joined through it is
+ * tried. It must still have its name, because another cluster may have taken over the address.
+ *
  * Until a join succeeds, previous nodes and failed members are tried too: 3 at once, then 6, 12 and
  * 16. The backoff starts only after each has been tried once.
  *
@@ -62,6 +65,14 @@ enum rf_seed_state {
     RF_SEED_JOINING,
 };
 
+/* The node that was last joined through a seed's name. */
+struct rf_seed_last {
+    struct rf_address address; /* ip_size 0: none */
+    uint8_t name[UINT8_MAX];
+    size_t name_size;
+    uint64_t next_ns; /* while the seed is resolving: time of the next attempt */
+};
+
 struct rf_seed {
     struct rf_host_port host_port;
     enum rf_seed_state state;
@@ -80,6 +91,7 @@ struct rf_seed {
     uint64_t join_id;
     struct rf_address joined[RF_LOOKUP_ADDRESSES_MAX]; /* addresses that were joined */
     size_t joined_count;
+    struct rf_seed_last last;
     struct rf_seed_nodes nodes;
     struct rf_lookup *name_lookup; /* resolves the name for `nodes`, while `lookup` queries it */
 };

@@ -25,8 +25,8 @@ static int take_gossip(struct rf_call *call, const uint8_t *payload, size_t size
 }
 
 /* Resolves the gossip address that a registry reports. Returns the number of addresses. */
-static int read_gossip(const char *text, const struct rf_host_port *registry,
-                       struct rf_address *addresses, int addresses_max, struct rf_error *err)
+static int read_gossip(const char *text, struct rf_address reached, struct rf_address *addresses,
+                       int addresses_max, struct rf_error *err)
 {
     if (text[0] == '\0') {
         return rf_error_set(err, -EAGAIN, "the registry has no gossip address yet");
@@ -45,11 +45,8 @@ static int read_gossip(const char *text, const struct rf_host_port *registry,
     }
     /* The registry has no external address to report, and its loopback address would lead to
      * another process here. Use the host at which it was reached. */
-    struct rf_host_port same_host = *registry;
-    struct rf_address reached;
-    same_host.port = gossip.port;
-    if (rf_host_port_resolve(&same_host, &reached, 1, NULL) == 1 &&
-        !rf_address_is_loopback(&reached)) {
+    reached.port = gossip.port;
+    if (!rf_address_is_loopback(&reached)) {
         addresses[0] = reached;
         count = 1;
     }
@@ -62,15 +59,24 @@ int rf_client_find_gossip(const struct rf_host_port *registry, struct rf_address
     struct regfast_client *client;
     struct gossip_call gossip = {.call.take = take_gossip};
     char text[RF_HOST_PORT_TEXT_SIZE];
+    /* This thread may block, so DNS takes none of the call's time. */
+    struct rf_name name = {.is_fixed = true};
+    name.addresses_count =
+        rf_host_port_resolve(registry, name.addresses, RF_LOOKUP_ADDRESSES_MAX, err);
+    if (name.addresses_count < 0) {
+        return rf_error_prefix(err, RF_ENOTFOUND, "no registry serves clients at %s",
+                               rf_host_port_format(registry, text));
+    }
     int code = rf_client_open_plaintext(rf_host_port_format(registry, text), &client, err);
     if (code < 0) {
         return code;
     }
+    rf_registries_next(&client->registries)->name = name;
     struct rf_request request = {.op = RF_WIRE_GOSSIP, .client = client, .ret = &gossip};
     code = rf_request_do(&request, &gossip.call, err->text, sizeof(err->text));
     /* A registry that replies "unavailable" has no address yet. */
     if (code == 0 || (code == RF_EUNAVAILABLE && regfast_last_registry(client)[0] != '\0')) {
-        code = read_gossip(gossip.text, registry, addresses, addresses_max, err);
+        code = read_gossip(gossip.text, name.addresses[0], addresses, addresses_max, err);
     } else if (code == RF_EUNAVAILABLE || code == RF_EMALFORMED || code == -ETIMEDOUT) {
         code = rf_error_set(err, RF_ENOTFOUND, "no registry serves clients at %s", text);
     }

@@ -176,6 +176,7 @@ void regfast_close(struct regfast_client *client)
     rf_client_watches_free(client);
     rf_client_drop_submissions(client);
     rf_link_fini(&client->link);
+    rf_registries_fini(&client->registries);
     rf_session_fini(&client->session);
     rf_credentials_fini(&client->credentials);
     free(client);

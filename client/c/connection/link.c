@@ -14,7 +14,10 @@
 #include "core/base/cancellation.h"
 #include "core/base/clock.h"
 
-enum { EVENTS_MAX = 2 };
+enum {
+    EVENTS_MAX = 2,
+    NAME_POLL_MS = 20, /* a lookup signals only the link that has started it */
+};
 
 /* ---- the epoll set ---- */
 
@@ -178,8 +181,6 @@ static void close_socket(struct rf_link *link)
 
 void rf_link_close(struct rf_link *link)
 {
-    rf_lookup_free(link->lookup);
-    link->lookup = NULL;
     rf_dial_stop(&link->dial);
     if (link->registry != NULL && link->dial.addresses_count > 0) {
         link->registry->first = *rf_dial_resume(&link->dial);
@@ -191,13 +192,18 @@ void rf_link_close(struct rf_link *link)
     link->is_waiting_to_send = false;
 }
 
-int rf_link_start(struct rf_link *link, struct rf_registry *registry, struct rf_error *err)
+int rf_link_start(struct rf_link *link, struct rf_registry *registry, uint64_t timeout_ns,
+                  struct rf_error *err)
 {
     RF_ASSERT(link->state == RF_LINK_CLOSED);
-    RF_ASSERT(link->fd < 0 && link->lookup == NULL);
+    RF_ASSERT(link->fd < 0);
     link->registry = registry;
     link->dial = (struct rf_dial){0};
-    int code = rf_lookup_start(&registry->host_port, link->event_fd, &link->lookup, err);
+    link->name_poll_ns = rf_clock_ns();
+    const uint64_t slow_ns =
+        link->name_poll_ns + rf_earlier(RF_NAME_WAIT_MS * RF_MS, timeout_ns / 4);
+    const int code =
+        rf_name_refresh(&registry->name, &registry->host_port, link->event_fd, slow_ns, err);
     if (code == 0) {
         link->state = RF_LINK_RESOLVING;
     }
@@ -263,7 +269,7 @@ static int close_on_failure(struct rf_link *link, int code)
 
 static int step_connecting(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
 {
-    RF_ASSERT(link->fd < 0 && link->lookup == NULL);
+    RF_ASSERT(link->fd < 0);
     int code = rf_dial_step(&link->dial, now_ns, &link->fd);
     if (code == 1) {
         link->registry->first = *rf_dial_resume(&link->dial);
@@ -286,15 +292,13 @@ static int step_connecting(struct rf_link *link, uint64_t now_ns, struct rf_erro
 
 int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
 {
-    RF_ASSERT((link->lookup != NULL) == (link->state == RF_LINK_RESOLVING));
     if (link->state == RF_LINK_RESOLVING) {
-        struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
-        int code = rf_lookup_take(link->lookup, addresses, err);
-        if (code == -EINPROGRESS) {
+        struct rf_name *name = &link->registry->name;
+        const int code = rf_name_poll(name, now_ns, err);
+        if (code == 0) {
+            link->name_poll_ns = now_ns + NAME_POLL_MS * RF_MS;
             return 0;
         }
-        rf_lookup_free(link->lookup);
-        link->lookup = NULL;
         if (code < 0) {
             rf_link_close(link);
             return code;
@@ -302,7 +306,7 @@ int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
         const uint64_t max_ns =
             rf_registry_is_unproven(link->registry) ? RF_DIAL_DELAY_MS * RF_MS : UINT64_MAX;
         rf_dial_start(&link->dial, link->epoll_fd, rf_earlier(link->connect_timeout_ns, max_ns),
-                      addresses, code, &link->registry->first, now_ns);
+                      name->addresses, name->addresses_count, &link->registry->first, now_ns);
         link->state = RF_LINK_CONNECTING;
     }
     if (link->state == RF_LINK_HANDSHAKING) {
@@ -314,6 +318,9 @@ int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
 
 uint64_t rf_link_deadline_ns(const struct rf_link *link)
 {
+    if (link->state == RF_LINK_RESOLVING) {
+        return link->name_poll_ns;
+    }
     if (link->state == RF_LINK_HANDSHAKING) {
         return link->handshake_deadline_ns;
     }

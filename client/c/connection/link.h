@@ -40,7 +40,7 @@ struct rf_link {
     bool is_readable;
     bool is_waiting_to_send; /* the send buffer is full */
     uint64_t connect_timeout_ns;
-    struct rf_lookup *lookup;
+    uint64_t name_poll_ns;        /* when to poll the lookup again, while it is resolving */
     struct rf_registry *registry; /* borrowed while open; NULL for an adopted socket */
     struct rf_dial dial;
     struct rf_credentials *credentials; /* borrowed */
@@ -75,10 +75,12 @@ RF_NODISCARD int rf_link_after_fork(struct rf_link *link, struct rf_error *err);
 /*
  * Starts resolving and connecting; rf_link_step continues. The link keeps the
  * registry's `first` up to date. An unproven registry gets only RF_DIAL_DELAY_MS to accept.
- * Errors: as for rf_lookup_start; the link stays closed.
+ * `timeout_ns` is the time that the caller has. At most a quarter of it is spent waiting for a
+ * name whose last addresses are known.
+ * Errors: as for rf_name_refresh; the link stays closed.
  */
 RF_NODISCARD int rf_link_start(struct rf_link *link, struct rf_registry *registry,
-                               struct rf_error *err);
+                               uint64_t timeout_ns, struct rf_error *err);
 
 /* Rejects the connected address: the next connection to this name starts after it. */
 void rf_link_reject(struct rf_link *link);

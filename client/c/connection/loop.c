@@ -110,6 +110,15 @@ static void fail_connection(struct regfast_client *client, int code, struct rf_e
     }
 }
 
+static const char *explain_timeout(enum rf_link_state state)
+{
+    if (state == RF_LINK_RESOLVING) {
+        return "name not resolved in time; check the DNS servers, raise the timeout, or use an IP "
+               "address";
+    }
+    return state == RF_LINK_HANDSHAKING ? "no TLS handshake in time" : "no connection in time";
+}
+
 /* Fails the connection if a deadline has passed. */
 static void expire(struct regfast_client *client, uint64_t now_ns)
 {
@@ -128,11 +137,7 @@ static void expire(struct regfast_client *client, uint64_t now_ns)
             code = rf_session_tick(&client->session, now_ns, &err);
         }
     } else if (is_late || (client->calls.count == 0 && now_ns >= client->connect_deadline_ns)) {
-        const enum rf_link_state state = client->link.state;
-        code = rf_error_set(&err, -ETIMEDOUT,
-                            state == RF_LINK_RESOLVING     ? "name not resolved in time"
-                            : state == RF_LINK_HANDSHAKING ? "no TLS handshake in time"
-                                                           : "no connection in time");
+        code = rf_error_set(&err, -ETIMEDOUT, "%s", explain_timeout(client->link.state));
     }
     if (code < 0) {
         fail_connection(client, code, &err);
@@ -195,7 +200,7 @@ static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
     RF_LIST_EACH(call, &client->calls.list, struct rf_call, link) {
         rf_call_wait(client, call, now_ns);
     }
-    int code = rf_link_start(&client->link, client->registry, &err);
+    int code = rf_link_start(&client->link, client->registry, client->call_timeout_ns, &err);
     if (code < 0) {
         fail_connection(client, code, &err);
     }

@@ -84,6 +84,13 @@ int rf_registries_init(struct rf_registries *registries, const char *text, bool 
     return code < 0 ? rf_error_prefix(err, code, "registries") : 0;
 }
 
+void rf_registries_fini(struct rf_registries *registries)
+{
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        rf_name_end_lookup(&registries->entries[i].name);
+    }
+}
+
 /* Parses the next valid line of `list`. Returns false at its end. */
 static bool take_listed(struct rf_slice *list, struct rf_registry *ret_entry)
 {
@@ -124,6 +131,7 @@ static void remove_unlisted(struct rf_registries *registries, const struct rf_re
         }
         entry->is_gone = !is_kept && (entry->is_discovered || !current->is_configured);
         if (entry->is_gone && !entry->is_configured && !entry->is_in_use) {
+            rf_name_end_lookup(&entry->name);
             *entry = free_entry;
             registries->count--;
         }

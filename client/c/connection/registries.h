@@ -16,6 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client/c/connection/name.h"
 #include "core/base/error.h"
 #include "core/base/random.h"
 #include "core/base/slice.h"
@@ -33,6 +34,7 @@ enum {
 
 struct rf_registry {
     struct rf_host_port host_port;
+    struct rf_name name;
     char text[RF_REGISTRY_TEXT_SIZE]; /* "HOST:PORT", as configured; "": the entry is free */
     const char *trusted_host; /* the configured host through which it was discovered, or its own */
     uint64_t rank;            /* breaks ties; lower comes first */
@@ -65,6 +67,9 @@ struct rf_registries {
  */
 RF_NODISCARD int rf_registries_init(struct rf_registries *registries, const char *text,
                                     bool in_order, uint64_t seed, struct rf_error *err);
+
+/* Abandons the lookups of their names. `registries` may be all zero. */
+void rf_registries_fini(struct rf_registries *registries);
 
 /*
  * Applies a reply to REGISTRIES from `current`. Only a list that `is_complete` removes entries, and

@@ -50,9 +50,10 @@ struct regfast_options {
  * A registry marks answers that are not current. The client then tries the other registries. It
  * prefers a current answer, then one from a registry that is alone, and last a stale one.
  *
- * Each connection resolves the host name again, in a temporary thread. If the name has several
- * addresses, the client starts with the one that worked last time, adds another attempt every 250
- * ms, and uses the first connection that succeeds.
+ * Each connection resolves the host name again, in a temporary thread. That lookup goes on if the
+ * call times out. If it fails, or takes more than 500 ms or a quarter of `call_timeout_ms`, the
+ * last addresses are used. If the name has several addresses, the client starts with the one that
+ * worked last time, adds another attempt every 250 ms, and uses the first connection that succeeds.
  *
  * A TLS handshake may take another `connect_timeout_ms`, or with only one address the rest of the
  * call's time. With a CA file the client never falls back to plaintext. Without one it sends its

@@ -93,7 +93,8 @@ struct rf_etcd_call {
 };
 
 /* The host of a URL. libcurl would always use the first address that accepts connections, even if
- * that node is frozen or has no leader. So the client chooses among several addresses itself. */
+ * that node is frozen or has no leader. So the client chooses among several addresses itself. It
+ * also keeps them, so that calls do not depend on a slow or failed name server. */
 struct host {
     struct rf_lookup *lookup;                             /* NULL unless it is running */
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX]; /* sorted */
@@ -158,7 +159,7 @@ static struct curl_slist *choose_address(struct rf_etcd_client *client, size_t e
         host->count = (size_t)count;
         qsort(host->addresses, host->count, sizeof(host->addresses[0]), compare_addresses);
     }
-    if (host->count < 2) {
+    if (host->count == 0) {
         return NULL;
     }
     char text[2 + RF_ADDRESS_TEXT_SIZE] = "::"; /* for any host and port in the URL */

@@ -15,7 +15,7 @@ int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
     rf_session_init(&attempt->session, timeout_ns); /* without a watch, it sends no heartbeats */
     int code = rf_link_init(&attempt->link, attempt->credentials, timeout_ns, err);
     if (code == 0) {
-        code = rf_link_start(&attempt->link, attempt->registry, err);
+        code = rf_link_start(&attempt->link, attempt->registry, timeout_ns, err);
     }
     attempt->is_pending = attempt->has_reply = attempt->is_up = false;
     attempt->may_hold = attempt->is_unconfirmed = false;

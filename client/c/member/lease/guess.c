@@ -14,7 +14,11 @@ enum {
     EARLY_UPDATES = 5, /* the list of registries arrives after the first request */
 };
 
-/* Whether the host still has this address. */
+/*
+ * Whether the host still has this address, which is then the source of the route to itself. bind
+ * alone proves nothing, because of ip_nonlocal_bind. It serves to select a secondary IPv4 address,
+ * and in IPv6 it would turn off the check of the source.
+ */
 static bool is_own(const struct rf_address *address)
 {
     struct sockaddr_storage storage;
@@ -25,9 +29,16 @@ static bool is_own(const struct rf_address *address)
     if (fd < 0) {
         return true;
     }
-    const bool is_bound = bind(fd, (struct sockaddr *)&storage, size) == 0;
+    struct sockaddr *end = (struct sockaddr *)&storage;
+    struct rf_address source = {0};
+    const bool is_ipv6 = storage.ss_family == AF_INET6;
+    if ((is_ipv6 || bind(fd, end, size) == 0) && connect(fd, end, size) == 0 &&
+        getsockname(fd, end, &(socklen_t){sizeof(storage)}) == 0) {
+        rf_address_from_sockaddr(end, &source);
+    }
     (void)close(fd);
-    return is_bound;
+    source.port = 0;
+    return rf_address_equal(&source, &any_port);
 }
 
 void rf_lease_guess_note(struct rf_lease_guess *guess, int fd)

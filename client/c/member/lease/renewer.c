@@ -418,7 +418,10 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
     }
     if (code == 0 && now_ns >= attempt->deadline_ns) {
         rf_lease_attempt_release(attempt, &renewer->request);
-        code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
+        const bool is_resolving = attempt->link.state == RF_LINK_RESOLVING;
+        code = rf_error_set(&err, -ETIMEDOUT,
+                            is_resolving ? "name not resolved in time; check the DNS servers"
+                                         : "no reply in time");
     }
     if (are_weights_refused(renewer, attempt, code)) {
         on_weights_refused(renewer, attempt, err.text);
@@ -638,6 +641,7 @@ static void destroy(struct rf_lease_renewer *renewer)
 {
     rf_close(&renewer->wake_fd);
     (void)pthread_cond_destroy(&renewer->has_stepped);
+    rf_registries_fini(&renewer->registries);
     rf_credentials_fini(&renewer->credentials);
     free(renewer);
 }

@@ -26,7 +26,7 @@ static void connect_link(const struct rf_host_port *host_port)
     struct pollfd entry = {.fd = link_.epoll_fd, .events = POLLIN};
     static struct rf_registry registry;
     registry = (struct rf_registry){.host_port = *host_port, .is_configured = true};
-    assert_int_equal(rf_link_start(&link_, &registry, &err), 0);
+    assert_int_equal(rf_link_start(&link_, &registry, RF_S, &err), 0);
     int code;
     while ((code = rf_link_step(&link_, rf_clock_ns(), &err)) == 0) {
         assert_int_equal(poll(&entry, 1, -1), 1);

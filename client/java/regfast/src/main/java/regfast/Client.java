@@ -106,7 +106,8 @@ public interface Client extends AutoCloseable {
 
     /**
      * Closes the client's registrations and watches, interrupts callbacks that are still running,
-     * and waits until its threads have ended. Calls in progress fail with {@code CLOSED}.
+     * and waits until its threads have ended, but not for a DNS lookup. Calls in progress fail with
+     * {@code CLOSED}.
      *
      * <p>Members with the {@link Exclusive} handover first hand over, as by {@link
      * Registration#close}. Other members leave at once.

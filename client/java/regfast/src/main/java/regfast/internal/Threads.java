@@ -23,7 +23,7 @@ import java.util.function.BiFunction;
 import java.util.function.Supplier;
 import regfast.RegfastException;
 
-/** Owns all threads of one client, so that none is left when the client has been closed. */
+/** Owns the threads of one client, so that only a DNS lookup can outlive the client. */
 public final class Threads {
     public static final System.Logger LOG = System.getLogger("regfast");
 

@@ -182,10 +182,15 @@ final class OwnAddress {
         return !ip.isLoopbackAddress() && !ip.isAnyLocalAddress() && !needsScope;
     }
 
+    /**
+     * Returns whether this host has an address, which is then the source of the route to itself.
+     * Binding alone proves nothing, because of ip_nonlocal_bind. It serves to select a secondary
+     * IPv4 address, and in IPv6 it would turn off the check of the source.
+     */
     private static boolean isOwn(InetAddress ip) {
-        try {
-            new DatagramSocket(0, ip).close();
-            return true;
+        try (DatagramSocket probe = new DatagramSocket(0, ip instanceof Inet4Address ? ip : null)) {
+            probe.connect(new InetSocketAddress(ip, 9));
+            return probe.getLocalAddress().equals(ip);
         } catch (IOException e) {
             return false;
         }

@@ -5,17 +5,11 @@ import java.io.IOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.Socket;
-import java.net.UnknownHostException;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.FutureTask;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
-import java.util.stream.Stream;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.internal.Deadline;
@@ -30,7 +24,7 @@ public final class Cluster {
     private final boolean discovery;
     private final Duration timeout;
     private final Threads threads = new Threads();
-    private final Map<String, FutureTask<InetAddress[]>> resolving = new ConcurrentHashMap<>();
+    private final Map<String, HostName> names = new ConcurrentHashMap<>();
 
     public Cluster(
             Registries registries, Credentials credentials, boolean discovery, Duration timeout) {
@@ -58,32 +52,19 @@ public final class Cluster {
         return threads;
     }
 
-    /**
-     * Returns a target for each address of a name. The JDK's resolver cannot be interrupted, so it
-     * runs in a thread that all callers for that name share.
-     */
-    List<Target> resolve(Target target, Deadline deadline)
-            throws IOException, InterruptedException {
-        String host = target.address().host();
-        FutureTask<InetAddress[]> own = new FutureTask<>(() -> InetAddress.getAllByName(host));
-        FutureTask<InetAddress[]> lookup =
-                resolving.compute(host, (name, old) -> old == null || old.isDone() ? own : old);
-        threads.callbacks()
-                .execute(
-                        () -> {
-                            lookup.run(); // does nothing if another thread runs it
-                            resolving.values().removeIf(FutureTask::isDone);
-                        });
-        try {
-            return Stream.of(lookup.get(deadline.remainingNanos(), TimeUnit.NANOSECONDS))
-                    .limit(Registries.MAX_GIVEN)
-                    .map(ip -> target.at(HostPort.of(ip, target.address().port())))
-                    .toList();
-        } catch (ExecutionException e) {
-            throw new IOException("cannot resolve " + e.getCause().getMessage(), e.getCause());
-        } catch (TimeoutException e) {
-            throw new UnknownHostException("cannot resolve " + host + " in time");
-        }
+    /** Returns a target for each address of a name. An interrupt ends the wait, and stays set. */
+    List<Target> resolve(Target target, Deadline deadline) throws IOException {
+        // Forget the names of registries that are no longer listed.
+        names.keySet()
+                .retainAll(
+                        registries.candidates(null).stream()
+                                .map(known -> known.address().host())
+                                .toList());
+        HostName name = names.computeIfAbsent(target.address().host(), HostName::new);
+        return name.resolve(deadline).stream()
+                .limit(Registries.MAX_GIVEN)
+                .map(ip -> target.at(HostPort.of(ip, target.address().port())))
+                .toList();
     }
 
     /** Connects to an IP address, and authenticates. An interrupt ends it at once. */

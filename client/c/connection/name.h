@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * name.h - the addresses of a registry's host name.
+ *
+ * A name has at most one lookup, which outlives the connection attempt that has started it. While
+ * that lookup is slow, or if it fails, the addresses of the last answer are used.
+ */
+#ifndef RF_CLIENT_C_CONNECTION_NAME_H
+#define RF_CLIENT_C_CONNECTION_NAME_H
+
+#include <sys/types.h>
+
+#include "core/os/resolver.h"
+
+enum { RF_NAME_WAIT_MS = 500 }; /* after this time at the latest, a lookup counts as slow */
+
+/* A zeroed struct has never been resolved. */
+struct rf_name {
+    struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX]; /* of the last answer */
+    int addresses_count;
+    bool is_fixed;            /* the owner has set the addresses, and no lookup is made */
+    struct rf_lookup *lookup; /* NULL: none */
+    pid_t process;            /* in which the lookup runs */
+    uint64_t slow_ns;         /* from this time of rf_clock_ns on, the lookup counts as slow */
+};
+
+/*
+ * Starts a lookup unless one is running. Only a new lookup uses `event_fd` and `slow_ns`.
+ * Errors: as for rf_lookup_start, but only if the name has no addresses.
+ */
+RF_NODISCARD int rf_name_refresh(struct rf_name *name, const struct rf_host_port *host_port,
+                                 int event_fd, uint64_t slow_ns, struct rf_error *err);
+
+/*
+ * After rf_name_refresh: returns 1 if the addresses should be used now, or 0 to wait.
+ * Errors: that of the lookup, but only if the name has no addresses.
+ */
+RF_NODISCARD int rf_name_poll(struct rf_name *name, uint64_t now_ns, struct rf_error *err);
+
+/* Abandons the lookup, if there is one. Call it before the struct goes away. */
+void rf_name_end_lookup(struct rf_name *name);
+
+#endif
