@@ -13,6 +13,9 @@ add_library(regfast SHARED $<TARGET_OBJECTS:rf_client_objects>)
 target_link_libraries(regfast PRIVATE PkgConfig::RF_SSL rf_gossip rf_core Threads::Threads)
 target_link_options(regfast PRIVATE
                     -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/regfast.map -Wl,-z,defs)
+# The thread of a DNS lookup can outlive its client, so dlclose must not unmap the code.
+set(no_unload -Wl,-z,nodelete)
+target_link_options(regfast PRIVATE ${no_unload})
 if(RF_SANITIZE)
     # The sanitizers' runtime is in the program, not in its libraries.
     target_link_options(regfast PRIVATE -Wl,-z,undefs)
@@ -39,7 +42,7 @@ add_library(regfast_static STATIC ${combined_object})
 set_target_properties(regfast_static PROPERTIES OUTPUT_NAME regfast LINKER_LANGUAGE C)
 # The dependencies of the archive.
 set(static_needs ${RF_CK_STATIC_LDFLAGS} ${RF_XXHASH_STATIC_LDFLAGS} ${RF_SSL_STATIC_LDFLAGS} ${RF_CRYPTO_STATIC_LDFLAGS}
-    ${RF_ZLIB_STATIC_LDFLAGS} -lm -pthread)
+    ${RF_ZLIB_STATIC_LDFLAGS} -lm -pthread ${no_unload})
 list(REMOVE_DUPLICATES static_needs)
 foreach(directory ${CMAKE_C_IMPLICIT_LINK_DIRECTORIES}) # searched by default
     list(REMOVE_ITEM static_needs -L${directory})

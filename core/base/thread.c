@@ -95,13 +95,20 @@ static void after_fork(void)
     (void)pthread_mutex_unlock(&fork_mutex);
 }
 
-__attribute__((constructor)) static void add_fork_handlers(void)
+static void add_fork_handlers(void)
 {
     (void)pthread_atfork(before_fork, after_fork, after_fork); /* nobody could handle ENOMEM */
 }
 
+void rf_fork_init(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&once, add_fork_handlers);
+}
+
 void rf_fork_block(void)
 {
+    rf_fork_init();
     (void)pthread_mutex_lock(&fork_mutex);
     (void)atomic_fetch_add(&fork_blockers, 1);
     (void)pthread_mutex_unlock(&fork_mutex);

@@ -35,6 +35,13 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
 void rf_fork_block(void);
 void rf_fork_unblock(void);
 
+/*
+ * Installs the fork handler for those sections. Call it before starting a thread that has any, so
+ * that no fork misses the first one. A constructor would be too early: the program's allocator
+ * must install its handler first, or it would lock the heap before ours waits.
+ */
+void rf_fork_init(void);
+
 /* getpid(2), with a system call only the first time in each process. */
 pid_t rf_process_id(void);
 

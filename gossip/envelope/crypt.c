@@ -8,6 +8,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/thread.h"
+#include "core/security/openssl.h"
 #include "gossip/envelope/keyring_private.h"
 
 enum { PAD_SIZE = 16, NONCE_OFFSET = 1, TEXT_OFFSET = 1 + RF_NONCE_SIZE };
@@ -38,6 +39,10 @@ static bool update_data(EVP_CIPHER_CTX *context, struct rf_crypt_data data)
 static bool open_with(EVP_CIPHER_CTX *context, struct rf_slice blob, struct rf_crypt_data data,
                       uint8_t *ret_plain)
 {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return false;
+    }
     /* OpenSSL takes the tag through a non-const pointer. */
     uint8_t tag[RF_TAG_SIZE];
     size_t text_size = blob.size - RF_CRYPT_OVERHEAD;
@@ -111,6 +116,10 @@ int rf_crypt_seal(struct rf_keyring *keyring, int version, const uint8_t *nonce,
                   struct rf_slice plain, struct rf_crypt_data data, uint8_t *ret_blob,
                   size_t ret_blob_size_max)
 {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return -EIO;
+    }
     RF_ASSERT(rf_keyring_count(keyring) > 0);
     RF_ASSERT(version == RF_CRYPT_VERSION_PADDED || version == RF_CRYPT_VERSION);
     RF_ASSERT(plain.size <= INT32_MAX / 2);

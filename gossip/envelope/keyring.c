@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/security/openssl.h"
 #include "gossip/envelope/keyring_private.h"
 
 int rf_keyring_new(struct rf_keyring **ret_keyring, struct rf_error *err)
@@ -25,8 +26,11 @@ int rf_keyring_new(struct rf_keyring **ret_keyring, struct rf_error *err)
 
 static void entry_fini(struct rf_keyring_entry *entry)
 {
-    EVP_CIPHER_CTX_free(entry->seal);
-    EVP_CIPHER_CTX_free(entry->open);
+    RF_HOLD_OPENSSL(has_openssl);
+    if (has_openssl) {
+        EVP_CIPHER_CTX_free(entry->seal);
+        EVP_CIPHER_CTX_free(entry->open);
+    }
     OPENSSL_cleanse(entry, sizeof(*entry));
 }
 
@@ -68,6 +72,10 @@ static const EVP_CIPHER *cipher_for(size_t key_size)
 /* GCM's default nonce size is memberlist's 12 bytes. */
 static int entry_init(struct rf_keyring_entry *entry, struct rf_slice key)
 {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return -ENOMEM;
+    }
     const EVP_CIPHER *cipher = cipher_for(key.size);
     *entry = (struct rf_keyring_entry){
         .seal = EVP_CIPHER_CTX_new(), .open = EVP_CIPHER_CTX_new(), .key_size = key.size};
@@ -176,7 +184,10 @@ struct rf_slice rf_keyring_key(const struct rf_keyring *keyring, size_t index)
 const char *rf_key_fingerprint(struct rf_slice key, char text[RF_KEY_FINGERPRINT_SIZE])
 {
     uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
-    (void)SHA256(key.data, key.size, digest); /* without memory, the result matches no key */
+    RF_HOLD_OPENSSL(has_openssl);
+    if (has_openssl) {
+        (void)SHA256(key.data, key.size, digest); /* without memory, the result matches no key */
+    }
     for (size_t i = 0; i < RF_KEY_FINGERPRINT_SIZE / 2; i++) {
         (void)snprintf(text + 2 * i, 3, "%02x", digest[i]);
     }

@@ -241,6 +241,7 @@ int rf_client_start_thread(struct regfast_client *client, struct rf_error *err)
     rf_call_queue_init(&client->queue);
     client->link.has_sleeper = true;
     client->wake_ns = UINT64_MAX;
+    rf_fork_init();
     code = rf_thread_start(&client->thread, run, client);
     if (code < 0) {
         free_thread_state(client);

@@ -39,7 +39,7 @@ static int read_ca(struct rf_credentials *credentials, struct rf_error *err)
         SSL_CTX *tls;
         code = rf_tls_client_context_new(pem, &tls, err);
         if (code == 0) {
-            SSL_CTX_free(credentials->tls);
+            rf_tls_client_context_free(credentials->tls);
             rf_secret_file_free(credentials->ca_pem);
             credentials->tls = tls;
             credentials->ca_pem = pem;
@@ -204,9 +204,17 @@ int rf_credentials_init(struct rf_credentials *credentials,
     return read_files(credentials, err);
 }
 
+void rf_credentials_copy(struct rf_credentials *copy, const struct rf_credentials *credentials)
+{
+    *copy = (struct rf_credentials){.tls = rf_tls_client_context_retain(credentials->tls),
+                                    .accepts_host = credentials->accepts_host};
+    strcpy(copy->token, credentials->token);
+    strcpy(copy->server_name, credentials->server_name);
+}
+
 void rf_credentials_fini(struct rf_credentials *credentials)
 {
-    SSL_CTX_free(credentials->tls);
+    rf_tls_client_context_free(credentials->tls);
     rf_secret_file_free(credentials->ca_pem);
     free(credentials->ca_file);
     free(credentials->token_file);

@@ -54,6 +54,9 @@ RF_NODISCARD int rf_credentials_init(struct rf_credentials *credentials,
                                      struct rf_error *err);
 void rf_credentials_fini(struct rf_credentials *credentials);
 
+/* Copies the present values. The copy never reads a file, and needs rf_credentials_fini. */
+void rf_credentials_copy(struct rf_credentials *copy, const struct rf_credentials *credentials);
+
 /*
  * Reads the files again. One that has become unreadable keeps its last contents: it may be half
  * written, or the process may have dropped privileges.

@@ -12,6 +12,7 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
+#include "core/security/openssl.h"
 #include "core/security/secure_dir.h"
 #include "core/security/tls_files.h"
 #include "core/security/tls_groups.h"
@@ -28,6 +29,11 @@ struct rf_tls_client {
     const char *other_name;
     char name[];
 };
+
+static int report_cleanup(struct rf_error *err)
+{
+    return rf_error_set(err, -ESHUTDOWN, "OpenSSL has been cleaned up; make this call before exit");
+}
 
 /* ---- the context ---- */
 
@@ -46,8 +52,10 @@ static int add_certificates(X509_STORE *store, struct rf_slice pem, struct rf_er
 
 int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context, struct rf_error *err)
 {
-    /* OpenSSL's exit handler would free its state under the library's threads. */
-    (void)OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL); /* a failure repeats in the next call */
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return report_cleanup(err);
+    }
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     int code = 0;
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
@@ -70,6 +78,25 @@ int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context, struct
     SSL_CTX_set_read_ahead(context, 1); /* one system call for a record, not two */
     *ret_context = context;
     return 0;
+}
+
+SSL_CTX *rf_tls_client_context_retain(SSL_CTX *context)
+{
+    if (context != NULL) {
+        (void)SSL_CTX_up_ref(context); /* an atomic increment, which needs no global state */
+    }
+    return context;
+}
+
+void rf_tls_client_context_free(SSL_CTX *context)
+{
+    if (context == NULL) {
+        return;
+    }
+    RF_HOLD_OPENSSL(has_openssl);
+    if (has_openssl) {
+        SSL_CTX_free(context);
+    }
 }
 
 /* ---- the socket: OpenSSL's own BIO would raise SIGPIPE ---- */
@@ -170,6 +197,10 @@ static bool expect_name(struct rf_tls_client *tls)
 int rf_tls_client_new(SSL_CTX *context, const char *name, const char *other_name, int fd,
                       struct rf_tls_client **ret_tls, struct rf_error *err)
 {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return report_cleanup(err);
+    }
     RF_ASSERT(name[0] != '\0'); /* OpenSSL would accept any name */
     struct rf_tls_client *tls = calloc(1, sizeof(*tls) + strlen(name) + 1);
     if (tls != NULL) {
@@ -190,7 +221,8 @@ int rf_tls_client_new(SSL_CTX *context, const char *name, const char *other_name
 
 void rf_tls_client_shutdown(struct rf_tls_client *tls)
 {
-    if (!tls->has_failed && SSL_is_init_finished(tls->ssl)) {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (has_openssl && !tls->has_failed && SSL_is_init_finished(tls->ssl)) {
         (void)SSL_shutdown(tls->ssl); /* best effort */
         ERR_clear_error();
     }
@@ -198,11 +230,15 @@ void rf_tls_client_shutdown(struct rf_tls_client *tls)
 
 void rf_tls_client_free(struct rf_tls_client *tls)
 {
-    if (tls != NULL) {
+    if (tls == NULL) {
+        return;
+    }
+    RF_HOLD_OPENSSL(has_openssl);
+    if (has_openssl) {
         SSL_free(tls->ssl);
         BIO_meth_free(tls->method);
-        free(tls);
     }
+    free(tls);
 }
 
 static int explain_certificate(const struct rf_tls_client *tls, long result, struct rf_error *err)
@@ -269,6 +305,10 @@ static int explain_handshake(const struct rf_tls_client *tls, struct rf_error *e
 int rf_tls_client_handshake(struct rf_tls_client *tls, bool *ret_wants_to_send,
                             struct rf_error *err)
 {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return report_cleanup(err);
+    }
     ERR_clear_error(); /* SSL_get_error reads the thread's queue */
     const int kind = SSL_get_error(tls->ssl, SSL_connect(tls->ssl));
     *ret_wants_to_send = kind == SSL_ERROR_WANT_WRITE;
@@ -301,6 +341,10 @@ static ssize_t transferred(struct rf_tls_client *tls, int result, size_t count, 
 
 ssize_t rf_tls_client_receive(struct rf_tls_client *tls, uint8_t *data, size_t size)
 {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return -ESHUTDOWN;
+    }
     size_t count = 0;
     ERR_clear_error();
     const int result = SSL_read_ex(tls->ssl, data, size, &count);
@@ -309,6 +353,10 @@ ssize_t rf_tls_client_receive(struct rf_tls_client *tls, uint8_t *data, size_t s
 
 ssize_t rf_tls_client_send(struct rf_tls_client *tls, const uint8_t *data, size_t size)
 {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return -ESHUTDOWN;
+    }
     size_t count = 0;
     ERR_clear_error();
     const int result = SSL_write_ex(tls->ssl, data, size, &count);
@@ -317,5 +365,6 @@ ssize_t rf_tls_client_send(struct rf_tls_client *tls, const uint8_t *data, size_
 
 bool rf_tls_client_has_input(const struct rf_tls_client *tls)
 {
-    return SSL_has_pending(tls->ssl) == 1;
+    RF_HOLD_OPENSSL(has_openssl);
+    return has_openssl && SSL_has_pending(tls->ssl) == 1;
 }

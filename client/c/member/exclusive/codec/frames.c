@@ -9,9 +9,14 @@
 
 #include "core/base/thread.h"
 #include "core/encoding/bytes.h"
+#include "core/security/openssl.h"
 
 static int compute_mac(struct rf_slice key, struct rf_slice data, uint8_t ret_mac[RF_MAC_SIZE])
 {
+    RF_HOLD_OPENSSL(has_openssl);
+    if (!has_openssl) {
+        return -ENOMEM;
+    }
     rf_fork_block();
     const uint8_t *mac =
         HMAC(EVP_sha256(), key.data, (int)key.size, data.data, data.size, ret_mac, NULL);
