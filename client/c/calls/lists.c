@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/c/calls/first_update.h"
 #include "client/c/calls/request.h"
 #include "client/c/replica/member_list.h"
 #include "core/base/cancellation.h"
@@ -14,8 +15,11 @@
 #include "core/catalog/catalog.h"
 
 enum {
-    RESTARTS_MAX = 8, /* bounds the retries for a list that keeps changing */
+    RESTARTS_MAX = 8, /* bounds the retries after failed connections */
 };
+
+/* Why the next page does not continue a list. */
+enum { NEW_CONNECTION = 1, NEW_VERSION };
 
 /* The concatenated entries of all pages, in wire format. */
 struct pages {
@@ -73,7 +77,8 @@ struct page_call {
     const struct regfast_client *client;
     struct pages *pages;
     uint64_t serial;             /* of the connection that the pages came from; 0: none yet */
-    bool is_changed;             /* since the previous page */
+    int interruption;            /* 0, NEW_CONNECTION or NEW_VERSION */
+    bool mixes_versions;         /* a new version is no interruption */
     bool more;                   /* another page follows */
     char last[RF_NAME_SIZE_MAX]; /* pagination cursor */
     size_t last_size;
@@ -91,10 +96,14 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
         return code;
     }
     /* Versions are comparable only within one connection. */
-    page_call->is_changed =
-        page_call->serial != 0 &&
-        (page_call->serial != page_call->client->serial || page.version != pages->version);
-    if (page_call->is_changed) {
+    const bool is_first = page_call->serial == 0;
+    const bool is_changed = !is_first && page.version != pages->version;
+    if (!is_first && page_call->serial != page_call->client->serial) {
+        page_call->interruption = NEW_CONNECTION;
+    } else if (is_changed && !page_call->mixes_versions) {
+        page_call->interruption = NEW_VERSION;
+    }
+    if (page_call->interruption != 0) {
         memcpy(pages->registry, page_call->client->server, sizeof(pages->registry));
         return 0;
     }
@@ -125,30 +134,64 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
     }
     page_call->more = page.more;
     pages->count += page.count;
-    pages->version = page.version;
-    pages->digest = page.digest;
+    pages->version = is_changed ? 0 : page.version; /* so all later pages count as changed */
+    pages->digest = is_changed ? 0 : page.digest;
     memcpy(pages->placement, page.placement.data, page.placement.size);
     pages->placement[page.placement.size] = '\0';
     return 0;
 }
 
-/* Reads all pages. Returns 1 if the version changed between two of them. */
+/* Reads all pages. Returns 0, NEW_CONNECTION, or for members NEW_VERSION. */
 static int read_once(struct rf_request *request, const struct kind *kind, struct pages *pages,
                      struct rf_error *err)
 {
-    struct page_call page_call = {
-        .kind = kind, .client = request->client, .pages = pages, .more = true};
+    struct page_call page_call = {.kind = kind,
+                                  .client = request->client,
+                                  .pages = pages,
+                                  .mixes_versions = request->op == RF_WIRE_GROUPS,
+                                  .more = true};
     pages->size = 0;
     pages->count = 0;
     while (page_call.more) {
         page_call.call = (struct rf_call){.take = take_page};
         request->key = rf_slice(page_call.last, page_call.last_size);
         int code = rf_request_send(request, &page_call.call, err);
-        if (code < 0 || page_call.is_changed) {
-            return code < 0 ? code : 1;
+        if (code < 0 || page_call.interruption != 0) {
+            return code < 0 ? code : page_call.interruption;
         }
     }
     return 0;
+}
+
+/* If a watch fails, the next request for a page fails over, or finds the reason. */
+static int read_with_restarts(struct rf_request *request, const struct kind *kind,
+                              struct pages *pages, void **ret_list, struct rf_error *err)
+{
+    struct rf_error why = {.text = "the connection was replaced"};
+    for (int i = 0; i < RESTARTS_MAX; i++) {
+        const int code = read_once(request, kind, pages, err);
+        if (code < 0) {
+            return code;
+        }
+        if (code == 0) {
+            *ret_list = kind->make(pages);
+            return *ret_list != NULL ? 0
+                                     : rf_error_set(err, -ENOMEM, "no memory for %u %s",
+                                                    pages->count, kind->name);
+        }
+        struct regfast_member_list *members = NULL;
+        if (code == NEW_VERSION && rf_first_update_read(request, &members, &why) == 0) {
+            *ret_list = members;
+            return 0;
+        }
+        if (why.code == RF_ELIMIT || rf_dial_is_local(why.code)) {
+            return rf_error_set(err, why.code, "%s: %s", pages->registry, why.text);
+        }
+    }
+    return rf_error_set(
+        err, REGFAST_ERETRY,
+        "%s: the list changed %d times, and could not be read on another connection: %s",
+        pages->registry, RESTARTS_MAX, why.text);
 }
 
 static int read_list(struct rf_request *request, const struct kind *kind, void **ret_list,
@@ -160,18 +203,8 @@ static int read_list(struct rf_request *request, const struct kind *kind, void *
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
-    code = 1;
-    for (int i = 0; code == 1 && i < RESTARTS_MAX; i++) {
-        code = read_once(request, kind, &pages, &err);
-    }
-    if (code == 1) {
-        code = rf_error_set(&err, REGFAST_ERETRY, "%s: the list changed %d times while it was read",
-                            pages.registry, RESTARTS_MAX);
-    }
+    code = read_with_restarts(request, kind, &pages, ret_list, &err);
     rf_client_unref(request->client);
-    if (code == 0 && (*ret_list = kind->make(&pages)) == NULL) {
-        code = rf_error_set(&err, -ENOMEM, "no memory for %u %s", pages.count, kind->name);
-    }
     free(pages.data);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }

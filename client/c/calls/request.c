@@ -220,7 +220,7 @@ const char *regfast_strerror(int code)
     case REGFAST_EQUEUEFULL:
         return "too many outstanding requests";
     case REGFAST_ERETRY:
-        return "the list kept changing: retry";
+        return "reading the list was interrupted repeatedly: retry";
     case REGFAST_EFORKED:
         return "the handle belongs to the parent process: create another one after the fork";
     case REGFAST_EMISDIRECTED:

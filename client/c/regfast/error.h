@@ -22,7 +22,7 @@ enum {
     REGFAST_ETLS = -5010,             /* no valid certificate, no TLS, or a token that needs TLS */
     REGFAST_ENOTREADY = -5100,        /* a watch lacks its copy, or a member its keys */
     REGFAST_EQUEUEFULL = -5101,       /* too many requests are submitted and not yet collected */
-    REGFAST_ERETRY = -5102,           /* a list kept changing while it was read */
+    REGFAST_ERETRY = -5102,           /* reading a list was interrupted repeatedly */
     REGFAST_EFORKED = -5103,          /* the handle belongs to the parent of this process */
     REGFAST_EMISDIRECTED = -5104,     /* another member should serve the key */
     REGFAST_ESTATELOST = -5105,       /* a member has left without handing over all its keys */

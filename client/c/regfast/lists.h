@@ -108,10 +108,11 @@ struct regfast_member_list {
 };
 
 /*
- * Lists all members of the group, including those that recently left or failed.
- * Ownership: Free *ret_list, which includes its strings, with regfast_member_list_free.
- * Errors: REGFAST_ENOTFOUND the group does not exist; REGFAST_ERETRY the group kept changing while
- * the list was read: retry.
+ * Lists all members of the group, including those that recently left or failed. The list is one
+ * version of the group. If a large group changes during the call, the call opens a second
+ * connection. Ownership: Free *ret_list, which includes its strings, with regfast_member_list_free.
+ * Errors: REGFAST_ENOTFOUND the group does not exist; REGFAST_ERETRY the connections kept failing
+ * while the list was read: retry.
  */
 REGFAST_API int regfast_members(struct regfast_client *client, const char *group,
                                 struct regfast_member_list **ret_list, char *errbuf,
@@ -140,9 +141,10 @@ struct regfast_group_list {
 };
 
 /*
- * Lists all groups that the token may read.
+ * Lists all groups that the token may read. If a long list changes during the call, its entries
+ * are from different moments, and the `version` and `digest` of the list are 0.
  * Ownership: Free *ret_list, which includes its strings, with regfast_group_list_free.
- * Errors: REGFAST_ERETRY the groups kept changing while the list was read: retry.
+ * Errors: REGFAST_ERETRY the connections kept failing while the list was read: retry.
  */
 REGFAST_API int regfast_groups(struct regfast_client *client, struct regfast_group_list **ret_list,
                                char *errbuf, size_t errbuf_size);

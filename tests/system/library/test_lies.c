@@ -4,6 +4,7 @@
  * that says so, in time, never a crash.
  */
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
@@ -635,11 +636,58 @@ static void lies_in_pages_do_not_make_a_client_read_for_ever(void **state)
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), RF_EMALFORMED);
     assert_non_null(strstr(error, "overlaps the previous one"));
     stop_server();
-    start(send_new_versions);
-    assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), REGFAST_ERETRY);
-    assert_non_null(strstr(error, "changed 8 times"));
+    start_with(send_new_versions, CALL_TIMEOUT_MS); /* it does not serve the second connection */
+    const int code = regfast_members(client, "web", &list, error, sizeof(error));
+    assert_true(code == REGFAST_ERETRY || code == -ETIMEDOUT);
+    assert_non_null(strstr(error, "in time"));
     stop_server();
     assert_null(list);
+}
+
+/* Each letter of `ids` is a member with the weight `version`, or in upper case its removal. */
+static int put_update(uint32_t version, bool is_snapshot, const char *ids, bool more, uint8_t *out)
+{
+    const struct rf_wire_watch_head head = {
+        .instance = 1, .version = version, .is_snapshot = is_snapshot, .placement = RF_SLICE("v2")};
+    struct rf_wire_list list;
+    int code = rf_wire_watch_reply_begin(&list, out, OUT_SIZE / 4, 0, &head);
+    for (; code == 0 && *ids != '\0'; ids++) {
+        const char id[] = {(char)tolower(*ids), '\0'};
+        const struct rf_member member = {.id = id, .addr = "a", .weight = version};
+        code = isupper(*ids) ? rf_wire_watch_reply_add_removed(&list, rf_slice_text(id))
+                             : rf_wire_watch_reply_add_member(&list, &member);
+    }
+    if (code < 0) {
+        abort();
+    }
+    return (int)rf_wire_list_end(&list, more);
+}
+
+static int send_changing_update(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+{
+    if (request->op != RF_WIRE_WATCH) {
+        return send_new_versions(index, request, out) | (index == 1 ? CLOSE_AFTER : 0);
+    }
+    int size = put_update(1, true, "xy", true, out);
+    size += put_update(2, true, "bcd", true, out + size);
+    size += put_update(3, false, "CZab", false, out + size);
+    return size + put_update(4, false, "e", false, out + size);
+}
+
+static void a_list_from_a_watch_has_the_last_change_of_each_member(void **state)
+{
+    (void)state;
+    struct regfast_member_list *list;
+    start(send_changing_update);
+    assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), 0);
+    assert_int_equal(list->version, 3);
+    assert_int_equal(list->count, 3);
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(list->members[i]->id[0], "abd"[i]);
+        assert_int_equal(list->members[i]->weight, i < 2 ? 3 : 2);
+    }
+    regfast_member_list_free(list);
+    stop_server();
 }
 
 static void lies_in_options_and_registries_are_refused(void **state)
@@ -676,6 +724,7 @@ static void lies_in_options_and_registries_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_list_from_a_watch_has_the_last_change_of_each_member),
         cmocka_unit_test(lies_that_are_no_reply_are_malformed_and_not_asked_again),
         cmocka_unit_test(lies_of_lost_connections_are_asked_again_once),
         cmocka_unit_test(lies_of_servers_are_distinguished_from_the_client),

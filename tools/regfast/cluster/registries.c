@@ -282,12 +282,30 @@ static void *query(void *context)
     return NULL;
 }
 
-static size_t count_equal(const struct cli_cluster *cluster, uint64_t digest)
+/* A list that has changed while it was read has the digest 0. */
+static bool are_equal(const struct regfast_group_list *a, const struct regfast_group_list *b)
+{
+    if (a->digest != 0 && b->digest != 0) {
+        return a->digest == b->digest;
+    }
+    if (a->count != b->count) {
+        return false;
+    }
+    for (size_t i = 0; i < a->count; i++) {
+        if (a->groups[i]->digest != b->groups[i]->digest ||
+            strcmp(a->groups[i]->name, b->groups[i]->name) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static size_t count_equal(const struct cli_cluster *cluster, const struct regfast_group_list *list)
 {
     size_t count = 0;
     for (size_t i = 0; i < cluster->count; i++) {
         const struct regfast_group_list *groups = cluster->registries[i].groups;
-        count += groups != NULL && groups->digest == digest ? 1 : 0;
+        count += groups != NULL && are_equal(groups, list) ? 1 : 0;
     }
     return count;
 }
@@ -295,7 +313,6 @@ static size_t count_equal(const struct cli_cluster *cluster, uint64_t digest)
 static void compare(struct cli_cluster *cluster)
 {
     size_t most = 0;
-    uint64_t digest = 0; /* of the majority */
     cluster->reference = NULL;
     cluster->differ_count = 0;
     cluster->unavailable_count = 0;
@@ -305,16 +322,16 @@ static void compare(struct cli_cluster *cluster)
             cluster->unavailable_count++;
             continue;
         }
-        size_t count = count_equal(cluster, registry->groups->digest);
+        size_t count = count_equal(cluster, registry->groups);
         if (count > most) {
             most = count;
-            digest = registry->groups->digest;
             cluster->reference = registry;
         }
     }
     for (size_t i = 0; i < cluster->count; i++) {
         struct cli_registry *registry = &cluster->registries[i];
-        registry->differs = registry->groups != NULL && registry->groups->digest != digest;
+        registry->differs = registry->groups != NULL && cluster->reference != NULL &&
+                            !are_equal(registry->groups, cluster->reference->groups);
         cluster->differ_count += registry->differs ? 1 : 0;
     }
 }
