@@ -67,14 +67,20 @@ func isPublic(ip netip.Addr) bool {
 	return ip.IsGlobalUnicast() || isLinkLocalIPv4
 }
 
-// isLocalIP reports whether an address is assigned to this host.
+// isLocalIP reports whether an address is assigned to this host, and so is the source of the route to itself.
+// Binding alone proves nothing, because of ip_nonlocal_bind. It serves to select a secondary IPv4 address, and in
+// IPv6 it would turn off the check of the source.
 func isLocalIP(ip netip.Addr) bool {
-	probe, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
+	var source *net.UDPAddr
+	if ip.Is4() {
+		source = net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
+	}
+	probe, err := net.DialUDP("udp", source, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 9)))
 	if err != nil {
 		return false
 	}
-	probe.Close()
-	return true
+	defer probe.Close()
+	return ipOf(probe.LocalAddr().(*net.UDPAddr).IP) == ip
 }
 
 // listens reports whether a TCP server listens at an address. A timeout counts as a server whose

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"regfast/internal/logqueue"
 )
 
 // Options configure a [Client]. The zero value of each field selects its default.
@@ -51,6 +53,8 @@ type Options struct {
 	MaxCopyMemory int
 
 	// Logger gets the failures of watches, leases and transfers. The default is [slog.Default].
+	// Its handler may block: up to 1024 lines wait in a queue, and older ones are dropped and counted in a
+	// later line. Closing a registration or the client waits up to a second for that queue.
 	Logger *slog.Logger
 }
 
@@ -70,6 +74,9 @@ type Client struct {
 	options     Options
 	credentials *credentials
 	registries  registries
+	names       names
+	// logQueue is the handler of options.Logger.
+	logQueue *logqueue.Handler
 	// ctx ends when the client is closed.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -100,8 +107,12 @@ func NewClient(registries string, options *Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	logQueue := logqueue.New(o.Logger.Handler())
+	o.Logger = slog.New(logQueue)
 	c := &Client{
 		options:       o,
+		names:         names{lookups: map[string]*nameLookup{}},
+		logQueue:      logQueue,
 		replicas:      map[string]*replica{},
 		registrations: map[*Registration]bool{},
 		outageByGroup: map[string]outage{},
@@ -140,5 +151,6 @@ func (c *Client) Close() error {
 	closing.Wait()
 	c.cancel()
 	c.tasks.Wait()
+	c.logQueue.Flush()
 	return errors.Join(errs...)
 }

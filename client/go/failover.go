@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -131,23 +130,6 @@ func (r *registries) arrange(targets []target, previous *conn) []target {
 	return targets
 }
 
-// resolve returns a target for each address of a host name, or nil if t has an IP address.
-func (t target) resolve(ctx context.Context) ([]target, error) {
-	if _, err := netip.ParseAddrPort(t.addr); err == nil {
-		return nil, nil
-	}
-	// parseTarget has validated the address.
-	host, port, _ := net.SplitHostPort(t.addr)
-	// Unlike LookupHost, this returns when ctx is canceled, even if the name server is silent.
-	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
-	var targets []target
-	for _, ip := range ips[:min(len(ips), maxGiven)] {
-		t.addr = net.JoinHostPort(ip.String(), port)
-		targets = append(targets, t)
-	}
-	return targets, err
-}
-
 // An outcome is the result of trying one registry.
 type outcome[T any] struct {
 	target
@@ -219,7 +201,7 @@ func (s *search[T]) attempt(ctx context.Context, to target, cn *conn) outcome[T]
 	if cn == nil {
 		ctx, cancel := context.WithTimeout(ctx, s.client.options.Timeout)
 		defer cancel()
-		o.resolved, o.err = to.resolve(ctx)
+		o.resolved, o.err = s.client.resolve(ctx, to)
 		if o.resolved == nil && o.err == nil {
 			o.conn, o.err = s.client.dial(ctx, to)
 		}

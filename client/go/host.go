@@ -151,9 +151,7 @@ func (h *machineHost) run() {
 			problem = h.machine.Problem()
 		})
 		if problem != logged && problem.Cause != "" {
-			// A logger that blocks must not hold up the steps, without which the gate closes.
-			text := problem.String()
-			h.tasks.Go(func() { h.log.Warn("regfast: the exclusive handover has a problem", "problem", text) })
+			h.log.Warn("regfast: the exclusive handover has a problem", "problem", problem.String())
 		}
 		logged = problem
 		if group.IsUnusable {
@@ -301,9 +299,8 @@ func (h *machineHost) clean(c *exclusive.Cleanup) error {
 }
 
 func (h *machineHost) Log(event exclusive.Event, peer exclusive.Member, keys exclusive.Set) {
-	// The logger belongs to the application, so it is not called with mu held.
 	if event != exclusive.Sent && event != exclusive.Received {
-		h.tasks.Go(func() { h.logEvent(slog.LevelWarn, event, peer, keys.Share()) })
+		h.logEvent(slog.LevelWarn, event, peer, keys.Share())
 		return
 	}
 	m := move{event, peer.Name}

@@ -25,10 +25,7 @@ func (c *viewConverter) convert(s *Snapshot, h *machineHost) exclusive.View {
 	}
 	isNewPlacement := c.snapshot == nil || c.snapshot.Placement != s.Placement
 	if isNewPlacement && !ring.Supports(s.Placement) {
-		// A logger that blocks must not hold up the steps, without which the gate closes.
-		h.tasks.Go(func() {
-			h.log.Warn("regfast: the exclusive handover moves no keys, because it needs the placement v2 or crc32", "placement", s.Placement)
-		})
+		h.log.Warn("regfast: the exclusive handover moves no keys, because it needs the placement v2 or crc32", "placement", s.Placement)
 	}
 	c.snapshot = s
 	c.view.Members = convertMembers(s.Members)

@@ -112,7 +112,7 @@ func (r *Registration) fallBack(refused lifecycle.Weights, err error) bool {
 	r.weightErr = err
 	r.stepLocked()
 	if r.life.IsRefused() && !wasRefused {
-		r.tasks.Go(func() { r.log.Warn("regfast: the member keeps its previous weight", "error", err) })
+		r.log.Warn("regfast: the member keeps its previous weight", "error", err)
 	}
 	return r.fields.Weights != refused
 }

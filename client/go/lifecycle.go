@@ -69,10 +69,7 @@ func (r *Registration) stepLocked() {
 	next := r.life.Fields()
 	if r.life.Incomplete() != incomplete {
 		reason := cmp.Or(r.handover.whyUnusable, context.DeadlineExceeded)
-		// The logger belongs to the application, so it is not called with mu held.
-		r.tasks.Go(func() {
-			r.log.Warn("regfast: the member takes its weight although the copies of its handover are incomplete", "error", reason)
-		})
+		r.log.Warn("regfast: the member takes its weight although the copies of its handover are incomplete", "error", reason)
 	}
 	if next.NextWeight != r.fields.NextWeight {
 		r.handover.received = map[string]bool{}

@@ -528,7 +528,10 @@ func (r *Registration) outcome() lifecycle.Outcome {
 // Close leaves the group at once. It fails if no registry has stored that within the client's timeout.
 // The registration has ended in any case, and its lease then expires. An exclusive member that still
 // holds keys is listed as crashed, and Close fails with [ErrStateLost] unless the whole group has ended.
-func (r *Registration) Close() error { return r.close() }
+func (r *Registration) Close() error {
+	defer r.client.logQueue.Flush()
+	return r.close()
+}
 
 // Watch returns a watch of the member's own group, which the registration closes. The first call
 // starts it. A token needs the grant read for it, and so for Ownership and Track.

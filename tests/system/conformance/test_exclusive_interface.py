@@ -199,3 +199,17 @@ def test_leaving_goes_on_while_keys_are_taken(cluster, program):  # noqa: F811
     assert slow.ask("size") == str(count)
     assert time.monotonic() - began > 3 * limit_s + drain_s
     group.registry.await_state(GROUP, "a", "left")
+
+
+@for_libraries(["go"])
+@pytest.mark.extended  # recovery waits for the crashed member
+def test_a_full_log_pipe_blocks_neither_recovery_nor_leaving(group, cluster, command):
+    a = cluster.start(*command, group.registry.addr, GROUP, name="member", kind=Driver, stderr=cluster.full_pipe())
+    assert group.join(a) == ""
+    a.reaches("", "ready")
+    group.ready_member("b").kill()
+    a.reaches("0", "sum", VALUES)
+    a.do("add", VALUES)
+    c = group.ready_member("c")
+    a.do("leave")
+    assert c.ask("sum", VALUES) == str(VALUES)

@@ -793,6 +793,7 @@ def test_a_stop_loses_nothing_while_visitors_fill_every_limit(group, limit):
     first.stop()
     assert ask_server(second)["notes"] == dict.fromkeys(KEYS, "1")
     assert second.metric("open_requests") == second.metric("max_requests") and second.status() == "ready\n"
+    second.wait_for("requests get 503")
     assert second.log().count("requests get 503") == 1
 
 
@@ -815,3 +816,17 @@ def test_checks_and_hooks_work_while_visitors_have_all_local_ports(cluster, prog
     visitors[0].sendall(b"hello\n")
     read_until(visitors[0], b"hello")
     assert "unhealthy" not in sidecar.log() and "checks are skipped" not in sidecar.log()
+
+
+def test_a_full_log_pipe_blocks_neither_requests_nor_the_exit(group, cluster):
+    port = cluster.reserve_port()
+    command = group.program, "router", *group.options, "-listen", f"127.0.0.1:{port}"
+    router = cluster.start(*command, stderr=cluster.full_pipe())
+
+    def refuses_a_request_without_a_key():
+        with contextlib.suppress(ConnectionRefusedError):
+            return request(port, "GET", "/")[0] >= 400
+
+    until(refuses_a_request_without_a_key)
+    router.stop()
+    assert cluster.start(*command, "-unknown", stderr=cluster.full_pipe()).wait() == 2

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"time"
 
 	"regfast"
 	"regfast/cmd/regfast-proxy/internal/backend"
@@ -23,6 +24,7 @@ import (
 	"regfast/cmd/regfast-proxy/internal/router"
 	"regfast/cmd/regfast-proxy/internal/sidecar"
 	"regfast/cmd/regfast-proxy/internal/telemetry"
+	"regfast/internal/logqueue"
 )
 
 // tools/release sets the version.
@@ -37,11 +39,15 @@ its options, or see regfast-proxy(1).
 `
 
 func main() {
-	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: unwrapHookError})))
+	logQueue := logqueue.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: unwrapHookError}))
+	slog.SetDefault(slog.New(logQueue))
 	err := run(os.Args[1:])
+	logQueue.Flush()
 	if err == nil || errors.Is(err, flag.ErrHelp) {
 		return
 	}
+	// A full pipe must not keep the process from ending.
+	time.AfterFunc(logqueue.FlushTimeout, func() { os.Exit(process.StatusOf(err)) })
 	fmt.Fprintln(os.Stderr, "regfast-proxy:", err)
 	os.Exit(process.StatusOf(err))
 }
