@@ -96,3 +96,25 @@ def test_a_failover_keeps_the_address_and_makes_no_connection(cluster, command, 
     driver.do("weight", 7)
     assert addr_of(second) == f"10.77.0.1:{PORT}"
     assert not select.select(servers, [], [], 0)[0]
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("prefix, suffix", [("10.88.0.", "/24"), ("fd88::", "/64 nodad")], ids=["ipv4", "ipv6"])
+def test_a_lost_address_is_replaced_although_it_can_be_bound(cluster, command, prefix, suffix):
+    def addr(number, port):
+        return f"[{prefix}{number}]:{port}" if ":" in prefix else f"{prefix}{number}:{port}"
+
+    def change(host, operation, number):
+        host.run("ip", "-batch", "-", input=f"addr {operation} {prefix}{number}{suffix} dev eth0\n")
+
+    other, host = cluster.host(), cluster.host()
+    change(other, "add", 1)
+    change(host, "add", 2)
+    host.run("tee", *(f"/proc/sys/net/{family}/ip_nonlocal_bind" for family in ("ipv4", "ipv6")), input="1")
+    registry = cluster.registry(*OPTIONS, "-addr", ":0", host=other)
+    listen(cluster, host, "::" if ":" in prefix else "0.0.0.0")
+    register(cluster, ["env", "RF_NO_DISCOVERY=1", *command], host, addr(1, registry.port))
+    assert addr_of(registry) == addr(2, PORT)
+    change(host, "del", 2)
+    change(host, "add", 3)
+    until(lambda: addr_of(registry) == addr(3, PORT), "the member has the new address")

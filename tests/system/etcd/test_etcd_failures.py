@@ -6,6 +6,7 @@ import time
 
 import pytest
 from harness import need, run, until
+from harness.names import name_servers
 from harness.certificates import Certificate, Volume
 from harness.fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 
@@ -83,6 +84,20 @@ def test_one_name_with_several_addresses(cluster):
         assert await_token(registry, "a", "b") > token
         registry.await_alive("b", group="api")
         until(lambda: not is_stale(registry))
+
+
+@pytest.mark.realtime
+def test_etcd_is_reached_while_dns_is_slow_or_down(cluster):
+    etcd, host = cluster.etcd(hosts=True), cluster.host()
+    _, dns = name_servers(cluster, host, "silence", etcd.nodes[0].ip, timeout=5, attempts=1)
+    etcd.put(key("a"), endpoint())
+    registry = cluster.registry("-etcd", "http://etcd.test", host=host)
+    await_token(registry, "a")
+    dns.answer = "silence"
+    with etcd.nodes[0].process.paused():
+        until(lambda: is_stale(registry))
+    etcd.put(key("b"), endpoint())
+    await_token(registry, "a", "b")
 
 
 def test_the_grpc_proxy_is_named(cluster):

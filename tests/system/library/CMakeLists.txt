@@ -20,6 +20,11 @@ endforeach()
 set_tests_properties(library.lies library.cluster_state library.handover library.network library.threads
                      PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300 LABELS "library;threads;realtime")
 
+# For test_host_process.py.
+add_executable(host_process host_process.c)
+target_link_libraries(host_process PRIVATE rf_client)
+set_target_properties(host_process PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+
 # For test_newer_library.py, which also runs it with another libregfast.so.
 if(NOT RF_SANITIZE) # mold cannot link the shared library with the sanitizers' static runtimes
     add_executable(whole_api whole_api.c)

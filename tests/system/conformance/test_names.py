@@ -1,0 +1,143 @@
+# SPDX-License-Identifier: MIT
+"""What every client library must do while DNS is slow or down: see docs/internals/conformance.md."""
+
+import time
+
+import pytest
+from harness import until
+from harness.certificates import Certificate, Volume
+from harness.drivers import Driver
+from harness.names import NAME, name_servers
+from harness.process import assert_in_time
+from harness.proxy import Proxy, build_proxy
+
+OPTIONS = "-allow-leases", "-workers", 1
+# Without discovery, only the name leads to a registry. A JVM would answer from its own cache for a while.
+ENV = {"RF_NO_DISCOVERY": "1", "JAVA_TOOL_OPTIONS": "-Dsun.net.inetaddr.ttl=0 -Dsun.net.inetaddr.negative.ttl=0"}
+LOOKUP_S = 5  # the default time after which a resolver, and so curl, asks the next name server
+
+
+@pytest.fixture
+def host(cluster):
+    return cluster.host()
+
+
+@pytest.fixture
+def by_name(cluster, command, host):
+    return lambda port, **env: cluster.start(
+        *command, f"{NAME}:{port}", "web", name="driver", kind=Driver, host=host, env=ENV | env
+    )
+
+
+@pytest.fixture
+def behind_slow_dns(cluster, host):
+    """A registry on a host whose first name server is dead."""
+    name_servers(cluster, host, "silence", host.ip, timeout=LOOKUP_S)
+    return cluster.registry(*OPTIONS, host=host)
+
+
+def await_owner(driver, name):
+    until(lambda: f" {name}=" in driver.ask("remote", 1, b"key"), f"{name} owns the key")
+
+
+@pytest.mark.realtime
+def test_a_new_client_connects_with_a_dead_first_name_server(behind_slow_dns, by_name):
+    began = time.monotonic()
+    driver = by_name(behind_slow_dns.port)
+    driver.do("register", "a", "10.0.0.1:80", 600, 0, 0)
+    await_owner(driver, "a")
+    driver.do("watch")
+    assert_in_time(time.monotonic() - began, 2 * LOOKUP_S)
+
+
+@pytest.mark.realtime
+@pytest.mark.unsanitized
+def test_the_router_connects_with_a_dead_first_name_server(cluster, host, behind_slow_dns, tmp_path_factory):
+    behind_slow_dns.put("web", "a")
+    command = build_proxy(tmp_path_factory.getbasetemp()), "router", "-group", "web", "-key", "query=room"
+    addresses = "-s", f"{NAME}:{behind_slow_dns.port}", "-listen", "127.0.0.1:0", "-status-addr", "127.0.0.1:0"
+    began = time.monotonic()
+    cluster.start(*command, *addresses, host=host, kind=Proxy).await_start(host).await_ready()
+    assert_in_time(time.monotonic() - began, 2 * LOOKUP_S)
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("port", ["addr", "gossip"])
+def test_gossip_joins_with_a_dead_first_name_server(cluster, host, behind_slow_dns, port):
+    seed = getattr(behind_slow_dns, port).replace(host.ip, NAME)
+    cluster.service(seed, "web", "a", "10.0.0.1:80", host=host)
+    cluster.registry("-registries", seed, name="second", host=host)
+    behind_slow_dns.await_state("web", "a", "alive")
+    behind_slow_dns.await_state("registry-group", "second", "alive")
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("port", ["addr", "gossip"])
+@pytest.mark.parametrize("outage", ["silence", "failure"])
+def test_gossip_returns_to_a_restarted_registry_without_dns(cluster, host, port, outage):
+    [dns] = name_servers(cluster, host, host.ip)
+    registry = cluster.registry(host=host)
+    service = cluster.service(getattr(registry, port).replace(host.ip, NAME), "web", "a", "10.0.0.1:80", host=host)
+    service.wait_for("joined")
+    dns.answer = outage
+    registry.stop()
+    registry.again().await_state("web", "a", "alive")
+
+
+@pytest.mark.parametrize("outage", ["silence", pytest.param("failure", marks=pytest.mark.extended)])
+def test_the_last_address_is_used_without_dns(cluster, host, by_name, outage):
+    [dns] = name_servers(cluster, host, host.ip)
+    registry = cluster.registry(*OPTIONS, host=host)
+    driver = by_name(registry.port)
+    driver.do("register", "a", "10.0.0.1:80", 600, 0, 0)
+    await_owner(driver, "a")
+    dns.answer = outage
+    registry.stop()
+    registry.again().await_state("web", "a", "alive")
+    await_owner(driver, "a")
+
+
+@pytest.mark.extended
+def test_the_last_address_must_have_a_certificate_for_the_name(cluster, host, by_name):
+    [dns] = name_servers(cluster, host, host.ip)
+    ca = Certificate(cluster, "ca")
+    right = Volume(cluster, **Certificate(cluster, "right", ca, host=NAME).files)
+    wrong = Volume(cluster, **Certificate(cluster, "wrong", ca, host=host.ip).files)
+    registry = cluster.registry(*OPTIONS, "-plaintext", "allow", *right.options, host=host)
+    registry.put("web", "a")
+    driver = by_name(registry.port, REGFAST_CA=Volume(cluster, ca=ca.pem) / "ca")
+    await_owner(driver, "a")
+    dns.answer = "silence"
+    registry.stop()
+    impostor = registry.again(*wrong.options)
+    driver.reaches("error tls", "remote", 1, b"key")
+    impostor.stop()
+    registry.again().put("web", "b")
+    await_owner(driver, "b")
+
+
+@pytest.mark.realtime
+def test_a_fresh_answer_wins_over_an_address_that_still_works(cluster, host, by_name):
+    [dns] = name_servers(cluster, host, host.ip)
+    old = cluster.registry(*OPTIONS, host=host)
+    new = cluster.registry(*OPTIONS, "-addr", f":{old.port}", host=cluster.host())
+    old.put("web", "old")
+    new.put("web", "new")
+    driver = by_name(old.port)
+    await_owner(driver, "old")
+    dns.answer = new.ip
+    with driver.paused():
+        old.stop()
+        old.again().put("web", "old")
+    await_owner(driver, "new")
+
+
+@pytest.mark.realtime
+def test_calls_share_one_lookup_and_closing_does_not_wait_for_it(cluster, host, by_name):
+    [dns] = name_servers(cluster, host, "silence")
+    driver = by_name(9800)
+    for _ in range(2):
+        assert driver.ask("remote", 1, b"key") == "error unavailable"
+    assert len(dns.ports) == 1
+    driver.popen.stdin.close()
+    assert driver.wait(5) == 0
