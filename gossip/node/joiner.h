@@ -68,7 +68,7 @@ enum rf_seed_state {
 /* The node that was last joined through a seed's name. */
 struct rf_seed_last {
     struct rf_address address; /* ip_size 0: none */
-    uint8_t name[UINT8_MAX];
+    uint8_t name[RF_GOSSIP_OWN_NAME_SIZE_MAX];
     size_t name_size;
     uint64_t next_ns; /* while the seed is resolving: time of the next attempt */
 };

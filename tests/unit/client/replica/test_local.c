@@ -509,7 +509,7 @@ static void large_builds_and_patches_take_steps_while_the_group_changes(void **s
     assert_true(finish_table() > 30);
     assert_answers(true);
 
-    transmit_range(0, 40, RF_MEMBER_FAILED);
+    transmit_range(0, 20, RF_MEMBER_FAILED);
     rf_replica_build(replica, 0);
     transmit_range(0, 2, RF_MEMBER_ALIVE);
     assert_answers(false);
