@@ -80,6 +80,7 @@ def test_silent_dns_uses_up_no_descriptors(cluster, program):
     assert "check the DNS servers, raise the timeout" in host.run(program, "time-out", NAME).stdout
 
 
+@pytest.mark.unsanitized  # ThreadSanitizer allows no thread in the child of a process with threads
 def test_a_child_does_not_share_the_lookup_of_its_parent(cluster, program):
     host = cluster.host()
     [dns] = name_servers(cluster, host, "silence")
