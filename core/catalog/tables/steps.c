@@ -51,11 +51,11 @@ static bool begin(struct rf_member_table_group *group)
     if (steps->source == NULL) {
         return false;
     }
-    const struct rf_group_block *cached = rf_v2_cache_block(steps->source);
-    if (cached == NULL) {
+    const struct rf_group *cached = rf_group_for_shares(&steps->source->group);
+    if (!rf_ring_has_table(cached->ring)) {
         return rf_ring_builder_new(steps->source->group.ring, &steps->builder, NULL) == 0;
     }
-    steps->patch = rf_group_patch_begin(&cached->group, &steps->source->group);
+    steps->patch = rf_group_patch_begin(cached, &steps->source->group);
     steps->is_patching = true;
     return true;
 }
@@ -74,44 +74,16 @@ static bool advance(struct rf_table_steps *steps, struct rf_group_ring **ret_rin
     return code != -EINPROGRESS;
 }
 
-/* Takes over `ring`; NULL drops the table. If the group has changed meanwhile, a patch follows. */
-static void finish(struct rf_member_table *table, struct rf_member_table_group *group,
-                   struct rf_group_ring *ring)
+bool rf_table_steps_take(struct rf_member_table_group *group, struct rf_group_block **ret_block)
 {
-    struct rf_group_block *from = NULL;
-    if (ring != NULL) {
-        from = group->steps->source;
-        rf_group_block_set_ring(from, ring, NULL);
+    if (group->steps == NULL && !begin(group)) {
+        return true;
     }
-    group->needs_build = false;
-    (void)rf_v2_cache_replace(table, group, from); /* without memory, the group is still scanned */
-    rf_table_steps_cancel(group);
-}
-
-void rf_member_table_request_table(struct rf_member_table *table, const char *name)
-{
-    struct rf_member_table_group *group = rf_member_table_find_group(table, name);
-    if (group != NULL && rf_block_is_v2(group->current) && group->current->ring != NULL &&
-        rf_v2_cache_size(group->current) == 0) {
-        group->needs_build = true;
-    }
-}
-
-bool rf_member_table_has_steps(const struct rf_member_table *table, const char *name)
-{
-    const struct rf_member_table_group *group = rf_member_table_find_group(table, name);
-    return group != NULL && (group->needs_build || group->steps != NULL);
-}
-
-void rf_member_table_step(struct rf_member_table *table, const char *name)
-{
-    struct rf_member_table_group *group = rf_member_table_find_group(table, name);
     struct rf_group_ring *ring = NULL;
-    if (!group->needs_build) { /* its ring has become empty */
-        rf_table_steps_cancel(group);
-    } else if (group->steps == NULL && !begin(group)) {
-        finish(table, group, NULL);
-    } else if (advance(group->steps, &ring)) {
-        finish(table, group, ring);
+    const bool is_done = advance(group->steps, &ring);
+    if (ring != NULL) {
+        rf_group_block_set_ring(group->steps->source, ring, NULL);
+        *ret_block = group->steps->source;
     }
+    return is_done;
 }

@@ -98,3 +98,37 @@ bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_g
     rf_ring_cache_install(table, group, next);
     return true;
 }
+
+/* ---- where rings are not cached ---- */
+
+void rf_member_table_request_table(struct rf_member_table *table, const char *name)
+{
+    struct rf_member_table_group *group = rf_member_table_find_group(table, name);
+    if (group != NULL && rf_block_is_v2(group->current) && group->current->ring != NULL &&
+        rf_v2_cache_size(group->current) == 0) {
+        group->needs_build = true;
+    }
+}
+
+bool rf_member_table_has_steps(const struct rf_member_table *table, const char *name)
+{
+    const struct rf_member_table_group *group = rf_member_table_find_group(table, name);
+    return group != NULL && (group->needs_build || group->steps != NULL);
+}
+
+void rf_member_table_step(struct rf_member_table *table, const char *name)
+{
+    struct rf_member_table_group *group = rf_member_table_find_group(table, name);
+    if (!group->needs_build) { /* its ring has become empty */
+        rf_table_steps_cancel(group);
+        return;
+    }
+    struct rf_group_block *result = NULL;
+    if (!rf_table_steps_take(group, &result)) {
+        return;
+    }
+    /* If the group has changed meanwhile, a patch follows. Without memory, it is still scanned. */
+    group->needs_build = false;
+    (void)rf_v2_cache_replace(table, group, result);
+    rf_table_steps_cancel(group);
+}
