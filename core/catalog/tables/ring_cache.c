@@ -179,8 +179,8 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
     } else if (rf_block_is_v2(block) && has_members && rf_v2_cache_size(block) == 0) {
         group->wants_ring |= is_wanted && !is_answered;
         group->wants_table |= is_table_wanted;
-        rf_ring_cache_need_build(table,
-                                 group); /* rf_ring_job_take decides what to build, if anything */
+        /* rf_ring_job_take decides what to build, if anything. */
+        rf_ring_cache_need_build(table, group);
     }
     const uint64_t hash = atomic_load(&group->use->wanted_without);
     const struct rf_member *excluded;
