@@ -42,34 +42,37 @@
  * option `background`. Different clients are independent. No function is a cancellation point:
  * pthread_cancel(3) takes effect at the thread's next cancellation point after the call has
  * returned. So call pthread_testcancel(3) in a loop that calls only this library. Asynchronous
- * cancellation is not supported. Process: The library does not print, exit, install signal handlers
- * or raise SIGPIPE. Its threads block all signals. A `background` client has one thread, a
- * registration has a few, and each registry's name has at most one for DNS, which can outlive
- * regfast_close. A client has three descriptors, and briefly more while it resolves, connects or
- * reads a changing list. All are closed on exec. Fork handlers are installed at first use, and so
- * after those of your allocator. You may call exit(3) with open handles, and leave a group in an
- * exit handler. For that, loading the library turns off the exit handler of OpenSSL 3, after which
- * CRYPTO_set_mem_functions fails. If the program has used OpenSSL before it loads the library,
- * register your handler after that use: once OpenSSL is cleaned up, calls that need it fail.
- * dlclose(3) does not unload the library. A plugin that contains libregfast.a needs
- * `-Wl,-z,nodelete`, which pkg-config and CMake add. Fork: A forked child may use a client without
- * `background`, which then gets its own connection. The child may close all inherited descriptors,
- * as a daemon does. Watches, readers, trackers, registrations and `background` clients stay with
- * the parent: in the child their functions fail with REGFAST_EFORKED, so no lookup answers from a
- * copy that is no longer updated. The child may free them, which does not affect the parent, and
- * create its own; see regfast_watch_after_fork. A fork waits until the library's threads hold no
- * lock of OpenSSL; your own threads should not be in a call with TLS. Environment: REGFAST_CA,
- * REGFAST_SERVER_NAME and REGFAST_TOKEN_FILE are the defaults for TLS and the token; see
- * regfast_open. A set-user-ID program ignores them. Linking: Use `pkg-config --cflags --libs
- * regfast`, or CMake's `find_package(Regfast)` with the target `Regfast::regfast`. For libregfast.a
- * use `pkg-config --static --libs regfast`, or the target `Regfast::regfast_static`; it also needs
- * Concurrency Kit, xxHash, OpenSSL and zlib (Debian: libck-dev, libxxhash-dev, libssl-dev,
- * zlib1g-dev). Compatibility: A program keeps working with newer versions of the library, whose
- * structs may have more fields. If a struct has the field `size`, set it to the size of the struct,
- * and unused fields to 0. Other structs that you allocate have `reserved` space, which you must not
- * use. Structs that the library allocates are reached through pointers, also in lists. Only the
- * pairs struct regfast_key and struct regfast_meta never grow. Expect enum values and error codes
- * that this header does not have.
+ * cancellation is not supported.
+ * Process: The library does not print, exit, install signal handlers or raise SIGPIPE. Its threads
+ * block all signals. A `background` client has one thread, a registration has a few, and each
+ * registry's name has at most one for DNS, which can outlive regfast_close. A client has three
+ * descriptors, and briefly more while it resolves, connects or reads a changing list. All are
+ * closed on exec. Fork handlers are installed at first use, and so after those of your allocator.
+ * You may call exit(3) with open handles, and leave a group in an exit handler. For that, loading
+ * the library turns off the exit handler of OpenSSL 3, after which CRYPTO_set_mem_functions fails.
+ * If the program has used OpenSSL before it loads the library, register your handler after that
+ * use: once OpenSSL is cleaned up, calls that need it fail. dlclose(3) does not unload the
+ * library. A plugin that contains libregfast.a needs `-Wl,-z,nodelete`, which pkg-config and CMake
+ * add.
+ * Fork: A forked child may use a client without `background`, which then gets its own connection.
+ * The child may close all inherited descriptors, as a daemon does. Watches, readers, trackers,
+ * registrations and `background` clients stay with the parent: in the child their functions fail
+ * with REGFAST_EFORKED, so no lookup answers from a copy that is no longer updated. The child may
+ * free them, which does not affect the parent, and create its own; see regfast_watch_after_fork.
+ * A fork waits until the library's threads hold no lock of OpenSSL; your own threads should not be
+ * in a call with TLS.
+ * Environment: REGFAST_CA, REGFAST_SERVER_NAME and REGFAST_TOKEN_FILE are the defaults for TLS and
+ * the token; see regfast_open. A set-user-ID program ignores them.
+ * Linking: Use `pkg-config --cflags --libs regfast`, or CMake's `find_package(Regfast)` with the
+ * target `Regfast::regfast`. For libregfast.a use `pkg-config --static --libs regfast`, or the
+ * target `Regfast::regfast_static`; it also needs Concurrency Kit, xxHash, OpenSSL and zlib
+ * (Debian: libck-dev, libxxhash-dev, libssl-dev, zlib1g-dev).
+ * Compatibility: A program keeps working with newer versions of the library, whose structs may have
+ * more fields. If a struct has the field `size`, set it to the size of the struct, and unused
+ * fields to 0. Other structs that you allocate have `reserved` space, which you must not use.
+ * Structs that the library allocates are reached through pointers, also in lists. Only the pairs
+ * struct regfast_key and struct regfast_meta never grow. Expect enum values and error codes that
+ * this header does not have.
  */
 #ifndef REGFAST_H
 #define REGFAST_H

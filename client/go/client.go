@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"regfast/internal/logqueue"
+	"regfast/logqueue"
 )
 
 // Options configure a [Client]. The zero value of each field selects its default.

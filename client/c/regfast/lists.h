@@ -110,7 +110,8 @@ struct regfast_member_list {
 /*
  * Lists all members of the group, including those that recently left or failed. The list is one
  * version of the group. If a large group changes during the call, the call opens a second
- * connection. Ownership: Free *ret_list, which includes its strings, with regfast_member_list_free.
+ * connection.
+ * Ownership: Free *ret_list, which includes its strings, with regfast_member_list_free.
  * Errors: REGFAST_ENOTFOUND the group does not exist; REGFAST_ERETRY the connections kept failing
  * while the list was read: retry.
  */

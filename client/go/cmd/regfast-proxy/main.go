@@ -24,7 +24,7 @@ import (
 	"regfast/cmd/regfast-proxy/internal/router"
 	"regfast/cmd/regfast-proxy/internal/sidecar"
 	"regfast/cmd/regfast-proxy/internal/telemetry"
-	"regfast/internal/logqueue"
+	"regfast/logqueue"
 )
 
 // tools/release sets the version.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 
 // Package logqueue keeps a log handler that blocks, such as one that writes to a full pipe, from blocking its callers.
+// Every regfast client has such a queue. To share it with your own lines, give the client a logger with a [Handler].
 package logqueue
 
 import (
