@@ -20,8 +20,10 @@ struct rf_tls_client;
 
 /*
  * Creates a context that trusts only the certificates in `pem`, or the system's CAs if it is
- * absent. Ownership: the caller frees *ret_context with rf_tls_client_context_free, even while
- * connections use it. Errors:    -EINVAL `pem` is not a list of certificates; -ENOMEM.
+ * absent.
+ * Ownership: the caller frees *ret_context with rf_tls_client_context_free, even while
+ * connections use it.
+ * Errors:    -EINVAL `pem` is not a list of certificates; -ENOMEM.
  */
 RF_NODISCARD int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context,
                                            struct rf_error *err);

@@ -78,7 +78,8 @@ enum { RF_STEP_WORK = 32 * 1024 }; /* in points of a build: a few milliseconds *
 
 /*
  * Takes one step of the group's build or patch, and returns whether it has ended. Unless it has
- * failed, *ret_block is then the version that has the table. Lifetime: until rf_table_steps_cancel.
+ * failed, *ret_block is then the version that has the table.
+ * Lifetime: until rf_table_steps_cancel.
  */
 bool rf_table_steps_take(struct rf_member_table_group *group, struct rf_group_block **ret_block);
 
