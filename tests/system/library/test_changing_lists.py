@@ -14,7 +14,7 @@ from harness.lists import put, write_all
 OPTIONS = "-allow-leases", "-workers", 1, "-busy-poll", 0
 
 
-def relay(cluster, registry, change):
+def relay(cluster, registry, change, port=0):
     """Returns an address of the registry, at which `change` is called with a new number before each request."""
     numbers = itertools.count(1)
 
@@ -32,7 +32,10 @@ def relay(cluster, registry, change):
                         change(next(numbers))
                         upstream.sendall(data)
 
-    server = cluster.enter(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler))
+    class Server(socketserver.ThreadingTCPServer):
+        allow_reuse_address = True
+
+    server = cluster.enter(Server(("127.0.0.1", port), Handler))
     threading.Thread(target=server.serve_forever, args=[0.05]).start()
     cluster.defer(server.shutdown)
     return f"127.0.0.1:{server.server_address[1]}"
@@ -73,3 +76,15 @@ def test_groups_of_several_versions_have_no_digest(cluster, lists):
         listed = read(cluster, addr, "groups")
         assert [group["name"] for group in listed["groups"]] == [*names, "registry-group"]
         assert listed["version"] == int(listed["digest"], 16) == 0
+
+
+def test_doctor_does_not_take_lists_without_a_digest_for_equal(cluster):
+    def start_alone():
+        port = cluster.reserve_port()
+        registry = cluster.registry(*OPTIONS, "-advertise", f"127.0.0.1:{port}")
+        write_all(registry, [put(f"a-group-of-many-{i:04}", "a") for i in range(2000)])
+        return relay(cluster, registry, lambda number: registry.put("web", "a", weight=number), port)
+
+    report = read(cluster, f"{start_alone()},{start_alone()}", "doctor", "-agreement", "-wait", 0, code=1)
+    assert [int(registry["digest"], 16) for registry in report["registries"]] == [0, 0]
+    assert report["differ"] == 1
