@@ -22,6 +22,8 @@ enum {
     CONNECT_TIMEOUT_MS = 3000,
     AUTHENTICATE_TIMEOUT_MS = 5000,
     POLL_MS_MAX = 1000,
+    LOOKUP_WAIT_MS = 500, /* then calls use the last addresses of a name */
+    LOOKUP_POLL_MS = 2,
     UNSENT_SIZE_MAX = 4 << 20,
     RECEIVED_SIZE_MAX = 2 * RF_ETCD_MESSAGE_SIZE_MAX,
     SECRET_SIZE_MAX = 8192, /* for a password or an authentication token */
@@ -99,6 +101,7 @@ struct host {
     struct rf_lookup *lookup;                             /* NULL unless it is running */
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX]; /* sorted */
     size_t count;
+    uint64_t wait_end_ns; /* until then, calls wait for the lookup */
 };
 
 struct rf_etcd_client {
@@ -123,20 +126,6 @@ static const char *url_of(const struct rf_etcd_client *client, size_t endpoint)
     return client->options->endpoints[endpoint % client->options->endpoints_count];
 }
 
-/* After a failure, a host keeps its addresses. While it has none, libcurl resolves it. */
-static void start_lookups(struct rf_etcd_client *client)
-{
-    for (size_t i = 0; i < client->options->endpoints_count; i++) {
-        struct rf_host_port name;
-        struct rf_lookup *lookup;
-        if (client->hosts[i].lookup == NULL &&
-            rf_host_port_parse(rf_etcd_last_segment(url_of(client, i)), 0, &name, NULL) == 0 &&
-            rf_lookup_start(&name, -1, &lookup, NULL) == 0) {
-            client->hosts[i].lookup = lookup;
-        }
-    }
-}
-
 static int compare_addresses(const void *left, const void *right)
 {
     const struct rf_address *a = left;
@@ -144,11 +133,9 @@ static int compare_addresses(const void *left, const void *right)
     return a->ip_size != b->ip_size ? a->ip_size - b->ip_size : memcmp(a->ip, b->ip, a->ip_size);
 }
 
-/* Returns the value for CURLOPT_CONNECT_TO, or NULL to let libcurl choose. */
-static struct curl_slist *choose_address(struct rf_etcd_client *client, size_t endpoint)
+/* After a failure, a host keeps its addresses. While it has none, libcurl resolves it. */
+static void poll_lookup(struct host *host)
 {
-    const size_t urls_count = client->options->endpoints_count;
-    struct host *host = &client->hosts[endpoint % urls_count];
     const int count =
         host->lookup != NULL ? rf_lookup_take(host->lookup, host->addresses, NULL) : 0;
     if (count != -EINPROGRESS) {
@@ -159,6 +146,43 @@ static struct curl_slist *choose_address(struct rf_etcd_client *client, size_t e
         host->count = (size_t)count;
         qsort(host->addresses, host->count, sizeof(host->addresses[0]), compare_addresses);
     }
+}
+
+static void start_lookups(struct rf_etcd_client *client)
+{
+    for (size_t i = 0; i < client->options->endpoints_count; i++) {
+        struct host *host = &client->hosts[i];
+        struct rf_host_port name;
+        struct rf_lookup *lookup;
+        poll_lookup(host); /* the answer for an unused URL may be very old */
+        if (host->lookup == NULL &&
+            rf_host_port_parse(rf_etcd_last_segment(url_of(client, i)), 0, &name, NULL) == 0 &&
+            !rf_host_is_ip(name.host) && rf_lookup_start(&name, -1, &lookup, NULL) == 0) {
+            host->lookup = lookup;
+            host->wait_end_ns = rf_clock_ns() + LOOKUP_WAIT_MS * RF_MS;
+        }
+    }
+}
+
+static size_t next_endpoint(const struct rf_etcd_call *call)
+{
+    return call->is_pinned ? call->endpoint : call->client->endpoint;
+}
+
+/* Polls the lookup of the call's host, and returns whether the call must still wait for it. */
+static bool awaits_lookup(const struct rf_etcd_call *call, uint64_t now_ns)
+{
+    struct rf_etcd_client *client = call->client;
+    struct host *host = &client->hosts[next_endpoint(call) % client->options->endpoints_count];
+    poll_lookup(host);
+    return host->lookup != NULL && now_ns < host->wait_end_ns;
+}
+
+/* Returns the value for CURLOPT_CONNECT_TO, or NULL to let libcurl choose. */
+static struct curl_slist *choose_address(const struct rf_etcd_client *client, size_t endpoint)
+{
+    const size_t urls_count = client->options->endpoints_count;
+    const struct host *host = &client->hosts[endpoint % urls_count];
     if (host->count == 0) {
         return NULL;
     }
@@ -353,7 +377,7 @@ static void send_call(struct rf_etcd_call *call, uint64_t now_ns)
 {
     struct rf_etcd_client *client = call->client;
     set_state(call, RUNNING);
-    call->endpoint = call->is_pinned ? call->endpoint : client->endpoint;
+    call->endpoint = next_endpoint(call);
     call->connect_to = choose_address(client, call->endpoint);
     call->token_number = client->token_number;
     call->sent_ns = now_ns;
@@ -627,8 +651,10 @@ static uint64_t send_calls(struct rf_etcd_client *client, uint64_t now_ns)
         const size_t count_max =
             call->method == &methods[RF_ETCD_REVOKE] ? RF_ETCD_CALLS_MAX / 2 : RF_ETCD_CALLS_MAX;
         const bool has_room = call->method->is_stream || client->unary_count < count_max;
-        if (call->state == WAITING && (call->method == &methods[RF_ETCD_AUTHENTICATE] ||
-                                       (has_room && !client->needs_token))) {
+        if (call->state == WAITING && awaits_lookup(call, now_ns)) {
+            due_ns = rf_earlier(due_ns, now_ns + LOOKUP_POLL_MS * RF_MS);
+        } else if (call->state == WAITING && (call->method == &methods[RF_ETCD_AUTHENTICATE] ||
+                                              (has_room && !client->needs_token))) {
             send_call(call, now_ns);
         }
         if (call->state == RUNNING && call->is_paused && call->unsent.end > call->unsent.start) {

@@ -2,13 +2,14 @@
 """Registries during the failures of a real etcd."""
 
 import re
+import select
 import time
 
 import pytest
 from harness import need, run, until
-from harness.names import name_servers
 from harness.certificates import Certificate, Volume
 from harness.fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
+from harness.names import name_servers
 
 pytestmark = pytest.mark.both_etcds
 
@@ -98,6 +99,25 @@ def test_etcd_is_reached_while_dns_is_slow_or_down(cluster):
         until(lambda: is_stale(registry))
     etcd.put(key("b"), endpoint())
     await_token(registry, "a", "b")
+
+
+@pytest.mark.realtime
+def test_a_failover_uses_the_present_address_of_a_name(cluster):
+    etcd, host = cluster.etcd(3, hosts=True), cluster.host()
+    first, second = others(etcd, etcd.leader())
+    (dns,) = name_servers(cluster, host, "127.0.0.1")
+    former = cluster.enter(host.socket())
+    former.bind(("127.0.0.1", 2379))
+    former.listen()
+    etcd.put(key("a"), endpoint())
+    registry = cluster.registry("-etcd", f"{first.url},http://etcd.test", host=host)
+    await_token(registry, "a")
+    until(lambda: dns.ports)
+    dns.answer = second.ip
+    with first.process.paused():
+        etcd.put(key("b"), endpoint(), nodes=[second])
+        await_token(registry, "a", "b")
+    assert not select.select([former], [], [], 0)[0]
 
 
 def test_the_grpc_proxy_is_named(cluster):
