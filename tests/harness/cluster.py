@@ -12,6 +12,7 @@ import re
 import signal
 import socket
 import subprocess
+import tempfile
 from pathlib import Path
 from urllib.parse import quote
 
@@ -423,6 +424,15 @@ class Cluster:
         reservation.setsockopt(socket.SOL_SOCKET, reuse, 1)
         reservation.bind(("", 0))
         return reservation.getsockname()[1]
+
+    def memory_dir(self, name="data"):
+        """Links `name` in the cluster's directory to a new directory in memory, and returns the link.
+
+        Use it for a single registry whose marks must succeed: they get 503 while the machine's disk stalls.
+        """
+        path = self.dir / name
+        path.symlink_to(self.enter(tempfile.TemporaryDirectory(dir="/dev/shm")))
+        return path
 
     def full_pipe(self):
         """The writing end of a pipe that is full and that nobody reads."""

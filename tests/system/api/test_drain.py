@@ -39,7 +39,7 @@ def service(registry, addr, *options):
 
 @pytest.fixture
 def registry(cluster):
-    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.memory_dir())
     assert [put(registry, name) for name in ("a", "b")] == [200, 200]
     return registry
 
@@ -226,7 +226,7 @@ def test_only_the_own_page_may_drain(registry):
 
 
 def test_without_leases_it_needs_the_admin_socket(cluster):
-    registry = cluster.registry("-data-dir", cluster.dir / "data")
+    registry = cluster.registry("-data-dir", cluster.memory_dir())
     admin = cluster.dir / "data/admin.sock"
     for name in "a", "b":
         registry.service("web", name, "10.0.0.1:80")
@@ -246,7 +246,7 @@ def test_the_command_uses_tls_and_its_token(cluster):
     secure = cluster.secure()
     secure.add("operator", "operate:web")
     secure.add("reader", "read:web")
-    registry = cluster.registry(*secure.options, "-data-dir", cluster.dir / "data")
+    registry = cluster.registry(*secure.options, "-data-dir", cluster.memory_dir())
     assert [put(registry, name) for name in ("a", "b")] == [200, 200]
     assert (
         "lacks the grant operate"

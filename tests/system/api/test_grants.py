@@ -31,7 +31,7 @@ def start(cluster, *options, tokens=TOKENS):
     for name, grants in tokens.items():
         secure.add(name, *grants)
     registry = cluster.registry(
-        *secure.options, "-data-dir", f"{secure.dir}-data", *options
+        *secure.options, "-data-dir", cluster.memory_dir(f"{secure.dir.name}-data"), *options
     )  # lists all targets at once
     for group in GROUPS:
         for member in "m", "m2":

@@ -22,7 +22,7 @@ def rows(registry, *arguments):
 
 @pytest.fixture
 def registry(cluster):
-    return cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    return cluster.registry("-allow-leases", "-data-dir", cluster.memory_dir())
 
 
 def test_each_change_has_its_time_and_reason(registry):

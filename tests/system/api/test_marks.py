@@ -19,7 +19,7 @@ def weights(registry):
 
 @pytest.fixture
 def registry(cluster):
-    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.memory_dir())
     assert [put(registry, name) for name in "abc"] == [200] * 3
     return registry
 
@@ -128,7 +128,7 @@ def test_only_an_operator_sees_the_keys_of_pins(cluster):
     secure = cluster.secure()
     secure.add("operator", "operate:web", "read:web")
     secure.add("reader", "read:web")
-    registry = cluster.registry(*secure.options, "-data-dir", cluster.dir / "data")
+    registry = cluster.registry(*secure.options, "-data-dir", cluster.memory_dir())
     assert put(registry, "a") == 200
     assert (
         "lacks the grant operate"

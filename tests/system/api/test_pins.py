@@ -31,7 +31,7 @@ def findings(registry, check):
 @pytest.fixture
 def registry(cluster):
     """Its members a and b are in the zone x, and c is in the zone y."""
-    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.memory_dir())
     for name in "abc":
         put(registry, name)
     return registry

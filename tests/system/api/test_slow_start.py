@@ -17,7 +17,7 @@ KEYS = [f"key-{number}" for number in range(1000)]
 
 @pytest.fixture
 def registry(cluster):
-    return cluster.registry(*OPTIONS, "-data-dir", cluster.dir / "data")
+    return cluster.registry(*OPTIONS, "-data-dir", cluster.memory_dir())
 
 
 def put(registry, *names, **fields):

@@ -36,6 +36,7 @@ def repeating(function):
         result.result()
 
 
+@pytest.mark.realtime  # A write waits at most 500 ms for a ring that is being built.
 @pytest.mark.both_backends
 def test_lookups_show_what_was_confirmed_or_listed_while_many_tables_change(cluster):
     registry = start(cluster)

@@ -2,8 +2,6 @@
 """The data directory when the disk, the clock or memory fails, and when it is copied."""
 
 import shutil
-import tempfile
-from pathlib import Path
 
 import pytest
 from harness import run, until
@@ -17,7 +15,7 @@ MONTH_S = 30 * 86400
 @pytest.fixture
 def data(cluster):
     """It is in memory, because a stop does not wait for a slow disk."""
-    return Path(cluster.enter(tempfile.TemporaryDirectory(dir="/dev/shm")))
+    return cluster.memory_dir()
 
 
 @pytest.fixture

@@ -37,7 +37,7 @@ def program(request, tmp_path_factory):
 
 @pytest.fixture
 def group(cluster, program):
-    registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.dir / "data")
+    registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.memory_dir())
     return Proxies(cluster, program, [registry], "-drain", "200ms")
 
 

@@ -34,7 +34,7 @@ REDIAL_S = 5
 @pytest.fixture
 def group(cluster, tmp_path_factory):
     program = build_proxy(tmp_path_factory.getbasetemp())
-    registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.dir / "data")
+    registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.memory_dir())
     return Proxies(cluster, program, [registry])
 
 
