@@ -112,10 +112,21 @@ static bool has_peers(const struct rf_lease_writes *writes)
     return rf_leases_status(writes->shared->leases).size > 1;
 }
 
+/* Returns whether lookups miss the write because its group is overdue. They miss no renewal of a
+ * listed member. */
 static bool is_overdue(const struct rf_lease_writes *writes, const struct rf_pending_write *write)
 {
-    const struct rf_group *group = find_group(writes, write->request.lease.member.group);
-    return group != NULL && group->is_overdue;
+    const struct rf_lease_request *request = &write->request;
+    const struct rf_group *group = find_group(writes, request->lease.member.group);
+    if (group == NULL || !group->is_overdue || write->result.code != 0) {
+        return false;
+    }
+    if (rf_lease_op_is_mark(request->op) || write->lease_result.is_changed) {
+        return true;
+    }
+    /* The write may repeat one that has failed in this way. */
+    const bool is_listed = find_running(writes, &request->lease) != NULL;
+    return request->op == RF_LEASE_DELETE ? is_listed : !is_listed;
 }
 
 /* Returns when a write that is executed stops waiting for the peers and the disk. */
@@ -149,7 +160,7 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
         (void)rf_error_set(&write->result, -EIO,
                            "the change is in effect, but this registry cannot write drains.log, so "
                            "a restart may undo it; check the disk of its -data-dir");
-    } else if (is_mark && is_overdue(writes, write)) {
+    } else if (is_overdue(writes, write)) {
         (void)rf_error_set(&write->result, -EIO,
                            "the change is stored, but lookups do not show it yet, because this "
                            "registry lacks the memory for the group's ring; run regfast doctor");

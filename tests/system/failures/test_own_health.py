@@ -32,7 +32,7 @@ def faults(cluster):
 
 @pytest.fixture
 def registry(cluster, faults):
-    return cluster.registry(*FAST, "-allow-leases", "-data-dir", cluster.dir / "data", env=faults.env)
+    return cluster.registry(*FAST, "-allow-leases", "-data-dir", cluster.memory_dir(), env=faults.env)
 
 
 @pytest.mark.parametrize(
@@ -41,6 +41,7 @@ def registry(cluster, faults):
 def test_a_ring_that_cannot_be_allocated_makes_only_its_group_stale(cluster, registry, faults, placement, weight):
     for number in range(10):
         registry.put("web", number, weight=weight, placement=placement)
+    registry.put("web", "renewing", weight=1, placement=placement, instance=1)
     registry.put("other", "a")
     until(lambda: is_current(registry))
     before = owners(registry)
@@ -56,7 +57,13 @@ def test_a_ring_that_cannot_be_allocated_makes_only_its_group_stale(cluster, reg
         assert set(owners(registry, "other")) == {"a", "b"}
         until(lambda: is_current(registry, "other") and probes(registry) == [200, 200])
         until(lambda: "1 of its groups" in problems(registry).get("publication", ""))
-        assert registry.request("PUT", f"/v1/groups/web/members/{before[0]}/drain", {"force": True}).status == 503
+        members = "/v1/groups/web/members"
+        assert registry.request("PUT", f"{members}/{before[0]}/drain", {"force": True}).status == 503
+        leaving = next(owner for owner in before if owner != before[0])
+        for _ in range(2):
+            assert registry.try_put("web", "new", weight=weight, placement=placement, instance=1).status == 503
+            assert registry.request("DELETE", f"{members}/{leaving}").status == 503
+        registry.put("web", "renewing", weight=1, placement=placement, instance=1)
     until(lambda: is_current(registry) and before[0] not in owners(registry))
     until_equal(lambda: registry.metric("overdue_groups"), 0)
 
