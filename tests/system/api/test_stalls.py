@@ -6,16 +6,19 @@ import re
 import resource
 import struct
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
-from harness import lists, raw, until
+from harness import assert_in_time, lists, raw, until
 from harness.lists import binary, name, put, write_all
 from rings import KEYS, owners, start, used
 
 pytestmark = pytest.mark.threads
+
+ETCD_SHOW_WAIT_S = 1.5  # After this time, a write that etcd has stored is confirmed in any case.
 
 
 @contextmanager
@@ -36,7 +39,7 @@ def repeating(function):
         result.result()
 
 
-@pytest.mark.realtime  # A write waits at most 500 ms for a ring that is being built.
+@pytest.mark.realtime
 @pytest.mark.both_backends
 def test_lookups_show_what_was_confirmed_or_listed_while_many_tables_change(cluster):
     registry = start(cluster)
@@ -47,8 +50,12 @@ def test_lookups_show_what_was_confirmed_or_listed_while_many_tables_change(clus
 
     def grow(group):
         for i in range(1, 5):
+            began = time.monotonic()
             registry.put(group, f"m{i}", weight=10000, instance=1)
-            assert f"m{i}" in owners(registry, group)
+            seconds = time.monotonic() - began
+            if f"m{i}" not in owners(registry, group):
+                assert cluster.lease_store and seconds > ETCD_SHOW_WAIT_S, f"confirmed after {seconds:.3f} s"
+                assert_in_time(seconds, ETCD_SHOW_WAIT_S)
 
     def list_and_look_up():
         for group in groups:
