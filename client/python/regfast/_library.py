@@ -485,6 +485,12 @@ declare(local, "regfast_fd", "regfast_timeout_ms", "regfast_last_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
 unchecked_local_match = local["regfast_local_match"]
 unchecked_local_match_with = local["regfast_local_match_with"]
+# Each request to an exclusive member makes these calls.
+unchecked_acquire = local["regfast_acquire"]
+unchecked_is_stopped = local["regfast_permit_is_stopped"]
+unchecked_mark_written = local["regfast_permit_mark_written"]
+unchecked_served = local["regfast_served"]
+unchecked_release = local["regfast_release"]
 ErrorBuffer = c_char * ERROR_SIZE
 
 

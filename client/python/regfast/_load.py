@@ -3,14 +3,16 @@
 
 import ctypes
 import logging
+import operator
+import threading
 import time
 import weakref
 from collections.abc import Callable
 
 from . import _library
 from ._client import Client
-from ._guard import ClosedError, Guard
-from ._library import key_of, local
+from ._guard import renew_in_children
+from ._library import key_of, local, unchecked_served
 from ._watch import Watch
 
 COST_MAX = 1000000
@@ -23,12 +25,16 @@ class Meter:
 
     def __init__(self, group: str, id: str, connect: Callable[[], Client] | None) -> None:
         self._group, self._id, self._connect = group, id, connect
-        self._handle: int | None = None
-        self._guard = Guard("the registration", is_exclusive=False)
+        self._handle = ctypes.c_void_p()
+        self._lock = threading.RLock()  # It keeps the registration from being freed during a call.
         self._client: Client | None = None
         self._watch: Watch | None = None
         self._largest_key = b"", 0
         self._largest_key_due = 0.0
+        renew_in_children(self)
+
+    def _renew(self) -> None:
+        self._lock = threading.RLock()
 
     def attach(self, options: _library.RegisterOptions) -> None:
         """Turns on rebalancing if there is `connect`. A handover's watch serves both."""
@@ -42,24 +48,23 @@ class Meter:
         options.rebalance_watch = self._watch._handle
 
     def start(self, handle: int | None) -> None:
-        self._handle = handle
+        self._handle.value = handle
         meters[self._group, self._id] = self
 
     def served(self, key: bytes | str, cost: int) -> None:
         if cost < 0:
             raise ValueError(f"cost {cost}: allowed 0 or more")
         data = key_of(key)
-        try:
-            self._guard.run(local.regfast_served, self._handle, data, len(data), min(cost, COST_MAX))
-            if time.monotonic() >= self._largest_key_due:
-                self._log_largest_key()
-        except ClosedError:  # it has left
-            return
+        with self._lock:
+            unchecked_served(self._handle, data, ctypes.c_size_t(len(data)), operator.index(min(cost, COST_MAX)))
+        if time.monotonic() >= self._largest_key_due:
+            self._log_largest_key()
 
     def _log_largest_key(self) -> None:
         self._largest_key_due = time.monotonic() + LARGEST_KEY_INTERVAL_S
         key, size = ctypes.create_string_buffer(_library.NAME_SIZE), ctypes.c_size_t()
-        percent = self._guard.run(local.regfast_largest_key, self._handle, key, ctypes.byref(size))
+        with self._lock:
+            percent = local.regfast_largest_key(self._handle, key, ctypes.byref(size))
         previous, self._largest_key = self._largest_key, (key.raw[: size.value], percent)
         if percent > 0 and self._largest_key != previous:
             logging.getLogger("regfast").info(
@@ -68,7 +73,8 @@ class Meter:
 
     def stop(self) -> None:
         """Call before the registration is freed."""
-        self._guard.close(lambda: None)
+        with self._lock:
+            self._handle.value = None  # The library ignores calls without a registration.
 
     def close(self) -> None:
         """Call after the registration is freed."""

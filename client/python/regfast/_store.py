@@ -83,12 +83,16 @@ class Store:
         """The value keeps its timer unless the schedule has another due time or is a further retry. So frequent updates
         neither cancel a timer that is about to fire, nor shorten its delay."""
         with self._lock:
-            if key not in self._values:
+            old_value = self._values.get(key)
+            if old_value is None:
                 self._index.add(item_of(self._placement, key))
-                self.size += len(key)
-            self.size += len(value) - len(self._values.get(key, b""))
+                self.size += len(key) + len(value)
+            else:
+                self.size += len(value) - len(old_value)
             self._values[key] = value
             old = self._timers.get(key)
+            if old is None and schedule is None:
+                return
             if old is not None and schedule is not None:
                 if old.schedule.due == schedule.due and old.schedule.retries >= schedule.retries:
                     return

@@ -104,7 +104,7 @@ class Timers:
         permit = Permit(gate, timer.key, 0)
         # An attempt for a key that is not served would ask for that key to be sent first.
         if gate.serves(timer.key):
-            gate.acquire(permit, 0)
+            gate.acquire(permit)
         if not permit._handle:
             self._park(gate, timer)
             return

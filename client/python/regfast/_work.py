@@ -24,62 +24,87 @@ RESTART_DELAY_S = 1.0
 current_work: ContextVar["Work | None"] = ContextVar("regfast.work", default=None)
 
 
-class Work:
-    """A coroutine for an admitted key, with the calls that it and its tasks pass to thread pools."""
+class Work(Permit):
+    """The permit of the current task for a key, with the calls that it and its own tasks pass to thread pools.
 
-    def __init__(self, permit: Permit) -> None:
-        self._permit = permit
-        self._gate = permit._gate
-        self._loop = asyncio.get_running_loop()
-        self._cancel_timeout = asyncio.timeout(None)
-        self._is_running = False
+    Each request has one, and few requests see their key stop. So the cancellation is set up only when that happens.
+    """
+
+    _has_used_thread_since_stop = False
+    _cancel_at: float | None = None
+    _cancel_timer: asyncio.TimerHandle | None = None
+
+    def __init__(self, gate: Gate, key: bytes) -> None:
+        Permit.__init__(self, gate, key, 2 * gate.handover_timeout)
+        self.is_canceled = False
+        self._task: asyncio.Task[Any] | None = None  # It is set during `run`.
         self._stopped_at: float | None = None
-        self._has_used_thread_since_stop = False
         self._threads: set[Future[Any]] = set()
-
-    @property
-    def is_canceled(self) -> bool:
-        return self._cancel_timeout.expired()
+        self._change_count = gate.change_count
 
     def grace(self) -> float | None:
         """How many seconds after its key has stopped the work is canceled. None lets it finish."""
         return 0
 
-    async def run(self, function: Callable[[], Awaitable[object]]) -> None:
+    async def run(self, function: Callable[..., Awaitable[object]], *arguments: object) -> None:
         """Returns when the function has returned or has been canceled. Its threads may still be running."""
-        wrap_thread_pools()
+        wrap_thread_pools(sys.modules.get("anyio.to_thread"))
+        self._loop = asyncio.get_running_loop()
+        task = asyncio.current_task(self._loop)
+        assert task is not None
+        self._task = task
+        earlier_cancellations = task.cancelling()
+        listener = self._notice_stopped_key
+        self._gate.listeners[listener] = self._loop
         token = current_work.set(self)
         try:
-            async with self._cancel_timeout:
-                self._is_running = True
-                with self._gate.listening(self._notice_stopped_key):
-                    self._notice_stopped_key()
-                    await function()
-        except TimeoutError:
+            if self._gate.change_count != self._change_count:  # The key may have stopped before the listener was added.
+                listener()
+            await function(*arguments)
+        except asyncio.CancelledError:
+            if not self.is_canceled or task.cancelling() > earlier_cancellations + 1:
+                raise
+        except TimeoutError:  # The function may have taken the cancellation for a timeout of its own.
             if not self.is_canceled:
                 raise
         finally:
-            self._is_running = False
+            self._task = None
+            del self._gate.listeners[listener]
+            if self._stopped_at is not None:
+                self._schedule_cancellation(None)
+            if self.is_canceled:
+                task.uncancel()
             current_work.reset(token)
 
     def _notice_stopped_key(self) -> None:
-        if self._stopped_at is None and self._permit.is_stopped:
+        if self._stopped_at is None and self.is_stopped:
             self._stopped_at = self._loop.time()
             self.apply_grace()
 
     def apply_grace(self) -> None:
         """Call it in the event loop whenever the result of `grace` may have changed."""
-        if self._stopped_at is None or not self._is_running or self.is_canceled:
+        if self._stopped_at is None or self._task is None or self.is_canceled:
             return
         self._has_used_thread_since_stop |= bool(self._threads)
         grace = self.grace()
-        deadline = None if grace is None else self._stopped_at + grace
-        if deadline != self._cancel_timeout.when():
-            self._cancel_timeout.reschedule(deadline)
+        self._schedule_cancellation(None if grace is None else self._stopped_at + grace)
+
+    def _schedule_cancellation(self, deadline: float | None) -> None:
+        if deadline == self._cancel_at:
+            return
+        if self._cancel_timer is not None:
+            self._cancel_timer.cancel()
+        self._cancel_at = deadline
+        self._cancel_timer = None if deadline is None else self._loop.call_at(deadline, self._cancel)
+
+    def _cancel(self) -> None:
+        assert self._task is not None  # The end of `run` stops the timer.
+        self.is_canceled = True
+        self._task.cancel()
 
     def add_thread(self, call: Future[Any]) -> None:
         """Keeps the key until the call is done. Any thread may use it."""
-        permit = self._gate.duplicate(self._permit)
+        permit = self._gate.duplicate(self)
 
         def end(_: object) -> None:
             self._threads.discard(call)
@@ -126,15 +151,14 @@ async def supervise_task(gate: Gate, key: bytes, task: Callable[[], Awaitable[ob
 
 async def run_task(gate: Gate, key: bytes, task: Callable[[], Awaitable[object]]) -> bool:
     """Awaits the task if its key is still served. Returns whether the key has stopped before the task's end."""
-    permit = Permit(gate, key, 0)
-    code = gate.acquire(permit, 0)
+    work = Work(gate, key)
+    code = gate.acquire(work)
     if code < 0:
         return True
-    work = Work(permit)
     try:
         await work.run(task)
     finally:
-        gate.release(permit)
+        gate.release(work)
         await work.join_threads()
     return work.is_canceled
 
@@ -146,9 +170,10 @@ async def pause(gate: Gate, seconds: float) -> None:
             await gate.until(gate.has_left)
 
 
-def wrap_thread_pools() -> None:
+@functools.cache
+def wrap_thread_pools(to_thread: Any) -> None:
+    """`to_thread` is that module of anyio, or None until the application has imported it."""
     wrap_executor(ThreadPoolExecutor)
-    to_thread = sys.modules.get("anyio.to_thread")
     if to_thread is not None:
         wrap_anyio(to_thread)
 
@@ -169,7 +194,6 @@ def wrap_executor(executor: Any) -> None:
     executor.submit = submit
 
 
-@functools.cache
 def wrap_anyio(to_thread: Any) -> None:
     """This covers the plain functions and iterators of Starlette and FastAPI."""
     original = to_thread.run_sync
