@@ -54,7 +54,7 @@ type Exclusive struct {
 	Drop func(keys Keys)
 
 	// Reset learns that keys start without entries, before their first request. The reason is "new_group",
-	// "crash", "timeout", "conflict", "not_exclusive" or "placement". It may store entries from elsewhere.
+	// "crash", "timeout", "conflict", "not_exclusive" or "placement". Without a Map, it may store entries from elsewhere.
 	Reset func(keys Keys, reason string)
 
 	// Conflict learns that the entries of keys may lack acknowledged writes, because another member may have

@@ -43,6 +43,11 @@ type machineHost struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
+	// staying ends when the member begins to leave.
+	staying    context.Context
+	endStaying context.CancelFunc
+	// notifiedKeys has the keys for which Reset or Conflict is running, or is nil.
+	notifiedKeys atomic.Pointer[Keys]
 	// callbackMu is held during Install, Drop, Reset and Conflict.
 	callbackMu      sync.Mutex
 	unauthenticated unauthenticatedMessages
@@ -96,6 +101,7 @@ func (r *Registration) startExclusive() {
 	}
 	h.machine = exclusive.New(h, options)
 	h.ctx, h.cancel = context.WithCancel(r.client.ctx)
+	h.staying, h.endStaying = context.WithCancel(h.ctx)
 	if h.options.Send == nil {
 		h.useHTTP(s.Group)
 	}
@@ -175,6 +181,9 @@ func (h *machineHost) stepLifecycle(now time.Duration) (due time.Duration) {
 	life := h.registration.life
 	transfers := h.machine.Transfers()
 	due = life.Step(now, h.group, transfers)
+	if life.Phase() >= lifecycle.Leaving {
+		h.endStaying()
+	}
 	if life.Phase() != lifecycle.Left {
 		hasChanged := h.machine.Follow(now, life.IsHealthy(), life.Phase() == lifecycle.Leaving)
 		if hasChanged {
@@ -183,6 +192,7 @@ func (h *machineHost) stepLifecycle(now time.Duration) (due time.Duration) {
 		return due
 	}
 	h.hasLeft.Store(true)
+	h.closeMap()
 	h.hasLostState = h.machine.Leave()
 	h.mu.broadcast()
 	return due
@@ -212,6 +222,9 @@ func (h *machineHost) loss() error {
 		return nil
 	}
 	reason := cmp.Or(h.machine.LastProblem().String(), "call Shutdown, and give it enough time")
+	if h.options.Map != nil {
+		reason += "; " + remainingHint
+	}
 	return fmt.Errorf("%w: the member has left without handing over all keys; %s", ErrStateLost, reason)
 }
 
@@ -292,6 +305,8 @@ func (h *machineHost) clean(c *exclusive.Cleanup) error {
 			x.Drop(keys)
 		}
 		if c.Reason != "" && notify != nil {
+			h.notifiedKeys.Store(&keys)
+			defer h.notifiedKeys.Store(nil)
 			notify(keys, string(c.Reason))
 		}
 		return nil
@@ -323,6 +338,9 @@ func (h *machineHost) logEvent(level slog.Level, event exclusive.Event, peer exc
 	args := []any{"share", share}
 	if peer.ID != "" {
 		args = append(args, "peer", peer.ID, "addr", peer.Addr)
+	}
+	if event == exclusive.GroupEnded && h.options.Map != nil {
+		args = append(args, "remedy", remainingHint)
 	}
 	h.log.Log(h.ctx, level, "regfast: "+string(event), args...)
 }

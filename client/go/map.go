@@ -27,7 +27,7 @@ var DeleteKey = errors.New("regfast: delete the key")
 
 // A Map has one value for each key, and moves the values with their keys. Create it with [NewMap], and set it
 // as [Exclusive.Map] of one registration. It is safe for concurrent use. It is neither replicated nor
-// persistent, so a crash loses the member's values.
+// persistent, so a crash loses the member's values. To save them when the whole group stops, see [Map.Remaining].
 //
 // The map stores the values encoded. Each value that it returns is a copy, and only Update changes the stored one.
 //
@@ -51,8 +51,11 @@ type Map[V any] struct {
 	// OnDue, if set, replaces the deletion: a due value stays visible, and the member that serves its key
 	// updates it with this function, as by Update. Return a value with a later or no due time, or [DeleteKey].
 	// After an error or a panic, which are logged, and while the value stays due, it is called again after
-	// a delay that doubles from 0.1 s to a minute. Calls for different keys are concurrent. A timer fires
-	// exactly once across planned moves. After a crash or a partition it may fire twice, or never.
+	// a delay that doubles from 0.1 s to a minute. Up to 1024 calls for different keys are concurrent.
+	//
+	// A timer fires exactly once across planned moves, unless a leaving member abandons it. Such a member starts no
+	// timer, and waits for the running ones for at most the HandoverTimeout. It then discards their results, and
+	// they fire again at the next holder. After a crash or a partition a timer may fire twice, or never.
 	OnDue func(key string, value V) (V, error)
 
 	encodedMap
@@ -74,6 +77,7 @@ type AnyMap interface {
 func NewMap[V any](encode func(V) ([]byte, error), decode func([]byte) (V, error)) *Map[V] {
 	m := &Map[V]{encode: encode, decode: decode}
 	m.entries = store.New()
+	m.timersAbandoned = make(chan struct{})
 	m.locks = map[string]*keyLock{}
 	m.inspect = func(key string, encoded []byte) (store.Schedule, error) {
 		value, err := decode(encoded)
@@ -201,19 +205,20 @@ func (m *Map[V]) save(placement exclusive.Placement, key string, value V, schedu
 	case len(encoded) > exclusive.MaxValueSize:
 		return fmt.Errorf("%w: the value of the key %q has %d bytes, and only %d can move; use Pack instead of a map, which allows many entries for a key",
 			ErrInvalid, cleanText(key), len(encoded), exclusive.MaxValueSize)
-	// The member may have left during the update.
-	case m.host.Load().hasLeft.Load():
+	}
+	isStored := m.entries.Put(placement, key, encoded, schedule)
+	if !isStored {
+		// The member has left during the update.
 		return errMapIsClosed
 	}
-	m.entries.Put(placement, key, encoded, schedule)
 	return nil
 }
 
 func (m *encodedMap) remove(placement exclusive.Placement, key string) error {
-	if m.host.Load().hasLeft.Load() {
+	isDeleted := m.entries.Delete(placement, key)
+	if !isDeleted {
 		return errMapIsClosed
 	}
-	m.entries.Delete(placement, key)
 	return nil
 }
 
@@ -223,9 +228,13 @@ type encodedMap struct {
 	// inspect decodes an arriving value, and returns its schedule.
 	inspect     func(key string, value []byte) (store.Schedule, error)
 	lockTimeout time.Duration
+	// timersAbandoned is closed when the member no longer waits for the calls of OnDue.
+	timersAbandoned chan struct{}
 	// isClaimed is set by the first registration with this map.
 	isClaimed atomic.Bool
 	host      atomic.Pointer[machineHost]
+	// remaining is nil until the member has left.
+	remaining atomic.Pointer[exclusive.Remaining]
 
 	mu sync.Mutex
 	// locks has a lock for each key that is being written.
@@ -269,6 +278,11 @@ func (m *encodedMap) admit(ctx context.Context, key string) (a Admission, err er
 	a, err = h.await(ctx, key, nil, &admittedRequest{isAccess: true})
 	if err != nil && h.hasLeft.Load() {
 		return a, errMapIsClosed
+	}
+	// Go cannot tell whether this goroutine is the one that runs the function.
+	if keys := h.notifiedKeys.Load(); err != nil && keys != nil && keys.Includes(key) {
+		return a, fmt.Errorf("%w; the key %q waits for Reset or Conflict, which must not use the map; restore values with Update once the member is ready",
+			err, cleanText(key))
 	}
 	return a, err
 }

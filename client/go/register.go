@@ -484,7 +484,7 @@ func (r *Registration) whyClosed() error {
 //
 // With [Exclusive] it also waits until the member has handed over all keys. It gives up when no member
 // has taken a key for three times the HandoverTimeout. It fails with [ErrStateLost] if keys were lost, unless
-// the whole group has ended.
+// the whole group has ended. In both cases, [Map.Remaining] then yields the values that nobody has taken.
 func (r *Registration) Shutdown(ctx context.Context) error {
 	r.beginToLeave()
 	var leaseErr error

@@ -23,10 +23,14 @@ const (
 	// delays no other key.
 	maxFirings = 16
 	slowFiring = 10 * time.Millisecond
+	// maxRunningTimers includes the slow ones. Each keeps its key from moving.
+	maxRunningTimers = 1024
 
 	// Due times are limited to this many seconds after 1970, so that their microseconds cannot overflow.
 	latestDueSeconds = 1 << 42
 )
+
+var errTimerAbandoned = errors.New("the member is leaving, and has abandoned a call of OnDue after the HandoverTimeout; give OnDue a shorter time limit")
 
 // retryDelay doubles the first delay for each retry.
 func retryDelay(first time.Duration, retries int) time.Duration {
@@ -83,10 +87,11 @@ func (m *encodedMap) reportTimerFailure(key string, err error) {
 	h.warnRarely("regfast: the map's Due or OnDue has failed, so the value stays, and is tried again", "key", cleanText(key), "error", err)
 }
 
-// runTimers fires the timers until the member has left.
+// runTimers fires the timers until the member begins to leave, and abandons those that then take too long.
 func (m *Map[V]) runTimers(h *machineHost) {
 	firings := make(chan struct{}, maxFirings)
-	for h.ctx.Err() == nil {
+	running := make(chan struct{}, maxRunningTimers)
+	for h.staying.Err() == nil {
 		if len(h.servedChanged) > 0 {
 			<-h.servedChanged
 			m.entries.Unpark(h.serves)
@@ -95,9 +100,11 @@ func (m *Map[V]) runTimers(h *machineHost) {
 		if t == nil {
 			m.awaitTimer(h, nextFireAt)
 		} else {
-			m.startFiring(h, t, firings)
+			m.startFiring(h, t, firings, running)
 		}
 	}
+	sleep(h.ctx, h.timeout)
+	close(m.timersAbandoned)
 }
 
 func (m *encodedMap) awaitTimer(h *machineHost, fireAt int64) {
@@ -107,14 +114,20 @@ func (m *encodedMap) awaitTimer(h *machineHost, fireAt int64) {
 	case <-m.entries.HasEarlierTimer():
 	case <-h.servedChanged:
 		m.entries.Unpark(h.serves)
-	case <-h.ctx.Done():
+	case <-h.staying.Done():
 	}
 }
 
 // startFiring admits a timer like a request, so that its key cannot move before the result is stored.
-func (m *Map[V]) startFiring(h *machineHost, t *store.Timer, firings chan struct{}) {
+func (m *Map[V]) startFiring(h *machineHost, t *store.Timer, firings, running chan struct{}) {
+	select {
+	case running <- struct{}{}:
+	case <-h.staying.Done():
+		return
+	}
 	admission := h.gate.add(t.Key, &admittedRequest{})
 	if admission.gate == nil {
+		<-running
 		m.entries.Park(t)
 		return
 	}
@@ -122,6 +135,7 @@ func (m *Map[V]) startFiring(h *machineHost, t *store.Timer, firings chan struct
 	makeRoom := sync.OnceFunc(func() { <-firings })
 	slow := time.AfterFunc(slowFiring, makeRoom)
 	go func() {
+		defer func() { <-running }()
 		defer makeRoom()
 		defer slow.Stop()
 		defer admission.Release()
@@ -141,8 +155,8 @@ func (m *Map[V]) fire(placement exclusive.Placement, t *store.Timer) error {
 	if current != t {
 		return nil
 	}
-	// The key may have stopped while the timer waited for its turn.
-	if !m.host.Load().serves(t.Key) {
+	// The key may have stopped, or leaving may have begun, while the timer waited for its turn.
+	if h := m.host.Load(); !h.serves(t.Key) || h.staying.Err() != nil {
 		m.entries.Reschedule(t, t.Schedule)
 		return nil
 	}
@@ -162,7 +176,7 @@ func (m *Map[V]) fire(placement exclusive.Placement, t *store.Timer) error {
 
 func (m *Map[V]) callOnDue(placement exclusive.Placement, t *store.Timer, value V) error {
 	startedAt := time.Now().UnixMicro()
-	value, err := m.OnDue(t.Key, value)
+	value, err := m.awaitOnDue(t.Key, value)
 	if errors.Is(err, DeleteKey) {
 		return m.remove(placement, t.Key)
 	}
@@ -178,4 +192,23 @@ func (m *Map[V]) callOnDue(placement exclusive.Placement, t *store.Timer, value 
 		next = retrySchedule(next.Due, t.Retries)
 	}
 	return m.save(placement, t.Key, value, next)
+}
+
+// awaitOnDue calls OnDue in another goroutine, so that an abandoned call holds neither its key's lock nor its admission.
+func (m *Map[V]) awaitOnDue(key string, value V) (V, error) {
+	var result V
+	done := make(chan error, 1)
+	go func() {
+		done <- guarded(func() (err error) {
+			result, err = m.OnDue(key, value)
+			return err
+		})
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-m.timersAbandoned:
+		var zero V
+		return zero, errTimerAbandoned
+	}
 }

@@ -136,6 +136,7 @@ type Machine struct {
 	recovery
 	joining
 	leaving
+	absence
 	diagnosis
 }
 
@@ -204,6 +205,7 @@ func (m *Machine) Step(now time.Duration) time.Duration {
 	m.sendOffers()
 	m.sendAnswers()
 	m.startCleanups()
+	m.trackAbsence()
 	m.diagnose()
 	m.forgetPeers()
 	return m.wakeAt
@@ -387,6 +389,7 @@ func (m *Machine) resumeAfterPause(pause time.Duration) {
 	if pause > m.LongPause() {
 		// Any successors need time to offer their newer entries.
 		m.serveAgainAt = m.receiveAgainAt + m.silenceTimeout
+		m.noteAbsence()
 	}
 	m.lastProgressAt = m.now
 	for _, p := range m.peers {

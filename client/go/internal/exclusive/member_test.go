@@ -110,6 +110,7 @@ func (m *member) publish() {
 			r.state = Failed
 			m.check(m.hasFaults, "a member has left with keys")
 		}
+		m.save()
 		hadOnlyCopy := m.die()
 		isLast := m.machine.isLastMember()
 		m.check(m.rules.Leave() || !hadOnlyCopy || isLast && m.hasFaults, "leaving has hidden a loss")
@@ -221,6 +222,7 @@ func (m *member) closeAtOnce() {
 		return
 	}
 	m.hasClosed = true
+	m.save()
 	m.rules.Leave()
 	m.after(limit/5, nil, func() { m.crash(hop) })
 }

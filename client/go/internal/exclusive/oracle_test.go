@@ -36,9 +36,12 @@ func (w *write) includes(other *write) bool {
 	return w == other
 }
 
+func (w *write) conflictsWith(other *write) bool { return !other.includes(w) && !w.includes(other) }
+
 // A history is what has happened to one key.
 type history struct {
 	writes      []*write
+	saved       []savedEntry
 	reportedAt  time.Duration // This is the time of the last reset or conflict.
 	availableAt time.Duration
 	isSplit     bool // The key was reset for a good reason while another member had it.
@@ -141,6 +144,11 @@ func (w *world) isSettled() bool {
 }
 
 func (w *world) judge() {
+	if w.isFullStop {
+		for key := range keyCount {
+			w.judgeRemaining(&w.histories[key])
+		}
+	}
 	if !w.isSettled() {
 		w.check(len(w.living()) == 0 && w.hasFaults, "the group has not settled")
 		return
@@ -164,9 +172,8 @@ func (w *world) judge() {
 }
 
 func (w *world) judgeLoss(h *history, lost *write) {
-	isFork := func(other *write) bool { return !other.includes(lost) && !lost.includes(other) }
 	hasOldPlacement := w.middle == "placement" && lost.placement == V2
-	hasLostConflict := h.isSplit && slices.ContainsFunc(h.writes, isFork)
+	hasLostConflict := h.isSplit && slices.ContainsFunc(h.writes, lost.conflictsWith)
 	isExcused := hasOldPlacement || lost.hasDied || hasLostConflict
 	w.check(w.hasFaults && !w.losesNothing && isExcused, "a write is lost")
 	w.check(h.reportedAt >= lost.at || lost.isHidden, "nothing has reported a lost write")

@@ -243,6 +243,10 @@ func (m *Machine) commitTransfer(a *Arrival) {
 	}
 	installed := a.wantedKeys.minus(SetOf(a.failedPositions))
 	m.store(a.labels.within(installed))
+	if a.sender.hasDeparted() {
+		// The sender's lease has ended, so a third member may have reset these keys.
+		m.noteAbsence()
+	}
 
 	// Superseded keys count as taken, so that the sender drops them. But if the winning entries have moved
 	// on meanwhile, this member cannot report their conflict, and so the losing ones stay with the sender.

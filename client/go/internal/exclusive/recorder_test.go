@@ -232,6 +232,13 @@ func (r *recorder) Follow(isHealthy, isLeaving bool) bool {
 	return isNews
 }
 
+func (r *recorder) Remaining() Remaining {
+	r.beginCall("remaining")
+	remaining := r.machine.Remaining(r.now)
+	r.endCall(remaining.Placement, remaining.Ranges, remaining.InDoubt)
+	return remaining
+}
+
 func (r *recorder) Leave() bool {
 	r.beginCall("leave")
 	hasLost := r.machine.Leave()

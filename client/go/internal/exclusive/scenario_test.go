@@ -37,6 +37,8 @@ type scenario struct {
 	mayConflict     bool          // A transfer may end without an outcome.
 	hasFaults       bool          // Members may die, or be listed as failed.
 	hasStuckWatch   bool          // A steady member may have the keys of a crashed one, and not be asked.
+	isFullStop      bool          // All members leave, and save what remains.
+	leavesNoDoubt   bool          // Nothing that remains is in doubt.
 	losesNothing    bool          // No write is lost despite the faults.
 	downtime        time.Duration // A key may be unavailable for this time. With 0 there is no limit.
 }
@@ -100,6 +102,14 @@ var (
 		"forgotten outcome": {initialMembers: 2, prepare: forgetOutcome, hasFaults: true, losesNothing: true},
 		"outdated answer":   {initialMembers: 2, prepare: deliverOutdatedAnswer, mayFailRequests: true},
 		"broken joiner":     {initialMembers: 1, prepare: transferToBrokenJoiner},
+
+		"stop":              {prepare: stopTogether, hasFaults: true, isFullStop: true, leavesNoDoubt: true},
+		"stop with faults":  {prepare: stopTogether, faultPercent: 20, installErrorPercent: 10, hasFaults: true, isFullStop: true},
+		"stop in outage":    {prepare: stopInOutage, faultPercent: 5, hasFaults: true, isFullStop: true},
+		"stop at once":      {prepare: stopAtOnce, hasFaults: true, isFullStop: true},
+		"stop in transfer":  {initialMembers: 2, prepare: stopWithoutOutcome, hasFaults: true, isFullStop: true},
+		"stop after expiry": {prepare: stopAfterExpiry, hasFaults: true, isFullStop: true},
+		"stop after outage": {prepare: stopLongAfterOutage, lasts: ttl + 5*limit, hasFaults: true, isFullStop: true, leavesNoDoubt: true},
 
 		"return":     {events: returns, count: 1, hasFaults: true, prepare: func(w *world) { w.hasOneVictim = true }},
 		"cut group":  {prepare: cutGroup, hasFaults: true, losesNothing: true},

@@ -64,8 +64,9 @@ type Store struct {
 	// bytes is the size of all keys and values.
 	bytes int64
 	// hint speeds up transfers, whose entries are in order.
-	hint   btree.PathHint
-	timers timers
+	hint     btree.PathHint
+	timers   timers
+	isSealed bool
 }
 
 // New returns an empty store.
@@ -106,12 +107,22 @@ func (s *Store) Get(placement exclusive.Placement, key string) ([]byte, *Timer, 
 	return []byte(e.value()), e.timer, exists
 }
 
+// Seal makes all later calls of Put and Delete change nothing, and return false.
+func (s *Store) Seal() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.isSealed = true
+}
+
 // Put adds or replaces a value. The value keeps its timer unless the schedule has another due time or is a further
 // retry. So frequent updates neither cancel a timer that is about to fire, nor shorten its delay.
-func (s *Store) Put(placement exclusive.Placement, key string, value []byte, schedule Schedule) {
+func (s *Store) Put(placement exclusive.Placement, key string, value []byte, schedule Schedule) bool {
 	e := newEntry(key, value)
 	s.lock(placement)
 	defer s.mu.Unlock()
+	if s.isSealed {
+		return false
+	}
 	e = s.placed(e)
 	var path btree.PathHint
 	old, _ := s.tree.GetHint(e, &path)
@@ -123,15 +134,20 @@ func (s *Store) Put(placement exclusive.Placement, key string, value []byte, sch
 	}
 	s.tree.SetHint(e, &path)
 	s.bytes += e.size() - old.size()
+	return true
 }
 
 // Delete removes a value, if the key has one.
-func (s *Store) Delete(placement exclusive.Placement, key string) {
+func (s *Store) Delete(placement exclusive.Placement, key string) bool {
 	s.lock(placement)
 	defer s.mu.Unlock()
+	if s.isSealed {
+		return false
+	}
 	old, _ := s.tree.Delete(s.placed(probe(key)))
 	s.bytes -= old.size()
 	s.timers.remove(old.timer)
+	return true
 }
 
 // Install adds a value that inspect accepts, which may modify its argument. It fails if the key has a value.
