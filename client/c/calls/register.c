@@ -234,6 +234,18 @@ int regfast_exclusive_status(struct regfast_registration *registration,
     return 0;
 }
 
+int regfast_exclusive_remaining(struct regfast_registration *registration,
+                                struct regfast_keys **ret_keys, struct regfast_keys **ret_in_doubt)
+{
+    RF_DEFER_CANCELLATION();
+    if (ret_in_doubt == NULL) {
+        return -EINVAL;
+    }
+    const int code = check_exclusive(registration, ret_keys);
+    return code < 0 ? code
+                    : rf_exclusive_remaining(registration->exclusive, ret_keys, ret_in_doubt);
+}
+
 /* ---- registrations ---- */
 
 static int registration_new(const struct regfast_register_options *options,

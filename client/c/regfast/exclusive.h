@@ -29,7 +29,7 @@
  * the messages are defined in docs/reference/exclusive-handover.md.
  */
 
-/* A set of keys. It is valid until the callback that has received it returns. */
+/* A set of keys. One that a callback receives is valid until that callback returns. */
 struct regfast_keys;
 
 /* A request that has been admitted, and keeps its key at this member. */
@@ -141,7 +141,7 @@ REGFAST_API int regfast_keys_range(const struct regfast_keys *keys, const char *
 REGFAST_API int regfast_keys_new(const struct regfast_key *keys, size_t keys_count,
                                  struct regfast_keys **ret_keys);
 
-/* Frees a set from regfast_keys_new. NULL is allowed. */
+/* Frees a set from regfast_keys_new or regfast_exclusive_remaining. NULL is allowed. */
 REGFAST_API void regfast_keys_free(struct regfast_keys *keys);
 
 /* The share of the ring that the set is taken from: 0..1. */
@@ -215,6 +215,21 @@ REGFAST_API void regfast_release(struct regfast_permit *permit);
  */
 REGFAST_API int regfast_exclusive_ready(struct regfast_registration *registration, char *errbuf,
                                         size_t errbuf_size);
+
+/*
+ * Gets the keys whose entries nobody has taken, so that those can be saved when the whole group
+ * stops. Call it after regfast_drain_and_leave or regfast_leave, even if that has failed, and read
+ * the entries once your requests have ended. Entries of other keys are samples or are outdated.
+ * *ret_in_doubt has those of the keys for which another member may have newer entries: their
+ * transfer has no known outcome, the lease may have expired, or the group goes on.
+ * Ownership: Pass both sets to regfast_keys_free. They may outlive the registration.
+ * Threads: any, until regfast_registration_free.
+ * Errors: -EBUSY the member has not left; -EINVAL an argument is NULL, or the member is not
+ * exclusive.
+ */
+REGFAST_API int regfast_exclusive_remaining(struct regfast_registration *registration,
+                                            struct regfast_keys **ret_keys,
+                                            struct regfast_keys **ret_in_doubt);
 
 /* The counters of an exclusive member, for the application's metrics. */
 struct regfast_exclusive_status {

@@ -113,6 +113,14 @@ static void call_cleared(struct host *host, struct reader *in)
     rf_machine_cleared(&host->machine, cleanup);
 }
 
+static void call_remaining(struct host *host, struct reader *in)
+{
+    (void)in;
+    const struct rf_remaining remaining = rf_machine_remaining(&host->machine, host->now_ns);
+    write_keys(&host->results, (struct rf_keys){remaining.placement, remaining.keys});
+    write_set(&host->results, remaining.in_doubt);
+}
+
 static void call_leave(struct host *host, struct reader *in)
 {
     (void)in;
@@ -214,23 +222,15 @@ static const struct {
     struct rf_slice name;
     void (*make)(struct host *host, struct reader *in);
 } calls[] = {
-    {RF_SLICE("new"), call_new},
-    {RF_SLICE("expect-returns"), call_expect_returns},
-    {RF_SLICE("observe"), call_observe},
-    {RF_SLICE("step"), call_step},
-    {RF_SLICE("status"), call_status},
-    {RF_SLICE("follow"), call_follow},
-    {RF_SLICE("cleared"), call_cleared},
-    {RF_SLICE("leave"), call_leave},
-    {RF_SLICE("packed"), call_packed},
-    {RF_SLICE("replied"), call_replied},
-    {RF_SLICE("refused"), call_refused},
-    {RF_SLICE("begin"), call_begin},
-    {RF_SLICE("ready"), call_ready},
-    {RF_SLICE("wants"), call_wants},
-    {RF_SLICE("reading"), call_reading},
-    {RF_SLICE("skip"), call_skip},
-    {RF_SLICE("installed"), call_installed},
+    {RF_SLICE("new"), call_new},         {RF_SLICE("expect-returns"), call_expect_returns},
+    {RF_SLICE("observe"), call_observe}, {RF_SLICE("step"), call_step},
+    {RF_SLICE("status"), call_status},   {RF_SLICE("follow"), call_follow},
+    {RF_SLICE("cleared"), call_cleared}, {RF_SLICE("remaining"), call_remaining},
+    {RF_SLICE("leave"), call_leave},     {RF_SLICE("packed"), call_packed},
+    {RF_SLICE("replied"), call_replied}, {RF_SLICE("refused"), call_refused},
+    {RF_SLICE("begin"), call_begin},     {RF_SLICE("ready"), call_ready},
+    {RF_SLICE("wants"), call_wants},     {RF_SLICE("reading"), call_reading},
+    {RF_SLICE("skip"), call_skip},       {RF_SLICE("installed"), call_installed},
     {RF_SLICE("end"), call_end},
 };
 

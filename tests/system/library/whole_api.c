@@ -361,8 +361,14 @@ static void check_exclusive(const char *registry)
     status->size = sizeof(*status);
     CHECK(regfast_exclusive_status(members[1], status) == 0 && status->transfers_received > 0 &&
           status->resets == 0);
+    struct regfast_keys *remaining, *in_doubt;
+    CHECK(regfast_exclusive_remaining(members[1], &remaining, &in_doubt) == -EBUSY);
+    CHECK(regfast_exclusive_remaining(members[0], &remaining, &in_doubt) == 0);
     regfast_registration_free(members[0]);
     regfast_registration_free(members[1]);
+    CHECK(regfast_keys_include(remaining, "k", 1) == 0);
+    regfast_keys_free(remaining);
+    regfast_keys_free(in_doubt);
     regfast_watch_close(options.handover_watch);
 }
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "client/c/connection/watches.h"
+#include "client/c/member/exclusive/keys.h"
 #include "client/c/member/exclusive/private.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
@@ -410,6 +411,20 @@ int rf_exclusive_ready(struct rf_exclusive *exclusive, struct rf_error *err)
     return code;
 }
 
+int rf_exclusive_remaining(struct rf_exclusive *exclusive, struct regfast_keys **ret_keys,
+                           struct regfast_keys **ret_in_doubt)
+{
+    (void)pthread_mutex_lock(&exclusive->mutex);
+    const bool has_left = exclusive->remaining_keys != NULL;
+    (void)pthread_mutex_unlock(&exclusive->mutex);
+    if (!has_left) {
+        return -EBUSY;
+    }
+    *ret_keys = rf_keys_copy(exclusive->remaining_keys->keys);
+    *ret_in_doubt = rf_keys_copy(exclusive->keys_in_doubt->keys);
+    return 0;
+}
+
 bool rf_exclusive_is_moving(struct rf_exclusive *exclusive)
 {
     return exclusive != NULL && atomic_load(&exclusive->is_moving);
@@ -476,6 +491,8 @@ void rf_exclusive_free(struct rf_exclusive *exclusive)
             rf_hazard_record_release(exclusive->snapshots[i].record);
         }
     }
+    regfast_keys_free(exclusive->remaining_keys);
+    regfast_keys_free(exclusive->keys_in_doubt);
     rf_machine_fini(&exclusive->machine);
     rf_gate_fini(&exclusive->gate);
     (void)pthread_cond_destroy(&exclusive->has_stepped);

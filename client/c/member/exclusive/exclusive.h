@@ -39,6 +39,8 @@ int rf_exclusive_serves(struct rf_exclusive *exclusive, const void *key, size_t 
 int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
                               struct regfast_receiver **ret_receiver);
 int rf_exclusive_ready(struct rf_exclusive *exclusive, struct rf_error *err);
+int rf_exclusive_remaining(struct rf_exclusive *exclusive, struct regfast_keys **ret_keys,
+                           struct regfast_keys **ret_in_doubt);
 void rf_exclusive_get_status(struct rf_exclusive *exclusive,
                              struct regfast_exclusive_status *ret_status);
 

@@ -83,6 +83,14 @@ int regfast_keys_new(const struct regfast_key *keys, size_t keys_count,
     return 0;
 }
 
+struct regfast_keys *rf_keys_copy(struct rf_keys keys)
+{
+    struct regfast_keys *copy = rf_calloc_waiting(sizeof(*copy));
+    copy->keys.placement = keys.placement;
+    copy->keys.ranges = rf_set_copy(&copy->heap, keys.ranges);
+    return copy;
+}
+
 void regfast_keys_free(struct regfast_keys *keys)
 {
     if (keys != NULL) {

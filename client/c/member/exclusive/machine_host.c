@@ -4,6 +4,7 @@
  */
 #include <stdlib.h>
 
+#include "client/c/member/exclusive/keys.h"
 #include "client/c/member/exclusive/private.h"
 #include "core/base/text.h"
 
@@ -153,12 +154,21 @@ const struct rf_machine_host rf_exclusive_host = {
     .clock = read_clock,
 };
 
+static void keep_remaining_keys(struct rf_exclusive *exclusive)
+{
+    const struct rf_remaining remaining = rf_machine_remaining(&exclusive->machine, rf_clock_ns());
+    exclusive->remaining_keys = rf_keys_copy((struct rf_keys){remaining.placement, remaining.keys});
+    exclusive->keys_in_doubt =
+        rf_keys_copy((struct rf_keys){remaining.placement, remaining.in_doubt});
+}
+
 void rf_exclusive_leave(struct rf_exclusive *exclusive)
 {
     if (!exclusive->machine.has_left) {
         atomic_store(&exclusive->gate.has_left, true);
         rf_exclusive_notify_change(exclusive);
         exclusive->has_left_with_keys = rf_machine_transfers(&exclusive->machine).has_keys;
+        keep_remaining_keys(exclusive);
         exclusive->has_lost_state = rf_machine_leave(&exclusive->machine);
     }
 }

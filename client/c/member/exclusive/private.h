@@ -50,6 +50,8 @@ struct rf_exclusive {
     char logged_problem[RF_HANDOVER_PROBLEM_SIZE];
     bool has_reported_placement;
     bool has_left_with_keys, has_lost_state;
+    /* These sets are NULL until the member has left. */
+    struct regfast_keys *remaining_keys, *keys_in_doubt;
     /* These moves have not been logged yet. The oldest comes first. */
     struct rf_list moves;
     struct rf_list senders;

@@ -42,6 +42,7 @@ static void resume_after_pause(struct rf_machine *machine, uint64_t pause_ns)
     if (pause_ns > rf_machine_long_pause_ns(machine)) {
         /* Any successors need time to offer their newer entries. */
         machine->serve_again_at_ns = machine->receive_again_at_ns + machine->silence_timeout_ns;
+        rf_machine_note_absence(machine);
     }
     machine->last_progress_at_ns = machine->now_ns;
     RF_PEERS_EACH(peer, machine) {
@@ -242,6 +243,7 @@ static void apply_rules(struct rf_machine *machine)
     rf_machine_send_answers(machine);
     rf_machine_start_cleanups(machine);
     rf_machine_update_delayed_keys(machine);
+    rf_machine_track_absence(machine);
     rf_machine_diagnose(machine);
     forget_peers(machine);
 }

@@ -96,6 +96,18 @@ bool rf_machine_follow(struct rf_machine *machine, uint64_t now_ns, bool is_heal
 /* Reports the end of a cleanup, and frees it. */
 void rf_machine_cleared(struct rf_machine *machine, struct rf_cleanup *cleanup);
 
+/* Nobody is known to have taken the entries of these keys. */
+struct rf_remaining {
+    enum rf_placement placement;
+    const struct rf_set *keys;
+    /* Another member may have these keys too, or may go on to serve them. */
+    const struct rf_set *in_doubt;
+};
+
+/* Returns what would remain if the member left now. Call it just before rf_machine_leave. The sets
+ * are valid until the next step. */
+struct rf_remaining rf_machine_remaining(const struct rf_machine *machine, uint64_t now_ns);
+
 /* Ends the member. It admits no request, and takes no message from now on. Returns whether state
  * was lost, other than by the end of the group. */
 bool rf_machine_leave(struct rf_machine *machine);

@@ -220,6 +220,11 @@ bool rf_machine_is_last_member(const struct rf_machine *machine);
 /* Returns whether the member could leave now without harm to any key. */
 bool rf_machine_can_leave(const struct rf_machine *machine);
 
+/* ---- remaining.c ---- */
+
+void rf_machine_note_absence(struct rf_machine *machine);
+void rf_machine_track_absence(struct rf_machine *machine);
+
 /* ---- sample.c ---- */
 
 /* Forgets an old request for a sample, and shortens the deadline of one that delays a transfer. */

@@ -262,6 +262,10 @@ static void commit_transfer(struct rf_machine *machine, struct rf_arrival *arriv
     struct rf_handover_peer *peer = arrival->sender;
     const struct rf_set *installed = rf_set_minus(arrival->wanted_keys, arrival->failed_positions);
     rf_machine_store(machine, rf_labels_within(arrival->labels, installed));
+    if (rf_handover_peer_has_departed(peer)) {
+        /* The sender's lease has ended, so a third member may have reset these keys. */
+        rf_machine_note_absence(machine);
+    }
 
     /* Superseded keys count as taken, so that the sender drops them. But if the winning entries
      * have moved on meanwhile, this member cannot report their conflict, and so the losing ones

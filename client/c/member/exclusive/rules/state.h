@@ -448,6 +448,13 @@ struct rf_machine {
     struct rf_handover_peer *fallback_receiver;
     uint64_t fallback_chosen_at_ns;
 
+    /* ---- remaining.c ---- */
+
+    /* An absence is a time in which the lease may have expired, so that others may have reset the
+     * keys. It is unresolved until any newer entries have had the chance to arrive. */
+    bool has_unresolved_absence;
+    uint64_t last_absent_at_ns;
+
     /* ---- status.c; the host may read the first three fields ---- */
 
     struct rf_machine_stats stats;
