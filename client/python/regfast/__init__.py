@@ -32,7 +32,7 @@ from ._handover import Transfer
 from ._keys import Keys, position
 from ._library import DeniedError, Error, ForkedError, MisdirectedError, NotFoundError, RefusedError
 from ._library import StateLostError, TLSError, UnauthenticatedError, UnavailableError, version
-from ._map import DELETE, Deletion, Map
+from ._map import DELETE, Deletion, Map, RemainingEntry
 from ._register import Registration, RegistrationState, register
 from ._scope import key_from_header, key_from_path
 from ._tracker import Move, Moves, Tracker
@@ -75,6 +75,7 @@ __all__ = [
     "RefusedError",
     "Registration",
     "RegistrationState",
+    "RemainingEntry",
     "Source",
     "StateLostError",
     "TLSError",

@@ -34,13 +34,14 @@ TRACEBACK_INTERVAL_S = 10.0
 SERVER_REMEDY = (
     "in Python, pass `tls` to Exclusive for HTTPS, and wrap a login or mounts with ASGIMiddleware(app, exclusive=state)"
 )
+REMAINING_HINT = "Map.remaining yields the values that nobody has taken"
 logger = logging.getLogger("regfast")
 
 
 @dataclass(frozen=True)
 class ExclusiveStatus:
     """The counters of an exclusive member, as in struct regfast_exclusive_status. `tasks_failed` counts the exceptions
-    of the tasks of `run`, and `timers_failed` those of the map's `due` and `on_due`."""
+    of the tasks of `run`, and `timers_failed` those of the map's `due` and `on_due`, with the abandoned timers."""
 
     held_share: float
     pending_share: float
@@ -110,7 +111,7 @@ class Exclusive:
     `reset(keys, reason)` learns that keys start empty: see regfast_acquire(3). `conflict(keys, reason)`
     learns that the entries of keys were kept, but may lack acknowledged writes. With `map` or `pack`,
     `reset` needs `conflict`. Any other member gets `drop` first, and then `reset` if it has no `conflict`.
-    Neither function can use the map.
+    Neither function can use the map: an access raises RuntimeError.
 
     These are plain functions that run on other threads, beside requests for other keys. So iterate
     over a copy of a dict. They must not use the registration. After an exception in `pack` or
@@ -164,7 +165,7 @@ class Exclusive:
             size=ctypes.sizeof(_library.ExclusiveOptions),
             send=_library.Send(self._callback("send", self._send)),
             on_change=_library.OnChange(self._callback("on_change", self._notify)),
-            log=_library.Log(self._callback("log", lambda line: logger.warning("%s", text_of(line)))),
+            log=_library.Log(self._callback("log", self._warn)),
             log_info=_library.Log(self._callback("log", lambda line: logger.info("%s", text_of(line)))),
             secret=secret_of(secret, "secret"),
             second_secret=secret_of(second_secret, "second_secret"),
@@ -183,8 +184,10 @@ class Exclusive:
         if drop is not None:
             self._options.drop = _library.Drop(self._callback("drop", partial(call_with_keys, drop)))
         if reset is not None:
+            reset = partial(self._gate.run_callback, reset)
             self._options.reset = _library.Reset(self._callback("reset", partial(call_with_keys, reset)))
         if conflict is not None:
+            conflict = partial(self._gate.run_callback, conflict)
             self._options.conflict = _library.Reset(self._callback("conflict", partial(call_with_keys, conflict)))
 
     def acquire(self, key: bytes | str, timeout: float | None = None) -> Permit:
@@ -296,6 +299,11 @@ class Exclusive:
             self._next_traceback_at[name] = now + TRACEBACK_INTERVAL_S
             logger.exception("`%s` of the exclusive handover has failed", name)
 
+    def _warn(self, line: bytes) -> None:
+        if self._map is not None and line.startswith(b"group_ended "):
+            line += f' remedy="{REMAINING_HINT}"'.encode()
+        logger.warning("%s", text_of(line))
+
     def _notify(self) -> None:
         self._gate.notify()
         if self._map is not None:
@@ -327,8 +335,20 @@ class Exclusive:
         if self._map is not None:
             self._map._start(self._gate)
 
+    def _begin_to_leave(self) -> None:
+        if self._map is not None:
+            self._map._timers.stop(self._gate.handover_timeout)
+
+    def _with_remedy(self, error: _library.Error) -> _library.Error:
+        """Completes the error of leaving."""
+        if self._map is None or not isinstance(error, _library.StateLostError):
+            return error
+        return error_of(error.code, f"{error}; {REMAINING_HINT}")
+
     def _stop(self) -> None:
         """Call after the member has left, and before its registration is freed."""
+        if self._map is not None:
+            self._map._close(self._gate)
         self._gate.stop()
         for receiver in self._receivers.copy():
             receiver.finish()

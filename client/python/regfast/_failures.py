@@ -23,6 +23,12 @@ class Failures:
         self._log_interval = log_interval
         self._next_log_at = -math.inf
 
+    def report_many(self, count: int, message: str) -> None:
+        """Counts failures that have no exception, and always logs their message."""
+        with self._lock:
+            self.count += count
+        logging.getLogger("regfast").warning("%s", message)
+
     def report(self, message: str) -> None:
         """Call it while the exception is being handled."""
         with self._lock:

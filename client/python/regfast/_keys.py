@@ -34,7 +34,12 @@ class Keys:
         array = (CKey * len(keys))(*(CKey(data, len(data)) for data in map(key_of, keys)))
         handle = ctypes.c_void_p()
         local.regfast_keys_new(array, len(keys), ctypes.byref(handle))
-        assert handle.value is not None  # the arguments are valid
+        return cls._owning(handle)
+
+    @classmethod
+    def _owning(cls, handle: ctypes.c_void_p) -> Self:
+        """Takes a set that the library has allocated, and frees it with the result."""
+        assert handle.value is not None
         result = cls(handle.value)
         weakref.finalize(result, local.regfast_keys_free, handle).atexit = False
         return result

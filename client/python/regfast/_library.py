@@ -433,6 +433,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_permit_mark_written": (None, [c_void_p]),
     "regfast_release": (None, [c_void_p]),
     "regfast_exclusive_ready": (c_int, [c_void_p, *ERRBUF]),
+    "regfast_exclusive_remaining": (c_int, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "regfast_exclusive_status": (c_int, [c_void_p, POINTER(CExclusiveStatus)]),
     "regfast_message_write": (c_int, [POINTER(CMessage), Write, c_void_p]),
     "regfast_message_add": (c_int, [POINTER(CMessage), c_char_p, c_size_t, c_char_p, c_size_t]),

@@ -288,7 +288,7 @@ class Registration:
         An exclusive member hands over for as long as its keys are being taken, which `timeout` does
         not limit. It gives up when none has been taken for three times `handover_timeout`, or at once
         if `drain` and `timeout` are 0. It raises StateLostError if it has lost state, unless the
-        group ends with this member.
+        group ends with this member. In both cases, Map.remaining then yields the values that nobody has taken.
         """
         self._check_may_block()
         self._close(self._drain if drain is None else drain, timeout)
@@ -303,6 +303,8 @@ class Registration:
         is_graceful = drain_ms > 0 or (has_handover and timeout_ms > 0)
         try:
             if self._handle:
+                if is_graceful and self._exclusive is not None and self._process == os.getpid():
+                    self._exclusive._begin_to_leave()
                 # No call separates these assignments, so no signal handler can raise an exception between them.
                 self._unfreed_handle = self._handle.value
                 self._handle.value = None
@@ -313,7 +315,7 @@ class Registration:
         except _library.ForkedError:
             pass  # a child that exits passes through its parent's blocks
         except _library.Error as error:
-            self._leave_error = error
+            self._leave_error = error if self._exclusive is None else self._exclusive._with_remedy(error)
         finally:
             self._shared_guard.close(self._free)
 

@@ -53,6 +53,8 @@ class Store:
 
     def __init__(self) -> None:
         self.size = 0  # bytes in all keys and values
+        # Once this is set, `put` and `delete` change nothing and return False. A later `keys` waits for earlier calls.
+        self.is_sealed = False
         self._lock = threading.Lock()
         self._values: dict[bytes, bytes] = {}
         self._placement = "v2"
@@ -79,10 +81,12 @@ class Store:
         with self._lock:
             return list(self._values)
 
-    def put(self, key: bytes, value: bytes, schedule: Schedule | None = None) -> None:
+    def put(self, key: bytes, value: bytes, schedule: Schedule | None = None) -> bool:
         """The value keeps its timer unless the schedule has another due time or is a further retry. So frequent updates
         neither cancel a timer that is about to fire, nor shorten its delay."""
         with self._lock:
+            if self.is_sealed:
+                return False
             old_value = self._values.get(key)
             if old_value is None:
                 self._index.add(item_of(self._placement, key))
@@ -90,21 +94,20 @@ class Store:
             else:
                 self.size += len(value) - len(old_value)
             self._values[key] = value
-            old = self._timers.get(key)
-            if old is None and schedule is None:
-                return
-            if old is not None and schedule is not None:
-                if old.schedule.due == schedule.due and old.schedule.retries >= schedule.retries:
-                    return
-            self._set_timer(key, schedule)
+            if schedule is not None or key in self._timers:
+                self._update_timer(key, schedule)
+            return True
 
-    def delete(self, key: bytes) -> None:
+    def delete(self, key: bytes) -> bool:
         with self._lock:
+            if self.is_sealed:
+                return False
             if key in self._values:
                 self._index.remove(item_of(self._placement, key))
                 value = self._values.pop(key)
                 self.size -= len(key) + len(value)
                 self._set_timer(key, None)
+            return True
 
     def pack(self, keys: Keys) -> Iterator[tuple[bytes, bytes]]:
         for key in self._scan(keys):
@@ -170,6 +173,13 @@ class Store:
     def parked_timers(self) -> list[Timer]:
         with self._lock:
             return list(self._parked_timers)
+
+    def _update_timer(self, key: bytes, schedule: Schedule | None) -> None:
+        old = self._timers.get(key)
+        if old is not None and schedule is not None:
+            if old.schedule.due == schedule.due and old.schedule.retries >= schedule.retries:
+                return
+        self._set_timer(key, schedule)
 
     def _set_timer(self, key: bytes, schedule: Schedule | None) -> None:
         old = self._timers.pop(key, None)

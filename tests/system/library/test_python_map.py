@@ -2,6 +2,7 @@
 """The map, the tasks and the test helper of the Python module."""
 
 import asyncio
+import contextlib
 import functools
 import json
 import sys
@@ -396,6 +397,97 @@ def test_the_timer_of_a_stopped_key_fires_at_its_next_holder(start, new_map):
     until(lambda: b.map.get("key") == FUTURE + 1)
     assert b.map.get("listed") == FUTURE
     until(lambda: not a.map._store.parked_timers())
+
+
+@pytest.mark.extended
+def test_a_leaving_member_abandons_a_timer_and_discards_its_result(regfast, start, new_map, caplog):
+    workers = []
+    may_end = threading.Event()
+
+    def on_due(_key, _value):
+        workers.append(threading.current_thread())
+        may_end.wait()
+        return regfast.DELETE
+
+    a = start("a", map=new_map(due=float, on_due=on_due))
+    put(a, "key", PAST)
+    until(lambda: workers)
+    b = drain(start, a, functools.partial(new_map, due=float, on_due=lambda _key, value: FUTURE + value))
+    until(lambda: a.state.status.held_share == 0)
+    a.state._gate.handover_timeout = 0.01
+    # This permit keeps the value here until the abandoned call has returned.
+    permit = a.state._gate.duplicate(a.map._timers._permits[workers[0]])
+    with ThreadPoolExecutor() as pool:
+        leaving = pool.submit(a.registration.leave)
+        until(lambda: "has abandoned 1 calls" in caplog.text)
+        put(a, "key", PAST + 1)
+        may_end.set()
+        workers[0].join()
+        a.state._gate.release(permit)
+        leaving.result()
+    until(lambda: b.map.get("key") == FUTURE + PAST + 1)
+    assert len(workers) == a.state.status.timers_failed == 1
+
+
+def test_the_values_of_the_last_member_remain(start, new_map):
+    a = start("a", map=new_map(str.encode, int, due=lambda value: PAST if value == "0" else None))
+    a.map._timers.stop(TIMEOUT_S)  # The expired value stays in memory.
+    for key, value in {"unreadable": "text", "expired": "0", "deleted": "1", "kept": "2"}.items():
+        put(a, key, value)
+    a.map.delete("deleted")
+    with pytest.raises(RuntimeError, match="has not left"):
+        a.map.remaining()
+    with contextlib.suppress(a.regfast.StateLostError):  # On a busy machine, its member list may be stale.
+        a.registration.leave()
+    for _ in range(2):
+        entries = a.map.remaining()
+        entry = next(entries)
+        assert (entry.key, entry.value) == (b"kept", 2)
+        with pytest.raises(ValueError, match="invalid literal"):
+            next(entries)
+
+
+@pytest.mark.extended
+def test_values_are_in_doubt_if_the_group_goes_on(regfast, start, new_map):
+    a = start("a", map=new_map())
+    for key in KEYS:
+        put(a, key, 1)
+    b = start("b", map=new_map()).await_keys()
+    until(lambda: len(a.map) + len(b.map) == len(KEYS))
+    keys = set(a.map.keys())
+    a.map._install(next(b.map.keys()), b"0")  # A sample is installed like this.
+    with pytest.raises(regfast.StateLostError, match="Map.remaining"):
+        a.registration.leave(drain=0, timeout=0)
+    assert set(a.map.remaining()) == {regfast.RemainingEntry(key, 1, True) for key in keys}
+
+
+def test_an_access_from_reset_names_its_cause(regfast, start, new_map):
+    counts = new_map()
+    errors = []
+    may_end = threading.Event()
+
+    def reset(_keys, _reason):
+        try:
+            counts.update("key", increment)
+        except RuntimeError as error:
+            errors.append(str(error))
+        may_end.wait(TIMEOUT_S)
+
+    a = start("a", map=counts, reset=reset, conflict=reset)
+    assert "must not use the map" in until(lambda: errors)[0]
+    a.state._gate.handover_timeout = 0.01
+    with pytest.raises(regfast.UnavailableError, match="for `reset` or `conflict`"):
+        counts.get("key")  # The library cannot tell whether `reset` waits for this thread.
+    a.state._gate.handover_timeout = TIMEOUT_S
+    may_end.set()
+    assert counts.update("key", increment) == 1
+
+
+def test_a_deletion_does_not_decode_the_value(start, new_map):
+    a = start("a", map=new_map(str.encode, int))
+    put(a, "key", "unreadable")
+    asyncio.run(a.map.adelete("key"))
+    assert len(a.map) == 0
 
 
 def test_the_helper_ignores_the_environment_and_names_failures(regfast, helper, monkeypatch):

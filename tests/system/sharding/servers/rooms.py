@@ -7,6 +7,7 @@ import functools
 import os
 import signal
 import sys
+import threading
 import time
 
 import regfast
@@ -28,8 +29,14 @@ def due(value):
     return int(value.removeprefix("due ")) / 1000 if value.startswith("due ") else None
 
 
+connections = threading.Semaphore(10)
+
+
 def on_due(key, _value):
     say(f"fired {key.decode()} {time.time_ns() // 1_000_000}")
+    if os.environ.get("TIMER_MILLIS"):
+        with connections:
+            time.sleep(int(os.environ["TIMER_MILLIS"]) / 1000)
     return "fired"
 
 
@@ -61,6 +68,8 @@ async def handle(method, key, body):
             return await rooms.aget(key) or ""
         case "PUT", _:
             await rooms.aupdate(key, lambda _: body)
+        case "POST", _:
+            await rooms.aupdate(key, lambda old: (old or "") + body)
         case "DELETE", _:
             await rooms.aupdate(key, lambda _: regfast.DELETE)
     return ""
@@ -112,4 +121,8 @@ class Server(uvicorn.Server):
 signal.signal(signal.SIGTERM, lambda *_: None)  # uvicorn raises the signal again after its shutdown.
 host, _, port = addr.rpartition(":")
 app = regfast.ASGIMiddleware(serve, exclusive=state, key=key_of)
-Server(uvicorn.Config(app, host=host, port=int(port), lifespan="off", log_level="warning")).run()
+try:
+    Server(uvicorn.Config(app, host=host, port=int(port), lifespan="off", log_level="warning")).run()
+finally:
+    for entry in rooms.remaining():
+        say(f"remaining {entry.key.decode()} {'doubtful' if entry.in_doubt else 'certain'} {entry.value}")
