@@ -16,7 +16,8 @@ import regfast.internal.exclusive.EncodedMap;
 /**
  * Has one value for each key, and moves the values with their keys. Pass it to {@link
  * Exclusive#builder(ExclusiveMap)}. It serves only one registration. It is thread-safe. It is
- * neither replicated nor persistent, so a crash loses the member's values.
+ * neither replicated nor persistent, so a crash loses the member's values. To save them when the
+ * whole group stops, see {@link #remaining}.
  *
  * <p>The map stores the values encoded. Each value that it returns is a copy, and only an update
  * changes the stored one. An IOException of the encoder or the decoder is thrown as an
@@ -50,6 +51,22 @@ public final class ExclusiveMap<V> {
          * May keep the array. If it throws for an arriving value, that key stays with its sender.
          */
         V decode(byte[] bytes) throws IOException;
+    }
+
+    /** A value that was still in the map when its member left. */
+    public interface RemainingEntry<V> {
+        /** Returns the key. */
+        String key();
+
+        /** Decodes a copy of the value. A failure of the decoder affects no other entry. */
+        V value();
+
+        /**
+         * Returns whether another member may have a newer value for the key, or may have deleted
+         * it. That is so if the key's transfer has no known outcome, if the lease may have expired,
+         * or if the group goes on.
+         */
+        boolean inDoubt();
     }
 
     private final EncodedMap<V> encoded;
@@ -109,6 +126,22 @@ public final class ExclusiveMap<V> {
     }
 
     /**
+     * Returns a new list of the values that nobody has taken, in no useful order, so that they can
+     * be saved when the whole group stops. Call it after {@link Registration#close} or {@link
+     * Registration#leaveNow}, even if that has failed. With the Spring starter, call it when a bean
+     * is destroyed.
+     *
+     * <p>The values include each successful update, because one that is still running by then
+     * fails. Expired values are left out. The call removes nothing. Restore the values with {@link
+     * #update}.
+     *
+     * @throws IllegalStateException before the member has left
+     */
+    public List<RemainingEntry<V>> remaining() {
+        return encoded.remaining();
+    }
+
+    /**
      * Lets values expire. The function returns when a value is due by the wall clock, or an empty
      * result for never. A value that is due is hidden and deleted, unless you call {@link #onDue}.
      *
@@ -133,8 +166,10 @@ public final class ExclusiveMap<V> {
      * delay that doubles from 0.1 s to a minute. Up to 1024 calls for different keys run at once,
      * in threads of the client. A key cannot move until its call returns.
      *
-     * <p>A timer fires exactly once across planned moves. After a crash or a partition it may fire
-     * twice, or never.
+     * <p>A timer fires exactly once across planned moves, unless a leaving member abandons it. Such
+     * a member starts no timer, and waits for the running ones for at most the handover timeout. It
+     * then discards their results, and they fire again at the next holder. After a crash or a
+     * partition a timer may fire twice, or never.
      *
      * @throws IllegalStateException after the registration
      */

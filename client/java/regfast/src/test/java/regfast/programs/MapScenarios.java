@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.function.Executable;
@@ -97,6 +98,8 @@ public final class MapScenarios {
         aClosedMapStaysClosed(successor);
         valuesAreCopiedAndLimited();
         aFailedTimerIsCountedAndRepeated();
+        aResetCannotUseTheMap();
+        leavingAtOnceLeavesValuesInDoubt();
     }
 
     private void updatesAreAtomic() throws Exception {
@@ -184,6 +187,9 @@ public final class MapScenarios {
                                 }));
         assertEquals(Optional.of(1L), second.get("task"));
         request.close();
+        assertEquals(List.of(), first.remaining());
+        assertEquals(KEYS + 1, second.remaining().size());
+        second.remaining().forEach(entry -> assertEquals(1L, entry.value()));
         assertThrows(IllegalArgumentException.class, () -> join("again", 3, second));
         assertFails(Code.CLOSED, () -> add(second, "task"));
     }
@@ -199,6 +205,40 @@ public final class MapScenarios {
         until(() -> divisors.get("a").equals(Optional.of(50L)));
         divisors.updateOrDelete("a", old -> Optional.empty());
         assertEquals(List.of(), divisors.keys());
+    }
+
+    private void aResetCannotUseTheMap() throws Exception {
+        ExclusiveMap<Long> counts = newCounts();
+        CompletableFuture<List<Exception>> errors = new CompletableFuture<>();
+        Runnable restore = () -> add(counts, "a");
+        counts.onConflict((keys, reason) -> {});
+        counts.onReset(
+                (keys, reason) -> {
+                    Exception direct = assertThrows(IllegalStateException.class, restore::run);
+                    Exception indirect =
+                            assertThrows(ExecutionException.class, inBackground(restore)::get);
+                    errors.complete(List.of(direct, indirect));
+                });
+        Service.Builder service =
+                Service.builder("resets", "m6", "127.0.0.1:6")
+                        .handoverTimeout(Duration.ofSeconds(2));
+        KeepingMember.register(client, service, Exclusive.builder(counts));
+        until(errors::isDone);
+        for (Exception error : errors.get()) {
+            assertTrue(error.getMessage().contains("must not use the map"), error.getMessage());
+        }
+    }
+
+    private void leavingAtOnceLeavesValuesInDoubt() throws InterruptedException {
+        ExclusiveMap<Long> counts = newCounts();
+        Registration member = join("doubts", 7, counts);
+        IntStream.range(0, 100).forEach(i -> add(counts, "key-" + i));
+        join("doubts", 8, newCounts());
+        RegfastException loss = assertThrows(RegfastException.class, member::leaveNow);
+        assertTrue(loss.getMessage().contains("ExclusiveMap.remaining"), loss.getMessage());
+        assertEquals(
+                List.of(true),
+                counts.remaining().stream().map(entry -> entry.inDoubt()).distinct().toList());
     }
 
     private void valuesAreCopiedAndLimited() throws InterruptedException {

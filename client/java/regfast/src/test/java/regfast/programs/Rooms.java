@@ -12,6 +12,7 @@ import java.time.Instant;
 import java.util.Optional;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
+import java.util.concurrent.Semaphore;
 import regfast.Client;
 import regfast.Exclusive;
 import regfast.ExclusiveMap;
@@ -25,6 +26,7 @@ import regfast.http.OwnershipHandler;
 /** The member that tests/system/sharding/maps.py describes. */
 public final class Rooms {
     private static final String DUE_PREFIX = "due ";
+    private static final Semaphore CONNECTIONS = new Semaphore(10);
     private static final boolean HAS_OLD_FORMAT =
             !System.getenv().getOrDefault("OLD_FORMAT", "").isEmpty();
 
@@ -78,7 +80,22 @@ public final class Rooms {
 
     private static Optional<String> fire(String key) {
         System.out.println("fired " + key + " " + System.currentTimeMillis());
+        String delay = System.getenv("TIMER_MILLIS");
+        if (delay != null) {
+            useConnection(Long.parseLong(delay));
+        }
         return Optional.of("fired");
+    }
+
+    private static void useConnection(long millis) {
+        CONNECTIONS.acquireUninterruptibly();
+        try {
+            Thread.sleep(millis);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        } finally {
+            CONNECTIONS.release();
+        }
     }
 
     private void start(HttpServer server) {
@@ -96,13 +113,18 @@ public final class Rooms {
     }
 
     private void leave() {
+        int status = 0;
         try {
             member.close();
         } catch (RegfastException e) {
             System.err.println(e);
-            Runtime.getRuntime().halt(1);
+            status = 1;
         }
-        Runtime.getRuntime().halt(0);
+        for (ExclusiveMap.RemainingEntry<String> entry : rooms.remaining()) {
+            String mark = entry.inDoubt() ? "doubtful" : "certain";
+            System.out.println("remaining " + entry.key() + " " + mark + " " + entry.value());
+        }
+        Runtime.getRuntime().halt(status);
     }
 
     private void run(String key) {
@@ -150,6 +172,7 @@ public final class Rooms {
             }
             case "GET /ready" -> checkReady();
             case "PUT /KEY" -> rooms.update(key, old -> body);
+            case "POST /KEY" -> rooms.update(key, old -> old.orElse("") + body);
             case "PUT /" -> body.lines().forEach(this::putIfServed);
             case "DELETE /KEY" -> rooms.updateOrDelete(key, old -> Optional.empty());
             default -> throw new IOException("unknown request " + route);

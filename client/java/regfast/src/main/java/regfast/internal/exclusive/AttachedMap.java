@@ -11,15 +11,18 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
 import regfast.Admission;
+import regfast.ExclusiveMap.RemainingEntry;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.internal.Checks;
 import regfast.internal.Errors;
 import regfast.internal.exclusive.rules.KeySet;
 import regfast.internal.exclusive.rules.Ranges;
+import regfast.internal.exclusive.rules.Remaining;
 import regfast.internal.ring.Placement;
 
 /** The map of a registered member. It admits each access, and lets a key's writes take turns. */
@@ -30,6 +33,9 @@ public final class AttachedMap<V> {
     private final Gate gate;
     private final Function<byte[], Admission> awaitAdmission;
     private final KeyLocks locks;
+
+    /** This is null until the member has left. It is set under the monitor of the entries. */
+    private volatile Remaining remaining;
 
     AttachedMap(
             EncodedMap<V> map,
@@ -98,6 +104,59 @@ public final class AttachedMap<V> {
         return keys;
     }
 
+    /** Ends the writes, so that each of them has either failed or is in what remains. */
+    void close(Remaining keys) {
+        synchronized (entries) {
+            remaining = keys;
+        }
+    }
+
+    boolean isClosed() {
+        return remaining != null;
+    }
+
+    /** The map must be closed. */
+    List<RemainingEntry<V>> remaining() {
+        List<RemainingEntry<V>> result = new ArrayList<>();
+        MapEntries.Scan scan = entries.scan(remaining.keys());
+        while (scan.hasNext()) {
+            for (Map.Entry<byte[], MapEntries.Value> entry : scan.nextChunk()) {
+                if (!timers.hasExpired(entry.getValue())) {
+                    result.add(new EncodedEntry(entry.getKey(), entry.getValue().bytes));
+                }
+            }
+        }
+        return result;
+    }
+
+    /**
+     * Shares its bytes with the map, so that saving does not need memory for all decoded values.
+     */
+    private final class EncodedEntry implements RemainingEntry<V> {
+        private final byte[] key;
+        private final byte[] encoded;
+
+        EncodedEntry(byte[] key, byte[] encoded) {
+            this.key = key;
+            this.encoded = encoded;
+        }
+
+        @Override
+        public String key() {
+            return new String(key, UTF_8);
+        }
+
+        @Override
+        public V value() {
+            return map.decode(key, encoded);
+        }
+
+        @Override
+        public boolean inDoubt() {
+            return remaining.inDoubt().contains(remaining.keys().placement().position(key));
+        }
+    }
+
     /** Adds an arriving value, if it can be decoded. */
     void install(byte[] key, byte[] encoded) throws IOException {
         V value = map.decode(key, encoded);
@@ -121,19 +180,17 @@ public final class AttachedMap<V> {
     private void write(byte[] key, Runnable action) {
         Admission admission = admit(key);
         try (admission) {
-            withLock(key, action);
+            withLock(key, turn -> action.run());
             gate.noteUse(admission);
         }
     }
 
-    void withLock(byte[] key, Runnable action) {
+    void withLock(byte[] key, Consumer<KeyLocks.Turn> action) {
         // Strings with unpaired surrogates can have the same bytes, and then need one lock.
-        locks.withLock(
-                new String(key, UTF_8),
-                () -> {
-                    checkOpen();
-                    action.run();
-                });
+        try (KeyLocks.Turn turn = locks.awaitTurn(new String(key, UTF_8))) {
+            checkOpen();
+            action.accept(turn);
+        }
     }
 
     private Optional<V> load(byte[] key) {
@@ -146,18 +203,22 @@ public final class AttachedMap<V> {
 
     void save(byte[] key, V value, Schedule schedule) {
         byte[] encoded = map.encode(key, value);
-        // The member may have left during the update.
-        checkOpen();
-        entries.put(gate.placement(), key, encoded, schedule);
+        synchronized (entries) {
+            // The member may have left during the update.
+            checkOpen();
+            entries.put(gate.placement(), key, encoded, schedule);
+        }
     }
 
     void remove(byte[] key) {
-        checkOpen();
-        entries.remove(gate.placement(), key);
+        synchronized (entries) {
+            checkOpen();
+            entries.remove(gate.placement(), key);
+        }
     }
 
     private void checkOpen() {
-        if (gate.hasEnded()) {
+        if (isClosed()) {
             throw new RegfastException(
                     Code.CLOSED, "the map's member has left its group; retry at the key's owner");
         }

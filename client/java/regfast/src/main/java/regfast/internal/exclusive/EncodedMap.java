@@ -101,6 +101,18 @@ public final class EncodedMap<V> implements Exclusive.Store {
         return attached == null ? new ArrayList<>() : attached.keys();
     }
 
+    public List<ExclusiveMap.RemainingEntry<V>> remaining() {
+        if (attached == null) {
+            throw new IllegalStateException(
+                    "the map has never had a member; call remaining only after one has left");
+        }
+        if (!attached.isClosed()) {
+            throw new IllegalStateException(
+                    "the map's member has not left its group; call remaining after Registration.close");
+        }
+        return attached.remaining();
+    }
+
     static String describe(byte[] key) {
         return "the key '" + Errors.cleanText(new String(key, UTF_8)) + "'";
     }

@@ -24,9 +24,12 @@ final class EventLog {
 
     private final BiConsumer<System.Logger.Level, String> log;
     private final Map<Line, Double> shares = new LinkedHashMap<>();
+    private final String remainingHint;
     private long flushAt = Long.MAX_VALUE;
 
-    EventLog(BiConsumer<System.Logger.Level, String> log) {
+    /** The hint is appended to the lines about keys that remain after leaving. */
+    EventLog(BiConsumer<System.Logger.Level, String> log, String remainingHint) {
+        this.remainingHint = remainingHint;
         this.log = log;
     }
 
@@ -37,6 +40,9 @@ final class EventLog {
     /** The peer may be null. */
     void add(long now, Event event, Peer peer, Ranges keys) {
         String suffix = peer == null ? "" : ", peer " + peer;
+        if (event == Event.GROUP_ENDED || event == Event.LOST_BY_LEAVING) {
+            suffix += remainingHint;
+        }
         Line line = new Line(event, suffix);
         boolean isMove = event == Event.SENT || event == Event.RECEIVED;
         if (!isMove) {

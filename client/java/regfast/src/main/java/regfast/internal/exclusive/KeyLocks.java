@@ -4,8 +4,8 @@ package regfast.internal.exclusive;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.ReentrantLock;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.internal.Deadline;
@@ -14,10 +14,34 @@ import regfast.internal.Errors;
 /** Has a lock for each key that is being written. */
 final class KeyLocks {
     private static final class KeyLock {
-        final ReentrantLock lock = new ReentrantLock(true);
+        final Semaphore permit = new Semaphore(1, true);
+        volatile Thread owner;
 
         /** Counts the threads that hold the lock or wait for it. */
         int referenceCount;
+    }
+
+    /** One writer's hold on a lock. Any thread may close it, and only the first call counts. */
+    final class Turn implements AutoCloseable {
+        private final String key;
+        private final KeyLock lock;
+        private boolean isClosed;
+
+        private Turn(String key, KeyLock lock) {
+            this.key = key;
+            this.lock = lock;
+        }
+
+        @Override
+        public synchronized void close() {
+            if (isClosed) {
+                return;
+            }
+            isClosed = true;
+            lock.owner = null;
+            lock.permit.release();
+            release(key, lock);
+        }
     }
 
     private final Map<String, KeyLock> locks = new HashMap<>();
@@ -27,17 +51,16 @@ final class KeyLocks {
         this.timeout = timeout;
     }
 
-    void withLock(String key, Runnable action) {
-        KeyLock keyLock = retain(key);
+    Turn awaitTurn(String key) {
+        KeyLock lock = retain(key);
         try {
-            acquire(key, keyLock.lock);
-            try {
-                action.run();
-            } finally {
-                keyLock.lock.unlock();
-            }
-        } finally {
-            release(key, keyLock);
+            // The allocation comes first, so that a full heap cannot leave the key locked.
+            Turn turn = new Turn(key, lock);
+            acquire(key, lock);
+            return turn;
+        } catch (RuntimeException | Error e) {
+            release(key, lock);
+            throw e;
         }
     }
 
@@ -54,8 +77,8 @@ final class KeyLocks {
         }
     }
 
-    private void acquire(String key, ReentrantLock lock) {
-        if (lock.isHeldByCurrentThread()) {
+    private void acquire(String key, KeyLock lock) {
+        if (lock.owner == Thread.currentThread()) {
             String text = "the key '%s' is written within its own update; return the value instead";
             throw new IllegalStateException(text.formatted(Errors.cleanText(key)));
         }
@@ -65,15 +88,16 @@ final class KeyLocks {
             throw new RegfastException(
                     Code.UNAVAILABLE, text.formatted(Errors.cleanText(key), timeout.toMillis()));
         }
+        lock.owner = Thread.currentThread();
     }
 
     /** An interrupt stays set and does not end the wait, because a task must be able to save. */
-    private static boolean tryLock(ReentrantLock lock, Deadline deadline) {
+    private static boolean tryLock(KeyLock lock, Deadline deadline) {
         boolean wasInterrupted = false;
         try {
             while (true) {
                 try {
-                    return lock.tryLock(deadline.remainingNanos(), TimeUnit.NANOSECONDS);
+                    return lock.permit.tryAcquire(deadline.remainingNanos(), TimeUnit.NANOSECONDS);
                 } catch (InterruptedException e) {
                     wasInterrupted = true;
                 }

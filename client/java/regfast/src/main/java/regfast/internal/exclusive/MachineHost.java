@@ -49,6 +49,7 @@ import regfast.internal.exclusive.rules.PackResult;
 import regfast.internal.exclusive.rules.Peer;
 import regfast.internal.exclusive.rules.Problem;
 import regfast.internal.exclusive.rules.Ranges;
+import regfast.internal.exclusive.rules.Remaining;
 import regfast.internal.exclusive.rules.Reply;
 import regfast.internal.exclusive.rules.Size;
 import regfast.internal.exclusive.rules.View;
@@ -67,6 +68,10 @@ import regfast.internal.lifecycle.Transfers;
 final class MachineHost implements Host {
 
     private static final Duration CLEANUP_RETRY_DELAY = Duration.ofSeconds(1);
+
+    private static final String MAP_IN_RESET =
+            "onReset and onConflict must not use the map; restore values with update once the"
+                    + " member is ready";
 
     /** A broken machine may have any keys, and must not take its first weight. */
     private static final Transfers BROKEN =
@@ -93,7 +98,7 @@ final class MachineHost implements Host {
     private final Semaphore wakeUps = new Semaphore(0);
     private final Map<Message, Delivery> deliveries = new HashMap<>();
     private final List<Waiter> waiters = new ArrayList<>();
-    private final EventLog events = new EventLog(this::logLater);
+    private final EventLog events;
     private final Exclusive options;
     private final Exclusive.Store store;
     private final Lease lease;
@@ -109,6 +114,9 @@ final class MachineHost implements Host {
 
     /** This summary belongs to the last view that the machine has observed. */
     private Group group = Group.UNREAD;
+
+    /** The store is being told of a reset or a conflict of these keys, unless they are null. */
+    private volatile KeySet notifiedKeys;
 
     private int runningTasks;
     private boolean isClosed;
@@ -147,9 +155,20 @@ final class MachineHost implements Host {
         } else {
             map = null;
         }
+        events = new EventLog(this::logEventLater, remainingHint());
+    }
+
+    private String remainingHint() {
+        return map == null
+                ? ""
+                : "; ExclusiveMap.remaining returns the values that nobody has taken";
     }
 
     private Admission awaitAccess(byte[] key) {
+        if (notifiedKeys != null && isCallingStore() && !gate.isServed(key)) {
+            throw new IllegalStateException(
+                    EncodedMap.describe(key) + " is not served now, and " + MAP_IN_RESET);
+        }
         return Admissions.await(acquire(key, Gate.Use.ACCESS));
     }
 
@@ -231,6 +250,7 @@ final class MachineHost implements Host {
         if (lease.hasLeft()) {
             // The state also counts as lost if the machine throws.
             hasLostState = true;
+            closeMap();
             hasLostState = changeOr(true, machine::leave);
             isClosed = true;
             gate.end(now());
@@ -242,10 +262,29 @@ final class MachineHost implements Host {
         }
         boolean isHealthy = lease.ask(Lifecycle::isHealthy);
         boolean isLeaving = lease.ask(Lifecycle::hasBegunToLeave);
+        if (isLeaving && map != null) {
+            stopTimers();
+        }
         boolean hasChanged = machine.follow(now(), isHealthy, isLeaving);
         if (hasChanged) {
             wake();
         }
+    }
+
+    private void stopTimers() {
+        boolean wereRunning = map.timers.stop();
+        if (wereRunning) {
+            var unused = threads.schedule(timeout, map.timers::abandonCalls);
+        }
+    }
+
+    private void closeMap() {
+        if (map == null || map.isClosed()) {
+            return;
+        }
+        Remaining remaining = machine.remaining(now());
+        // Half of a step may have left keys at two members.
+        map.close(isBroken ? remaining.withAllInDoubt() : remaining);
     }
 
     /** Returns why a member that has left has lost state, if it has. */
@@ -254,8 +293,9 @@ final class MachineHost implements Host {
             return Optional.empty();
         }
         Problem problem = machine.status().lastProblem();
-        return Optional.of(
-                problem.exists() ? problem.text() : "see its log, and let shutdown complete");
+        String reason =
+                problem.exists() ? problem.text() : "see its log, and let shutdown complete";
+        return Optional.of(reason + remainingHint());
     }
 
     /**
@@ -354,6 +394,12 @@ final class MachineHost implements Host {
         boolean mayWait = !isBroken && !isClosed && now() < waiter.deadline && mayBeServedSoon;
         if (!mayWait) {
             String text = "this member does not hold the key; retry at its owner";
+            KeySet notified = notifiedKeys;
+            if (waiter.use == Gate.Use.ACCESS
+                    && notified != null
+                    && notified.includes(waiter.key)) {
+                text += "; the key waits for a listener, and " + MAP_IN_RESET;
+            }
             waiter.result.completeExceptionally(new RegfastException(Code.MISDIRECTED, text));
         }
     }
@@ -544,9 +590,7 @@ final class MachineHost implements Host {
     /** Returns false if the cleanup must be tried again. Skipping it could revive old entries. */
     private boolean tryToClear(Cleanup cleanup) throws InterruptedException {
         try {
-            synchronized (storeLock) {
-                clean(store, cleanup);
-            }
+            cleanWithLock(cleanup);
         } catch (Exception | Error e) {
             warnings.rarely(
                     "the store cannot drop or reset keys, or report their conflict",
@@ -558,6 +602,17 @@ final class MachineHost implements Host {
             change(() -> machine.cleared(cleanup));
         }
         return true;
+    }
+
+    private void cleanWithLock(Cleanup cleanup) {
+        synchronized (storeLock) {
+            notifiedKeys = cleanup.reason == null ? null : cleanup.keys;
+            try {
+                clean(store, cleanup);
+            } finally {
+                notifiedKeys = null;
+            }
+        }
     }
 
     static void clean(Exclusive.Store store, Cleanup cleanup) {
@@ -580,6 +635,15 @@ final class MachineHost implements Host {
     /** The logger belongs to the application, so it is not called with the monitor held. */
     private void logLater(System.Logger.Level level, String text) {
         startTask(() -> log.log(level, text));
+    }
+
+    /** A warning about keys may be the only report of their loss. */
+    private void logEventLater(System.Logger.Level level, String text) {
+        if (level == WARNING) {
+            startTask(() -> log.warnEvenAtExit(text));
+        } else {
+            logLater(level, text);
+        }
     }
 
     private static String share(Ranges keys) {

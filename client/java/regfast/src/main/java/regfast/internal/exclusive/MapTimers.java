@@ -4,8 +4,11 @@ package regfast.internal.exclusive;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.time.Instant;
+import java.util.HashSet;
+import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
@@ -27,6 +30,9 @@ final class MapTimers<V> {
      */
     private static final int MAX_THREADS = 1024;
 
+    /** A timer, with all that keeps its key from moving. */
+    private record Firing(TimerQueue.Timer timer, Admission admission, KeyLocks.Turn turn) {}
+
     private final EncodedMap<V> map;
     private final AttachedMap<V> values;
     private final Gate gate;
@@ -35,6 +41,10 @@ final class MapTimers<V> {
     private final AtomicLong failureCount = new AtomicLong();
     private final Semaphore threads = new Semaphore(MAX_THREADS);
     private Semaphore recentFirings = new Semaphore(MAX_FIRINGS);
+    private volatile boolean isStopped;
+
+    /** These firings are calling onDue, and have not been abandoned. The monitor guards the set. */
+    private final Set<Firing> calls = new HashSet<>();
 
     MapTimers(
             EncodedMap<V> map,
@@ -84,7 +94,7 @@ final class MapTimers<V> {
                 error);
     }
 
-    /** Fires the timers in the client's pool, until the member has left. */
+    /** Fires the timers in the client's pool, until the member begins to leave. */
     void start(Threads pool) {
         if (map.due == null) {
             return;
@@ -93,9 +103,55 @@ final class MapTimers<V> {
         pool.submit(() -> Errors.repeat(() -> startNextFiring(pool.callbacks())));
     }
 
-    /** Returns false once the member has left. */
+    /** Lets no further timer start, and returns whether this is the first call. */
+    synchronized boolean stop() {
+        boolean wasRunning = !isStopped;
+        isStopped = true;
+        return wasRunning;
+    }
+
+    /**
+     * Lets the keys of the running calls of onDue move with their stored values. It follows {@link
+     * #stop}.
+     */
+    void abandonCalls() {
+        List<Firing> abandoned;
+        synchronized (this) {
+            abandoned = List.copyOf(calls);
+            calls.clear();
+        }
+        if (abandoned.isEmpty()) {
+            return;
+        }
+        failureCount.addAndGet(abandoned.size());
+        for (Firing firing : abandoned) {
+            firing.turn().close();
+            firing.admission().close();
+        }
+        warnings.rarely(
+                "the member is leaving, and has abandoned calls of onDue after the handover timeout;"
+                        + " give onDue a shorter time limit",
+                abandoned.size() + " timers will fire again",
+                null);
+    }
+
+    /** Returns false if no call may begin any more. */
+    private synchronized boolean beginCall(Firing firing) {
+        if (isStopped) {
+            return false;
+        }
+        calls.add(firing);
+        return true;
+    }
+
+    /** Returns false if the call has been abandoned. */
+    private synchronized boolean endCall(Firing firing) {
+        return calls.remove(firing);
+    }
+
+    /** Returns false once no further timer may start. */
     private boolean startNextFiring(Executor pool) throws InterruptedException {
-        if (gate.hasEnded()) {
+        if (isStopped || gate.hasEnded()) {
             return false;
         }
         TimerQueue.Timer timer = queue.poll();
@@ -133,9 +189,9 @@ final class MapTimers<V> {
             return;
         }
         try (admission) {
-            values.withLock(timer.key, () -> fire(timer));
+            values.withLock(timer.key, turn -> fire(new Firing(timer, admission, turn)));
         } catch (Exception | Error e) {
-            if (gate.hasEnded()) {
+            if (values.isClosed()) {
                 return;
             }
             Schedule retry = Schedule.retry(timer.schedule.due(), timer.schedule.retries());
@@ -145,7 +201,8 @@ final class MapTimers<V> {
     }
 
     /** Deletes or updates a due value. It notes no use, so a timer never decides a conflict. */
-    private void fire(TimerQueue.Timer timer) {
+    private void fire(Firing firing) {
+        TimerQueue.Timer timer = firing.timer();
         // The value may have changed, or its key may have stopped, while the timer waited.
         MapEntries.Value stored = values.entries.get(gate.placement(), timer.key);
         boolean isCurrent = stored != null && stored.timer == timer;
@@ -162,12 +219,28 @@ final class MapTimers<V> {
             values.remove(timer.key);
             return;
         }
-        callOnDue(timer, value);
+        callOnDue(firing, value);
     }
 
-    private void callOnDue(TimerQueue.Timer timer, V value) {
+    private void callOnDue(Firing firing, V value) {
+        boolean mayCall = beginCall(firing);
+        if (!mayCall) {
+            return;
+        }
         Instant startedAt = Instant.now();
-        Optional<V> result = map.onDue.apply(new String(timer.key, UTF_8), value);
+        Optional<V> result;
+        boolean holdsKey;
+        try {
+            result = map.onDue.apply(new String(firing.timer().key, UTF_8), value);
+        } finally {
+            holdsKey = endCall(firing);
+        }
+        if (holdsKey) {
+            applyResult(firing.timer(), result, startedAt);
+        }
+    }
+
+    private void applyResult(TimerQueue.Timer timer, Optional<V> result, Instant startedAt) {
         Objects.requireNonNull(
                 result, "onDue has returned null; return Optional.empty() to delete");
         if (result.isEmpty()) {

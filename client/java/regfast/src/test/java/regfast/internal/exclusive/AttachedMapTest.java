@@ -19,9 +19,12 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BiFunction;
 import org.junit.jupiter.api.Test;
 import regfast.Admission;
+import regfast.ExclusiveMap.RemainingEntry;
 import regfast.Keys;
+import regfast.RegfastException;
 import regfast.internal.exclusive.rules.KeySet;
 import regfast.internal.exclusive.rules.Ranges;
+import regfast.internal.exclusive.rules.Remaining;
 import regfast.internal.ring.Placement;
 
 class AttachedMapTest extends GateFixture {
@@ -139,6 +142,54 @@ class AttachedMapTest extends GateFixture {
         result.complete(Optional.empty());
         until(() -> gate.busy(Ranges.ALL).isEmpty());
         assertEquals(0, map.size());
+    }
+
+    @Test
+    void anAbandonedTimerReleasesItsKeyAndStoresNothing() throws Exception {
+        CompletableFuture<Optional<String>> result = new CompletableFuture<>();
+        AtomicLong calls = new AtomicLong();
+        startTimers(
+                (key, value) -> {
+                    calls.incrementAndGet();
+                    return result.join();
+                });
+        put("kept", PAST);
+        put("written", PAST);
+        until(() -> calls.get() == 2);
+        values.timers.stop();
+        put("late", PAST);
+        values.timers.abandonCalls();
+        put("written", "never");
+        gate.admit(NONE, 0);
+        until(() -> gate.busy(Ranges.ALL).isEmpty());
+
+        result.complete(Optional.empty());
+        // Closing waits for the abandoned calls.
+        threads.close();
+        assertEquals(3, map.size());
+        assertEquals(2, calls.get());
+        assertEquals(2, values.timers.failureCount());
+    }
+
+    @Test
+    void onlyTheUnexpiredValuesOfTheRemainingKeysRemain() {
+        assertThrows(IllegalStateException.class, map::remaining);
+        startExpiry();
+        values.timers.stop();
+        List.of("certain", "sent", "sample").forEach(key -> put(key, "never"));
+        put("expired", PAST);
+        assertThrows(IllegalStateException.class, map::remaining);
+        KeySet stored = (KeySet) Keys.of("certain", "sent", "expired");
+        KeySet sent = (KeySet) Keys.of("sent");
+        values.close(new Remaining(stored, sent.ranges()));
+        assertThrows(RegfastException.class, () -> values.delete("certain"));
+
+        Map<String, Boolean> doubts = new HashMap<>();
+        for (RemainingEntry<String> entry : map.remaining()) {
+            assertEquals("never", entry.value());
+            doubts.put(entry.key(), entry.inDoubt());
+        }
+        assertEquals(Map.of("certain", false, "sent", true), doubts);
     }
 
     @Test

@@ -118,7 +118,7 @@ final class Leaving {
     }
 
     /** Returns whether the group ends with this member, because all others are leaving too. */
-    private boolean isLastMember() {
+    boolean isLastMember() {
         // Members of version 1 and plain members cannot take the keys, but the group goes on.
         boolean hasOldMember =
                 machine.hasPeer(peer -> peer.version == Version.V1 && peer.isRunning());

@@ -145,6 +145,7 @@ public final class Machine {
     final Steadiness steadiness;
     final Joining joining;
     final Leaving leaving;
+    final RemainingKeys remainingKeys;
     final Status status;
 
     final Map<Name, Peer> peersByName = new LinkedHashMap<>();
@@ -196,6 +197,7 @@ public final class Machine {
         steadiness = new Steadiness(this);
         joining = new Joining(this);
         leaving = new Leaving(this);
+        remainingKeys = new RemainingKeys(this);
         status = new Status(this);
     }
 
@@ -237,6 +239,7 @@ public final class Machine {
         offering.sendOffers();
         answering.sendAnswers();
         keys.startCleanups();
+        remainingKeys.trackAbsence();
         status.diagnose();
         forgetPeers();
         if (Invariants.ARE_ENABLED) {
@@ -416,6 +419,7 @@ public final class Machine {
         if (pause > longPause()) {
             // Any successors need time to offer their newer entries.
             serveAgainAt = receiveAgainAt + timers.silenceTimeout;
+            remainingKeys.noteAbsence();
         }
         leaving.lastProgressAt = timers.now;
         for (Peer peer : peers) {
@@ -465,6 +469,14 @@ public final class Machine {
      */
     public boolean follow(long now, boolean isHealthy, boolean isLeaving) {
         return leaving.follow(now, isHealthy, isLeaving);
+    }
+
+    /**
+     * Returns what would remain if the member left now. Call it just before {@link #leave}. It
+     * changes nothing.
+     */
+    public Remaining remaining(long now) {
+        return remainingKeys.remaining(now);
     }
 
     /**

@@ -199,6 +199,10 @@ final class Receiving {
         }
         Ranges installed = arrival.wantedKeys.minus(Ranges.of(arrival.failedPositions));
         machine.keys.store(arrival.labels.within(installed));
+        if (arrival.sender.hasDeparted()) {
+            // The sender's lease has ended, so a third member may have reset these keys.
+            machine.remainingKeys.noteAbsence();
+        }
 
         // Superseded keys count as taken, so that the sender drops them. But if the winning entries
         // have moved on meanwhile, this member cannot report their conflict, and so the losing ones

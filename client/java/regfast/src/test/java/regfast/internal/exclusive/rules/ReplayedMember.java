@@ -43,6 +43,7 @@ final class ReplayedMember {
             case "step" -> step();
             case "status" -> status();
             case "follow" -> follow();
+            case "remaining" -> remaining();
             case "leave" -> leave();
             case "refused" -> machine.status().refused();
             case "cleared" -> machine.cleared(host.cleanups.get(call.readInt()));
@@ -126,6 +127,11 @@ final class ReplayedMember {
         boolean isLeaving = call.readBoolean();
         boolean hasChanged = machine.follow(now, isHealthy, isLeaving);
         results.add(hasChanged);
+    }
+
+    private void remaining() {
+        Remaining remaining = machine.remaining(now);
+        results.add(remaining.keys()).add(remaining.inDoubt());
     }
 
     private void leave() {
