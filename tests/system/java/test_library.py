@@ -66,9 +66,9 @@ def test_a_store_cannot_close_its_member(registry):
     run(*scenario(registry, "close_in_store"), timeout=120)
 
 
-def test_a_restarted_spring_context_needs_a_new_map(registry):
+def run_spring(registry, main_class):
     run(
-        *java_program("regfast.spring.Restarts", module="regfast-spring-boot-starter"),
+        *java_program(main_class, module="regfast-spring-boot-starter"),
         "--spring.main.web-application-type=none",
         "--spring.main.allow-bean-definition-overriding=true",  # The class path has parts of both Boot 3 and Boot 4.
         "--spring.application.name=web",
@@ -77,6 +77,15 @@ def test_a_restarted_spring_context_needs_a_new_map(registry):
         "--regfast.member.drain-delay=10ms",
         timeout=120,
     )
+
+
+def test_a_restarted_spring_context_needs_a_new_map(registry):
+    run_spring(registry, "regfast.spring.Restarts")
+
+
+@pytest.mark.extended
+def test_a_spring_bean_can_save_the_map_when_it_is_destroyed(registry):
+    run_spring(registry, "regfast.spring.Saving")
 
 
 def test_a_callback_may_close_the_client(registry):

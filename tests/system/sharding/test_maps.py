@@ -1,13 +1,19 @@
 # SPDX-License-Identifier: MIT
-"""The map's values through pauses, partitions, restarts and a rollback, in each language that has a map."""
+"""The map's values through pauses, partitions, restarts, stops and a rollback, in each language that has a map."""
 
+import collections
+import concurrent.futures
+import contextlib
+import http.client
+import itertools
 import re
+import threading
 import time
 
 import pytest
 from harness import until
 from harness.counters import language_id, status
-from maps import LANGUAGES, begin_request, end_request, listed_keys, member_command, request, store
+from maps import LANGUAGES, begin_request, end_request, listed_keys, member_command, remaining, request, store
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]
 
@@ -145,3 +151,101 @@ def test_a_rollback_keeps_the_readable_values(start, count):
     canary.terminate()
     assert canary.wait(600) != 0, "the unreadable values are lost"
     assert listed_keys(old) == sorted(key for key, value in values.items() if value == "old")
+
+
+def try_to_append(member, key, text):
+    """Returns whether the member has acknowledged the write."""
+    try:
+        with contextlib.closing(begin_request(member, "POST", key, text)) as connection:
+            return connection.getresponse().status == 200
+    except (OSError, http.client.HTTPException):
+        return False
+
+
+@contextlib.contextmanager
+def appending(members):
+    """Appends unique words to all keys at all members, whatever the ring says, so that writes go on until a member's end.
+    Yields the growing list of the acknowledged pairs of a key and a word."""
+    acknowledged = []
+    is_over = threading.Event()
+
+    def write(member):
+        for number, key in enumerate(itertools.cycle(VALUES)):
+            if is_over.wait(0.002):
+                return
+            word = f"{member.id}:{number}"
+            if try_to_append(member, key, f"{word} "):
+                acknowledged.append((key, word))
+
+    with concurrent.futures.ThreadPoolExecutor(len(members)) as pool:
+        writers = [pool.submit(write, member) for member in members]
+        try:
+            yield acknowledged
+        finally:
+            is_over.set()
+    for writer in writers:
+        writer.result()
+
+
+@pytest.mark.parametrize("registries", ["up", "down"])
+@pytest.mark.parametrize("gap", [0, 0.3])
+def test_each_acknowledged_write_remains_after_a_full_stop(start, gap, registries):
+    group, members = start(3, TTL_SECONDS=30, TIMEOUT_SECONDS=4)
+    with appending(members) as acknowledged:
+        until(lambda: {key for key, _ in acknowledged} == set(VALUES), "each key has a write")
+        if registries == "down":
+            group.registries[0].kill()
+        for member in members:
+            member.terminate()
+            time.sleep(gap)
+        statuses = [member.wait() for member in members]
+
+    entries = remaining(*members)
+    saved = {(entry.key, word) for entry in entries for word in entry.value.split()}
+    assert set(acknowledged) - saved == set()
+    certain_copies = collections.Counter(entry.key for entry in entries if not entry.in_doubt)
+    if registries == "up":
+        assert statuses == [0, 0, 0]
+        assert certain_copies == dict.fromkeys(VALUES, 1)
+    else:
+        assert not certain_copies, "the leases may have expired"
+    print(f"result: {len(entries)} values have all {len(acknowledged)} writes")
+
+
+def test_the_last_member_has_all_values_and_reports_them(start):
+    """The member in Java leaves from a shutdown hook, in which its logger is closed."""
+    group, (first, last) = start(2, TTL_SECONDS=30)
+    store(group.members, VALUES)
+    group.stop(first)
+    group.stop(last)
+    assert remaining(first) == []
+    assert sorted(remaining(last)) == sorted((key, value, False) for key, value in VALUES.items())
+    assert "no other member remains in the group" in last.log()
+
+
+def test_the_values_of_a_member_whose_lease_has_expired_are_in_doubt(start):
+    group, (successor, expired) = start(2)
+    store(group.members, VALUES)
+    keys = listed_keys(expired)
+    with expired.paused():
+        group.await_failed(expired)
+        request(successor, "PUT", keys[0], "newer")
+        group.stop(successor)
+        expired.terminate()
+    expired.wait()
+    assert (keys[0], "newer", False) in remaining(successor)
+    assert sorted(remaining(expired)) == [(key, VALUES[key], True) for key in keys]
+
+
+@pytest.mark.parametrize("millis", [pytest.param(200, id="backlog"), pytest.param(600_000, id="hung")])
+def test_a_stop_hands_over_the_values_of_slow_timers(start, millis):
+    group, (leaver,) = start(1, TTL_SECONDS=30, TIMEOUT_SECONDS=4, TIMER_MILLIS=millis)
+    (other,) = group.start("other", TIMER_MILLIS=None)
+    group.await_rest(leaver, other)
+    store([leaver], {f"key-{number}": "due 1" for number in range(6000)})
+    keys = listed_keys(leaver)
+    until(lambda: leaver.output().count("fired key-") >= 900, "many timers are running")
+    group.stop(leaver)
+    assert listed_keys(other) == keys
+    assert remaining(leaver) == []
+    until(lambda: set(read_all(group, keys[::20]).values()) == {"fired"}, "the abandoned timers have fired again")

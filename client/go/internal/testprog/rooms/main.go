@@ -47,8 +47,15 @@ func due(value string) time.Time {
 	return time.UnixMilli(must(strconv.ParseInt(millis, 10, 64)))
 }
 
+var connections = make(chan struct{}, 10)
+
 func onDue(key, _ string) (string, error) {
 	fmt.Println("fired", key, time.Now().UnixMilli())
+	if os.Getenv("TIMER_MILLIS") != "" {
+		connections <- struct{}{}
+		time.Sleep(time.Duration(setting("TIMER_MILLIS")) * time.Millisecond)
+		<-connections
+	}
 	return "fired", nil
 }
 
@@ -85,6 +92,9 @@ func (s server) handle(w io.Writer, r *http.Request) error {
 		return nil
 	case r.Method == http.MethodPut:
 		return s.put(ctx, keyOf(r), body)
+	case r.Method == http.MethodPost:
+		_, err := s.rooms.Update(ctx, keyOf(r), func(old string, _ bool) (string, error) { return old + body, nil })
+		return err
 	case r.Method == http.MethodDelete:
 		_, err := s.rooms.Update(ctx, keyOf(r), func(string, bool) (string, error) { return "", regfast.DeleteKey })
 		return err
@@ -109,6 +119,17 @@ func (s server) putAll(ctx context.Context, lines string) error {
 		}
 	}
 	return nil
+}
+
+func printRemaining(rooms *regfast.Map[string]) {
+	for entry, err := range rooms.Remaining() {
+		must(0, err)
+		mark := "certain"
+		if entry.InDoubt {
+			mark = "doubtful"
+		}
+		fmt.Println("remaining", entry.Key, mark, entry.Value)
+	}
 }
 
 func main() {
@@ -143,5 +164,7 @@ func main() {
 		})
 	}
 	<-stopping.Done()
-	must(0, member.Shutdown(context.Background()))
+	err := member.Shutdown(context.Background())
+	printRemaining(rooms)
+	must(0, err)
 }
