@@ -212,16 +212,35 @@ func ExampleMap_expiry() {
 		err = json.Unmarshal(text, &r)
 		return r, err
 	}
-	archive := func(key string, r room) error {
+	archive := func(_ context.Context, key string, r room) error {
 		_, err := fmt.Println(key, r.Lines)
 		return err
 	}
 	rooms := regfast.NewMap(encode, decode)
 	rooms.Due = func(r room) time.Time { return r.Expires }
 	rooms.OnDue = func(key string, r room) (room, error) {
-		if err := archive(key, r); err != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		if err := archive(ctx, key, r); err != nil {
 			return r, err // The room stays, and is tried again later.
 		}
 		return r, regfast.DeleteKey
+	}
+}
+
+func ExampleMap_Remaining() {
+	encode := func(topic string) ([]byte, error) { return []byte(topic), nil }
+	decode := func(text []byte) (string, error) { return string(text), nil }
+	save := func(key, topic string, inDoubt bool) { fmt.Println(key, topic, inDoubt) }
+	rooms := regfast.NewMap(encode, decode)
+
+	// Register a member with the map, serve requests, and call Shutdown.
+
+	for entry, err := range rooms.Remaining() {
+		if err != nil {
+			log.Print(err) // The other values still follow.
+			continue
+		}
+		save(entry.Key, entry.Value, entry.InDoubt)
 	}
 }

@@ -191,3 +191,24 @@ func TestTheTimerOfABusyKeyFires(t *testing.T) {
 	writers.Wait()
 	Check(ctx.Err())
 }
+
+func TestTheRunningTimersAreBoundedAndTheirValuesRemain(t *testing.T) {
+	const bound = 1024
+	ctx, client := begin(t), Start(t, 1).Client()
+	var calls atomic.Int64
+	m := startTimers(t, client, func(string, []byte) ([]byte, error) {
+		calls.Add(1)
+		<-ctx.Done()
+		return nil, regfast.DeleteKey
+	}).ready(t)
+	for i := range 2 * bound {
+		m.put(ctx, strconv.Itoa(i), "0")
+	}
+	Until(t, "the timers are running", func() bool { return calls.Load() >= bound })
+	time.Sleep(100 * time.Millisecond)
+	Check(m.Shutdown(ctx))
+	if count := len(m.remaining()); calls.Load() != bound || count != 2*bound {
+		t.Errorf("%d timers have started, and %d values remain", calls.Load(), count)
+	}
+	Until(t, "the abandoned timers hold no key", func() bool { return m.CountKeysInUse() == 0 })
+}

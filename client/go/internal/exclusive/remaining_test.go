@@ -6,6 +6,7 @@ package exclusive
 
 import (
 	"slices"
+	"testing"
 	"time"
 )
 
@@ -99,4 +100,57 @@ func (w *world) judgeRemaining(h *history) {
 		hasLostConflict := h.isSplit && slices.ContainsFunc(h.writes, each.conflictsWith)
 		w.check(slices.ContainsFunc(h.saved, hasWrite) || hasLostConflict, "a write is not in what remains")
 	}
+}
+
+// newLastMember returns a member that has reset all keys after the crash of its peers. Its cleanups are pending.
+func newLastMember(t *testing.T) *recoveryFixture {
+	f := newRecoveryFixture(t)
+	f.crash("low")
+	f.crash("high")
+	f.runFor(limit / 2)
+	return f
+}
+
+func (f *recoveryFixture) finishCleanups() {
+	for _, c := range slices.Clone(f.machine.cleanups) {
+		f.machine.Cleared(c)
+	}
+}
+
+func (f *recoveryFixture) wantRemaining(keys, inDoubt Set) {
+	f.t.Helper()
+	if got := f.machine.Remaining(f.now); !slices.Equal(got.Ranges, keys) || !slices.Equal(got.InDoubt, inDoubt) {
+		f.t.Errorf("got %+v, want the keys %v with %v in doubt", got, keys, inDoubt)
+	}
+}
+
+func TestEntriesThatAwaitTheirDropDoNotRemain(t *testing.T) {
+	f := newLastMember(t)
+	f.wantRemaining(nil, nil)
+	f.finishCleanups()
+	f.machine.reportConflict(lowKeys)
+	f.wantRemaining(All, nil)
+}
+
+func TestADropInAnotherPlacementHidesNoKey(t *testing.T) {
+	f := newLastMember(t)
+	view := f.view()
+	view.Ring.Placement = CRC32
+	f.machine.Observe(f.now, view)
+	f.wantRemaining(All, All)
+}
+
+func TestOnlyALongPauseCausesDoubtAndOnlyForAWhile(t *testing.T) {
+	f := newLastMember(t)
+	f.finishCleanups()
+	f.now += f.machine.LongPause()
+	f.step()
+	f.wantRemaining(All, nil)
+	f.now += ttl
+	f.wantRemaining(All, All)
+	f.step()
+	f.runFor(limit / 2)
+	f.wantRemaining(All, All)
+	f.runFor(limit)
+	f.wantRemaining(All, nil)
 }
