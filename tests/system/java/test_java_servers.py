@@ -260,8 +260,9 @@ def test_a_token_without_the_grant_to_read_is_reported(cluster):
 def test_the_examples_of_the_guide_compile(tmp_path):
     page = (TOP / "docs/guides/java.md").read_text()
     titles = "Route HTTP requests|Check the owner in a gRPC server|Move state with its keys|Let values expire|Run one task for each key|Test your service"
+    titles += "|Save the map"
     sections = re.findall(rf"(?ms)^## (?:{titles})\n(.*?)(?=^## |\Z)", page)
-    client, server, state, registration, expiry, timer, test, task, grpc_server = re.findall(
+    client, server, state, registration, expiry, timer, saving, test, task, grpc_server = re.findall(
         r"(?ms)^```java\n(.*?)^```", "".join(sections)
     )
     packages = "regfast regfast.http regfast.grpc java.io java.net java.net.http java.time java.util java.util.concurrent com.sun.net.httpserver io.grpc"
@@ -279,8 +280,9 @@ def test_the_examples_of_the_guide_compile(tmp_path):
             void d(Client client, String id, String address) {{ {registration} }}
             void e(Registration member) throws Exception {{ {task} {test} }}
             record Room(Instant expires) {{}}
-            void f(ExclusiveMap<Room> rooms) {{ {expiry} {timer} }}
-            abstract void archive(String key, Room room);
+            void f(ExclusiveMap<Room> rooms, Registration member) {{ {expiry} {timer} {saving} }}
+            abstract void archive(String key, Room room, Duration timeout);
+            abstract void save(String key, Room room, boolean inDoubt);
             abstract void fetch(String feed);
             abstract void startServer(Registration member);
             abstract byte[] keyOf(Object request);
