@@ -54,9 +54,10 @@ class Meter:
     def served(self, key: bytes | str, cost: int) -> None:
         if cost < 0:
             raise ValueError(f"cost {cost}: allowed 0 or more")
+        cost = COST_MAX if cost > COST_MAX else operator.index(cost)
         data = key_of(key)
         with self._lock:
-            unchecked_served(self._handle, data, ctypes.c_size_t(len(data)), operator.index(min(cost, COST_MAX)))
+            unchecked_served(self._handle, data, ctypes.c_size_t(len(data)), cost)
         if time.monotonic() >= self._largest_key_due:
             self._log_largest_key()
 

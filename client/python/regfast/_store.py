@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any, NamedTuple
 
+from ._gate import closed_map
 from ._keys import Keys, position
 
 CHUNK_SIZE = 256  # entries that a scan visits each time that it holds the lock
@@ -53,7 +54,7 @@ class Store:
 
     def __init__(self) -> None:
         self.size = 0  # bytes in all keys and values
-        # Once this is set, `put` and `delete` change nothing and return False. A later `keys` waits for earlier calls.
+        # Once this is set, `put` and `delete` raise Error. A later `keys` waits for earlier calls.
         self.is_sealed = False
         self._lock = threading.Lock()
         self._values: dict[bytes, bytes] = {}
@@ -81,12 +82,12 @@ class Store:
         with self._lock:
             return list(self._values)
 
-    def put(self, key: bytes, value: bytes, schedule: Schedule | None = None) -> bool:
+    def put(self, key: bytes, value: bytes, schedule: Schedule | None = None) -> None:
         """The value keeps its timer unless the schedule has another due time or is a further retry. So frequent updates
         neither cancel a timer that is about to fire, nor shorten its delay."""
         with self._lock:
             if self.is_sealed:
-                return False
+                raise closed_map()
             old_value = self._values.get(key)
             if old_value is None:
                 self._index.add(item_of(self._placement, key))
@@ -96,18 +97,16 @@ class Store:
             self._values[key] = value
             if schedule is not None or key in self._timers:
                 self._update_timer(key, schedule)
-            return True
 
-    def delete(self, key: bytes) -> bool:
+    def delete(self, key: bytes) -> None:
         with self._lock:
             if self.is_sealed:
-                return False
+                raise closed_map()
             if key in self._values:
                 self._index.remove(item_of(self._placement, key))
                 value = self._values.pop(key)
                 self.size -= len(key) + len(value)
                 self._set_timer(key, None)
-            return True
 
     def pack(self, keys: Keys) -> Iterator[tuple[bytes, bytes]]:
         for key in self._scan(keys):

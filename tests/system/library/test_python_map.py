@@ -146,6 +146,32 @@ def test_a_request_that_meets_a_closed_map_fails(regfast, start, new_map):
     assert len(a.map) == 0
 
 
+@pytest.mark.parametrize("is_canceled_outside", [False, True])
+def test_a_request_ends_if_its_key_stops_right_after_its_admission(regfast, start, new_map, is_canceled_outside):
+    a = start("a", map=new_map()).await_keys()
+    sent = asyncio.Queue()
+
+    def cost(_scope):
+        a.registration._abandon()
+        return 1
+
+    async def app(*_):
+        try:
+            await asyncio.Event().wait()
+        finally:
+            if is_canceled_outside:
+                asyncio.current_task().cancel()
+
+    async def main():
+        middleware = regfast.ASGIMiddleware(app, exclusive=a.state, key=regfast.key_from_path, cost=cost)
+        request = asyncio.create_task(middleware({"type": "websocket", "path": "/key"}, None, sent.put))
+        await asyncio.wait([request], timeout=TIMEOUT_S)
+        assert sent.get_nowait() == {"type": "websocket.close"}
+        assert request.cancelled() == request.cancelling() == is_canceled_outside
+
+    asyncio.run(main())
+
+
 def test_threads_and_coroutines_take_turns(start, new_map):
     a = start("a", map=new_map()).await_keys()
 
