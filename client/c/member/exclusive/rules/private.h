@@ -222,7 +222,12 @@ bool rf_machine_can_leave(const struct rf_machine *machine);
 
 /* ---- remaining.c ---- */
 
-void rf_machine_note_absence(struct rf_machine *machine);
+static inline void rf_machine_note_absence(struct rf_machine *machine)
+{
+    machine->has_unresolved_absence = true;
+    machine->last_absent_at_ns = machine->now_ns;
+}
+
 void rf_machine_track_absence(struct rf_machine *machine);
 
 /* ---- sample.c ---- */

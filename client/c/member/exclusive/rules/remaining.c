@@ -26,12 +26,6 @@ static bool has_caught_up(const struct rf_machine *machine)
     return rf_machine_is_settled(machine) && !rf_machine_has_peer(machine, is_handing_over);
 }
 
-void rf_machine_note_absence(struct rf_machine *machine)
-{
-    machine->has_unresolved_absence = true;
-    machine->last_absent_at_ns = machine->now_ns;
-}
-
 void rf_machine_track_absence(struct rf_machine *machine)
 {
     if (machine->stored == NULL) {
