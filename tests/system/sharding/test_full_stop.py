@@ -9,7 +9,7 @@ import sys
 import time
 
 import pytest
-from harness import TIMEOUT_S, TOP, shifted_clock, until
+from harness import TIMEOUT_S, TOP, until
 from harness.handover import SECRET
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended]
@@ -26,9 +26,9 @@ def start(cluster, regfast):
     registry = cluster.registry("-allow-leases")
     addrs = {name: f"{cluster.ip}:{cluster.reserve_port()}" for name in "abc"}
 
-    def start(name, **env):
+    def start(name):
         example = TOP / "client/examples/reminders.py"
-        env |= {"HANDOVER_SECRET": SECRET}
+        env = {"HANDOVER_SECRET": SECRET}
         member = cluster.start(sys.executable, example, name, addrs[name], registry.addr, cluster.dir / name, env=env)
         member.addr = addrs[name]
         return member
@@ -90,14 +90,16 @@ def test_all_values_and_timers_return_after_a_full_stop(cluster, start, is_kille
     assert not (cluster.dir / "a").exists() and not (cluster.dir / "b").exists()
     assert read(cluster.dir / "c") == values
 
-    later = shifted_clock("+2d")  # All timers have become due during the stop.
+    # This stands for a long stop, during which all timers have become due.
+    values = {key: {"due": value["due"] - DAY_S} for key, value in values.items()}
+    write(cluster.dir / "c", values)
     if is_killed:
-        killed = start("c", **later)
+        killed = start("c")
         killed.wait_for("reminder ", LONG_S)
         assert request(killed, "DELETE", "/new-0") is None
         killed.kill()
         assert read(cluster.dir / "c") == values
-    members = [ready(start(name, **later)) for name in "cab"]
+    members = [ready(start(name)) for name in "cab"]
 
     def fired():
         return [line.removeprefix("reminder ") for member in members for line in member.output().splitlines()]
