@@ -222,23 +222,26 @@ public final class MapScenarios {
         Service.Builder service =
                 Service.builder("resets", "m6", "127.0.0.1:6")
                         .handoverTimeout(Duration.ofSeconds(2));
-        KeepingMember.register(client, service, Exclusive.builder(counts));
+        Registration member =
+                client.register(service.exclusive(Exclusive.builder(counts).build()).build());
         until(errors::isDone);
         for (Exception error : errors.get()) {
             assertTrue(error.getMessage().contains("must not use the map"), error.getMessage());
         }
+        member.close();
     }
 
     private void leavingAtOnceLeavesValuesInDoubt() throws InterruptedException {
         ExclusiveMap<Long> counts = newCounts();
         Registration member = join("doubts", 7, counts);
         IntStream.range(0, 100).forEach(i -> add(counts, "key-" + i));
-        join("doubts", 8, newCounts());
+        Registration other = join("doubts", 8, newCounts());
         RegfastException loss = assertThrows(RegfastException.class, member::leaveNow);
         assertTrue(loss.getMessage().contains("ExclusiveMap.remaining"), loss.getMessage());
         assertEquals(
                 List.of(true),
                 counts.remaining().stream().map(entry -> entry.inDoubt()).distinct().toList());
+        other.close();
     }
 
     private void valuesAreCopiedAndLimited() throws InterruptedException {
