@@ -8,6 +8,11 @@
 
 enum { FIRST_BACKOFF_MS = 2 };
 
+uint64_t rf_machine_long_pause_ns(const struct rf_machine *machine)
+{
+    return MAX(MIN(machine->timeout_ns, machine->options.ttl_ns / 2), machine->silence_timeout_ns);
+}
+
 enum rf_machine_phase rf_machine_phase(const struct rf_machine *machine)
 {
     if (machine->has_left) {

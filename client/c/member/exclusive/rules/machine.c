@@ -26,11 +26,6 @@ void rf_machine_init(struct rf_machine *machine, const struct rf_machine_options
     };
 }
 
-uint64_t rf_machine_long_pause_ns(const struct rf_machine *machine)
-{
-    return MAX(MIN(machine->timeout_ns, machine->options.ttl_ns / 2), machine->silence_timeout_ns);
-}
-
 /* Distrusts what was under way when the process stopped running. */
 static void resume_after_pause(struct rf_machine *machine, uint64_t pause_ns)
 {
