@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""The upgrade from release 0.3.0, the downgrade to it, and a member of 0.2.0 that joins by mistake."""
+"""Upgrades from the releases 0.3.0 and 0.4.0, downgrades to them, and a member of 0.2.0 that joins by mistake."""
 
 import collections
 import contextlib
 import random
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -13,6 +14,7 @@ from harness import Build, run, until
 from harness.counters import (
     ACTIVE_KEYS,
     GROUP,
+    KEYS,
     LANGUAGES,
     Counters,
     assert_each_write_counts,
@@ -21,6 +23,7 @@ from harness.counters import (
     status,
 )
 from harness.go import go
+from harness.handover import INFINITE, Message, Peer, send
 from harness.java import counters_program
 from harness.proxy import NOTES, Proxies, build_proxy
 from harness.releases import release_tree
@@ -29,34 +32,35 @@ from harness.upgrade import Registries, undisturbed_services
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
 
 
-def old_command(language, directory):
-    """The command of a member of 0.3.0. It sends first copies if FIRST_COPY is set."""
-    tree = release_tree("0.3.0")
+def old_command(language, directory, version="0.3.0"):
+    """The command of a member of an earlier release. One of 0.3.0 sends first copies if FIRST_COPY is set."""
+    tree = release_tree(version)
     program = directory / f"old-counter-{language}"
     if language == "go":
         go("build", "-o", program, "./internal/testprog/counters", cwd=tree / "client/go/regfastgrpc")
         return [program]
     if language == "java":
         return counters_program(tree / "client/java")
-    libraries = release_tree("0.3.0", "client/libregfast.so") / "build/release/client"
+    libraries = release_tree(version, "client/libregfast.so") / "build/release/client"
     if language == "c":
-        source = with_option(
-            tree / "client/examples/counter.c", ".refuse_version_1 =", '.first_copy = getenv("FIRST_COPY") != NULL'
-        )
-        flags = "-D_GNU_SOURCE", f"-I{tree}/client/c", f"-L{libraries}", f"-Wl,-rpath,{libraries}"
+        source = (tree / "client/examples/counter.c").read_text()
+        if version == "0.3.0":
+            source = with_option(source, ".refuse_version_1 =", '.first_copy = getenv("FIRST_COPY") != NULL')
+        includes = f"-I{tree}/client/c", f"-I{tree}/client/examples", f"-I{libraries}/include"
+        flags = "-D_GNU_SOURCE", *includes, f"-L{libraries}", f"-Wl,-rpath,{libraries}"
         run("cc", "-o", program, "-xc", "-", *flags, "-lregfast", "-pthread", input=source)
         return [program]
-    source = with_option(
-        tree / "client/examples/counter.py", "refuse_version_1=", 'first_copy="FIRST_COPY" in os.environ'
-    )
+    source = (tree / "client/examples/counter.py").read_text()
+    if version == "0.3.0":
+        source = with_option(source, "refuse_version_1=", 'first_copy="FIRST_COPY" in os.environ')
     program.write_text(source)
     variables = f"PYTHONPATH={tree}/client/python", f"REGFAST_LIBRARY={libraries}/libregfast.so.0"
     return ["env", *variables, sys.executable, "-B", program]
 
 
-def with_option(example, next_option, option):
+def with_option(source, next_option, option):
     """The source of an example, with a further option of the exclusive handover."""
-    before, after = example.read_text().split(next_option)
+    before, after = source.split(next_option)
     return f"{before}{option}, {next_option}{after}"
 
 
@@ -93,6 +97,41 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
             if order == "start_first":
                 counters.stop(member)
             counters.await_replies(members[index])
+    assert_each_write_counts(counters.finish())
+
+
+def give_labels(counters, member, count):
+    """Transfers the lowest positions to a member in one message, with recent labels of which no two can merge."""
+
+    def post(kind, number, **fields):
+        receiver = member.id, counters.listing(member)["instance"]
+        message = Message(kind, (peer.name, 1), receiver, number, addr=peer.addr, **fields)
+        assert send(member.addr, message.encode()) == "ok"
+
+    peer = Peer(counters.cluster, counters.registries[0])
+    ranges = [(0, count - 1)]
+    now = time.time_ns() // 1000
+    labels = [(position, position, now + position % 2, INFINITE, 1) for position in range(count)]
+    post("offer", 1, ranges=ranges)
+    post("transfer", 2, labels=labels, echo=peer.await_message("answer").nonce)
+    post("offer", 3, transfer=2, flags={"ended"})
+    assert peer.await_message("answer", 2).ranges == ranges
+    post("offer", 4)
+
+
+@pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
+def test_the_greatest_number_of_labels_moves_to_0_4_and_back(new_group, commands, tmp_path, language):
+    """A member keeps up to 262144 labels, which is twice as many as in 0.4.0. Each counter needs two of them."""
+    old = {language: old_command(language, tmp_path, "0.4.0")}
+    counters = new_group(languages=[language], LIMIT=None, ACTIVE_KEYS=0)
+    (holder,) = counters.start_under_load(1)
+    for release in old, commands:
+        give_labels(counters, holder, 262144 - 2 * KEYS - 1)
+        counters.commands = release
+        (successor,) = counters.start(holder.id)
+        counters.stop(holder)
+        await_ready(successor)
+        holder = successor
     assert_each_write_counts(counters.finish())
 
 

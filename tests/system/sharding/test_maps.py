@@ -64,6 +64,51 @@ def test_reads_and_tasks_at_a_successor_cost_no_value(start, fault):
     print(f"result: none of {len(absent_keys)} values was lost")
 
 
+@pytest.mark.full
+def test_an_earlier_pause_of_the_successor_costs_no_value(start):
+    """The successor has about 60 000 values, and writes about 10 000 more. Only their sum exceeds the limit of a reset."""
+    group, (successor, absent) = start(2)
+    store([absent], VALUES)
+    keys = listed_keys(absent)
+    own_count = 0
+    while own_count < 58_000:
+        store([successor], {f"own-{own_count}-{number}": "x" for number in range(8000)})
+        own_count = len(listed_keys(successor))
+    own_key = listed_keys(successor)[0]
+    with successor.paused():
+        group.await_failed(successor)
+        assert request(absent, "GET", own_key) == ""
+    group.await_rest(successor, absent)
+    with absent.paused():
+        group.await_failed(absent)
+        assert request(successor, "GET", keys[0]) == ""
+        store([successor], {f"new-{number}": "x" for number in range(10_000)})
+        time.sleep(3)  # a member compacts its labels once a second
+    group.await_rest(successor, absent)
+    assert read_all(group, keys) == {key: VALUES[key] for key in keys}
+
+
+@pytest.mark.full
+def test_keys_wait_for_their_paused_holder_after_a_stop_in_an_outage(start):
+    group, others = start(2, has_hosts=True, TTL_SECONDS=90)
+    (leaver,) = group.start("leaver", TTL_SECONDS=40)
+    group.await_rest(*group.members)
+    store([leaver], VALUES)
+    keys = listed_keys(leaver)
+    with group.cut_between([leaver.host], [group.registries[0].host]):
+        leaver.terminate()
+        (holder,) = until(lambda: [each for each in others if listed_keys(each) == keys], "another member has the keys")
+        until(lambda: group.listing(holder)["meta"]["exclusive-handover"] != "0", "the holder shows the keys")
+        with holder.paused():
+            group.await_failed(leaver)
+            key = next(key for key in keys if group.owner(key) is not holder)
+            read = begin_request(group.owner(key), "GET", key)
+            time.sleep(TIMEOUT + 3)
+        assert end_request(read) in (VALUES[key], None)
+        group.await_rest(*others)
+        assert read_all(group, keys) == {key: VALUES[key] for key in keys}
+
+
 def test_a_resumed_member_serves_no_outdated_value(start):
     """The requests wait in the member's sockets, so they race with its first step."""
     group, (successor, resumed) = start(2)

@@ -9,11 +9,15 @@ import (
 	"time"
 )
 
-// MaxUsed bounds the positions whose use a member remembers.
+// MaxUsed bounds the positions whose use a member remembers for one reset.
 const MaxUsed = 65536
 
-// Each used position splits a span, and so adds two labels.
-const maxLabels = 2 * MaxUsed
+const (
+	// Each used position splits a span, and so adds two labels.
+	maxLabelsOfReset = 2 * MaxUsed
+	// maxLabels bounds the labels of all resets together. They fill about a quarter of the largest envelope.
+	maxLabels = 2 * maxLabelsOfReset
+)
 
 // A Reason says why keys may lack writes.
 type Reason string
@@ -82,26 +86,56 @@ func (m *Machine) applyUses() {
 	sending := m.sendingKeys()
 	used := m.host.TakeUsed()
 	m.relabel(used.minus(sending), (*Label).markUsed)
-	if len(m.labels) > maxLabels && len(sending) == 0 {
+	if len(sending) > 0 {
+		return
+	}
+	if len(used) > 0 && len(m.labels) >= maxLabelsOfReset {
+		m.forgetFullResets()
+	}
+	if len(m.labels) > maxLabels {
 		m.compactLabels()
 	}
 }
 
-// compactLabels treats all keys of the oldest reset as used, because the member that had them before is the
-// least likely to return. If no key is unused, it merges all authoritative labels.
+// forgetReset treats all keys of a reset as used, so that they beat the entries of a member that returns.
+func (m *Machine) forgetReset(resetAt uint64) {
+	keys := m.labels.where(func(l Label) bool { return l.UnusedSince == resetAt })
+	m.relabel(keys, (*Label).markUsed)
+}
+
+// forgetFullResets forgets each reset of which MaxUsed keys have been used.
+func (m *Machine) forgetFullResets() {
+	usedCounts := map[uint64]int{}
+	for i := 1; i < len(m.labels); i++ {
+		// A used key has the time of its reset as its generation, and is followed by unused keys of that reset.
+		resetAt := m.labels[i].UnusedSince
+		if m.labels[i].isUnused() && m.labels[i-1].Generation == resetAt {
+			usedCounts[resetAt]++
+		}
+	}
+	for resetAt, count := range usedCounts {
+		if count >= MaxUsed {
+			m.forgetReset(resetAt)
+		}
+	}
+}
+
+// compactLabels first merges the labels of the used keys, because that lets no empty key beat a value. If too many
+// remain, it forgets the oldest reset, because the member that had its keys is the least likely to return.
 func (m *Machine) compactLabels() {
+	used := m.authoritative.minus(m.labels.where(Label.isUnused))
+	// A new generation would beat the newer entries that a peer may be about to send.
+	m.startGeneration(used.minus(m.expectedKeys()))
+	if len(m.labels) <= maxLabels {
+		return
+	}
 	oldest := uint64(InUse)
 	for _, span := range m.labels {
 		if span.isUnused() {
 			oldest = min(oldest, span.UnusedSince)
 		}
 	}
-	if oldest == InUse {
-		m.startGeneration(m.authoritative)
-		return
-	}
-	keys := m.labels.where(func(l Label) bool { return l.UnusedSince == oldest })
-	m.relabel(keys, (*Label).markUsed)
+	m.forgetReset(oldest)
 }
 
 // updateServedKeys tells the host which keys are served. Call it after stopping keys and before Host.Busy,

@@ -88,7 +88,7 @@ func (m *member) checkReset(key int) {
 			continue
 		}
 		listed := m.view.find(other.Name)
-		mayBeSilent := isCrash && m.now-m.lacksSince[key] >= limit
+		mayBeSilent := isCrash && listed.IsAtRest && m.now-m.lacksSince[key] >= limit
 		isSkipped := m.hasStuckWatch && isCrash && other.imaginedOwner != nil
 		if m.hasFaults && (listed.State != Running || listed.IsJoining || mayBeSilent || isSkipped) {
 			h.isSplit = true

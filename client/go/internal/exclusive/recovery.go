@@ -205,8 +205,13 @@ func (m *Machine) resetUnclaimedKeys(hasSilentPeer bool) {
 }
 
 // mayIgnoreSilentPeers is never true for the reason Timeout, because nothing then suggests that the entries are gone.
+// Nor is it true while a silent peer shows keys to hand over, because those may be the missing ones.
 func (m *Machine) mayIgnoreSilentPeers(missing missingKeys) bool {
-	return missing.reason != Timeout && m.isDue(missing.since+m.timeout)
+	isSilentHolder := func(p *peer) bool { return p.out.question.isOutstanding() && !p.IsAtRest }
+	if missing.reason == Timeout || slices.ContainsFunc(m.peers, isSilentHolder) {
+		return false
+	}
+	return m.isDue(missing.since + m.timeout)
 }
 
 // askPeers opens further questions, which the next offers carry.

@@ -205,6 +205,26 @@ func TestASilentPeerDelaysTheResetAfterACrashForTheTimeout(t *testing.T) {
 	f.expectReset(lowKeys)
 }
 
+func TestASilentPeerThatShowsKeysDelaysTheResetUntilItFails(t *testing.T) {
+	f := newRecoveryFixture(t, "holder")
+	f.members["holder"].IsAtRest = false
+	f.crash("low")
+	f.runFor(3*limit + limit/2)
+	f.expectReset(nil)
+	f.crash("holder")
+	f.runFor(limit / 2)
+	f.expectReset(lowKeys)
+}
+
+func TestAPeerThatShowsKeysDelaysNoResetOnceItHasAnswered(t *testing.T) {
+	f := newRecoveryFixture(t, "holder")
+	f.members["holder"].IsAtRest = false
+	f.crash("low")
+	f.answer("holder", nil)
+	f.runFor(limit)
+	f.expectReset(lowKeys)
+}
+
 func TestAPeerGetsTimeToAnswerAboutKeysThatHaveLongBeenMissing(t *testing.T) {
 	f := newRecoveryFixture(t)
 	f.crash("low")

@@ -76,6 +76,7 @@ var (
 		"crowd":           {initialMembers: 40, prepare: leaveAndCrash, lasts: limit / 2, hasArcForEachMember: true, hasFaults: true, isCostly: true},
 		"labels":          {initialMembers: 2, prepare: useTooManyKeys, hasFaults: true, isCostly: true},
 		"fragments":       {initialMembers: 1, prepare: receiveTooManyLabels, isCostly: true},
+		"second pause":    {initialMembers: 2, prepare: pauseBesideOldLabels, hasFaults: true, isCostly: true},
 		"failures":        {initialMembers: 1, prepare: failTooManyKeys, hasFaults: true, losesNothing: true, isCostly: true},
 		"lone placement":  {initialMembers: 1, events: []string{"placement"}, count: 2, gap: limit / 5},
 		"unpackable":      {prepare: failToPack, lasts: 8 * limit, mayFailRequests: true},
@@ -95,6 +96,7 @@ var (
 		"late answer":     {prepare: answerLate, lasts: 2 * limit},
 
 		"stuck move":        {prepare: crashDuringStuckMove, isSteady: true, lasts: ttl + 4*limit, hasFaults: true, losesNothing: true},
+		"paused holder":     {initialMembers: 3, prepare: pauseHolderAfterOutage, lasts: limit, hasFaults: true, losesNothing: true},
 		"stale view":        {initialMembers: 2, prepare: showCrashInStaleView, mayFailRequests: true},
 		"previous round":    {initialMembers: 2, prepare: answerPreviousRound, lasts: 2 * limit, mayFailRequests: true},
 		"forgotten outcome": {initialMembers: 2, prepare: forgetOutcome, hasFaults: true, losesNothing: true},
@@ -337,7 +339,7 @@ func failToPack(w *world) {
 	w.mark("drain "+w.holding(w.badPackKey)[0].ID, "on")
 }
 
-// useTooManyKeys checks that a member with too many labels gives up only those of its oldest reset.
+// useTooManyKeys checks that a member gives up only the labels of the reset that has too many used keys.
 func useTooManyKeys(w *world) {
 	survivor := w.members[0]
 	victim := w.members[1]
@@ -347,34 +349,85 @@ func useTooManyKeys(w *world) {
 	recent := victim.machine.authoritative
 	victim.crash(2 * hop)
 	w.settle()
-	var used Set
-	for i := range uint64(MaxUsed) {
-		used = used.Add(Range{2 * i, 2 * i})
+	use := func(first, count uint64) {
+		var used Set
+		for i := range count {
+			used = used.Add(Range{first + 2*i, first + 2*i})
+		}
+		survivor.used = survivor.used.union(used)
 	}
-	survivor.used = survivor.used.union(used)
+	// At first, only both resets together have too many used keys. The clients use up to keyCount further ones.
+	use(positionOf(0), MaxUsed-2*keyCount)
+	use(positionOf(1), 4*keyCount)
+	w.runFor(limit / 5)
+	w.check(len(survivor.tracked) > MaxUsed, "a reset was forgotten too early")
+	use(2*MaxUsed, 2*keyCount)
 	w.after(limit/5, nil, func() {
 		hasOnlyRecent := len(survivor.tracked) > 0 && recent.covers(survivor.tracked)
-		w.check(len(survivor.machine.labels) <= 3*keyCount && hasOnlyRecent, "the wrong labels were merged")
+		w.check(len(survivor.machine.labels) <= 11*keyCount && hasOnlyRecent, "the wrong labels were merged")
 	})
 }
 
 // lastPositions returns the greatest positions, which have no simulated key.
 func lastPositions(count uint64) Set { return Set{{math.MaxUint64 - count + 1, math.MaxUint64}} }
 
-// receiveTooManyLabels checks that a member merges all its labels if it has too many, and all are used.
+// alternatingLabels returns a label for each of the greatest positions, so that no two of them merge.
+func alternatingLabels(count uint64, even, odd Label) Labels {
+	labels := make(Labels, 0, count)
+	first := lastPositions(count)[0].First
+	for i := range count {
+		labels = append(labels, Span{Range{first + i, first + i}, [2]Label{even, odd}[i%2]})
+	}
+	return labels
+}
+
+func usedLabel(generation uint64) Label {
+	return Label{Generation: generation, UnusedSince: InUse, IsAuthoritative: true}
+}
+
+// receiveTooManyLabels checks that a member with too many labels merges those of its used keys. The unused keys keep
+// their labels, and so does a key for which another member may have newer entries.
 func receiveTooManyLabels(w *world) {
 	m := w.members[0]
-	keys := lastPositions(2 * MaxUsed)
-	var labels Labels
-	for i := range uint64(2 * MaxUsed) {
-		position := keys[0].First + i
-		labels = append(labels, Span{Range{position, position}, Label{Generation: 1 + i%2, UnusedSince: InUse, IsAuthoritative: true}})
-	}
-	m.visit(keys).transfer(labels, func(a *Arrival) { m.rules.End(a, true) })
+	labels := alternatingLabels(maxLabels, usedLabel(1), usedLabel(2))
+	unused := m.tracked.minus(labels.keys())
+	offered := lastPositions(1)
+	other := m.visit(offered)
+	m.visit(labels.keys()).transfer(labels, func(a *Arrival) { m.rules.End(a, true) })
 	w.after(limit*4/10, nil, func() {
-		w.check(len(m.machine.labels) == 1, "the labels were not merged")
+		w.check(len(m.machine.labels) <= 3*keyCount, "the labels were not merged")
+		w.check(slices.Equal(m.tracked, unused), "unused keys count as used")
+		w.check(m.machine.labels.within(offered)[0].Label == usedLabel(2), "an offered key has a new generation")
+		other.begin(Envelope{Kind: Offer})
 		w.pinAll(w.start(w.ids[1])) // Its transfer shows the merged label in the recording.
 	})
+}
+
+// pauseBesideOldLabels pauses a member until its successor has reset its keys. The successor then has too many labels
+// of the kind that remain from an earlier pause: old values between the unused keys of a later reset. Those must
+// not cost the paused member a value that nobody has written meanwhile.
+func pauseBesideOldLabels(w *world) {
+	const unwrittenKey = 2
+	successor := w.members[0]
+	paused := w.members[1]
+	w.hasMap = true
+	w.pinAll(successor)
+	w.mark(pinOf(unwrittenKey), paused.ID)
+	w.settle()
+	value := paused.entries[unwrittenKey]
+	paused.pauseEnd = w.endOfFault(ttl + limit)
+	paused.expire(ttl, ttl+limit)
+	w.runFor(ttl + limit/5)
+
+	// The label of the last position is that of the group's start, so this reset lies between that and the present one.
+	earlierReset := successor.machine.labels.within(lastPositions(1))[0].Label
+	earlierReset.UnusedSince++
+	labels := alternatingLabels(maxLabels, usedLabel(1), earlierReset)
+	successor.visit(labels.keys()).transfer(labels, func(a *Arrival) { successor.rules.End(a, true) })
+	w.runFor(limit * 7 / 10)
+	w.check(len(successor.machine.labels) <= maxLabels, "the labels are not bounded")
+	w.runFor(limit)
+	w.check(paused.entries[unwrittenKey] == value, "an empty key has replaced the only value")
 }
 
 // failTooManyKeys sends a transfer with the greatest allowed number of oversized entries, after one with more.
@@ -509,6 +562,21 @@ func crashDuringStuckMove(w *world) {
 		w.pinAll(owner)
 	})
 	w.after(ttl+2*limit, nil, func() { owner.crash(2 * hop) })
+}
+
+// pauseHolderAfterOutage stops a member that cannot reach the registries, so that it leaves its keys with a fallback
+// receiver. That one is paused when the lease expires. Its metadata shows the keys, so their next owner must wait.
+func pauseHolderAfterOutage(w *world) {
+	leaver := w.members[0]
+	w.pinAll(leaver)
+	w.settle()
+	leaver.cutEnd = forever
+	leaver.disconnect()
+	leaver.expire(ttl, forever)
+	leaver.leave()
+	w.runFor(ttl - limit/5)
+	w.check(len(leaver.machine.stored) == 0, "the member has not left its keys with another one")
+	w.holding(0)[0].pauseEnd = w.endOfFault(2 * limit)
 }
 
 // showCrashInStaleView lists a member's only known peer as failed, in a view that is not current. The member must

@@ -4,8 +4,13 @@
  */
 #include "client/c/member/exclusive/rules/private.h"
 
-/* Each used position splits a span, and so adds two labels. */
-enum { LABELS_MAX = 2 * RF_USED_MAX };
+enum {
+    /* Each used position splits a span, and so adds two labels. */
+    RESET_LABELS_MAX = 2 * RF_USED_MAX,
+    /* This bounds the labels of all resets together. They fill about a quarter of the largest
+       envelope. */
+    LABELS_MAX = 2 * RESET_LABELS_MAX,
+};
 
 static void set_labels(struct rf_machine *machine, const struct rf_labels *labels)
 {
@@ -59,11 +64,19 @@ static void relabel(struct rf_machine *machine, const struct rf_set *keys,
 }
 
 /* The first use starts a generation, because another member may have continued the previous one. */
-static void mark_used(struct rf_label *label, uint64_t latest_unused_since)
+static void mark_used(struct rf_label *label, uint64_t timestamp)
 {
-    if (rf_label_is_unused(*label) && label->unused_since <= latest_unused_since) {
+    (void)timestamp;
+    if (rf_label_is_unused(*label)) {
         label->generation = label->unused_since;
         label->unused_since = RF_IN_USE;
+    }
+}
+
+static void mark_used_if_reset_at(struct rf_label *label, uint64_t timestamp)
+{
+    if (label->unused_since == timestamp) {
+        mark_used(label, timestamp);
     }
 }
 
@@ -85,10 +98,58 @@ void rf_machine_mark_in_doubt(struct rf_machine *machine, const struct rf_set *k
     relabel(machine, keys, mark_in_doubt, timestamp);
 }
 
-/* Treats all keys of the oldest reset as used, because the member that had them before is the least
- * likely to return. If no key is unused, it merges all authoritative labels. */
+/* Treats all keys of a reset as used, so that they beat the entries of a member that returns. */
+static void forget_reset(struct rf_machine *machine, uint64_t reset_at)
+{
+    relabel(machine, machine->tracked, mark_used_if_reset_at, reset_at);
+}
+
+static int compare_timestamps(const void *a, const void *b)
+{
+    const uint64_t first = *(const uint64_t *)a;
+    const uint64_t second = *(const uint64_t *)b;
+    return (first > second) - (first < second);
+}
+
+/* Forgets each reset of which RF_USED_MAX keys have been used. The machine must have labels. */
+static void forget_full_resets(struct rf_machine *machine)
+{
+    const struct rf_labels *labels = machine->labels;
+    uint64_t *reset_times = rf_calloc_waiting(labels->count * sizeof(*reset_times));
+    size_t count = 0;
+    for (size_t i = 1; i < labels->count; i++) {
+        /* A used key has the time of its reset as its generation, and is followed by unused keys of
+         * that reset. */
+        const struct rf_label label = labels->spans[i].label;
+        if (rf_label_is_unused(label) &&
+            labels->spans[i - 1].label.generation == label.unused_since) {
+            reset_times[count] = label.unused_since;
+            count++;
+        }
+    }
+    qsort(reset_times, count, sizeof(*reset_times), compare_timestamps);
+    size_t used_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const bool is_same_reset = i > 0 && reset_times[i] == reset_times[i - 1];
+        used_count = is_same_reset ? used_count + 1 : 1;
+        if (used_count == RF_USED_MAX) {
+            forget_reset(machine, reset_times[i]);
+        }
+    }
+    free(reset_times);
+}
+
+/* First merges the labels of the used keys, because that lets no empty key beat a value. If too
+ * many remain, it forgets the oldest reset, because the member that had its keys is the least
+ * likely to return. */
 static void compact_labels(struct rf_machine *machine)
 {
+    const struct rf_set *used = rf_set_minus(machine->authoritative, machine->tracked);
+    /* A new generation would beat the newer entries that a peer may be about to send. */
+    rf_machine_start_generation(machine, rf_set_minus(used, rf_machine_expected_keys(machine)));
+    if (rf_labels_count(machine->labels) <= LABELS_MAX) {
+        return;
+    }
     uint64_t oldest = RF_IN_USE;
     for (size_t i = 0; i < machine->labels->count; i++) {
         const struct rf_label label = machine->labels->spans[i].label;
@@ -96,11 +157,7 @@ static void compact_labels(struct rf_machine *machine)
             oldest = MIN(oldest, label.unused_since);
         }
     }
-    if (oldest == RF_IN_USE) {
-        rf_machine_start_generation(machine, machine->authoritative);
-        return;
-    }
-    relabel(machine, machine->authoritative, mark_used, oldest);
+    forget_reset(machine, oldest);
 }
 
 void rf_machine_apply_uses(struct rf_machine *machine)
@@ -109,8 +166,14 @@ void rf_machine_apply_uses(struct rf_machine *machine)
     /* The labels of the keys in a transfer must stay as the receiver gets them. */
     const struct rf_set *sending = rf_machine_sending_keys(machine);
     const struct rf_set *used = machine->host->take_used(machine->context, &machine->heap);
-    relabel(machine, rf_set_minus(used, sending), mark_used, RF_IN_USE);
-    if (rf_labels_count(machine->labels) > LABELS_MAX && sending == NULL) {
+    relabel(machine, rf_set_minus(used, sending), mark_used, 0);
+    if (sending != NULL) {
+        return;
+    }
+    if (used != NULL && rf_labels_count(machine->labels) >= RESET_LABELS_MAX) {
+        forget_full_resets(machine);
+    }
+    if (rf_labels_count(machine->labels) > LABELS_MAX) {
         compact_labels(machine);
     }
 }

@@ -101,12 +101,25 @@ static const struct rf_set *update_missing_keys(struct rf_machine *machine)
     return rf_set_minus(due, rf_machine_sending_keys(machine));
 }
 
+static bool is_question_outstanding(const struct rf_handover_peer *peer)
+{
+    return peer->out.question.is_needed && peer->out.question.state != RF_QUESTION_ANSWERED;
+}
+
+static bool is_silent_holder(const struct rf_handover_peer *peer)
+{
+    return is_question_outstanding(peer) && !peer->member.is_at_rest;
+}
+
 /* This is never true after a mere timeout, because nothing then suggests that the entries are gone.
- */
+ * Nor is it true while a silent peer shows keys to hand over, because those may be the missing
+ * ones. */
 static bool may_ignore_silent_peers(struct rf_machine *machine, const struct rf_timed_keys *missing)
 {
-    return missing->reason != RF_RESET_TIMEOUT &&
-           rf_machine_is_due(machine, missing->since_ns + machine->timeout_ns);
+    if (missing->reason == RF_RESET_TIMEOUT || rf_machine_has_peer(machine, is_silent_holder)) {
+        return false;
+    }
+    return rf_machine_is_due(machine, missing->since_ns + machine->timeout_ns);
 }
 
 static void reset_unclaimed_keys(struct rf_machine *machine, bool has_silent_peer)
@@ -149,11 +162,6 @@ static void ask_peers(struct rf_machine *machine)
 static void invalidate_round(struct rf_machine *machine)
 {
     machine->unclaimed_keys = NULL;
-}
-
-static bool is_question_outstanding(const struct rf_handover_peer *peer)
-{
-    return peer->out.question.is_needed && peer->out.question.state != RF_QUESTION_ANSWERED;
 }
 
 static void update_needed_peers(struct rf_machine *machine)

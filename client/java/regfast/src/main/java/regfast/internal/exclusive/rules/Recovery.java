@@ -260,10 +260,16 @@ final class Recovery {
 
     /**
      * Returns false for the reason TIMEOUT, because nothing then suggests that the entries are
-     * gone.
+     * gone. It is also false while a silent peer shows keys to hand over, because those may be the
+     * missing ones.
      */
     private boolean mayIgnoreSilentPeers(MissingKeys part) {
-        return part.reason != Reason.TIMEOUT && timers.isDue(part.since + timers.timeout);
+        boolean hasSilentHolder =
+                machine.hasPeer(peer -> peer.out.question.isOutstanding() && !peer.isAtRest);
+        if (part.reason == Reason.TIMEOUT || hasSilentHolder) {
+            return false;
+        }
+        return timers.isDue(part.since + timers.timeout);
     }
 
     /** Opens further questions, which the next offers carry. */

@@ -2,7 +2,9 @@
 package regfast.internal.exclusive.rules;
 
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import regfast.Exclusive.Reason;
@@ -13,7 +15,10 @@ import regfast.internal.ring.Placement;
 /** Changes the keys that a member stores and serves. {@link Machine} defines these terms. */
 final class StoredKeys {
     /** Each used position splits a span, and so adds two labels. */
-    private static final int MAX_LABELS = 2 * Host.MAX_USED;
+    private static final int MAX_LABELS_OF_RESET = 2 * Host.MAX_USED;
+
+    /** Bounds the labels of all resets. They fill about a quarter of the largest envelope. */
+    private static final int MAX_LABELS = 2 * MAX_LABELS_OF_RESET;
 
     private final Machine machine;
     private final Timers timers;
@@ -71,16 +76,53 @@ final class StoredKeys {
         Ranges sending = machine.transferring.sendingKeys();
         Ranges used = machine.host.takeUsed();
         relabel(used.minus(sending), Label::asUsed);
-        if (labels.spans().size() > MAX_LABELS && sending.isEmpty()) {
+        if (!sending.isEmpty()) {
+            return;
+        }
+        if (!used.isEmpty() && labels.spans().size() >= MAX_LABELS_OF_RESET) {
+            forgetFullResets();
+        }
+        if (labels.spans().size() > MAX_LABELS) {
             compactLabels();
         }
     }
 
+    /** Treats all keys of a reset as used, so that they beat the entries of a returning member. */
+    private void forgetReset(long resetAt) {
+        relabel(labels.where(label -> label.unusedSince() == resetAt), Label::asUsed);
+    }
+
+    /** Forgets each reset of which {@link Host#MAX_USED} keys have been used. */
+    private void forgetFullResets() {
+        List<Span> spans = labels.spans();
+        Map<Long, Integer> usedCounts = new HashMap<>();
+        for (int i = 1; i < spans.size(); i++) {
+            // A used key has the time of its reset as its generation, and is followed by unused
+            // keys of that reset.
+            Label label = spans.get(i).label();
+            if (label.isUnused() && spans.get(i - 1).label().generation() == label.unusedSince()) {
+                usedCounts.merge(label.unusedSince(), 1, Integer::sum);
+            }
+        }
+        for (Map.Entry<Long, Integer> reset : usedCounts.entrySet()) {
+            if (reset.getValue() >= Host.MAX_USED) {
+                forgetReset(reset.getKey());
+            }
+        }
+    }
+
     /**
-     * Treats all keys of the oldest reset as used, because the member that had them before is the
-     * least likely to return. If no key is unused, it merges all authoritative labels.
+     * First merges the labels of the used keys, because that lets no empty key beat a value. If too
+     * many remain, it forgets the oldest reset, because the member that had its keys is the least
+     * likely to return.
      */
     private void compactLabels() {
+        Ranges used = authoritative.minus(labels.where(Label::isUnused));
+        // A new generation would beat the newer entries that a peer may be about to send.
+        startGeneration(used.minus(machine.answering.expectedKeys()));
+        if (labels.spans().size() <= MAX_LABELS) {
+            return;
+        }
         long oldest =
                 labels.spans().stream()
                         .map(Span::label)
@@ -88,11 +130,7 @@ final class StoredKeys {
                         .map(Label::unusedSince)
                         .min(Long::compareUnsigned)
                         .orElse(Label.IN_USE);
-        if (oldest == Label.IN_USE) {
-            startGeneration(authoritative);
-            return;
-        }
-        relabel(labels.where(label -> label.unusedSince() == oldest), Label::asUsed);
+        forgetReset(oldest);
     }
 
     /**
