@@ -117,6 +117,7 @@ func (h *machineHost) receive(source io.Reader) (exclusive.Reply, error) {
 	if err != nil {
 		return h.refuse(err), err
 	}
+	h.checkClock(envelope)
 	var reply exclusive.Reply
 	h.report(func() { in.arrival, reply = h.machine.Begin(h.now(), envelope) })
 	switch {
@@ -135,6 +136,16 @@ func (h *machineHost) receive(source io.Reader) (exclusive.Reply, error) {
 		return h.refuse(err), err
 	}
 	return reply, nil
+}
+
+func (h *machineHost) checkClock(envelope *exclusive.Envelope) {
+	h.mu.Lock()
+	seconds := h.machine.ClockSkew(envelope)
+	h.mu.Unlock()
+	if seconds > 0 {
+		h.warnRarely("regfast: another member's clock is ahead of this one's, so values can expire early; synchronize the clocks of all members",
+			"sender", envelope.Sender.ID, "seconds", seconds)
+	}
 }
 
 // refuse returns the reply to a message that cannot be read.

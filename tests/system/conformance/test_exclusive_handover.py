@@ -10,6 +10,7 @@ import hashlib
 import http.client
 import itertools
 import json
+import re
 import time
 
 import pytest
@@ -250,6 +251,16 @@ def test_a_message_needs_the_secret_and_its_receiver(group):
     # A member that has just started stops the keys that it is offered, until the offer is withdrawn.
     assert send(group.addr, group.message("offer", 2, ()).encode()) == "ok"
     assert group.add(KEYS[0]) == 2
+
+
+@pytest.mark.extended
+def test_only_a_clock_that_leaps_ahead_is_logged(group):
+    """A delayed message proves no skew, and nor does one that is only a little ahead of the time that the member knows."""
+    now = time.time()
+    for number, seconds in enumerate([-3600, 4, 8, 12, 5500], start=1):
+        assert group.send("offer", number, (), time=int((now + seconds) * 1e6)) == "ok"
+    first_warning = group.member.wait_for(r".*clock is ahead.*\n")[0]
+    assert "peer" in first_warning and re.search(r"(seconds=|by )5\d{3}\b", first_warning)
 
 
 def test_the_keys_of_a_crashed_member_are_reset_at_once(group):

@@ -3,6 +3,7 @@
  * receiver.c - takes in the messages that the application's server passes on.
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -83,6 +84,18 @@ static void set_reading(struct regfast_receiver *receiver, bool is_reading)
 
 /* ---- the parser's events; the caller holds the mutex ---- */
 
+static void check_clock(struct rf_exclusive *exclusive, const struct rf_handover_envelope *envelope)
+{
+    const uint64_t seconds = rf_machine_clock_skew(&exclusive->machine, envelope);
+    if (seconds > 0) {
+        rf_exclusive_warn(exclusive, RF_WARN_CLOCK_SKEW,
+                          "clock_skew member=%s seconds=%" PRIu64
+                          " message=\"another member's clock is ahead of this one's, so values can "
+                          "expire early; synchronize the clocks of all members\"",
+                          RF_QUOTED(envelope->sender.id), seconds);
+    }
+}
+
 /*
  * Any thread may take the step in which the lifecycle leaves. So that must either have happened
  * before a message is accepted, or wait for the machine's next report.
@@ -100,6 +113,7 @@ static void begin_message(struct regfast_receiver *receiver)
     if (has_left) {
         rf_exclusive_leave(exclusive);
     }
+    check_clock(exclusive, &receiver->parser.envelope);
     receiver->reply = rf_machine_begin(&exclusive->machine, rf_clock_ns(),
                                        &receiver->parser.envelope, &receiver->arrival);
     rf_exclusive_wake(exclusive);

@@ -17,6 +17,8 @@ import (
 // taken, because each such key splits a range.
 const MaxFailedKeys = 1024
 
+const toleratedSkewMicros = 5_000_000
+
 // An Arrival is a transfer or a sample whose entries are being installed.
 type Arrival struct {
 	kind   Kind
@@ -86,6 +88,17 @@ func (m *Machine) arrivingKeys() Set {
 		}
 		return a.wantedKeys
 	})
+}
+
+// ClockSkew returns by how many seconds the time in a message is ahead, or 0 if that deserves no warning. Call it
+// before Begin. An earlier time proves nothing, because the message may have been delayed. Nor does a time that this
+// member has seen already, because the members keep passing it on after the wrong clock has been corrected.
+func (m *Machine) ClockSkew(e *Envelope) (seconds uint64) {
+	wallClock := m.host.Clock()
+	if e.Timestamp <= max(wallClock, m.logicalClock)+toleratedSkewMicros {
+		return 0
+	}
+	return (e.Timestamp - wallClock) / 1e6
 }
 
 // Begin handles the envelope of an authentic message. For an offer or an answer, call it only after the end mark.

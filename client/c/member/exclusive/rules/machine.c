@@ -313,6 +313,17 @@ void rf_machine_replied(struct rf_machine *machine, uint64_t now_ns, struct rf_o
     free(message);
 }
 
+uint64_t rf_machine_clock_skew(const struct rf_machine *machine,
+                               const struct rf_handover_envelope *envelope)
+{
+    enum { SECOND_US = 1000000, TOLERATED_SKEW_US = 5 * SECOND_US };
+    const uint64_t wall_us = machine->host->clock(machine->context);
+    if (envelope->timestamp <= MAX(wall_us, machine->logical_clock) + TOLERATED_SKEW_US) {
+        return 0;
+    }
+    return (envelope->timestamp - wall_us) / SECOND_US;
+}
+
 enum rf_reply rf_machine_begin(struct rf_machine *machine, uint64_t now_ns,
                                const struct rf_handover_envelope *envelope,
                                struct rf_arrival **ret_arrival)

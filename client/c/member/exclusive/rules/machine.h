@@ -121,6 +121,13 @@ void rf_machine_replied(struct rf_machine *machine, uint64_t now_ns, struct rf_o
 
 /* ---- receiving ---- */
 
+/* Returns by how many seconds the time in a message is ahead, or 0 if that deserves no warning.
+ * Call it before rf_machine_begin. An earlier time proves nothing, because the message may have
+ * been delayed. Nor does a time that this member has seen already, because the members keep passing
+ * it on after the wrong clock has been corrected. */
+uint64_t rf_machine_clock_skew(const struct rf_machine *machine,
+                               const struct rf_handover_envelope *envelope);
+
 /* Handles the envelope of an authentic message, and copies what it needs. For an offer or an
  * answer, call it only after the end mark. Returns the reply, unless it sets *ret_arrival. The
  * caller must then call rf_machine_end. */

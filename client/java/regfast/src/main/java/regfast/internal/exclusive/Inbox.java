@@ -82,6 +82,7 @@ final class Inbox {
             // An offer or an answer counts only with its end mark.
             in.skipEntries();
         }
+        checkClock(envelope);
         BeginResult start = host.begin(envelope);
         if (start.reply() == Reply.INVALID) {
             String problem =
@@ -98,6 +99,20 @@ final class Inbox {
             in.skipEntries();
         }
         return start.reply();
+    }
+
+    private void checkClock(Envelope envelope) {
+        long seconds = host.apply(machine -> machine.clockSkew(envelope));
+        if (seconds > 0) {
+            warnings.rarely(
+                    "another member's clock is ahead of this one's, so values can expire early;"
+                            + " synchronize the clocks of all members",
+                    "by "
+                            + seconds
+                            + " s in a message from "
+                            + Errors.cleanText(envelope.sender.id()),
+                    null);
+        }
     }
 
     private Reply install(MessageReader in, Arrival arrival)

@@ -85,6 +85,8 @@ import regfast.internal.ring.Placement;
  * member can begin to leave in any phase ({@link Leaving}).
  */
 public final class Machine {
+    private static final long TOLERATED_SKEW_MICROS = 5_000_000;
+
     /** The usual value of {@link Options#batchBudget}. */
     public static final int BATCH_BUDGET = 8 << 20;
 
@@ -473,6 +475,20 @@ public final class Machine {
      */
     public boolean leave() {
         return leaving.leave();
+    }
+
+    /**
+     * Returns by how many seconds the time in a message is ahead, or 0 if that deserves no warning.
+     * Call it before {@link #begin}. An earlier time proves nothing, because the message may have
+     * been delayed. Nor does a time that this member has seen already, because the members keep
+     * passing it on after the wrong clock has been corrected.
+     */
+    public long clockSkew(Envelope envelope) {
+        long wallClock = host.clock();
+        if (envelope.timestamp <= Math.max(wallClock, logicalClock) + TOLERATED_SKEW_MICROS) {
+            return 0;
+        }
+        return (envelope.timestamp - wallClock) / 1_000_000;
     }
 
     /**
