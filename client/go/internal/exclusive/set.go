@@ -35,10 +35,16 @@ func (s Set) Add(r Range) Set {
 	return append(s, r)
 }
 
+// from returns the ranges that end at or after a position, without copying them.
+func (s Set) from(position uint64) Set {
+	i, _ := slices.BinarySearchFunc(s, position, func(r Range, position uint64) int { return cmp.Compare(r.Last, position) })
+	return s[i:]
+}
+
 // Contains reports whether the set has a position.
 func (s Set) Contains(position uint64) bool {
-	i, _ := slices.BinarySearchFunc(s, position, func(r Range, position uint64) int { return cmp.Compare(r.Last, position) })
-	return i < len(s) && s[i].First <= position
+	rest := s.from(position)
+	return len(rest) > 0 && rest[0].First <= position
 }
 
 // Share returns the set's fraction of all positions. It sums integers, so that all libraries round alike.
@@ -100,6 +106,14 @@ func unionOf[T any](items []T, keysOf func(T) Set) Set {
 func unionOfSets(sets []Set) Set { return unionOf(sets, func(s Set) Set { return s }) }
 
 func (s Set) intersect(other Set) (result Set) {
+	if len(s) == 0 {
+		return nil
+	}
+	// Each step intersects every failed batch with all pending keys, so this must not visit or copy all of those.
+	other = other.from(s[0].First)
+	if other.covers(s) {
+		return s
+	}
 	for len(s) > 0 && len(other) > 0 {
 		if s[0].Last > other[0].Last {
 			s, other = other, s

@@ -55,10 +55,12 @@ static double first_batch_share(const struct rf_machine *machine, const struct r
 const struct rf_set *rf_machine_take_next_batch(struct rf_machine *machine, struct rf_outbound *out)
 {
     struct rf_timed_keys_list *failed = &out->failed_batches;
-    const struct rf_set *untried = rf_set_minus(out->pending_keys, out->stopped_keys);
+    struct rf_set_merger tried = {0};
+    rf_set_merge(&tried, out->stopped_keys);
     for (size_t i = 0; i < failed->count; i++) {
-        untried = rf_set_minus(untried, failed->items[i].keys);
+        rf_set_merge(&tried, failed->items[i].keys);
     }
+    const struct rf_set *untried = rf_set_minus(out->pending_keys, rf_set_merged(&tried));
     if (untried == NULL && failed->count > 0 && rf_machine_is_due(machine, out->backoff_until_ns)) {
         const struct rf_set *batch = failed->items[0].keys;
         failed->items[0].keys = NULL;

@@ -119,13 +119,32 @@ static size_t skip_to(const struct rf_set *set, size_t at, uint64_t position)
     return at;
 }
 
+/* Returns the same as skip_to from the index 0, in logarithmic time. */
+static size_t search(const struct rf_set *set, uint64_t position)
+{
+    size_t low = 0;
+    size_t high = set->count;
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+        if (set->ranges[middle].last < position) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
 const struct rf_set *rf_set_intersect(const struct rf_set *a, const struct rf_set *b)
 {
     if (a == NULL || b == NULL) {
         return NULL;
     }
     struct rf_set_builder result = {0};
-    for (size_t i = 0, at = 0; i < a->count; i++) {
+    /* Each step intersects every failed batch with all pending keys, so this must not visit all of
+     * those. */
+    size_t at = search(b, a->ranges[0].first);
+    for (size_t i = 0; i < a->count; i++) {
         const struct rf_range range = a->ranges[i];
         at = skip_to(b, at, range.first);
         for (size_t j = at; j < b->count && b->ranges[j].first <= range.last; j++) {
@@ -182,17 +201,13 @@ const struct rf_set *rf_set_prefix(const struct rf_set *set, double share)
     return rf_set_finish(&result, set->header.heap);
 }
 
-static int compare_with_range(const void *position, const void *item)
-{
-    const struct rf_range *range = item;
-    const uint64_t value = *(const uint64_t *)position;
-    return value < range->first ? -1 : value > range->last;
-}
-
 bool rf_set_contains(const struct rf_set *set, uint64_t position)
 {
-    return set != NULL && bsearch(&position, set->ranges, set->count, sizeof(set->ranges[0]),
-                                  compare_with_range) != NULL;
+    if (set == NULL) {
+        return false;
+    }
+    const size_t at = search(set, position);
+    return at < set->count && set->ranges[at].first <= position;
 }
 
 bool rf_set_overlaps(const struct rf_set *a, const struct rf_set *b)

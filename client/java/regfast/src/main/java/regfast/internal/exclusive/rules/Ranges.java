@@ -75,6 +75,12 @@ public final class Ranges {
     }
 
     public boolean contains(long position) {
+        int index = search(position);
+        return index < size() && !isBelow(position, first(index));
+    }
+
+    /** Returns the index of the first range that ends at or after a position, or the size. */
+    private int search(long position) {
         int low = 0;
         int high = size();
         while (low < high) {
@@ -85,7 +91,7 @@ public final class Ranges {
                 high = middle;
             }
         }
-        return low < size() && !isBelow(position, first(low));
+        return low;
     }
 
     /** Returns the fraction of all positions. It sums integers, so all libraries round alike. */
@@ -152,7 +158,9 @@ public final class Ranges {
             return NONE;
         }
         Builder common = new Builder();
-        int i = 0;
+        // Each step intersects all pending keys with every failed batch, so this must not visit all
+        // of those keys.
+        int i = search(other.first(0));
         int j = 0;
         while (i < size() && j < other.size()) {
             long first = isBelow(first(i), other.first(j)) ? other.first(j) : first(i);
