@@ -301,10 +301,11 @@ class Registration:
         timeout_ms = int(timeout * 1000)
         has_handover = self._sender is not None or self._exclusive is not None
         is_graceful = drain_ms > 0 or (has_handover and timeout_ms > 0)
+        # Within `try`, an exception from a signal handler here would free the registration while `_handle` is set.
+        if is_graceful and self._exclusive is not None and self._process == os.getpid():
+            self._exclusive._begin_to_leave()
         try:
             if self._handle:
-                if is_graceful and self._exclusive is not None and self._process == os.getpid():
-                    self._exclusive._begin_to_leave()
                 # No call separates these assignments, so no signal handler can raise an exception between them.
                 self._unfreed_handle = self._handle.value
                 self._handle.value = None
