@@ -959,6 +959,26 @@ def test_closing_again_completes_an_interrupted_close(regfast, what):
     assert in_child(body) == 0
 
 
+@pytest.mark.extended
+def test_a_map_can_be_saved_after_leaving_was_interrupted(regfast):
+    pytest.importorskip("sortedcontainers")
+
+    def body():
+        for point in itertools.count():
+            values = regfast.Map(bytes, bytes)
+            state = regfast.Exclusive(map=values, secret="sixteen letters!")
+            registration = regfast.register("web", id="a", addr=NOBODY, registries=NOBODY, exclusive=state, drain=0)
+            interrupt = interrupted_at(point, registration.leave)
+            assert registration._handle.value in (None, registration._unfreed_handle), "a freed handle is still in use"
+            registration.leave()
+            assert not list(values.remaining())
+            if interrupt is None:
+                assert point > 5
+                break
+
+    assert in_child(body) == 0
+
+
 def test_an_interrupted_call_frees_what_it_got(regfast, registry, client, monkeypatch):
     """A list, or a new watch, of which a client has only 256."""
     watch = client.watch("registry-group")
