@@ -52,17 +52,27 @@ def sync_directory():
         os.close(descriptor)
 
 
-def save():
-    entries = list(reminders.remaining())
-    if not entries:
-        return
-    new_file = Path(f"{path}.new-{time.time_ns()}")
-    with new_file.open("x") as file:
+def write(new_file, entries):
+    with new_file.open("w") as file:
         for entry in entries:
             key = entry.key.decode(errors="surrogateescape")
             print(json.dumps({"key": key, "value": entry.value, "in_doubt": entry.in_doubt}), file=file)
         file.flush()
         os.fsync(file.fileno())
+
+
+def save():
+    entries = list(reminders.remaining())
+    if not entries:
+        return
+    new_file = Path(f"{path}.new-{time.time_ns()}")
+    while True:
+        try:
+            write(new_file, entries)
+            break
+        except OSError as error:
+            logging.error("retrying to write %s, because this process has the only copy: %s", new_file, error)
+            time.sleep(1)
     try:
         os.link(new_file, saved_file)  # Unlike a rename, this never replaces a file.
     except FileExistsError:
@@ -94,8 +104,10 @@ def load():
     """Returns the entries to restore, or None if there is no file."""
     if refusal_file.exists():
         refuse(refusal_file.read_text())
+    for file in saved_file.parent.iterdir():  # This also finds a missing directory before there are values to save.
+        if file.name.startswith(f"{saved_file.name}.new-"):
+            raise RuntimeError(f"{file} is from an unfinished save; put its whole lines in {saved_file}, and delete it")
     if not saved_file.exists():
-        sync_directory()  # A missing directory should stop the start, and not the saving.
         return None
     with saved_file.open() as file:
         entries = [json.loads(line) for line in file]

@@ -4,6 +4,7 @@
 import contextlib
 import http.client
 import json
+import resource
 import signal
 import sys
 import time
@@ -144,3 +145,25 @@ def test_a_file_that_was_not_restored_is_not_overwritten(cluster, start):
     assert_refuses(a, "has further values")
     assert read(cluster.dir / "a") == VALUES
     assert [read(file) for file in cluster.dir.glob("a.new-*")] == [newer]
+
+
+def test_saving_waits_until_the_file_can_be_written(cluster, start):
+    values = {f"key-{number}": {"due": None} for number in range(2000)}
+    write(cluster.dir / "a", values)
+    size = (cluster.dir / "a").stat().st_size
+    a = ready(start("a"))
+    limits = resource.prlimit(a.pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(a.pid, resource.RLIMIT_FSIZE, (size // 2, limits[1]))
+    a.terminate()
+    a.wait_for("File too large")
+    resource.prlimit(a.pid, resource.RLIMIT_FSIZE, limits)
+    assert a.wait() in (0, -signal.SIGTERM)
+    assert read(cluster.dir / "a") == values and not list(cluster.dir.glob("a.new-*"))
+
+
+def test_a_member_does_not_start_empty_after_an_unfinished_save(cluster, start):
+    write(cluster.dir / "a.new-1", VALUES)
+    a = start("a")
+    assert a.wait() == 1
+    assert "a.new-1 is from an unfinished save" in a.log()
+    assert read(cluster.dir / "a.new-1") == VALUES
