@@ -27,6 +27,7 @@ class Member:
         self._registries = registries
         self._group = group
         self._counts = regfast.Map(lambda count: b"%d" % count, int)
+        self._servers = []
 
     def join(self, id, addr, limit, secret, second_secret, parts):
         available = {"map": self._counts, "reset": ignore_loss, "conflict": ignore_loss}
@@ -44,9 +45,10 @@ class Member:
         host, port = addr.split(":")
         app = regfast.ASGIMiddleware(None, exclusive=self._state)
         config = uvicorn.Config(app, host=host, port=int(port), lifespan="off", log_config=None)
-        self._server = uvicorn.Server(config)
-        self._serving = threading.Thread(target=self._server.run, daemon=True)
-        self._serving.start()
+        server = uvicorn.Server(config)
+        thread = threading.Thread(target=server.run)
+        thread.start()
+        self._servers.append((server, thread))
 
     def ready(self):
         self._state.check_ready()
@@ -68,8 +70,10 @@ class Member:
         self._state.acquire("0").__enter__()
 
     def stop_server(self):
-        self._server.should_exit = True
-        self._serving.join()
+        for server, thread in self._servers:
+            server.force_exit = True
+            server.should_exit = True
+            thread.join()
 
     def leave(self):
         with self._registration:
@@ -96,5 +100,8 @@ def answer(member, command, *arguments):
 
 
 member = Member(*sys.argv[1:])
-for line in sys.stdin:
-    print(answer(member, *line.split()), flush=True)
+try:
+    for line in sys.stdin:
+        print(answer(member, *line.split()), flush=True)
+finally:
+    member.stop_server()
