@@ -16,6 +16,7 @@ skips=()
 late=()       # they missed a time limit, and get a second run
 second_try=() # they passed in it
 resumed=()    # steps that have passed in an earlier run
+messages=()   # "PRESET: NAME: MESSAGE", for readers who get only the end of a long log
 times=()      # "SECONDS PRESET: NAME"
 
 step_times=build/step-times # "WALL USER SYSTEM NAME" for each step, also from jobs in the background
@@ -132,6 +133,7 @@ count_results()
         case $outcome in
         passed) count_pass ;;
         failed) count_failure "$name${why:+ ($why)}" ;;
+        message) messages+=("$name: $why") ;;
         late) late+=("$name") ;;
         skipped)
             if [[ -n $skips_fail ]] && ! grep -qxEf "$top/tests/expected_skips" <<<"$name"; then
@@ -245,6 +247,9 @@ report()
         printf '%s\n' "${times[@]}" | sort -rg |
             awk '!seen[$2 $3]++ { printf "%7.1f s  %s %s\n", $1, $2, $3 }' | head -n 10
     fi
+    for name in "${messages[@]}"; do
+        echo "message: $name"
+    done
     for name in "${resumed[@]}"; do
         echo "passed in an earlier run: $name"
     done

@@ -167,6 +167,9 @@ def test_unmarked(): run("sh", "-c", "echo >>ran/unmarked"); assert_in_time(2, 1
         "tests/test_p.py::test_unmarked",
     }
     assert {name: count for name, count in starts(tmp_path).items() if count != 1} == {"twice": 2}
+    for name in "foreground", "background":
+        start = f"message: p: tests/test_p.py::test_{name}: "
+        assert any(line.startswith(start) and "sh crashed with code -11" in line for line in lines)
 
 
 def assert_verdict(result, tmp_path, is_repeated):
