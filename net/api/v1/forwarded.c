@@ -37,7 +37,7 @@ int rf_forwarded_refuse_spelling(const char *kind, struct rf_slice name, struct 
 }
 
 /* An invalid escape stays as it is, as in most web frameworks. */
-static struct rf_slice decode_name(struct rf_slice text, uint8_t *buffer)
+static struct rf_slice decode_leniently(struct rf_slice text, uint8_t *buffer)
 {
     size_t size = 0;
     for (size_t i = 0; i < text.size; i++) {
@@ -69,7 +69,7 @@ int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffe
     (void)rf_scan_until(&uri, '?');
     while (uri.size > 0) {
         struct rf_slice value = rf_scan_until(&uri, '&');
-        const struct rf_slice decoded = decode_name(rf_scan_until(&value, '='), buffer);
+        const struct rf_slice decoded = decode_leniently(rf_scan_until(&value, '='), buffer);
         if (!rf_slice_equal(decoded, name)) {
             if (rf_forwarded_is_spelling(without_leading_spaces(decoded), name)) {
                 return rf_forwarded_refuse_spelling("query parameter", name, err);
@@ -120,6 +120,22 @@ static bool is_shifted_by_merging(struct rf_slice path, uint64_t number)
     return false;
 }
 
+/* Some servers decode a path before they split it, and some end a segment at a semicolon. */
+static int check_separators(struct rf_slice segment, uint8_t *buffer, struct rf_error *err)
+{
+    if (memchr(segment.data, ';', segment.size) != NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "the path has a semicolon in or before the key; write it as %%3B");
+    }
+    const struct rf_slice decoded = decode_leniently(segment, buffer);
+    if (memchr(decoded.data, '/', decoded.size) != NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "the path has an encoded slash in or before the key; send such a key "
+                            "in the query");
+    }
+    return 0;
+}
+
 int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
                          struct rf_slice *ret_key, struct rf_error *err)
 {
@@ -130,10 +146,17 @@ int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
     if (is_shifted_by_merging(path, number)) {
         return rf_error_set(err, -EINVAL, "the path has an empty segment; send it normalized");
     }
-    for (uint64_t i = 0; i < number && path.size > 0; i++) {
-        (void)rf_scan_until(&path, '/');
+    struct rf_slice key = rf_slice_text("");
+    for (uint64_t i = 0; i <= number && path.size > 0; i++) {
+        const struct rf_slice segment = rf_scan_until(&path, '/');
+        if (check_separators(segment, buffer, err) < 0) {
+            return -EINVAL;
+        }
+        if (i == number) {
+            key = segment;
+        }
     }
-    if (!rf_scan_unescape(rf_scan_until(&path, '/'), '+', buffer, ret_key)) {
+    if (!rf_scan_unescape(key, '+', buffer, ret_key)) {
         return rf_error_set(err, -EINVAL,
                             "the key in the path is not percent-encoded: write %% as %%25");
     }

@@ -33,7 +33,8 @@ RF_NODISCARD int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, u
 /*
  * The same for a segment of the path, which is not normalized. The first has the `number` 1.
  * Errors: -EINVAL the segment has an invalid escape; any segment is "." or ".."; this segment or an
- * earlier one is empty, and a later one is not.
+ * earlier one is empty, and a later one is not; this segment or an earlier one has a semicolon or
+ * an encoded slash.
  */
 RF_NODISCARD int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
                                       struct rf_slice *ret_key, struct rf_error *err);

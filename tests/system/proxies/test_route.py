@@ -41,7 +41,7 @@ KEYS = [
     ("query=room", [URI + "/query=a/uri/?room=x&query=a&a=y&cookie=a&allow=x&missing=x&spread=x&cost=x&zone=%"], b"x"),
     ("query=room&missing=any", [URI + "/?room=x"], b"x"),
     ("segment=1", [URI + "/a?b/c"], b"a"),
-    ("segment=2", [URI + "/rooms/A+b%2Fc%20/log"], b"A+b/c "),
+    ("segment=2", [URI + "/rooms/A+b%3Bc%20/log%2Fa;b"], b"A+b;c "),
     ("segment=3", [URI + "/%/a/x//b"], b"x"),
     ("query=room", [URI + "/?room=a&fields=x;y"], b"a"),
     ("query=a_1", [URI + "/?a_2=b&a1=b&ab1=b&a__1=b&a_1=x"], b"x"),
@@ -88,6 +88,11 @@ REFUSALS = [
         for query in ("room=secret&room=b", "room&r%6fom=secret")
     ),
     *(("query=room", [URI + "/?room=secret" + end], "is not percent-encoded") for end in ("%", "%4", "%4g", ";a=1")),
+    *(
+        ("segment=2&missing=any", [URI + uri], "an encoded slash")
+        for uri in ("/a/secret%2Fb", "/a%2fb/secret", "/a%2Fsecret", "/%a%2Fb/secret")
+    ),
+    *(("segment=2", [URI + uri], "write it as %3B") for uri in ("/a/secret;b", "/a;b/secret")),
     ("segment=1", [URI + "/secret%"], "is not percent-encoded"),
     *(
         (place, [URI + uri], "write # as %23")

@@ -220,6 +220,12 @@ func pathSegment(u *url.URL, number int) (string, error) {
 		switch {
 		case segment == "." || segment == "..":
 			return "", fmt.Errorf("the path has the segment %q", segment)
+		case i <= number && strings.Contains(segment, "/"):
+			// Some servers decode a path before they split it.
+			return "", errors.New("the path has an encoded slash in it or before it; send such a key in the query")
+		case i <= number && strings.Contains(escaped, ";"):
+			// Some servers take the rest of the segment for parameters.
+			return "", errors.New("the path has a semicolon in it or before it; write that as %3B")
 		case segment == "" && 0 < i && i <= number:
 			isShifted = true
 		case segment != "" && i >= number && isShifted:
