@@ -67,20 +67,24 @@ func (p *HeaderPolicy) AddTrustedHeaders(list string) error {
 	return nil
 }
 
-// IsReservedHeader reports whether visitors must not set a header. Some servers take an underscore for a hyphen.
+// withHyphens allows for servers that take an underscore and a hyphen in a header's name for the same.
+func withHyphens(name string) string { return strings.ReplaceAll(name, "_", "-") }
+
+// IsReservedHeader reports whether visitors must not set a header.
 func IsReservedHeader(name string) bool {
 	// The clients of our libraries name their key in this header.
 	if strings.EqualFold(name, "Regfast-Key") {
 		return false
 	}
-	name = strings.ReplaceAll(name, "_", "-")
+	name = withHyphens(name)
 	return slices.ContainsFunc(reservedHeaderPrefixes, func(prefix string) bool {
 		return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
 	})
 }
 
 func (p *HeaderPolicy) mayVisitorSet(name string) bool {
-	if name == "Expect" || IsReservedHeader(name) || slices.Contains(p.TrustedHeaders, name) {
+	isSpellingOf := func(trusted string) bool { return strings.EqualFold(withHyphens(trusted), withHyphens(name)) }
+	if name == "Expect" || IsReservedHeader(name) || slices.ContainsFunc(p.TrustedHeaders, isSpellingOf) {
 		return false
 	}
 	// A server could take a name with other punctuation for one with hyphens.

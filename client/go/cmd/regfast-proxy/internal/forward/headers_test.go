@@ -27,11 +27,11 @@ func TestOnlyTrustedProxiesSetForwardingHeaders(t *testing.T) {
 	} {
 		policy := HeaderPolicy{HidesTrustedProxy: c.isSidecar, KeyHeader: "My_room"}
 		rt.Check(policy.SetTrustedProxies(c.trusted))
-		rt.Check(policy.AddTrustedHeaders("x-forwarded-prefix,X-User"))
+		rt.Check(policy.AddTrustedHeaders("x-forwarded-prefix,X-User,X_Theme"))
 		in := httptest.NewRequest("GET", "/", nil)
 		for name := range strings.FieldsSeq("X-Forwarded-For X-Forwarded-Host X-Forwarded-Proto X_Forwarded_For X-Forwarded-Uri " +
 			"Forwarded X-Real-IP X-Original-URL Regfast-Proxy-Key Regfast_Proxy_Key Regfast-Misdirected Upgrade Cookie " +
-			"X-Forwarded-Prefix X-User My.Color My_Room") {
+			"X-Forwarded-Prefix X-User X_User X_Theme X-Theme My.Color My_Room") {
 			in.Header.Set(name, "given")
 		}
 		out := in.Clone(t.Context())
@@ -43,6 +43,7 @@ func TestOnlyTrustedProxiesSetForwardingHeaders(t *testing.T) {
 		if c.trusted == sender {
 			expected.Set("X-Forwarded-Prefix", "given")
 			expected.Set("X-User", "given")
+			expected.Set("X_Theme", "given")
 		}
 		if !reflect.DeepEqual(out.Header, expected) {
 			t.Errorf("%+v: %v", c, out.Header)

@@ -5,7 +5,6 @@ package keys
 // This file has the keys that only raise the hit rate of a cache. A server cannot name its state by them.
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -36,11 +35,12 @@ func urlKey(r *http.Request) string {
 // chatKey hashes the text of the array "messages" or "input" up to the first message of the user, because each
 // turn of a chat repeats that text. It returns "" for any other body.
 func chatKey(beginning []byte) string {
-	c := chatReader{decoder: json.NewDecoder(bytes.NewReader(beginning))}
+	c := chatReader{decoder: newDecoder(beginning)}
 	err := eachField(c.decoder, c.readRequestField)
 	// A large photo in that message can exceed the buffer. The text before the photo then stands for the message.
 	hasTextOfUser := c.role == "user" && len(c.text) > c.messageStart
-	if err != errChatIsRead && !hasTextOfUser {
+	isCutShort := err == errTooManyElements && len(c.text) > 0
+	if err != errChatIsRead && !hasTextOfUser && !isCutShort {
 		return ""
 	}
 	return digest(c.text)
@@ -48,7 +48,7 @@ func chatKey(beginning []byte) string {
 
 // A chatReader collects the text of messages. Each method reads one JSON value.
 type chatReader struct {
-	decoder *json.Decoder
+	decoder *boundedDecoder
 	text    []byte
 	// role is that of the present message, whose text begins at messageStart.
 	role         string

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 )
@@ -36,7 +37,7 @@ func jsonField(object []byte, name string) (found json.RawMessage, err error) {
 	if bytes.HasPrefix(bytes.TrimSpace(object), []byte("[")) {
 		return nil, errors.New("expected a JSON object, and not an array")
 	}
-	decoder := json.NewDecoder(bytes.NewReader(object))
+	decoder := newDecoder(object)
 	err = eachField(decoder, func(field string) error {
 		switch {
 		case !strings.EqualFold(field, name):
@@ -55,10 +56,27 @@ func jsonField(object []byte, name string) (found json.RawMessage, err error) {
 	return found, nil
 }
 
-var errNoObject = errors.New("expected a JSON object")
+// maxElements bounds the CPU time for one body. An element that is read by itself costs far more than its bytes
+// do within a skipped value.
+const maxElements = 4096
+
+var (
+	errNoObject        = errors.New("expected a JSON object")
+	errTooManyElements = fmt.Errorf("its JSON object has more than %d fields", maxElements)
+)
+
+// A boundedDecoder counts the fields and array elements that are visited.
+type boundedDecoder struct {
+	*json.Decoder
+	elements int
+}
+
+func newDecoder(text []byte) *boundedDecoder {
+	return &boundedDecoder{Decoder: json.NewDecoder(bytes.NewReader(text))}
+}
 
 // eachField reads an object up to the first error. visit must read the field's value.
-func eachField(decoder *json.Decoder, visit func(name string) error) error {
+func eachField(decoder *boundedDecoder, visit func(name string) error) error {
 	if first, _ := decoder.Token(); first != json.Delim('{') {
 		return errNoObject
 	}
@@ -73,8 +91,12 @@ func eachField(decoder *json.Decoder, visit func(name string) error) error {
 }
 
 // eachElement reads the rest of an open array or object, up to the first error. visit must read one element.
-func eachElement(decoder *json.Decoder, visit func() error) error {
+func eachElement(decoder *boundedDecoder, visit func() error) error {
 	for decoder.More() {
+		decoder.elements++
+		if decoder.elements > maxElements {
+			return errTooManyElements
+		}
 		if err := visit(); err != nil {
 			return err
 		}
@@ -83,4 +105,4 @@ func eachElement(decoder *json.Decoder, visit func() error) error {
 	return err
 }
 
-func skipValue(decoder *json.Decoder) error { return decoder.Decode(new(json.RawMessage)) }
+func skipValue(decoder *boundedDecoder) error { return decoder.Decode(new(json.RawMessage)) }

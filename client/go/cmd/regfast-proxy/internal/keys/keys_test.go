@@ -127,3 +127,22 @@ func TestAllTurnsOfAChatHaveOneKey(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheFirstElementsOfABodyAreRead(t *testing.T) {
+	for _, beginning := range []string{
+		`{"messages": [` + strings.Repeat(`{"role": "system"}, `, maxElements) + `{"role": "user", "content": [`,
+		`{"messages": [{"role": "user", "content": [` + strings.Repeat(`{"text": "word"}, `, maxElements),
+	} {
+		first := chatKey([]byte(beginning + `{"text": "a"}]}]}`))
+		if second := chatKey([]byte(beginning + `{"text": "b"}]}]}`)); first == "" || first != second {
+			t.Errorf("%.60s: got %q and %q", beginning, first, second)
+		}
+	}
+	wide := `{` + strings.Repeat(`"x": 1, `, maxElements) + `"room": "a"}`
+	if _, err := jsonKey([]byte(wide), "room"); err != errTooManyElements {
+		t.Errorf("too many fields: %v", err)
+	}
+	if key, err := jsonKey([]byte(`{"data": `+wide+`, "room": "b"}`), "room"); key != "b" {
+		t.Errorf("beside a large value: %q, %v", key, err)
+	}
+}
