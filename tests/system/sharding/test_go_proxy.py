@@ -416,6 +416,23 @@ def test_a_request_counts_toward_the_limit_until_the_server_has_answered(group, 
 
 
 @pytest.mark.realtime
+def test_unanswered_writes_are_reported_before_their_keys_have_to_move(group):
+    sidecar = group.join("a", "-max-connections", 2, "-timeout", "1s", server=NOTES)
+    set_fault(sidecar, "write=late")
+    with begin(group, sidecar, "POST /slow-notes?room=first"):
+        sidecar.wait_for("write is waiting")
+    sidecar.wait_for("has not answered a request.* method=POST path=/slow-notes key=first")
+    until(lambda: sidecar.metric("stuck_keys") == 1)
+    assert sidecar.status() == "ready\n"
+    assert sidecar.request("POST", "/slow-notes?room=second")[0] == 504
+    until(lambda: sidecar.metric("stuck_keys") == 2)
+    assert "filled by 2 that the server has never answered" in sidecar.status()
+    set_fault(sidecar)
+    until(lambda: sidecar.metric("stuck_keys") == 0)
+    assert sidecar.status() == "ready\n"
+
+
+@pytest.mark.realtime
 def test_visitors_cannot_hold_up_a_stop(group):
     first, second, router = start_pair(group, *CARRY, "-handover-timeout", "5s")
     query = f"?room={quote(min(ask_server(first)['notes']))}"

@@ -7,7 +7,9 @@ package backend
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -19,6 +21,7 @@ import (
 
 	"regfast"
 	"regfast/cmd/regfast-proxy/internal/forward"
+	"regfast/cmd/regfast-proxy/internal/keys"
 	"regfast/cmd/regfast-proxy/internal/telemetry"
 	"regfast/cmd/regfast-proxy/internal/wait"
 )
@@ -35,6 +38,9 @@ type WriteForwarder struct {
 	// Abandoned counts the requests that wait for the server, although their clients no longer do.
 	Abandoned atomic.Int64
 
+	// stuck maps each stuck *exchange to its key.
+	stuck sync.Map
+
 	proxy           *httputil.ReverseProxy
 	transport       *http.Transport
 	timeout         time.Duration
@@ -46,6 +52,15 @@ func NewWriteForwarder(proxy *httputil.ReverseProxy, timeout, handoverTimeout ti
 	transport := forward.NewTransport(0, maxIdle)
 	transport.DialContext = dialServerConn
 	return &WriteForwarder{proxy: proxy, transport: transport, timeout: timeout, handoverTimeout: handoverTimeout}
+}
+
+// StuckKeys returns the key of each request that the server has not answered within the timeout after its client
+// has stopped waiting. Such a key cannot move.
+func (f *WriteForwarder) StuckKeys() (stuck []string) {
+	for _, key := range f.stuck.Range {
+		stuck = append(stuck, key.(string))
+	}
+	return stuck
 }
 
 // Serve forwards a request, and calls release once when the server has finished with it. That may be before or after
@@ -65,7 +80,7 @@ func (f *WriteForwarder) Serve(moveCtx context.Context, w http.ResponseWriter, r
 
 	clientCtx, endClient := context.WithCancel(r.Context())
 	// These calls are deferred because the proxy panics to abort a reply.
-	defer x.awaitServer()
+	defer x.awaitServer(r)
 	defer endClient()
 	proxy := *f.proxy
 	proxy.Transport = x
@@ -177,7 +192,7 @@ func (x *exchange) limitReply(replyCtx, clientCtx context.Context) {
 }
 
 // awaitServer discards the part of the reply that the client has not taken.
-func (x *exchange) awaitServer() {
+func (x *exchange) awaitServer(r *http.Request) {
 	if !x.isSent {
 		x.release()
 		return
@@ -186,12 +201,26 @@ func (x *exchange) awaitServer() {
 		x.Abandoned.Add(1)
 		defer x.Abandoned.Add(-1)
 		_ = http.NewResponseController(x.client).Flush()
+		x.awaitLateReply(r)
 	}
-	<-x.replied
 	if x.err == nil {
 		_, _ = io.Copy(io.Discard, x.response.Body)
 	}
 	<-x.ended
+}
+
+// awaitLateReply waits without a limit, but reports the request as stuck after the timeout.
+func (x *exchange) awaitLateReply(r *http.Request) {
+	select {
+	case <-x.replied:
+		return
+	case <-time.After(x.timeout):
+	}
+	slog.Warn("the server has not answered a request whose client has gone, so its key cannot move; give the handler a time limit",
+		"method", r.Method, "path", fmt.Sprintf("%.*s", keys.MaxSize, r.URL.Path), "key", keys.Of(r))
+	x.stuck.Store(x, keys.Of(r))
+	defer x.stuck.Delete(x)
+	<-x.replied
 }
 
 // A replyBody reports its end.

@@ -66,7 +66,8 @@ func (m *member) problem() string {
 	return ""
 }
 
-// stuckKeys returns the keys that have been waiting for the server for longer than the handover timeout.
+// stuckKeys returns the keys that have been waiting for the server for longer than the handover timeout, and
+// those that an unanswered request would keep from moving.
 func (m *member) stuckKeys() keyNames {
 	ctx, cancel := context.WithTimeout(m.ctx, time.Second)
 	defer cancel()
@@ -76,7 +77,7 @@ func (m *member) stuckKeys() keyNames {
 	if key, isOverdue := m.hooks.OverdueKey(limit); isOverdue {
 		stuck = append(stuck, key)
 	}
-	return nameKeys(stuck)
+	return nameKeys(append(stuck, m.writeForwarder.StuckKeys()...))
 }
 
 // countStuckKeys can count only the keys of the problem "busy". Any other problem affects an unknown number.

@@ -111,6 +111,9 @@ func (s *sidecar) checkReady() error {
 	if err := *s.health.Load(); err != nil {
 		return err
 	}
+	if stuck := len(s.writeForwarder.StuckKeys()); stuck >= s.Limits.Requests {
+		return fmt.Errorf("the limit on open requests is filled by %d that the server has never answered; the log names them", stuck)
+	}
 	return cmp.Or(s.Certificates.Check(), s.current.Load().registration.Ready())
 }
 
@@ -131,7 +134,7 @@ func (s *sidecar) addMetrics(m telemetry.Metrics) {
 	abandoned := func() int { return int(s.visitors.Abandoned.Load() + s.writeForwarder.Abandoned.Load()) }
 	m.Gauge("abandoned_requests", "Requests that the server has not answered, and whose clients no longer wait.", abandoned)
 	m.Gauge("held_keys", "Keys that the server may have loaded, in the modes move and delay.", heldKeys)
-	m.Gauge("stuck_keys", "Keys that have to move and cannot. It is at least 1 while transfers fail.", ofMember(s, (*member).countStuckKeys))
+	m.Gauge("stuck_keys", "Keys that the server keeps from moving. It is at least 1 while transfers fail.", ofMember(s, (*member).countStuckKeys))
 	m.Flag("handover_problem", "Whether the handover reports a problem, which regfast doctor names.", hasProblem)
 	m.Counter("cut_replies_total", "Replies that were closed although their requests may still write.", s.writeForwarder.CutReplies.Load)
 	m.Counter("hook_failures_total", "Calls of the server's hooks that have failed.", s.hookFailures.Load)
