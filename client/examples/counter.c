@@ -293,12 +293,12 @@ static int receive_message(FILE *stream, long size)
     return is_read;
 }
 
-/* Decodes a path, so that its key is the one that the client has looked up. Returns whether the
- * key is valid. */
+/* Decodes the first segment of a path, which is the key that the client has looked up. Returns
+ * whether the key is valid. */
 static int decode_key(const char *path, char key[KEY_SIZE])
 {
     size_t size = 0;
-    for (; *path != '\0' && *path != '?'; path++) {
+    for (; *path != '\0' && *path != '?' && *path != '/'; path++) {
         char byte = *path;
         if (byte == '%' && isxdigit((unsigned char)path[1]) && isxdigit((unsigned char)path[2])) {
             byte = (char)strtoul((char[]){path[1], path[2], '\0'}, NULL, 16);

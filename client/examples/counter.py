@@ -26,7 +26,8 @@ def conflict(keys, reason):
 
 
 def key_of(scope):
-    return regfast.key_from_path(scope) if scope.get("method") == "POST" else None
+    """The first segment of the path, which a router selects with `-key segment=1`."""
+    return regfast.key_from_path(scope).partition("/")[0] if scope.get("method") == "POST" else None
 
 
 async def answer(scope):

@@ -58,7 +58,7 @@ class CounterTest(unittest.TestCase):
         old.terminate()
         old.wait(60)
         for key in KEYS:
-            self.assertEqual(request(new_addr, "POST", f"/{key}"), "new 2")
+            self.assertEqual(request(new_addr, "POST", f"/{key}/cart"), "new 2")
 
 
 if __name__ == "__main__":

@@ -79,6 +79,7 @@ def test_the_registry_takes_the_options_of_the_chart_and_the_image(build, ip):
         ("tools/packaging/chart/Chart.yaml", r"^appVersion: (.*)"),
         ("client/java/pom.xml", r"^  <version>(.*)<"),
         ("docs/guides/java.md", r"`\S+:regfast:(\S+)`"),
+        ("client/go/cmd/regfast-proxy/main.go", r'^const version = "(.*)"'),
         ("client/python/pyproject.toml", r'^version = "(.*)"'),
         ("CHANGELOG.md", r"^## (\S+), \d{4}-\d\d-\d\d$"),
     ],

@@ -433,6 +433,18 @@ def test_unanswered_writes_are_reported_before_their_keys_have_to_move(group):
 
 
 @pytest.mark.realtime
+def test_a_router_names_a_wrong_group_or_key(group):
+    first, second, router = start_pair(group, *CARRY)
+    group.router("-group", "room").wait_for("the group is unknown.* group=room\n")
+    assert "the group is unknown" not in router.log()
+
+    mistaken = group.router("-key", "query=user")
+    user, room = (quote(min(ask_server(sidecar)["notes"])) for sidecar in (first, second))
+    until(lambda: "keeps refusing" in mistaken.request("POST", f"/notes?user={user}&room={room}", "2")[1])
+    mistaken.wait_for('may read different keys.* member=a -key="query=user"')
+
+
+@pytest.mark.realtime
 def test_visitors_cannot_hold_up_a_stop(group):
     first, second, router = start_pair(group, *CARRY, "-handover-timeout", "5s")
     query = f"?room={quote(min(ask_server(first)['notes']))}"

@@ -22,6 +22,8 @@ const (
 	ReservedPath = "/.regfast"
 	// SidecarMetaKey is in the metadata of each sidecar.
 	SidecarMetaKey = "regfast-proxy"
+	// ProblemMetaKey is in the metadata of a member whose handover has a problem.
+	ProblemMetaKey = "exclusive-problem"
 	// ConnectTimeout limits a connection attempt, and a TLS handshake.
 	ConnectTimeout = 5 * time.Second
 

@@ -18,6 +18,9 @@ import (
 // MisdirectedHeader marks the refusal of a request that has had no effect.
 const MisdirectedHeader = "Regfast-Misdirected"
 
+// ErrOwnerRefuses says that a member keeps refusing a request, although no key is moving.
+var ErrOwnerRefuses = errors.New("the key's owner keeps refusing it (see the router's log)")
+
 // Reply sends an error. The text must name no address, because a visitor reads it. The reply has a length,
 // so that it can be complete before its handler returns.
 func Reply(w http.ResponseWriter, status int, text string) {
@@ -50,6 +53,9 @@ func replyToError(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	case r.Context().Err() != nil:
 		Reply(w, http.StatusRequestTimeout, "the client has stalled, or has closed its connection")
+		return
+	case errors.Is(err, ErrOwnerRefuses):
+		ReplyRetry(w, err.Error())
 		return
 	case IsLocalShortage(err):
 		telemetry.WarnAtOnset("requests get 503, because no local port or descriptor is free; lower -max-connections", "error", err)

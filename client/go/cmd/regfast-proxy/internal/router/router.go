@@ -46,6 +46,7 @@ func Run(c *frontend.Config, watch *regfast.Watch, metrics telemetry.Metrics, si
 	if err := c.ServeStatus(signals.Stop, metrics, checkReady); err != nil {
 		return err
 	}
+	warnIfUnknown(signals.Stop, watch)
 	<-signals.Stop.Done()
 	handler.Drain()
 	wait.Sleep(signals.Abort, c.Drain)
@@ -62,13 +63,6 @@ func newForwarder(c *frontend.Config, watch *regfast.Watch) http.Handler {
 	host := net.JoinHostPort(c.Group, "0")
 	rewrite := func(r *httputil.ProxyRequest) { c.Headers.Rewrite(r, scheme, host) }
 	transport := &regfast.Transport{Watch: watch, Key: keys.Of, Base: newMemberTransport(c, watch)}
-	return forward.NewReverseProxy(transport, rewrite, failIfRefused)
-}
-
-// failIfRefused gets a refusal only if the transport cannot repeat the request, or has given up.
-func failIfRefused(response *http.Response) error {
-	if response.StatusCode == http.StatusMisdirectedRequest && response.Header.Get(forward.MisdirectedHeader) == "1" {
-		return regfast.ErrMisdirected
-	}
-	return nil
+	inspect := func(response *http.Response) error { return failIfRefused(response, watch, &c.Key) }
+	return forward.NewReverseProxy(transport, rewrite, inspect)
 }

@@ -67,3 +67,12 @@ func TestOnlySidecarsKeepIdleConnectionsForLong(t *testing.T) {
 		t.Error(toSidecar, toServer)
 	}
 }
+
+func TestAMoveIsNotTakenForAWrongKey(t *testing.T) {
+	for share, isExpected := range map[string]bool{"0": false, "empty": false, "joining": true, "0.0421": true} {
+		member := regfast.Member{State: "alive", NextWeight: -1, Meta: map[string]string{"exclusive-handover": share}}
+		if isMoving(&member) != isExpected {
+			t.Errorf("%s: expected %v", share, isExpected)
+		}
+	}
+}

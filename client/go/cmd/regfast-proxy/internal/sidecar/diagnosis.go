@@ -11,13 +11,13 @@ import (
 	"strings"
 	"time"
 
+	"regfast/cmd/regfast-proxy/internal/forward"
 	"regfast/cmd/regfast-proxy/internal/keys"
 	"regfast/cmd/regfast-proxy/internal/telemetry"
 	"regfast/cmd/regfast-proxy/internal/wait"
 )
 
 const (
-	problemKey   = "exclusive-problem"
 	maxNamedKeys = 100
 	// The search for foreign keys pauses for at least this many times the duration of its last list.
 	listPauseFactor = 100
@@ -61,7 +61,7 @@ func shorten(key string) string { return key[:min(len(key), keys.MaxSize)] }
 // problem returns the problem that the handover has published, or "".
 func (m *member) problem() string {
 	if self := m.registration.Member(); self != nil {
-		return self.Meta[problemKey]
+		return self.Meta[forward.ProblemMetaKey]
 	}
 	return ""
 }
