@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The upgrade from release 0.3.0, the downgrade to it, and a member of 0.2.0 that joins by mistake."""
+"""The upgrade from the previous release, the downgrade to it, and a member of 0.2.0 that joins by mistake."""
 
 import collections
 import contextlib
@@ -28,36 +28,25 @@ from harness.upgrade import Registries, undisturbed_services
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
 
+PREVIOUS = "0.4.0"
+
 
 def old_command(language, directory):
-    """The command of a member of 0.3.0. It sends first copies if FIRST_COPY is set."""
-    tree = release_tree("0.3.0")
+    """The command of a member of the previous release."""
+    tree = release_tree(PREVIOUS)
     program = directory / f"old-counter-{language}"
     if language == "go":
         go("build", "-o", program, "./internal/testprog/counters", cwd=tree / "client/go/regfastgrpc")
         return [program]
     if language == "java":
         return counters_program(tree / "client/java")
-    libraries = release_tree("0.3.0", "client/libregfast.so") / "build/release/client"
+    libraries = release_tree(PREVIOUS, "client/libregfast.so") / "build/release/client"
     if language == "c":
-        source = with_option(
-            tree / "client/examples/counter.c", ".refuse_version_1 =", '.first_copy = getenv("FIRST_COPY") != NULL'
-        )
         flags = "-D_GNU_SOURCE", f"-I{tree}/client/c", f"-L{libraries}", f"-Wl,-rpath,{libraries}"
-        run("cc", "-o", program, "-xc", "-", *flags, "-lregfast", "-pthread", input=source)
+        run("cc", "-o", program, tree / "client/examples/counter.c", *flags, "-lregfast", "-pthread")
         return [program]
-    source = with_option(
-        tree / "client/examples/counter.py", "refuse_version_1=", 'first_copy="FIRST_COPY" in os.environ'
-    )
-    program.write_text(source)
     variables = f"PYTHONPATH={tree}/client/python", f"REGFAST_LIBRARY={libraries}/libregfast.so.0"
-    return ["env", *variables, sys.executable, "-B", program]
-
-
-def with_option(example, next_option, option):
-    """The source of an example, with a further option of the exclusive handover."""
-    before, after = example.read_text().split(next_option)
-    return f"{before}{option}, {next_option}{after}"
+    return ["env", *variables, sys.executable, "-B", tree / "client/examples/counter.py"]
 
 
 def await_ready(member):
@@ -71,8 +60,6 @@ def await_ready(member):
         *(pytest.param([language] * 3, {}, id=f"lang_{language}") for language in LANGUAGES),
         *(pytest.param([language] * 3, {"GRPC": 1}, id=f"lang_{language}-grpc") for language in ("go", "java")),
         pytest.param(LANGUAGES, {}, id="lang_all"),
-        *(pytest.param([language] * 3, {"FIRST_COPY": 1}, id=f"lang_{language}-copies") for language in LANGUAGES),
-        pytest.param(LANGUAGES, {"FIRST_COPY": 1}, id="lang_all-copies"),
     ],
 )
 def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, env, order):
@@ -191,20 +178,20 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
         for registry in registries.all:
             assert owners_at(registry) == owners, "the pin and the weight must remain"
 
-    def restart_members(release, **env):
+    def restart_members(release):
         counters.commands = release
         for index, language in enumerate(LANGUAGES):
             counters.stop(members[index])
-            (members[index],) = counters.start(language, language=language, **env)
+            (members[index],) = counters.start(language, language=language)
             await_ready(members[index])
 
     def owners_at(registry):
         return [registry.get(f"/v1/match/{GROUP}/{key}")["id"] for key in ACTIVE_KEYS]
 
-    old_build = Build(release_tree("0.3.0", "bin/registry", "bin/regfast") / "build/release")
+    old_build = Build(release_tree(PREVIOUS, "bin/registry", "bin/regfast") / "build/release")
     old = {language: old_command(language, tmp_path) for language in LANGUAGES}
     old_proxy = tmp_path / "old-proxy"
-    go("build", "-o", old_proxy, cwd=release_tree("0.3.0") / "client/go/cmd/regfast-proxy")
+    go("build", "-o", old_proxy, cwd=release_tree(PREVIOUS) / "client/go/cmd/regfast-proxy")
     new_proxy = build_proxy(tmp_path_factory.getbasetemp())
     registries = Registries(cluster, cluster.secure(), old_build)
     counters = Counters(cluster, old, registries.all, languages=LANGUAGES, **registries.secure.variables())
@@ -217,7 +204,7 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
         registries.all[0].regfast("pin", GROUP, pinned, "java")
         counters.await_rest(*members)
         owners = owners_at(registries.all[0])
-        counters.send()  # this client stays on 0.3.0
+        counters.send()  # this client stays on the previous release
 
         replace_registries(cluster.build)
         restart_members(commands)
@@ -228,8 +215,8 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
 
         rooms.restart_sidecars(old_proxy)
         rooms.restart_routers(old_proxy)
-        restart_members(old, REFUSE_VERSION_1=1)
+        restart_members(old)
         replace_registries(old_build)
         requests = counters.finish()
     assert_each_write_counts(requests)
-    print(f"{len(requests)} writes, of which none failed or was lost")
+    print(f"{len(requests)} writes, of which none failed or was lost; the engine was {registries.all[0].started['engine']}")
