@@ -4,6 +4,7 @@
 import os
 import re
 import shutil
+import subprocess
 import textwrap
 
 import pytest
@@ -16,6 +17,7 @@ GRPC = MODULE / "regfastgrpc"
 BENCH = MODULE / "bench"  # it requires the other modules, and staticcheck
 RECIPES = MODULE / "recipes"
 GUIDE = (TOP / "docs/guides/go.md").read_text()
+MIGRATION = (TOP / "docs/guides/migration.md").read_text()
 COUNTER = (GRPC / "examples/counter/main.go").read_text()
 # The subject of these tests is a limit of a few seconds. If a busy machine misses it, keys move or are lost.
 TIMED = "FailoverToLearnedRegistries|StreamsEndAtOnce|RollingRestartOfMembersAndRegistries|TheWholeLimit"
@@ -135,10 +137,7 @@ def test_the_page_of_recipes_shows_their_files():
 def test_the_pages_show_code_that_is_run():
     files = "example_test.go", "examples/worker/worker.go", "examples/worker/worker_test.go"
     tested = COUNTER + "".join((MODULE / name).read_text() for name in files)
-    migrated = [
-        block for block in blocks((TOP / "docs/guides/migration.md").read_text(), "go") if "// Before" not in block
-    ]
-    for block in blocks(GUIDE, "go")[1:] + migrated:
+    for block in blocks(GUIDE, "go")[1:] + blocks(MIGRATION, "go")[2:]:
         for paragraph in block.split("\n\n"):
             assert paragraph in tested or textwrap.indent(paragraph, "\t") in tested, paragraph
 
@@ -156,6 +155,27 @@ def test_the_first_program_of_the_guide(cluster, tmp_path):
         go(*command.split(), cwd=project).stdout for command in re.findall(r"(?m)^\$ go ((?:mod|run) .*)", GUIDE)
     ]
     assert "".join(outputs) == "web-1 is at 127.0.0.1:8081\n"
+
+
+@pytest.mark.realtime
+def test_the_registration_of_the_migration_guide(cluster, tmp_path):
+    steps = blocks(MIGRATION, "go")[1].replace('"10.0.0.1:9800"', "os.Args[1]")
+    imports = "; ".join(f'"{name}"' for name in ("context", "log", "os", "time", MODULE_PATH))
+    source = tmp_path / "main.go"
+    source.write_text(f"package main\nimport ({imports})\nfunc main() {{\n{steps}\nos.Stdin.Read([]byte{{0}})\n}}\n")
+    program = tmp_path / "service"
+    go("build", "-o", program, source)
+
+    registry = cluster.registry("-allow-leases", "-placement", "crc32")
+    service = cluster.start(program, registry.addr, stdin=subprocess.PIPE)
+    registry.await_state("web", "web-1", "alive")
+    assert registry.members("web")["web-1"]["weight"] == 10000
+    service.popen.stdin.close()
+    assert service.wait() == 0
+    registry.await_state("web", "web-1", "left")
+
+    for addr, cause in (registry.gossip, "gossip"), (cluster.registry().addr, "-allow-leases"):
+        assert cause in run(program, addr, code=1).stderr.splitlines()[-1]
 
 
 @pytest.mark.realtime  # a handover has a time limit

@@ -219,4 +219,6 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
         replace_registries(old_build)
         requests = counters.finish()
     assert_each_write_counts(requests)
-    print(f"{len(requests)} writes, of which none failed or was lost; the engine was {registries.all[0].started['engine']}")
+    print(
+        f"{len(requests)} writes, of which none failed or was lost; the engine was {registries.all[0].started['engine']}"
+    )
