@@ -1,28 +1,33 @@
 # SPDX-License-Identifier: MIT
-"""The CPU time of regfast-proxy's router for a small request, beside the nginx recipe with its registry.
+"""The CPU time of regfast-proxy's router for a small request, beside the nginx recipe with its registry, and beside
+an nginx that hashes the key itself.
 
     pytest -s bench/measurements/measure_router.py
 
-It needs nginx and wrk. The two take turns before the same members, which another nginx plays.
+It needs nginx and wrk. They take turns before the same members, which another nginx plays.
 """
 
 import re
 import statistics
-from pathlib import Path
 
 import pytest
-from harness import need, run, until
+from harness import need, until
 from harness.proxy import Proxies, build_proxy
 from harness.rooms import NGINX, SHIPPED
+from request_cost import microseconds_per_request
 
 ROUNDS = 7
 WARM_COLLECTIONS = 3  # until then, the router touches new pages
 RANDOM_KEYS = 'request = function() return wrk.format("GET", "/?room=" .. math.random(10000)) end'
-
-
-def cpu_seconds(processes):
-    threads = (path for process in processes for path in Path(f"/proc/{process.pid}/task").iterdir())
-    return sum(int((path / "schedstat").read_text().split()[0]) for path in threads) / 1e9
+PLAIN_NGINX = """
+upstream members {{
+    hash $arg_room consistent; keepalive 64;
+    server {ip}:8081; server {ip}:8082; server {ip}:8083;
+}}
+server {{
+    listen {ip}:8001;
+    location / {{ proxy_pass http://members; proxy_http_version 1.1; proxy_set_header Connection ""; }}
+}}"""
 
 
 def start_nginx(cluster, name, configuration):
@@ -38,12 +43,9 @@ def start_nginx(cluster, name, configuration):
 @pytest.mark.parametrize("connections", [4, 32])
 def test_cpu_for_a_small_request(cluster, tmp_path_factory, connections):
     def microseconds(addr, *processes):
-        before = cpu_seconds(processes)
-        report = run("wrk", "-t1", f"-c{connections}", "-d1s", "-s", cluster.dir / "keys.lua", f"http://{addr}/").stdout
-        assert "Non-2xx" not in report and "Socket errors" not in report, report
-        return 1e6 * (cpu_seconds(processes) - before) / int(re.search(r"(\d+) requests in", report)[1])
+        return microseconds_per_request(addr, processes, cluster.dir / "keys.lua", connections)
 
-    need("nginx", "wrk")
+    need("nginx")
     (cluster.dir / "keys.lua").write_text(RANDOM_KEYS)
     # Busy polling would count against the recipe.
     registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.dir / "data")
@@ -53,6 +55,7 @@ def test_cpu_for_a_small_request(cluster, tmp_path_factory, connections):
         registry.hold("rooms", f"m{number}", addr=addr)
     recipe = re.sub(r"10\.0\.0\.\d:9800", registry.addr, (SHIPPED / "nginx.conf").read_text())
     nginx = start_nginx(cluster, "recipe", recipe.replace("listen 80;", f"listen {cluster.ip}:8000;"))
+    plain = start_nginx(cluster, "plain", PLAIN_NGINX.format(ip=cluster.ip))
     router = Proxies(cluster, build_proxy(tmp_path_factory.getbasetemp()), [registry]).router().await_ready()
 
     while router.metric("go_gc_duration_seconds_count") < WARM_COLLECTIONS:
@@ -62,12 +65,15 @@ def test_cpu_for_a_small_request(cluster, tmp_path_factory, connections):
         (
             microseconds(f"127.0.0.1:{router.port}", router, registry),
             microseconds(f"{cluster.ip}:8000", nginx, registry),
+            microseconds(f"{cluster.ip}:8001", plain),
         )
         for _ in range(ROUNDS)
     ]
-    ours, theirs = map(statistics.median, zip(*rounds))
-    ratios = [first / second for first, second in rounds]
-    print(
-        f"\n{connections} connections: router {ours:.0f} us, recipe {theirs:.0f} us, "
-        f"ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
-    )
+    ours, *peers = zip(*rounds)
+    print(f"\n{connections} connections: router {statistics.median(ours):.0f} us")
+    for name, theirs in zip(("recipe", "plain nginx"), peers):
+        ratios = [first / second for first, second in zip(ours, theirs)]
+        print(
+            f"{name} {statistics.median(theirs):.0f} us, "
+            f"ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+        )

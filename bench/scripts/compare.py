@@ -32,6 +32,8 @@ from report import fail, note, show
 HERE = Path(__file__).resolve().parent
 BENCH = HERE / "bench"
 GO_PATH = "/usr/share/gocode"  # where Debian's packages have the source of Go libraries: nothing is downloaded
+# In the directory of such a Go module, its version of grpc-go is measured instead of Debian's.
+IS_IN_GRPC_MODULE = os.access("go.mod", os.R_OK) and b"google.golang.org/grpc " in Path("go.mod").read_bytes()
 NGINX = shutil.which("nginx") or shutil.which("/usr/sbin/nginx")  # the PATH of most users lacks sbin
 REDIS = "valkey" if shutil.which("valkey-server") else "redis"  # the peer that speaks the Redis protocol
 ID, ADDR = "instance-000", "10.20.30.100:80"  # the answer of every peer: rf_bench_ceiling_member
@@ -63,7 +65,7 @@ PEERS = {
         "memcached -t 1 -U 0 -R 1000: meta get, mg KEY v, of 16-byte keys, text protocol, one thread",
     ),
     "grpc-go": (
-        shutil.which("go") and os.path.exists(f"{GO_PATH}/src/google.golang.org/grpc"),
+        shutil.which("go") and (IS_IN_GRPC_MODULE or os.path.exists(f"{GO_PATH}/src/google.golang.org/grpc")),
         "golang-go golang-google-grpc-dev",
         "grpc-go, compiled now: /R/Match with a fixed answer, GOMAXPROCS=1",
     ),
@@ -315,16 +317,8 @@ def start_server(cleanup, subject, directory, connections):
         start_registry(cleanup, subject, directory)
         return
     if subject.protocol == "grpc-go":
-        run_or_fail(
-            "grpc-go: go build",
-            "go",
-            "build",
-            "-o",
-            directory / "grpc_peer",
-            HERE / "grpc_peer.go",
-            GO111MODULE="off",
-            GOPATH=GO_PATH,
-        )
+        sources = {} if IS_IN_GRPC_MODULE else {"GO111MODULE": "off", "GOPATH": GO_PATH}
+        run_or_fail("grpc-go: go build", "go", "build", "-o", directory / "grpc_peer", HERE / "grpc_peer.go", **sources)
         subject.server = start(cleanup, directory / "grpc_peer", ID, ADDR, cpu=options["server-cpu"], GOMAXPROCS="1")
         subject.port = int(printed(subject.server, "addr").rpartition(":")[2])
         subject.facts["peer_version"] = printed(subject.server, "version")

@@ -70,7 +70,8 @@ The host:
 
 	- *-protocols* _LIST_: the protocols to measure. _binary_, the default, has the peers valkey-server and memcached.
 	  If valkey-server is not in *PATH*, redis-server takes its place.
-	  _grpc_ has grpc-go, which needs the packages golang-go and golang-google-grpc-dev. _http_ has nginx.
+	  _grpc_ has grpc-go, which needs the packages golang-go and golang-google-grpc-dev. In the directory of a
+	  Go module that requires grpc-go, that version is used instead. _http_ has nginx.
 	- *-groups* _N_: registers _N_ groups of *-members* leases each, and looks up keys in all of them in random order.
 	- *-idle* _N_: also measures each server's memory with _N_ open connections, after one request on each.
 	- *-tls*: also measures each registry with TLS and a token, and nginx with the same certificate, in rows that end in
