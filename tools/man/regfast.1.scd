@@ -378,7 +378,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Consecutive passed checks that make an unhealthy member healthy again. Default: 1.
 
 *-id* ID
-	Member id, unique in the cluster. Default for run: HOSTNAME-PORT.
+	Member id, unique in the cluster, or with a lease in its group. Default for run: HOSTNAME-PORT.
 
 *-addr* HOST:PORT
 	Service address that clients receive. An empty host means this host. Default for run: this host with -port.

@@ -87,7 +87,9 @@ static const struct rf_option table[] = {
     {"grace", "DURATION", "Time that the program gets to exit before it is killed.",
      RF_OPTION_DURATION, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_RUN, .default_value = "5s",
      .number32 = &rf_cli_values.grace_ms},
-    {"id", "ID", "Member id, unique in the cluster. Default for run: HOSTNAME-PORT.",
+    {"id", "ID",
+     "Member id, unique in the cluster, or with a lease in its group. Default for run: "
+     "HOSTNAME-PORT.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.id},
     {"addr", "HOST:PORT",
      "Service address that clients receive. An empty host means this host. Default for run: this "

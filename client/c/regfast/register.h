@@ -57,9 +57,9 @@ struct regfast_lease_options {
 /* The options of any member. They alone choose between gossip and a lease: the environment does
  * not. */
 struct regfast_register_options {
-    size_t size;       /* sizeof(struct regfast_register_options) */
-    const char *id;    /* name of this member, unique in the cluster: 1 to 128 bytes of
-                          printable UTF-8; required */
+    size_t size;    /* sizeof(struct regfast_register_options) */
+    const char *id; /* name of this member, unique in the cluster, or with a lease in its group: 1
+                       to 128 bytes of printable UTF-8; required */
     const char *group; /* name of the group; required */
     const char *addr;  /* HOST:PORT at which clients reach this member; required. If HOST is empty,
                           the library uses this host's address toward the registries, unless a TCP
