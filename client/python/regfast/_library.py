@@ -433,6 +433,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_permit_mark_written": (None, [c_void_p]),
     "regfast_release": (None, [c_void_p]),
     "regfast_exclusive_ready": (c_int, [c_void_p, *ERRBUF]),
+    "regfast_exclusive_remaining": (c_int, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "regfast_exclusive_status": (c_int, [c_void_p, POINTER(CExclusiveStatus)]),
     "regfast_message_write": (c_int, [POINTER(CMessage), Write, c_void_p]),
     "regfast_message_add": (c_int, [POINTER(CMessage), c_char_p, c_size_t, c_char_p, c_size_t]),
@@ -485,6 +486,12 @@ declare(local, "regfast_fd", "regfast_timeout_ms", "regfast_last_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
 unchecked_local_match = local["regfast_local_match"]
 unchecked_local_match_with = local["regfast_local_match_with"]
+# Each request to an exclusive member makes these calls.
+unchecked_acquire = local["regfast_acquire"]
+unchecked_is_stopped = local["regfast_permit_is_stopped"]
+unchecked_mark_written = local["regfast_permit_mark_written"]
+unchecked_served = local["regfast_served"]
+unchecked_release = local["regfast_release"]
 ErrorBuffer = c_char * ERROR_SIZE
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any, NamedTuple
 
+from ._gate import closed_map
 from ._keys import Keys, position
 
 CHUNK_SIZE = 256  # entries that a scan visits each time that it holds the lock
@@ -53,6 +54,8 @@ class Store:
 
     def __init__(self) -> None:
         self.size = 0  # bytes in all keys and values
+        # Once this is set, `put` and `delete` raise Error. A later `keys` waits for earlier calls.
+        self.is_sealed = False
         self._lock = threading.Lock()
         self._values: dict[bytes, bytes] = {}
         self._placement = "v2"
@@ -83,19 +86,22 @@ class Store:
         """The value keeps its timer unless the schedule has another due time or is a further retry. So frequent updates
         neither cancel a timer that is about to fire, nor shorten its delay."""
         with self._lock:
-            if key not in self._values:
+            if self.is_sealed:
+                raise closed_map()
+            old_value = self._values.get(key)
+            if old_value is None:
                 self._index.add(item_of(self._placement, key))
-                self.size += len(key)
-            self.size += len(value) - len(self._values.get(key, b""))
+                self.size += len(key) + len(value)
+            else:
+                self.size += len(value) - len(old_value)
             self._values[key] = value
-            old = self._timers.get(key)
-            if old is not None and schedule is not None:
-                if old.schedule.due == schedule.due and old.schedule.retries >= schedule.retries:
-                    return
-            self._set_timer(key, schedule)
+            if schedule is not None or key in self._timers:
+                self._update_timer(key, schedule)
 
     def delete(self, key: bytes) -> None:
         with self._lock:
+            if self.is_sealed:
+                raise closed_map()
             if key in self._values:
                 self._index.remove(item_of(self._placement, key))
                 value = self._values.pop(key)
@@ -166,6 +172,13 @@ class Store:
     def parked_timers(self) -> list[Timer]:
         with self._lock:
             return list(self._parked_timers)
+
+    def _update_timer(self, key: bytes, schedule: Schedule | None) -> None:
+        old = self._timers.get(key)
+        if old is not None and schedule is not None:
+            if old.schedule.due == schedule.due and old.schedule.retries >= schedule.retries:
+                return
+        self._set_timer(key, schedule)
 
     def _set_timer(self, key: bytes, schedule: Schedule | None) -> None:
         old = self._timers.pop(key, None)

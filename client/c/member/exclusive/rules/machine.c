@@ -26,11 +26,6 @@ void rf_machine_init(struct rf_machine *machine, const struct rf_machine_options
     };
 }
 
-uint64_t rf_machine_long_pause_ns(const struct rf_machine *machine)
-{
-    return MAX(MIN(machine->timeout_ns, machine->options.ttl_ns / 2), machine->silence_timeout_ns);
-}
-
 /* Distrusts what was under way when the process stopped running. */
 static void resume_after_pause(struct rf_machine *machine, uint64_t pause_ns)
 {
@@ -42,6 +37,7 @@ static void resume_after_pause(struct rf_machine *machine, uint64_t pause_ns)
     if (pause_ns > rf_machine_long_pause_ns(machine)) {
         /* Any successors need time to offer their newer entries. */
         machine->serve_again_at_ns = machine->receive_again_at_ns + machine->silence_timeout_ns;
+        rf_machine_note_absence(machine);
     }
     machine->last_progress_at_ns = machine->now_ns;
     RF_PEERS_EACH(peer, machine) {
@@ -242,6 +238,7 @@ static void apply_rules(struct rf_machine *machine)
     rf_machine_send_answers(machine);
     rf_machine_start_cleanups(machine);
     rf_machine_update_delayed_keys(machine);
+    rf_machine_track_absence(machine);
     rf_machine_diagnose(machine);
     forget_peers(machine);
 }
