@@ -6,6 +6,7 @@ import contextlib
 import random
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -13,6 +14,7 @@ from harness import Build, run, until
 from harness.counters import (
     ACTIVE_KEYS,
     GROUP,
+    KEYS,
     LANGUAGES,
     Counters,
     assert_each_write_counts,
@@ -21,6 +23,7 @@ from harness.counters import (
     status,
 )
 from harness.go import go
+from harness.handover import INFINITE, Message, Peer, send
 from harness.java import counters_program
 from harness.proxy import NOTES, Proxies, build_proxy
 from harness.releases import release_tree
@@ -80,6 +83,41 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
             if order == "start_first":
                 counters.stop(member)
             counters.await_replies(members[index])
+    assert_each_write_counts(counters.finish())
+
+
+def give_labels(counters, member, count):
+    """Transfers the lowest positions to a member in one message, with recent labels of which no two can merge."""
+
+    def post(kind, number, **fields):
+        receiver = member.id, counters.listing(member)["instance"]
+        message = Message(kind, (peer.name, 1), receiver, number, addr=peer.addr, **fields)
+        assert send(member.addr, message.encode()) == "ok"
+
+    peer = Peer(counters.cluster, counters.registries[0])
+    ranges = [(0, count - 1)]
+    now = time.time_ns() // 1000
+    labels = [(position, position, now + position % 2, INFINITE, 1) for position in range(count)]
+    post("offer", 1, ranges=ranges)
+    post("transfer", 2, labels=labels, echo=peer.await_message("answer").nonce)
+    post("offer", 3, transfer=2, flags={"ended"})
+    assert peer.await_message("answer", 2).ranges == ranges
+    post("offer", 4)
+
+
+@pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
+def test_the_greatest_number_of_labels_moves_to_0_4_and_back(new_group, commands, tmp_path, language):
+    """A member keeps up to 262144 labels, which is twice as many as in 0.4.0. Each counter needs two of them."""
+    old = {language: old_command(language, tmp_path)}
+    counters = new_group(languages=[language], LIMIT=None, ACTIVE_KEYS=0)
+    (holder,) = counters.start_under_load(1)
+    for release in old, commands:
+        give_labels(counters, holder, 262144 - 2 * KEYS - 1)
+        counters.commands = release
+        (successor,) = counters.start(holder.id)
+        counters.stop(holder)
+        await_ready(successor)
+        holder = successor
     assert_each_write_counts(counters.finish())
 
 
