@@ -64,7 +64,8 @@ def start_nginx(cluster, secure, tickets=2):
     need("nginx")
     port = cluster.reserve_port()
     (cluster.dir / f"{port}.conf").write_text(f"""
-        daemon off; master_process off; pid {port}.pid; error_log stderr crit; events {{ worker_connections 4096; }}
+        daemon off; master_process off; user root; pid {port}.pid; error_log stderr crit;
+        events {{ worker_connections 4096; }}
         http {{
             access_log off; keepalive_requests 1000000; default_type application/json;
             client_body_temp_path a; proxy_temp_path b; fastcgi_temp_path c; uwsgi_temp_path d; scgi_temp_path e;

@@ -281,7 +281,8 @@ def nginx_config(subject, directory, connections):
     tls = f"""ssl_certificate '{directory}/secure/registry/cert.pem'; ssl_certificate_key '{directory}/secure/registry/key.pem';
               ssl_protocols TLSv1.3; ssl_ecdh_curve X25519:P-256; ssl_session_tickets off;
               ssl_conf_command Ciphersuites TLS_AES_128_GCM_SHA256;"""
-    return f"""daemon off; master_process off; pid pid; error_log stderr;
+    # A single process keeps its user, but nginx still looks up its default group, which may not exist.
+    return f"""daemon off; master_process off; user root; pid pid; error_log stderr;
         events {{ worker_connections {connections + connections // 14 + 64}; }}
         http {{
             access_log off; keepalive_requests 2000000000; keepalive_timeout 1h; default_type application/json;
