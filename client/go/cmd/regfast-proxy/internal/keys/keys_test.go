@@ -44,7 +44,12 @@ func TestKeys(t *testing.T) {
 		{source: "header=x_room", headers: "X_Room: a", key: "a"},
 		{source: "url", target: "a//%2f?x=1;y=%", key: "/a//%2f?x=1;y=%"},
 		{source: "url", target: strings.Repeat("a", 1024), key: digest([]byte("/" + strings.Repeat("a", 1024)))},
-		{source: "segment=2", target: "rooms/a%2Fb+c/x", key: "a/b+c"},
+		{source: "segment=2", target: "rooms/a%3Bb+c/x%2Fy;z", key: "a;b+c"},
+		{source: "segment=2", target: "rooms/a%2Fb", problem: "encoded slash"},
+		{source: "segment=2", target: "my%2frooms/a", problem: "encoded slash"},
+		{source: "segment=2&missing=any", target: "rooms%2Fa", problem: "encoded slash"},
+		{source: "segment=2", target: "rooms/a;b", problem: "semicolon"},
+		{source: "segment=2", target: "rooms;b/a", problem: "semicolon"},
 		{source: "segment=2", target: "/a", problem: "empty segment"},
 		{source: "segment=2&missing=any", target: "rooms//a", problem: "empty segment"},
 		{source: "segment=2&missing=any", target: "rooms/"},
@@ -120,5 +125,24 @@ func TestAllTurnsOfAChatHaveOneKey(t *testing.T) {
 		if key := chatKey([]byte(body)); key != "" {
 			t.Errorf("%s: got %q", body, key)
 		}
+	}
+}
+
+func TestOnlyTheFirstElementsOfABodyAreRead(t *testing.T) {
+	for _, beginning := range []string{
+		`{"messages": [` + strings.Repeat(`{"role": "system"}, `, maxElements) + `{"role": "user", "content": [`,
+		`{"messages": [{"role": "user", "content": [` + strings.Repeat(`{"text": "word"}, `, maxElements),
+	} {
+		first := chatKey([]byte(beginning + `{"text": "a"}]}]}`))
+		if second := chatKey([]byte(beginning + `{"text": "b"}]}]}`)); first == "" || first != second {
+			t.Errorf("%.60s: got %q and %q", beginning, first, second)
+		}
+	}
+	wide := `{` + strings.Repeat(`"x": 1, `, maxElements) + `"room": "a"}`
+	if _, err := jsonKey([]byte(wide), "room"); err != errTooManyElements {
+		t.Errorf("too many fields: %v", err)
+	}
+	if key, err := jsonKey([]byte(`{"data": `+wide+`, "room": "b"}`), "room"); key != "b" {
+		t.Errorf("beside a large value: %q, %v", key, err)
 	}
 }

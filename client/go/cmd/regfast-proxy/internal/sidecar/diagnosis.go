@@ -11,13 +11,13 @@ import (
 	"strings"
 	"time"
 
+	"regfast/cmd/regfast-proxy/internal/forward"
 	"regfast/cmd/regfast-proxy/internal/keys"
 	"regfast/cmd/regfast-proxy/internal/telemetry"
 	"regfast/cmd/regfast-proxy/internal/wait"
 )
 
 const (
-	problemKey   = "exclusive-problem"
 	maxNamedKeys = 100
 	// The search for foreign keys pauses for at least this many times the duration of its last list.
 	listPauseFactor = 100
@@ -61,12 +61,13 @@ func shorten(key string) string { return key[:min(len(key), keys.MaxSize)] }
 // problem returns the problem that the handover has published, or "".
 func (m *member) problem() string {
 	if self := m.registration.Member(); self != nil {
-		return self.Meta[problemKey]
+		return self.Meta[forward.ProblemMetaKey]
 	}
 	return ""
 }
 
-// stuckKeys returns the keys that have been waiting for the server for longer than the handover timeout.
+// stuckKeys returns the keys that have been waiting for the server for longer than the handover timeout, and
+// those that an unanswered request would keep from moving.
 func (m *member) stuckKeys() keyNames {
 	ctx, cancel := context.WithTimeout(m.ctx, time.Second)
 	defer cancel()
@@ -76,7 +77,7 @@ func (m *member) stuckKeys() keyNames {
 	if key, isOverdue := m.hooks.OverdueKey(limit); isOverdue {
 		stuck = append(stuck, key)
 	}
-	return nameKeys(stuck)
+	return nameKeys(append(stuck, m.writeForwarder.StuckKeys()...))
 }
 
 // countStuckKeys can count only the keys of the problem "busy". Any other problem affects an unknown number.
