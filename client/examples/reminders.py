@@ -87,7 +87,8 @@ def refuse(reason):
     refusal_file.write_text(reason)
     sync_directory()
     raise RuntimeError(
-        f"{saved_file} is kept but not restored, because {reason}; correct it or move it away, and delete {refusal_file}"
+        f"{saved_file} is kept but not restored, because {reason}; stop all members, merge or discard their files, "
+        f"delete {refusal_file}, and start this member alone"
     )
 
 
