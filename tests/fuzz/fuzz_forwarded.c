@@ -63,7 +63,7 @@ static void find_again(struct rf_slice key)
     char *text = malloc(size_max);
     uint8_t *buffer = malloc(size_max);
     RF_ASSERT(text != NULL && buffer != NULL);
-    char *end = encode(stpcpy(text, "/a/"), key, "%/?");
+    char *end = encode(stpcpy(text, "/a/"), key, "%/?;");
     end = encode(stpcpy(end, "?other="), key, "&");
     end = encode(stpcpy(end, "&room="), key, "%&+;");
     const struct rf_slice uri = rf_slice(text, (size_t)(end - text));
@@ -71,8 +71,9 @@ static void find_again(struct rf_slice key)
     RF_ASSERT(rf_forwarded_query(uri, name, buffer, &found, NULL) == 0);
     RF_ASSERT(rf_slice_equal(found, key));
     const bool is_dots = key.size > 0 && key.size <= 2 && memcmp(key.data, "..", key.size) == 0;
-    RF_ASSERT(rf_forwarded_segment(uri, 2, buffer, &found, NULL) == (is_dots ? -EINVAL : 0));
-    RF_ASSERT(is_dots || rf_slice_equal(found, key));
+    const bool is_refused = is_dots || memchr(key.data, '/', key.size) != NULL;
+    RF_ASSERT(rf_forwarded_segment(uri, 2, buffer, &found, NULL) == (is_refused ? -EINVAL : 0));
+    RF_ASSERT(is_refused || rf_slice_equal(found, key));
 
     end = encode(stpcpy(text, "other="), key, ";");
     char *value = stpcpy(end, "; room=\"");
