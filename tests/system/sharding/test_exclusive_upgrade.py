@@ -89,20 +89,24 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
 def give_labels(counters, member, count):
     """Transfers the lowest positions to a member in one message, with recent labels of which no two can merge."""
 
-    def post(kind, number, **fields):
+    def encode(kind, number, **fields):
         receiver = member.id, counters.listing(member)["instance"]
-        message = Message(kind, (peer.name, 1), receiver, number, addr=peer.addr, **fields)
-        assert send(member.addr, message.encode()) == "ok"
+        return Message(kind, (peer.name, 1), receiver, number, addr=peer.addr, **fields).encode()
+
+    def post(body):
+        assert send(member.addr, body) == "ok"
 
     peer = Peer(counters.cluster, counters.registries[0])
     ranges = [(0, count - 1)]
     now = time.time_ns() // 1000
     labels = [(position, position, now + position % 2, INFINITE, 1) for position in range(count)]
-    post("offer", 1, ranges=ranges)
-    post("transfer", 2, labels=labels, echo=peer.await_message("answer").nonce)
-    post("offer", 3, transfer=2, flags={"ended"})
-    assert peer.await_message("answer", 2).ranges == ranges
-    post("offer", 4)
+    post(encode("offer", 1, ranges=ranges))
+    transfer = encode("transfer", 3, labels=labels, echo=peer.await_message("answer").nonce)
+    post(encode("offer", 2, ranges=ranges))  # The first offer may have expired during the encoding.
+    post(transfer)
+    post(encode("offer", 4, transfer=3, flags={"ended"}))
+    until(lambda: peer.await_message("answer").ranges == ranges, "the member has taken the positions")
+    post(encode("offer", 5))
 
 
 @pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
