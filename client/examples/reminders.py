@@ -61,8 +61,16 @@ def write(new_file, entries):
         os.fsync(file.fileno())
 
 
-def save():
-    entries = list(reminders.remaining())
+def save_remaining():
+    entries = []
+    try:
+        for entry in reminders.remaining():
+            entries.append(entry)
+    finally:  # If a value cannot be decoded, its exception follows all other values.
+        save(entries)
+
+
+def save(entries):
     if not entries:
         return
     new_file = Path(f"{path}.new-{time.time_ns()}")
@@ -174,7 +182,7 @@ class Server(uvicorn.Server):
             async with registration:
                 await self.restore_and_serve(entries)
         finally:  # Values also remain if leaving has raised StateLostError.
-            save()
+            save_remaining()
 
     async def restore_and_serve(self, entries):
         if entries is not None:

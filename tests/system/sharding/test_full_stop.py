@@ -15,6 +15,7 @@ from harness.handover import SECRET
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended]
 
+EXAMPLE = TOP / "client/examples/reminders.py"
 LONG_S = 300
 DAY_S = 86400
 VALUES = {"alice": {"due": None}}
@@ -27,8 +28,7 @@ def start(cluster, regfast):
     registry = cluster.registry("-allow-leases")
     addrs = {name: f"{cluster.ip}:{cluster.reserve_port()}" for name in "abc"}
 
-    def start(name):
-        example = TOP / "client/examples/reminders.py"
+    def start(name, example=EXAMPLE):
         env = {"HANDOVER_SECRET": SECRET}
         member = cluster.start(sys.executable, example, name, addrs[name], registry.addr, cluster.dir / name, env=env)
         member.addr = addrs[name]
@@ -159,6 +159,18 @@ def test_saving_waits_until_the_file_can_be_written(cluster, start):
     resource.prlimit(a.pid, resource.RLIMIT_FSIZE, limits)
     assert a.wait() in (0, -signal.SIGTERM)
     assert read(cluster.dir / "a") == values and not list(cluster.dir.glob("a.new-*"))
+
+
+def test_a_value_that_cannot_be_decoded_does_not_cost_the_others(cluster, start):
+    example = cluster.dir / "faulty.py"
+    faulty_decoder = 'decode=lambda data: json.loads(data.replace(b"true", b"?"))'
+    example.write_text(EXAMPLE.read_text().replace("decode=json.loads", faulty_decoder))
+    write(cluster.dir / "a", VALUES | {"bob": {"due": None, "is_bad": True}})
+    a = ready(start("a", example))
+    a.terminate()
+    assert a.wait() == 1
+    assert "`decode` has failed for the remaining key b'bob'" in a.log()
+    assert read(cluster.dir / "a") == VALUES
 
 
 def test_a_member_does_not_start_empty_after_an_unfinished_save(cluster, start):
