@@ -55,8 +55,14 @@ public final class ExclusiveMap<V> {
 
     /** A value that was still in the map when its member left. */
     public interface RemainingEntry<V> {
-        /** Returns the key. */
+        /** Returns the key. Bytes that are not valid UTF-8 become U+FFFD. */
         String key();
+
+        /**
+         * Returns a copy of the key's bytes. Save these if members in other languages write keys
+         * that are not UTF-8. Only such a member can restore those keys.
+         */
+        byte[] keyBytes();
 
         /** Decodes a copy of the value. A failure of the decoder affects no other entry. */
         V value();

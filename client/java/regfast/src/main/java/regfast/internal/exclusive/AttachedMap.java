@@ -147,6 +147,11 @@ public final class AttachedMap<V> {
         }
 
         @Override
+        public byte[] keyBytes() {
+            return key.clone();
+        }
+
+        @Override
         public V value() {
             return map.decode(key, encoded);
         }

@@ -2,6 +2,7 @@
 package regfast.internal.exclusive;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -190,6 +191,18 @@ class AttachedMapTest extends GateFixture {
             doubts.put(entry.key(), entry.inDoubt());
         }
         assertEquals(Map.of("certain", false, "sent", true), doubts);
+    }
+
+    @Test
+    void aRemainingKeyKeepsBytesThatAreNotUtf8() throws Exception {
+        startExpiry();
+        byte[] key = {'k', (byte) 0xff};
+        map.install(key.clone(), bytes("never"));
+        values.close(new Remaining(new KeySet(Placement.V2, Ranges.ALL), Ranges.NONE));
+
+        RemainingEntry<String> entry = map.remaining().get(0);
+        entry.keyBytes()[0] = 'x';
+        assertArrayEquals(key, entry.keyBytes());
     }
 
     @Test
