@@ -97,7 +97,7 @@ class ClientTest {
     }
 
     @Test
-    void closingEndsAllFuturesAndThreads() throws IOException {
+    void closingEndsAllFuturesAndThreads() throws IOException, InterruptedException {
         Set<Thread> before = Thread.getAllStackTraces().keySet();
         try (ServerSocket silent = new ServerSocket(0, 50, InetAddress.getLoopbackAddress())) {
             Client.Builder builder = Client.builder("localhost:" + silent.getLocalPort());
@@ -122,6 +122,11 @@ class ClientTest {
         }
         Set<Thread> left = new HashSet<>(Thread.getAllStackTraces().keySet());
         left.removeIf(thread -> before.contains(thread) || !thread.getName().startsWith("regfast"));
-        assertEquals(Set.of(), left);
+        // Closing does not wait for a DNS lookup, whose thread ends when the resolver answers.
+        for (Thread thread : left) {
+            assertEquals("regfast-dns", thread.getName());
+            thread.join(Duration.ofSeconds(20).toMillis());
+            assertFalse(thread.isAlive());
+        }
     }
 }

@@ -84,13 +84,11 @@ public final class Counters {
                 serve(client, arguments[0], arguments[1]);
             }
         }
+        List<String> notAwaited = List.of("regfast-dns", "regfast-transfer");
         List<String> left =
                 Thread.getAllStackTraces().keySet().stream()
                         .map(Thread::getName)
-                        .filter(
-                                name ->
-                                        name.startsWith("regfast-")
-                                                && !name.equals("regfast-transfer"))
+                        .filter(name -> name.startsWith("regfast-") && !notAwaited.contains(name))
                         .toList();
         if (!left.isEmpty()) {
             throw new IllegalStateException("threads are left: " + left);
