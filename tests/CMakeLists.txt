@@ -53,6 +53,9 @@ foreach(source ${unit_sources})
         set_property(TEST unit.${module} PROPERTY LABELS unit)
     endif()
 endforeach()
+if(TARGET test_core_lease_outage)
+    target_link_options(test_core_lease_outage PRIVATE LINKER:--wrap=rf_lease_hosts_add)
+endif()
 
 # rf_label(LABEL REGEX): adds the label to the matching tests of the calling directory.
 # docs/internals/testing.md explains `full` and `realtime`.

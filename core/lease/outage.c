@@ -21,6 +21,31 @@ static bool is_visitor(const struct rf_leases *leases, const struct rf_lease_mem
     return member->visited_ns > leases->visitors.since_ns;
 }
 
+/* Returns true once there are enough hosts for silence. */
+static bool add_late_host(struct rf_lease_late_hosts *late, const struct rf_lease_member *member)
+{
+    if (late->hosts.count == RF_LEASE_SILENT_HOSTS_MIN) {
+        return true;
+    }
+    late->members[late->hosts.count] = member; /* it counts only if its host is new */
+    return rf_lease_hosts_add(&late->hosts, member->listed->value.lease->member.addr);
+}
+
+static void count_late_host(struct rf_lease_late_hosts *late, const struct rf_lease_member *member,
+                            int step)
+{
+    if (!late->is_valid || !member->is_late) {
+        return;
+    }
+    if (step > 0) {
+        (void)add_late_host(late, member);
+        return;
+    }
+    for (size_t i = 0; i < late->hosts.count; i++) {
+        late->is_valid &= late->members[i] != member;
+    }
+}
+
 void rf_lease_count_member(struct rf_leases *leases, struct rf_lease_member *member, int step)
 {
     if (!rf_lease_member_is_running(member)) {
@@ -38,6 +63,7 @@ void rf_lease_count_member(struct rf_leases *leases, struct rf_lease_member *mem
     leases->lateness.late_count += late;
     member->group->lateness.count += one;
     member->group->lateness.late_count += late;
+    count_late_host(&leases->late_hosts, member, step);
     if (is_visitor(leases, member)) {
         leases->visitors.count += one;
         leases->visitors.expired_count += member->is_expired ? one : 0;
@@ -90,21 +116,28 @@ static bool can_judge_silence(const struct rf_leases *leases)
     return leases->has_majority || leases->visitors.is_decided;
 }
 
-static bool is_cluster_silent(const struct rf_leases *leases)
+static void find_late_hosts(struct rf_leases *leases)
 {
-    if (!can_judge_silence(leases) || 2 * leases->lateness.late_count <= leases->lateness.count) {
-        return false;
-    }
-    struct rf_lease_hosts hosts = {0};
+    leases->late_hosts = (struct rf_lease_late_hosts){.is_valid = true};
     RF_LEASE_MEMBER_EACH(member, leases)
     {
         if (rf_lease_member_is_running(member) && member->is_late &&
             rf_lease_ttl_s(&member->listed->value) != 0 &&
-            rf_lease_hosts_add(&hosts, member->listed->value.lease->member.addr)) {
-            break;
+            add_late_host(&leases->late_hosts, member)) {
+            return;
         }
     }
-    return rf_lease_is_silent_cluster(leases->lateness, &hosts);
+}
+
+static bool is_cluster_silent(struct rf_leases *leases)
+{
+    if (!can_judge_silence(leases) || 2 * leases->lateness.late_count <= leases->lateness.count) {
+        return false;
+    }
+    if (!leases->late_hosts.is_valid) {
+        find_late_hosts(leases);
+    }
+    return rf_lease_is_silent_cluster(leases->lateness, &leases->late_hosts.hosts);
 }
 
 static bool is_silent(const struct rf_leases *leases, const struct rf_lease_group *group)

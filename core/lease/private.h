@@ -310,6 +310,14 @@ struct rf_lease_visitors {
     bool is_decided;
 };
 
+/* The hosts of the late members. Finding them takes a scan of all members if most have the same
+ * host, so the result is kept until one of `members` changes. Starts zeroed. */
+struct rf_lease_late_hosts {
+    bool is_valid;
+    struct rf_lease_hosts hosts;
+    const struct rf_lease_member *members[RF_LEASE_SILENT_HOSTS_MIN]; /* one for each host */
+};
+
 struct rf_lease_holds {
     struct rf_list groups; /* by `held` */
     size_t count;
@@ -348,6 +356,7 @@ struct rf_leases {
     uint32_t revocation; /* counts revocations; one that follows a recent one shares its number */
     size_t running_count;
     struct rf_lease_lateness lateness; /* of all running leased members */
+    struct rf_lease_late_hosts late_hosts;
     struct rf_lease_visitors visitors;
     struct rf_lease_holds holds;
     struct rf_hosts hosts;
