@@ -58,7 +58,19 @@ func expectStored(t *testing.T, key, want string) {
 	}
 }
 
-// startMember returns when the member is ready.
+func awaitRing(t *testing.T, client *regfast.Client, id string) {
+	watch := must(client.Watch(group))
+	defer watch.Close()
+	var snapshot *regfast.Snapshot
+	for {
+		snapshot = must(watch.Next(t.Context(), snapshot))
+		if member := snapshot.Member(id); member != nil && member.InRing {
+			return
+		}
+	}
+}
+
+// startMember returns when the member is ready, and has then entered the ring.
 func startMember(t *testing.T, client *regfast.Client, id string) (stop func()) {
 	db, listener := connect(t), must(net.Listen("tcp", "127.0.0.1:0"))
 	stopping, cancel := context.WithCancel(t.Context())
@@ -69,6 +81,7 @@ func startMember(t *testing.T, client *regfast.Client, id string) (stop func()) 
 		response.Body.Close()
 		isReady = response.StatusCode == http.StatusOK
 	}
+	awaitRing(t, client, id)
 	return func() {
 		cancel()
 		if err := <-result; err != nil {
