@@ -160,7 +160,7 @@ def test_a_reload_applies_each_file_wholly_or_not_at_all(cluster):
     assert " debug " not in registry.log()
 
     reload(change, "[]", "the array is empty")
-    assert "reloaded file=" in registry.log()
+    registry.wait_for("reloaded file=")
     assert fingerprint(OTHER_KEY) in installed_keys()
     until(lambda: info("waits_spun"), "the worker polls")
     for _ in range(4):
