@@ -61,9 +61,11 @@ func expectStored(t *testing.T, key, want string) {
 func awaitRing(t *testing.T, client *regfast.Client, id string) {
 	watch := must(client.Watch(group))
 	defer watch.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
 	var snapshot *regfast.Snapshot
 	for {
-		snapshot = must(watch.Next(t.Context(), snapshot))
+		snapshot = must(watch.Next(ctx, snapshot))
 		if member := snapshot.Member(id); member != nil && member.InRing {
 			return
 		}
