@@ -28,7 +28,7 @@ static void start(enum rf_placement placement)
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL), 0);
 }
 
-static void stop(void)
+static void finish(void)
 {
     rf_balancer_fini(&balancer);
     rf_catalog_free(catalog);
@@ -80,7 +80,7 @@ static void only_pages_with_new_zones_or_weights_are_indexed_again(void **state)
     assert_true(follow() < whole_work / 20);
     put(7, 0, 0, NULL);
     assert_true(follow() < whole_work / 20);
-    stop();
+    finish();
 }
 
 static void assert_same_owners(struct rf_balancer *fresh, uint64_t hash, const char *zone)
@@ -134,7 +134,7 @@ static void run_history(enum rf_placement placement, size_t members_max, int ste
         }
         rf_balancer_fini(&fresh);
     }
-    stop();
+    finish();
 }
 
 static void owners_never_differ_from_those_of_a_new_index(void **state)
