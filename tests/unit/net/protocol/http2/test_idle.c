@@ -198,10 +198,10 @@ static void a_watch_counts_its_whole_stream_but_no_spare_buffer_space(void **sta
 {
     (void)state;
     start_watches(1);
-    assert_in_range(pool.size, 1536, 1700);
+    assert_uint_in_range(pool.size, 1536, 1700);
     pool.size_max = 256 * 1024;
     start_watches(200);
-    assert_in_range(watches.count, 60, pool.size_max / 2 / 1536);
+    assert_uint_in_range(watches.count, 60, pool.size_max / 2 / 1536);
 }
 
 int main(void)
