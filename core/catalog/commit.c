@@ -296,6 +296,7 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
     next->omitted_count = group->totals.members_count - next->members_count;
     next->fencing_token = next->omitted_count == 0 ? group->origin.fencing_token : 0;
     next->spec_conflicts_count = group->totals.spec_conflicts_count;
+    block->points_count = group->totals.points[next->spec.placement];
     if (!has_only_reports(group->current, next)) {
         next->owners_version = next->version;
     }

@@ -67,6 +67,9 @@ struct rf_group_block {
     const struct rf_member *excluded; /* in such a block: the missing member, if any */
     size_t without_size;              /* in such a block: its bytes */
     uint64_t members_sum;             /* of the digests of those in the ring */
+    /* Of this version, as rf_member_points counts them, including omitted members. The group's
+     * totals are no substitute, because they include changes that are not committed yet. */
+    uint64_t points_count;
     size_t in_panic_count;
     size_t exceptions_count; /* members in the ring that have exceptions */
     size_t leases_count;     /* members with an embedded lease */

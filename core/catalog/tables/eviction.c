@@ -186,9 +186,8 @@ done:
 bool rf_eviction_make_room(struct rf_member_table *table, const struct rf_member_table_group *group,
                            uint64_t now_ns)
 {
-    const struct rf_totals *totals = &group->totals;
-    const uint64_t size =
-        rf_group_ring_size_bound(totals->points[totals->spec.placement], totals->in_ring_count);
+    const struct rf_group_block *block = group->current;
+    const uint64_t size = rf_group_ring_size_bound(block->points_count, block->group.in_ring_count);
     return make_room(table, rf_earlier(size, table->catalog->rings_size_max), UINT64_MAX, now_ns);
 }
 

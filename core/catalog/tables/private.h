@@ -109,7 +109,8 @@ void rf_without_store(struct rf_member_table *table, struct rf_without *without,
 /* Whether a ring is so new that the lookup which asked for it may not have had it yet. */
 bool rf_eviction_awaits_first_use(const struct rf_ring_use *use, uint64_t now_ns);
 
-/* Evicts until a ring of the group fits. Returns whether it does. An empty cache takes any ring. */
+/* Evicts until a ring of the group's current version fits. Returns whether it does. An empty cache
+ * takes any ring. */
 bool rf_eviction_make_room(struct rf_member_table *table, const struct rf_member_table_group *group,
                            uint64_t now_ns);
 

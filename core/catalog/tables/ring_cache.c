@@ -8,6 +8,7 @@
  */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -23,14 +24,9 @@ void rf_member_table_cache_rings(struct rf_member_table *table,
     table->requests.wake_fd = config->wake_fd;
 }
 
-static uint64_t points_of(const struct rf_member_table_group *group)
+static bool is_large(const struct rf_member_table *table, const struct rf_group_block *block)
 {
-    return group->totals.points[group->totals.spec.placement];
-}
-
-static bool is_large(const struct rf_member_table *table, const struct rf_member_table_group *group)
-{
-    return table->caches_rings && points_of(group) >= table->large_points;
+    return table->caches_rings && block->points_count >= table->large_points;
 }
 
 /* ---- the budget of a round ---- */
@@ -88,7 +84,7 @@ int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_g
     struct rf_group_ring *ring = NULL;
     int code = from != NULL ? patch_ring(table, &from->group, &next->group, &ring) : -EAGAIN;
     const bool wants_build = code == 0 ? rf_ring_wants_rebuild(ring->ring) : code == -EAGAIN;
-    if (wants_build && !is_large(table, group)) {
+    if (wants_build && !is_large(table, next)) {
         rf_group_ring_release(ring);
         ring = NULL;
         code = rf_group_ring_build(from != NULL ? &from->group : NULL, &next->group, &ring);
@@ -219,7 +215,7 @@ static bool admit_small(struct rf_member_table *table, const struct rf_member_ta
         *points_left = 0;
         return false;
     }
-    *points_left -= points_of(group) < *points_left ? points_of(group) : *points_left;
+    *points_left -= MIN(group->current->points_count, *points_left);
     return true;
 }
 
@@ -247,7 +243,7 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
         return true;
     }
     if (from != NULL ? !rf_ring_can_patch(from->group.ring)
-                     : !is_large(table, group) && !admit_small(table, group, now_ns, points_left)) {
+                     : !is_large(table, group->current) && !admit_small(table, group, now_ns, points_left)) {
         return false;
     }
     struct rf_group_block *next = rf_group_block_copy(group->current);

@@ -54,14 +54,16 @@ static enum rf_ring_priority priority_of(const struct rf_ring_task *task)
 static uint64_t new_table_size(const struct rf_ring_task *task)
 {
     const struct rf_member_table_group *group = task->group;
-    const struct rf_totals *totals = &group->totals;
+    const struct rf_group_block *block = group->current;
+    if (block == NULL) { /* the group has lost its members, so the task is no longer due */
+        return 0;
+    }
     if (priority_of(task) == RF_RING_NORMAL) {
-        return rf_group_ring_size_bound(totals->points[totals->spec.placement],
-                                        totals->in_ring_count);
+        return rf_group_ring_size_bound(block->points_count, block->group.in_ring_count);
     }
     if (priority_of(task) == RF_RING_OPTIONAL && group->wants_table) {
-        return rf_group_ring_size_bound(rf_ring_points_count(group->current->group.ring),
-                                        totals->in_ring_count);
+        return rf_group_ring_size_bound(rf_ring_points_count(block->group.ring),
+                                        block->group.in_ring_count);
     }
     return 0;
 }

@@ -847,6 +847,74 @@ static void a_ring_without_a_member_shows_no_deferred_change(void **state)
     assert_int_equal(without->version, group_of(names[2])->version);
 }
 
+/* In the next round, a change of the first group uses up the budget, so the second is deferred. */
+static void defer_weight(uint32_t weight)
+{
+    put(names[0], "first", 1001);
+    put(names[1], "first", weight);
+    commit_round();
+    assert_true(rf_group_is_deferred(group_of(names[1])));
+}
+
+/* Returns a job that builds the second group's ring. A patch cannot bring its result up to date. */
+static struct rf_ring_job *begin_outdated_build(uint32_t weight)
+{
+    start(1 << 20, 10000);
+    for (size_t g = 0; g < 2; g++) {
+        put(names[g], "first", 1000);
+        settle();
+        look_up(names[g]);
+    }
+    round_work = 1000;
+    put(names[1], "first", 20000);
+    (void)update();
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    put(names[1], "first", weight);
+    (void)update();
+    return job;
+}
+
+static void a_deferred_change_does_not_make_a_large_ring_small(void **state)
+{
+    (void)state;
+    struct rf_ring_job *job = begin_outdated_build(30000);
+    defer_weight(10);
+    finish(job);
+    job = rf_ring_job_take(table, now_ns);
+    assert_non_null(job);
+    finish(job);
+    settle();
+    assert_int_equal(rf_ring_points_count(group_of(names[1])->ring), 10);
+}
+
+static void a_deferred_change_does_not_make_a_small_ring_large(void **state)
+{
+    (void)state;
+    struct rf_ring_job *job = begin_outdated_build(5000);
+    defer_weight(30000);
+    finish(job);
+    assert_false(rf_member_table_is_lagging(table));
+}
+
+static void room_is_made_for_the_version_that_is_built(void **state)
+{
+    (void)state;
+    start(1 << 20, 1 << 20);
+    put_in_all("first", 60000);
+    settle();
+    look_up(names[0]);
+    now_ns += RF_S;
+    rf_group_request(group_of(names[1]));
+    put(names[1], "first", 10); /* its commit fails, so the request is for the larger version */
+    failing_alloc_in = 1;
+    commit_round();
+    assert_true(rf_member_table_postpone_failed(table));
+    assert_false(rf_member_table_update_rings(table, now_ns).is_waiting);
+    commit_round();
+    assert_int_equal(rf_ring_points_count(group_of(names[1])->ring), 60000);
+    assert_uint_in_range(catalog->rings_size, 1, 1 << 20);
+}
+
 static void requested_rings_keep_the_budget(void **state)
 {
     (void)state;
@@ -992,6 +1060,9 @@ int main(void)
         cmocka_unit_test_teardown(a_ring_without_a_member_shows_no_deferred_change, tear_down),
         cmocka_unit_test_teardown(a_deferred_group_is_overdue_only_from_a_failure_until_its_retry,
                                   tear_down),
+        cmocka_unit_test_teardown(a_deferred_change_does_not_make_a_large_ring_small, tear_down),
+        cmocka_unit_test_teardown(a_deferred_change_does_not_make_a_small_ring_large, tear_down),
+        cmocka_unit_test_teardown(room_is_made_for_the_version_that_is_built, tear_down),
         cmocka_unit_test_teardown(requested_rings_keep_the_budget, tear_down),
         cmocka_unit_test_teardown(v2_scans_the_new_members_while_a_job_patches_its_table,
                                   tear_down),
