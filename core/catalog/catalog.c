@@ -486,7 +486,8 @@ bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct
         return true;
     }
     if (wait->version == 0) {
-        wait->version = rf_group_is_deferred(group) ? group->version + 1 : group->version;
+        const bool is_deferred = !wait->is_listed && rf_group_is_deferred(group);
+        wait->version = is_deferred ? group->version + 1 : group->version;
         wait->end_ns = UINT64_MAX;
     }
     if (group->version >= wait->version || group->is_overdue) {

@@ -70,7 +70,7 @@ struct rf_group {
      * time, as gossiping ones do, and otherwise 0. */
     uint8_t resumed_wait_s;
     bool has_kept;   /* `kept_count` is not 0; a lookup reads no other cache line for it */
-    bool is_overdue; /* lookups miss a change of it, because memory ran out */
+    bool is_overdue; /* lookups miss a change of it: memory ran out, or it is deferred too long */
     bool has_leases; /* it lists a member with an embedded lease, in any state */
     uint8_t source;  /* the external rf_member_source that it belongs to, otherwise 0 */
     _Atomic(uint64_t) *used_ns; /* see rf_group_touch; NULL if rings are not cached */
@@ -407,6 +407,7 @@ enum { RF_SHOW_WAIT_MS = 500 }; /* only a very large ring takes longer to build 
 struct rf_ring_wait {
     uint64_t version; /* the group has the change from this version on */
     uint64_t end_ns;  /* UINT64_MAX while the change is deferred */
+    bool is_listed;   /* set by a caller who knows that the change itself is not deferred */
 };
 
 /* Returns whether lookups show a change of the group `name`, or RF_SHOW_WAIT_MS have passed since

@@ -388,6 +388,22 @@ static bool publish_groups(struct rf_member_table *table)
     return true;
 }
 
+/* Sets `is_overdue` in a copy of the current block, if that is due. False: out of memory. */
+static bool mark_if_overdue(struct rf_member_table *table, struct rf_member_table_group *group)
+{
+    if (group->current == NULL || is_overdue(group->current) ||
+        !rf_ring_cache_is_overdue(table, group)) {
+        return true;
+    }
+    struct rf_group_block *block = rf_group_block_copy(group->current);
+    if (block == NULL) {
+        return false;
+    }
+    rf_ring_cache_install(table, group, block); /* it sets `is_overdue` */
+    table->is_dirty = true;
+    return true;
+}
+
 /* Returns 0, or 1 if some groups failed, or an error if all failed. */
 static int commit_groups(struct rf_member_table *table, struct rf_error *err)
 {
@@ -398,6 +414,9 @@ static int commit_groups(struct rf_member_table *table, struct rf_error *err)
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, RF_GROUPS_DIRTY, group);
         if (rf_ring_cache_defer(table, group)) {
+            if (!mark_if_overdue(table, group)) {
+                code = rf_error_set(err, -ENOMEM, "marking group '%s' as stale", group->name);
+            }
             continue;
         }
         table->is_dirty = true; /* a group that was deferred needs a new version too */
@@ -454,15 +473,9 @@ static bool mark_overdue(struct rf_member_table *table, enum rf_group_queue queu
     while (next != NULL) {
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, queue, group);
-        if (group->current == NULL || is_overdue(group->current)) {
-            continue;
-        }
-        struct rf_group_block *block = rf_group_block_copy(group->current);
-        if (block == NULL) {
+        if (!mark_if_overdue(table, group)) {
             return false;
         }
-        rf_ring_cache_install(table, group, block); /* it sets `is_overdue` */
-        table->is_dirty = true;
     }
     return true;
 }

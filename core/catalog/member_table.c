@@ -59,9 +59,30 @@ void rf_member_table_free(struct rf_member_table *table)
     free(table);
 }
 
+/* A group's deferred changes may be old ones, which the registry missed while it was not current.
+ * So if `freshness` would give such a group a better state, the group is overdue at once. */
+static void withhold_improvement(struct rf_member_table *table, struct rf_freshness freshness)
+{
+    const struct rf_catalog next = {.freshness = freshness};
+    struct rf_member_table_group *group = NULL;
+    while ((group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != NULL) {
+        if (group->current == NULL || !group->use->is_deferred) {
+            continue;
+        }
+        const struct rf_group *listed = &group->current->group;
+        const enum rf_cluster_state state = rf_catalog_source_state(&next, listed);
+        if (state < RF_CLUSTER_STALE && state < rf_catalog_source_state(table->catalog, listed)) {
+            group->overdue_at_ns = 0;
+        }
+    }
+}
+
 bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness)
 {
     const bool is_changed = !rf_freshness_is_equal(table->catalog->freshness, freshness);
+    if (is_changed && table->has_deferred) {
+        withhold_improvement(table, freshness);
+    }
     table->catalog->freshness = freshness;
     table->is_dirty |= is_changed;
     return is_changed;
@@ -111,6 +132,17 @@ int rf_member_table_source(const struct rf_member_table *table, const char *grou
 {
     const struct rf_member_table_entry *entry = find_entry(table, group, id);
     return entry == NULL ? -1 : entry->source;
+}
+
+bool rf_member_table_is_pending(const struct rf_member_table *table, const char *group,
+                                const char *id)
+{
+    const struct rf_member_table_entry *entry = find_entry(table, group, id);
+    if (entry != NULL) {
+        return rf_list_has(&entry->group->dirty, &entry->dirty);
+    }
+    const struct rf_group *listed = rf_catalog_group(table->catalog, group, strlen(group));
+    return listed != NULL && rf_group_member(listed, rf_slice_text(id)) != NULL;
 }
 
 static struct rf_list *list_of(const struct rf_member_table_entry *entry)

@@ -74,7 +74,8 @@ bool rf_member_table_update_panic(struct rf_member_table *table,
 enum { RF_PANIC_THRESHOLD_MAX = 100 };
 bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned percent);
 
-/* Sets the freshness of future catalogs (initially current). Returns whether it changed. */
+/* Sets the freshness of future catalogs (initially current). Returns whether it changed. A group
+ * that the last commit has deferred does not become current or alone by this, but overdue. */
 bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness);
 
 /* As in struct rf_group. A new group has zeros. */
@@ -116,6 +117,10 @@ size_t rf_member_table_members_count(const struct rf_member_table *table);
  */
 const struct rf_member *rf_member_table_find(const struct rf_member_table *table, const char *group,
                                              const char *id);
+
+/* Whether a put or the removal of this member waits for a commit. */
+bool rf_member_table_is_pending(const struct rf_member_table *table, const char *group,
+                                const char *id);
 
 /* The totals that the next commit will give a group if none is left out; zeros without members. */
 struct rf_member_table_sums {
@@ -215,14 +220,15 @@ void rf_member_table_step(struct rf_member_table *table, const char *name);
  * Beyond the budget, a commit *defers* each group whose lookups need its table: lists and lookups
  * both keep the old version, and later rounds take such groups in the order of their changes. A v2
  * group is never deferred, but is scanned until its table has caught up.
+ *
+ * A group that has been deferred for RF_DEFERRAL_OVERDUE_MS, by the `now_ns` of the rounds, has
+ * `is_overdue` until its changes are committed.
  */
+enum { RF_DEFERRAL_OVERDUE_MS = 5000 };
 void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max, uint64_t now_ns);
 
 /* Whether the last commit has deferred a group. If so, begin a round and commit again at once. */
 bool rf_member_table_has_deferred(const struct rf_member_table *table);
-
-/* The time of the oldest round whose changes are still deferred, or else that of this round. */
-uint64_t rf_member_table_oldest_round_ns(const struct rf_member_table *table);
 
 struct rf_ring_progress {
     bool is_changed;  /* commit the result */

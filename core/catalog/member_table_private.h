@@ -88,8 +88,8 @@ struct rf_member_table_group {
     size_t rings_size; /* bytes, in `current` */
     struct rf_table_steps *steps; /* the build or patch in progress where rings are not cached */
     struct rf_ring_task build_task, without_task;
-    uint64_t evicted_ns;  /* when it lost a table that lookups need; 0 once they have asked again */
-    uint64_t deferred_ns; /* while it is deferred: the time of the round in which that began */
+    uint64_t evicted_ns; /* when it lost a table that lookups need; 0 once they have asked again */
+    uint64_t overdue_at_ns;    /* while it is deferred: rounds from this time on mark it overdue */
     uint64_t answered_version; /* the newest from which lookups could get an answer */
 
     char name[];
@@ -160,6 +160,10 @@ bool rf_member_table_fits(const struct rf_member_table *table, enum rf_placement
 /* Makes `block` the group's current one, and takes over the reference. NULL: it has no members. */
 void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
                            struct rf_group_block *block);
+
+/* Whether the group's current block must have `is_overdue`. */
+bool rf_ring_cache_is_overdue(const struct rf_member_table *table,
+                              const struct rf_member_table_group *group);
 
 /* Records that memory ran out for the group's ring, if lookups in `block` use an older version. */
 void rf_ring_cache_fail(struct rf_member_table *table, struct rf_member_table_group *group,

@@ -42,6 +42,9 @@ enum {
     /* An improvement of the cluster state, such as from stale to current, waits at most this long
      * for large rings to be built. Without a limit, constant changes could postpone it forever. */
     LARGE_WAIT_MS = 5000,
+    /* The same for deferred groups. These stay stale if the wait ends, so it only has to prevent
+     * alarms about a short backlog. */
+    DEFERRED_WAIT_MS = 1000,
 
     /* The most events taken from one source for one catalog. Without a limit, a steady stream of
      * events could postpone the publication forever. */
@@ -89,8 +92,7 @@ struct rf_reconciler_thread {
     bool has_unreported_write; /* that source may have more changes of executed writes */
     uint64_t tick_at_ns;
     struct rf_freshness freshness; /* the value that was last set in the member table */
-    /* When improve_freshness stops waiting for large rings to be built; 0 if it is not waiting. */
-    uint64_t improve_at_ns;
+    uint64_t improvement_ns;     /* when improve_freshness began to wait; 0 if it is not waiting */
     struct rf_loop loop;         /* woken when a ring is requested, or a job is done */
     pthread_mutex_t notify_lock; /* held while `notify` runs */
     void (*notify)(void *context);
@@ -287,20 +289,32 @@ static void set_freshness(struct rf_reconciler_thread *thread, struct rf_freshne
     thread->is_commit_wanted |= rf_member_table_set_freshness(thread->reconciler.table, freshness);
 }
 
+static uint64_t improvement_wait_ms(const struct rf_member_table *table)
+{
+    if (rf_member_table_is_lagging(table)) {
+        return LARGE_WAIT_MS;
+    }
+    return rf_member_table_has_deferred(table) ? DEFERRED_WAIT_MS : 0;
+}
+
 /* Applies an improvement of the cluster state, such as from stale to current. It first waits until
  * all member changes are published and their rings are built, so that lookups do not report old
- * members as current. The wait for rings ends after LARGE_WAIT_MS. */
-static void improve_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness)
+ * members as current. The wait for rings is limited. Groups that are still deferred at its end
+ * become overdue (rf_member_table_set_freshness). */
+static void improve_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness,
+                              uint64_t round_ns)
 {
-    const bool has_deferred = rf_member_table_has_deferred(thread->reconciler.table);
-    const bool is_building = has_deferred || rf_member_table_is_lagging(thread->reconciler.table);
     if (rf_freshness_is_equal(freshness, thread->freshness)) {
-        thread->improve_at_ns = 0;
-    } else if (is_building && thread->improve_at_ns == 0) {
-        thread->improve_at_ns = rf_clock_ns() + LARGE_WAIT_MS * RF_MS;
-    } else if (!thread->is_commit_wanted && !has_deferred &&
-               (!is_building || rf_clock_ns() >= thread->improve_at_ns)) {
+        thread->improvement_ns = 0;
+        return;
+    }
+    if (thread->improvement_ns == 0) {
+        thread->improvement_ns = round_ns;
+    }
+    const uint64_t wait_ns = improvement_wait_ms(thread->reconciler.table) * RF_MS;
+    if (!thread->is_commit_wanted && rf_clock_ns() >= thread->improvement_ns + wait_ns) {
         set_freshness(thread, freshness);
+        thread->improvement_ns = 0;
     }
 }
 
@@ -350,8 +364,8 @@ static void log_overdue_groups(struct rf_reconciler_thread *thread,
         if (group->after != NULL && group->after->is_overdue && !was_overdue &&
             rf_log_admit(&thread->overdue_log, rf_clock_ns(), FAILURE_LINES_PER_MINUTE_MAX, 60)) {
             rf_log(&thread->reconciler.log, RF_LOG_ERROR,
-                   "group_overdue group=%s text=\"memory ran out for its new ring, so its answers "
-                   "are stale; give the registry more memory, or lower the weights\"",
+                   "group_overdue group=%s text=\"its new ring is not built, so its answers are "
+                   "stale; give the registry more memory or CPU time, or lower the weights\"",
                    RF_QUOTED(group->after->name));
         }
     }
@@ -386,12 +400,9 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
     rf_catalog_diff_fini(&diff);
 }
 
-/* Constant changes could always leave some group deferred. So there is no limit on the work once an
- * improvement of the cluster state has waited for too long. */
 static void begin_round(struct rf_reconciler_thread *thread, uint64_t now_ns)
 {
-    const bool must_catch_up = thread->improve_at_ns != 0 && now_ns >= thread->improve_at_ns;
-    rf_member_table_begin_round(thread->reconciler.table, must_catch_up ? 0 : ROUND_WORK, now_ns);
+    rf_member_table_begin_round(thread->reconciler.table, ROUND_WORK, now_ns);
     thread->is_commit_wanted |= rf_member_table_has_deferred(thread->reconciler.table);
 }
 
@@ -568,12 +579,11 @@ static void *run(void *context)
         reclaim(thread);
         begin_round(thread, round_ns);
         publish_catalog(thread);
-        improve_freshness(thread, freshness);
+        improve_freshness(thread, freshness, round_ns);
         publish_catalog(thread);
         update_rings(thread);
         if (is_up_to_date(thread)) {
-            atomic_store(&thread->published_ns,
-                         rf_member_table_oldest_round_ns(thread->reconciler.table));
+            atomic_store(&thread->published_ns, rf_clock_ns());
         }
         const uint64_t next_ns = report_catalog(thread);
         trim(thread);

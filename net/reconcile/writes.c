@@ -129,6 +129,18 @@ static bool is_overdue(const struct rf_lease_writes *writes, const struct rf_pen
     return request->op == RF_LEASE_DELETE ? is_listed : !is_listed;
 }
 
+/* Returns whether the write, or an earlier one that it may repeat, waits for a later round. A
+ * renewal does not wait for the changes of other members, which may take longer than its TTL. */
+static bool is_deferred(const struct rf_lease_writes *writes, const struct rf_pending_write *write)
+{
+    const struct rf_member *member = &write->request.lease.member;
+    if (!rf_group_is_deferred(find_group(writes, member->group))) {
+        return false;
+    }
+    return rf_lease_op_is_mark(write->request.op) ||
+           rf_member_table_is_pending(writes->reconciler->table, member->group, member->id);
+}
+
 /* Returns when a write that is executed stops waiting for the peers and the disk. */
 static uint64_t wait_end_ns(const struct rf_lease_writes *writes,
                             const struct rf_pending_write *write)
@@ -163,7 +175,8 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
     } else if (is_overdue(writes, write)) {
         (void)rf_error_set(&write->result, -EIO,
                            "the change is stored, but lookups do not show it yet, because this "
-                           "registry lacks the memory for the group's ring; run regfast doctor");
+                           "registry lacks the memory or the CPU time for the group's ring; run "
+                           "regfast doctor");
     } else if (!confirmation.is_confirmed) {
         /* No majority of the registries has confirmed the write. The result may hold a conflict
          * error (-EEXIST), which may be based on outdated leases, so clear the error. The client
@@ -561,10 +574,7 @@ static bool process(struct rf_lease_writes *writes, struct rf_pending_write *wri
     struct rf_lease_view view;
     const bool has_changes = rf_lease_op_is_mark(write->request.op) ||
                              rf_leases_peek_change(writes->shared->leases, &view);
-    /* A write that changes nothing may repeat one that is still deferred. */
-    const bool is_shown =
-        !has_changes &&
-        !rf_group_is_deferred(find_group(writes, write->request.lease.member.group));
+    const bool is_shown = !has_changes && !is_deferred(writes, write);
     if (write->version == 0 || (is_shown && settle(writes, write, false))) {
         rf_list_append(&writes->done, &write->link);
         return has_changes;
@@ -621,6 +631,9 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
     struct rf_list before = writes->waiting;
     writes->waiting = (struct rf_list){0};
     for (struct rf_pending_write *write; (write = rf_pending_write_pop(&before)) != NULL;) {
+        if (write->ring_wait.version == 0) {
+            write->ring_wait.is_listed = !is_deferred(writes, write);
+        }
         const bool is_shown = rf_catalog_shows(published(writes), write->request.lease.member.group,
                                                &write->ring_wait, now_ns);
         const uint64_t end_ns = wait_end_ns(writes, write);

@@ -211,7 +211,7 @@ struct rf_result rf_service_list(const struct rf_catalog *catalog)
     const enum rf_cluster_state state = rf_freshness_state(catalog->freshness, catalog->wait_s);
     const char *away = external_message(catalog, RF_CLUSTER_STALE);
     if (state < RF_CLUSTER_STALE &&
-        (catalog->overdue_count > 0 || rf_catalog_is_stalled(catalog))) {
+        (catalog->freshness.has_unpublished || rf_catalog_is_stalled(catalog))) {
         return (struct rf_result){.state = RF_CLUSTER_STALE, .message = OVERDUE};
     }
     if (state < RF_CLUSTER_STALE && away != NULL) {

@@ -95,7 +95,8 @@ static inline bool rf_service_is_awaited(const struct rf_catalog *catalog, struc
  */
 const char *rf_service_warm_up_reason(const struct rf_catalog *catalog);
 
-/* Decides whether `catalog->groups` may be served. */
+/* Decides whether `catalog->groups` may be served. An overdue group does not make the list stale,
+ * or one group could stop the service discovery of all. */
 struct rf_result rf_service_list(const struct rf_catalog *catalog);
 
 /* An iterator over the groups that match a list of patterns, in the order of their names. */

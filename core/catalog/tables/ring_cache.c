@@ -45,12 +45,6 @@ bool rf_member_table_has_deferred(const struct rf_member_table *table)
     return table->has_deferred;
 }
 
-uint64_t rf_member_table_oldest_round_ns(const struct rf_member_table *table)
-{
-    const struct rf_member_table_group *first = rf_groups_next(table, RF_GROUPS_DIRTY, NULL);
-    return first != NULL && first->use->is_deferred ? first->deferred_ns : table->round_ns;
-}
-
 bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_group *group)
 {
     if (!table->caches_rings) {
@@ -59,7 +53,7 @@ bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_g
     const bool is_deferred =
         !rf_ring_cache_has_budget(table) && rf_ring_cache_ring_block(group->current) != NULL;
     if (!group->use->is_deferred) {
-        group->deferred_ns = table->round_ns;
+        group->overdue_at_ns = table->round_ns + RF_DEFERRAL_OVERDUE_MS * RF_MS;
     }
     group->use->is_deferred = is_deferred;
     table->has_deferred |= is_deferred;
@@ -242,8 +236,9 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
                    : !group->wants_ring || group->needs_build) {
         return true;
     }
-    if (from != NULL ? !rf_ring_can_patch(from->group.ring)
-                     : !is_large(table, group->current) && !admit_small(table, group, now_ns, points_left)) {
+    if (from != NULL
+            ? !rf_ring_can_patch(from->group.ring)
+            : !is_large(table, group->current) && !admit_small(table, group, now_ns, points_left)) {
         return false;
     }
     struct rf_group_block *next = rf_group_block_copy(group->current);

@@ -73,6 +73,16 @@ void rf_ring_cache_fail(struct rf_member_table *table, struct rf_member_table_gr
     }
 }
 
+bool rf_ring_cache_is_overdue(const struct rf_member_table *table,
+                              const struct rf_member_table_group *group)
+{
+    if (group->use != NULL && group->use->is_deferred && table->round_ns >= group->overdue_at_ns) {
+        return true;
+    }
+    return rf_groups_have(table, RF_GROUPS_COMMIT_FAILED, group) ||
+           rf_groups_have(table, RF_GROUPS_RING_FAILED, group);
+}
+
 void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
                            struct rf_group_block *block)
 {
@@ -85,8 +95,7 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
         rf_groups_remove(table, RF_GROUPS_RING_FAILED, group);
     }
     if (block != NULL) {
-        block->group.is_overdue = rf_groups_have(table, RF_GROUPS_COMMIT_FAILED, group) ||
-                                  rf_groups_have(table, RF_GROUPS_RING_FAILED, group);
+        block->group.is_overdue = rf_ring_cache_is_overdue(table, group);
     }
     const bool is_v2 = rf_block_is_v2(block);
     const bool changes_kind = is_v2 != rf_block_is_v2(group->current);

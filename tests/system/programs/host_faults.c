@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * host_faults.c - for LD_PRELOAD: makes calls fail in chosen threads, or shifts the wall clock. The
- * file that HOST_FAULT names holds a struct fault, which tests/harness/host_faults.py changes.
+ * host_faults.c - for LD_PRELOAD: makes calls fail or wait in chosen threads, or shifts the wall
+ * clock. The file that HOST_FAULT names holds a struct fault, which tests/harness/host_faults.py
+ * changes.
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -26,10 +27,12 @@
         *(void **)&next = dlsym(RTLD_NEXT, #name); \
     }
 
-enum kind { NONE, ALLOCATE, CONNECT, EPOLL_WAIT, CLOCK };
+enum kind { NONE, ALLOCATE, CONNECT, EPOLL_WAIT, CLOCK, SLOW_ALLOCATE };
+
+enum { SLOW_ALLOCATE_MS = 500 };
 
 static const struct fault {
-    int64_t number;  /* the smallest size that fails, an errno, or the shift in seconds */
+    int64_t number;  /* the smallest size that fails or waits, an errno, or the shift in seconds */
     char thread[16]; /* a prefix of its name */
     volatile int64_t kind;
 } * fault;
@@ -55,8 +58,12 @@ static bool applies(enum kind kind)
     return strncmp(name, fault->thread, strlen(fault->thread)) == 0;
 }
 
+/* Returns whether an allocation fails. It may wait first. */
 static bool lacks(size_t size)
 {
+    if (applies(SLOW_ALLOCATE) && size >= (size_t)fault->number) {
+        (void)usleep(SLOW_ALLOCATE_MS * 1000);
+    }
     if (!applies(ALLOCATE) || size < (size_t)fault->number) {
         return false;
     }

@@ -487,9 +487,9 @@ static void check_publication(const struct round *round, const struct cli_regist
     } else if (count > 0) {
         report(
             round, registry, CLI_CRITICAL, CLI_CHECK_PUBLICATION,
-            CLI_TEXT("lacks the memory to publish the changes of %" PRIu64 " of its groups", count),
-            "Their answers are stale, and its log names them. Give it more memory, or lower their "
-            "weights.",
+            CLI_TEXT("has not published the changes of %" PRIu64 " of its groups", count),
+            "Their answers are stale, and its log names them. Give it more memory or CPU time, or "
+            "lower their weights.",
             WARNINGS);
     }
 }

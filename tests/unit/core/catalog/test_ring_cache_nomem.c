@@ -786,22 +786,167 @@ static void groups_that_always_change_take_turns(void **state)
         put_in_all("first", 2000 + round);
         now_ns += RF_S;
         commit_round();
-        assert_int_equal(rf_member_table_oldest_round_ns(table),
-                         round == 0 ? now_ns : now_ns - RF_S);
+        assert_int_equal(catalog->overdue_count, 0);
         assert_int_equal(rf_ring_points_count(group_of(names[round % 3])->ring), 2000 + round);
     }
 }
 
-static void the_wait_for_a_deferred_change_has_no_timeout(void **state)
+static enum rf_cluster_state state_of(const char *name)
+{
+    return rf_catalog_state(catalog, group_of(name));
+}
+
+static void only_a_group_that_is_deferred_for_five_seconds_is_stale(void **state)
+{
+    (void)state;
+    for (uint64_t wait_ms = 4999; wait_ms <= 5000; wait_ms++) {
+        const bool is_late = wait_ms == 5000;
+        start_with_budget();
+        put("bystander", "first", 1);
+        put_in_all("second", 1000);
+        commit_round();
+        const struct rf_group before = *group_of(names[2]);
+        const uint64_t catalog_version = catalog->version;
+
+        now_ns += wait_ms * RF_MS;
+        put(names[0], "third", 1000);
+        put(names[2], "third", 1000); /* a further change does not restart the wait */
+        commit_round();
+        assert_int_equal(catalog->overdue_count, is_late);
+        assert_int_equal(state_of(names[2]), is_late ? RF_CLUSTER_STALE : RF_CLUSTER_CURRENT);
+        assert_true(catalog->version > catalog_version);
+        assert_int_equal(group_of(names[2])->version, before.version);
+        assert_ptr_equal(group_of(names[2])->ring, before.ring);
+        assert_true(rf_group_is_deferred(group_of(names[0])));
+        assert_int_equal(state_of(names[0]), RF_CLUSTER_CURRENT);
+        assert_int_equal(state_of("bystander"), RF_CLUSTER_CURRENT);
+        assert_int_equal(rf_catalog_state(catalog, NULL), RF_CLUSTER_CURRENT);
+
+        commit_round();
+        assert_int_equal(catalog->overdue_count, 0);
+        assert_int_equal(rf_ring_members_count(group_of(names[2])->ring), 3);
+        (void)tear_down(NULL);
+    }
+}
+
+static void an_overdue_group_catches_up_while_all_keep_changing(void **state)
+{
+    (void)state;
+    start_with_budget();
+    for (uint32_t round = 0; round < 12; round++) {
+        put_in_all("first", 2000 + round);
+        now_ns += 6 * RF_S;
+        commit_round();
+        assert_int_equal(state_of(names[round % 3]), RF_CLUSTER_CURRENT);
+        assert_int_equal(rf_ring_points_count(group_of(names[round % 3])->ring), 2000 + round);
+        assert_int_equal(group_of(names[(round + 1) % 3])->is_overdue, round > 0);
+    }
+}
+
+static bool is_marked_or_has_two_members(const char *name)
+{
+    return group_of(name)->is_overdue || group_of(name)->members_count == 2;
+}
+
+static void a_failure_to_mark_a_group_is_reported_and_retried(void **state)
+{
+    (void)state;
+    bool has_failed = true;
+    for (size_t count = 1; has_failed; count++) {
+        start_with_budget();
+        put_in_all("second", 1000);
+        commit_round();
+        now_ns += 5 * RF_S;
+        rf_member_table_begin_round(table, round_work, now_ns);
+        struct rf_catalog *next = NULL;
+        failing_alloc_in = count;
+        const int code = rf_member_table_commit(table, &next, NULL);
+        has_failed = failing_alloc_in == 0;
+        failing_alloc_in = 0;
+        if (next != NULL) {
+            rf_catalog_free(catalog);
+            catalog = next;
+        }
+        assert_true(code != 0 || is_marked_or_has_two_members(names[2]));
+        rf_catalog_free(commit_and_hold());
+        assert_true(is_marked_or_has_two_members(names[2]));
+        (void)tear_down(NULL);
+    }
+}
+
+static void a_deferred_group_does_not_become_current_with_its_registry(void **state)
+{
+    (void)state;
+    for (enum rf_cluster_state from = RF_CLUSTER_ALONE; from <= RF_CLUSTER_UNAVAILABLE; from++) {
+        start_with_budget();
+        assert_true(rf_member_table_set_freshness(table, rf_freshness_of(from)));
+        put_in_all("second", 1000);
+        commit_round();
+        assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_CURRENT)));
+        rf_catalog_free(commit_and_hold());
+        assert_int_equal(rf_catalog_state(catalog, NULL), RF_CLUSTER_CURRENT);
+        assert_int_equal(state_of(names[0]), RF_CLUSTER_CURRENT);
+        assert_int_equal(state_of(names[1]), RF_CLUSTER_STALE);
+        commit_round();
+        assert_int_equal(state_of(names[1]), RF_CLUSTER_CURRENT);
+        assert_int_equal(state_of(names[2]), RF_CLUSTER_STALE);
+        (void)tear_down(NULL);
+    }
+}
+
+static void a_deferred_group_stays_current_while_other_groups_improve(void **state)
+{
+    (void)state;
+    start_with_budget();
+    assert_true(rf_member_table_set_freshness(table, (struct rf_freshness){.current_s = 5}));
+    put_in_all("second", 1000);
+    commit_round();
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_CURRENT)));
+    rf_catalog_free(commit_and_hold());
+    assert_true(rf_group_is_deferred(group_of(names[1])));
+    assert_int_equal(catalog->overdue_count, 0);
+}
+
+static void a_deferred_change_is_awaited_until_its_group_is_overdue(void **state)
 {
     (void)state;
     start_with_budget();
     put_in_all("second", 1000);
-    struct rf_ring_wait wait = {0};
-    for (size_t round = 0; round < 3; round++) {
+    struct rf_ring_wait shown = {0};
+    struct rf_ring_wait late = {0};
+    commit_round();
+    assert_false(rf_catalog_shows(catalog, names[1], &shown, now_ns));
+    assert_false(rf_catalog_shows(catalog, names[2], &late, now_ns));
+    now_ns += 60 * RF_S;
+    assert_false(rf_catalog_shows(catalog, names[2], &late, now_ns));
+    commit_round();
+    assert_true(rf_catalog_shows(catalog, names[1], &shown, now_ns));
+    assert_false(rf_catalog_shows(catalog, names[2], &late, now_ns));
+    assert_true(rf_catalog_shows(catalog, names[2], &late, now_ns + RF_SHOW_WAIT_MS * RF_MS));
+    assert_true(group_of(names[2])->is_overdue);
+}
+
+static void only_the_changed_members_of_a_deferred_group_are_pending(void **state)
+{
+    (void)state;
+    start_with_budget();
+    put(names[1], "changed", 1);
+    put(names[1], "removed", 1);
+    settle();
+    put(names[0], "second", 1000);
+    put(names[1], "first", 1000);
+    put(names[1], "changed", 2);
+    put(names[1], "new", 1);
+    assert_int_equal(rf_member_table_remove(table, names[1], "removed"), 1);
+    static const char *const asked[] = {"first", "unknown", "changed", "new", "removed"};
+    for (size_t round = 0; round < 2; round++) {
         commit_round();
-        now_ns += 60 * RF_S;
-        assert_int_equal(rf_catalog_shows(catalog, names[2], &wait, now_ns), round == 2);
+        for (size_t i = 0; i < 5; i++) {
+            assert_int_equal(rf_member_table_is_pending(table, names[1], asked[i]),
+                             round == 0 && i >= 2);
+        }
+        struct rf_ring_wait renewal = {.is_listed = true};
+        assert_true(rf_catalog_shows(catalog, names[1], &renewal, now_ns));
     }
 }
 
@@ -1056,7 +1201,16 @@ int main(void)
         cmocka_unit_test_teardown(v2_shares_need_no_table_and_arrive_despite_changes, tear_down),
         cmocka_unit_test_teardown(a_round_defers_whole_groups_beyond_its_budget, tear_down),
         cmocka_unit_test_teardown(groups_that_always_change_take_turns, tear_down),
-        cmocka_unit_test_teardown(the_wait_for_a_deferred_change_has_no_timeout, tear_down),
+        cmocka_unit_test(only_a_group_that_is_deferred_for_five_seconds_is_stale),
+        cmocka_unit_test_teardown(an_overdue_group_catches_up_while_all_keep_changing, tear_down),
+        cmocka_unit_test(a_failure_to_mark_a_group_is_reported_and_retried),
+        cmocka_unit_test(a_deferred_group_does_not_become_current_with_its_registry),
+        cmocka_unit_test_teardown(a_deferred_group_stays_current_while_other_groups_improve,
+                                  tear_down),
+        cmocka_unit_test_teardown(a_deferred_change_is_awaited_until_its_group_is_overdue,
+                                  tear_down),
+        cmocka_unit_test_teardown(only_the_changed_members_of_a_deferred_group_are_pending,
+                                  tear_down),
         cmocka_unit_test_teardown(a_ring_without_a_member_shows_no_deferred_change, tear_down),
         cmocka_unit_test_teardown(a_deferred_group_is_overdue_only_from_a_failure_until_its_retry,
                                   tear_down),

@@ -101,12 +101,28 @@ static void a_registry_that_does_not_list_itself_yet_denies_no_group(void **stat
                         "unavailable");
 }
 
+static void the_list_is_stale_only_if_it_may_lack_a_group(void **state)
+{
+    (void)state;
+    atomic_bool is_stalled = false;
+    struct rf_catalog catalog = {.freshness = rf_freshness_of(RF_CLUSTER_CURRENT),
+                                 .is_stalled = &is_stalled,
+                                 .overdue_count = 1};
+    assert_string_equal(describe(rf_service_list(&catalog)), "ok");
+    is_stalled = true;
+    assert_string_equal(describe(rf_service_list(&catalog)), "stale");
+    is_stalled = false;
+    catalog.freshness.has_unpublished = true;
+    assert_string_equal(describe(rf_service_list(&catalog)), "stale");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(results_follow_the_cluster_state),
         cmocka_unit_test(each_group_waits_for_the_longest_ttl_of_its_running_members),
         cmocka_unit_test(a_registry_that_does_not_list_itself_yet_denies_no_group),
+        cmocka_unit_test(the_list_is_stale_only_if_it_may_lack_a_group),
     };
     return cmocka_run_group_tests_name("lookup", tests, NULL, NULL);
 }
