@@ -58,8 +58,8 @@ struct group {
     struct rf_placement_spec placement;
     bool is_chosen;
     bool is_due;
-    /* The group was present when all keys were last read from etcd, and is still waiting to be
-     * published with the keys from that read. */
+    /* The group was saved, or was present when all keys were last read from etcd, and is still
+     * waiting to be published with the keys from that read. */
     bool is_listed;
     bool was_published; /* since this registry has started */
 
@@ -307,6 +307,18 @@ void rf_etcd_seals_free(struct rf_etcd_seals *seals)
         rf_tree_release(seals->groups, NULL);
         free(seals);
     }
+}
+
+int rf_etcd_seals_add_saved(struct rf_etcd_seals *seals, const char *name)
+{
+    struct group *group = add_group(seals, name);
+    if (group == NULL) {
+        return -ENOMEM;
+    }
+    group->is_listed = true;
+    group->is_hold_behind = true;
+    rf_list_set(&seals->active, &group->link, true);
+    return 0;
 }
 
 void rf_etcd_seals_begin_list(struct rf_etcd_seals *seals)

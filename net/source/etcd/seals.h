@@ -57,6 +57,11 @@ struct rf_etcd_seals;
 struct rf_etcd_seals *rf_etcd_seals_new(const struct rf_etcd_seals_config *config);
 void rf_etcd_seals_free(struct rf_etcd_seals *seals);
 
+/* Adds a group from the data directory, so that its members are kept (hold.h) even if etcd has no
+ * key of it. Call this function once for each such group, before the first list.
+ * Errors: -ENOMEM. */
+RF_NODISCARD int rf_etcd_seals_add_saved(struct rf_etcd_seals *seals, const char *group);
+
 /* Forgets the known revisions, because etcd reuses revision numbers after a restore from a backup.
  * Call this function each time all keys have been read from etcd, before passing the groups to
  * rf_etcd_seals_update. */
@@ -103,8 +108,8 @@ struct rf_etcd_seals_status rf_etcd_seals_status(const struct rf_etcd_seals *sea
 struct rf_etcd_hold *rf_etcd_seals_hold(const struct rf_etcd_seals *seals, const char *group);
 struct rf_etcd_hold *rf_etcd_seals_next_hold(const struct rf_etcd_seals *seals, const char *after);
 
-/* Whether every group that was found in the last full read of etcd's keys has been published, or
- * is held. */
+/* Whether every group that was saved, or was found in the last full read of etcd's keys, has been
+ * published or is held. */
 bool rf_etcd_seals_is_settled(const struct rf_etcd_seals *seals);
 
 /* Whether the group is published as of `revision` or later, or cannot be published.

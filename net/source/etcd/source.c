@@ -6,6 +6,7 @@
  * a group's fencing token (seals.h). The thread passes changes to the reconciler through a
  * mirror (net/source/mirror.h).
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -98,8 +99,8 @@ static void keep_group(void *context, const char *group)
     rf_mirror_keep(context, group);
 }
 
-/* Called after all keys were read from etcd. Removes from the mirror the groups that etcd no longer
- * has. The mirror may have loaded such groups from the data directory at startup. */
+/* Called after all keys were read from etcd. Removes from the mirror the saved groups that have
+ * only marks, if etcd no longer has them. The seals decide about saved groups with members. */
 static void end_commit(void *context)
 {
     const struct rf_etcd_source *source = context;
@@ -275,6 +276,26 @@ static void *run(void *context)
     return NULL;
 }
 
+static void add_name(void *names, const char *group)
+{
+    (void)RF_MUST(rf_map_get(names, sizeof(struct rf_map_key), group, NULL));
+}
+
+/* The names are copied first, because the seals use the mirror, which a visit has locked. */
+static int add_saved_groups(struct rf_etcd_source *source, struct rf_error *err)
+{
+    struct rf_map names = {0};
+    rf_mirror_visit(source->mirror, add_name, &names);
+    int code = 0;
+    RF_HASH_TABLE_EACH(group, &names.table, struct rf_map_key, link) {
+        if (rf_etcd_seals_add_saved(source->seals, group->name) < 0) {
+            code = rf_error_set(err, -ENOMEM, "out of memory for the saved groups");
+        }
+    }
+    rf_map_fini(&names);
+    return code;
+}
+
 static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
 {
     const struct rf_etcd_options *options = source->options;
@@ -307,7 +328,8 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
     rf_etcd_follower_init(&source->follower, &(struct rf_etcd_follower_config){
                                                  source->client, source->store, source->mirror,
                                                  options, NULL, source, begin_commit, end_commit});
-    return rf_loop_open(&source->loop, err);
+    code = rf_loop_open(&source->loop, err);
+    return code < 0 ? code : add_saved_groups(source, err);
 }
 
 static unsigned count_fds(const void *untyped)

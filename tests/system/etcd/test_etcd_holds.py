@@ -174,6 +174,85 @@ def test_a_group_that_waits_delays_no_other(cluster):
     await_sealed(registry, "a", "batch")
 
 
+def await_removal(registry, group):
+    """An unknown group is unavailable for 30 s after a start, so this does not wait for the status 404."""
+    registry.wait_for("source_state=current source=etcd")
+    until_equal(lambda: view(registry, group)[1], {})
+
+
+def start_two_with_data(cluster, etcd, *groups):
+    """Returns two registries with data directories, at which each group has the members a, b and c."""
+    registries = [start(cluster, etcd, "-data-dir", cluster.dir / name) for name in ("first", "second")]
+    for group in groups:
+        for host, name in enumerate("abc"):
+            put(registries[0], name, host, group)
+        for registry in registries:
+            await_sealed(registry, "abc", group)
+    return registries
+
+
+@pytest.mark.parametrize("loss", ["no key is left", "a tombstone is left", "an older seal is left"])
+def test_restarted_registries_keep_the_groups_that_etcd_has_lost(cluster, loss):
+    etcd = cluster.etcd()
+    registries = start_two_with_data(cluster, etcd, "web", "db", "intact")
+    saved = {group: view(registries[0], group)[1:] for group in ("web", "db", "intact")}
+    for registry in registries:
+        registry.stop()
+    seal = json.loads(etcd.get("regfast/seals/web")["regfast/seals/web"])
+    etcd.put_all({name: None for name in etcd.get("regfast/") if "/intact" not in name})
+    if loss == "a tombstone is left":
+        etcd.put(key("old", kind="ended"), {"ttl": 30, "instances": [{"instance": 7, "reason": "stopped"}]})
+    elif loss == "an older seal is left":
+        etcd.put("regfast/seals/web", seal | {"token": 1, "leases": 0, "digest": "0" * len(seal["digest"])})
+    registries = [registry.again() for registry in registries]
+    for registry in registries:
+        assert await_sealed(registry, "abc", "intact")[1:] == saved["intact"]
+        until(lambda registry=registry: registry.request("GET", "/readyz").status == 200)
+        assert "object_skipped" not in registry.log()
+    for group in "web", "db":
+        ring, token = saved[group]
+        for host, name in enumerate("abc"):
+            assert [view(registry, group) for registry in registries] == [("stale", ring, token)] * 2
+            put(registries[host % 2], name, host, group)
+        for registry in registries:
+            _, returned, new_token = await_sealed(registry, "abc", group)
+            assert returned == ring and int(new_token) > int(token)
+
+
+def test_a_group_that_has_ended_while_a_registry_was_down_is_not_kept(cluster):
+    """A hold would outlast the test, because no member is left to end the silence."""
+    first, second = start_two_with_data(cluster, cluster.etcd(), "web")
+    second.stop()
+    for name in "abc":
+        assert first.write("DELETE", f"/v1/groups/web/members/{name}?instance=1").status == 200
+    await_sealed(first, [])
+    second = second.again()
+    await_removal(second, "web")
+
+
+def test_replacements_end_the_hold_of_a_group_that_etcd_has_lost(cluster):
+    etcd = cluster.etcd()
+    registry = start(cluster, etcd, "-data-dir", cluster.dir / "data")
+    etcd.put(key("service", "static"), endpoint())
+    await_sealed(registry, ["service"], "static")
+
+    def register_together():
+        """If the registry stops late, the members must expire together, so that it keeps them all."""
+        began = time.monotonic()
+        for host, name in enumerate("abc"):
+            put(registry, name, host, ttl=5)
+        return set(view(registry)[1]) == set("abc") and time.monotonic() - began < 1
+
+    until(register_together)
+    registry.stop()
+    etcd.delete("regfast/", prefix=True)
+    registry = registry.again()
+    await_removal(registry, "static")  # a key without a lease will not be written again
+    await_view(registry, "stale", "abc")
+    put(registry, "new", 9)
+    await_sealed(registry, ["new"])
+
+
 # ---- services with etcd leases of their own ----
 
 
