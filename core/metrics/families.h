@@ -24,6 +24,9 @@
       "Time since the groups from etcd or kubernetes were last known to be current, sampled "      \
       "every "                                                                                     \
       "second. Absent if the source is off.")                                                      \
+    X(GAUGE, regfast_etcd_full, "",                                                                \
+      "1 after etcd has refused a write of this registry because its database is full, until it "  \
+      "accepts writes again. Otherwise 0.")                                                        \
     X(GAUGE, regfast_workers, "", "Worker threads that serve clients.")                            \
     X(GAUGE, regfast_time_seconds, "",                                                             \
       "Unix time on the host of this registry, sampled every second.")                             \

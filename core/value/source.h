@@ -71,6 +71,7 @@ enum { RF_EXTERNAL_TEXT_SIZE = 512 };
 struct rf_external_status {
     bool is_on;
     bool is_save_failing;
+    bool is_full;     /* its server refuses writes for lack of space; only for etcd */
     uint64_t age_ms;  /* since its groups were last known to be current, or since the start */
     uint64_t version; /* its revision or resource version; 0: unknown */
     uint64_t groups_count;

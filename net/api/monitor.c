@@ -122,6 +122,7 @@ static void write_sources(struct rf_writer *out, const struct rf_service_context
                             rf_member_source_names[i], (double)externals.sources[i].age_ms / 1000);
         }
     }
+    write_metric(out, RF_METRIC_regfast_etcd_full, externals.sources[RF_MEMBER_ETCD].is_full);
 }
 
 /* The list of groups stays current beside an overdue group. */

@@ -243,6 +243,9 @@ static void add_externals(struct rows *rows, const struct rf_info_source *info,
             }
         }
     }
+    if (externals.sources[RF_MEMBER_ETCD].is_on) {
+        add_u64(rows, "etcd_full", externals.sources[RF_MEMBER_ETCD].is_full);
+    }
     add_text(rows, "sources", names);
 }
 

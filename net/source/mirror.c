@@ -322,6 +322,13 @@ void rf_mirror_set_partial(struct rf_mirror *mirror, bool is_partial)
     }
 }
 
+void rf_mirror_set_full(struct rf_mirror *mirror, bool is_full)
+{
+    (void)pthread_mutex_lock(&mirror->lock);
+    mirror->status.is_full = is_full;
+    (void)pthread_mutex_unlock(&mirror->lock);
+}
+
 void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
 {
     char clean[RF_EXTERNAL_TEXT_SIZE];

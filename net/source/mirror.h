@@ -86,6 +86,9 @@ void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t versio
  * unknown groups fail as unavailable. The groups that were put are not affected. */
 void rf_mirror_set_partial(struct rf_mirror *mirror, bool is_partial);
 
+/* Declares whether the server refuses writes for lack of space. This only affects the status. */
+void rf_mirror_set_full(struct rf_mirror *mirror, bool is_full);
+
 /* Declares the same as rf_mirror_confirm for the groups of one namespace (rf_is_in_namespace),
  * whose state depends on this call alone. The first call also acts as rf_mirror_end_list for these
  * groups. */

@@ -117,6 +117,7 @@ struct rf_etcd_client {
     bool needs_token, is_authenticating;
     char *token_header; /* the HTTP header with the authentication token; NULL: no token */
     uint64_t token_number;
+    uint64_t quota_refusals_count;
 };
 
 /* ---- endpoints ---- */
@@ -521,6 +522,11 @@ static int code_of_status(const struct rf_etcd_call *call)
     return call->status == GRPC_INVALID_ARGUMENT ? -EINVAL : -EIO;
 }
 
+bool rf_etcd_is_quota_refusal(const struct rf_error *failure)
+{
+    return failure->code == -ENOSPC && strstr(failure->text, "space exceeded") != NULL;
+}
+
 static void fail_by_status(struct rf_etcd_call *call)
 {
     struct rf_etcd_client *client = call->client;
@@ -543,6 +549,7 @@ static void fail_by_status(struct rf_etcd_call *call)
         fail_endpoint(call, code, call->status_text);
     } else {
         fail(call, code, call->status_text);
+        client->quota_refusals_count += rf_etcd_is_quota_refusal(&call->failure);
     }
 }
 
@@ -699,6 +706,11 @@ void rf_etcd_client_run(struct rf_etcd_client *client, struct pollfd *fds, size_
 const char *rf_etcd_client_endpoint(const struct rf_etcd_client *client)
 {
     return url_of(client, client->endpoint);
+}
+
+uint64_t rf_etcd_client_quota_refusals(const struct rf_etcd_client *client)
+{
+    return client->quota_refusals_count;
 }
 
 int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_log log,

@@ -86,6 +86,9 @@ void rf_etcd_client_run(struct rf_etcd_client *client, struct pollfd *fds, size_
 /* The URL of the current endpoint. */
 const char *rf_etcd_client_endpoint(const struct rf_etcd_client *client);
 
+/* How many calls etcd has refused because its database has reached its quota. */
+uint64_t rf_etcd_client_quota_refusals(const struct rf_etcd_client *client);
+
 /* Moves to the next endpoint after a failure that only the caller can detect, such as a watch that
  * no longer responds. All sent calls fail with RF_EUNAVAILABLE and the text `reason`. If `user` is
  * configured, the client authenticates again. */
@@ -108,6 +111,9 @@ void rf_etcd_call_send(struct rf_etcd_call *call, const ProtobufCMessage *reques
 
 /* Ends a call without a further callback. Accepts NULL. */
 void rf_etcd_call_cancel(struct rf_etcd_call *call);
+
+/* Whether etcd has refused a call because its database has reached its quota. */
+bool rf_etcd_is_quota_refusal(const struct rf_error *failure);
 
 static inline ProtobufCBinaryData rf_etcd_bytes(struct rf_slice slice)
 {

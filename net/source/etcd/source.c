@@ -22,6 +22,7 @@
 #include "net/source/etcd/lease/batch.h"
 #include "net/source/etcd/lease/leases.h"
 #include "net/source/etcd/options.h"
+#include "net/source/etcd/quota.h"
 #include "net/source/etcd/seals.h"
 #include "net/source/etcd/silence.h"
 #include "net/source/mirror.h"
@@ -48,6 +49,7 @@ struct rf_etcd_source {
     struct rf_etcd_seals *seals;
     struct rf_etcd_follower follower;
     struct rf_etcd_silence_detector detector;
+    struct rf_etcd_quota quota;
     struct rf_etcd_leases *leases;
 
     uint64_t sequence;     /* the sequence number of the last rf_mirror_put */
@@ -262,10 +264,12 @@ static void *run(void *context)
         view.is_current = rf_etcd_follower_is_watching(&source->follower);
         if (view.is_current) {
             next_ns = rf_earlier(next_ns, run_seals(source));
+            next_ns = rf_earlier(next_ns, rf_etcd_quota_run(&source->quota, rf_clock_ns()));
             view.holds_count = rf_etcd_seals_status(source->seals).silent_count;
         } else if (source->follower.failures_count > 0) {
             atomic_store(&source->is_settled, true);
         }
+        rf_mirror_set_full(source->mirror, rf_etcd_quota_is_full(&source->quota));
         next_ns = rf_earlier(next_ns, rf_etcd_leases_run(source->leases, &view));
         rf_etcd_client_run(source->client, fds, 2, next_ns);
         eventfd_t count;
@@ -323,6 +327,7 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
                                                     .operations_max = RF_ETCD_OPERATIONS_MAX};
     source->detector = (struct rf_etcd_silence_detector){
         .client = source->client, .store = source->store, .seals = source->seals};
+    source->quota = (struct rf_etcd_quota){.client = source->client, .prefix = options->prefix};
     source->leases =
         rf_etcd_leases_new(source->config.leases, source->config.registry, &source->loop);
     rf_etcd_follower_init(&source->follower, &(struct rf_etcd_follower_config){

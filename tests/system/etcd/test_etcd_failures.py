@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: MIT
 """Registries during the failures of a real etcd."""
 
+import json
 import re
 import select
+import socket
 import time
 
 import pytest
-from harness import need, run, until
+from harness import need, run, until, until_equal
 from harness.certificates import Certificate, Volume
+from harness.doctor import problems
 from harness.fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 from harness.names import name_servers
 
@@ -306,20 +309,86 @@ def test_a_watch_resumes_only_in_the_same_history(cluster, event):
     assert event != "nothing" or gate.lists_count == lists_count
 
 
+def fill(etcd):
+    until(lambda: "space exceeded" in etcd.ctl("put", "ballast", input="x" * 400_000, code=None).stderr)
+
+
+def free_space(etcd):
+    deletion = json.loads(etcd.ctl("del", "ballast", "-w", "json").stdout)
+    etcd.ctl("compact", "--physical", deletion["header"]["revision"])
+    etcd.ctl("defrag")
+    etcd.ctl("alarm", "disarm")
+
+
+def reports_full(registry):
+    """What the row of INFO, the metric and doctor say."""
+    return registry.info()["etcd_full"] == 1, registry.metric("etcd_full") == 1, "etcd_full" in problems(registry)
+
+
+def await_full(registries, is_full):
+    for registry in registries:
+        until_equal(lambda registry=registry: reports_full(registry), (is_full,) * 3)
+
+
 def test_a_full_quota(cluster):
     """etcd 3.4.23: puts fail, and so do seals, while deletions work."""
     etcd = sealed(cluster, cluster.etcd(1, "--quota-backend-bytes", 1 << 20))
     registry = cluster.registry("-etcd", etcd.urls)
     token = await_token(registry, "a", "b")
-    until(lambda: etcd.ctl("put", "ballast", input="x" * 400_000, code=None).returncode != 0)
+    fill(etcd)
     etcd.delete(key("b"))
     registry.await_alive("a", group="web")
     assert "fencing_token" not in registry.get("/v1/match/web/alice")
     registry.wait_for("seal_failed .*database space exceeded.*disarm")
-    etcd.compact(etcd.delete("ballast"))
-    etcd.ctl("defrag")
-    etcd.ctl("alarm", "disarm")
+    await_full([registry], True)
+    free_space(etcd)
     assert await_token(registry, "a") > token
+    await_full([registry], False)
+
+
+def test_a_full_quota_is_reported_from_a_refused_write_until_the_alarm_is_disarmed(cluster):
+    """No client writes after the refusals, so each registry must find out by itself, with the least permissions."""
+    etcd = cluster.etcd(1, "--quota-backend-bytes", 1 << 20, "--bcrypt-cost", 4)
+    etcd.put_all({key("a"): endpoint(), key("c"): endpoint()})
+    registries = cluster.registries(2, "-etcd", etcd.urls, "-allow-leases", *enable_auth(cluster, etcd))
+    await_agreement(registries, "a", "c")
+    await_full(registries, False)
+    keys = etcd.ctl("get", "--prefix", "regfast/").stdout
+    fill(etcd)
+    until(lambda: b"its quota" in registries[0].try_put("web", "b").body)
+    until(lambda: b"its quota" in registries[1].request("PUT", "/v1/groups/web/members/a/drain").body)
+    await_full(registries, True)
+    etcd.kill()
+    etcd.start()  # the alarm is stored
+    until(lambda: not any(map(is_stale, registries)))
+    assert [reports_full(registry) for registry in registries] == [(True,) * 3] * 2
+    assert [registry.request("GET", "/readyz").status for registry in registries] == [200] * 2
+    free_space(etcd)
+    await_full(registries, False)
+    assert etcd.ctl("get", "--prefix", "regfast/").stdout == keys
+
+
+@pytest.mark.parametrize("checker", ["member", "registry"])
+def test_a_change_of_health_that_a_full_etcd_refuses_is_reported(cluster, checker):
+    etcd = cluster.etcd(1, "--quota-backend-bytes", 1 << 20)
+    registry = cluster.registry("-etcd", etcd.urls, "-allow-leases")
+    listener = cluster.enter(socket.create_server((cluster.ip, 0), backlog=1024))
+    addr, healthy = f"{cluster.ip}:{listener.getsockname()[1]}", cluster.dir / "healthy"
+    healthy.touch()
+    until(lambda: registry.try_put("web", "other").status == 200)
+    if checker == "member":
+        cluster.leased_service([registry], "web", "a", addr, "-ttl", "60s", "-check", f"test -e {healthy}")
+    else:
+        registry.put("web", "a", addr, check="tcp", check_interval_ms=500)
+    registry.await_alive("a", "other", group="web")
+    fill(etcd)
+    healthy.unlink()
+    listener.close()
+    await_full([registry], True)
+    assert registry.alive("web") == {"a", "other"}
+    free_space(etcd)
+    registry.await_state("web", "a", "unhealthy")
+    await_full([registry], False)
 
 
 def test_an_auth_token_that_expires(cluster):

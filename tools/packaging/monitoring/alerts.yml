@@ -41,6 +41,13 @@ groups:
           summary: '{{ $labels.instance }} has had no contact with {{ $labels.source }} for {{ $value | humanizeDuration }}.'
           runbook: docs/operations/runbook.md#regfastsourceaway
 
+      - alert: RegfastEtcdFull
+        expr: max by (job) (regfast_etcd_full) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'The database of etcd is full. Members cannot register, and their health no longer changes.'
+          runbook: docs/operations/runbook.md#regfastetcdfull
+
       - alert: RegfastMembersSilent
         expr: max by (job) (regfast_registries{count="holding"}) > 0
         labels: {severity: critical}

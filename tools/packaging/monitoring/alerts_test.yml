@@ -337,6 +337,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="RegfastSourceAway",instance="a"}', value: 1}
 
+  - name: etcd is full
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_etcd_full{job="regfast",instance="a"}', values: 0 1 1 0}
+      - {series: 'regfast_etcd_full{job="regfast",instance="b"}', values: 0 0 1 0}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m, exp_samples: []}
+      - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="RegfastEtcdFull"}', value: 1}]}
+      - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="RegfastEtcdFull"}', value: 1}]}
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+
   - name: clocks
     interval: 1m
     input_series:

@@ -389,6 +389,13 @@ static void check_sources(const struct round *round, const struct cli_registry *
         }
         check_ignored(round, registry, source);
     }
+    if (rf_cli_info_number(registry, "etcd_full") != 0) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_ETCD_FULL,
+               "cannot write to etcd, whose database has reached its quota",
+               "Members cannot register, and those that fail their health checks keep their keys. "
+               "Compact and defragment etcd, and then run etcdctl alarm disarm.",
+               "etcdctl alarm list");
+    }
 }
 
 static void check_holds(const struct round *round, const struct cli_registry *registry)

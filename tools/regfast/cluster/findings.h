@@ -23,6 +23,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(THREADS, "threads", "RegfastRegistryDown", false)                  \
     X(MAJORITY, "majority", "RegfastNoMajority", false)                  \
     X(SOURCE, "source", "RegfastSourceAway", false)                      \
+    X(ETCD_FULL, "etcd_full", "RegfastEtcdFull", false)                  \
     X(HOLDS, "lease_holds", "RegfastMembersSilent", false)               \
     X(SOURCES, "sources", "RegfastRegistriesDisagree", false)            \
     X(PLACEMENT, "placement", "RegfastRegistriesDisagree", false)        \

@@ -193,7 +193,7 @@ static void take_failure(struct rf_etcd_job *job, const struct rf_error *failure
     const int code = failure->code;
     const bool is_passing = code == RF_EUNAVAILABLE || code == -ETIMEDOUT || code == RF_ENOTFOUND ||
                             (code == -ENOSPC && !job->is_etcd_full);
-    job->is_etcd_full |= code == -ENOSPC && strstr(failure->text, "space exceeded") != NULL;
+    job->is_etcd_full |= rf_etcd_is_quota_refusal(failure);
     if (is_passing && ++job->failures_count < FAILURES_MAX) {
         move(job, RF_ETCD_JOB_READY);
     } else {
