@@ -72,12 +72,15 @@ static bool lacks_intermediate(rf_certificates *chain, struct rf_slice old_pem)
 }
 
 /* A date that cannot be parsed compares as -2, and makes the certificate invalid. */
+static bool has_expired(const X509 *certificate)
+{
+    return ASN1_TIME_cmp_time_t(X509_get0_notAfter(certificate), time(NULL)) <= 0;
+}
+
 static bool is_valid_now(const X509 *certificate)
 {
-    const time_t now = time(NULL);
-    const int start = ASN1_TIME_cmp_time_t(X509_get0_notBefore(certificate), now);
-    const int end = ASN1_TIME_cmp_time_t(X509_get0_notAfter(certificate), now);
-    return (start == -1 || start == 0) && end > 0;
+    const int start = ASN1_TIME_cmp_time_t(X509_get0_notBefore(certificate), time(NULL));
+    return (start == -1 || start == 0) && !has_expired(certificate);
 }
 
 static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
@@ -91,6 +94,13 @@ static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
     EVP_PKEY_free(key);
     if (!is_valid_now(leaf)) {
         return rf_error_set(err, -EINVAL, "it has expired or is not valid yet; check the clock");
+    }
+    for (int i = 1; files->checks_issuers && i < sk_X509_num(chain); i++) {
+        if (has_expired(sk_X509_value(chain, i))) {
+            return rf_error_set(err, -EINVAL,
+                                "certificate %d of the chain has expired; replace or remove it",
+                                i + 1);
+        }
     }
     return lacks_intermediate(chain, files->contents[RF_TLS_CERT])
                ? rf_error_set(err, -EINVAL, "the intermediate certificate is missing; append it")

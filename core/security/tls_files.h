@@ -27,6 +27,7 @@ enum rf_tls_file { RF_TLS_CA, RF_TLS_CERT, RF_TLS_KEY, RF_TLS_FILES_COUNT };
 struct rf_tls_files {
     const char *user;                      /* for the log, such as "etcd" */
     const char *paths[RF_TLS_FILES_COUNT]; /* NULL: not used; a certificate needs a key */
+    bool checks_issuers; /* an expired certificate after the first is refused too */
     const struct rf_log *log;
     /* Called for a valid change, which it can still refuse with an error. May be NULL. */
     int (*apply)(void *context, struct rf_error *err);
@@ -45,6 +46,7 @@ void rf_tls_files_init(struct rf_tls_files *files);
 void rf_tls_files_fini(struct rf_tls_files *files);
 
 /* For a reload by other means: makes the checks of rf_tls_files_poll, if the files have changed.
+ * Without rf_tls_files_init, they count as changed.
  * Errors: -EINVAL; those of rf_secret_file_read. */
 RF_NODISCARD int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err);
 

@@ -155,6 +155,7 @@ static void describe_security(struct rf_info_source *info, const struct rf_secur
         tls != NULL ? rf_tls_context_validity(tls) : (struct rf_tls_validity){0};
     atomic_store(&info->certificate_overdue_s, validity.overdue_s);
     atomic_store(&info->certificate_end_s, validity.end_s);
+    atomic_store(&info->requires_tls, tls != NULL && security->requires_tls);
     atomic_store(&info->tokens_digest, tokens != NULL ? rf_tokens_digest(tokens) : 0);
 }
 
@@ -170,6 +171,7 @@ static void set_info(struct rf_server *server, const struct rf_server_config *co
         .advertise = config->advertise,
         .is_loopback = rf_address_is_loopback(&server->address),
         .started_ns = rf_clock_ns(),
+        .started_wall_ns = rf_clock_wall_ns(),
         .connections_max = or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT),
         .workers_count = server->workers_count,
         .counters = server->counters,

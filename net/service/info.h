@@ -36,6 +36,8 @@ struct rf_info_source {
     _Atomic(const char *) hung_thread; /* a static name; NULL: none hangs */
     uint64_t instance; /* random and not 0; identifies this run, as versions restart from 1 */
     uint64_t started_ns;
+    uint64_t started_wall_ns; /* the same moment, from rf_clock_wall_ns */
+    _Atomic(bool) requires_tls;
     _Atomic(uint64_t) connections_max;
     _Atomic(int64_t) certificate_end_s;                /* Unix time; 0: no TLS */
     _Atomic(int64_t) certificate_overdue_s;            /* see rf_tls_validity */

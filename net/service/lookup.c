@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/service/lookup.h"
 
+#include <sys/param.h>
+
+#include "core/base/clock.h"
 #include "core/security/tokens.h"
 
 #define STARTING "this registry is starting"
@@ -254,12 +257,27 @@ const struct rf_group *rf_group_list_next(struct rf_group_list *list)
     return group;
 }
 
+/* An expiry after the start does not count: the registries share a certificate, and would all
+ * become unready in the same second. The clock may have been set since the start, so both its
+ * reading then and its reading now must agree. */
+static bool has_started_expired(const struct rf_info_source *info)
+{
+    const int64_t uptime_ns = (int64_t)(rf_clock_ns() - info->started_ns);
+    const int64_t started_ns =
+        MIN((int64_t)info->started_wall_ns, (int64_t)rf_clock_wall_ns() - uptime_ns);
+    return atomic_load(&info->certificate_end_s) <= started_ns / (int64_t)RF_S;
+}
+
 const char *rf_service_unready_reason(const struct rf_service_context *context)
 {
     const struct rf_catalog *catalog = context->catalog;
     if (context->is_stopping ||
         atomic_load_explicit(&context->info->is_leaving, memory_order_relaxed)) {
         return "this registry is leaving";
+    }
+    if (atomic_load(&context->info->requires_tls) && has_started_expired(context->info)) {
+        return "the certificate of this registry had expired before it started; renew it, or "
+               "correct the clock";
     }
     if (catalog->groups_count == 0) {
         return STARTING;

@@ -3,7 +3,8 @@
  * certificate.h - warns about a TLS certificate that clients refuse, or soon will.
  *
  * Such a certificate is served all the same: refusing to start would also end gossip, DNS and the
- * health checks, and the clock that is wrong may be ours.
+ * health checks, and the clock that is wrong may be ours. rf_service_unready_reason decides whether
+ * the registry is ready.
  */
 #ifndef RF_TOOLS_REGISTRY_CERTIFICATE_H
 #define RF_TOOLS_REGISTRY_CERTIFICATE_H

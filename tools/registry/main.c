@@ -167,15 +167,20 @@ static int load_certificate(void *registry, struct rf_error *err)
     return replace_certificate(registry, NULL, err);
 }
 
+static struct rf_tls_files certificate_files(const struct rf_tls_config *tls)
+{
+    return (struct rf_tls_files){.user = "clients",
+                                 .paths = {[RF_TLS_CERT] = tls->cert, [RF_TLS_KEY] = tls->key},
+                                 .checks_issuers = true};
+}
+
 /* Call it before the certificate is loaded, so that no change in between is missed. */
 static struct rf_tls_files watch_certificate(struct rf_registry *registry)
 {
-    const struct rf_tls_config *tls = &registry->config.security.tls;
-    struct rf_tls_files files = {.user = "clients",
-                                 .paths = {[RF_TLS_CERT] = tls->cert, [RF_TLS_KEY] = tls->key},
-                                 .log = &registry->log,
-                                 .apply = load_certificate,
-                                 .context = registry};
+    struct rf_tls_files files = certificate_files(&registry->config.security.tls);
+    files.log = &registry->log;
+    files.apply = load_certificate;
+    files.context = registry;
     rf_tls_files_init(&files);
     return files;
 }
@@ -528,6 +533,24 @@ static int refuse_config(const struct rf_error *err)
     return EXIT_USAGE;
 }
 
+/* A start accepts certificates that a running registry refuses, such as expired ones. */
+static int check_tls_files(const struct rf_registry_config *config, struct rf_error *err)
+{
+    const struct rf_etcd_options *etcd = &config->etcd;
+    struct rf_tls_files sets[] = {
+        certificate_files(&config->security.tls),
+        {.user = "etcd", .paths = {etcd->ca_file, etcd->cert_file, etcd->key_file}},
+    };
+    for (size_t i = 0; i < sizeof(sets) / sizeof(sets[0]); i++) {
+        const int code = rf_tls_files_check(&sets[i], err);
+        rf_tls_files_fini(&sets[i]);
+        if (code < 0) {
+            return rf_error_prefix(err, code, "the certificate for %s", sets[i].user);
+        }
+    }
+    return 0;
+}
+
 /* -check-config and -print-config. */
 static int examine_config(const struct rf_registry_config *config)
 {
@@ -535,7 +558,8 @@ static int examine_config(const struct rf_registry_config *config)
     if (rf_config_sources_find_typo(&config->sources, &err)) {
         fprintf(stderr, "registry: %s\n", err.text);
     }
-    if (config->check_config && rf_registry_config_check_start(config, &err) < 0) {
+    if (config->check_config &&
+        (rf_registry_config_check_start(config, &err) < 0 || check_tls_files(config, &err) < 0)) {
         return refuse_config(&err);
     }
     if (config->print_config) {

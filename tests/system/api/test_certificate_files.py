@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: MIT
 """A registry loads a changed certificate without a signal, and keeps the old one while the files are not usable."""
 
+import http.client
+import json
 import os
 import re
+import ssl
+from urllib.request import urlopen
 
 import pytest
-from harness import run, until
+from harness import refuses, run, shifted_clock, until, until_equal
 from harness.certificates import Certificate, Volume
 
 FAST = "-workers", 1
@@ -13,6 +17,10 @@ FAST = "-workers", 1
 
 def has_failed(registry):
     return registry.info()["last_reload_failed"] == 1
+
+
+def check_config(cluster, *options):
+    return cluster.registry_command("-check-config", *options)
 
 
 def swap_the_link(volume, new):
@@ -53,11 +61,14 @@ def test_unusable_files_change_nothing_and_are_reported(cluster):
         ({"key": old.files["key"]}, "the key does not match"),
         (expired.files, "it has expired or is not valid yet"),
         (early.files, "it has expired or is not valid yet"),
+        ({"cert": good["cert"] + expired.pem}, "certificate 3 of the chain has expired"),
     ]
     volumes = [Volume(cluster, **old.files | {"cert": old.pem + middle.pem}) for _ in cases]
     registries = [cluster.registry(*FAST, *volume.options, "-plaintext", "allow") for volume in volumes]
-    for volume, (files, _) in zip(volumes, cases):
+    for volume, (files, reason) in zip(volumes, cases):
         volume.swap(**good | files)
+        if "intermediate" not in reason:  # only the previous chain reveals that
+            refuses(2, reason, *check_config(cluster, *volume.options, "-plaintext", "allow"))
     for registry, volume, (_, reason) in zip(registries, volumes, cases):
         registry.wait_for(
             f"error tls_files_refused for=clients error=\"'{re.escape(str(volume / 'cert'))}': .*{reason}"
@@ -67,6 +78,7 @@ def test_unusable_files_change_nothing_and_are_reported(cluster):
         assert "the certificate is unchanged" in registry.reload()
         assert old.is_served_by(registry)
         volume.swap(**good)
+        run(*check_config(cluster, *volume.options))
     for registry in registries:
         until(lambda: new.is_served_by(registry))
         assert "reloaded tls=on" in registry.reload() and not has_failed(registry)
@@ -140,3 +152,103 @@ def test_a_missing_tokens_file_blocks_no_other_reload(cluster):
     after = registry.info()
     assert after["certificate_expiry_s"] != before["certificate_expiry_s"] and after["connections_max"] == 77
     assert "keyring file read" in registry.log()
+
+
+def test_check_config_refuses_an_expired_certificate_for_etcd(cluster):
+    def command(certificate):
+        files = "-etcd-cert-file", certificate.cert, "-etcd-key-file", certificate.key
+        return check_config(cluster, "-etcd", "https://127.0.0.1:1", *files)
+
+    run(*command(Certificate(cluster, "valid")))
+    refuses(2, "the certificate for etcd: ", *command(Certificate(cluster, "expired", days=1, age_hours=48)))
+
+
+# ---- readiness ----
+
+EXPIRED = "the certificate of this registry had expired before it started; renew it, or correct the clock"
+
+
+def readiness(registry):
+    """Returns "ready", or the reason why it is not. As a load balancer does, it asks without TLS."""
+    connection = http.client.HTTPConnection(registry.addr)
+    with registry.connect_tcp() as connection.sock:
+        connection.request("GET", "/readyz")
+        response = connection.getresponse()
+        return "ready" if response.status == 200 else json.load(response)["message"]
+
+
+def chain(cluster, expired=None):
+    """The files of a leaf, its intermediate and its root. `expired` is the name of one of them."""
+    issuer, pems = None, []
+    for name in "root", "intermediate", "leaf":
+        issuer = Certificate(cluster, name, issuer, days=1, age_hours=48 if name == expired else 0)
+        pems.insert(0, issuer.pem)
+    return issuer.files | {"cert": "".join(pems)}
+
+
+@pytest.mark.parametrize("expired", ["leaf", "intermediate", "root"])
+def test_a_registry_that_starts_with_an_expired_chain_is_ready_once_it_has_a_valid_one(cluster, expired):
+    volume = Volume(cluster, **chain(cluster, expired))
+    registry = cluster.registry(*FAST, *volume.options)
+    assert readiness(registry) == EXPIRED
+    with urlopen(f"https://{registry.addr}/metrics", context=ssl._create_unverified_context()) as reply:
+        assert b"\nregfast_ready 0\n" in reply.read()
+    volume.swap(**chain(cluster, expired))
+    registry.wait_for("tls_files_refused .*has expired")
+    assert readiness(registry) == EXPIRED
+    volume.swap(**chain(cluster))
+    until_equal(lambda: readiness(registry), "ready")
+
+
+def test_plaintext_clients_or_a_certificate_that_is_not_valid_yet_leave_a_registry_ready(cluster):
+    expired, early = (Certificate(cluster, "leaf", days=1, age_hours=age) for age in (48, -48))
+    for options in (*expired.options, "-plaintext", "allow"), early.options:
+        registry = cluster.registry(*FAST, *options)
+        until_equal(lambda registry=registry: readiness(registry), "ready")
+
+
+@pytest.mark.unsanitized
+def test_a_change_of_the_clock_can_only_make_a_registry_ready(cluster):
+    certificate, offset = Certificate(cluster, "leaf", days=1), cluster.dir / "offset"
+
+    def set_clock(text):
+        offset.with_suffix(".new").write_text(text)
+        offset.with_suffix(".new").replace(offset)
+
+    def start():
+        env = shifted_clock("") | {"FAKETIME_TIMESTAMP_FILE": offset, "FAKETIME_CACHE_DURATION": 1}
+        del env["FAKETIME"]
+        return cluster.registry(*FAST, *certificate.options, env=env)
+
+    set_clock("+0")
+    running = start()
+    until_equal(lambda: readiness(running), "ready")
+    set_clock("+2d")
+    running.wait_for("certificate_expired")
+    started_ahead = start()
+    assert (readiness(running), readiness(started_ahead)) == ("ready", EXPIRED)
+    set_clock("+0")
+    until_equal(lambda: readiness(started_ahead), "ready")
+
+
+def test_after_an_expiry_only_a_restarted_registry_is_not_ready(cluster):
+    volume = Volume(cluster, **Certificate(cluster, "first").files)
+    first, *others = registries = [cluster.registry(*FAST, *volume.options) for _ in range(3)]
+
+    def all_serve_a_certificate_that_expires():
+        """A registry that is too late refuses the certificate, and all then get another one."""
+        certificate = Certificate(cluster, "short", days=1, age_hours=24 - 6 / 3600)
+        volume.swap(**certificate.files)
+        until(lambda: run("openssl", "x509", "-checkend", 0, "-in", certificate.cert, code=None).returncode)
+        return all(map(certificate.is_served_by, registries))
+
+    until(all_serve_a_certificate_that_expires)
+    for registry in registries:
+        registry.wait_for("certificate_expired")
+        assert "reloaded tls=on" in registry.reload()
+        until_equal(lambda registry=registry: readiness(registry), "ready")
+    first.stop()
+    first = first.again()
+    assert list(map(readiness, (first, *others))) == [EXPIRED, "ready", "ready"]
+    volume.swap(**Certificate(cluster, "renewed").files)
+    until_equal(lambda: readiness(first), "ready")
