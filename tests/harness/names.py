@@ -11,7 +11,7 @@ HEADER_SIZE, TYPE_A, SERVER_FAILURE = 12, 1, 2
 
 
 class NameServer:
-    """Resolves every name to `answer`, which is an IPv4 address, "silence" or "failure".
+    """Resolves every name to `answer`, which is an IPv4 address, a list of them, "silence" or "failure".
 
     `ports` has the source port of each query for an IPv4 address.
     """
@@ -39,11 +39,12 @@ class NameServer:
         if answer == "silence":
             return
         code = SERVER_FAILURE if answer == "failure" else 0
-        record = b""
+        records = []
         if wants_ipv4 and code == 0:
-            record = question + struct.pack(">IH", 0, 4) + socket.inet_aton(answer)
-        header = query[:2] + struct.pack(">5H", 0x8580 | code, 1, bool(record), 0, 0)
-        self._socket.sendto(header + question + record, peer)
+            ips = answer if isinstance(answer, list) else [answer]
+            records = [question + struct.pack(">IH", 0, 4) + socket.inet_aton(ip) for ip in ips]
+        header = query[:2] + struct.pack(">5H", 0x8580 | code, 1, len(records), 0, 0)
+        self._socket.sendto(header + question + b"".join(records), peer)
 
 
 def name_servers(cluster, host, *answers, timeout=30, attempts=5):

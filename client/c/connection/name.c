@@ -3,12 +3,33 @@
 
 #include <errno.h>
 
+#include "core/base/random.h"
 #include "core/base/thread.h"
 
 void rf_name_end_lookup(struct rf_name *name)
 {
     rf_lookup_free(name->lookup);
     name->lookup = NULL;
+}
+
+void rf_name_shuffle(struct rf_name *name)
+{
+    if (name->seed == 0) {
+        return;
+    }
+    struct rf_random random = {name->seed};
+    struct rf_address *places[RF_LOOKUP_ADDRESSES_MAX];
+    size_t count = 0;
+    for (int i = 0; i < name->addresses_count; i++) {
+        const struct rf_address address = name->addresses[i];
+        if (address.ip_size != name->addresses[0].ip_size) {
+            continue;
+        }
+        places[count++] = &name->addresses[i];
+        struct rf_address *other = places[rf_random_below(&random, count)];
+        name->addresses[i] = *other;
+        *other = address;
+    }
 }
 
 /* Returns as rf_lookup_take, or 0 without a lookup. */
@@ -23,6 +44,7 @@ static int take_answer(struct rf_name *name, struct rf_error *err)
     }
     if (count > 0) {
         name->addresses_count = count;
+        rf_name_shuffle(name);
     }
     return count;
 }

@@ -4,6 +4,8 @@
  *
  * A name has at most one lookup, which outlives the connection attempt that has started it. While
  * that lookup is slow, or if it fails, the addresses of the last answer are used.
+ *
+ * The addresses may be those of several registries, so they can be shuffled to spread the clients.
  */
 #ifndef RF_CLIENT_C_CONNECTION_NAME_H
 #define RF_CLIENT_C_CONNECTION_NAME_H
@@ -19,6 +21,7 @@ struct rf_name {
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX]; /* of the last answer */
     int addresses_count;
     bool is_fixed;            /* the owner has set the addresses, and no lookup is made */
+    uint64_t seed;            /* for rf_name_shuffle; 0: keep the resolver's order */
     struct rf_lookup *lookup; /* NULL: none */
     pid_t process;            /* in which the lookup runs */
     uint64_t slow_ns;         /* from this time of rf_clock_ns on, the lookup counts as slow */
@@ -36,6 +39,13 @@ RF_NODISCARD int rf_name_refresh(struct rf_name *name, const struct rf_host_port
  * Errors: that of the lookup, but only if the name has no addresses.
  */
 RF_NODISCARD int rf_name_poll(struct rf_name *name, uint64_t now_ns, struct rf_error *err);
+
+/*
+ * Shuffles the addresses of the first one's family among their places, as each lookup does. The
+ * resolver has put the family first that most likely works. The same answer always gets the same
+ * order, so that a dial can resume where the last one stopped.
+ */
+void rf_name_shuffle(struct rf_name *name);
 
 /* Abandons the lookup, if there is one. Call it before the struct goes away. */
 void rf_name_end_lookup(struct rf_name *name);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""What every client library must do while DNS is slow or down: see docs/internals/conformance.md."""
+"""What every client library must do with host names, also while DNS is slow or down: see docs/internals/conformance.md."""
 
+import re
 import time
 
 import pytest
@@ -141,3 +142,39 @@ def test_calls_share_one_lookup_and_closing_does_not_wait_for_it(cluster, host, 
     assert len(dns.ports) == 1
     driver.popen.stdin.close()
     assert driver.wait(5) == 0
+
+
+@pytest.fixture
+def behind_one_name(cluster, host):
+    """Two separate registries at port 9800 of the name's addresses. Each has one member, which has its id."""
+    ips = ["127.0.0.2", "127.0.0.3"]
+    name_servers(cluster, host, ips)
+    registries = [cluster.registry(*OPTIONS, "-addr", f"{ip}:9800", host=host) for ip in ips]
+    for registry, ip in zip(registries, ips):
+        registry.ip, registry.addr = ip, f"{ip}:9800"
+        registry.put("web", registry.id)
+    return registries
+
+
+def registry_of_a_new_client(by_name, **env):
+    driver = by_name(9800, **env)
+    owner = until(lambda: re.search(r" (registry-\d)=", driver.ask("remote", 1, b"key")))[1]
+    driver.popen.stdin.close()
+    driver.wait()
+    return owner
+
+
+def test_clients_spread_over_the_addresses_of_a_name(behind_one_name, by_name):
+    unused = {registry.id for registry in behind_one_name}
+    for _ in range(30):
+        unused.discard(registry_of_a_new_client(by_name, RF_RANDOM_ORDER="1"))
+        if not unused:
+            return
+    pytest.fail(f"no client has used {unused}")
+
+
+@pytest.mark.extended
+def test_clients_in_random_order_find_the_one_address_that_works(behind_one_name, by_name):
+    down, up = behind_one_name
+    down.stop()
+    assert {registry_of_a_new_client(by_name, RF_RANDOM_ORDER="1") for _ in range(6)} == {up.id}

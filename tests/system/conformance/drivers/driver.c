@@ -363,7 +363,7 @@ int main(int argc, char **argv)
     const struct regfast_options options = {
         .size = sizeof(options),
         .background = 1,
-        .in_order = 1,
+        .in_order = getenv("RF_RANDOM_ORDER") == NULL,
         .max_copy_memory = memory != NULL ? strtoull(memory, NULL, 10) : 0,
         .no_discovery = getenv("RF_NO_DISCOVERY") != NULL,
         .heartbeat_ms = heartbeat != NULL ? (uint32_t)strtoul(heartbeat, NULL, 10) : 500};

@@ -35,7 +35,7 @@ class Driver:
         self.registries, self.group = registries, group
         self.client = regfast.Client(
             registries,
-            in_order=True,
+            in_order="RF_RANDOM_ORDER" not in os.environ,
             discover=DISCOVER,
             max_copy_memory=int(os.environ.get("RF_MAX_COPY_MEMORY", 0)) or None,
             heartbeat=int(os.environ.get("RF_HEARTBEAT_MS", 500)) / 1000,

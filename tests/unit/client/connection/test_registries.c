@@ -46,6 +46,50 @@ static void registries_in_order_are_tried_so_and_each_once(void **state)
     }
 }
 
+/* The port of each address is its place in the resolver's answer. */
+static const struct rf_name *resolve(bool in_order, uint64_t seed, const uint8_t *ip_sizes,
+                                     int count)
+{
+    init("a", in_order, seed);
+    struct rf_name *name = &registries.entries[0].name;
+    for (int i = 0; i < count; i++) {
+        name->addresses[i] = (struct rf_address){.ip_size = ip_sizes[i], .port = (uint16_t)i};
+    }
+    name->addresses_count = count;
+    rf_name_shuffle(name);
+    return name;
+}
+
+static void only_the_first_family_of_a_name_is_shuffled_and_only_without_in_order(void **state)
+{
+    (void)state;
+    enum { CLIENTS_COUNT = 3000, COUNT = 5 };
+    static const uint8_t answers[][COUNT] = {{4, 4, 16, 4, 16}, {16, 16, 4, 16, 4}};
+    for (size_t answer = 0; answer < 2; answer++) {
+        unsigned first_two[COUNT][COUNT] = {0};
+        for (uint64_t seed = 0; seed < CLIENTS_COUNT; seed++) {
+            const struct rf_name *name = resolve(true, seed, answers[answer], COUNT);
+            for (int i = 0; i < COUNT; i++) {
+                assert_int_equal(name->addresses[i].port, i);
+            }
+            name = resolve(false, seed, answers[answer], COUNT);
+            unsigned present = 0;
+            for (int i = 0; i < COUNT; i++) {
+                assert_int_equal(name->addresses[i].ip_size, answers[answer][i]);
+                present |= 1U << name->addresses[i].port;
+            }
+            assert_int_equal(present, (1U << COUNT) - 1);
+            assert_int_equal(name->addresses[2].port, 2);
+            first_two[name->addresses[0].port][name->addresses[1].port]++;
+        }
+        /* The clients of a registry that fails spread over the others too. */
+        static const int pairs[][2] = {{0, 1}, {0, 3}, {1, 0}, {1, 3}, {3, 0}, {3, 1}};
+        for (size_t i = 0; i < 6; i++) {
+            assert_uint_in_range(first_two[pairs[i][0]][pairs[i][1]], 400, 600);
+        }
+    }
+}
+
 static void registries_by_chance_are_first_equally_often(void **state)
 {
     (void)state;
@@ -196,6 +240,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(isolated_registry_is_left_once_in_a_while),
         cmocka_unit_test(registries_in_order_are_tried_so_and_each_once),
+        cmocka_unit_test(only_the_first_family_of_a_name_is_shuffled_and_only_without_in_order),
         cmocka_unit_test(registries_by_chance_are_first_equally_often),
         cmocka_unit_test(registry_rests_longer_each_time_and_never_too_long),
         cmocka_unit_test(registries_that_are_discovered_come_last_until_they_have_answered),

@@ -198,7 +198,8 @@ func run(name string, args []string) (reply string, err error) {
 
 func main() {
 	heartbeat := time.Duration(number(cmp.Or(os.Getenv("RF_HEARTBEAT_MS"), "500"))) * time.Millisecond
-	options := regfast.Options{InOrder: true, StaleAfter: 2 * heartbeat, NoDiscovery: os.Getenv("RF_NO_DISCOVERY") != ""}
+	options := regfast.Options{StaleAfter: 2 * heartbeat, NoDiscovery: os.Getenv("RF_NO_DISCOVERY") != ""}
+	options.InOrder = os.Getenv("RF_RANDOM_ORDER") == ""
 	options.MaxCopyMemory = number(cmp.Or(os.Getenv("RF_MAX_COPY_MEMORY"), "0"))
 	client = must(regfast.NewClient(os.Args[1], &options))
 	defer client.Close()

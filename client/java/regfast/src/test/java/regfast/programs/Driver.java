@@ -57,7 +57,7 @@ public final class Driver {
         long heartbeat = variable("RF_HEARTBEAT_MS").map(Long::parseLong).orElse(500L);
         Client.Builder builder =
                 Client.builder(arguments[0])
-                        .inOrder(true)
+                        .inOrder(variable("RF_RANDOM_ORDER").isEmpty())
                         .staleAfter(Duration.ofMillis(2 * heartbeat))
                         .discovery(variable("RF_NO_DISCOVERY").isEmpty());
         variable("RF_MAX_COPY_MEMORY").map(Long::parseLong).ifPresent(builder::maxCopyMemory);
