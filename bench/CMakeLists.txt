@@ -3,7 +3,7 @@
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS io/*.c load/*.c report/*.c fixture/*.c)
 add_library(rf_bench STATIC ${sources} ring/baseline.c ring/microbench.c)
 target_link_libraries(rf_bench PUBLIC rf_common rf_client rf_gossip rf_core PkgConfig::RF_JANSSON PkgConfig::RF_SSL Threads::Threads m
-                      PRIVATE PkgConfig::RF_URING PkgConfig::RF_NGHTTP2)
+                      PRIVATE rf_net PkgConfig::RF_URING PkgConfig::RF_NGHTTP2)
 
 # For the report: the compiler flags, including hardening and sanitizers, and whether the build is
 # optimized.

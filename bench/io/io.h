@@ -4,7 +4,7 @@
  * ceiling's responder. It has no accept, timers or backpressure.
  *
  * It is deliberately separate from net/engine/engine.h: the ceiling must not slow down when the
- * server does.
+ * server does. They share only the ring's setup and its wait, which depend on the kernel.
  *
  * Not thread-safe. A round is rf_bench_io_wait, then rf_bench_io_next until it returns false, then
  * the resulting sends. With io_uring the next wait submits them in one system call; with epoll they

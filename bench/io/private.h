@@ -9,6 +9,7 @@
 #include <sys/epoll.h>
 
 #include "bench/io/io.h"
+#include "net/engine/uring_ring.h"
 
 enum {
     RF_BENCH_EPOLL_EVENTS = 256,        /* per round */
@@ -31,10 +32,8 @@ struct rf_bench_uring {
     struct io_uring ring;
     bool has_ring;
     unsigned ready; /* completions left in this round */
-    struct io_uring_buf_ring *buffer_ring;
-    uint8_t *buffers;
-    unsigned buffers_count; /* a power of two */
-    int held;               /* the buffer lent to the caller; -1: none */
+    struct rf_uring_buffers buffers;
+    int held; /* the buffer lent to the caller; -1: none */
 };
 
 struct rf_bench_epoll {

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * uring.c - multishot receives into provided buffers, one send per batch, and one system call per
- * round, which submits the previous round's sends and waits.
+ * uring.c - multishot receives into provided buffers, one send per batch, and one submission per
+ * round, which has the previous round's sends.
  */
 #include <errno.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
 
 #include "bench/io/private.h"
@@ -18,62 +17,36 @@ enum {
 
 enum { SPINS_BETWEEN_CLOCKS = 32 };
 
-static void *map(size_t size)
+static unsigned count_buffers(uint32_t sockets_max)
 {
-    void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    return memory == MAP_FAILED ? NULL : memory;
-}
-
-static void buffer_give(struct rf_bench_uring *uring, unsigned id)
-{
-    io_uring_buf_ring_add(uring->buffer_ring, uring->buffers + (size_t)id * RF_BENCH_URING_BUFFER,
-                          RF_BENCH_URING_BUFFER, (unsigned short)id,
-                          io_uring_buf_ring_mask(uring->buffers_count), 0);
-    io_uring_buf_ring_advance(uring->buffer_ring, 1);
-}
-
-static int init_buffers(struct rf_bench_uring *uring, uint32_t sockets_max)
-{
-    uring->buffers_count = RF_BENCH_URING_BUFFERS_MIN;
-    while (uring->buffers_count < 2 * sockets_max &&
-           uring->buffers_count < RF_BENCH_URING_BUFFERS_MAX) {
-        uring->buffers_count *= 2;
+    unsigned count = RF_BENCH_URING_BUFFERS_MIN;
+    while (count < 2 * sockets_max && count < RF_BENCH_URING_BUFFERS_MAX) {
+        count *= 2;
     }
-    uring->buffer_ring = map(uring->buffers_count * sizeof(struct io_uring_buf));
-    uring->buffers = map((size_t)uring->buffers_count * RF_BENCH_URING_BUFFER);
-    if (uring->buffer_ring == NULL || uring->buffers == NULL) {
-        return -ENOMEM;
-    }
-    io_uring_buf_ring_init(uring->buffer_ring);
-    for (unsigned i = 0; i < uring->buffers_count; i++) {
-        buffer_give(uring, i);
-    }
-    struct io_uring_buf_reg registration = {.ring_addr = (uintptr_t)uring->buffer_ring,
-                                            .ring_entries = uring->buffers_count};
-    return io_uring_register_buf_ring(&uring->ring, &registration, 0);
+    return count;
 }
 
 int rf_bench_uring_init(struct rf_bench_io *io, struct rf_error *err)
 {
     struct rf_bench_uring *uring = &io->uring;
     unsigned entries = 2 * io->sockets_max; /* a receive and a send for each */
-    struct io_uring_params params = {
-        .flags = IORING_SETUP_CQSIZE | IORING_SETUP_CLAMP | IORING_SETUP_SINGLE_ISSUER |
-                 IORING_SETUP_DEFER_TASKRUN | (io->busy_poll ? IORING_SETUP_TASKRUN_FLAG : 0),
-        .cq_entries = 4 * entries,
-    };
-    int code = io_uring_queue_init_params(entries, &uring->ring, &params);
+    int code = rf_uring_init(&uring->ring, entries, true);
+    if (code == -EOPNOTSUPP) { /* not after -EINVAL, because that kernel may lack multishot */
+        code = rf_uring_init(&uring->ring, entries, false);
+    }
     if (code < 0) {
         return rf_error_set(err, code, "io_uring: %s; try --io epoll", rf_strerror(code));
     }
     uring->has_ring = true;
-    code = init_buffers(uring, io->sockets_max);
+    const unsigned buffers_count = count_buffers(io->sockets_max);
+    code =
+        rf_uring_buffers_init(&uring->buffers, &uring->ring, buffers_count, RF_BENCH_URING_BUFFER);
     if (code == 0) {
         code = io_uring_register_files_sparse(&uring->ring, io->sockets_max);
     }
     if (code < 0) {
         return rf_error_set(err, code, "io_uring: %u buffers and %u files: %s; try --io epoll",
-                            uring->buffers_count, io->sockets_max, rf_strerror(code));
+                            buffers_count, io->sockets_max, rf_strerror(code));
     }
     (void)io_uring_register_ring_fd(&uring->ring); /* an optional optimization */
     return 0;
@@ -85,12 +58,7 @@ void rf_bench_uring_fini(struct rf_bench_io *io)
     if (uring->has_ring) {
         io_uring_queue_exit(&uring->ring);
     }
-    if (uring->buffer_ring != NULL) {
-        (void)munmap(uring->buffer_ring, uring->buffers_count * sizeof(struct io_uring_buf));
-    }
-    if (uring->buffers != NULL) {
-        (void)munmap(uring->buffers, (size_t)uring->buffers_count * RF_BENCH_URING_BUFFER);
-    }
+    rf_uring_buffers_fini(&uring->buffers);
 }
 
 /*
@@ -173,13 +141,8 @@ static int spin(struct rf_bench_uring *uring, uint64_t timeout_ns)
 
 static int block(struct rf_bench_uring *uring, uint64_t timeout_ns)
 {
-    struct io_uring_cqe *first;
-    struct __kernel_timespec timeout = {.tv_sec = (long long)(timeout_ns / 1000000000),
-                                        .tv_nsec = (long long)(timeout_ns % 1000000000)};
-    int code = timeout_ns == 0
-                   ? io_uring_submit_and_get_events(&uring->ring)
-                   : io_uring_submit_and_wait_timeout(
-                         &uring->ring, &first, 1, timeout_ns == UINT64_MAX ? NULL : &timeout, NULL);
+    int code = timeout_ns == 0 ? io_uring_submit_and_get_events(&uring->ring)
+                               : rf_uring_submit_and_wait(&uring->ring, timeout_ns);
     return code < 0 && code != -ETIME && code != -EINTR && code != -EAGAIN ? code : 0;
 }
 
@@ -239,7 +202,7 @@ static bool on_receive(struct rf_bench_io *io, uint32_t index, int result, unsig
         return false;
     }
     ret_event->type = RF_BENCH_RECEIVED;
-    ret_event->data = io->uring.buffers + (size_t)io->uring.held * RF_BENCH_URING_BUFFER;
+    ret_event->data = rf_uring_buffer(&io->uring.buffers, (unsigned)io->uring.held);
     ret_event->size = (size_t)result;
     return true;
 }
@@ -250,7 +213,7 @@ bool rf_bench_uring_next(struct rf_bench_io *io, struct rf_bench_event *ret_even
     bool is_event = false;
     while (!is_event) {
         if (uring->held >= 0) {
-            buffer_give(uring, (unsigned)uring->held);
+            rf_uring_buffers_recycle(&uring->buffers, (unsigned)uring->held);
             uring->held = -1;
         }
         struct io_uring_cqe *cqe;

@@ -366,8 +366,8 @@ static void recycle(struct engine *engine)
     }
 }
 
-/* Submits and reaps without blocking. With deferred task work, a flag shows whether a system call
- * is needed. */
+/* Submits and reaps without blocking. Task work runs only when this thread enters the kernel, and a
+ * flag shows whether any is pending. */
 static int submit_and_peek(struct io_uring *ring)
 {
     unsigned flags = IO_URING_READ_ONCE(*ring->sq.kflags);
@@ -611,7 +611,7 @@ int rf_engine_uring_new(int listener_fd, unsigned features, unsigned buffers_cou
     engine->buffer = NO_BUFFER;
     engine->todo_end = &engine->todo;
     struct io_uring ring;
-    int code = rf_uring_init(&ring, ENTRIES_COUNT, features);
+    int code = rf_uring_init(&ring, ENTRIES_COUNT, (features & RF_ENGINE_DEFER_TASKRUN) != 0);
     if (code < 0) {
         code = rf_uring_init_error(code, err);
         goto fail;

@@ -251,10 +251,10 @@ static int probe_all(struct probe_call *call)
 {
     struct probe probe = {0};
     unsigned features = RF_ENGINE_DEFER_TASKRUN & ~call->features_off;
-    int code = rf_uring_init(&probe.ring, PROBE_ENTRIES, features);
-    if (code == -EINVAL && features != 0) { /* Linux before 6.1 */
+    int code = rf_uring_init(&probe.ring, PROBE_ENTRIES, features != 0);
+    if ((code == -EINVAL || code == -EOPNOTSUPP) && features != 0) { /* Linux before 6.15 */
         features = 0;
-        code = rf_uring_init(&probe.ring, PROBE_ENTRIES, features);
+        code = rf_uring_init(&probe.ring, PROBE_ENTRIES, false);
     }
     if (code < 0) {
         return rf_uring_init_error(code, &call->err);

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * uring_ring.h - ring setup and provided buffers, shared by the io_uring engine and its probe.
+ * uring_ring.h - ring setup, waiting and provided buffers, shared by the io_uring engine, its probe
+ * and the benchmark.
  */
 #ifndef RF_NET_ENGINE_URING_RING_H
 #define RF_NET_ENGINE_URING_RING_H
 
 #include <liburing.h>
+#include <stdbool.h>
 
 #include "core/base/error.h"
 
@@ -18,18 +20,20 @@ struct rf_uring_buffers {
 };
 
 /*
- * Creates a ring. Of `features`, only RF_ENGINE_DEFER_TASKRUN matters.
+ * Creates a ring for the calling thread. A ring that defers task work must sleep in io_uring_enter,
+ * because polling its descriptor is slow. Other rings sleep in poll.
  * Ownership: end it with io_uring_queue_exit.
- * Errors:    the negative errno of io_uring_setup.
+ * Errors:    -EOPNOTSUPP the kernel can defer task work, but would count the sleep as iowait (Linux
+ *            6.1 to 6.14); -EINVAL it is too old for this kind of ring; others of io_uring_setup.
  */
-RF_NODISCARD int rf_uring_init(struct io_uring *ring, unsigned entries, unsigned features);
+RF_NODISCARD int rf_uring_init(struct io_uring *ring, unsigned entries, bool defers_task_work);
 
 /* Describes a failure of rf_uring_init in `err`, and returns `code`. */
 int rf_uring_init_error(int code, struct rf_error *err);
 
 /*
- * Submits, and waits for a completion for up to `timeout_ns`; UINT64_MAX means no limit. Where the
- * kernel allows, the wait does not count as iowait. Returns as io_uring_enter2.
+ * Submits, and waits for a completion for up to `timeout_ns`; UINT64_MAX means no limit. The wait
+ * never counts as iowait. Returns as io_uring_enter2, but a timeout need not give -ETIME.
  */
 int rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns);
 

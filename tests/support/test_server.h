@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * test_server.h - a server on a free port of 127.0.0.1 with a sample catalog, and a plain blocking
- * client for it. The engine is the program's argument: "uring", "uring-plain", "epoll".
+ * client for it. The engine is the program's argument: "epoll", "uring", "uring-poll" (as on
+ * Linux 6.1 to 6.14), or "uring-plain" (without any optional feature).
  */
 #ifndef RF_TESTS_SUPPORT_TEST_SERVER_H
 #define RF_TESTS_SUPPORT_TEST_SERVER_H
@@ -50,7 +51,11 @@ static inline void test_choose_engine(int argc, char **argv)
         return;
     }
     test_io = RF_IO_URING;
-    test_features_off = strcmp(name, "uring-plain") == 0 ? RF_ENGINE_FEATURES_ALL : 0;
+    if (strcmp(name, "uring-poll") == 0) {
+        test_features_off = RF_ENGINE_DEFER_TASKRUN;
+    } else if (strcmp(name, "uring-plain") == 0) {
+        test_features_off = RF_ENGINE_FEATURES_ALL;
+    }
     unsigned features;
     struct rf_error err;
     if (rf_engine_uring_probe(test_features_off, &features, &err) < 0) {

@@ -2,15 +2,15 @@
 """The registry fits its host: the CPU quota, the accounting of iowait, and the installed OpenSSL."""
 
 import os
-import platform
 import re
 import time
 from pathlib import Path
 
 import pytest
-from harness import need, run
+from harness import need, run, until
 
 CPUS = len(os.sched_getaffinity(0))
+LOOKUPS = "requests_total"
 V1 = {"cpu/cpu.cfs_period_us": 100000}
 # The line of /proc/self/cgroup, the files below /sys/fs/cgroup, and the quota that follows from them.
 QUOTAS = {
@@ -40,22 +40,27 @@ def test_the_defaults_follow_the_cpu_quota(cluster, line, files, quota):
         assert explicit.started["workers"] == "3" and "busy_poll=adaptive" in explicit.log()
 
 
+def count_blocked():
+    """The number of the host's threads that stay in iowait for a second."""
+    counts = []
+    for _ in range(20):
+        time.sleep(0.05)
+        counts.append(int(re.search(r"procs_blocked (\d+)", Path("/proc/stat").read_text())[1]))
+    return min(counts)
+
+
 @pytest.mark.extended
 @pytest.mark.unsanitized
-def test_idle_workers_do_not_count_as_iowait(cluster):
-    if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) < (6, 15):
-        pytest.skip("the kernel always counts them")
-
-    def count_blocked():
-        counts = []
-        for _ in range(20):
-            time.sleep(0.05)
-            counts.append(int(re.search(r"procs_blocked (\d+)", Path("/proc/stat").read_text())[1]))
-        return min(counts)
-
+def test_sleeping_workers_and_load_generators_do_not_count_as_iowait(cluster):
     before = count_blocked()
-    cluster.registry("-io", "uring", "-workers", 64)
+    registry = cluster.registry("-io", "uring", "-workers", 64, "-busy-poll", 0)
     assert count_blocked() - before < 32
+
+    options = "-io uring -group registry-group -keys 100 -threads 64 -connections 64 -rate 64 -duration 10m -cpu none"
+    load = cluster.start(cluster.build.regfast, "bench", "load", "-s", registry.addr, *options.split())
+    until(lambda: registry.metric(LOOKUPS) > 300 or not load.running(), "the load has begun")
+    assert count_blocked() - before < 32
+    assert load.running(), load.log()
 
 
 @pytest.mark.full

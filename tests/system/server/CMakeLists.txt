@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
-# The server on real sockets (127.0.0.1). Each program runs once for each engine, and once on an
-# io_uring whose optional features are taken for missing.
+# The server on real sockets (127.0.0.1). Each program runs once for each engine that
+# tests/support/test_server.h names.
 file(GLOB server_sources CONFIGURE_DEPENDS test_*.c)
 foreach(source ${server_sources})
     get_filename_component(name ${source} NAME_WE)
@@ -15,7 +15,7 @@ foreach(source ${server_sources})
             target_link_options(${name} PRIVATE LINKER:--wrap=${call})
         endforeach()
     endif()
-    foreach(engine uring uring-plain epoll)
+    foreach(engine uring uring-poll uring-plain epoll)
         add_test(NAME server.${name}.${engine} COMMAND ${name} ${engine})
         set_tests_properties(server.${name}.${engine} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300
                              LABELS "server;threads")

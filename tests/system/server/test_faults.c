@@ -260,6 +260,11 @@ static void run_with_faults(enum fault_operation operation, const int *errors, s
 static const int all_errors[] = {ECANCELED, ENOBUFS, EAGAIN, EINTR, ENOMEM, ECONNRESET};
 enum { ALL_COUNT = sizeof(all_errors) / sizeof(all_errors[0]) };
 
+static bool uses_feature(enum rf_engine_feature feature)
+{
+    return test_io == RF_IO_URING && (test_features_off & feature) == 0;
+}
+
 /* ---- tests ---- */
 
 static void accepts_that_fail_are_repeated(void **state)
@@ -276,7 +281,7 @@ static void receives_that_fail_are_repeated_or_end_the_connection(void **state)
 {
     (void)state;
     run_with_faults(FAULT_RECEIVE, all_errors, ALL_COUNT,
-                    test_io == RF_IO_URING && test_features_off == 0 ? 200 : 20);
+                    uses_feature(RF_ENGINE_MULTISHOT_RECEIVE) ? 200 : 20);
 }
 
 static void sends_that_fail_are_repeated_or_end_the_connection(void **state)
@@ -288,7 +293,7 @@ static void sends_that_fail_are_repeated_or_end_the_connection(void **state)
 static void quiet_sends_that_fail_are_repeated_or_end_the_connection(void **state)
 {
     (void)state;
-    if (test_io == RF_IO_URING && test_features_off == 0) {
+    if (uses_feature(RF_ENGINE_QUIET_SEND)) {
         run_with_faults(FAULT_QUIET_SEND, all_errors, ALL_COUNT, 50);
     } else {
         test_server_start(&server); /* this engine has none */
@@ -339,7 +344,7 @@ static void cancels_that_fail_are_repeated(void **state)
 {
     (void)state;
     /* A receive that takes once is never armed when its socket is paused. */
-    if (test_io == RF_IO_URING && test_features_off == 0) {
+    if (uses_feature(RF_ENGINE_MULTISHOT_RECEIVE)) {
         run_with_faults(FAULT_CANCEL, all_errors, ALL_COUNT, 500);
     } else {
         test_server_start(&server); /* this engine has none */
