@@ -115,6 +115,8 @@ int rf_uring_buffers_init(struct rf_uring_buffers *buffers, struct io_uring *rin
         rf_uring_buffers_fini(buffers);
         return -ENOMEM;
     }
+    /* With transparent huge pages, the first receive would make all buffers resident. */
+    (void)madvise(buffers->data, (size_t)count * size, MADV_NOHUGEPAGE); /* only a hint */
     io_uring_buf_ring_init(buffers->ring);
     for (unsigned i = 0; i < count; i++) {
         rf_uring_buffers_recycle(buffers, i);

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -405,11 +406,28 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     return 0;
 }
 
+/* Before Linux 6.7, a stack gets a transparent huge page if its used part crosses the boundary of
+ * one. The stacks of neighboring workers are aligned similarly, so that happens to many at once. */
+static void keep_huge_pages_off_stack(void)
+{
+    pthread_attr_t attributes;
+    if (pthread_getattr_np(pthread_self(), &attributes) != 0) {
+        return;
+    }
+    void *stack;
+    size_t size;
+    if (pthread_attr_getstack(&attributes, &stack, &size) == 0) {
+        (void)madvise(stack, size, MADV_NOHUGEPAGE); /* only a hint */
+    }
+    (void)pthread_attr_destroy(&attributes);
+}
+
 static void *run(void *context)
 {
     struct rf_worker *worker = context;
     (void)pthread_setname_np(pthread_self(), worker->config.is_admin ? "rf-admin-http"
                                                                      : "rf-worker"); /* cosmetic */
+    keep_huge_pages_off_stack();
     worker->start_code = set_up(worker, &worker->start_error);
     bool is_set_up = worker->start_code == 0;
     (void)sem_post(&worker->started);

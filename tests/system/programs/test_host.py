@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The registry fits its host: the CPU quota, the accounting of iowait, and the installed OpenSSL."""
+"""The registry fits its host: the CPU quota, the kernel, and the installed OpenSSL."""
 
 import os
 import re
@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from harness import need, run, until
+from harness.hostile import memory_mib
 
 CPUS = len(os.sched_getaffinity(0))
 LOOKUPS = "requests_total"
@@ -61,6 +62,22 @@ def test_sleeping_workers_and_load_generators_do_not_count_as_iowait(cluster):
     until(lambda: registry.metric(LOOKUPS) > 300 or not load.running(), "the load has begun")
     assert count_blocked() - before < 32
     assert load.running(), load.log()
+
+
+@pytest.mark.unsanitized
+@pytest.mark.skipif(not Path("/sys/kernel/mm/transparent_hugepage").exists(), reason="the kernel has no huge pages")
+def test_the_stacks_and_buffers_of_workers_get_no_huge_pages(cluster):
+    def measure(workers):
+        """Returns the MiB that are excluded from huge pages, and the MiB of anonymous memory."""
+        wrapper = "prlimit", f"--stack={8 << 20}"
+        registry = cluster.registry("-io", "uring", "-workers", workers, wrapper=wrapper, env={"MIMALLOC_ALLOW_THP": 0})
+        mappings = re.findall(r"(?ms)^Size: +(\d+) .*?^VmFlags:(.*?)$", Path(f"/proc/{registry.pid}/smaps").read_text())
+        excluded_kib = sum(int(size) for size, flags in mappings if "nh" in flags.split())
+        return excluded_kib / 1024, memory_mib(registry, "RssAnon")
+
+    excluded, resident = ((many - one) / 32 for many, one in zip(measure(33), measure(1)))
+    assert excluded > 9.5, "each worker has a stack of 8 MiB, and 2 MiB of receive buffers"
+    assert resident < 1.5
 
 
 @pytest.mark.full
