@@ -3,6 +3,7 @@
  * epoll.c - level-triggered: one receive for each ready socket and round, sends at once.
  */
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -63,19 +64,29 @@ void rf_bench_epoll_send(struct rf_bench_io *io, uint32_t index)
     }
 }
 
+/* As epoll_pwait2, which needs Linux 5.11. Milliseconds are too coarse to pace requests. */
+static int wait_precisely(struct rf_bench_epoll *epoll, uint64_t timeout_ns)
+{
+    struct pollfd readable = {.fd = epoll->fd, .events = POLLIN};
+    const struct timespec timeout = rf_clock_timespec(timeout_ns);
+    const int count = ppoll(&readable, 1, &timeout, NULL);
+    if (count <= 0) {
+        return count;
+    }
+    return epoll_wait(epoll->fd, epoll->events, RF_BENCH_EPOLL_EVENTS, 0);
+}
+
 int rf_bench_epoll_wait(struct rf_bench_io *io, uint64_t timeout_ns)
 {
     struct rf_bench_epoll *epoll = &io->epoll;
     uint64_t start_ns = io->busy_poll && timeout_ns > 0 ? rf_clock_ns() : 0;
-    struct timespec timeout = rf_clock_timespec(timeout_ns);
     epoll->at = 0;
     do {
         if (io->busy_poll || timeout_ns == 0 || timeout_ns == UINT64_MAX) {
             epoll->ready = epoll_wait(epoll->fd, epoll->events, RF_BENCH_EPOLL_EVENTS,
                                       io->busy_poll || timeout_ns == 0 ? 0 : -1);
         } else {
-            epoll->ready =
-                epoll_pwait2(epoll->fd, epoll->events, RF_BENCH_EPOLL_EVENTS, &timeout, NULL);
+            epoll->ready = wait_precisely(epoll, timeout_ns);
         }
     } while (epoll->ready == 0 && io->busy_poll && timeout_ns > 0 &&
              rf_clock_ns() - start_ns < timeout_ns);

@@ -215,10 +215,11 @@ def test_compare_draws_three_panels_for_a_list_of_rates(start, tmp_path):
     assert re.findall(r">([\w.]+): \d", (tmp_path / "a.svg").read_text()) == ["p50", "p99", "p99.9"]
 
 
-def test_epoll_is_used_where_io_uring_is_forbidden(build, registry):
+@pytest.mark.parametrize("wrapper", ["without_uring", "old_kernel"])
+def test_epoll_is_used_where_io_uring_is_forbidden_or_missing(build, registry, wrapper):
     for command in f"load -s {registry.addr}", f"ceiling {UNPINNED}":
         words = f"{command} -rate 100,200 -warmup 0 -duration 0.1s -json".split()
-        done = run(build.dir / "tests/without_uring", build.regfast, "bench", *words)
+        done = run(build.dir / "tests" / wrapper, build.regfast, "bench", *words)
         assert "using epoll" in done.stderr
         rows = json.loads(done.stdout)["results"]
         assert [(row["client_engine"], row["requests"]) for row in rows] == [("epoll", 10), ("epoll", 20)]

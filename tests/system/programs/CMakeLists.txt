@@ -3,6 +3,9 @@
 add_executable(without_uring without_uring.c)
 set_target_properties(without_uring PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 
+add_executable(old_kernel old_kernel.c)
+set_target_properties(old_kernel PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+
 add_executable(without_ipv6 without_ipv6.c)
 set_target_properties(without_ipv6 PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 
