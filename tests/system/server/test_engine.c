@@ -2,14 +2,18 @@
  *
  * An engine without a worker, so that the test decides what happens between two waits.
  */
+#include <pthread.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 
 #include <cmocka.h>
 
 #include "tests/support/listener.h"
 #include "tests/support/test_server.h"
+#include "tests/support/time_limit.h"
 
 enum { BACKLOG_MAX = 1000 * 1000, TIMEOUT_MS = 10 * 1000 };
 
@@ -150,6 +154,72 @@ static void end_of_a_peer_is_seen_after_pauses(void **state)
     pauses_briefly = false;
 }
 
+enum { SIGNALS_COUNT = 2000 };
+static atomic_int handled_count;
+
+/* Sends a byte or wakes the engine as soon as the previous event is handled, and thus at about the
+ * time when the engine falls asleep. */
+static void *signal_engine(void *context)
+{
+    const int *peer_fd = context;
+    for (int i = 0; i < SIGNALS_COUNT; i++) {
+        while (atomic_load(&handled_count) < i) {
+            (void)usleep(1);
+        }
+        if (i % 2 == 0) {
+            test_send(*peer_fd, backlog, 1);
+        } else {
+            rf_engine_wake(engine);
+        }
+    }
+    return NULL;
+}
+
+static void each_event_ends_a_sleep(void **state)
+{
+    (void)state;
+    int pair[2];
+    const int type = SOCK_STREAM | (test_io == RF_IO_EPOLL ? SOCK_NONBLOCK : 0);
+    assert_int_equal(socketpair(AF_UNIX, type, 0, pair), 0);
+    connection = (struct rf_engine_socket){0};
+    is_closed = false;
+    rf_engine_open(engine, &connection, pair[0]);
+    pthread_t thread;
+    assert_int_equal(pthread_create(&thread, NULL, signal_engine, &pair[1]), 0);
+    while (atomic_load(&handled_count) < SIGNALS_COUNT) {
+        const uint64_t start_ms = test_now_ms();
+        assert_true(rf_engine_wait(engine, TEST_TIMEOUT_MS * RF_MS) >= 0);
+        assert_true(test_now_ms() - start_ms < TEST_TIMEOUT_MS);
+        struct rf_event event;
+        while (rf_engine_next(engine, &event)) {
+            atomic_fetch_add(&handled_count, 1);
+        }
+    }
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    rf_engine_close(engine, &connection);
+    assert_true(run_until(&is_closed));
+    close(pair[1]);
+}
+
+static void timeout_counts_the_time_for_which_the_process_is_stopped(void **state)
+{
+    enum { SLEEP_MS = 3000, STOP_AFTER_MS = 200 };
+    const pid_t child = fork();
+    assert_true(child >= 0);
+    if (child == 0) {
+        _exit(start_engine(state) < 0 || rf_engine_wait(engine, SLEEP_MS * RF_MS) < 0);
+    }
+    test_sleep_ms(STOP_AFTER_MS);
+    assert_int_equal(kill(child, SIGSTOP), 0);
+    test_sleep_ms(SLEEP_MS);
+    assert_int_equal(kill(child, SIGCONT), 0);
+    const uint64_t start_ms = test_now_ms();
+    int status;
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    assert_in_time(test_now_ms() - start_ms < SLEEP_MS - 2 * STOP_AFTER_MS);
+}
+
 int main(int argc, char **argv)
 {
     test_choose_engine(argc, argv);
@@ -161,6 +231,8 @@ int main(int argc, char **argv)
                                         end_engine),
         cmocka_unit_test_setup_teardown(end_of_a_peer_is_seen_after_pauses, start_engine,
                                         end_engine),
+        cmocka_unit_test_setup_teardown(each_event_ends_a_sleep, start_engine, end_engine),
+        cmocka_unit_test(timeout_counts_the_time_for_which_the_process_is_stopped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
