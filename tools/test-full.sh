@@ -51,6 +51,7 @@ lintian           command lintian
 mmdebstrap        command mmdebstrap
 netavark          file /usr/lib/podman/netavark
 podman            daemon podman
+qemu-system-x86   command qemu-system-x86_64
 qemu-user-static  command qemu-aarch64-static
 runc              file /usr/sbin/runc
 systemd-container command systemd-nspawn

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A bare root of Debian with a copy of the sources, in which tests act as a new user."""
+"""Debian's packages, and a bare root of Debian with a copy of the sources, in which tests act as a new user."""
 
 import os
 import shutil
@@ -24,6 +24,42 @@ done
 shift 2
 exec chroot "$root" "$@"
 """
+
+
+class Archive:
+    """The packages of a release of Debian, from the host's mirror. All files go to `directory`, and nothing is installed."""
+
+    def __init__(self, release, directory):
+        need("apt-get")
+        self._dir = directory / release
+        (self._dir / "partial").mkdir(parents=True)
+        mirrors = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").stdout.split()
+        assert mirrors, "apt knows no mirror of Debian; run apt-get update"
+        keyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
+        (self._dir / "debian.list").write_text(f"deb [signed-by={keyring}] {mirrors[0]} {release} main\n")
+        settings = {
+            "Etc::SourceList": os.devnull,
+            "Etc::SourceParts": self._dir,
+            "State::Lists": self._dir,
+            "State::status": os.devnull,
+            "Cache": self._dir,
+        }
+        self._options = [f"-oDir::{name}={value}" for name, value in settings.items()]
+        run("apt-get", *self._options, "update", "--no-list-cleanup", "--error-on=any", timeout=SLOW_S)
+
+    def dependencies(self, package):
+        """The names of a package and of all that it needs."""
+        listing = run(
+            "apt-cache", *self._options, "depends", "--important", "--recurse", package, timeout=SLOW_S
+        ).stdout
+        return [line for line in listing.splitlines() if not line.startswith(" ")]
+
+    def unpack(self, *packages):
+        """Returns a directory with the files of these packages."""
+        run("apt-get", *self._options, "download", *packages, cwd=self._dir, timeout=SLOW_S)
+        for path in self._dir.glob("*.deb"):
+            run("dpkg-deb", "-x", path, self._dir / "files", timeout=SLOW_S)
+        return self._dir / "files"
 
 
 class Debian:

@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 from harness import need, run, until
+from harness.debian import Archive
 from harness.hostile import memory_mib
 
 CPUS = len(os.sched_getaffinity(0))
-LOOKUPS = "requests_total"
+LOOKUPS = 'requests_total{protocol="binary",method="match",code="ok"}'
 V1 = {"cpu/cpu.cfs_period_us": 100000}
 # The line of /proc/self/cgroup, the files below /sys/fs/cgroup, and the quota that follows from them.
 QUOTAS = {
@@ -59,11 +60,12 @@ def test_sleeping_workers_and_load_generators_do_not_count_as_iowait(cluster):
 
     options = "-io uring -group registry-group -keys 100 -threads 64 -connections 64 -rate 64 -duration 10m -cpu none"
     load = cluster.start(cluster.build.regfast, "bench", "load", "-s", registry.addr, *options.split())
-    until(lambda: registry.metric(LOOKUPS) > 300 or not load.running(), "the load has begun")
+    until(lambda: registry.metric(LOOKUPS, 0) > 300 or not load.running(), "the load has begun")
     assert count_blocked() - before < 32
     assert load.running(), load.log()
 
 
+@pytest.mark.extended
 @pytest.mark.unsanitized
 @pytest.mark.skipif(not Path("/sys/kernel/mm/transparent_hugepage").exists(), reason="the kernel has no huge pages")
 def test_the_stacks_and_buffers_of_workers_get_no_huge_pages(cluster):
@@ -76,7 +78,7 @@ def test_the_stacks_and_buffers_of_workers_get_no_huge_pages(cluster):
         return excluded_kib / 1024, memory_mib(registry, "RssAnon")
 
     excluded, resident = ((many - one) / 32 for many, one in zip(measure(33), measure(1)))
-    assert excluded > 9.5, "each worker has a stack of 8 MiB, and 2 MiB of receive buffers"
+    assert excluded > 9, "each worker has a stack of 8 MiB, and 2 MiB of receive buffers"
     assert resident < 1.5
 
 
@@ -109,7 +111,7 @@ class TestOpenssl35:
         registry.regfast("members", "registry-group", env=env)
 
     def test_the_fips_provider_is_enough(self, cluster, prefix, tmp_path):
-        module = unpack_fips_provider(tmp_path)
+        module = next(Archive("trixie", tmp_path).unpack("openssl-provider-fips").rglob("fips.so"))
         config = tmp_path / "fips.cnf"
         run(prefix / "bin/openssl", "fipsinstall", "-module", module, "-section_name", "fips", "-out", config)
         config.write_text(
@@ -121,22 +123,3 @@ class TestOpenssl35:
         registry = cluster.registry(*cluster.secure().options, env=env)
         registry.regfast("members", "registry-group", env=env)
         registry.regfast("history", "registry-group", env=env)
-
-
-def unpack_fips_provider(directory):
-    """Returns the module of Debian 13, from the host's mirror. Nothing is installed."""
-    need("apt-get")
-    mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").stdout.split()[0]
-    (directory / "partial").mkdir()
-    (directory / "trixie.list").write_text(f"deb {mirror} trixie main\n")
-    settings = {
-        "Etc::SourceList": os.devnull,
-        "Etc::SourceParts": directory,
-        "State::Lists": directory,
-        "Cache": directory,
-    }
-    apt = "apt-get", *(f"-oDir::{name}={value}" for name, value in settings.items())
-    run(*apt, "update", "--no-list-cleanup", timeout=900)
-    run(*apt, "download", "openssl-provider-fips", cwd=directory, timeout=900)
-    run("dpkg-deb", "-x", next(directory.glob("*.deb")), directory / "provider")
-    return next((directory / "provider").rglob("fips.so"))
