@@ -5,36 +5,36 @@
 # packages, and builds with progress output. Requires only bash 5.
 
 # One line for each package: its name for apt, a probe for systems without dpkg, and optionally its
-# names for dnf, apk and pacman. The probes:
+# names for dnf and pacman. The probes:
 #   command NAME, header FILE, file PATH, python MODULE
 #   library NAME  a module of pkg-config, or libNAME.so
 #   any NAME      a command that need not come from a package, even on Debian
 #   daemon NAME   a command whose package starts the service NAME; if we install it, we turn that off
 #   fuzzer clang  clang can link libFuzzer and the sanitizers
 build_needs='
-gcc                  command gcc           gcc                 gcc                 gcc
-libc6-dev            header stdio.h        glibc-devel         musl-dev            glibc
-linux-libc-dev       header linux/types.h  kernel-headers      linux-headers       linux-api-headers
-cmake                command cmake         cmake               cmake               cmake
-ninja-build          command ninja         ninja-build         samurai             ninja
-pkgconf              command pkg-config    pkgconf-pkg-config  pkgconf             pkgconf
-libck-dev            library ck            ck-devel            ck-dev              ck
-libcmocka-dev        library cmocka        libcmocka-devel     cmocka-dev          cmocka
-libcurl4-openssl-dev library libcurl       libcurl-devel       curl-dev            curl
-libinih-dev          library inih          inih-devel          inih-dev            libinih
-libjansson-dev       library jansson       jansson-devel       jansson-dev         jansson
-libmimalloc-dev      library mimalloc      mimalloc-devel      mimalloc2-dev       mimalloc
-libnghttp2-dev       library libnghttp2    libnghttp2-devel    nghttp2-dev         libnghttp2
-libprotobuf-c-dev    library libprotobuf-c protobuf-c-devel    protobuf-c-dev      protobuf-c
-libssl-dev           library libcrypto     openssl-devel       openssl-dev         openssl
-liburing-dev         library liburing      liburing-devel      liburing-dev        liburing
-libxxhash-dev        library libxxhash     xxhash-devel        xxhash-dev          xxhash
-libzstd-dev          library libzstd       libzstd-devel       zstd-dev            zstd
-zlib1g-dev           library zlib          zlib-devel          zlib-dev            zlib
-protobuf-compiler    command protoc        protobuf-compiler   protoc              protobuf
-protobuf-c-compiler  command protoc-gen-c  protobuf-c-compiler protobuf-c-compiler protobuf-c
-python3              command python3       python3             python3             python
-scdoc                command scdoc         scdoc               scdoc               scdoc
+gcc                  command gcc           gcc                 gcc
+libc6-dev            header stdio.h        glibc-devel         glibc
+linux-libc-dev       header linux/types.h  kernel-headers      linux-api-headers
+cmake                command cmake         cmake               cmake
+ninja-build          command ninja         ninja-build         ninja
+pkgconf              command pkg-config    pkgconf-pkg-config  pkgconf
+libck-dev            library ck            ck-devel            ck
+libcmocka-dev        library cmocka        libcmocka-devel     cmocka
+libcurl4-openssl-dev library libcurl       libcurl-devel       curl
+libinih-dev          library inih          inih-devel          libinih
+libjansson-dev       library jansson       jansson-devel       jansson
+libmimalloc-dev      library mimalloc      mimalloc-devel      mimalloc
+libnghttp2-dev       library libnghttp2    libnghttp2-devel    libnghttp2
+libprotobuf-c-dev    library libprotobuf-c protobuf-c-devel    protobuf-c
+libssl-dev           library libcrypto     openssl-devel       openssl
+liburing-dev         library liburing      liburing-devel      liburing
+libxxhash-dev        library libxxhash     xxhash-devel        xxhash
+libzstd-dev          library libzstd       libzstd-devel       zstd
+zlib1g-dev           library zlib          zlib-devel          zlib
+protobuf-compiler    command protoc        protobuf-compiler   protobuf
+protobuf-c-compiler  command protoc-gen-c  protobuf-c-compiler protobuf-c
+python3              command python3       python3             python
+scdoc                command scdoc         scdoc               scdoc
 '
 fuzz_needs='
 clang           command clang
@@ -65,7 +65,7 @@ die()
     exit "$code"
 }
 
-# Prints apt-get, dnf, apk or pacman; nothing on other systems.
+# Prints apt-get, dnf or pacman; nothing on other systems.
 package_manager()
 {
     local manager
@@ -73,7 +73,7 @@ package_manager()
         echo apt-get
         return
     fi
-    for manager in dnf apk pacman; do
+    for manager in dnf pacman; do
         if command -v "$manager" >/dev/null; then
             echo "$manager"
             return
@@ -112,13 +112,13 @@ is_installed()
 # system. A name that is known only for Debian is printed as debian:NAME on other systems.
 missing_packages()
 {
-    local package probe argument dnf apk pacman manager
+    local package probe argument dnf pacman manager
     manager=$(package_manager)
-    while read -r package probe argument dnf apk pacman; do
+    while read -r package probe argument dnf pacman; do
         if [[ -n $package ]] && ! is_installed "$package" "$probe" "$argument"; then
             case $manager in
             apt-get) echo "$package" ;;
-            dnf | apk | pacman) echo "${!manager:-debian:$package}" ;;
+            dnf | pacman) echo "${!manager:-debian:$package}" ;;
             *) echo "debian:$package" ;;
             esac
         fi
@@ -129,7 +129,7 @@ missing_packages()
 explain_missing()
 {
     local package known=() unknown=() text="packages are missing."
-    local -A install=([dnf]='dnf install' [apk]='apk add' [pacman]='pacman -S --needed')
+    local -A install=([dnf]='dnf install' [pacman]='pacman -S --needed')
     for package; do
         [[ $package == debian:* ]] && unknown+=("${package#*:}") || known+=("$package")
     done

@@ -46,6 +46,12 @@ def test_a_missing_pkg_config_is_named(tmp_path):
     assert "pkgconf" in missing_packages(configure(TOP, tmp_path, env={"PKG_CONFIG": "/bin/false"}, code=1))
 
 
+@pytest.mark.full
+def test_a_build_with_musl_says_that_it_needs_glibc(tmp_path):
+    need("musl-gcc")
+    assert "regfast needs glibc" in configure(TOP, tmp_path, env={"CC": "musl-gcc"}, code=1).stderr
+
+
 @pytest.mark.extended
 def test_fetch_content_builds_only_the_library_and_leaves_the_parent_alone(build, tmp_path):
     def settings():

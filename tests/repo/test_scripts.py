@@ -69,14 +69,13 @@ def test_a_build_directory_is_relative_to_the_caller(build):
     "manager, advice",
     [
         ("dnf", "run: dnf install one-dnf\nInstall what Debian calls: three"),
-        ("apk", "run: apk add one-apk\nInstall what Debian calls: three"),
         ("pacman", "run: pacman -S --needed one-pacman\nInstall what Debian calls: three"),
         ("", "missing.\nInstall what Debian calls: one three"),
     ],
 )
 def test_without_apt_the_command_is_printed(manager, advice):
     system = f"package_manager() {{ echo {manager}; }}; "
-    needs = "one command no-such-command one-dnf one-apk one-pacman\nbash command bash\nthree header no/such.h"
+    needs = "one command no-such-command one-dnf one-pacman\nbash command bash\nthree header no/such.h"
     assert advice in shell(f"{system} install_packages '{needs}'", code=2)
 
 

@@ -66,6 +66,6 @@ if(missing_packages)
     list(JOIN missing_packages " " names)
     message(FATAL_ERROR "regfast needs packages that are missing or too old. On Debian or Ubuntu, run:\n"
                         "  sudo apt install ${names}\n"
-                        "${PROJECT_SOURCE_DIR}/tools/common.sh has their names for dnf, apk and pacman.")
+                        "${PROJECT_SOURCE_DIR}/tools/common.sh has their names for dnf and pacman.")
 endif()
 target_link_libraries(PkgConfig::RF_SSL INTERFACE PkgConfig::RF_CRYPTO) # Static libraries need this order.
