@@ -201,15 +201,36 @@ static void each_event_ends_a_sleep(void **state)
     close(pair[1]);
 }
 
+static bool is_running(pid_t process)
+{
+    char path[32];
+    (void)snprintf(path, sizeof(path), "/proc/%d/stat", process);
+    FILE *file = fopen(path, "re");
+    assert_non_null(file);
+    char state = 0;
+    assert_int_equal(fscanf(file, "%*d (%*[^)]) %c", &state), 1);
+    (void)fclose(file);
+    return state == 'R' || state == 'D';
+}
+
 static void timeout_counts_the_time_for_which_the_process_is_stopped(void **state)
 {
-    enum { SLEEP_MS = 3000, STOP_AFTER_MS = 200 };
+    enum { SLEEP_MS = 3000 };
+    int started[2];
+    assert_int_equal(pipe(started), 0);
     const pid_t child = fork();
     assert_true(child >= 0);
     if (child == 0) {
-        _exit(start_engine(state) < 0 || rf_engine_wait(engine, SLEEP_MS * RF_MS) < 0);
+        _exit(start_engine(state) < 0 || write(started[1], "", 1) != 1 ||
+              rf_engine_wait(engine, SLEEP_MS * RF_MS) < 0);
     }
-    test_sleep_ms(STOP_AFTER_MS);
+    close(started[1]);
+    char byte;
+    assert_int_equal(read(started[0], &byte, 1), 1);
+    close(started[0]);
+    while (is_running(child)) {
+        test_sleep_ms(1);
+    }
     assert_int_equal(kill(child, SIGSTOP), 0);
     test_sleep_ms(SLEEP_MS);
     assert_int_equal(kill(child, SIGCONT), 0);
@@ -217,7 +238,7 @@ static void timeout_counts_the_time_for_which_the_process_is_stopped(void **stat
     int status;
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
-    assert_in_time(test_now_ms() - start_ms < SLEEP_MS - 2 * STOP_AFTER_MS);
+    assert_in_time(test_now_ms() - start_ms < SLEEP_MS - 500);
 }
 
 int main(int argc, char **argv)
