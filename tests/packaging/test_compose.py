@@ -2,6 +2,7 @@
 """The manual's steps for macOS and Windows. Buildah builds the Dockerfile, and Docker Compose drives Podman."""
 
 import json
+import shlex
 import shutil
 
 import pytest
@@ -10,6 +11,11 @@ from harness.debian import SLOW_S, Debian
 from harness.shell import Shell, section
 
 pytestmark = pytest.mark.packages
+
+# A service that a user adds knows the registry by its name. The script fails if the registry refuses the request.
+REGISTER = """import json, urllib.request as http
+url, member = "http://registry:9800/v1/groups/web/members/web-1", {"addr": "web-1:8080", "ttl": 600}
+http.build_opener(http.ProxyHandler({})).open(http.Request(url, json.dumps(member).encode(), method="PUT"))"""
 
 
 @pytest.fixture
@@ -67,6 +73,11 @@ def test_the_ports_are_published_only_on_loopback(services):
     assert {port["host_ip"] for port in ports} == {"127.0.0.1"}
 
 
+def test_no_service_depends_on_another(services):
+    """Compose 2.26 of Debian 13 recreates a service with its dependency, which the version of these tests may not do."""
+    assert [name for name, service in services.items() if "depends_on" in service] == []
+
+
 def test_the_counts_survive_stops_and_restarts(shell, sandbox):
     def count_all():
         replies = sandbox.run("curl", "-sSf", "--noproxy", "*", "-X", "POST", "http://127.0.0.1:8000/key-[1-60]")
@@ -81,9 +92,17 @@ def test_the_counts_survive_stops_and_restarts(shell, sandbox):
     shell.follow(count, seconds=0)  # A repeated command would hide a lost count.
 
     assert count_all() == [1] * 60
-    commands = "start counter-3", "restart --no-deps registry", "up -d --force-recreate --no-deps counter-1"
+    commands = (
+        "start counter-3",
+        "restart registry",
+        "up -d --force-recreate registry",
+        "up -d --force-recreate counter-1",
+    )
     for expected, command in enumerate(commands, 2):
         assert shell.run(f"docker compose {command}") == 0
         await_members()
         assert count_all() == [expected] * 60, command
+
+    assert shell.run(f"docker compose exec -T counter-1 python3 -c {shlex.quote(REGISTER)}") == 0
+    until(lambda: "web-1:8080" in shell.capture("docker compose exec -T registry regfast match web alice")[1])
     shell.follow(end)

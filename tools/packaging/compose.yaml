@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # A registry, a router and three members of client/examples/counter.py; see docs/install.md.
 # Nothing here has TLS or tokens, so the ports are published only on 127.0.0.1.
+# No service has depends_on: Compose would recreate it with the registry, and the members would lose their counts.
 name: regfast
 
 x-image: &image
@@ -9,7 +10,6 @@ x-image: &image
 
 x-counter: &counter
   <<: *image
-  depends_on: [registry]
   environment:
     HANDOVER_SECRET: ${HANDOVER_SECRET:-only-for-this-example}
   stop_grace_period: 60s # A member hands its counts over before it exits.
@@ -20,13 +20,12 @@ services:
     build:
       context: ../..
       dockerfile: tools/packaging/Dockerfile
-    command: registry -id registry -allow-leases -data-dir /var/lib/regfast
+    command: registry -id registry -allow-leases -http-hosts registry -data-dir /var/lib/regfast
     ports: ["127.0.0.1:9800:9800"]
     volumes: ["registry:/var/lib/regfast"]
 
   router:
     <<: *image
-    depends_on: [registry]
     command: regfast-proxy router -registries registry:9800 -group counters -key segment=1 -listen :8000
     ports: ["127.0.0.1:8000:8000"]
 
