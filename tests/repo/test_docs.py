@@ -68,3 +68,13 @@ def test_install_commands_select_one_architecture():
     """A release has packages for two architectures, and apt refuses to install both."""
     for file in (*TOP.glob("docs/**/*.md"), *TOP.glob("tools/regfast/**/*.c")):
         assert not re.findall(r"apt install .*\*\.deb", file.read_text(encoding="utf-8")), file
+
+
+def test_each_copy_to_a_host_is_followed_by_sync():
+    """scp overwrites a file in place, so a power failure can damage it until it is on the disk."""
+    blocks = [
+        block for page in TOP.glob("docs/**/*.md") for block in page.read_text(encoding="utf-8").split("```")[1::2]
+    ]
+    copies = [block for block in blocks if "scp " in block]
+    assert copies
+    assert [block for block in copies if not re.search(r"\bsync\b", block.rpartition("scp ")[2])] == []

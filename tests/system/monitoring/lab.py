@@ -2,7 +2,7 @@
 """A secured cluster as the manual sets it up, in network namespaces, and incidents to stage on it.
 
 Three hosts run registries from /etc/regfast/registry.conf, one runs services, and the operator's runs Prometheus with
-the shipped rules. The scripts in bin/ give the hosts the ssh, scp, systemctl and journalctl that the runbook uses.
+the shipped rules. The scripts in bin/ give the hosts the ssh, scp, sync, systemctl and journalctl of the runbook.
 """
 
 import dataclasses
@@ -211,7 +211,7 @@ def distribute(name, *hosts, variables=""):
         for ip in hosts
         for command in (
             f"scp -p cluster/registry/{name} root@$HOST:{SECURE_DIR}/",
-            "ssh root@$HOST systemctl reload regfast",
+            "ssh root@$HOST 'sync && systemctl reload regfast'",
         )
     ]
 
@@ -313,8 +313,9 @@ INCIDENTS = [
         [
             (OPERATOR, "regfast secure renew cluster"),
             *(
-                (OPERATOR, f"HOST={ip} :: scp -p cluster/registry/cert.pem root@$HOST:{SECURE_DIR}/")
+                (OPERATOR, f"HOST={ip} :: {command}")
                 for ip in REGISTRIES
+                for command in (f"scp -p cluster/registry/cert.pem root@$HOST:{SECURE_DIR}/", "ssh root@$HOST sync")
             ),
         ],
     ),
@@ -345,6 +346,7 @@ INCIDENTS = [
                 f"NAME=cache-2 HOST={SERVICES} FILE=/var/lib/cache.token :: "
                 "scp -p cluster/$NAME.token root@$HOST:$FILE",
             ),
+            (OPERATOR, f"HOST={SERVICES} :: ssh root@$HOST sync"),
         ],
     ),
     Incident(
@@ -368,7 +370,7 @@ INCIDENTS = [
             (R1, WARNINGS),
             (R1, f"sha256sum {SECURE_DIR}/keyring.json"),
             (OPERATOR, f"GOOD={R2} HOST={R1} :: scp -p root@$GOOD:{SECURE_DIR}/keyring.json root@$HOST:{SECURE_DIR}/"),
-            (R1, RESTART),
+            (R1, f"sync && {RESTART}"),
         ],
     ),
     Incident(

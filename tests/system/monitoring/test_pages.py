@@ -75,7 +75,7 @@ def test_the_commands_of_the_runbook(cluster):
                 OPERATOR if prompt == "$" else R1,
                 f"{defaults}{variables}; {command.replace('$GRANTS', grants)}{allowance}",
             )
-            if command.startswith("systemctl restart"):
+            if "systemctl restart" in command:
                 until(lambda: lab.on(R1, "curl -fs localhost:9800/readyz", code=None), "it is ready")
 
     sections = runbook_commands()
