@@ -10,6 +10,8 @@ foreach(source ${sources})
 endforeach()
 install(FILES ${sources} counter.py reminders.py test_counter.py hub.js DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples
         COMPONENT development)
+install(FILES ${PROJECT_SOURCE_DIR}/tools/packaging/systemd/member.service
+        DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples COMPONENT development)
 install(DIRECTORY hocuspocus DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples COMPONENT development)
 install(FILES rooms/Dockerfile rooms/kubernetes.yaml rooms/server.go
         DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples/rooms COMPONENT development)

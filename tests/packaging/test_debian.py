@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from harness import TOP, need, run, until
 from harness.pages import NEEDS_SYSTEM, blocks, runbook_commands
+from harness.shell import section
 
 pytestmark = pytest.mark.packages
 
@@ -20,6 +21,16 @@ APT = "apt-get -y --no-install-recommends"
 # All paths and accounts. apt, dpkg and the journal may keep their own records.
 STATE = """find / -xdev -regextype egrep -regex '/srv|/var/(log|cache|lib/apt)|/var/lib/dpkg/[a-z]*-old' -prune -o -print
 cat /etc/passwd /etc/group"""
+# It has the order of ifupdown's units, and removes its address as soon as it may.
+NETWORK_UNIT = """[Unit]
+Before=network.target
+Wants=network.target
+[Service]
+RemainAfterExit=yes
+Type=oneshot
+ExecStart=ip addr add 10.0.0.1/32 dev lo
+ExecStop=ip addr del 10.0.0.1/32 dev lo
+"""
 
 
 @pytest.fixture(params=sorted({platform.freedesktop_os_release().get("VERSION_CODENAME", "trixie"), "trixie"}))
@@ -40,7 +51,7 @@ def root(request, cluster, sandbox, packages):
     )
     for name in ("first", "next"):
         (root / "srv" / name).mkdir()
-    for file in (*archives, Path(__file__).with_name("lookups.py")):
+    for file in (*archives, Path(__file__).with_name("lookups.py"), TOP / "tests/system/sharding/servers/notes.py"):
         shutil.copy(file, root / "srv")
     for deb in debs:
         shutil.copy(deb, root / "srv/first")
@@ -109,8 +120,12 @@ def background(sh, command):
     return int(sh(f"{command} &>>background.log & echo $!"))
 
 
+def unit_property(sh, unit, name):
+    return sh(f"systemctl show --value -p {name} {unit}").strip()
+
+
 def main_pid(sh):
-    return int(sh("systemctl show --value -p MainPID regfast"))
+    return int(unit_property(sh, "regfast", "MainPID"))
 
 
 def end(sh, pid):
@@ -241,6 +256,7 @@ def static_archive(sh):
     assert sh(f"readlink /proc/{main_pid(sh)}/exe") == "/usr/local/bin/registry\n"
     assert json.loads(sh("/usr/local/bin/regfast info -json"))["engine"] == "uring"
     sh("systemctl reload regfast")
+    sh("cmp regfast-*/member.service -", input=(TOP / "tools/packaging/systemd/member.service").read_text())
 
 
 @pytest.mark.realtime  # a restart must end within the timeout of a lookup
@@ -260,6 +276,67 @@ def test_from_install_to_purge(sh):
     purge(sh)
     assert set(sh(STATE).splitlines()) == before
     static_archive(sh)
+
+
+def invalid_configuration(sh):
+    sh("echo 'workers = many' >/etc/regfast/registry.conf")
+    sh("systemctl restart regfast", code=1)
+    assert unit_property(sh, "regfast", "ActiveState") == "failed"
+
+
+def late_address(sh):
+    sh("printf '%s\\n' 'addr = 10.0.0.9:9800' 'allow-leases = true' >/etc/regfast/registry.conf")
+    sh("systemctl stop regfast; systemctl reset-failed regfast")
+    sh("systemctl start regfast", code=1)
+    until(lambda: int(unit_property(sh, "regfast", "NRestarts")) > 5, "it has passed systemd's default start limit")
+    sh("ip addr add 10.0.0.9/32 dev lo")
+    until(lambda: sh("curl -fs 10.0.0.9:9800/livez", code=None))
+
+
+def install_member(sh):
+    commands = section("docs/reference/systemd.md", "A unit for a member").split("```")[1]
+    sh(re.search("sudo (cp .*)", commands)[1])
+    assert sh("systemd-analyze verify --man=no rooms.service 2>&1") == ""
+    assert {"network-online.target", "regfast.service"} <= set(unit_property(sh, "rooms", "After").split())
+    assert unit_property(sh, "rooms", "KillMode") == "mixed"
+
+
+def shutdown_keeps_state(sh):
+    """Stops the network, the registry and the member in one transaction, as a reboot does. Another member remains."""
+
+    def sidecar(name, addr, port):
+        options = f"-registries 10.0.0.9 -group rooms -key query=room -mode carry -id {name} -addr {addr} -port {port}"
+        return f"regfast-proxy sidecar {options} -status-addr 127.0.0.1:{port + 1000} -- python3 /srv/notes.py {port}"
+
+    def rooms(port):
+        return set(json.loads(sh(f"curl -fs 127.0.0.1:{port}/.regfast/keys")))
+
+    def await_ready(port):
+        until(lambda: sh(f"curl -fs 127.0.0.1:{port + 1000}/readyz && echo ready", code=None), seconds=180)
+
+    sh("cat >/etc/systemd/system/lan.service", input=NETWORK_UNIT)
+    override = f"[Service]\nExecStart=\nExecStart={sidecar('leaving', '10.0.0.1:8201', 8101)}\n"
+    sh("install -D -m 644 /dev/stdin /etc/systemd/system/rooms.service.d/override.conf", input=override)
+    sh("systemctl daemon-reload; systemctl start lan rooms")
+    await_ready(8101)
+    sh("curl -fs -d text '10.0.0.1:8201/notes?room=[1-200]'")
+    background(sh, sidecar("staying", "127.0.0.1:8202", 8102))
+    await_ready(8102)
+    assert rooms(8101)
+
+    # `systemctl stop` would use a transaction for each unit, and so could stop the first before it knows the others.
+    units = "lan.service network.target network-online.target regfast.service rooms.service"
+    sh(f"systemd-run --wait -p Conflicts='{units}' -p After='{units}' true")
+    assert len(rooms(8102)) == 200
+    assert unit_property(sh, "rooms", "Result") == "success"
+
+
+def test_the_units_of_a_registry_and_a_member(sh):
+    sh(f"{APT} install ./first/*.deb")
+    invalid_configuration(sh)
+    late_address(sh)
+    install_member(sh)
+    shutdown_keeps_state(sh)
 
 
 def test_the_arm64_packages_find_their_libraries_in_debian_13(cluster, packages):

@@ -15,7 +15,7 @@ spec:
     metadata:
       labels: {app: workers}
     spec:
-      terminationGracePeriodSeconds: 45 # raise it if handing over all keys of a pod takes longer
+      terminationGracePeriodSeconds: 90 # a stop can take 45 s besides its transfers; raise it for many keys
       automountServiceAccountToken: false
       securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
