@@ -59,6 +59,34 @@ EVP_PKEY *rf_pem_key(struct rf_slice pem, const X509 *certificate, struct rf_err
     return key;
 }
 
+/* Of several certificates of one issuer, a client can use the one that expires last. Returns its
+ * index, or -1 if the chain has none. */
+static int find_issuer(rf_certificates *chain, X509 *certificate)
+{
+    int found = -1;
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        X509 *candidate = sk_X509_value(chain, i);
+        if (X509_check_issued(candidate, certificate) != X509_V_OK) {
+            continue;
+        }
+        if (found < 0 || ASN1_TIME_compare(X509_get0_notAfter(candidate),
+                                           X509_get0_notAfter(sk_X509_value(chain, found))) > 0) {
+            found = i;
+        }
+    }
+    return found;
+}
+
+bool rf_chain_needs(rf_certificates *chain, int index)
+{
+    int at = 0;
+    /* The path of a self-signed certificate is a loop, so the number of steps is limited. */
+    for (int steps = 0; at >= 0 && at != index && steps < sk_X509_num(chain); steps++) {
+        at = find_issuer(chain, sk_X509_value(chain, at));
+    }
+    return at == index;
+}
+
 /* A chain that is cut after its first certificate is valid PEM. Only the old chain reveals that. */
 static bool lacks_intermediate(rf_certificates *chain, struct rf_slice old_pem)
 {
@@ -96,7 +124,7 @@ static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
         return rf_error_set(err, -EINVAL, "it has expired or is not valid yet; check the clock");
     }
     for (int i = 1; files->checks_issuers && i < sk_X509_num(chain); i++) {
-        if (has_expired(sk_X509_value(chain, i))) {
+        if (has_expired(sk_X509_value(chain, i)) && rf_chain_needs(chain, i)) {
             return rf_error_set(err, -EINVAL,
                                 "certificate %d of the chain has expired; replace or remove it",
                                 i + 1);

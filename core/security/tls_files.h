@@ -21,13 +21,17 @@ typedef STACK_OF(X509) rf_certificates;
 rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err);
 EVP_PKEY *rf_pem_key(struct rf_slice pem, const X509 *certificate, struct rf_error *err);
 
+/* Whether the certificate at `index` is the first one, or on its path of issuers. Clients ignore
+ * the others, such as a former CA. */
+bool rf_chain_needs(rf_certificates *chain, int index);
+
 enum rf_tls_file { RF_TLS_CA, RF_TLS_CERT, RF_TLS_KEY, RF_TLS_FILES_COUNT };
 
 /* Set the first group of fields, and zero the rest. Their pointers are borrowed. */
 struct rf_tls_files {
     const char *user;                      /* for the log, such as "etcd" */
     const char *paths[RF_TLS_FILES_COUNT]; /* NULL: not used; a certificate needs a key */
-    bool checks_issuers; /* an expired certificate after the first is refused too */
+    bool checks_issuers;                   /* a chain with an expired issuer is refused too */
     const struct rf_log *log;
     /* Called for a valid change, which it can still refuse with an error. May be NULL. */
     int (*apply)(void *context, struct rf_error *err);

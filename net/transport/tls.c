@@ -121,7 +121,7 @@ static int use_chain(struct rf_tls_context *context, struct rf_slice pem, struct
     int code = chain != NULL ? 0 : -EINVAL;
     for (int i = 0; code == 0 && i < sk_X509_num(chain); i++) {
         X509 *certificate = sk_X509_value(chain, i);
-        if (!narrow_validity(&context->validity, certificate) ||
+        if ((rf_chain_needs(chain, i) && !narrow_validity(&context->validity, certificate)) ||
             (i == 0 ? SSL_CTX_use_certificate(context->ssl, certificate)
                     : SSL_CTX_add1_chain_cert(context->ssl, certificate)) != 1) {
             code = rf_error_set(err, -EINVAL, "certificate %d cannot be used: %s", i + 1,

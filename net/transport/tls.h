@@ -21,7 +21,7 @@ struct rf_tls_config {
     const char *key;  /* path of its private key, PEM */
 };
 
-/* Unix times in seconds, between which every certificate of a chain is valid. */
+/* Unix times in seconds, between which a chain's first certificate and its issuers are valid. */
 struct rf_tls_validity {
     int64_t begin_s;
     int64_t end_s;

@@ -61,7 +61,7 @@ def test_unusable_files_change_nothing_and_are_reported(cluster):
         ({"key": old.files["key"]}, "the key does not match"),
         (expired.files, "it has expired or is not valid yet"),
         (early.files, "it has expired or is not valid yet"),
-        ({"cert": good["cert"] + expired.pem}, "certificate 3 of the chain has expired"),
+        (chain(cluster, "root"), "certificate 3 of the chain has expired"),
     ]
     volumes = [Volume(cluster, **old.files | {"cert": old.pem + middle.pem}) for _ in cases]
     registries = [cluster.registry(*FAST, *volume.options, "-plaintext", "allow") for volume in volumes]
@@ -198,6 +198,21 @@ def test_a_registry_that_starts_with_an_expired_chain_is_ready_once_it_has_a_val
     assert readiness(registry) == EXPIRED
     volume.swap(**chain(cluster))
     until_equal(lambda: readiness(registry), "ready")
+
+
+def test_an_expired_certificate_that_clients_do_not_need_is_ignored(cluster):
+    """The file has a former CA, and an earlier certificate of the present CA."""
+    former, ca = (Certificate(cluster, "ca", days=1, age_hours=age) for age in (48, 0))
+    earlier = run("openssl", "x509", "-in", ca.cert, "-signkey", ca.key, "-days", 1, env=shifted_clock("-48h")).stdout
+    first, renewed = (Certificate(cluster, "leaf", ca, days=1) for _ in range(2))
+    issuers = former.pem + earlier + ca.pem
+    volume = Volume(cluster, **first.files | {"cert": first.pem + issuers})
+    run(*check_config(cluster, *volume.options))
+    registry = cluster.registry(*FAST, *volume.options)
+    until_equal(lambda: readiness(registry), "ready")
+    volume.swap(**renewed.files | {"cert": renewed.pem + issuers})
+    until(lambda: renewed.is_served_by(registry))
+    assert "certificate_expired" not in registry.log()
 
 
 def test_plaintext_clients_or_a_certificate_that_is_not_valid_yet_leave_a_registry_ready(cluster):
