@@ -51,7 +51,7 @@ enum {
     EVENTS_PER_CATALOG_MAX = 4096,
 
     /* Rings with more points than this are built on a helper thread. A smaller one delays all other
-     * groups by up to about 5 ms in crc32, and 0.6 s in uhashring with hash keys of 255 bytes. */
+     * groups by up to about 5 ms in crc32, and 0.9 s in uhashring with hash keys of 255 bytes. */
     LARGE_POINTS = 256 * 1024,
     ROUND_WORK = 8 * 1024, /* about 1 ms: see rf_member_table_begin_round */
 };
@@ -536,16 +536,18 @@ static void trim(struct rf_reconciler_thread *thread)
     }
 }
 
-/* Whether the catalog has all that the sources had to report, apart from overdue and deferred
- * groups. */
-static bool is_up_to_date(const struct rf_reconciler_thread *thread)
+/* Records the time if the catalog has all that the sources had to report, apart from overdue and
+ * deferred groups. */
+static void record_progress(struct rf_reconciler_thread *thread)
 {
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         if (thread->inputs[i].is_incomplete || thread->inputs[i].has_backlog) {
-            return false;
+            return;
         }
     }
-    return thread->commit_at_ns == 0;
+    if (thread->commit_at_ns == 0) {
+        atomic_store(&thread->published_ns, rf_clock_ns());
+    }
 }
 
 static void *run(void *context)
@@ -581,10 +583,10 @@ static void *run(void *context)
         publish_catalog(thread);
         improve_freshness(thread, freshness, round_ns);
         publish_catalog(thread);
+        /* The commits and update_rings may each build a slow ring, so each counts as progress. */
+        record_progress(thread);
         update_rings(thread);
-        if (is_up_to_date(thread)) {
-            atomic_store(&thread->published_ns, rf_clock_ns());
-        }
+        record_progress(thread);
         const uint64_t next_ns = report_catalog(thread);
         trim(thread);
         tick_sources(thread);

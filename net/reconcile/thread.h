@@ -64,7 +64,7 @@ rf_reconciler_thread_file_counters(const struct rf_reconciler_thread *thread);
  * registry. */
 struct rf_reconciler_progress {
     uint64_t round_ns;     /* the start of the latest round */
-    uint64_t published_ns; /* the end of the latest round that has taken all events, or 0 */
+    uint64_t published_ns; /* when a round that had taken all events last made progress, or 0 */
     uint64_t
         ready_ns; /* when the registry first became current or alone; 0: it is still starting */
 };

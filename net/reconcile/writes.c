@@ -121,7 +121,15 @@ static bool is_overdue(const struct rf_lease_writes *writes, const struct rf_pen
     if (group == NULL || !group->is_overdue || write->result.code != 0) {
         return false;
     }
-    if (rf_lease_op_is_mark(request->op) || write->lease_result.is_changed) {
+    if (rf_lease_op_is_mark(request->op)) {
+        return true;
+    }
+    /* The first renewal at a registry changes its leases, but not the listed member. */
+    const struct rf_member *member = &request->lease.member;
+    const bool is_behind =
+        rf_group_for_lookups(group) != group ||
+        rf_member_table_is_pending(writes->reconciler->table, member->group, member->id);
+    if (write->lease_result.is_changed && is_behind) {
         return true;
     }
     /* The write may repeat one that has failed in this way. */

@@ -40,8 +40,12 @@ static const char *message_of(const struct rf_catalog *catalog, enum rf_cluster_
     if (RF_LIKELY(state < RF_CLUSTER_STALE)) {
         return NULL;
     }
-    if (rf_catalog_is_overdue(catalog, group)) {
+    if (rf_catalog_is_stalled(catalog)) {
         return OVERDUE;
+    }
+    if (group != NULL && group->is_overdue) {
+        return "this registry has not published the latest change of the group; retry, or run "
+               "regfast doctor";
     }
     if (group == NULL || !rf_source_is_external(group->source)) {
         return messages[state];

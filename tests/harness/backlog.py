@@ -6,7 +6,7 @@ import struct
 import time
 
 from . import raw
-from .host_faults import SLOW_ALLOCATE, HostFaults
+from .host_faults import SLOW_TABLE, HostFaults
 from .lists import MATCH, PREFACE, REGISTER, binary, name, read_frame
 from .process import until
 
@@ -28,6 +28,10 @@ def deregister(group, member):
     return binary(DEREGISTER, name(group.encode()) + name(member.encode()) + struct.pack("<Q", 1) + name(b""))
 
 
+def match(group):
+    return binary(MATCH, name(group.encode()) + b"key")
+
+
 def _connect(registry, token):
     client = raw.Connection(registry.connect())
     client.send(PREFACE)
@@ -42,7 +46,7 @@ def _batches(writes):
 
 
 def send(registry, writes, token=None):
-    """Sends the writes at once, and does not wait. `token` is a name in the registry's Secure."""
+    """Sends the requests at once, and does not wait. `token` is a name in the registry's Secure."""
     for batch in _batches(writes):
         client = _connect(registry, token)
         registry.cluster.defer(client.close)  # a write is dropped with its connection
@@ -61,7 +65,7 @@ def write(registry, writes, token=None):
 
 def build_tables(registry, groups):
     """A group gets its table with the first lookup. Only a group with a table can be deferred."""
-    lookups = [binary(MATCH, name(group.encode()) + b"key") for group in groups]
+    lookups = [match(group) for group in groups]
     with contextlib.closing(_connect(registry, "root" if registry.secure else None)) as client:
 
         def are_answered():
@@ -94,16 +98,16 @@ def during(seconds):
 
 
 class Backlog:
-    """Keeps reconcilers busy for over a minute, without using CPU time: each new table takes half a second to allocate.
+    """Keeps reconcilers busy for over a minute, without using CPU time: each new table takes `table_ms` to allocate.
 
     Start the registries with `env`. The tests need the marker `unsanitized`.
     """
 
     GROUPS = tuple(f"busy-{number}" for number in range(200))
     WEIGHT = 9000  # one table uses up the budget of a round
-    TABLE_SIZE = 100_000
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, table_ms=500):
+        self._table_ms = table_ms
         self._faults = HostFaults(cluster)
         self.env = self._faults.env
 
@@ -117,7 +121,7 @@ class Backlog:
     @contextlib.contextmanager
     def waiting(self):
         """In the block, further changes of groups with a table are deferred."""
-        with self._faults.inject(SLOW_ALLOCATE, self.TABLE_SIZE, "rf-reconciler"):
+        with self._faults.inject(SLOW_TABLE, self._table_ms, "rf-reconciler"):
             send(self._first, [register(group, "second", self.WEIGHT) for group in self.GROUPS])
             until(lambda: "second" in self._first.members(self.GROUPS[1]), "the backlog has begun")
             yield

@@ -7,7 +7,19 @@ from pathlib import Path
 
 import pytest
 from harness import assert_in_time, until, until_equal
-from harness.backlog import Backlog, build_tables, deregister, during, is_ready, register, route, send, state_of, write
+from harness.backlog import (
+    Backlog,
+    build_tables,
+    deregister,
+    during,
+    is_ready,
+    match,
+    register,
+    route,
+    send,
+    state_of,
+    write,
+)
 from harness.doctor import FAST, problems
 
 pytestmark = pytest.mark.unsanitized
@@ -95,8 +107,23 @@ def test_a_registry_becomes_ready_during_a_backlog_but_a_group_that_it_has_misse
             until(lambda: not is_ready(last))
         until(lambda: is_ready(last) and state_of(last, "web") == "current")
         assert state_of(last, "late") == "stale"
+        write(last, [register("late", "a", 10)])  # a renewal that has moved to this registry
     until_equal(lambda: state_of(last, "late"), "current")
     assert set(owners(last, "late")) == {"a"}
+
+
+@pytest.mark.realtime
+def test_a_round_with_a_slow_change_and_a_slow_first_lookup_is_no_stall(cluster):
+    """Each of the two tables takes 3.5 s, as the slowest ring without a job does on a quarter of a core."""
+    backlog = Backlog(cluster, table_ms=3500)
+    (registry,) = start(cluster, 1, "-allow-leases", env=backlog.env)
+    backlog.prepare([registry])
+    cold = [f"cold-{number}" for number in range(10)]
+    write(registry, [register(group, "a", Backlog.WEIGHT) for group in cold])
+    with backlog.waiting():
+        send(registry, [match(group) for group in cold])
+        for _ in during(14):
+            assert is_ready(registry)
 
 
 # ---- bursts that take real CPU time ----
@@ -192,7 +219,7 @@ def test_a_burst_delays_the_start_of_all_registries_by_at_most_five_seconds(clus
 @pytest.mark.serial
 def test_a_lost_rack_does_not_make_the_registry_unready(cluster):
     """It needs 3 GiB of memory."""
-    (registry,) = start(cluster, 1, "-allow-leases", "-max-ring-memory", "3GiB", "-log-level", "warn")
+    (registry,) = start(cluster, 1, "-allow-leases", "-max-ring-memory", "3GiB")
     groups = [f"group-{number}" for number in range(900)]
     registry.put("web", "a")
     write(registry, [register(group, str(number), 10000) for group in groups for number in range(25)])

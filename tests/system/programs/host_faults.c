@@ -7,6 +7,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -27,12 +28,12 @@
         *(void **)&next = dlsym(RTLD_NEXT, #name); \
     }
 
-enum kind { NONE, ALLOCATE, CONNECT, EPOLL_WAIT, CLOCK, SLOW_ALLOCATE };
+enum kind { NONE, ALLOCATE, CONNECT, EPOLL_WAIT, CLOCK, SLOW_TABLE };
 
-enum { SLOW_ALLOCATE_MS = 500 };
+enum { TABLE_SIZE_MIN = 100 * 1000 }; /* bytes; a smaller table is not delayed */
 
 static const struct fault {
-    int64_t number;  /* the smallest size that fails or waits, an errno, or the shift in seconds */
+    int64_t number;  /* the smallest size that fails, an errno, a shift in s, or a delay in ms */
     char thread[16]; /* a prefix of its name */
     volatile int64_t kind;
 } * fault;
@@ -58,12 +59,8 @@ static bool applies(enum kind kind)
     return strncmp(name, fault->thread, strlen(fault->thread)) == 0;
 }
 
-/* Returns whether an allocation fails. It may wait first. */
 static bool lacks(size_t size)
 {
-    if (applies(SLOW_ALLOCATE) && size >= (size_t)fault->number) {
-        (void)usleep(SLOW_ALLOCATE_MS * 1000);
-    }
     if (!applies(ALLOCATE) || size < (size_t)fault->number) {
         return false;
     }
@@ -99,6 +96,16 @@ EXPORT void *aligned_alloc(size_t alignment, size_t size)
 {
     FIND_NEXT(aligned_alloc);
     return lacks(size) ? NULL : next(alignment, size);
+}
+
+/* The registry uses this function for the tables of rings. */
+EXPORT int posix_memalign(void **ret_memory, size_t alignment, size_t size)
+{
+    FIND_NEXT(posix_memalign);
+    if (size >= TABLE_SIZE_MIN && applies(SLOW_TABLE)) {
+        (void)poll(NULL, 0, (int)fault->number);
+    }
+    return next(ret_memory, alignment, size);
 }
 
 EXPORT int connect(int fd, const struct sockaddr *address, socklen_t size)

@@ -41,6 +41,11 @@ def await_state(registries, state, *groups):
     until_equal(lambda: {state_of(each, group) for each in registries for group in groups}, {state}, seconds=120)
 
 
+def ids(owners):
+    """An owner also has the version of its group, which differs between registries."""
+    return [owner.id for owner in owners]
+
+
 def addresses(registry, group):
     port = registry.wait_for(r"dns addr=\S+:(\d+) ")[1]
     return run("dig", "-r", "+short", "+timeout=30", "@127.0.0.1", "-p", port, f"{group}.regfast").stdout.split()
@@ -52,12 +57,12 @@ def test_one_client_watches_a_late_group_and_another(cluster, registries, backlo
     prepare(registries, "late", "web")
     client = cluster.enter(regfast.Client(",".join(registry.addr for registry in registries)))
     late, web = cluster.enter(client.watch("late")), cluster.enter(client.watch("web"))
-    before = late.match_many(KEYS), web.match_many(KEYS)
+    before = ids(late.match_many(KEYS)), ids(web.match_many(KEYS))
 
     def check():
         assert web.status.state == "live"
-        assert (late.match_many(KEYS), web.match_many(KEYS)) == before
-        assert client.match_many("web", KEYS) == before[1] and client.last_cluster_state == "current"
+        assert (ids(late.match_many(KEYS)), ids(web.match_many(KEYS))) == before
+        assert ids(client.match_many("web", KEYS)) == before[1] and client.last_cluster_state == "current"
         assert addresses(first, "web") == addresses(first, "late") == ["10.0.0.1"]
         return late.status.state == "stale"
 
@@ -66,7 +71,7 @@ def test_one_client_watches_a_late_group_and_another(cluster, registries, backlo
         until(check, "the watch is stale")
         for _ in during(3):
             check()
-    until(lambda: late.status.state == "live" and {owner.id for owner in late.match_many(KEYS)} == {"a"})
+    until(lambda: late.status.state == "live" and set(ids(late.match_many(KEYS))) == {"a"})
 
 
 @pytest.mark.realtime
