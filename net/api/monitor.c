@@ -125,13 +125,6 @@ static void write_sources(struct rf_writer *out, const struct rf_service_context
     write_metric(out, RF_METRIC_regfast_etcd_full, externals.sources[RF_MEMBER_ETCD].is_full);
 }
 
-/* The list of groups stays current beside an overdue group. */
-static enum rf_cluster_state worst_group_state(const struct rf_catalog *catalog)
-{
-    const enum rf_cluster_state state = rf_service_list(catalog).state;
-    return catalog->overdue_count > 0 && state < RF_CLUSTER_STALE ? RF_CLUSTER_STALE : state;
-}
-
 static void write_node(struct rf_writer *out, const struct rf_service_context *context)
 {
     const struct rf_info_source *info = context->info;
@@ -146,7 +139,7 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_metric(out, RF_METRIC_regfast_ready, rf_service_unready_reason(context) == NULL);
     write_family(out, RF_METRIC_regfast_cluster_state);
     write_states(out, "registry", rf_catalog_state(catalog, NULL));
-    write_states(out, "groups", worst_group_state(catalog));
+    write_states(out, "groups", rf_service_worst_state(catalog));
     write_sources(out, context);
     write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
     write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);

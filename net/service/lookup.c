@@ -228,6 +228,12 @@ struct rf_result rf_service_list(const struct rf_catalog *catalog)
                                            : answer(catalog, state, NULL);
 }
 
+enum rf_cluster_state rf_service_worst_state(const struct rf_catalog *catalog)
+{
+    const enum rf_cluster_state state = rf_service_list(catalog).state;
+    return catalog->overdue_count > 0 && state < RF_CLUSTER_STALE ? RF_CLUSTER_STALE : state;
+}
+
 /* The least text of a pattern that is greater than `name`; absent if there is none. */
 static struct rf_slice next_pattern(struct rf_slice patterns, struct rf_slice name)
 {

@@ -99,6 +99,9 @@ const char *rf_service_warm_up_reason(const struct rf_catalog *catalog);
  * or one group could stop the service discovery of all. */
 struct rf_result rf_service_list(const struct rf_catalog *catalog);
 
+/* The state of that list, but at least stale if any group is overdue. */
+enum rf_cluster_state rf_service_worst_state(const struct rf_catalog *catalog);
+
 /* An iterator over the groups that match a list of patterns, in the order of their names. */
 struct rf_group_list {
     const struct rf_catalog *catalog;
