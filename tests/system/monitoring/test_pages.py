@@ -4,10 +4,11 @@
 tests/packaging/test_debian.py runs those that need a booted system, and tests/repo the first steps of the README.
 """
 
+import json
 import re
 
 import pytest
-from harness import TOP, until
+from harness import TOP, run, until
 from harness.pages import NEEDS_SYSTEM, blocks, runbook_commands
 from lab import OPERATOR, R1, R2, R3, REGISTRIES, SECURE_DIR, SERVICES, Hosts, Lab
 
@@ -79,6 +80,7 @@ def test_the_commands_of_the_runbook(cluster):
                 until(lambda: lab.on(R1, "curl -fs localhost:9800/readyz", code=None), "it is ready")
 
     sections = runbook_commands()
+    del sections["RegfastEtcdFull"]  # this cluster has no etcd, so the next test follows that section
     follow("RegfastReloadFailed", "FILE=cert.pem")
     lab.on(R1, "touch /var/lib/regfast/core")
     follow("RegfastDataDirFailing", "FILE=/var/lib/regfast/core")
@@ -96,3 +98,14 @@ def test_the_commands_of_the_runbook(cluster):
     lab.on(R3, "kill -KILL $(cat $LAB_HOST/pid)")
     until(lambda: "failed" in lab.on(OPERATOR, f"regfast -s {R1} members registry-group"))
     follow("RegfastMembersFailed", "ID=r3")
+
+
+def test_the_commands_of_the_runbook_free_a_full_etcd(cluster):
+    etcd = cluster.etcd(1, "--quota-backend-bytes", 1 << 20)
+    until(lambda: "space exceeded" in etcd.ctl("put", "ballast", input="x" * 100_000, code=None).stderr)
+    env = {"ETCDCTL_ENDPOINTS": etcd.urls}
+    status, *remedies = (command for _, command in runbook_commands()["RegfastEtcdFull"])
+    env["REVISION"] = json.loads(run("sh", "-c", status, env=env).stdout)[0]["Status"]["header"]["revision"]
+    for command in remedies:
+        run("sh", "-c", command, env=env)
+    etcd.ctl("put", "ballast", input="x" * 100_000)
