@@ -4,20 +4,22 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/search.h"
 
 enum {
-    FANOUT = 30,     /* a node fits an allocation of 512 bytes */
+    FANOUT = 30,     /* a full node fits an allocation of 512 bytes */
     MERGED_MAX = 22, /* neighbors with so few slots are merged; more would soon be split again */
 };
 
 /* A node. It is never empty. */
 struct rf_tree {
     uint32_t refs;
-    uint16_t height; /* 0: a leaf */
-    uint16_t count;  /* of slots */
+    uint8_t height;   /* 0: a leaf */
+    uint8_t capacity; /* the number of allocated slots, at most FANOUT */
+    uint16_t count;   /* the number of used slots */
     size_t items_count;
     const void *first; /* the item with the smallest key */
     struct slot {
@@ -26,7 +28,7 @@ struct rf_tree {
             struct rf_tree *child;
         };
         uint64_t value; /* for a child, the largest below it */
-    } slots[FANOUT];
+    } slots[];
 };
 
 static int compare(struct rf_slice key, const void *item)
@@ -92,20 +94,42 @@ void rf_tree_release(struct rf_tree *tree, const struct rf_tree_owner *owner)
     free(tree);
 }
 
-/* Replaces a shared node by a copy. Returns false if out of memory. */
-static bool unshare(struct rf_tree **node, const struct rf_tree_owner *owner)
+/* Returns a node with the fields of `head`, one reference, and room for `count` slots, which are
+ * not initialized. NULL: out of memory. */
+static struct rf_tree *allocate(const struct rf_tree *head, size_t count)
 {
-    if ((*node)->refs == 1) {
+    const size_t capacity = roundup(count, 2); /* mimalloc's size classes are 32 bytes apart */
+    RF_ASSERT(capacity <= FANOUT);
+    struct rf_tree *node = malloc(sizeof(*node) + capacity * sizeof(node->slots[0]));
+    if (node != NULL) {
+        *node = *head;
+        node->refs = 1;
+        node->capacity = (uint8_t)capacity;
+    }
+    return node;
+}
+
+/* Replaces a node by a copy if it is shared, or has no room for `added_count` more slots. Returns
+ * false if out of memory. */
+static bool make_writable(struct rf_tree **node, const struct rf_tree_owner *owner,
+                          size_t added_count)
+{
+    struct rf_tree *old = *node;
+    const size_t count = old->count + added_count;
+    if (old->refs == 1 && count <= old->capacity) {
         return true;
     }
-    struct rf_tree *copy = malloc(sizeof(*copy));
+    struct rf_tree *copy = allocate(old, count);
     if (copy == NULL) {
         return false;
     }
-    *copy = **node;
-    copy->refs = 1;
-    retain_slots(copy, owner);
-    (*node)->refs--;
+    memcpy(copy->slots, old->slots, old->count * sizeof(old->slots[0]));
+    if (old->refs == 1) {
+        free(old); /* the copy has taken over its references */
+    } else {
+        retain_slots(copy, owner);
+        old->refs--;
+    }
     *node = copy;
     return true;
 }
@@ -123,7 +147,7 @@ static struct slot slot_of(struct rf_tree *child)
 
 static void insert_slots(struct rf_tree *node, size_t at, const struct slot *slots, size_t count)
 {
-    RF_ASSERT(node->count + count <= FANOUT);
+    RF_ASSERT(node->count + count <= node->capacity);
     memmove(&node->slots[at + count], &node->slots[at], (node->count - at) * sizeof(slots[0]));
     memcpy(&node->slots[at], slots, count * sizeof(slots[0]));
     node->count = (uint16_t)(node->count + count);
@@ -140,12 +164,9 @@ static void delete_slot(struct rf_tree *node, size_t at)
 static struct rf_tree *node_new(unsigned height, const struct slot *slots, size_t count)
 {
     RF_ASSERT(height < RF_TREE_HEIGHT_MAX);
-    struct rf_tree *node = malloc(sizeof(*node));
+    const struct rf_tree head = {.height = (uint8_t)height, .count = (uint16_t)count};
+    struct rf_tree *node = allocate(&head, count);
     if (node != NULL) {
-        node->refs = 1;
-        node->height = (uint16_t)height;
-        node->count = (uint16_t)count;
-        node->items_count = 0;
         for (size_t i = 0; i < count; i++) {
             node->slots[i] = slots[i];
             node->items_count += height == 0 ? 1 : slots[i].child->items_count;
@@ -158,7 +179,7 @@ static struct rf_tree *node_new(unsigned height, const struct slot *slots, size_
 /* Splits a full child in halves. Returns false if out of memory. */
 static bool split(struct rf_tree *node, size_t at, const struct rf_tree_owner *owner)
 {
-    if (!unshare(&node->slots[at].child, owner)) {
+    if (!make_writable(&node->slots[at].child, owner, 0)) {
         return false;
     }
     struct rf_tree *left = node->slots[at].child;
@@ -178,7 +199,7 @@ static bool split(struct rf_tree *node, size_t at, const struct rf_tree_owner *o
 static int put_below(struct rf_tree **ref, const struct rf_tree_owner *owner, struct rf_slice key,
                      struct slot slot)
 {
-    if (!unshare(ref, owner)) {
+    if (!make_writable(ref, owner, 1)) {
         return -ENOMEM;
     }
     struct rf_tree *node = *ref;
@@ -232,15 +253,20 @@ int rf_tree_put(struct rf_tree **tree, const struct rf_tree_owner *owner, const 
     return code < 0 ? code : 0;
 }
 
-/* Moves the slots of a small neighbor into the child `at`, which is not shared. */
+/* Moves the slots of a small neighbor into the child `at`. Without memory it does nothing, because
+ * small nodes are valid too. */
 static void merge(struct rf_tree *node, size_t at, const struct rf_tree_owner *owner)
 {
     const size_t other = at > 0 ? at - 1 : 1;
-    struct rf_tree *child = node->slots[at].child;
-    if (node->count == 1 || child->count + node->slots[other].child->count > MERGED_MAX) {
+    if (node->count == 1) {
         return;
     }
     struct rf_tree *neighbor = node->slots[other].child;
+    if (node->slots[at].child->count + neighbor->count > MERGED_MAX ||
+        !make_writable(&node->slots[at].child, owner, neighbor->count)) {
+        return;
+    }
+    struct rf_tree *child = node->slots[at].child;
     retain_slots(neighbor, owner);
     insert_slots(child, other < at ? 0 : child->count, neighbor->slots, neighbor->count);
     child->items_count += neighbor->items_count;
@@ -253,7 +279,7 @@ static void merge(struct rf_tree *node, size_t at, const struct rf_tree_owner *o
 static bool remove_below(struct rf_tree **ref, const struct rf_tree_owner *owner,
                          struct rf_slice key)
 {
-    if (!unshare(ref, owner)) {
+    if (!make_writable(ref, owner, 0)) {
         return false;
     }
     struct rf_tree *node = *ref;
@@ -301,7 +327,8 @@ void rf_tree_check(const struct rf_tree *tree)
     if (tree == NULL) {
         return;
     }
-    RF_ASSERT(tree->count >= 1 && tree->count <= FANOUT && tree->first == first_of(tree, 0));
+    RF_ASSERT(tree->count >= 1 && tree->count <= tree->capacity && tree->capacity <= FANOUT);
+    RF_ASSERT(tree->first == first_of(tree, 0));
     size_t items_count = 0;
     for (size_t i = 0; i < tree->count; i++) {
         if (tree->height > 0) {
