@@ -27,16 +27,51 @@ struct group {
     char name[];
 };
 
-/* Immutable once it is listed, except for its links. */
+/* The fields of struct rf_member_summary that are not strings. */
+struct member_numbers {
+    uint32_t weight;
+    uint8_t state; /* an enum rf_member_state */
+    bool is_unhealthy;
+    bool in_ring;
+};
+
+/* A struct rf_change without its pointers, which would take as much memory as its strings. It is
+ * immutable once it is listed, except for its links. */
 struct entry {
-    struct rf_change change;
     struct rf_list_link in_history, in_group;
     struct group *group;
     uint64_t version;
-    uint32_t size;
+    uint64_t at_ms;
+    uint64_t digest_before, digest_after;
+    struct member_numbers before, after;
+    uint32_t size; /* of this allocation */
     atomic_uint refs;
-    char texts[];
+    uint16_t present_texts; /* bit N is set if the string of text_offsets[N] is not NULL */
+    char texts[];           /* those strings with their terminators, in the same order */
 };
+
+/* The strings of a change. The id is first, so that a query finds it without decoding the rest. */
+static const size_t text_offsets[] = {
+    offsetof(struct rf_change, id),
+    offsetof(struct rf_change, group),
+    offsetof(struct rf_change, reason),
+    offsetof(struct rf_change, output),
+    offsetof(struct rf_change, before.addr),
+    offsetof(struct rf_change, before.hash_key),
+    offsetof(struct rf_change, before.zone),
+    offsetof(struct rf_change, before.disabled_points),
+    offsetof(struct rf_change, before.pins),
+    offsetof(struct rf_change, after.addr),
+    offsetof(struct rf_change, after.hash_key),
+    offsetof(struct rf_change, after.zone),
+    offsetof(struct rf_change, after.disabled_points),
+    offsetof(struct rf_change, after.pins),
+    offsetof(struct rf_change, ring_before.placement),
+    offsetof(struct rf_change, ring_after.placement),
+};
+
+enum { TEXTS_COUNT = sizeof(text_offsets) / sizeof(text_offsets[0]) };
+static_assert(TEXTS_COUNT <= 16, "present_texts has a bit for each");
 
 struct rf_history {
     pthread_mutex_t lock; /* the writer needs it only for changes */
@@ -57,40 +92,73 @@ static void release(struct entry *entry)
     }
 }
 
+static const char **text_field(struct rf_change *change, size_t index)
+{
+    return (const char **)(void *)((char *)change + text_offsets[index]);
+}
+
+static struct member_numbers pack_member(struct rf_member_summary member)
+{
+    return (struct member_numbers){member.weight, (uint8_t)member.state, member.is_unhealthy,
+                                   member.in_ring};
+}
+
+static struct rf_member_summary unpack_member(struct member_numbers numbers)
+{
+    return (struct rf_member_summary){.weight = numbers.weight,
+                                      .state = numbers.state,
+                                      .is_unhealthy = numbers.is_unhealthy,
+                                      .in_ring = numbers.in_ring};
+}
+
+/* NULL: out of memory. */
 static struct entry *entry_new(struct rf_change change)
 {
-    const char **texts[] = {&change.group,
-                            &change.id,
-                            &change.reason,
-                            &change.output,
-                            &change.before.addr,
-                            &change.before.hash_key,
-                            &change.before.zone,
-                            &change.before.disabled_points,
-                            &change.before.pins,
-                            &change.after.addr,
-                            &change.after.hash_key,
-                            &change.after.zone,
-                            &change.after.disabled_points,
-                            &change.after.pins,
-                            &change.ring_before.placement,
-                            &change.ring_after.placement};
-    enum { TEXTS_COUNT = sizeof(texts) / sizeof(texts[0]) };
-    size_t size = sizeof(struct entry);
+    size_t size = offsetof(struct entry, texts);
     for (size_t i = 0; i < TEXTS_COUNT; i++) {
-        size += rf_text_size(*texts[i]);
+        size += rf_text_size(*text_field(&change, i));
     }
+    size = MAX(size, sizeof(struct entry));
     struct entry *entry = malloc(size);
-    if (entry != NULL) {
-        char *at = entry->texts;
-        for (size_t i = 0; i < TEXTS_COUNT; i++) {
-            *texts[i] = rf_text_put(&at, *texts[i]);
-        }
-        entry->change = change;
-        entry->size = (uint32_t)size;
-        atomic_init(&entry->refs, 1);
+    if (entry == NULL) {
+        return NULL;
+    }
+    *entry = (struct entry){.at_ms = change.at_ms,
+                            .digest_before = change.ring_before.digest,
+                            .digest_after = change.ring_after.digest,
+                            .before = pack_member(change.before),
+                            .after = pack_member(change.after),
+                            .size = (uint32_t)size,
+                            .refs = 1};
+    char *at = entry->texts;
+    for (size_t i = 0; i < TEXTS_COUNT; i++) {
+        const bool is_present = rf_text_put(&at, *text_field(&change, i)) != NULL;
+        entry->present_texts |= (uint16_t)(is_present << i);
     }
     return entry;
+}
+
+/* The result borrows the entry's strings. */
+static struct rf_change change_of(const struct entry *entry)
+{
+    struct rf_change change = {.at_ms = entry->at_ms,
+                               .before = unpack_member(entry->before),
+                               .after = unpack_member(entry->after),
+                               .ring_before.digest = entry->digest_before,
+                               .ring_after.digest = entry->digest_after};
+    const char *at = entry->texts;
+    for (size_t i = 0; i < TEXTS_COUNT; i++) {
+        if ((entry->present_texts & 1U << i) != 0) {
+            *text_field(&change, i) = at;
+            at += rf_text_size(at);
+        }
+    }
+    return change;
+}
+
+static bool has_id(const struct entry *entry, struct rf_slice id)
+{
+    return (entry->present_texts & 1U) != 0 && rf_slice_equal_text(id, entry->texts);
 }
 
 static struct group *find_group(const struct rf_history *history, struct rf_slice name)
@@ -141,7 +209,7 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
         next = RF_LIST_NEXT(entry, struct entry, in_history);
         if (!entry->group->is_running || entry->group->size * running_count > SHARES_SIZE) {
             (void)pthread_mutex_lock(&history->lock);
-            raise_since(&history->span, entry->change.at_ms);
+            raise_since(&history->span, entry->at_ms);
             drop(history, entry);
             (void)pthread_mutex_unlock(&history->lock);
         }
@@ -353,7 +421,7 @@ static void resume_group(struct rf_history *history, const struct group *group,
         .at_ms = now_ms,
         .group = group->name,
         .reason = "registry_restarted",
-        .ring_before = last->change.ring_after,
+        .ring_before = change_of(last).ring_after,
         .ring_after = ring_of(rf_catalog_group(catalog, group->name, strlen(group->name)))};
     if (change.ring_before.digest != change.ring_after.digest) {
         (void)append(history, &change);
@@ -415,17 +483,17 @@ static void visit_all(struct entry **entries, size_t count, rf_history_visitor *
                       void *context)
 {
     for (size_t i = 0; i < count; i++) {
-        visit(context, &entries[i]->change);
+        const struct rf_change change = change_of(entries[i]);
+        visit(context, &change);
         release(entries[i]);
     }
 }
 
-static bool is_selected(const struct rf_history_query *query, const struct rf_change *change)
+static bool is_selected(const struct rf_history_query *query, const struct entry *entry)
 {
-    return (query->id.size == 0 ||
-            (change->id != NULL && rf_slice_equal_text(query->id, change->id))) &&
+    return (query->id.size == 0 || has_id(entry, query->id)) &&
            (query->readable.data == NULL ||
-            rf_patterns_match(query->readable, rf_slice_text(change->group)));
+            rf_patterns_match(query->readable, rf_slice_text(entry->group->name)));
 }
 
 struct rf_history_span rf_history_read(struct rf_history *history,
@@ -447,7 +515,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
     for (size_t i = 0; link != NULL && count < query->limit && i < SCAN_MAX; i++) {
         struct entry *entry = is_all ? RF_CONTAINER(link, struct entry, in_history)
                                      : RF_CONTAINER(link, struct entry, in_group);
-        if (is_selected(query, &entry->change)) {
+        if (is_selected(query, entry)) {
             entries[count++] = hold(entry);
         }
         link = link->previous;
@@ -456,7 +524,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
         /* A group has all changes after its oldest, whatever other groups have lost. But gaps
          * before the oldest listed gap may have been forgotten. */
         const uint64_t oldest_ms =
-            RF_CONTAINER(group->entries.first, struct entry, in_group)->change.at_ms;
+            RF_CONTAINER(group->entries.first, struct entry, in_group)->at_ms;
         const uint64_t known_ms = span.gaps_count == RF_HISTORY_GAPS_MAX ? span.gaps[0].from_ms : 0;
         span.since_ms = MIN(span.since_ms, MAX(oldest_ms, known_ms));
         raise_since(&span, group->count == RF_HISTORY_CHANGES_MAX ? oldest_ms : 0);

@@ -16,7 +16,7 @@
 enum {
     RF_HISTORY_CHANGES_MAX = 1000,    /* of one group, and of one reply */
     RF_HISTORY_CHANGES_DEFAULT = 100, /* of one reply */
-    RF_HISTORY_SIZE_MAX = 16 << 20,   /* bytes of all changes, usually about 60000 */
+    RF_HISTORY_SIZE_MAX = 10 << 20,   /* bytes of all changes, usually about 60000 */
     RF_HISTORY_GAPS_MAX = 32,
     RF_HISTORY_GAP_MS_MIN = 3000, /* the time after which peers miss a registry */
 };

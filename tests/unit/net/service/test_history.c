@@ -169,7 +169,7 @@ static void count_change(void *count, const struct rf_change *change)
 static void all_groups_together_have_a_limit_too(void **state)
 {
     (void)state;
-    enum { COUNT = 100000 };
+    enum { COUNT = 150000, ENTRY_SIZE_MIN = 100 };
     for (uint64_t i = 1; i <= COUNT; i++) {
         char group[16];
         (void)snprintf(group, sizeof(group), "%u", (unsigned)i);
@@ -180,7 +180,7 @@ static void all_groups_together_have_a_limit_too(void **state)
     size_t count = 0;
     uint64_t version = 0;
     const struct rf_history_span span = rf_history_follow(history, &version, count_change, &count);
-    assert_uint_in_range(count, COUNT / 2, RF_HISTORY_SIZE_MAX / sizeof(struct rf_change));
+    assert_uint_in_range(count, COUNT / 2, RF_HISTORY_SIZE_MAX / ENTRY_SIZE_MIN);
     assert_int_equal(span.since_ms, now_ms + COUNT - count);
     count = 0;
     (void)rf_history_follow(history, &version, count_change, &count);
