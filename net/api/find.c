@@ -215,24 +215,35 @@ struct rf_body_view rf_api_list_view(const struct rf_request *request)
     return view;
 }
 
-void rf_api_reply_discovery(const struct rf_request *request, const struct rf_body_format *format,
-                            const char *empty)
+bool rf_api_admit_discovery(const struct rf_request *request, struct rf_slice name,
+                            struct rf_result *ret_result)
 {
     const struct rf_catalog *catalog = request->context->catalog;
-    const struct rf_slice name = rf_request_query(request, "group");
     if (name.size > 0 && !rf_rpc_authorize(request->call, request->context, RF_ACCESS_READ, name)) {
-        return;
+        return false;
     }
     const struct rf_result result =
         name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
     if (result.code == RF_CODE_UNAVAILABLE ||
         (name.size == 0 && rf_reply_mark_of(result.state) == RF_REPLY_MARK_STALE)) {
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
-        return;
+        return false;
     }
     const char *reason = rf_service_warm_up_reason(catalog);
     if (reason != NULL && result.group == NULL) { /* the list of all groups may lack some too */
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", reason);
+        return false;
+    }
+    *ret_result = result;
+    return true;
+}
+
+void rf_api_reply_discovery(const struct rf_request *request, const struct rf_body_format *format,
+                            const char *empty)
+{
+    const struct rf_slice name = rf_request_query(request, "group");
+    struct rf_result result;
+    if (!rf_api_admit_discovery(request, name, &result)) {
         return;
     }
     request->call->reply.state = result.state;

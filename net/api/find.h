@@ -74,9 +74,14 @@ bool rf_api_get_list(const struct rf_request *request);
  * can change without a new version. */
 struct rf_body_view rf_api_list_view(const struct rf_request *request);
 
-/* Replies with the group of the parameter `group`, or with all readable groups, as JSON. After an
- * error, service discovery keeps its old targets. So an unknown group gets the text `empty`, and a
- * list of groups that may be incomplete is an error. */
+/* Finds a group for service discovery, or checks the list of all groups if `name` is empty. After
+ * an error, service discovery keeps its old targets. So an unknown group is no error, and a list of
+ * groups that may be incomplete is one. False: the call has failed. */
+bool rf_api_admit_discovery(const struct rf_request *request, struct rf_slice name,
+                            struct rf_result *ret_result);
+
+/* Replies with the group of the parameter `group`, or with all readable groups, as JSON, if
+ * rf_api_admit_discovery allows it. An unknown group gets the text `empty`. */
 void rf_api_reply_discovery(const struct rf_request *request, const struct rf_body_format *format,
                             const char *empty);
 

@@ -539,35 +539,110 @@ static void write_target(struct rf_writer *out, const struct rf_member *member)
     rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->weight);
 }
 
-static void write_targets(struct rf_writer *out, const struct rf_body_view *view,
-                          const struct rf_group *group)
+static void encode_targets(struct rf_writer *out, const struct rf_body_view *view)
 {
-    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), 0);
+    rf_write(out, "[");
+    struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), 0);
     const struct rf_member *member;
     while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
-        if (member->state != RF_MEMBER_LEFT && member->state != RF_MEMBER_FAILED) {
+        if (rf_member_state_is_running(member->state)) {
             rf_write_comma(out);
             rf_body_write_member(out, view, member, cursor.value, write_target);
         }
     }
+    rf_write(out, "]\n");
 }
 
-static void encode_targets(struct rf_writer *out, const struct rf_body_view *view)
+/* The progress of a list of all targets. It has only names, so it keeps no catalog alive. Members
+ * are visited in the order of those names, so none is visited twice, whatever has changed. */
+struct listing {
+    uint64_t readable_hash; /* of the token's patterns when the reply began */
+    bool has_target;        /* the next target needs a comma */
+    /* The last member that was visited. Both names are empty before the first. */
+    char group[RF_NAME_SIZE_MAX + 1];
+    char id[RF_NAME_SIZE_MAX + 1];
+};
+
+/* Writes the targets of a group whose ids are above `after`. False: the part is full, and the group
+ * has more members. */
+static bool continue_group(struct rf_rpc *call, const struct rf_group *group, const char *after)
 {
-    rf_write(out, "[");
-    if (view->group != NULL) {
-        write_targets(out, view, view->group);
+    enum { PART_SIZE = 16 * 1024, WORK_PER_MEMBER = 16 };
+    struct listing *listing = call->state;
+    struct rf_writer *out = &call->reply.body;
+    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(after), 0);
+    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
+        if (out->has_failed || rf_writer_size(out) + call->work_size >= PART_SIZE) {
+            return false;
+        }
+        if (rf_member_state_is_running(member->state)) {
+            rf_write(out, listing->has_target ? "," : "");
+            write_target(out, member);
+            listing->has_target = true;
+        }
+        call->work_size += WORK_PER_MEMBER;
+        (void)stpcpy(listing->group, group->name);
+        (void)stpcpy(listing->id, member->id);
     }
-    struct rf_group_list list = rf_group_list(view->catalog, view->readable, rf_slice_text(""));
-    const struct rf_group *group;
-    while (view->group == NULL && !out->has_failed && (group = rf_group_list_next(&list)) != NULL) {
-        write_targets(out, view, group);
+    return true;
+}
+
+/* Writes the next part of the list. False: another part must follow. */
+static bool continue_listing(struct rf_rpc *call, const struct rf_catalog *catalog,
+                             struct rf_slice readable)
+{
+    const struct listing *listing = call->state;
+    const struct rf_slice last = rf_slice_text(listing->group);
+    const struct rf_group *group = rf_catalog_group(catalog, last.data, last.size);
+    if (group != NULL && !continue_group(call, group, listing->id)) {
+        return false;
     }
-    rf_write(out, "]\n");
+    struct rf_group_list list = rf_group_list(catalog, readable, last);
+    while ((group = rf_group_list_next(&list)) != NULL) {
+        if (!continue_group(call, group, "")) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The list of all groups has about 600 bytes for each member, so it is sent in parts, each from the
+ * catalog of its moment. The reply breaks if a part would not be given under the same conditions as
+ * the first. */
+static void stream_targets(const struct rf_request *request)
+{
+    struct rf_rpc *call = request->call;
+    const struct rf_service_context *context = request->context;
+    struct listing *listing = rf_rpc_state(call, sizeof(*listing), NULL);
+    struct rf_result result;
+    if (listing == NULL || !rf_api_admit_discovery(request, rf_slice_text(""), &result)) {
+        return;
+    }
+    const struct rf_slice readable = rf_readable_groups(context, call->token);
+    const uint64_t readable_hash =
+        readable.data != NULL ? XXH3_64bits(readable.data, readable.size) : 0;
+    if (!call->reply.has_parts) {
+        call->reply.state = result.state;
+        listing->readable_hash = readable_hash;
+        rf_write(rf_request_reply_json(request), "[");
+    } else if (context->is_stopping || readable_hash != listing->readable_hash ||
+               rf_reply_mark_of(result.state) > rf_reply_mark_of(call->reply.state)) {
+        rf_rpc_fail(call, RF_CODE_UNAVAILABLE, "the list was interrupted; retry");
+        return;
+    }
+    if (continue_listing(call, context->catalog, readable)) {
+        rf_write(&call->reply.body, "]\n");
+    } else {
+        rf_rpc_continue_reply(call);
+    }
 }
 
 void rf_monitor_targets(const struct rf_request *request)
 {
     static const struct rf_body_format format = {.encode = encode_targets};
-    rf_api_reply_discovery(request, &format, "[]\n");
+    if (rf_request_query(request, "group").size == 0) {
+        stream_targets(request);
+    } else {
+        rf_api_reply_discovery(request, &format, "[]\n");
+    }
 }

@@ -395,6 +395,14 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
     ret_fields->count = (size_t)(next - ret_fields->list);
 }
 
+void rf_rpc_end_head(struct rf_rpc *call)
+{
+    if (call->request.method == RF_HTTP_HEAD) {
+        rf_rpc_discard_unsent(call);
+        call->reply.is_complete = true;
+    }
+}
+
 /* ---- failures ---- */
 
 static void write_percent_encoded(struct rf_writer *writer, const char *text)
@@ -431,6 +439,8 @@ static void fail(struct rf_rpc *call, enum rf_code code, unsigned status, const 
         rf_write_json(out, "{\"code\":", codes[code].name);
         rf_write_json(out, ",\"message\":", text);
         rf_write(out, "}\n");
+    } else {
+        reply->is_broken = reply->has_parts;
     }
 }
 

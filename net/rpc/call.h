@@ -98,9 +98,11 @@ struct rf_rpc_reply {
     bool is_cached;              /* If-None-Match has this version: a 200 becomes a 304 */
     enum rf_cluster_state state; /* for the header regfast-stale */
     bool is_complete;            /* nothing more will be added */
-    struct rf_writer body;       /* the part that is not sent yet */
-    struct rf_body *shared;      /* follows `body`; may be NULL */
-    size_t shared_size;          /* the bytes at its end that are not sent yet */
+    bool has_parts;              /* the body is one document, which several runs write */
+    bool is_broken; /* such a body has failed: the protocol must not end the reply normally */
+    struct rf_writer body;  /* the part that is not sent yet */
+    struct rf_body *shared; /* follows `body`; may be NULL */
+    size_t shared_size;     /* the bytes at its end that are not sent yet */
     enum rf_grpc_code grpc_code;
     struct rf_writer grpc_message; /* percent-encoded */
 };
@@ -188,6 +190,9 @@ struct rf_rpc_fields {
 /* Call it before any of the body is sent. */
 void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields);
 
+/* Call it after rf_rpc_fields. A reply to HEAD ends with its headers, even if it is a stream. */
+void rf_rpc_end_head(struct rf_rpc *call);
+
 /* The reason phrase, such as "Not Found", of any status that a reply can have. */
 const char *rf_status_reason(unsigned status);
 
@@ -248,7 +253,7 @@ struct rf_writer *rf_rpc_reply_events(struct rf_rpc *call);
 void rf_rpc_set_reply_header(struct rf_rpc *call, const char *name, const char *value);
 
 /* Ends the call with an error, as JSON or as a gRPC status. An event stream that has begun just
- * ends. Only the first failure of a call has an effect. */
+ * ends, and a reply in parts breaks. Only the first failure of a call has an effect. */
 void rf_rpc_fail(struct rf_rpc *call, enum rf_code code, const char *format, ...) RF_PRINTF(3, 4);
 
 /* rf_rpc_fail with rf_code_of_error. */

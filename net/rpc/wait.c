@@ -33,6 +33,13 @@ void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context,
     call->wake_ns = wake_ns;
 }
 
+void rf_rpc_continue_reply(struct rf_rpc *call)
+{
+    call->reply.has_parts = true;
+    call->is_behind = true;
+    call->wake_ns = UINT64_MAX;
+}
+
 void rf_rpc_await_ring(struct rf_rpc *call, const struct rf_service_context *context)
 {
     if (call->ring.end_ns == 0) {

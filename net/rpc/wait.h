@@ -48,6 +48,10 @@ void rf_rpcs_wake(struct rf_watcher *watcher, struct rf_watches *watches);
  * stopping, the call fails instead. */
 void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context, uint64_t wake_ns);
 
+/* After writing a part of a long reply: runs the handler again once that part is sent. The reply
+ * breaks if a later run fails. */
+void rf_rpc_continue_reply(struct rf_rpc *call);
+
 /* After rf_service_await_catalog: runs the handler again when a catalog is published. The call
  * fails if it has waited for RF_RING_WAIT_MS. */
 void rf_rpc_await_ring(struct rf_rpc *call, const struct rf_service_context *context);

@@ -15,13 +15,12 @@ WRITES_PER_CONNECTION = 250  # a registry executes this many at once
 ANSWERED = {0, 7, 8}  # the statuses of a registry that is current, stale or alone
 
 
-def register(group, member, weight, placement="crc32", hash_key=""):
-    """A request of the binary protocol, for the instance 1 with a TTL of an hour."""
+def register(group, member, weight, placement="crc32", hash_key="", meta=""):
+    """A request of the binary protocol, for the instance 1 with a TTL of an hour. `meta` has lines of KEY=VALUE."""
     identity = name(group.encode()) + name(member.encode()) + struct.pack("<Q", 1) + name(b"10.0.0.1:80")
     numbers = struct.pack("<QBHHH11x", 0, 2, weight, 3600, 0)
-    return binary(
-        REGISTER, identity + numbers + b"".join(name(text.encode()) for text in ("", placement, hash_key, ""))
-    )
+    texts = b"".join(name(text.encode()) for text in ("", placement, hash_key, ""))
+    return binary(REGISTER, identity + numbers + texts + meta.encode())
 
 
 def deregister(group, member):
@@ -32,7 +31,8 @@ def match(group):
     return binary(MATCH, name(group.encode()) + b"key")
 
 
-def _connect(registry, token):
+def connect(registry, token):
+    """A connection of the binary protocol. The caller closes it."""
     client = raw.Connection(registry.connect())
     client.send(PREFACE)
     if token:
@@ -48,14 +48,14 @@ def _batches(writes):
 def send(registry, writes, token=None):
     """Sends the requests at once, and does not wait. `token` is a name in the registry's Secure."""
     for batch in _batches(writes):
-        client = _connect(registry, token)
+        client = connect(registry, token)
         registry.cluster.defer(client.close)  # a write is dropped with its connection
         client.send(b"".join(batch))
 
 
 def write(registry, writes, token=None):
     """As `send`, but waits until each write is stored."""
-    with contextlib.closing(_connect(registry, token)) as client:
+    with contextlib.closing(connect(registry, token)) as client:
         for batch in _batches(writes):
             client.send(b"".join(batch))
             for _ in batch:
@@ -66,7 +66,7 @@ def write(registry, writes, token=None):
 def build_tables(registry, groups):
     """A group gets its table with the first lookup. Only a group with a table can be deferred."""
     lookups = [match(group) for group in groups]
-    with contextlib.closing(_connect(registry, "root" if registry.secure else None)) as client:
+    with contextlib.closing(connect(registry, "root" if registry.secure else None)) as client:
 
         def are_answered():
             client.send(b"".join(lookups))

@@ -56,12 +56,14 @@ static void put(struct run *run, const char *text)
 
 static void put_head(struct run *run, struct exchange *exchange)
 {
-    const struct rf_rpc *call = &exchange->call;
+    struct rf_rpc *call = &exchange->call;
     const bool is_http10 = exchange->parser.is_http10;
+    const bool has_length = call->reply.is_complete;
     exchange->has_sent_head = true;
-    exchange->is_chunked = !call->reply.is_complete && !is_http10;
-    exchange->is_last = exchange->parser.wants_close || !call->request.is_complete ||
-                        !call->reply.is_complete || run->context->is_stopping;
+    exchange->is_chunked = !has_length && !is_http10 && call->request.method != RF_HTTP_HEAD;
+    const bool can_reuse = has_length || (call->reply.has_parts && !is_http10);
+    exchange->is_last = exchange->parser.wants_close || !call->request.is_complete || !can_reuse ||
+                        run->context->is_stopping;
     put(run, "HTTP/1.1 ");
     run->out = rf_decimal(run->out, call->reply.status);
     put(run, " ");
@@ -85,6 +87,7 @@ static void put_head(struct run *run, struct exchange *exchange)
         run->out = rf_decimal(run->out, call->reply.keep_alive_s);
     }
     put(run, "\r\n\r\n");
+    rf_rpc_end_head(call);
 }
 
 static void put_body(struct run *run, struct exchange *exchange)
@@ -93,7 +96,7 @@ static void put_body(struct run *run, struct exchange *exchange)
     RF_ASSERT(run->out_end - run->out > CHUNK_FRAME_SIZE);
     const size_t space = (size_t)(run->out_end - run->out) - CHUNK_FRAME_SIZE;
     const size_t size = rf_size_min(rf_rpc_unsent_size(call), space);
-    if (size == 0 || call->request.method == RF_HTTP_HEAD) {
+    if (size == 0) {
         rf_rpc_discard_unsent(call);
         return;
     }
@@ -198,10 +201,11 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
         rf_counter_add(&run->context->counters->connections_closed_malformed, is_flooded);
         return is_flooded ? CLOSE : WAIT;
     }
-    if (exchange->is_chunked) {
+    /* A client recognizes a broken reply by the lack of the last chunk (RFC 9112, section 8). */
+    if (exchange->is_chunked && !call->reply.is_broken) {
         put(run, "0\r\n\r\n");
     }
-    const bool is_last = exchange->is_last;
+    const bool is_last = exchange->is_last || call->reply.is_broken;
     end(run->peer);
     return is_last ? CLOSE : CONTINUE;
 }

@@ -52,6 +52,9 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
     struct rf_http2_stream *stream = source->ptr;
     const struct rf_rpc_reply *reply = &stream->call.reply;
     const size_t size = rf_rpc_unsent_size(&stream->call);
+    if (reply->is_broken) {
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* resets the stream with INTERNAL_ERROR */
+    }
     if (size == 0 && !reply->is_complete) {
         stream->is_deferred = true;
         return NGHTTP2_ERR_DEFERRED;
@@ -119,9 +122,7 @@ static int submit_reply(struct rf_http2_session *session, struct rf_http2_stream
         add_header(&headers, fields.list[i].name, fields.list[i].value,
                    strlen(fields.list[i].value));
     }
-    if (call->request.method == RF_HTTP_HEAD) {
-        rf_rpc_discard_unsent(call);
-    }
+    rf_rpc_end_head(call);
     const bool has_body = !call->reply.is_complete || rf_rpc_unsent_size(call) > 0;
     if (!has_body && rf_rpc_is_grpc(call)) {
         add_grpc_status(&headers, &call->reply);

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * Lists that the encoder's thread assembles from the bytes of their previous version.
+ * Lists that the encoder's thread assembles from the bytes of their previous version, and the list
+ * that a worker sends in parts.
  */
+#include <jansson.h>
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -34,7 +36,6 @@ static const struct list {
     {.target = "/v1/groups/web?delta=true"},
     {"/v1/groups/web", "accept", "text/event-stream", NULL, 0},
     {.target = "/members?group=web"},
-    {.target = "/v1/sd/prometheus"},
     {.target = "/v1/sd/prometheus?group=web"},
     {"/R/Members", "content-type", "application/json", "{\"group\":\"web\"}", 15},
     {"/R/Members", GRPC},
@@ -263,12 +264,115 @@ static void only_changed_members_are_encoded_again(void **state)
     }
 }
 
+static void begin_targets(struct rf_rpc *call)
+{
+    rf_rpc_init(call, &watcher, &context);
+    rf_rpc_set_method(call, rf_slice_text("GET"));
+    rf_rpc_set_target(call, rf_slice_text("/v1/sd/prometheus"));
+    rf_rpc_end_request(call);
+}
+
+/* Appends the next part of the reply to `text`. */
+static void take_part(struct rf_rpc *call, struct rf_writer *text)
+{
+    enum { PART_SIZE_MAX = 20 * 1024 };
+    assert_uint_in_range(rf_api_answer(call, &context), 0, PART_SIZE_MAX);
+    rf_write_bytes(text, rf_writer_data(&call->reply.body), rf_writer_size(&call->reply.body));
+    rf_rpc_discard_unsent(call);
+}
+
+/* Checks that the targets are in strictly ascending order, and counts those whose id ends in 999.
+ */
+static unsigned count_stable_targets(const struct rf_writer *text)
+{
+    json_t *targets = json_loadb((const char *)rf_writer_data(text), rf_writer_size(text), 0, NULL);
+    assert_non_null(targets);
+    char previous[32] = "";
+    unsigned count = 0;
+    for (size_t i = 0; i < json_array_size(targets); i++) {
+        const json_t *labels = json_object_get(json_array_get(targets, i), "labels");
+        char name[sizeof(previous)];
+        snprintf(name, sizeof(name), "%s %s",
+                 json_string_value(json_object_get(labels, "__meta_regfast_group")),
+                 json_string_value(json_object_get(labels, "__meta_regfast_id")));
+        assert_true(strcmp(previous, name) < 0);
+        strcpy(previous, name);
+        count += strcmp(name + strlen(name) - 3, "999") == 0;
+    }
+    json_decref(targets);
+    return count;
+}
+
+static void a_list_in_parts_has_each_member_that_ran_throughout_once(void **state)
+{
+    (void)state;
+    enum { STABLE_COUNT = 90 };
+    for (unsigned i = 0; i < STABLE_COUNT; i++) { /* change_at_random has only smaller numbers */
+        put(i % 2 == 0 ? "web" : "zoo", 1000 * i + 999, RF_MEMBER_ALIVE);
+    }
+    for (unsigned i = 0; i < 3000; i++) { /* some parts have no target */
+        put("old", i, RF_MEMBER_LEFT);
+    }
+    publish(false);
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        struct rf_rpc call;
+        struct rf_writer text = {.pool = &pool};
+        begin_targets(&call);
+        while (!call.reply.is_complete) {
+            take_part(&call, &text);
+            change_at_random();
+            if (below(4) == 0) {
+                replace_the_group();
+            }
+        }
+        assert_true(call.reply.has_parts && !call.reply.is_broken);
+        assert_int_equal(count_stable_targets(&text), STABLE_COUNT);
+        rf_writer_clear(&text);
+        rf_rpc_fini(&call);
+    }
+}
+
+static void a_list_in_parts_breaks_if_its_headers_would_be_untrue(void **state)
+{
+    (void)state;
+    const struct rf_freshness current = {.current_s = RF_WAIT_S_MAX, .alone_s = RF_WAIT_S_MAX};
+    const struct rf_freshness alone = {.alone_s = RF_WAIT_S_MAX};
+    const struct {
+        struct rf_freshness first, later;
+        bool is_broken;
+    } cases[] = {
+        {current, alone, true},
+        {current, {.is_unavailable = false}, true},
+        {alone, {.is_unavailable = true}, true},
+        {alone, current, false},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct rf_rpc call;
+        struct rf_writer text = {.pool = &pool};
+        begin_targets(&call);
+        for (bool is_first = true; !call.reply.is_complete; is_first = false) {
+            if (rf_member_table_set_freshness(table, is_first ? cases[i].first : cases[i].later)) {
+                publish(false);
+            }
+            take_part(&call, &text);
+        }
+        assert_int_equal(call.reply.status, 200);
+        assert_int_equal(call.reply.is_broken, cases[i].is_broken);
+        rf_writer_clear(&text);
+        rf_rpc_fini(&call);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_list_that_reuses_bytes_equals_a_fresh_one_in_each_format,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(only_changed_members_are_encoded_again, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_list_in_parts_has_each_member_that_ran_throughout_once,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_list_in_parts_breaks_if_its_headers_would_be_untrue,
+                                        set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
