@@ -53,16 +53,4 @@ static inline RF_PRINTF(1, 2) char *rf_asprintf(const char *format, ...)
     return rf_must(size < 0 ? NULL : text);
 }
 
-/* The symbol is weak because sanitizer builds and tests use another allocator. */
-__attribute__((weak, visibility("default"))) void mi_collect(bool force);
-
-/* Returns the calling thread's free memory to the kernel. mimalloc itself does that only when the
- * thread allocates again, which an idle thread does not. */
-static inline void rf_trim_memory(void)
-{
-    if (mi_collect != NULL) {
-        mi_collect(true);
-    }
-}
-
 #endif

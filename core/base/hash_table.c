@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/heap.h"
 
 enum { BUCKETS_MIN = 16 };
 
@@ -23,6 +24,9 @@ static void push(struct rf_hash_table *table, struct rf_hash_table_link *link)
 static void resize(struct rf_hash_table *table, size_t buckets_count)
 {
     RF_ASSERT(buckets_count >= BUCKETS_MIN && (buckets_count & (buckets_count - 1)) == 0);
+    if (buckets_count * sizeof(table->buckets[0]) > RF_HEAP_LARGE_SIZE) {
+        rf_collect_heap(); /* under a lock, any thread may have replaced this one's last buckets */
+    }
     struct rf_hash_table resized = {.buckets = calloc(buckets_count, sizeof(resized.buckets[0])),
                                     .buckets_count = buckets_count,
                                     .count = table->count};

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/base/heap.h"
 
 static pthread_mutex_t running_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct rf_list running;
@@ -40,7 +41,9 @@ int rf_loop_start(struct rf_loop *loop, const char *name, void *(*run)(void *con
 
 bool rf_loop_continues(struct rf_loop *loop)
 {
-    atomic_store_explicit(&loop->progress_ns, rf_clock_ns(), memory_order_relaxed);
+    const uint64_t now_ns = rf_clock_ns();
+    atomic_store_explicit(&loop->progress_ns, now_ns, memory_order_relaxed);
+    rf_collect_heap_if_due(&loop->collect_at_ns, now_ns);
     return !atomic_load(&loop->is_stopping);
 }
 

@@ -24,6 +24,7 @@ struct rf_loop {
     pthread_t thread;
     atomic_bool is_stopping;
     _Atomic(uint64_t) progress_ns;
+    uint64_t collect_at_ns; /* for rf_collect_heap_if_due */
     struct rf_list_link link;
 };
 
@@ -39,7 +40,8 @@ RF_NODISCARD int rf_loop_open(struct rf_loop *loop, struct rf_error *err);
 RF_NODISCARD int rf_loop_start(struct rf_loop *loop, const char *name, void *(*run)(void *context),
                                void *context, struct rf_error *err);
 
-/* Records progress, which is expected once a second. Returns false if the thread must end. */
+/* Records progress, which is expected once a second, and collects the thread's heap that often.
+ * Returns false if the thread must end. */
 bool rf_loop_continues(struct rf_loop *loop);
 
 /* Waits for a wake-up, one of `fds`, or `deadline_ns` (rf_clock_ns), and consumes the wake-up.

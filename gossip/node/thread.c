@@ -10,6 +10,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/heap.h"
 #include "gossip/node/member_list.h"
 
 enum {
@@ -749,6 +750,7 @@ void *rf_driver_run(void *context)
     struct rf_gossip *gossip = context;
     (void)pthread_setname_np(pthread_self(), "rf-gossip"); /* cosmetic */
     outputs_do(gossip, rf_clock_boot_ns());
+    uint64_t collect_at_ns = 0;
     while (!atomic_load_explicit(&gossip->stop_wanted, memory_order_acquire)) {
         if (gossip->is_open) {
             time_passed(gossip);
@@ -768,6 +770,7 @@ void *rf_driver_run(void *context)
         }
         rf_driver_snapshot_tick(gossip, rf_clock_boot_ns());
         gauges_set(gossip);
+        rf_collect_heap_if_due(&collect_at_ns, now_ns); /* others free its lists and snapshots */
         poll_state(gossip);
         struct epoll_event events[EVENTS_MAX];
         int count = epoll_wait(gossip->epoll_fd, events, EVENTS_MAX, timeout_ms(gossip));

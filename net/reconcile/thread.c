@@ -18,6 +18,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/heap.h"
 #include "core/base/text.h"
 #include "core/catalog/member_table.h"
 #include "core/os/loop.h"

@@ -12,6 +12,7 @@
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/heap.h"
 #include "core/base/thread.h"
 #include "core/encoding/bytes.h"
 #include "core/encoding/crc32.h"

@@ -17,6 +17,7 @@
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/heap.h"
 #include "core/base/log.h"
 #include "net/transport/tcp.h"
 #include "tools/common/standard_fds.h"
@@ -427,6 +428,7 @@ static int wait_for_end(struct rf_registry *registry, const sigset_t *signals)
             reload(registry);
         }
         poll_threads(registry);
+        rf_collect_heap(); /* a worker frees the tokens that this thread has loaded */
     }
 }
 

@@ -9,6 +9,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/heap.h"
 #include "core/base/random.h"
 #include "core/base/thread.h"
 
@@ -146,9 +147,6 @@ static void complete(struct rf_encoder *encoder, struct rf_body *body, uint64_t 
     if (old != NULL) {
         evict(encoder, old);
     }
-    if (encoder->cached.first == NULL) { /* the thread has no timer */
-        (void)pthread_cond_signal(&encoder->has_work);
-    }
     body->phase = RF_BODY_COMPLETE;
     body->used_ns = now_ns;
     rf_list_append(&encoder->cached, &body->link);
@@ -282,11 +280,6 @@ static void serve_first(struct rf_encoder *encoder, struct lane *lane)
 
 static void await_work(struct rf_encoder *encoder)
 {
-    const struct rf_body *oldest = first_of(&encoder->cached);
-    if (oldest == NULL) {
-        (void)pthread_cond_wait(&encoder->has_work, &encoder->lock);
-        return;
-    }
     struct timespec end;
     (void)clock_gettime(CLOCK_MONOTONIC, &end);
     end.tv_sec += RF_BODY_IDLE_MS / 1000 / 10;
@@ -300,10 +293,14 @@ static void *run(void *context)
     (void)pthread_setname_np(pthread_self(), "rf-encoder"); /* cosmetic */
     (void)pthread_mutex_lock(&encoder->lock);
     while (!encoder->is_stopping || lane->queue.first != NULL) {
+        if (lane->queue.first == NULL && encoder->garbage.first == NULL) {
+            await_work(encoder);
+        }
+        (void)pthread_mutex_unlock(&encoder->lock);
+        rf_collect_heap(); /* the other lane and the workers also free this lane's bodies */
+        (void)pthread_mutex_lock(&encoder->lock);
         if (lane->queue.first != NULL) {
             serve_first(encoder, lane);
-        } else if (encoder->garbage.first == NULL) {
-            await_work(encoder);
         }
         const uint64_t now_ns = rf_clock_ns();
         evict_used_before(encoder, now_ns - rf_earlier(now_ns, RF_BODY_IDLE_MS * RF_MS));

@@ -12,6 +12,7 @@
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/heap.h"
 #include "core/base/map.h"
 #include "core/lease/codec.h"
 #include "core/lease/field.h"

@@ -2,8 +2,9 @@
 """Churn with every source and feature: the memory, descriptors and CPU time of registries and clients must level off.
 
 There are two secured clusters, because leases are either embedded or in etcd. Both read a real Kubernetes API server.
-Members and groups get new names all the time, as they do in deployments. The samples are written to samples.tsv in the
-test's directory. Before a release, run it with `-s --soak seconds=7200`.
+Members and groups get new names all the time, as they do in deployments. One registry of each cluster has the allocator
+of Debian 13. The samples are written to samples.tsv in the test's directory. Before a release, run it with
+`-s --soak seconds=7200`.
 """
 
 import collections
@@ -27,6 +28,7 @@ import pytest
 from control_plane import PODS, ControlPlane
 from harness import need, until
 from harness.drivers import Driver, driver_command
+from harness.memory import debian_13_allocator
 
 pytestmark = [pytest.mark.long, pytest.mark.unsanitized, pytest.mark.both_engines]
 
@@ -73,6 +75,7 @@ class Site:
                     name=f"{name}-{number}",
                     host=self.host,
                     join=self.registries[0] if self.registries else None,
+                    env=debian_13_allocator() if number == 2 else None,
                 )
             )
         self.seeds = ",".join(registry.addr for registry in self.registries)
@@ -91,7 +94,7 @@ class Site:
             driver.do("track", library)
         self.measured = {
             "registry 1": self.registries[1],
-            "registry 2": self.registries[2],
+            "registry 2 with mimalloc 3": self.registries[2],
             **self.drivers,
             "run by gossip": self.run_service("steady", "gossip"),
             "run by lease": self.run_service("steady", "lease"),
@@ -139,7 +142,7 @@ class Site:
     # ---- The steps of a round ----
 
     def fill_history(self):
-        """The history grows until it has 16 MiB, which the other steps need hours to reach. Long names fill it early."""
+        """The history grows until it has 10 MiB, which the other steps need hours to reach. Long names fill it early."""
         for number in range(30 if self.rounds <= 300 else 0):
             name = f"{self.rounds}-{number}".ljust(250, "x")
             self.request(
@@ -316,7 +319,7 @@ def is_flat(name, samples, seconds):
     early = levels([sample for sample in samples if 3 / 6 <= sample.time / seconds <= 4 / 6])
     late = levels([sample for sample in samples if 5 / 6 <= sample.time / seconds])
     print(
-        "{:24} {:6.0f} -> {:6.0f} KiB  {:3.0f} -> {:3.0f} descriptors  {:5.1f} -> {:5.1f} ms of CPU".format(
+        "{:36} {:6.0f} -> {:6.0f} KiB  {:3.0f} -> {:3.0f} descriptors  {:5.1f} -> {:5.1f} ms of CPU".format(
             name, *itertools.chain(*zip(early, late))
         )
     )
