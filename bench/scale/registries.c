@@ -70,7 +70,7 @@ static void send_lease(struct rf_bench_link *link, struct rf_bench_lease *member
     const struct rf_lease_request lease = {
         .op = RF_LEASE_PUT,
         .is_held = true,
-        .lease.sequence = ++member->sequence,
+        .sequence = ++member->sequence,
         .lease.member.group = member->group,
         .lease.member.id = member->id,
         .lease.member.instance = 1,

@@ -346,7 +346,7 @@ static void update_trust(struct rf_leases *leases)
     leases->was_alone |= is_alone;
 }
 
-void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease *request)
+void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease_request *request)
 {
     const uint64_t uptime_ns = leases->time.now_ns - leases->started_ns;
     const uint64_t started_ms = leases->time.wall_us / 1000 - uptime_ns / RF_MS;

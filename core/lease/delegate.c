@@ -19,7 +19,7 @@ struct rf_delegation *rf_leases_delegate(struct rf_leases *leases, const struct 
     }
     RF_ASSERT(own->delegation == NULL);
     own->delegation = rf_delegation_new(
-        own->version, (struct rf_renewal){own->received_sequence, leases->time.now_ns});
+        rf_lease_version_of(own), (struct rf_renewal){own->received_sequence, leases->time.now_ns});
     return own->delegation;
 }
 

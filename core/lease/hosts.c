@@ -43,11 +43,12 @@ static bool may_probe(const struct rf_hosts *hosts, const struct rf_lease_member
            (lease->allows_local || !rf_host_is_local_ip(ret_service->host));
 }
 
-static uint32_t timeout_of(const struct rf_lease *lease)
+static uint32_t timeout_of(const struct rf_lease_value *value)
 {
+    const struct rf_lease *lease = value->lease;
     const uint32_t timeout_s = rf_host_timeout_s(lease->member.meta);
     /* A client without a sequence could not override the tombstone when its host returns. */
-    if (timeout_s == 0 || lease->sequence == 0) {
+    if (timeout_s == 0 || value->sequence == 0) {
         return 0;
     }
     const uint32_t total_s = timeout_s + lease->close_grace_s;
@@ -75,7 +76,7 @@ void rf_lease_update_probing(struct rf_leases *leases, struct rf_lease_member *m
     }
     probed->member = member;
     const struct rf_lease *lease = member->listed->value.lease;
-    probed->timeout_s = timeout_of(lease);
+    probed->timeout_s = timeout_of(&member->listed->value);
     /* A renewal is overdue after half of the TTL at the latest. */
     const uint32_t verdict_s = MAX(probed->timeout_s, lease->member.ttl_s / 2);
     probed->host->verdict_s = MAX(probed->host->verdict_s, verdict_s);

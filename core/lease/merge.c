@@ -43,7 +43,7 @@ static bool covers(const struct rf_lease_value *tombstone, const struct rf_lease
         return false;
     }
     return tombstone->kind == RF_RECORD_CRASH
-               ? value->lease->sequence <= end->sequence
+               ? value->sequence <= end->sequence
                : end->instance != 0 || value->stamp < tombstone->stamp;
 }
 
@@ -105,8 +105,8 @@ static bool is_newer(const struct rf_lease_record *a, const struct rf_lease_reco
     if (b == NULL || instance_of(a) != instance_of(b)) {
         return b == NULL || instance_of(a) > instance_of(b);
     }
-    if (a->value.lease->sequence != b->value.lease->sequence) {
-        return a->value.lease->sequence > b->value.lease->sequence;
+    if (a->value.sequence != b->value.sequence) {
+        return a->value.sequence > b->value.sequence;
     }
     return a->value.stamp != b->value.stamp ? a->value.stamp > b->value.stamp
                                             : a->table->run > b->table->run;

@@ -69,13 +69,14 @@ struct rf_lease_check {
 /* The part of a record that is copied to peers. */
 struct rf_lease_value {
     /* By `kind`. Once stored, `lease` is a member record (core/value/record.h), which the catalog
-     * shares, and the other two are part of the table's record. */
+     * and other records of the member share. The other two are part of the table's record. */
     union {
         const struct rf_lease *lease;
         const struct rf_lease_check *check;
         const struct rf_lease_tombstone *tombstone;
     };
     uint64_t stamp;
+    uint64_t sequence; /* in a lease: that of the PUT that stored it */
     /* In a lease: the greatest numbered instance at its address that was known at its last PUT,
      * including its own. It is 0 in a lease that release 0.1.0 has written or relayed. */
     uint64_t known_instance;
@@ -116,10 +117,6 @@ struct rf_lease_record {
     struct rf_lease_record *next; /* the member's next record, from any table */
     /* NULL if the record is in no table, and exists only because the view refers to it. */
     struct rf_lease_table *table;
-    /* The record's position in the sequence of changes to its table. When a snapshot begins to
-     * arrive, the existing records get version 0. Those that still have version 0 at the end of the
-     * snapshot are removed. */
-    uint64_t version;
     /* For a local lease that has not ended, this is its expiry time. For any other record, it is
      * the time at which the record is purged. 0 means never. */
     uint64_t deadline_ns;
@@ -146,6 +143,9 @@ struct rf_lease_record {
 static_assert(sizeof(struct rf_lease_record) <= 128, "the next size class has 160 bytes");
 
 struct rf_lease_log_entry {
+    /* The record's position among the changes to its table. When a snapshot begins to arrive, the
+     * existing records get version 0. Those that still have version 0 at the end of the snapshot
+     * are removed. */
     uint64_t version;
     struct rf_lease_record *record; /* NULL if the record has a newer version, or was removed */
 };
@@ -224,6 +224,12 @@ struct rf_lease_table {
 
     struct rf_lease_cursor cursors[RF_LEASES_STREAMS_MAX];
 };
+
+/* The record must be in a table. */
+static inline uint64_t rf_lease_version_of(const struct rf_lease_record *record)
+{
+    return record->table->log[record->log_index].version;
+}
 
 struct rf_lease_group {
     struct rf_map_key key;
@@ -576,7 +582,7 @@ void rf_lease_update(struct rf_leases *leases);
 /* Call it before the PUT of an unlisted member. A single registry without saved members cannot
  * tell a restart from its first start, until a member of the previous run returns. The others may
  * then be on their way too, so each group is stale until its wait has passed since the start. */
-void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease *request);
+void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease_request *request);
 
 /* ---- hosts.c ---- */
 

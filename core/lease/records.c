@@ -130,30 +130,37 @@ static void append_to_log(struct rf_lease_record *record, uint64_t version)
     if (table->log_count == table->log_capacity) {
         compact_log(table);
     }
-    record->version = table->version = version;
+    table->version = version;
     record->log_index = (uint32_t)table->log_count++;
     table->log[record->log_index] = (struct rf_lease_log_entry){version, record};
 }
 
 /* ---- records ---- */
 
-/* Returns a member record with a copy of `lease`, or NULL. It is as the view lists a healthy
- * member, so that the catalog can use it unchanged. */
-static const struct rf_lease *new_lease(struct rf_lease lease)
+/* Returns a reference to a member record that equals `lease`, or NULL. It is as the view lists a
+ * healthy member, so that the catalog can use it unchanged. A member that reconnects states the
+ * listed lease again. The catalog keeps its record then, so a new one would be a second copy. */
+static const struct rf_lease *share_lease(const struct rf_lease_member *member,
+                                          struct rf_lease lease)
 {
     /* Only rf_leases_restore adds members without a TTL. */
     lease.member.source = lease.member.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP;
+    const struct rf_lease *listed = member->listed != NULL ? member->listed->value.lease : NULL;
+    if (listed != NULL && rf_fields_are_equal(rf_lease_fields, 0, listed, &lease)) {
+        return (const struct rf_lease *)rf_record_retain(&listed->member);
+    }
     return (const struct rf_lease *)rf_record_new_of(rf_lease_fields, &lease, sizeof(lease));
 }
 
-static struct rf_lease_record *allocate_lease(const struct rf_lease_value *value)
+static struct rf_lease_record *allocate_lease(const struct rf_lease_member *member,
+                                              const struct rf_lease_value *value)
 {
     struct rf_lease_record *record = calloc(1, sizeof(*record));
     if (record == NULL) {
         return NULL;
     }
     record->value = *value;
-    record->value.lease = new_lease(*value->lease);
+    record->value.lease = share_lease(member, *value->lease);
     if (record->value.lease == NULL) {
         free(record);
         return NULL;
@@ -199,11 +206,12 @@ static struct rf_lease_record *allocate_tombstone(const struct rf_lease_value *v
     return record;
 }
 
-static struct rf_lease_record *allocate(const struct rf_lease_value *value)
+static struct rf_lease_record *allocate(const struct rf_lease_member *member,
+                                        const struct rf_lease_value *value)
 {
     switch (value->kind) {
     case RF_RECORD_LEASE:
-        return allocate_lease(value);
+        return allocate_lease(member, value);
     case RF_RECORD_CHECK:
         return allocate_check(value);
     default:
@@ -214,7 +222,7 @@ static struct rf_lease_record *allocate(const struct rf_lease_value *value)
 struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
                                             const struct rf_lease_value *value)
 {
-    struct rf_lease_record *record = allocate(value);
+    struct rf_lease_record *record = allocate(member, value);
     if (record == NULL) {
         return NULL;
     }
@@ -395,7 +403,7 @@ void rf_lease_record_set_passed(struct rf_leases *leases, struct rf_lease_record
 {
     struct rf_lease passed = *record->value.lease;
     passed.awaits_check = false;
-    const struct rf_lease *lease = new_lease(passed);
+    const struct rf_lease *lease = share_lease(record->member, passed);
     if (lease != NULL) {
         rf_record_release(&record->value.lease->member);
         record->value.lease = lease;
@@ -459,7 +467,7 @@ void rf_lease_put_crash(struct rf_leases *leases, const struct rf_lease_record *
 {
     const struct rf_lease_tombstone tombstone = {
         .instance = lease->value.lease->member.instance,
-        .sequence = MAX(lease->received_sequence, lease->value.lease->sequence),
+        .sequence = MAX(lease->received_sequence, lease->value.sequence),
         .token = lease->value.lease->token,
         .is_host_silent = is_host_silent,
     };
@@ -540,7 +548,7 @@ static void expire(struct rf_leases *leases, struct rf_lease_record *record)
         return;
     }
     struct rf_lease_table *table = record->table;
-    table->floor = record->version > table->floor ? record->version : table->floor;
+    table->floor = MAX(table->floor, rf_lease_version_of(record));
     rf_lease_record_remove(leases, record);
 }
 

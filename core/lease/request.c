@@ -61,8 +61,9 @@ static int check_addr(const char *addr, struct rf_host_port *ret_service, struct
 }
 
 /* A number that is 0 selects its default, except for the TTL, which the APIs have filled in. */
-static int check_fields(const struct rf_lease *lease, struct rf_error *err)
+static int check_fields(const struct rf_lease_request *request, struct rf_error *err)
 {
+    const struct rf_lease *lease = &request->lease;
     const struct rf_member *member = &lease->member;
     RF_FIELD_EACH(field, rf_lease_fields, RF_FIELD_STATED) {
         if (rf_field_is_set(field, lease) &&
@@ -73,7 +74,8 @@ static int check_fields(const struct rf_lease *lease, struct rf_error *err)
             return -EINVAL;
         }
     }
-    if (rf_meta_check(member->meta, err) < 0 ||
+    if (check_number("sequence", request->sequence, 0, RF_LEASE_INSTANCE_MAX, err) < 0 ||
+        rf_meta_check(member->meta, err) < 0 ||
         rf_member_check_disabled(member->disabled_points, err) < 0 ||
         check_number("ttl", member->ttl_s, 1, RF_LEASE_TTL_S_MAX, err) < 0) {
         return -EINVAL;
@@ -144,17 +146,17 @@ int rf_lease_request_check(const struct rf_lease_request *request, struct rf_err
         check_number("instance", member->instance, 1, RF_LEASE_INSTANCE_MAX, err) < 0) {
         return -EINVAL;
     }
-    if (request->is_held && (member->instance == 0 || request->lease.sequence == 0)) {
+    if (request->is_held && (member->instance == 0 || request->sequence == 0)) {
         return rf_error_set(err, -EINVAL,
                             "hold needs instance and sequence; give the start time in "
                             "milliseconds, and count the requests from 1");
     }
-    if (request->lease.sequence != 0 && member->instance == 0) {
+    if (request->sequence != 0 && member->instance == 0) {
         return rf_error_set(err, -EINVAL,
                             "sequence needs instance; give the start time in milliseconds");
     }
     if (request->op != RF_LEASE_DELETE) {
-        return check_fields(&request->lease, err);
+        return check_fields(request, err);
     }
     struct rf_host_port service;
     return member->addr == NULL ? 0 : check_addr(member->addr, &service, err);

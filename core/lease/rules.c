@@ -98,11 +98,12 @@ bool rf_lease_is_silent_group(struct rf_lease_lateness group)
 
 /* ---- writes ---- */
 
-bool rf_lease_is_named(const struct rf_lease *request, const struct rf_lease *lease)
+bool rf_lease_is_named(const struct rf_lease *request, const struct rf_lease *lease,
+                       uint64_t sequence)
 {
     return request->member.instance != 0
                ? request->member.instance == lease->member.instance
-               : lease->sequence == 0 && rf_text_is_equal(request->member.addr, lease->member.addr);
+               : sequence == 0 && rf_text_is_equal(request->member.addr, lease->member.addr);
 }
 
 static bool has_same_points(const struct rf_member *a, const struct rf_member *b)
@@ -122,29 +123,31 @@ bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b
     return rf_fields_are_equal(rf_lease_fields, RF_FIELD_STORED, a, &other);
 }
 
-bool rf_lease_was_registered_before(const struct rf_lease *request, uint64_t time_ms)
+bool rf_lease_was_registered_before(const struct rf_lease_request *request, uint64_t time_ms)
 {
-    const uint64_t start_ms = request->member.instance;
+    const uint64_t start_ms = request->lease.member.instance;
     return request->sequence != 1 && start_ms >= START_MS_MIN && start_ms < time_ms;
 }
 
 /* A member concludes from a later `since_ms` that it has lost its keys. So a registry that may have
  * missed an instance's earlier writes shows the instance's start, if its number is such a time. */
-static uint64_t first_since_ms(const struct rf_lease *lease, const struct rf_lease_facts *facts)
+static uint64_t first_since_ms(const struct rf_lease *lease, uint64_t sequence,
+                               const struct rf_lease_facts *facts)
 {
     const uint64_t start_ms = lease->member.instance;
-    return facts->may_be_listed && lease->sequence > 1 && start_ms >= START_MS_MIN
+    return facts->may_be_listed && sequence > 1 && start_ms >= START_MS_MIN
                ? MIN(start_ms, facts->now_ms)
                : facts->now_ms;
 }
 
 /* Sets `reason` and `since_ms`, which change only with the instance's state or health. */
-static void set_reason(struct rf_lease *lease, const struct rf_lease_facts *facts)
+static void set_reason(struct rf_lease *lease, uint64_t sequence,
+                       const struct rf_lease_facts *facts)
 {
     struct rf_member *member = &lease->member;
     const struct rf_member *before = facts->known != NULL ? &facts->known->member : NULL;
     const bool is_draining = member->weight == 0;
-    member->since_ms = before == NULL ? first_since_ms(lease, facts) : facts->now_ms;
+    member->since_ms = before == NULL ? first_since_ms(lease, sequence, facts) : facts->now_ms;
     if (before != NULL && (before->weight == 0) == is_draining &&
         before->is_unhealthy == member->is_unhealthy) {
         member->reason = before->reason;
@@ -163,30 +166,30 @@ static void set_reason(struct rf_lease *lease, const struct rf_lease_facts *fact
     }
 }
 
-static bool is_outdated(const struct rf_lease *request, const struct rf_lease_facts *facts)
+static bool is_outdated(const struct rf_lease_request *request, const struct rf_lease_facts *facts)
 {
     return request->sequence < facts->received_sequence ||
-           (facts->known != NULL && request->sequence < facts->known->sequence) ||
+           request->sequence < facts->known_sequence ||
            (facts->crashed_sequence != 0 && request->sequence <= facts->crashed_sequence);
 }
 
-int rf_lease_decide_put(const struct rf_lease *request, const struct rf_lease_facts *facts,
+int rf_lease_decide_put(const struct rf_lease_request *request, const struct rf_lease_facts *facts,
                         struct rf_lease_decision *ret_decision, struct rf_error *err)
 {
+    struct rf_lease lease = request->lease;
     if (facts->is_deleted) {
-        return rf_error_set(
-            err, -EIDRM, "instance %llu of member %s was deleted; register with a new instance",
-            (unsigned long long)request->member.instance, RF_QUOTED(request->member.id));
+        return rf_error_set(err, -EIDRM,
+                            "instance %llu of member %s was deleted; register with a new instance",
+                            (unsigned long long)lease.member.instance, RF_QUOTED(lease.member.id));
     }
     if (is_outdated(request, facts)) {
         return rf_error_set(err, -EEXIST,
                             "sequence %llu of member %s is outdated; increment it for each write, "
                             "and give each process its own instance",
-                            (unsigned long long)request->sequence, RF_QUOTED(request->member.id));
+                            (unsigned long long)request->sequence, RF_QUOTED(lease.member.id));
     }
     const struct rf_lease *known = facts->known;
     const struct rf_lease *admitted = known != NULL ? known : facts->listed;
-    struct rf_lease lease = *request;
     lease.is_numbered = lease.member.instance != 0 || (known != NULL && known->is_numbered);
     if (lease.member.instance == 0) {
         const uint64_t next = MAX(facts->now_ms, facts->assigned_instance + 1);
@@ -203,20 +206,21 @@ int rf_lease_decide_put(const struct rf_lease *request, const struct rf_lease_fa
         lease.check != NULL && (known == NULL || known->awaits_check ||
                                 (known->check == NULL && !is_ready(&known->member, false)) ||
                                 strcmp(known->member.addr, lease.member.addr) != 0);
-    set_reason(&lease, facts);
+    set_reason(&lease, request->sequence, facts);
     *ret_decision = (struct rf_lease_decision){
         .lease = lease,
         .is_changed = known == NULL || !rf_lease_has_same_fields(known, &lease),
-        .skips_sequence = lease.sequence > facts->received_sequence + 1,
+        .skips_sequence = request->sequence > facts->received_sequence + 1,
         .needs_admission = admitted == NULL || !has_same_points(&admitted->member, &lease.member),
     };
     return 0;
 }
 
-bool rf_lease_has_crashed(const struct rf_lease *request, const struct rf_lease_facts *facts)
+bool rf_lease_has_crashed(const struct rf_lease_request *request,
+                          const struct rf_lease_facts *facts)
 {
     return request->sequence != 0 && facts->known != NULL && !is_outdated(request, facts) &&
-           strcmp(facts->known->member.addr, request->member.addr) == 0;
+           strcmp(facts->known->member.addr, request->lease.member.addr) == 0;
 }
 
 bool rf_lease_is_deleted_by(const struct rf_member *named, const struct rf_lease *lease)

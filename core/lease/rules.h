@@ -15,9 +15,11 @@
  * ends unnumbered leases, at `addr` if that is given. */
 bool rf_lease_is_deleted_by(const struct rf_member *named, const struct rf_lease *lease);
 
-/* Whether `request` is about the instance of `lease`. A request without an instance number is
- * matched by its address, but never with a client that numbers its writes. */
-bool rf_lease_is_named(const struct rf_lease *request, const struct rf_lease *lease);
+/* Whether `request` is about the instance of `lease`, which was stored with `sequence`. A request
+ * without an instance number is matched by its address, but never with a client that numbers its
+ * writes. */
+bool rf_lease_is_named(const struct rf_lease *request, const struct rf_lease *lease,
+                       uint64_t sequence);
 
 /* Whether a check result for `a` applies to `b`: they have the same instance and address. */
 bool rf_lease_is_same_target(const struct rf_lease *a, const struct rf_lease *b);
@@ -29,6 +31,7 @@ bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b
 struct rf_lease_facts {
     const struct rf_lease *known;  /* the newest lease for which rf_lease_is_named is true */
     const struct rf_lease *listed; /* the lease with which the member is running */
+    uint64_t known_sequence;       /* with which `known` was stored; 0 without `known` */
     uint64_t received_sequence;    /* of the last write of `known` that this registry has taken */
     uint64_t crashed_sequence;     /* of the instance's last write before a detected crash */
     bool is_deleted;               /* a DELETE has named the instance */
@@ -39,7 +42,7 @@ struct rf_lease_facts {
 
 struct rf_lease_decision {
     struct rf_lease lease; /* its strings are borrowed from the request */
-    bool is_changed;       /* it differs from the known lease in more than `sequence` */
+    bool is_changed;       /* it differs from the known lease */
     /* The client may have written elsewhere since its last write here. The other registries must
      * then learn the new `sequence`, or an older write or a crash report could override it. */
     bool skips_sequence;
@@ -47,16 +50,17 @@ struct rf_lease_decision {
 };
 
 /* Decides what a PUT stores. Errors: -EIDRM; -EEXIST if its `sequence` is outdated. */
-RF_NODISCARD int rf_lease_decide_put(const struct rf_lease *request,
+RF_NODISCARD int rf_lease_decide_put(const struct rf_lease_request *request,
                                      const struct rf_lease_facts *facts,
                                      struct rf_lease_decision *ret_decision, struct rf_error *err);
 
 /* Whether a PUT may renew a lease from before the Unix time `time_ms`: its instance had started by
  * then, and its `sequence` does not show that it is the first PUT. */
-bool rf_lease_was_registered_before(const struct rf_lease *request, uint64_t time_ms);
+bool rf_lease_was_registered_before(const struct rf_lease_request *request, uint64_t time_ms);
 
 /* Whether a refused probe ends the instance whose held connection last carried `request`. */
-bool rf_lease_has_crashed(const struct rf_lease *request, const struct rf_lease_facts *facts);
+bool rf_lease_has_crashed(const struct rf_lease_request *request,
+                          const struct rf_lease_facts *facts);
 
 /* Whether `a` has taken over the address of `b`, so that `b` cannot be listed. */
 bool rf_lease_displaces(const struct rf_lease *a, const struct rf_lease *b);

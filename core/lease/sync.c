@@ -126,7 +126,9 @@ static RfPeer__Record encode_fields(const struct rf_lease_record *record)
 {
     const struct rf_lease_value *value = &record->value;
     if (value->kind == RF_RECORD_LEASE) {
-        return rf_lease_fields_encode(value->lease);
+        RfPeer__Record message = rf_lease_fields_encode(value->lease);
+        message.sequence = value->sequence;
+        return message;
     }
     RfPeer__Record message = RF_PEER__RECORD__INIT;
     message.group = record->member->group->name;
@@ -155,7 +157,7 @@ static RfPeer__Record encode_record(const struct rf_leases *leases,
     const struct rf_lease_value *value = &record->value;
     RfPeer__Record message = encode_fields(record);
     message.kind = value->kind;
-    message.version = record->version;
+    message.version = rf_lease_version_of(record);
     message.stamp = value->stamp;
     message.is_ended = value->is_ended;
     message.known_instance = value->known_instance;
@@ -502,12 +504,14 @@ static bool decode_record(const RfPeer__Record *record, struct decoded *decoded)
         .is_ended = record->is_ended,
         .is_late = record->is_late,
     };
-    decoded->request =
-        (struct rf_lease_request){.op = RF_LEASE_DELETE, .lease = rf_lease_fields_decode(record)};
+    decoded->request = (struct rf_lease_request){.op = RF_LEASE_DELETE,
+                                                 .lease = rf_lease_fields_decode(record),
+                                                 .sequence = record->sequence};
     if (record->kind == RF_RECORD_LEASE) {
         decoded->request.op = RF_LEASE_PUT;
         decoded->request.lease.awaits_check &= decoded->request.lease.check != NULL;
         decoded->value.lease = &decoded->request.lease;
+        decoded->value.sequence = record->sequence;
     } else if (record->kind == RF_RECORD_CHECK) {
         decoded->check = decode_check(record);
         decoded->value.check = &decoded->check;
@@ -555,9 +559,6 @@ static void begin_snapshot(struct rf_lease_table *table)
 {
     for (size_t i = 0; i < table->log_count; i++) {
         table->log[i].version = 0;
-        if (table->log[i].record != NULL) {
-            table->log[i].record->version = 0;
-        }
     }
     table->version = 0;
     table->is_complete = false;

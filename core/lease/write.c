@@ -52,15 +52,15 @@ static const struct rf_lease *running_lease(const struct rf_lease_member *member
 }
 
 /* Returns the live lease of the greatest instance that `request` names, or NULL. */
-static const struct rf_lease *find_known(const struct rf_lease_member *member,
-                                         const struct rf_lease *request)
+static const struct rf_lease_value *find_known(const struct rf_lease_member *member,
+                                               const struct rf_lease *request)
 {
-    const struct rf_lease *known = NULL;
+    const struct rf_lease_value *known = NULL;
     RF_LEASE_RECORD_EACH(at, member) {
-        const struct rf_lease *lease = at->is_newest ? at->value.lease : NULL;
-        if (lease != NULL && rf_lease_is_named(request, lease) &&
-            (known == NULL || lease->member.instance > known->member.instance)) {
-            known = lease;
+        const struct rf_lease_value *value = &at->value;
+        if (at->is_newest && rf_lease_is_named(request, value->lease, value->sequence) &&
+            (known == NULL || value->lease->member.instance > known->lease->member.instance)) {
+            known = value;
         }
     }
     return known;
@@ -90,7 +90,9 @@ static struct rf_lease_facts facts_of(const struct rf_leases *leases,
                                       const struct rf_lease *request)
 {
     const struct rf_lease_record *own = find_own(leases, member, request->member.instance);
-    struct rf_lease_facts facts = {.known = find_known(member, request),
+    const struct rf_lease_value *known = find_known(member, request);
+    struct rf_lease_facts facts = {.known = known != NULL ? known->lease : NULL,
+                                   .known_sequence = known != NULL ? known->sequence : 0,
                                    .listed = running_lease(member),
                                    .received_sequence = own != NULL ? own->received_sequence : 0,
                                    .now_ms = leases->time.wall_us / 1000};
@@ -117,32 +119,35 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
     const struct rf_lease *lease = &request->lease;
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, lease->member.group, lease->member.id);
+    const struct rf_lease_value *known = member != NULL ? find_known(member, lease) : NULL;
     return rf_lease_usage_of(&leases->accounts, member != NULL ? member->charges : NULL,
-                             member != NULL ? find_known(member, lease) : NULL, lease);
+                             known != NULL ? known->lease : NULL, lease);
 }
 
 static int put(struct rf_leases *leases, struct rf_lease_member *member,
-               const struct rf_lease *request, rf_leases_admit *admit, void *context,
+               const struct rf_lease_request *request, rf_leases_admit *admit, void *context,
                struct rf_lease_record **ret_own, struct rf_error *err)
 {
+    const struct rf_lease *stated = &request->lease;
     if (member->listed == NULL) {
         rf_lease_detect_restart(leases, request);
     }
-    struct rf_lease_facts facts = facts_of(leases, member, request);
+    struct rf_lease_facts facts = facts_of(leases, member, stated);
     struct rf_lease kept;
     if (facts.listed != NULL && member->is_kept && facts.listed->member.instance != 0 &&
-        rf_lease_is_named(request, facts.listed)) {
+        rf_lease_is_named(stated, facts.listed, member->listed->value.sequence)) {
         /* The instance continues as it is listed, although its record may say that it expired. */
         kept = *facts.listed;
         kept.member.reason = member->reason;
         kept.member.since_ms = member->since_ms;
         kept.awaits_check = member->is_waiting;
         facts.known = &kept;
+        facts.known_sequence = member->listed->value.sequence;
     }
     struct rf_lease_decision decision;
     int code = rf_lease_decide_put(request, &facts, &decision, err);
     if (code == 0 && facts.known == NULL) {
-        code = check_limits(leases, member, request->token, err);
+        code = check_limits(leases, member, stated->token, err);
     }
     if (code == 0 && admit != NULL && decision.needs_admission) {
         code = admit(context, &decision.lease, facts.listed == NULL, err);
@@ -154,10 +159,11 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
     const uint64_t known_instance = rf_lease_latest_instance(member, &decision.lease);
     if (own == NULL || decision.is_changed || decision.skips_sequence ||
         known_instance > own->value.known_instance ||
-        (leases->hosts.port != 0 && request->close_grace_s != own->value.lease->close_grace_s) ||
+        (leases->hosts.port != 0 && stated->close_grace_s != own->value.lease->close_grace_s) ||
         !rf_lease_has_same_fields(own->value.lease, &decision.lease)) {
         const struct rf_lease_value value = {.lease = &decision.lease,
                                              .stamp = rf_lease_stamp(leases),
+                                             .sequence = request->sequence,
                                              .known_instance = known_instance};
         own = rf_lease_record_put(leases, leases->own, member, &value, leases->own->version + 1, 0);
         if (own == NULL) {
@@ -167,7 +173,7 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
     own->received_sequence = request->sequence;
     own->is_refused = false;
     own->deferred_s = 0;
-    rf_lease_record_set_deadline(leases, own, leases->time.now_ns + request->member.ttl_s * RF_S);
+    rf_lease_record_set_deadline(leases, own, leases->time.now_ns + stated->member.ttl_s * RF_S);
     leases->has_renewal = true;
     if (facts.listed != NULL) {
         rf_lease_note_visit(leases, own->member);
@@ -225,7 +231,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     const uint64_t version = leases->own->version;
     const int code = request->op == RF_LEASE_DELETE
                          ? deregister(leases, member, request, err)
-                         : put(leases, member, &request->lease, admit, context, &own, err);
+                         : put(leases, member, request, admit, context, &own, err);
     const bool is_changed = leases->own->version != version;
     if (own != NULL) {
         rf_lease_record_set_late(leases, own, false);
@@ -239,7 +245,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
         *ret_version = leases->own->version;
         return 0;
     }
-    *ret_version = own->version;
+    *ret_version = rf_lease_version_of(own);
     ret_result->instance = own->value.lease->member.instance;
     ret_result->ttl_s = own->value.lease->member.ttl_s;
     const struct rf_lease *listed = running_lease(member);
@@ -259,11 +265,11 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
     }
     rf_lease_record_recall(leases, own);
     const struct rf_lease_facts facts = facts_of(leases, member, lease);
-    if (!rf_lease_has_crashed(lease, &facts)) {
+    if (!rf_lease_has_crashed(request, &facts)) {
         return;
     }
     own->is_refused = true;
-    own->received_sequence = lease->sequence;
+    own->received_sequence = request->sequence;
     const uint64_t deadline_ns = leases->time.now_ns + lease->close_grace_s * RF_S;
     if (lease->close_grace_s == 0) {
         rf_lease_record_end(leases, own, RF_REASON_CRASHED, facts.now_ms);

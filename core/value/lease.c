@@ -24,7 +24,6 @@ const struct rf_field rf_lease_fields[] = {
           .max = RF_CHECK_COUNT_MAX),
     FIELD("check_rise", check_settings.rise, U32, .uses = RF_FIELD_GIVEN, .min = 1,
           .max = RF_CHECK_COUNT_MAX),
-    FIELD("sequence", sequence, U64, .uses = RF_FIELD_STATED, .max = RF_LEASE_INSTANCE_MAX),
     FIELD("allows_local", allows_local, FLAG, .uses = RF_FIELD_STORED),
     FIELD("token_name", token, TEXT, .uses = RF_FIELD_STORED),
     FIELD("points", points, U32, .uses = RF_FIELD_STORED),

@@ -48,9 +48,6 @@ struct rf_lease {
     struct rf_member member;
     const char *check; /* for the registries to run; optional; see core/value/check_target.h */
     struct rf_check_settings check_settings;
-    /* Orders the writes of an instance: the client increments it for each attempt, including
-     * renewals and retries. 0: not given, and the registries' clocks order the writes. */
-    uint64_t sequence;
     uint32_t close_grace_s; /* how long the lease outlives a refusal after RF_LEASE_CLOSED */
 
     /* The registry that gets the write sets these, never the client. */
@@ -69,6 +66,10 @@ struct rf_lease_request {
     /* RF_LEASE_DELETE uses only the member's `group` and `id`, and optionally its `instance` and
      * `addr`. */
     struct rf_lease lease;
+    /* Orders the writes of an instance: the client increments it for each attempt, including
+     * renewals and retries. 0: not given, and the registries' clocks order the writes. It is no
+     * part of the lease, because writes with different numbers share one stored lease. */
+    uint64_t sequence;
     bool has_crashed; /* for RF_LEASE_DELETE: list the member as failed instead of left */
     bool is_forced;   /* mark even an unknown member or without a majority; drain the last one */
     bool is_held;     /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */

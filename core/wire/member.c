@@ -202,7 +202,7 @@ static void take_fields(struct reader *reader, struct rf_wire_lease_request *ret
 {
     struct rf_lease *lease = &ret->request.lease;
     struct rf_member *member = &lease->member;
-    lease->sequence = take_number(reader, 8);
+    ret->request.sequence = take_number(reader, 8);
     const uint64_t flags = take_number(reader, 1);
     reader->has_failed |= flags > FLAGS_ALL;
     ret->request.is_held = (flags & FLAG_HOLD) != 0;
@@ -261,7 +261,7 @@ static uint8_t *put_fields(uint8_t *at, const struct rf_lease_request *request)
                            (has_load_fields(member) ? FLAG_LOAD : 0) |
                            (member->has_weight ? FLAG_WEIGHT : 0) |
                            (member->is_unhealthy ? FLAG_UNHEALTHY : 0);
-    at = put_number(at, lease->sequence, 8);
+    at = put_number(at, request->sequence, 8);
     at = put_number(at, flags, 1);
     at = put_number(at, member->weight, 2);
     at = put_number(at, member->ttl_s, 2);

@@ -49,7 +49,7 @@ def test_the_schemas_have_the_fields_of_the_table():
         "schema"
     ]
     grpc = "net/api/grpc/regfast.proto"
-    assert set(put["properties"]) == stated | {"healthy", "hold", "hold_unconfirmed", "meta", "next_weight"}
+    assert set(put["properties"]) == stated | {"healthy", "hold", "hold_unconfirmed", "meta", "next_weight", "sequence"}
     assert message(grpc, "RegisterRequest") == stated | {
         "group",
         "id",
@@ -59,6 +59,7 @@ def test_the_schemas_have_the_fields_of_the_table():
         "hold_unconfirmed",
         "meta",
         "next_weight",
+        "sequence",
     }
     written_by_hand = {
         "id",
@@ -95,7 +96,7 @@ def test_the_libraries_have_the_fields_of_the_table():
 
 JAVA = "client/java/regfast/src/main/java/regfast"
 # Go and Java fill in these fields themselves, so an application does not state them.
-SET_BY_THE_LIBRARY = {"failure", "output", "instance", "load", "disabled_points", "sequence"}
+SET_BY_THE_LIBRARY = {"failure", "output", "instance", "load", "disabled_points"}
 # These two reach the encoder through the lifecycle and the choice of an address, and not straight from the service.
 CHANGING = {"addr", "weight"}
 

@@ -18,7 +18,7 @@ static inline void sample_execute(struct rf_pending_write *pending)
     const struct rf_lease_request *request = &pending->request;
     const char kind = request->lease.member.id[0];
     RF_ASSERT(rf_lease_request_check(request, NULL) == 0);
-    if (kind == 'x' || (kind == 'r' && request->lease.sequence > 1)) {
+    if (kind == 'x' || (kind == 'r' && request->sequence > 1)) {
         (void)rf_error_set(&pending->result, -EIDRM, "deleted");
         return;
     }

@@ -65,6 +65,7 @@ static int read_register(const Regfast__V1__RegisterRequest *message, struct rf_
     member->weight = message->draining ? 0 : message->weight;
     member->ttl_s = message->ttl == 0 ? RF_LEASE_TTL_S_DEFAULT : message->ttl;
     member->is_unhealthy = message->unhealthy != 0;
+    draft->request.sequence = message->sequence;
     draft->request.is_held = message->hold != 0;
     draft->request.holds_unconfirmed = message->hold_unconfirmed != 0;
     const bool has_next_weight =

@@ -64,8 +64,8 @@ static int fail_unknown(const char *name, struct rf_error *err)
         at = stpcpy(stpcpy(at, field->name), ", ");
     }
     return rf_error_set(err, -EINVAL,
-                        "unknown field %s; allowed are %snext_weight, healthy, hold, "
-                        "hold_unconfirmed and meta",
+                        "unknown field %s; allowed are %ssequence, next_weight, healthy, "
+                        "hold, hold_unconfirmed and meta",
                         RF_QUOTED(name), names);
 }
 
@@ -106,6 +106,9 @@ static int read_field(const char *name, json_t *value, struct rf_lease_draft *dr
         return json_is_boolean(value)
                    ? 0
                    : rf_error_set(err, -EINVAL, "%s is not a boolean; write true or false", name);
+    }
+    if (strcmp(name, "sequence") == 0) {
+        return read_number(name, value, 0, RF_LEASE_INSTANCE_MAX, &draft->request.sequence, err);
     }
     return strcmp(name, "meta") == 0 ? read_meta(value, draft, err)
                                      : read_plain(name, value, draft, err);

@@ -6,7 +6,7 @@
 
 #include "core/value/record.h"
 
-/* Compares all fields except the sequence number and those that the registry decides. */
+/* Compares all fields except those that the registry decides. */
 static bool states_the_same(const struct rf_lease *stored, const struct rf_lease *request)
 {
     struct rf_lease lease = *request;
@@ -16,7 +16,6 @@ static bool states_the_same(const struct rf_lease *stored, const struct rf_lease
     lease.member.source = stored->member.source;
     lease.member.reason = stored->member.reason;
     lease.member.since_ms = stored->member.since_ms;
-    lease.sequence = stored->sequence;
     lease.points = stored->points;
     lease.token = stored->token;
     lease.allows_local = stored->allows_local;
@@ -52,7 +51,7 @@ struct rf_held_lease *rf_held_lease_new(struct rf_pending_write *put, uint64_t n
     *held = (struct rf_held_lease){.lease = (const struct rf_lease *)record,
                                    .delegation = put->delegation,
                                    .queue = put->queue,
-                                   .sequence = put->request.lease.sequence,
+                                   .sequence = put->request.sequence,
                                    .answered_ns = now_ns,
                                    .has_token = put->has_token,
                                    .allows_local = put->request.lease.allows_local,
@@ -84,7 +83,7 @@ void rf_held_lease_report_close(const struct rf_held_lease *held)
 {
     struct rf_lease_request request = {
         .op = RF_LEASE_CLOSED, .lease = *held->lease, .is_held = true};
-    request.lease.sequence = held->sequence;
+    request.sequence = held->sequence;
     request.lease.allows_local = held->allows_local;
     struct rf_pending_write *closed = rf_pending_write_new(held->queue, &request, true);
     if (closed == NULL) {

@@ -13,7 +13,7 @@
 struct rf_held_lease {
     struct rf_held_lease *next; /* in rf_watcher.held */
     /* A member record (core/value/record.h), usually the lease table's. Only what a client states
-     * is valid, apart from the sequence number. */
+     * is valid. */
     const struct rf_lease *lease;
     struct rf_delegation *delegation; /* may be NULL */
     struct rf_write_queue *queue;

@@ -274,7 +274,7 @@ static bool update_held(struct rf_pending_write *pending, enum rf_code code, uin
     if (held != NULL) {
         if (pending->request.op == RF_LEASE_PUT &&
             held->lease->member.instance == lease->member.instance &&
-            held->sequence > lease->sequence) {
+            held->sequence > pending->request.sequence) {
             return false; /* pipelined writes may end in any order */
         }
         *link = held->next;
@@ -338,7 +338,7 @@ bool rf_service_renew_lease(const struct rf_service_context *context,
         !may_hold(context, caller->token, held) || !is_listed(context->catalog, member)) {
         return false;
     }
-    const struct rf_renewal renewal = {request->lease.sequence, rf_clock_boot_ns()};
+    const struct rf_renewal renewal = {request->sequence, rf_clock_boot_ns()};
     if (!rf_delegation_renew(held->delegation, &held->queue->renewals, renewal)) {
         return false;
     }

@@ -162,7 +162,7 @@ static const struct rf_field *const fields_of[RF_ETCD_KINDS_COUNT] = {
         FIELD("since_ms", lease.member.since_ms, TIME),
         {0}},
     [RF_ETCD_STANDBY] = (const struct rf_field[]){
-        FIELD("sequence", lease.sequence, U64),
+        FIELD("sequence", standby.sequence, U64),
         FIELD("awaits_check", lease.awaits_check, FLAG),
         REASON(lease.member.reason),
         FIELD("since_ms", lease.member.since_ms, TIME),
@@ -413,6 +413,7 @@ static int parse_member(const char *addr, json_t *metadata, enum rf_etcd_kind ki
     member->meta = parse_meta(metadata, meta);
 
     struct rf_lease_request put = {.op = RF_LEASE_PUT, .lease = value->lease};
+    put.sequence = kind == RF_ETCD_STANDBY ? value->standby.sequence : 0;
     put.lease.member.group = put.lease.member.id = "-";
     put.lease.member.ttl_s = member->ttl_s != 0 ? member->ttl_s : RF_LEASE_TTL_S_DEFAULT;
     return rf_lease_request_check(&put, err);

@@ -128,11 +128,17 @@ struct rf_etcd_service {
     bool is_grpc; /* the address was chosen from a list of URLs, and is a gRPC endpoint */
 };
 
+struct rf_etcd_standby {
+    struct rf_lease lease;
+    uint64_t sequence; /* the listed instance has a key for its own */
+};
+
 /* The key's kind selects the field. RF_ETCD_REGISTRY has none. */
 union rf_etcd_value {
-    /* RF_ETCD_MEMBER and RF_ETCD_STANDBY. Only a standby stores `sequence` and `awaits_check`. If a
+    /* RF_ETCD_MEMBER and RF_ETCD_STANDBY. Only a standby stores `awaits_check`. If a
      * service wrote the key, `instance` and `ttl_s` are 0, and there is no `check`. */
     struct rf_lease lease;
+    struct rf_etcd_standby standby;
     struct rf_etcd_service service; /* RF_ETCD_MEMBER under a prefix of -etcd-import */
     struct rf_mark mark;            /* without what its key says: see rf_etcd_mark_of */
     struct rf_etcd_verdict verdict; /* RF_ETCD_CHECK */

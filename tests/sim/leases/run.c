@@ -361,7 +361,7 @@ static struct rf_lease_request request_of(const struct process *process, enum rf
         .lease.member.group = "web",
         .lease.member.id = ids[process->member],
         .lease.member.instance = process->instance,
-        .lease.sequence = process->sequence,
+        .sequence = process->sequence,
         .lease.member.addr = process->addr,
         .lease.check = process->member == 0 ? "tcp" : NULL,
         .lease.member.has_weight = true,

@@ -69,8 +69,8 @@ static void renew(int number, struct rf_leases *leases)
                              .instance = 1,
                              .ttl_s = MAX(member->ttl_s, TTL_MS / 1000),
                              .meta = member->meta},
-                  .close_grace_s = member->close_grace_s,
-                  .sequence = member->has_no_sequence ? 0 : ++member->sequence}};
+                  .close_grace_s = member->close_grace_s},
+        .sequence = member->has_no_sequence ? 0 : ++member->sequence};
     struct rf_lease_result result;
     uint64_t version;
     assert_int_equal(rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL), 0);

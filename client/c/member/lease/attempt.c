@@ -105,7 +105,7 @@ int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_leas
 {
     attempt->is_due = false;
     attempt->is_pending = true;
-    attempt->sequence = request->lease.sequence;
+    attempt->sequence = request->sequence;
     attempt->may_hold = request->is_held;
     struct rf_lease_request sent = *request;
     sent.holds_unconfirmed = request->is_held;
@@ -126,7 +126,7 @@ void rf_lease_attempt_release(struct rf_lease_attempt *attempt,
     }
     struct rf_lease_request release = *request;
     release.is_held = false;
-    release.lease.sequence = attempt->sequence;
+    release.sequence = attempt->sequence;
     struct rf_error err;
     if (rf_lease_attempt_send(attempt, &release, &err) < 0) {
         attempt->may_hold = false; /* the connection has ended already */

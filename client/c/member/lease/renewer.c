@@ -164,7 +164,7 @@ static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
 static void request_changed(struct rf_lease_renewer *renewer)
 {
     renewer->is_answered = renewer->is_stored = renewer->has_new_output = false;
-    renewer->outdated = renewer->request.lease.sequence;
+    renewer->outdated = renewer->request.sequence;
     for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         struct rf_lease_attempt *attempt = &renewer->attempts[i];
         attempt->is_due |= attempt->is_open && attempt->awaits_fallback;
@@ -282,7 +282,7 @@ static void set_holder(struct rf_lease_renewer *renewer, struct rf_lease_attempt
                        uint64_t interval_ms_max)
 {
     uint64_t sent_ns = attempt->sent_ns;
-    if (attempt->sequence == renewer->request.lease.sequence) {
+    if (attempt->sequence == renewer->request.sequence) {
         close_others(renewer, attempt);
     } else {
         attempt->is_due = true;
@@ -317,7 +317,7 @@ static void on_conflict(struct rf_lease_renewer *renewer, struct rf_lease_attemp
 {
     set_holder(renewer, attempt, STANDBY_MS_MAX);
     /* Otherwise the conflict may be with a later attempt of this renewer. */
-    if (attempt->sequence == renewer->request.lease.sequence) {
+    if (attempt->sequence == renewer->request.sequence) {
         renewer->state = REGFAST_REGISTRATION_WAITING;
         (void)rf_error_set(&renewer->status, -EEXIST, "%s", text);
     }
@@ -402,7 +402,7 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
             rf_lease_guess_note(&renewer->guess, attempt->link.fd);
             (void)update_addr(renewer, now_ns);
         }
-        renewer->request.lease.sequence++;
+        renewer->request.sequence++;
         attempt->weights = renewer->fields.weights;
         attempt->awaits_fallback = false;
         attempt->sent_ns = now_ns;
@@ -691,7 +691,7 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
         return;
     }
     (void)pthread_mutex_lock(&lock);
-    if (renewer->request.lease.sequence > 0 && !is_leaving(renewer)) {
+    if (renewer->request.sequence > 0 && !is_leaving(renewer)) {
         await(renewer, &renewer->is_answered, FLUSH_TIMEOUT_MS);
     }
     renewer->is_stopping = true;
@@ -710,7 +710,7 @@ int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, u
     int code = 0;
     (void)pthread_mutex_lock(&lock);
     const bool is_unknown = !renewer->was_answered && rf_is_refusal(renewer->status.code);
-    if (renewer->request.lease.sequence > 0 && !is_unknown &&
+    if (renewer->request.sequence > 0 && !is_unknown &&
         renewer->state != REGFAST_REGISTRATION_LEFT) {
         renewer->request.op = RF_LEASE_DELETE;
         renewer->request.has_crashed = has_crashed;

@@ -175,8 +175,8 @@ static uint64_t received_sequence(const struct rf_etcd_leases *self,
                                   const struct rf_lease_request *request, bool is_taken)
 {
     struct rf_etcd_instance *instance = rf_etcd_table_instance(&self->table, &request->lease);
-    if (instance != NULL && is_taken && request->lease.sequence > instance->received_sequence) {
-        instance->received_sequence = request->lease.sequence;
+    if (instance != NULL && is_taken && request->sequence > instance->received_sequence) {
+        instance->received_sequence = request->sequence;
     }
     return instance != NULL ? instance->received_sequence : 0;
 }

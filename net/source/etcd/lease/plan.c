@@ -87,6 +87,7 @@ static const union rf_etcd_value *read_value(struct rf_etcd_plan *plan, enum rf_
 
 struct instance {
     struct rf_lease fields;
+    uint64_t sequence;
     int64_t lease;
     const struct rf_etcd_entry *stored;  /* NULL if the instance is new */
     const struct rf_etcd_verdict *check; /* its "checks" key, or NULL */
@@ -116,17 +117,18 @@ static struct instances read_instances(struct rf_etcd_plan *plan)
         const struct rf_etcd_verdict *check =
             rf_etcd_verdict_of(rf_etcd_plan_read(plan, RF_ETCD_CHECK), fields.member.instance);
         const union rf_etcd_value *stored = read_value(plan, RF_ETCD_SEQUENCE);
+        uint64_t sequence = 0;
         if (stored != NULL && stored->sequence.instance == fields.member.instance) {
-            fields.sequence = stored->sequence.number;
+            sequence = stored->sequence.number;
         }
         fields.member.load = rf_etcd_load_of(peek_load(plan), fields.member.instance);
         fields.awaits_check =
             fields.check != NULL && (check == NULL || check->failure == RF_FAILURE_NEVER_PASSED);
-        all.at[all.count++] = (struct instance){fields, member->lease, member, check};
+        all.at[all.count++] = (struct instance){fields, sequence, member->lease, member, check};
     }
     if (rf_etcd_entry_is_ours(standby)) {
-        all.at[all.count++] =
-            (struct instance){standby->value->lease, standby->lease, standby, NULL};
+        all.at[all.count++] = (struct instance){
+            standby->value->lease, standby->value->standby.sequence, standby->lease, standby, NULL};
     }
     return all;
 }
@@ -167,9 +169,10 @@ static void update_instance(struct rf_etcd_plan *plan, enum rf_etcd_kind kind,
     const union rf_etcd_value *before = read_value(plan, kind);
     const bool is_same =
         before != NULL && rf_lease_has_same_fields(&before->lease, &fields) &&
-        (kind == RF_ETCD_MEMBER || (before->lease.sequence == fields.sequence &&
+        (kind == RF_ETCD_MEMBER || (before->standby.sequence == instance->sequence &&
                                     before->lease.awaits_check == fields.awaits_check));
-    update(plan, kind, (union rf_etcd_value){.lease = fields}, is_same, instance->lease);
+    const union rf_etcd_value after = {.standby = {fields, instance->sequence}};
+    update(plan, kind, after, is_same, instance->lease);
 }
 
 static void update_load(struct rf_etcd_plan *plan, const struct instance *listed)
@@ -196,8 +199,7 @@ static void update_verdict(struct rf_etcd_plan *plan, struct rf_etcd_verdict ver
 
 static void update_sequence(struct rf_etcd_plan *plan, const struct instance *listed)
 {
-    const struct rf_etcd_sequence sequence = {listed->fields.member.instance,
-                                              listed->fields.sequence};
+    const struct rf_etcd_sequence sequence = {listed->fields.member.instance, listed->sequence};
     const union rf_etcd_value *before = read_value(plan, RF_ETCD_SEQUENCE);
     const bool is_same = before != NULL && before->sequence.instance == sequence.instance &&
                          before->sequence.number == sequence.number;
@@ -302,6 +304,12 @@ static void end_instance(struct rf_etcd_plan *plan, struct instances *all, struc
 
 /* ---- the kept instance ---- */
 
+/* The sequence of a kept instance has expired with its key. */
+static bool names_kept(const struct rf_lease *request, const struct rf_lease *kept)
+{
+    return kept != NULL && rf_lease_is_named(request, kept, 0);
+}
+
 /* A kept instance has no key to delete. Its tombstone makes the registries drop it. */
 static void end_kept(struct rf_etcd_plan *plan, struct rf_etcd_tombstone tombstone)
 {
@@ -315,7 +323,7 @@ static void end_kept(struct rf_etcd_plan *plan, struct rf_etcd_tombstone tombsto
 static void continue_kept(const struct rf_lease *kept, const struct rf_lease *request,
                           struct rf_member *member)
 {
-    if (kept == NULL || !rf_lease_is_named(request, kept)) {
+    if (!names_kept(request, kept)) {
         return;
     }
     member->instance = kept->member.instance;
@@ -336,8 +344,9 @@ static struct instance *gather_facts(struct rf_etcd_plan *plan, struct instances
     facts->now_ms = plan->now_ms;
     facts->assigned_instance = plan->now_ms - 1;
     for (struct instance *at = all->at; at < all->at + all->count; at++) {
-        if (facts->known == NULL && rf_lease_is_named(request, &at->fields)) {
+        if (facts->known == NULL && rf_lease_is_named(request, &at->fields, at->sequence)) {
             facts->known = &at->fields;
+            facts->known_sequence = at->sequence;
             own = at;
         }
         facts->listed = at->stored->kind == RF_ETCD_MEMBER ? &at->fields : facts->listed;
@@ -381,7 +390,7 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
     struct rf_lease_facts facts = {.received_sequence = received_sequence};
     struct instance *own = gather_facts(plan, &all, &request->lease, &facts);
     struct rf_lease_decision decision;
-    const int code = rf_lease_decide_put(&request->lease, &facts, &decision, err);
+    const int code = rf_lease_decide_put(request, &facts, &decision, err);
     if (code < 0) {
         return code;
     }
@@ -403,8 +412,9 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
     }
     if (!plan->is_renewal) {
         own->fields = decision.lease;
-    } else if (decision.skips_sequence) {
-        own->fields.sequence = decision.lease.sequence;
+    }
+    if (!plan->is_renewal || decision.skips_sequence) {
+        own->sequence = request->sequence;
     }
     all.count += own->stored == NULL;
     if (own->stored == NULL || !rf_lease_is_same_target(&own->stored->value->lease, &own->fields)) {
@@ -453,14 +463,13 @@ void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_reque
     struct instances all = read_instances(plan);
     struct rf_lease_facts facts = {.received_sequence = received_sequence};
     struct instance *own = gather_facts(plan, &all, closed, &facts);
-    const bool is_kept =
-        facts.known == NULL && plan->kept != NULL && rf_lease_is_named(closed, plan->kept);
+    const bool is_kept = facts.known == NULL && names_kept(closed, plan->kept);
     facts.known = is_kept ? plan->kept : facts.known;
-    if (!rf_lease_has_crashed(closed, &facts)) {
+    if (!rf_lease_has_crashed(request, &facts)) {
         return;
     }
     const char *token = is_kept ? plan->kept->token : own->fields.token;
-    const struct rf_etcd_tombstone tombstone = {closed->member.instance, closed->sequence, token,
+    const struct rf_etcd_tombstone tombstone = {closed->member.instance, request->sequence, token,
                                                 RF_REASON_CRASHED};
     if (is_kept) {
         end_kept(plan, tombstone);

@@ -28,7 +28,7 @@ static int execute(struct rf_lease_request request, uint64_t sequence)
 {
     struct rf_lease_result result;
     uint64_t version;
-    request.lease.sequence = sequence;
+    request.sequence = sequence;
     return rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL);
 }
 
@@ -168,10 +168,10 @@ static void a_crash_counts_only_with_the_last_sequence_number(void **state)
 {
     (void)state;
     assert_true(renew(2) && renew(3));
-    held.lease.sequence = 2;
+    held.sequence = 2;
     rf_leases_refused(leases, &held);
     assert_int_equal(listed().state, RF_MEMBER_ALIVE);
-    held.lease.sequence = 3;
+    held.sequence = 3;
     rf_leases_refused(leases, &held);
     assert_int_equal(listed().reason, RF_REASON_CRASHED);
     assert_int_equal(execute(held, 3), -EEXIST);

@@ -87,7 +87,7 @@ static void refuse(struct rf_leases *leases, uint64_t instance, uint32_t grace_s
                                              .lease.member.addr = "10.0.0.1:80",
                                              .lease.member.instance = instance,
                                              .lease.close_grace_s = grace_s,
-                                             .lease.sequence = sequence};
+                                             .sequence = sequence};
     rf_leases_refused(leases, &request);
 }
 
@@ -111,7 +111,7 @@ static void each_end_of_a_lease_has_its_reason(void **state)
     assert_int_equal(PUT(leases, .lease.member.instance = 3), 0);
     refuse(leases, 3, 0, 1);
     assert_int_equal(view_of(leases).member.reason, RF_REASON_CRASHED);
-    assert_int_equal(PUT(leases, .lease.member.instance = 3, .lease.sequence = 2), 0);
+    assert_int_equal(PUT(leases, .lease.member.instance = 3, .sequence = 2), 0);
     assert_int_equal(DELETE(leases, .lease.member.instance = 3), 0);
     assert_int_equal(view_of(leases).member.reason, RF_REASON_STOPPED);
     assert_int_equal(PUT(leases, .lease.member.instance = 3), -EIDRM);
@@ -124,11 +124,11 @@ static void a_renewal_voids_a_refusal_and_its_grace(void **state)
 {
     (void)state;
     struct rf_leases *leases = registry("r", 1);
-    assert_int_equal(PUT(leases, .lease.member.instance = 1, .lease.sequence = 2), 0);
+    assert_int_equal(PUT(leases, .lease.member.instance = 1, .sequence = 2), 0);
     refuse(leases, 1, 0, 1);
     refuse(leases, 1, 2, 2);
     wait_s(leases, 1);
-    assert_int_equal(PUT(leases, .lease.member.instance = 1, .lease.sequence = 3), 0);
+    assert_int_equal(PUT(leases, .lease.member.instance = 1, .sequence = 3), 0);
     wait_s(leases, 3);
     assert_int_equal(view_of(leases).member.state, RF_MEMBER_ALIVE);
     refuse(leases, 1, 2, 3);
@@ -403,12 +403,12 @@ static void a_single_registry_waits_only_if_a_member_of_a_previous_run_returns(v
         wait_s(leases, 2);
         const uint64_t instance = cases[i].instance;
         assert_int_equal(
-            PUT(leases, .lease.member.instance = instance, .lease.sequence = cases[i].sequence), 0);
+            PUT(leases, .lease.member.instance = instance, .sequence = cases[i].sequence), 0);
         assert_int_equal(is_current(leases), !cases[i].has_returned);
         assert_int_equal(view_of(leases).member.since_ms == instance,
                          cases[i].has_returned && cases[i].sequence > 1);
         wait_s(leases, 6);
-        assert_int_equal(PUT(leases, .lease.member.instance = instance, .lease.sequence = 8), 0);
+        assert_int_equal(PUT(leases, .lease.member.instance = instance, .sequence = 8), 0);
         assert_int_equal(is_current(leases), !cases[i].has_returned);
         wait_s(leases, 1);
         assert_true(is_current(leases));

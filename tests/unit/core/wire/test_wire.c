@@ -507,7 +507,7 @@ static void wire_document_leases_are_read_and_written(void **state)
     const uint8_t *payload = open_frame("register.request", RF_WIRE_REGISTER, RF_WIRE_OK, 9, &size);
     assert_int_equal(rf_wire_lease_request_decode(RF_WIRE_REGISTER, payload, size, &request, NULL),
                      0);
-    assert_true(lease->is_held && lease->lease.sequence == 2 && lease->lease.member.has_weight &&
+    assert_true(lease->is_held && lease->sequence == 2 && lease->lease.member.has_weight &&
                 !lease->lease.member.is_unhealthy);
     assert_true(lease->lease.member.weight == 1000 && lease->lease.member.ttl_s == 30 &&
                 lease->lease.member.instance == 1767225600000);

@@ -64,7 +64,7 @@ static struct rf_pending_write *submit_held(uint64_t sequence)
                                              .lease.member.addr = "h:1",
                                              .lease.member.ttl_s = 3,
                                              .lease.member.instance = 7,
-                                             .lease.sequence = sequence,
+                                             .sequence = sequence,
                                              .is_held = true};
     const struct rf_write_caller caller = {.watcher = &watcher};
     struct rf_pending_write *pending = NULL;
@@ -153,7 +153,7 @@ static void a_close_carries_the_greatest_number_that_was_executed(void **state)
     watcher.is_closed_by_client = true;
     rf_writes_end_held(&watcher, false);
     struct rf_pending_write *closed = take();
-    assert_true(closed->request.op == RF_LEASE_CLOSED && closed->request.lease.sequence == 3);
+    assert_true(closed->request.op == RF_LEASE_CLOSED && closed->request.sequence == 3);
     rf_pending_write_complete(closed);
 }
 

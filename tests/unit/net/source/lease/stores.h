@@ -361,7 +361,7 @@ static int etcd_write(int at, const struct rf_lease_request *request, bool *ret_
     assert_false(rf_etcd_table_update(&etcd.tables[at], etcd.keys, now.now_ns));
     instance = rf_etcd_table_instance(&etcd.tables[at], &request->lease);
     if (instance != NULL && plan.result.instance != 0) {
-        instance->received_sequence = request->lease.sequence;
+        instance->received_sequence = request->sequence;
     }
     return code;
 }

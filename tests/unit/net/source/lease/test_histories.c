@@ -25,6 +25,7 @@ static const char *const tokens[] = {"t", "u"};
 static struct process {
     struct rf_lease lease; /* as last written */
     struct rf_lease old;   /* the last write before it moved, or zeroed */
+    uint64_t sequence, old_sequence;
     int at, old_at;
     int ready_s, wakes_s, expires_s;
     bool is_running, is_ready;
@@ -65,10 +66,10 @@ static const struct process *expected_owner(void)
                : newer;
 }
 
-static int write_at(int at, enum rf_lease_op op, const struct rf_lease *lease)
+static int write_at(int at, enum rf_lease_op op, const struct rf_lease *lease, uint64_t sequence)
 {
-    const int code =
-        store->write(at, &(struct rf_lease_request){.op = op, .lease = *lease}, &(bool){false});
+    const struct rf_lease_request request = {.op = op, .lease = *lease, .sequence = sequence};
+    const int code = store->write(at, &request, &(bool){false});
     store->settle();
     return code;
 }
@@ -85,7 +86,7 @@ static void supersede(const struct process *successor)
     if (store == &etcd_store && !has_lease(successor)) {
         other->expires_s = 0;
     }
-    other->is_superseded |= successor->lease.sequence == 0;
+    other->is_superseded |= successor->sequence == 0;
 }
 
 /* A process without `check` checks itself. */
@@ -98,9 +99,9 @@ static void renew(struct process *process)
     lease->member.failure = lease->member.is_unhealthy ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR;
     supersede(process);
     process->is_superseded = false;
-    lease->sequence++;
+    process->sequence++;
     process->expires_s = now_s + TTL_S;
-    assert_int_equal(write_at(process->at, RF_LEASE_PUT, lease),
+    assert_int_equal(write_at(process->at, RF_LEASE_PUT, lease, process->sequence),
                      expected_owner() == process ? 0 : -EEXIST);
 }
 
@@ -140,6 +141,7 @@ static void move(struct process *process)
         store == &etcd_store ? rf_etcd_store_group(etcd.keys, "web") : NULL;
     const rf_etcd_digest digest = group != NULL ? group->keys.digest : 0;
     process->old = process->lease;
+    process->old_sequence = process->sequence;
     process->old_at = process->at;
     process->at = (process->at + 1 + below(2)) % REGISTRIES_COUNT;
     renew(process);
@@ -150,9 +152,9 @@ static void disturb(struct process *process)
 {
     const int fault = below(24);
     if (fault < 2) {
-        assert_int_equal(
-            write_at(process->at, fault == 0 ? RF_LEASE_CLOSED : RF_LEASE_DELETE, &process->lease),
-            0);
+        assert_int_equal(write_at(process->at, fault == 0 ? RF_LEASE_CLOSED : RF_LEASE_DELETE,
+                                  &process->lease, process->sequence),
+                         0);
         process->is_running = false;
     } else if (fault == 2) {
         process->wakes_s = now_s + below(2 * TTL_S);
@@ -163,9 +165,12 @@ static void disturb(struct process *process)
         renew(process);
     } else if (fault < 10) {
         move(process);
-    } else if (fault < 14 && process->old.sequence != 0 && has_lease(process)) {
-        assert_int_equal(write_at(below(REGISTRIES_COUNT), RF_LEASE_PUT, &process->old), -EEXIST);
-        assert_int_equal(write_at(process->old_at, RF_LEASE_CLOSED, &process->old), 0);
+    } else if (fault < 14 && process->old_sequence != 0 && has_lease(process)) {
+        assert_int_equal(
+            write_at(below(REGISTRIES_COUNT), RF_LEASE_PUT, &process->old, process->old_sequence),
+            -EEXIST);
+        assert_int_equal(
+            write_at(process->old_at, RF_LEASE_CLOSED, &process->old, process->old_sequence), 0);
     }
 }
 

@@ -16,6 +16,7 @@
 #include <cmocka.h>
 
 #include "core/base/text.h"
+#include "core/value/record.h"
 #include "stores.h"
 
 struct step {
@@ -148,6 +149,29 @@ static const struct scenario {
     SCENARIO("a crash also ends the lease of a stopped registry",
         PUT(1, "1 registered", .sequence = 1, .at = C), KILL_C("1 registered"),
         PUT(1, "1 registered", .sequence = 2), CRASH(1, "1 crashed", .sequence = 2)),
+
+    /* ---- writes that differ only in their sequence, and so share their stored lease ---- */
+    SCENARIO("a crash after a reconnection blocks all earlier writes",
+        PUT(1, "1 registered", .sequence = 1), PUT(1, "1 registered", .sequence = 5, .at = B),
+        CRASH(1, "1 registered", .sequence = 1), CRASH(1, "1 crashed", .sequence = 5, .at = B),
+        PUT(1, "conflict: 1 crashed", .sequence = 2), PUT(1, "conflict: 1 crashed", .sequence = 5, .at = C),
+        WAIT(20, "1 crashed")),
+    SCENARIO("a crash does not cover the equal lease of a later write",
+        PUT(1, "1 registered", .sequence = 1), CRASH(1, "1 registered", .grace = 3),
+        PUT(1, "1 registered", .sequence = 3, .at = B), WAIT(5, "1 registered"),
+        CRASH(1, "1 crashed", .sequence = 3, .at = B)),
+    SCENARIO("every registry knows the sequence of a reconnection",
+        PUT(1, "1 registered", .sequence = 1), PUT(1, "1 registered", .sequence = 5),
+        PUT(1, "conflict: 1 registered", .sequence = 4, .weight = 5, .at = B),
+        PUT(1, "1 registered", .sequence = 9, .at = B),
+        PUT(1, "conflict: 1 registered", .sequence = 6, .weight = 5),
+        PUT(1, "conflict: 1 registered", .sequence = 8, .weight = 5, .at = C)),
+    SCENARIO("an instance that begins to number its writes is no longer named by its address",
+        PUT(1, "1 registered"), PUT(1, "1 registered", .sequence = 2), PUT(0, "100000 replaced")),
+    SCENARIO("a standby keeps the sequence of its reconnection",
+        PUT(1, "1 registered", .sequence = 1), PUT(1, "1 registered", .sequence = 3),
+        PUT(2, "2 replaced", .addr = OTHER), PUT(1, "conflict: 2 replaced", .sequence = 7, .at = B),
+        DELETE(2, "1 registered"), PUT(1, "conflict: 1 registered", .sequence = 6, .weight = 5, .at = C)),
 
     /* ---- revocation and quotas: each token may have 2 members and 100 points ---- */
     SCENARIO("a revocation ends only its token's instances, which may return",
@@ -295,9 +319,9 @@ static struct rf_lease_request request_of(const struct step *step)
                                                         : RF_FAILURE_ERROR},
                   .check = step->check ? "tcp" : NULL,
                   .close_grace_s = step->grace,
-                  .sequence = step->sequence != 0 ? step->sequence : step->op == RF_LEASE_CLOSED,
                   .points = step->weight,
                   .token = step->token},
+        .sequence = step->sequence != 0 ? step->sequence : step->op == RF_LEASE_CLOSED,
         .has_crashed = step->crashed,
     };
 }
@@ -391,6 +415,48 @@ static void run_scenario(void **state)
     }
 }
 
+/* ---- the memory of embedded leases ---- */
+
+static const struct rf_lease *listed_lease(int at)
+{
+    struct rf_lease_view view;
+    assert_true(rf_leases_find(embedded[at], "web", "a", &view));
+    return view.lease;
+}
+
+static void put_embedded(struct step step)
+{
+    step.action = DO_WRITE;
+    step.instance = 1;
+    const struct rf_lease_request request = request_of(&step);
+    assert_string_equal(perform(&step, &request), "");
+}
+
+static void a_reconnection_shares_the_listed_lease_at_every_registry(void **state)
+{
+    (void)state;
+    put_embedded((struct step){.sequence = 1});
+    const struct rf_lease *first[REGISTRIES_COUNT];
+    for (int at = 0; at < REGISTRIES_COUNT; at++) {
+        first[at] = listed_lease(at);
+        (void)rf_record_retain(&first[at]->member); /* as the catalog does */
+    }
+    const struct step moves[] = {{.sequence = 3}, {.sequence = 4, .at = B}, {.sequence = 5}};
+    for (size_t i = 0; i < sizeof(moves) / sizeof(moves[0]); i++) {
+        put_embedded(moves[i]);
+        for (int at = 0; at < REGISTRIES_COUNT; at++) {
+            assert_ptr_equal(listed_lease(at), first[at]);
+        }
+    }
+    /* A field that only the lease has, and not the member, is a difference too. */
+    put_embedded((struct step){.sequence = 7, .grace = 3});
+    for (int at = 0; at < REGISTRIES_COUNT; at++) {
+        assert_int_equal(listed_lease(at)->close_grace_s, 3);
+        assert_int_equal(first[at]->close_grace_s, 0);
+        rf_record_release(&first[at]->member);
+    }
+}
+
 /* ---- plans that have no counterpart among embedded leases ---- */
 
 static void a_key_that_a_service_wrote_is_never_changed(void **state)
@@ -460,6 +526,10 @@ int main(void)
         tests[i] = (struct CMUnitTest){scenarios[i].name, run_scenario, set_up, tear_down,
                                        (void *)scenarios[i].steps};
     }
+    const struct CMUnitTest memory[] = {
+        cmocka_unit_test_setup_teardown(a_reconnection_shares_the_listed_lease_at_every_registry,
+                                        set_up, tear_down),
+    };
     const struct CMUnitTest plans[] = {
         cmocka_unit_test_setup_teardown(a_key_that_a_service_wrote_is_never_changed, set_up,
                                         tear_down),
@@ -470,6 +540,7 @@ int main(void)
     };
     store = &embedded_store;
     int failed = cmocka_run_group_tests_name("embedded", tests, NULL, NULL);
+    failed += cmocka_run_group_tests(memory, NULL, NULL);
     store = &etcd_store;
     failed += cmocka_run_group_tests_name("etcd", tests, NULL, NULL);
     return failed + cmocka_run_group_tests(plans, NULL, NULL);
