@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Registration of this process as a member: regfast_register(3)."""
 
+import asyncio
 import atexit
 import ctypes
 import errno
@@ -139,8 +140,10 @@ class Registration:
             raise
         return self
 
-    async def __aexit__(self, *_: object) -> None:
+    async def __aexit__(self, *exception: object) -> None:
         await in_thread(lambda _: self._end_block(), must_finish=True)
+        if not any(exception):
+            await asyncio.sleep(0)  # A scope of anyio that was canceled meanwhile raises its cancellation here.
 
     def _end_block(self) -> None:
         """Raises only for lost state, and not if `leave` has done so already."""
@@ -382,7 +385,8 @@ def register(
     process has joined. If that takes more than `timeout` seconds, Error is raised. None waits
     indefinitely, and with 0 the block starts at once. At the end of the block the member hands over
     if it has `handover`, drains for `drain` seconds, and then leaves. Keep serving requests during
-    that time. Without a block, keep the result, and call its `wait` and `leave`.
+    that time. A cancellation takes effect only after the member has left. Without a block, keep the
+    result, and call its `wait` and `leave`.
 
     `addr` is the address at which clients reach this process. `registries` is as in Client, and may
     also list gossip addresses. The default `weight` is usually 1000. With `starts_unhealthy` the

@@ -5,6 +5,7 @@ import asyncio
 import contextlib
 import functools
 import json
+import signal
 import sys
 import threading
 import time
@@ -149,6 +150,7 @@ def test_a_request_that_meets_a_closed_map_fails(regfast, start, new_map):
 @pytest.mark.parametrize("is_canceled_outside", [False, True])
 def test_a_request_ends_if_its_key_stops_right_after_its_admission(regfast, start, new_map, is_canceled_outside):
     a = start("a", map=new_map()).await_keys()
+    a.state._gate.handover_timeout = 1  # This shortens only the time of requests.
     sent = asyncio.Queue()
 
     def cost(_scope):
@@ -170,6 +172,56 @@ def test_a_request_ends_if_its_key_stops_right_after_its_admission(regfast, star
         assert request.cancelled() == request.cancelling() == is_canceled_outside
 
     asyncio.run(main())
+
+
+CANCELED_MEMBER = """
+import asyncio, os, signal, sys, anyio, regfast
+registry, registry_pid, cause = sys.argv[1:]
+signal.signal(signal.SIGINT, signal.default_int_handler)
+values = regfast.Map(str.encode, bytes.decode)
+loop_turns = 0
+
+class Loop(asyncio.SelectorEventLoop):
+    def _run_once(self):
+        global loop_turns
+        loop_turns += 1
+        super()._run_once()
+
+async def main():
+    loop, task, scope = asyncio.get_running_loop(), asyncio.current_task(), anyio.CancelScope()
+    cancel = {"task": task.cancel, "ctrl-c": lambda: signal.raise_signal(signal.SIGINT)}.get(cause, scope.cancel)
+    options = {"id": "a", "addr": "127.0.0.1:1", "registries": registry, "drain": 0, "timeout": None}
+    with scope:
+        try:
+            async with regfast.register("web", exclusive=regfast.Exclusive(map=values), handover_timeout=60, **options):
+                await values.aupdate("key", lambda _: "value")
+                os.kill(int(registry_pid), signal.SIGSTOP)  # Leaving waits for the registry.
+                loop.call_later(0.1, cancel)
+                loop.call_later(0.6, os.kill, int(registry_pid), signal.SIGCONT)
+                first_turn = loop_turns
+                if cause != "scope-while-leaving":
+                    cancel()
+                    await asyncio.Future()
+        except asyncio.CancelledError:
+            print([entry.value for entry in values.remaining()], loop_turns - first_turn)
+            raise
+
+try:
+    with asyncio.Runner(loop_factory=Loop) as runner:
+        runner.run(main())
+except (asyncio.CancelledError, KeyboardInterrupt):
+    pass
+"""
+
+
+@pytest.mark.parametrize("cause", ["scope", "scope-while-leaving", "task", "ctrl-c"])
+def test_a_canceled_block_ends_after_leaving_without_a_busy_loop(cluster, new_map, cause):
+    pytest.importorskip("anyio")
+    registry = cluster.registry("-allow-leases")
+    cluster.defer(registry.send_signal, signal.SIGCONT)
+    result = run(sys.executable, "-B", "-c", CANCELED_MEMBER, registry.addr, registry.pid, cause)
+    remaining, _, loop_turns = result.stdout.partition(" ")
+    assert remaining == "['value']" and int(loop_turns) < 100, result.stderr
 
 
 def test_threads_and_coroutines_take_turns(start, new_map):
