@@ -31,6 +31,7 @@ class Work(Permit):
     """
 
     _has_used_thread_since_stop = False
+    _cancel_count = 0
     _cancel_at: float | None = None
     _cancel_timer: asyncio.TimerHandle | None = None
 
@@ -62,7 +63,7 @@ class Work(Permit):
                 listener()
             await function(*arguments)
         except asyncio.CancelledError:
-            if not self.is_canceled or task.cancelling() > earlier_cancellations + 1:
+            if not self.is_canceled or task.cancelling() > earlier_cancellations + self._cancel_count:
                 raise
         except TimeoutError:  # The function may have taken the cancellation for a timeout of its own.
             if not self.is_canceled:
@@ -72,14 +73,17 @@ class Work(Permit):
             del self._gate.listeners[listener]
             if self._stopped_at is not None:
                 self._schedule_cancellation(None)
-            if self.is_canceled:
-                task.uncancel()
+                for _ in range(self._cancel_count):
+                    task.uncancel()
             current_work.reset(token)
 
     def _notice_stopped_key(self) -> None:
         if self._stopped_at is None and self.is_stopped:
             self._stopped_at = self._loop.time()
-            self.apply_grace()
+            self._on_stop()
+
+    def _on_stop(self) -> None:
+        self.apply_grace()
 
     def apply_grace(self) -> None:
         """Call it in the event loop whenever the result of `grace` may have changed."""
@@ -100,6 +104,7 @@ class Work(Permit):
     def _cancel(self) -> None:
         assert self._task is not None  # The end of `run` stops the timer.
         self.is_canceled = True
+        self._cancel_count += 1
         self._task.cancel()
 
     def add_thread(self, call: Future[Any]) -> None:
