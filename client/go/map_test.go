@@ -4,9 +4,12 @@ package regfast_test
 
 import (
 	"context"
+	"crypto/rand"
 	"io"
 	"maps"
 	"math"
+	"net"
+	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -86,6 +89,62 @@ func TestAMapBelongsToOneRegistration(t *testing.T) {
 	admission.Release()
 	_, _, err := m.Get(ctx, "key")
 	wantError(t, err, regfast.ErrClosed)
+}
+
+func TestTheCleanupOfAWebSocketMovesWithItsKey(t *testing.T) {
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	old := mapper{Map: regfast.NewMap(unchanged, unchanged)}
+	s.Exclusive = &regfast.Exclusive{Map: old.Map}
+	cleanUp := func(r *http.Request) {
+		time.Sleep(100 * time.Millisecond) // This gives the key time to move too early.
+		if err := old.append(r.Context(), r.URL.Path[1:], "left"); err != nil {
+			t.Errorf("%s: %v", r.URL.Path, err)
+		}
+	}
+	handlers := map[string]func(*http.Request, net.Conn){
+		"context": func(r *http.Request, conn net.Conn) {
+			<-r.Context().Done()
+			conn.Close()
+			cleanUp(r)
+		},
+		"reader": func(r *http.Request, conn net.Conn) {
+			io.Copy(io.Discard, conn)
+			conn.Close()
+			cleanUp(r)
+		},
+		"writer": func(r *http.Request, conn net.Conn) {
+			io.Copy(conn, rand.Reader)
+			conn.Close()
+			cleanUp(r)
+		},
+		"goroutine": func(r *http.Request, conn net.Conn) {
+			go func() {
+				io.Copy(io.Discard, conn)
+				cleanUp(r)
+				conn.Close()
+			}()
+		},
+	}
+	hijacked := make(chan bool)
+	old.Registration = serveExclusive(t, client, s, func(w http.ResponseWriter, r *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		Check(err)
+		hijacked <- true
+		handlers[r.URL.Path[1:]](r, conn)
+	})
+	old.SetGrace(time.Second)
+	old.ready(t)
+	for key := range handlers {
+		visitor := Must(net.Dial("tcp", old.Addr()))
+		defer visitor.Close()
+		Must(io.WriteString(visitor, "GET /"+key+" HTTP/1.1\r\nHost: web\r\nUpgrade: websocket\r\n\r\n"))
+		<-hijacked
+	}
+	successor := startMapper(t, client, service("b"), unchanged, unchanged).ready(t)
+	Check(old.Shutdown(ctx))
+	for key := range handlers {
+		successor.want(ctx, t, key, "left")
+	}
 }
 
 func TestUpdatesAreAtomic(t *testing.T) {

@@ -94,6 +94,15 @@ def test_an_event_stream_ends_at_once_and_keys_move_below_a_context_path(cluster
             stream.read()
 
 
+def test_the_cleanup_of_an_upgrade_moves_with_its_key(cluster, start):
+    a = start("a", LIMIT="3600s")
+    assert add(a, "room") == 1
+    ask(cluster, a, "GET", "room", "cleanup", headers={"Upgrade": "websocket"})
+    b = start("b", LIMIT="3600s")
+    a.stop()
+    assert add(b, "room") == 3
+
+
 @pytest.mark.full
 def test_a_key_waits_for_other_threads_and_a_canceled_request_gets_an_error(cluster, registry, start):
     a = start("a")

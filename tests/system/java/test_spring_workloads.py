@@ -128,8 +128,9 @@ def test_a_key_moves_only_after_its_work_has_ended(cluster, boot):
     a.joined()
     canceled = "GET/poll", "GET/sleep", "GET/callable", "POST/poll", "POST/future"
     unwritten = "GET/poll", "GET/sleep", "POST/poll", "GET/feed", "POST/events", "POST/upload"
-    written = "GET/callable", "POST/callable", "POST/future", "POST/background", "GET/socket/fast", "GET/socket/slow"
-    assert {a.write(key) for key in unwritten + written} == {1}
+    written = "GET/callable", "POST/callable", "POST/future", "POST/background"
+    cleaned_up = "GET/socket/fast", "GET/socket/slow"
+    assert {a.write(key) for key in unwritten + written + cleaned_up} == {1}
     bad_requests_are_not_admitted(a)
     assert b.write("standalone") == 1 and list(registry.members(GROUP)) == ["a"]
 
@@ -159,6 +160,7 @@ def test_a_key_moves_only_after_its_work_has_ended(cluster, boot):
     a.request("POST", "/proceed")
     assert requests["POST/callable"].getresponse().read() == b"2"
     assert {key: b.write(key) for key in written} == dict.fromkeys(written, 3)
+    assert {key: b.write(key) for key in cleaned_up} == dict.fromkeys(cleaned_up, 4)
     # The login comes before the admission, so a visitor neither keeps a key nor adds load.
     assert [a.request("POST", "/write", "key", headers=headers).status for headers in ({}, LOGIN)] == [401, 421]
 

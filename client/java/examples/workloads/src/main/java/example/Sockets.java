@@ -3,6 +3,7 @@ package example;
 
 import java.io.IOException;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.web.socket.CloseStatus;
 import org.springframework.web.socket.TextMessage;
 import org.springframework.web.socket.WebSocketSession;
 import org.springframework.web.socket.config.annotation.EnableWebSocket;
@@ -10,7 +11,7 @@ import org.springframework.web.socket.config.annotation.WebSocketConfigurer;
 import org.springframework.web.socket.config.annotation.WebSocketHandlerRegistry;
 import org.springframework.web.socket.handler.TextWebSocketHandler;
 
-/** Writes once for each message of a WebSocket. */
+/** Writes once for each message of a WebSocket, and once when it is closed. */
 @Configuration(proxyBeanMethods = false)
 @EnableWebSocket
 class Sockets extends TextWebSocketHandler implements WebSocketConfigurer {
@@ -28,9 +29,18 @@ class Sockets extends TextWebSocketHandler implements WebSocketConfigurer {
     @Override
     protected void handleTextMessage(WebSocketSession session, TextMessage message)
             throws IOException {
-        String key = session.getHandshakeHeaders().getFirst("Regfast-Key");
+        String key = keyOf(session);
         boolean isSlow = message.getPayload().equals("slow");
         session.sendMessage(
                 new TextMessage(isSlow ? journal.writeSlowly(key) : journal.write(key)));
+    }
+
+    @Override
+    public void afterConnectionClosed(WebSocketSession session, CloseStatus status) {
+        journal.writeSlowly(keyOf(session));
+    }
+
+    private static String keyOf(WebSocketSession session) {
+        return session.getHandshakeHeaders().getFirst("Regfast-Key");
     }
 }

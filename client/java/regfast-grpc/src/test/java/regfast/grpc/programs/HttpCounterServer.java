@@ -29,8 +29,9 @@ import regfast.internal.HostPort;
  * Answers POST /KEY. With the query "stuck" the request never ends, and with "follow" it sends
  * events for as long as it can. With "relay" it answers as if it relayed a refusal. With "poll" it
  * waits for an interrupt, with "park" it leaves the request unanswered, and with "later" and
- * "background" another thread counts once the key has to move. A path that ends in "events" starts
- * an event stream first. It prints "began KEY" for any query.
+ * "background" another thread counts once the key has to move. With "cleanup" it counts after an
+ * interrupt. A path that ends in "events" starts an event stream first. It prints "began KEY" for
+ * any query.
  */
 final class HttpCounterServer implements Counters.Server {
     private final String contextPath = Counters.text("CONTEXT_PATH");
@@ -124,6 +125,13 @@ final class HttpCounterServer implements Counters.Server {
         switch (String.valueOf(query)) {
             case "park" -> {}
             case "poll" -> poll(exchange);
+            case "cleanup" -> {
+                try {
+                    poll(exchange);
+                } finally {
+                    store.add(keyOf(exchange));
+                }
+            }
             case "later" -> admission.onKeyMoved(() -> count(exchange, store));
             case "background" -> {
                 Admission retained = admission.retain();
