@@ -186,6 +186,19 @@ static void raise_since(struct rf_history_span *span, uint64_t since_ms)
     span->since_ms = since_ms > span->since_ms ? since_ms : span->since_ms;
 }
 
+/* While the history is restored, `catalog` is NULL. The group's last change then shows whether its
+ * ring had a member. */
+static bool has_running_member(const struct group *group, const struct rf_catalog *catalog)
+{
+    if (catalog == NULL) {
+        const struct entry *last = RF_CONTAINER(group->entries.last, struct entry, in_group);
+        return last->digest_after != 0;
+    }
+    const struct rf_group *listed = rf_catalog_group(catalog, group->name, strlen(group->name));
+    return listed != NULL && listed->members_count > listed->state_counts[RF_MEMBER_LEFT] +
+                                                         listed->state_counts[RF_MEMBER_FAILED];
+}
+
 /* Drops the oldest changes of a full history. Each group with a running member keeps an equal
  * share, so that a flood of changes in some groups does not erase the history of the others. Quotas
  * limit the number of such groups. This visits all entries, so it makes room for many changes at
@@ -198,10 +211,7 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
     };
     size_t running_count = 0;
     RF_MAP_EACH(group, &history->groups, struct group) {
-        const struct rf_group *listed = rf_catalog_group(catalog, group->name, strlen(group->name));
-        group->is_running =
-            listed != NULL && listed->members_count > listed->state_counts[RF_MEMBER_LEFT] +
-                                                          listed->state_counts[RF_MEMBER_FAILED];
+        group->is_running = has_running_member(group, catalog);
         running_count += group->is_running;
     }
     struct entry *next = RF_LIST_FIRST(&history->entries, struct entry, in_history);
@@ -244,7 +254,11 @@ static bool append(struct rf_history *history, const struct rf_change *change)
 
 bool rf_history_restore(struct rf_history *history, const struct rf_change *change)
 {
-    return append(history, change);
+    const bool is_appended = append(history, change);
+    if (history->size > RF_HISTORY_SIZE_MAX) {
+        trim(history, NULL);
+    }
+    return is_appended;
 }
 
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span)

@@ -89,8 +89,8 @@ void rf_history_free(struct rf_history *history); /* accepts NULL */
 bool rf_history_add(struct rf_history *history, const struct rf_catalog_diff *diff,
                     uint64_t now_ms);
 
-/* These restore a saved history, before the first rf_history_add, which applies
- * RF_HISTORY_SIZE_MAX. False: out of memory. */
+/* These restore a saved history, before the first rf_history_add, and apply
+ * RF_HISTORY_SIZE_MAX as it does. False: out of memory. */
 RF_NODISCARD bool rf_history_restore(struct rf_history *history, const struct rf_change *change);
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span);
 
@@ -111,7 +111,8 @@ struct rf_history_span rf_history_read(struct rf_history *history,
                                        const struct rf_history_query *query,
                                        rf_history_visitor *visit, void *context);
 
-/* Visits all changes after *version, oldest first, and advances it. Returns the span. */
+/* Visits all changes after *version, oldest first, and advances it. Returns the span. From the
+ * first visit on, it holds no lock and does not use `history`, which may then be freed. */
 struct rf_history_span rf_history_follow(struct rf_history *history, uint64_t *version,
                                          rf_history_visitor *visit, void *context);
 

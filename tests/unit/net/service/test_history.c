@@ -214,6 +214,31 @@ static void a_flood_in_other_groups_erases_no_history(void **state)
     assert_int_equal(look("web", "")->span.since_ms, start_ms + 1);
 }
 
+static void a_large_file_is_limited_while_it_is_restored(void **state)
+{
+    (void)state;
+    rf_history_free(history);
+    history = rf_history_new();
+    const struct rf_change quiet = {
+        .at_ms = 1, .group = "quiet", .reason = "registered", .ring_after.digest = 1};
+    assert_true(rf_history_restore(history, &quiet));
+    char name[RF_NAME_SIZE_MAX + 1];
+    const size_t count_max = RF_HISTORY_SIZE_MAX / sizeof(name);
+    for (size_t i = 0; i < 3 * count_max; i++) {
+        (void)snprintf(name, sizeof(name), "%0255zu", i);
+        const struct rf_change gone = {
+            .at_ms = 2 + i, .group = name, .id = name, .reason = "removed"};
+        assert_true(rf_history_restore(history, &gone));
+    }
+    size_t count = 0;
+    const struct rf_history_span span =
+        rf_history_follow(history, &(uint64_t){0}, count_change, &count);
+    assert_uint_in_range(count, count_max / 8, count_max);
+    assert_int_equal(span.since_ms, 2 + 3 * count_max - count);
+    assert_int_equal(look(name, "")->count, 1);
+    assert_int_equal(look("quiet", "")->count, 1);
+}
+
 static void a_pause_and_a_stale_time_are_gaps(void **state)
 {
     (void)state;
@@ -293,6 +318,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(all_groups_together_have_a_limit_too, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_flood_in_other_groups_erases_no_history, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_large_file_is_limited_while_it_is_restored, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(a_pause_and_a_stale_time_are_gaps, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_new_history_does_not_record_what_its_registry_is_loading,
