@@ -55,6 +55,8 @@ foreach(source ${unit_sources})
 endforeach()
 if(TARGET test_core_lease_outage)
     target_link_options(test_core_lease_outage PRIVATE LINKER:--wrap=rf_lease_hosts_add)
+    target_link_options(test_net_store_log_file PRIVATE LINKER:--wrap=write)
+    target_link_options(test_net_source_lease_snapshot_nomem PRIVATE LINKER:--wrap=write)
 endif()
 
 # rf_label(LABEL REGEX): adds the label to the matching tests of the calling directory.

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -33,15 +32,21 @@ int rf_file_commit(int dir_fd, int fd, const char *temporary, const char *name,
     return fsync(dir_fd) < 0 ? -errno : 0;
 }
 
+int rf_file_open_temporary(int dir_fd, const char *name, char ret_temporary[NAME_MAX + 1])
+{
+    (void)snprintf(ret_temporary, NAME_MAX + 1, "%s.new", name);
+    /* O_NONBLOCK keeps a FIFO of that name from blocking the open. */
+    const int flags = O_WRONLY | O_APPEND | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
+    const int fd = openat(dir_fd, ret_temporary, flags, 0600);
+    return fd < 0 ? -errno : fd;
+}
+
 int rf_file_replace(int dir_fd, const char *name, struct rf_slice contents)
 {
     char temporary[NAME_MAX + 1];
-    (void)snprintf(temporary, sizeof(temporary), "%s.new", name);
-    /* O_NONBLOCK keeps a FIFO of that name from blocking the open. */
-    const int flags = O_WRONLY | O_APPEND | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
-    const int fd = openat(dir_fd, temporary, flags, 0600);
+    const int fd = rf_file_open_temporary(dir_fd, name, temporary);
     if (fd < 0) {
-        return -errno;
+        return fd;
     }
     const int code = rf_file_commit(dir_fd, fd, temporary, name, contents);
     if (code < 0) {

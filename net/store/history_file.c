@@ -105,6 +105,7 @@ static void put_change(void *out, const struct rf_change *change)
     saved.after = &after;
     RfSaved__Entry entry = RF_SAVED__ENTRY__INIT;
     entry.change = &saved;
+    rf_log_file_stream(out); /* rf_history_follow has finished with the history itself */
     rf_log_file_put(out, &entry.base);
 }
 

@@ -5,13 +5,16 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "core/base/alloc.h"
+#include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/grow.h"
 #include "core/base/heap.h"
 #include "core/base/thread.h"
 #include "core/encoding/bytes.h"
@@ -24,6 +27,7 @@ static const char header[] = {'R', 'F', 'L', 'G', 1};
 enum {
     PREFIX_SIZE = 8,
     MESSAGE_SIZE_MAX = 16 * 1024,
+    PART_SIZE = 64 * 1024, /* see rf_log_file_stream */
     /* A file is replaced when it has grown by this factor, which adds half to the bytes written. */
     GROWTH_FACTOR = 3,
     GROWTH_SIZE_MIN = 256 * 1024, /* so that a small file is not replaced all the time */
@@ -43,8 +47,10 @@ struct rf_log_file {
     int wake_fd;
     atomic_bool is_woken; /* saves a system call for each change of a burst */
     atomic_bool is_closing;
-    _Atomic(uint64_t) write_ns; /* since when the thread waits for the disk; 0: it does not */
-    pthread_mutex_t lock;       /* held while the thread uses what it has borrowed */
+    /* Since when the thread waits for the disk, including its waits for the earlier parts of the
+     * same write; 0: it does not wait. */
+    _Atomic(uint64_t) write_ns;
+    pthread_mutex_t lock; /* held while the thread uses what it has borrowed */
     bool is_abandoned;
 
     /* The thread's. */
@@ -52,6 +58,19 @@ struct rf_log_file {
     size_t size;
     size_t size_max; /* then the file is replaced; 0: at the next write */
     bool is_failing; /* only the first of consecutive failures is logged */
+};
+
+/* One append or replacement. */
+struct rf_log_write {
+    struct rf_log_file *file;
+    uint8_t *bytes; /* put, but not written yet */
+    size_t size;
+    size_t capacity;
+    bool is_streaming; /* the file's lock is released */
+    int fd;            /* -1 until the first part is written */
+    char temporary[NAME_MAX + 1];
+    uint64_t waited_ns; /* for the disk */
+    int code;           /* the first failure; nothing is written after it, so a file has no gap */
 };
 
 /* ---- reading ---- */
@@ -169,57 +188,126 @@ static int load(const struct rf_log_file_config *config, struct rf_error *err)
 
 /* ---- writing ---- */
 
+/* These four functions return 0 or -errno. */
+static int open_output(struct rf_log_write *write, bool is_all)
+{
+    const struct rf_log_file_config *config = &write->file->config;
+    if (!is_all) {
+        write->fd =
+            openat(config->dir_fd, config->name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NONBLOCK);
+        return write->fd < 0 ? -errno : 0;
+    }
+    const int fd = rf_file_open_temporary(config->dir_fd, config->name, write->temporary);
+    if (fd < 0) {
+        return fd;
+    }
+    write->fd = fd;
+    return rf_file_write(fd, rf_slice(header, sizeof(header)));
+}
+
+static int write_part(struct rf_log_write *write, bool is_all)
+{
+    const struct rf_slice part = rf_slice(write->bytes, write->size);
+    write->size = 0;
+    const int code = write->fd < 0 ? open_output(write, is_all) : 0;
+    return code < 0 ? code : rf_file_write(write->fd, part);
+}
+
+static int finish_append(struct rf_log_write *write)
+{
+    const int code = write->code < 0 ? write->code : write_part(write, false);
+    return code == 0 && write->file->config.is_synced && fsync(write->fd) < 0 ? -errno : code;
+}
+
+static int finish_replacement(struct rf_log_write *write)
+{
+    const struct rf_log_file_config *config = &write->file->config;
+    const int code = write->code < 0 ? write->code : write_part(write, true);
+    if (code == 0) {
+        return rf_file_commit(config->dir_fd, write->fd, write->temporary, config->name,
+                              (struct rf_slice){0});
+    }
+    if (write->fd >= 0) {
+        (void)unlinkat(config->dir_fd, write->temporary, 0); /* best effort */
+    }
+    return code;
+}
+
+static void begin_waiting(struct rf_log_write *write)
+{
+    atomic_store(&write->file->write_ns, rf_clock_ns() - write->waited_ns);
+}
+
+static void end_waiting(struct rf_log_write *write)
+{
+    const uint64_t since_ns = atomic_exchange(&write->file->write_ns, 0);
+    write->waited_ns = rf_clock_ns() - since_ns;
+}
+
+/* Makes room for one more record. Returns false if out of memory. */
+static bool reserve(struct rf_log_write *write, size_t record_size)
+{
+    while (write->capacity - write->size < record_size) {
+        const size_t full_size = write->capacity;
+        if (!RF_GROW(write->bytes, full_size, write->capacity)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void rf_log_file_put(struct rf_log_output *out, const ProtobufCMessage *message)
 {
-    uint8_t bytes[PREFIX_SIZE + MESSAGE_SIZE_MAX];
-    if (protobuf_c_message_get_packed_size(message) > MESSAGE_SIZE_MAX) {
-        out->has_too_large = true;
+    struct rf_log_write *write = out->write;
+    const size_t size = protobuf_c_message_get_packed_size(message);
+    out->has_too_large |= size > MESSAGE_SIZE_MAX;
+    if (size == 0 || size > MESSAGE_SIZE_MAX) {
         return;
     }
-    const size_t size = protobuf_c_message_pack(message, bytes + PREFIX_SIZE);
-    rf_store_le32(bytes, (uint32_t)size);
-    rf_store_le32(bytes + 4, rf_crc32(bytes + PREFIX_SIZE, size));
-    if (size > 0) {
-        (void)fwrite(bytes, 1, PREFIX_SIZE + size, out->stream); /* `encode` compares the sizes */
-        out->size += PREFIX_SIZE + size;
+    const size_t record_size = PREFIX_SIZE + size;
+    out->size += record_size;
+    if (write->code == 0 && write->is_streaming && write->size + record_size > PART_SIZE) {
+        begin_waiting(write);
+        write->code = write_part(write, out->is_all);
+        end_waiting(write);
+    }
+    if (write->code == 0 && !reserve(write, record_size)) {
+        write->code = -ENOMEM;
+    }
+    if (write->code < 0) {
+        return;
+    }
+    uint8_t *record = write->bytes + write->size;
+    (void)protobuf_c_message_pack(message, record + PREFIX_SIZE);
+    rf_store_le32(record, (uint32_t)size);
+    rf_store_le32(record + 4, rf_crc32(record + PREFIX_SIZE, size));
+    write->size += record_size;
+}
+
+void rf_log_file_stream(struct rf_log_output *out)
+{
+    if (!out->write->is_streaming) {
+        out->write->is_streaming = true;
+        (void)pthread_mutex_unlock(&out->write->file->lock);
     }
 }
 
-/* Returns 0 or an errno. */
-static int append(const struct rf_log_file_config *config, struct rf_slice bytes)
+/* Writes the last part, and closes the file. Returns 0 or an errno. */
+static int finish(const struct rf_log_output *out)
 {
-    const int fd =
-        openat(config->dir_fd, config->name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) {
-        return errno;
+    struct rf_log_write *write = out->write;
+    int code = 0;
+    begin_waiting(write);
+    if (out->is_all) {
+        code = finish_replacement(write);
+    } else if (out->size > 0) {
+        code = finish_append(write);
     }
-    int error = -rf_file_write(fd, bytes);
-    error = error == 0 && config->is_synced && fsync(fd) < 0 ? errno : error;
-    return close(fd) < 0 && error == 0 ? errno : error;
-}
-
-/* Returns 0 or an errno. */
-static int replace(const struct rf_log_file_config *config, struct rf_slice bytes)
-{
-    const int fd = rf_file_replace(config->dir_fd, config->name, bytes);
-    return fd < 0 ? -fd : close(fd) < 0 ? errno : 0;
-}
-
-/* Returns 0 or an errno. The caller frees *ret_bytes in either case. */
-static int encode(struct rf_log_file *file, struct rf_log_output *out, char **ret_bytes,
-                  size_t *ret_size)
-{
-    out->stream = open_memstream(ret_bytes, ret_size);
-    if (out->stream == NULL) {
-        return ENOMEM;
+    if (write->fd >= 0 && close(write->fd) < 0 && code == 0) {
+        code = -errno;
     }
-    (void)fwrite(header, sizeof(header), 1, out->stream); /* an append leaves it out */
-    file->config.encode(file->config.context, &file->version, out);
-    if (fclose(out->stream) != 0 || *ret_bytes == NULL) {
-        return ENOMEM;
-    }
-    /* A memory stream of glibc that cannot grow drops the bytes, and does not set ferror. */
-    return *ret_size == sizeof(header) + out->size ? 0 : ENOMEM;
+    end_waiting(write);
+    return code == 0 && out->has_too_large ? EMSGSIZE : -code;
 }
 
 static void report(struct rf_log_file *file, int error)
@@ -241,33 +329,25 @@ static void report(struct rf_log_file *file, int error)
 /* Called with the lock, which it releases while it waits for the disk. */
 static void save(struct rf_log_file *file)
 {
-    const struct rf_log_file_config *config = &file->config;
-    struct rf_log_output out = {.is_all = file->size >= file->size_max};
+    struct rf_log_write write = {.file = file, .fd = -1};
+    struct rf_log_output out = {.write = &write, .is_all = file->size >= file->size_max};
     if (out.is_all) {
         file->version = 0;
     }
-    char *bytes = NULL;
-    size_t size = 0;
-    int error = encode(file, &out, &bytes, &size);
+    file->config.encode(file->config.context, &file->version, &out);
     if (out.is_skipped) {
-        free(bytes);
+        RF_ASSERT(!write.is_streaming);
+        free(write.bytes);
         return;
     }
-    (void)pthread_mutex_unlock(&file->lock);
-    atomic_store(&file->write_ns, rf_clock_ns());
-    if (error == 0 && out.is_all) {
-        error = replace(config, rf_slice(bytes, size));
-        file->size = 0;
-        file->size_max = GROWTH_FACTOR * size + GROWTH_SIZE_MIN;
-    } else if (error == 0 && out.size > 0) {
-        error = append(config, rf_slice_after(rf_slice(bytes, size), sizeof(header)));
-    }
-    atomic_store(&file->write_ns, 0);
-    free(bytes);
+    rf_log_file_stream(&out);
+    const int error = finish(&out);
+    free(write.bytes);
     if (out.is_all) {
+        file->size = 0;
+        file->size_max = GROWTH_FACTOR * out.size + GROWTH_SIZE_MIN;
         rf_trim_memory();
     }
-    error = error == 0 && out.has_too_large ? EMSGSIZE : error;
     file->size += out.size;
     file->size_max = error == 0 ? file->size_max : 0;
     (void)pthread_mutex_lock(&file->lock);

@@ -12,18 +12,17 @@
 #define RF_NET_STORE_LOG_FILE_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdio.h>
 
 #include "core/base/log.h"
 #include "core/metrics/counters.h"
 
 /* What one call of `encode` has put. */
 struct rf_log_output {
-    FILE *stream;       /* private */
-    size_t size;        /* bytes so far */
-    bool has_too_large; /* a message was left out */
-    bool is_all;        /* the output replaces the file; `encode` may set it, and put everything */
-    bool is_skipped;    /* `encode` may set it if it is not ready: nothing is written */
+    struct rf_log_write *write; /* private */
+    size_t size;                /* bytes so far */
+    bool has_too_large;         /* a message was left out */
+    bool is_all;     /* the output replaces the file; `encode` may set it, and put everything */
+    bool is_skipped; /* `encode` may set it if it is not ready: nothing is written */
 };
 
 /* All pointers and the descriptor are borrowed until rf_log_file_close. */
@@ -62,11 +61,19 @@ RF_NODISCARD int rf_log_file_open(const struct rf_log_file_config *config,
  * are written, but the write is reported as failed, with EMSGSIZE. */
 void rf_log_file_put(struct rf_log_output *out, const ProtobufCMessage *message);
 
+/*
+ * For `encode`. From now on rf_log_file_put writes the messages in parts of 64 KiB, instead of
+ * collecting them in memory. It then waits for the disk, and rf_log_file_close may return
+ * meanwhile. So `encode` must hold no lock, must no longer use `context` or anything else that it
+ * does not own, and must not set `is_all` or `is_skipped`. Further calls do nothing.
+ */
+void rf_log_file_stream(struct rf_log_output *out);
+
 /* Tells the thread that there are changes. Does not block. Accepts NULL. Threads: any. */
 void rf_log_file_wake(struct rf_log_file *file);
 
-/* Sets `failing`, and warns, if the present write has not ended for 10 s. Accepts NULL. Threads:
- * any. */
+/* Sets `failing`, and warns, if the present write has waited 10 s for the disk. Accepts NULL.
+ * Threads: any. */
 void rf_log_file_check(struct rf_log_file *file);
 
 /* Writes the last changes. Waits for the disk for a second at most for each write, of which there

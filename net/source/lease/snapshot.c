@@ -26,6 +26,8 @@ enum { QUEUE_SIZE_MAX = 16 << 20 }; /* bytes; about 80 000 members without metad
 
 struct saved_member {
     struct rf_map_key key;
+    /* A record of a struct rf_lease. It has the size of its copy in the lease table, so that each
+     * copy can reuse the memory of the member that was restored before it. */
     const struct rf_member *record;
 };
 
@@ -37,6 +39,12 @@ struct rf_saved_state {
     uint64_t saved_ms;     /* of that end; 0: the file is from 0.1.0 */
     bool is_complete;      /* a batch has ended */
 };
+
+static void delete_member(struct rf_map *members, struct saved_member *member)
+{
+    rf_record_release(member->record);
+    rf_map_delete(members, member);
+}
 
 static void free_members(struct rf_map *members)
 {
@@ -66,7 +74,8 @@ static bool load_member(struct rf_saved_state *state, const RfPeer__Record *save
     if (member.addr == NULL || member.ttl_s > RF_LEASE_TTL_S_MAX) {
         return set_member(&state->batch, member.group, member.id, NULL);
     }
-    const struct rf_member *record = rf_record_new(&member);
+    const struct rf_lease lease = {.member = member};
+    const struct rf_member *record = rf_record_new_of(rf_lease_fields, &lease, sizeof(lease));
     const bool is_set =
         record != NULL && set_member(&state->batch, member.group, member.id, record);
     rf_record_release(record);
@@ -76,9 +85,16 @@ static bool load_member(struct rf_saved_state *state, const RfPeer__Record *save
 static bool end_batch(struct rf_saved_state *state, uint64_t saved_ms)
 {
     RF_MAP_EACH(member, &state->batch, struct saved_member) {
-        if (!set_member(&state->members, member->key.group, member->key.name, member->record)) {
+        const struct rf_map_key *key = &member->key;
+        struct saved_member *old = rf_map_find(&state->members, key->name, key->group);
+        if (old != NULL) {
+            delete_member(&state->members, old);
+        }
+        if (member->record != NULL &&
+            !set_member(&state->members, key->group, key->name, member->record)) {
             return false;
         }
+        delete_member(&state->batch, member);
     }
     free_members(&state->batch);
     state->saved_ms = saved_ms;
@@ -116,7 +132,7 @@ static bool on_loaded(void *context)
     return snapshot->loaded->is_complete;
 }
 
-/* Returns NULL if out of memory. */
+/* Empties `members`. Returns NULL if out of memory. */
 static struct rf_leases *restore(const struct rf_leases_config *config, struct rf_map *members)
 {
     struct rf_leases *leases = rf_leases_new(config, rf_lease_time_now());
@@ -124,11 +140,11 @@ static struct rf_leases *restore(const struct rf_leases_config *config, struct r
         return NULL;
     }
     RF_MAP_EACH(member, members, struct saved_member) {
-        if (member->record != NULL &&
-            rf_leases_restore(leases, &(struct rf_lease){.member = *member->record}) < 0) {
+        if (rf_leases_restore(leases, (const struct rf_lease *)member->record) < 0) {
             rf_leases_free(leases);
             return NULL;
         }
+        delete_member(members, member);
     }
     return leases;
 }
@@ -329,19 +345,19 @@ static bool read_settings(struct rf_ring_snapshot *snapshot, struct rf_lease_set
            saved->size_estimate != ret_settings->size_estimate;
 }
 
-/* Returns false if out of memory. */
-static bool encode_all(struct rf_ring_snapshot *snapshot, struct rf_lease_settings *settings,
-                       uint64_t now_ms, uint64_t *ret_version, struct rf_log_output *out)
+/* Replaces the changes in `list` by all members. Returns false if out of memory. */
+static bool begin_replacement(struct rf_ring_snapshot *snapshot, struct rf_unsaved_list *list,
+                              uint64_t *ret_version)
 {
-    struct rf_unsaved_list all = {0};
-    const bool is_listed = list_all(snapshot->shared->catalogs, &all, ret_version);
-    if (is_listed) {
-        encode_settings(settings, out);
-        encode_batch(&all, 0, now_ms, out);
-        snapshot->settings = *settings;
+    clear(list);
+    if (list_all(snapshot->shared->catalogs, list, ret_version)) {
+        return true;
     }
-    clear(&all);
-    return is_listed;
+    clear(list);
+    (void)pthread_mutex_lock(&snapshot->lock);
+    snapshot->needs_all = true;
+    (void)pthread_mutex_unlock(&snapshot->lock);
+    return false;
 }
 
 /* The file's thread calls this. *version is that of the catalog with which the file begins. That
@@ -357,20 +373,22 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
     struct rf_lease_settings settings;
     out->is_all |= read_settings(snapshot, &settings);
     (void)pthread_mutex_lock(&snapshot->lock);
-    struct rf_unsaved_list queue = snapshot->queue;
+    struct rf_unsaved_list list = snapshot->queue;
     snapshot->queue = (struct rf_unsaved_list){0};
     out->is_all |= snapshot->needs_all;
     snapshot->needs_all = false;
     (void)pthread_mutex_unlock(&snapshot->lock);
-    if (!out->is_all) {
-        encode_batch(&queue, *version, now_ms, out);
-    } else if (!encode_all(snapshot, &settings, now_ms, version, out)) {
+    if (out->is_all && !begin_replacement(snapshot, &list, version)) {
         out->is_skipped = true;
-        (void)pthread_mutex_lock(&snapshot->lock);
-        snapshot->needs_all = true;
-        (void)pthread_mutex_unlock(&snapshot->lock);
+        return;
     }
-    clear(&queue);
+    snapshot->settings = settings; /* they differ only if the file is replaced */
+    rf_log_file_stream(out);
+    if (out->is_all) {
+        encode_settings(&settings, out);
+    }
+    encode_batch(&list, out->is_all ? 0 : *version, now_ms, out);
+    clear(&list);
 }
 
 void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot)

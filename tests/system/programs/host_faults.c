@@ -16,6 +16,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -28,12 +29,14 @@
         *(void **)&next = dlsym(RTLD_NEXT, #name); \
     }
 
-enum kind { NONE, ALLOCATE, CONNECT, EPOLL_WAIT, CLOCK, SLOW_TABLE };
+enum kind { NONE, ALLOCATE, CONNECT, EPOLL_WAIT, CLOCK, SLOW_TABLE, FULL_DISK, STALLED_DISK };
 
 enum { TABLE_SIZE_MIN = 100 * 1000 }; /* bytes; a smaller table is not delayed */
 
 static const struct fault {
-    int64_t number;  /* the smallest size that fails, an errno, a shift in s, or a delay in ms */
+    /* The smallest size that fails, an errno, a shift in s, a delay in ms, or the size to which a
+     * file can grow. */
+    int64_t number;
     char thread[16]; /* a prefix of its name */
     volatile int64_t kind;
 } * fault;
@@ -118,6 +121,28 @@ EXPORT int epoll_wait(int fd, struct epoll_event *events, int count, int timeout
 {
     FIND_NEXT(epoll_wait);
     return applies(EPOLL_WAIT) ? fail() : next(fd, events, count, timeout_ms);
+}
+
+EXPORT ssize_t write(int fd, const void *bytes, size_t size)
+{
+    FIND_NEXT(write);
+    struct stat status;
+    if (!(applies(FULL_DISK) || applies(STALLED_DISK)) || fstat(fd, &status) < 0 ||
+        !S_ISREG(status.st_mode)) {
+        return next(fd, bytes, size);
+    }
+    const int64_t room = fault->number - status.st_size;
+    if (room > 0) {
+        return next(fd, bytes, size < (size_t)room ? size : (size_t)room);
+    }
+    if (applies(FULL_DISK)) {
+        errno = ENOSPC;
+        return -1;
+    }
+    while (applies(STALLED_DISK)) {
+        (void)poll(NULL, 0, 10);
+    }
+    return next(fd, bytes, size);
 }
 
 EXPORT int clock_gettime(clockid_t clock, struct timespec *ret_time)

@@ -4,9 +4,9 @@
 import shutil
 
 import pytest
-from harness import run, until
+from harness import backlog, run, until
 from harness.doctor import FAST, problems
-from harness.host_faults import ALLOCATE, CLOCK, HostFaults
+from harness.host_faults import ALLOCATE, CLOCK, FULL_DISK, STALLED_DISK, HostFaults
 
 FILES = ["drains.log", "history.log", "registry.snapshot", "members.snapshot"]
 MONTH_S = 30 * 86400
@@ -123,6 +123,52 @@ def test_a_compaction_without_memory_truncates_nothing(cluster, start):
         assert pin(registry, "last") == 503
         registry.kill()
     assert count_marks(start()) == 50
+
+
+def register_many(registry, group):
+    """They take about 300 KB in registry.snapshot, and more in history.log, so each file is written in several parts."""
+    names = {f"{number:0250}" for number in range(1000)}
+    backlog.write(registry, [backlog.register(group, name, 1) for name in names])
+    registry.await_alive(*names, group=group)
+    return names
+
+
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("write", ["replacement", "append"])
+@pytest.mark.parametrize(
+    ("fault", "end"),
+    [(FULL_DISK, "stop"), (STALLED_DISK, "stop"), (STALLED_DISK, "kill")],
+    ids=["full", "stall", "kill"],
+)
+def test_a_write_that_ends_midway_leaves_the_previous_contents(cluster, data, start, write, fault, end):
+    registry = start()
+    names = register_many(registry, "web")
+    registry.stop()
+    files = [data / "registry.snapshot", data / "history.log"]
+    before = {file: file.read_bytes() for file in files}
+    snapshot, inode = files[0], files[0].stat().st_ino
+    limit = 100_000 + (len(before[snapshot]) if write == "append" else 0)
+    faults = HostFaults(cluster)
+    with faults.inject(fault, limit, "rf-store"):
+        registry = start(env=faults.env)
+        if write == "append":
+            until(lambda: snapshot.stat().st_ino != inode, "the start has replaced the file")
+            before = {snapshot: snapshot.read_bytes()}
+        register_many(registry, "later")
+        if fault == FULL_DISK:
+            registry.wait_for('save_failed file=registry.snapshot error="No space')
+        else:
+            stalled = snapshot if write == "append" else data / "registry.snapshot.new"
+            until(lambda: stalled.exists() and stalled.stat().st_size == limit, "the write stalls")
+        for sequence in 1, 2:
+            registry.put("last", "a", instance=1, sequence=sequence)
+        registry.await_alive("a", group="last")
+        getattr(registry, end)()
+    for file, contents in before.items():
+        assert file.read_bytes().startswith(contents)
+    registry = start()
+    registry.await_alive(*names, group="web")
+    assert not kept(data) and "damaged" not in registry.log()
 
 
 def test_a_peer_confirms_a_mark_when_the_disk_is_stuck(cluster, start):

@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -17,6 +18,8 @@
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 #include "core/os/file.h"
+#include "net/store/history_file.h"
+#include "tests/support/failing_disk.h"
 
 enum { LINE_SIZE = 256, ID_SIZE_MAX = 20000 };
 
@@ -172,12 +175,200 @@ static void a_small_file_that_has_failed_is_retried_soon(void **state)
     assert_int_equal(close(config.dir_fd), 0);
 }
 
+/* ---- a large file, which is written in parts ---- */
+
+enum { PART_SIZE = 64 * 1024, CHANGES_COUNT = 1000, PARTS_COUNT_MIN = 7 };
+
+/* The changes have the times 1, 2 and so on, and take about 500 bytes each. */
+static struct {
+    char path[64];
+    int dir_fd;
+    struct rf_history *history;
+    uint64_t count;
+    struct rf_log_file *file;
+    struct rf_log_file *abandoned[2]; /* these are never freed, which is no leak */
+    size_t abandoned_count;
+    struct subject subject; /* only for its log and `failing` */
+} large;
+
+static void add_changes(void)
+{
+    char text[RF_NAME_SIZE_MAX + 1];
+    for (size_t i = 0; i < CHANGES_COUNT; i++) {
+        large.count++;
+        (void)snprintf(text, sizeof(text), "%0250d", (int)large.count);
+        const struct rf_change change = {
+            .at_ms = large.count, .group = text, .id = text, .reason = "removed"};
+        assert_true(rf_history_restore(large.history, &change));
+    }
+}
+
+static void count_change(void *context, const struct rf_change *change)
+{
+    uint64_t *count = context;
+    assert_int_equal(change->at_ms, ++*count);
+}
+
+/* Loads the file, which must have no gap and no damage, and begins to replace it. */
+static void open_large(void)
+{
+    const struct rf_log log = {
+        .level_max = RF_LOG_WARN, .write = keep_line, .context = &large.subject};
+    large.history = rf_history_new();
+    large.count = 0;
+    assert_int_equal(rf_history_file_open(large.dir_fd, large.history, &log, &large.subject.failing,
+                                          &large.file, NULL),
+                     0);
+    (void)rf_history_follow(large.history, &(uint64_t){0}, count_change, &large.count);
+    assert_int_equal(faccessat(large.dir_fd, "history.log.kept.1", F_OK, 0), -1);
+}
+
+static void close_large(void)
+{
+    rf_log_file_close(large.file);
+    rf_history_free(large.history);
+}
+
+static struct stat status_of(const char *name)
+{
+    struct stat status = {0};
+    (void)fstatat(large.dir_fd, name, &status, 0); /* it stays zeroed if there is no such file */
+    return status;
+}
+
+/* Leaves a closed file with CHANGES_COUNT changes. */
+static int set_up_large(void **state)
+{
+    (void)state;
+    (void)snprintf(large.path, sizeof(large.path), "/dev/shm/regfast-test-XXXXXX");
+    assert_non_null(mkdtemp(large.path));
+    large.dir_fd = open(large.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    large.subject.line[0] = '\0';
+    failing_disk.has_stalled = false;
+    open_large();
+    add_changes();
+    close_large();
+    return 0;
+}
+
+static int tear_down_large(void **state)
+{
+    (void)state;
+    assert_int_equal(unlinkat(large.dir_fd, "history.log", 0), 0);
+    assert_int_equal(close(large.dir_fd), 0);
+    return rmdir(large.path);
+}
+
+static void a_large_file_is_written_in_parts(void **state)
+{
+    (void)state;
+    open_large();
+    assert_int_equal(large.count, CHANGES_COUNT);
+    close_large();
+    assert_true(status_of("history.log").st_size > PARTS_COUNT_MIN * PART_SIZE);
+    assert_uint_in_range(failing_disk.largest_write_size, PART_SIZE / 2, PART_SIZE);
+}
+
+/* Keeps a link to the present file, which a retry will replace. */
+static void link_file(void)
+{
+    assert_int_equal(linkat(large.dir_fd, "history.log", large.dir_fd, "link", 0), 0);
+}
+
+static void a_full_disk_in_any_part_of_a_replacement_leaves_the_previous_file(void **state)
+{
+    (void)state;
+    const size_t file_size = (size_t)status_of("history.log").st_size;
+    const size_t sizes[] = {1, PART_SIZE / 2, 3 * PART_SIZE, file_size - PART_SIZE / 8};
+    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+        const ino_t before = status_of("history.log").st_ino;
+        failing_disk.full_size = sizes[i];
+        failing_disk.stays_full = true;
+        open_large();
+        assert_int_equal(large.count, CHANGES_COUNT);
+        close_large();
+        assert_non_null(strstr(large.subject.line, "No space left on device"));
+        assert_int_equal(status_of("history.log").st_ino, before);
+        assert_int_equal(status_of("history.log").st_size, file_size);
+        assert_int_equal(status_of("history.log.new").st_ino, 0);
+        large.subject.line[0] = '\0';
+    }
+    failing_disk.full_size = 0;
+    failing_disk.stays_full = false;
+}
+
+/* The disk has room again for the next part, which would follow a gap. */
+static void an_append_ends_at_its_first_failure_and_the_file_is_then_replaced(void **state)
+{
+    (void)state;
+    const ino_t first = status_of("history.log").st_ino;
+    open_large();
+    AWAIT(status_of("history.log").st_ino != first);
+    link_file();
+    const size_t full_size = (size_t)status_of("link").st_size + 3 * PART_SIZE / 2;
+    failing_disk.full_size = full_size;
+    add_changes();
+    rf_log_file_wake(large.file);
+    AWAIT(status_of("history.log").st_ino != status_of("link").st_ino);
+    close_large();
+    assert_int_equal(status_of("link").st_size, full_size);
+    open_large();
+    assert_int_equal(large.count, 2 * CHANGES_COUNT);
+    close_large();
+
+    assert_int_equal(renameat(large.dir_fd, "link", large.dir_fd, "history.log"), 0);
+    open_large();
+    assert_uint_in_range(large.count, CHANGES_COUNT + 1, 2 * CHANGES_COUNT - 1);
+    close_large();
+}
+
+/* Closes the file and frees the history during a write, and then lets that write continue. */
+static void abandon(void)
+{
+    large.abandoned[large.abandoned_count++] = large.file;
+    const ino_t before = status_of("history.log").st_ino;
+    close_large();
+    assert_non_null(strstr(large.subject.line, "save_abandoned"));
+    assert_int_equal(status_of("history.log").st_ino, before);
+    failing_disk.stall_size = 0;
+    failing_disk.delay_ms = 0;
+    AWAIT(status_of("history.log").st_ino != before);
+    open_large();
+    assert_int_equal(large.count, CHANGES_COUNT);
+    close_large();
+}
+
+static void a_stalled_write_blocks_neither_the_history_nor_its_end(void **state)
+{
+    (void)state;
+    failing_disk.stall_size = PART_SIZE;
+    open_large();
+    AWAIT(failing_disk.has_stalled);
+    add_changes();
+    abandon();
+}
+
+static void the_waits_for_the_parts_of_a_write_add_up(void **state)
+{
+    (void)state;
+    failing_disk.delay_ms = 800; /* closing waits for a second */
+    open_large();
+    abandon();
+}
+
+#define LARGE_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_large, tear_down_large)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_that_is_too_large_is_reported_and_the_others_are_saved),
         cmocka_unit_test(a_flipped_bit_is_damage_and_a_torn_end_is_not),
         cmocka_unit_test(a_small_file_that_has_failed_is_retried_soon),
+        LARGE_TEST(a_large_file_is_written_in_parts),
+        LARGE_TEST(a_full_disk_in_any_part_of_a_replacement_leaves_the_previous_file),
+        LARGE_TEST(an_append_ends_at_its_first_failure_and_the_file_is_then_replaced),
+        LARGE_TEST(a_stalled_write_blocks_neither_the_history_nor_its_end),
+        LARGE_TEST(the_waits_for_the_parts_of_a_write_add_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,6 +10,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -22,6 +23,7 @@
 #include "core/lease/private.h"
 #include "core/os/file.h"
 #include "tests/support/failing_alloc.h"
+#include "tests/support/failing_disk.h"
 
 #define FILE_NAME "registry.snapshot"
 
@@ -302,6 +304,40 @@ static void the_queue_is_bounded_while_the_file_waits(void **state)
     assert_true(file_status().st_size < FILE_SIZE_MAX);
 }
 
+static void a_stalled_write_delays_no_catalog_and_outlives_its_snapshot(void **state)
+{
+    (void)state;
+    static struct rf_log_file *volatile abandoned; /* it is never freed */
+    close_registry(&writer);
+    for (int i = 0; i < 1000; i++) {
+        char id[RF_NAME_SIZE_MAX + 1];
+        (void)snprintf(id, sizeof(id), "c%0250d", i);
+        put(id, 3, NULL);
+    }
+    (void)publish(0);
+    const ino_t before = file_status().st_ino;
+    struct registry *stalled = malloc(sizeof(*stalled));
+    assert_int_equal(open_registry(stalled), 0);
+    abandoned = stalled->snapshot.file;
+    assert_non_null(abandoned);
+    failing_disk.stall_size = 100000;
+    rf_ring_snapshot_save(&stalled->snapshot);
+    AWAIT(failing_disk.has_stalled);
+
+    rf_member_table_mark(table);
+    (void)rf_member_table_sweep(table);
+    (void)publish(0);
+    AWAIT(!rf_publisher_reclaim(&publisher));
+    (void)rf_lease_lock(&stalled->shared);
+    rf_lease_unlock(&stalled->shared);
+    close_registry(stalled);
+    free(stalled);
+    assert_int_equal(file_status().st_ino, before);
+
+    failing_disk.stall_size = 0;
+    await_saved(&(struct members){.weights = {1, 2, 3}});
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -311,6 +347,7 @@ int main(void)
         TEST(a_start_without_memory_fails_or_restores_everything),
         TEST(changes_that_cannot_be_queued_replace_the_file),
         TEST(the_queue_is_bounded_while_the_file_waits),
+        TEST(a_stalled_write_delays_no_catalog_and_outlives_its_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
