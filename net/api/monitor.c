@@ -563,16 +563,24 @@ struct listing {
     char id[RF_NAME_SIZE_MAX + 1];
 };
 
+/* A slow reader keeps its part. So while buffers are low, a part usually fits the smallest buffer.
+ * The first part does not shrink, so that a critical pool refuses it, as it does any long reply. */
+static size_t part_size(const struct rf_rpc_reply *reply)
+{
+    const bool is_small = reply->has_parts && rf_buffer_pool_is_low(reply->body.pool);
+    return is_small ? RF_BUFFER_SMALL_SIZE / 2 : 16 * 1024;
+}
+
 /* Writes the targets of a group whose ids are above `after`. False: the part is full, and the group
  * has more members. */
 static bool continue_group(struct rf_rpc *call, const struct rf_group *group, const char *after)
 {
-    enum { PART_SIZE = 16 * 1024, WORK_PER_MEMBER = 16 };
+    enum { WORK_PER_MEMBER = 16 };
     struct listing *listing = call->state;
     struct rf_writer *out = &call->reply.body;
     struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(after), 0);
     for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
-        if (out->has_failed || rf_writer_size(out) + call->work_size >= PART_SIZE) {
+        if (out->has_failed || rf_writer_size(out) + call->work_size >= part_size(&call->reply)) {
             return false;
         }
         if (rf_member_state_is_running(member->state)) {
@@ -633,6 +641,7 @@ static void stream_targets(const struct rf_request *request)
     if (continue_listing(call, context->catalog, readable)) {
         rf_write(&call->reply.body, "]\n");
     } else {
+        call->reply.body.critical_kib = UINT16_MAX; /* a large target must not break the reply */
         rf_rpc_continue_reply(call);
     }
 }

@@ -363,6 +363,49 @@ static void a_list_in_parts_breaks_if_its_headers_would_be_untrue(void **state)
     }
 }
 
+static void a_shortage_of_buffers_refuses_a_new_list_and_shrinks_the_parts_of_others(void **state)
+{
+    (void)state;
+    enum { STABLE_COUNT = 90 };
+    for (unsigned i = 0; i < STABLE_COUNT; i++) {
+        put("web", 1000 * i + 999, RF_MEMBER_ALIVE);
+    }
+    char meta[4000];
+    snprintf(meta, sizeof(meta), "pad=%03900d\n", 0);
+    const struct rf_member large = {
+        .id = "large", .group = "zoo", .addr = "h:80", .weight = 1, .meta = meta};
+    assert_true(rf_member_table_put(table, &large, NULL) >= 0);
+    publish(false);
+    struct rf_buffer_pool client_pool = {.size_max = UINT32_MAX};
+    struct rf_writer text = {.pool = &client_pool};
+    struct rf_rpc begun;
+    begin_targets(&begun);
+    take_part(&begun, &text);
+    assert_false(begun.reply.is_complete);
+    const size_t taken_size = pool.size_max / 5 * 4;
+    assert_true(rf_buffer_pool_charge(&pool, taken_size));
+
+    struct rf_rpc refused;
+    begin_targets(&refused);
+    (void)rf_api_answer(&refused, &context);
+    assert_int_equal(refused.reply.status, 503);
+    rf_rpc_fini(&refused);
+
+    while (!begun.reply.is_complete) {
+        const size_t size = rf_writer_size(&text);
+        take_part(&begun, &text);
+        /* Only the last part has the large target. */
+        assert_true(begun.reply.is_complete ||
+                    rf_writer_size(&text) - size <= RF_WRITER_CRITICAL_SIZE_MAX);
+    }
+    assert_false(begun.reply.is_broken);
+    assert_int_equal(count_stable_targets(&text), STABLE_COUNT);
+    rf_rpc_fini(&begun);
+    rf_buffer_pool_refund(&pool, taken_size);
+    rf_writer_clear(&text);
+    rf_buffer_pool_fini(&client_pool);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -373,6 +416,9 @@ int main(void)
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_list_in_parts_breaks_if_its_headers_would_be_untrue,
                                         set_up, tear_down),
+        cmocka_unit_test_setup_teardown(
+            a_shortage_of_buffers_refuses_a_new_list_and_shrinks_the_parts_of_others, set_up,
+            tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
