@@ -55,9 +55,10 @@ foreach(source ${unit_sources})
 endforeach()
 if(TARGET test_core_lease_outage)
     target_link_options(test_core_lease_outage PRIVATE LINKER:--wrap=rf_lease_hosts_add)
-    target_link_options(test_net_store_log_file PRIVATE LINKER:--wrap=write)
-    target_link_options(test_net_source_lease_snapshot_nomem PRIVATE LINKER:--wrap=write)
 endif()
+foreach(name test_net_store_log_file test_net_source_lease_snapshot_nomem) # tests/support/failing_disk.h
+    target_link_options(${name} PRIVATE LINKER:--wrap=write)
+endforeach()
 
 # rf_label(LABEL REGEX): adds the label to the matching tests of the calling directory.
 # docs/internals/testing.md explains `full` and `realtime`.

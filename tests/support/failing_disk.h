@@ -19,7 +19,7 @@ static struct {
     atomic_bool stays_full;   /* otherwise the disk has room again after one failure */
     atomic_size_t stall_size; /* unless it is 0, writes to a file of at least this size wait */
     atomic_bool has_stalled;
-    atomic_uint delay_ms; /* of each write */
+    atomic_uint delay_ms; /* of each write of over 1 KiB */
     atomic_size_t largest_write_size;
 } failing_disk;
 
@@ -35,7 +35,7 @@ ssize_t __wrap_write(int fd, const void *bytes, size_t size)
     }
     const size_t file_size = (size_t)status.st_size;
     failing_disk.largest_write_size = MAX(failing_disk.largest_write_size, size);
-    rf_clock_sleep(failing_disk.delay_ms * RF_MS);
+    rf_clock_sleep(size > 1024 ? failing_disk.delay_ms * RF_MS : 0);
     for (size_t limit; (limit = failing_disk.stall_size) != 0 && file_size >= limit;) {
         failing_disk.has_stalled = true;
         rf_clock_sleep(RF_MS);
