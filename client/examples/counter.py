@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: MIT
 """Counts the requests for each key in memory, and loses none when its members restart:
 
-    HANDOVER_SECRET=... python3 counter.py counter-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800
+    HANDOVER_SECRET=... python3 counter.py counter-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800 [DIRECTORY]
 
 POST /KEY answers with the member's id and the new count, and GET /ready is for a readiness probe. A variable such as
-LIMIT=60s sets the time limit of a handover, in seconds.
+LIMIT=60s sets the time limit of a handover, in seconds. If all members get the same directory, the counts also survive
+a stop of the whole group, with the help of saving.py.
 It needs the packages uvicorn and sortedcontainers.
 """
 
@@ -16,9 +17,16 @@ import uvicorn
 
 import regfast
 
-member_id, addr, registries = sys.argv[1:]
+member_id, addr, registries = sys.argv[1:4]
+directory = sys.argv[4] if len(sys.argv) > 4 else None
 limit = int(os.environ.get("LIMIT", "10s").removesuffix("s"))
-counts = regfast.Map(encode=lambda count: b"%d" % count, decode=int)
+
+
+def encode(count):
+    return b"%d" % count
+
+
+counts = regfast.Map(encode=encode, decode=int)
 
 
 def conflict(keys, reason):
@@ -55,11 +63,18 @@ state = regfast.Exclusive(
     secret=os.environ.get("HANDOVER_SECRET"),
 )
 app = regfast.ASGIMiddleware(serve, exclusive=state, key=key_of)
+register = regfast.register
+if directory:
+    import saving
+
+    saver = saving.Saver(directory, counts, encode, int, should_stop=lambda: server.should_exit)
+    app = saver.guard(app)
+    register = saver.register
 
 
 class Server(uvicorn.Server):
     async def main_loop(self):  # the port is open from before it until after it
-        async with regfast.register(
+        async with register(
             "counters",
             id=member_id,
             addr=addr,
@@ -74,4 +89,5 @@ logging.basicConfig(level=logging.INFO)
 host, port = addr.rsplit(":", 1)
 # A POST fails if the server closes an idle connection just as the client reuses it. Go's clients keep one for 90 s.
 config = uvicorn.Config(app, host=host, port=int(port), lifespan="off", log_level="warning", timeout_keep_alive=120)
-Server(config).run()  # raises StateLostError if the counts could not be handed over
+server = Server(config)
+server.run()  # raises StateLostError if the counts could not be handed over

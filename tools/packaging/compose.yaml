@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # A registry, a router and three members of client/examples/counter.py; see docs/install.md.
 # Nothing here has TLS or tokens, so the ports are published only on 127.0.0.1.
-# No service has depends_on: Compose would recreate it with the registry, and the members would lose their counts.
+# No service has depends_on: Compose would recreate it with the registry, and all members would stop at once.
 name: regfast
 
 x-image: &image
@@ -12,7 +12,8 @@ x-counter: &counter
   <<: *image
   environment:
     HANDOVER_SECRET: ${HANDOVER_SECRET:-only-for-this-example}
-  stop_grace_period: 60s # A member hands its counts over before it exits.
+  volumes: ["counts:/var/lib/regfast"] # The members save their counts here when all of them stop.
+  stop_grace_period: 60s # A member hands its counts over, or saves them, before it exits.
 
 services:
   registry:
@@ -20,6 +21,28 @@ services:
     build:
       context: ../..
       dockerfile: tools/packaging/Dockerfile
+    # Members that stop without a registry mark their counts as in doubt. So the registry gets its SIGTERM only when
+    # they have left, or after 15 seconds.
+    entrypoint:
+      - sh
+      - -c
+      - |
+        has_members() {
+          case $$(regfast members counters) in *alive* | *draining*) true ;; *) false ;; esac
+        }
+        stop() {
+          (sleep 15; kill $$registry) &
+          while has_members; do sleep 0.2; done 2>/dev/null
+          kill $$registry 2>/dev/null
+          wait $$registry
+          exit
+        }
+        trap stop TERM
+        "$$@" &
+        registry=$$!
+        wait $$registry
+      - sh
+    stop_grace_period: 30s
     command: registry -id registry -allow-leases -http-hosts registry -data-dir /var/lib/regfast
     ports: ["127.0.0.1:9800:9800"]
     volumes: ["registry:/var/lib/regfast"]
@@ -31,15 +54,16 @@ services:
 
   counter-1:
     <<: *counter
-    command: python3 counter.py counter-1 counter-1:8080 registry:9800
+    command: python3 counter.py counter-1 counter-1:8080 registry:9800 /var/lib/regfast
 
   counter-2:
     <<: *counter
-    command: python3 counter.py counter-2 counter-2:8080 registry:9800
+    command: python3 counter.py counter-2 counter-2:8080 registry:9800 /var/lib/regfast
 
   counter-3:
     <<: *counter
-    command: python3 counter.py counter-3 counter-3:8080 registry:9800
+    command: python3 counter.py counter-3 counter-3:8080 registry:9800 /var/lib/regfast
 
 volumes:
   registry:
+  counts:
