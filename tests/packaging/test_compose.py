@@ -94,6 +94,8 @@ def test_the_counts_survive_stops_and_restarts(shell, sandbox):
     assert count_all() == [1] * 60
     commands = (
         "start counter-3",
+        "restart",
+        "down && docker compose up -d",
         "restart registry",
         "up -d --force-recreate registry",
         "up -d --force-recreate counter-1",
