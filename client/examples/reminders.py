@@ -67,7 +67,9 @@ async def serve(scope, receive, send):
 
 class Server(uvicorn.Server):
     async def main_loop(self):
-        async with saver.register("reminders", id=member_id, addr=addr, registries=registries, exclusive=state):
+        async with saver.register(
+            "reminders", id=member_id, addr=addr, registries=registries, exclusive=state, timeout=None
+        ):
             await super().main_loop()
 
 

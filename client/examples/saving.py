@@ -45,6 +45,7 @@ JOINING = 2
 
 LOCK_WAIT_S = 5
 POLL_S = 0.1
+TRANSFER_PATH = "/.regfast/handover"
 CLIENT_OPTIONS = "registries", "discover", "ca_file", "server_name", "token_file", "token"
 logger = logging.getLogger("saving")
 
@@ -72,8 +73,8 @@ class Saver:
         """Wraps the whole ASGI application. Until the values are restored, it refuses all requests but transfers."""
 
         async def guarded(scope, receive, send):
-            path = scope.get("path", "").removeprefix(scope.get("root_path", ""))
-            is_transfer = scope.get("method") == "POST" and path == "/.regfast/handover"
+            transfer_paths = TRANSFER_PATH, scope.get("root_path", "") + TRANSFER_PATH
+            is_transfer = scope.get("method") == "POST" and scope["path"] in transfer_paths
             if self._may_serve.is_set() or is_transfer or scope["type"] == "lifespan":
                 return await app(scope, receive, send)
             with suppress(TimeoutError):  # A joining member can get keys just before it may serve them.
@@ -152,24 +153,24 @@ class Saver:
             await self._wait_for("a registry to accept this member")
 
     async def _await_empty_group(self, group, options):
-        """Waits until this member has all keys. A killed member stays listed for its TTL, so only one that sends keys,
-        or stays much longer, is certainly running with another directory."""
+        """Waits until this member has all keys. A killed member stays listed for its TTL. So only one that sends keys,
+        leaves, or stays much longer has certainly been running with another directory."""
         state = options["exclusive"]
-        seen_at = {}
+        deadlines = {}
         with regfast.Client(**{name: options[name] for name in CLIENT_OPTIONS if name in options}) as client:
             while True:
-                try:
+                members = []
+                with suppress(regfast.Error):
                     members = await asyncio.to_thread(client.members, group)
-                    others = [member for member in members if member.is_running and member.id != options["id"]]
-                except regfast.Error:
-                    others = None
+                has_left = any(m.id in deadlines and m.state is regfast.MemberState.LEFT for m in members)
+                others = [m for m in members if m.is_running and m.id != options["id"]]
                 now = time.monotonic()
-                seen_at = {member.id: seen_at.get(member.id, now) for member in others or []}
-                if has_moved_keys(state) or any(now > seen_at[m.id] + 2 * (m.ttl or 30) for m in others or []):
+                deadlines = {m.id: deadlines.get(m.id, now + 2 * (m.ttl or 30)) for m in others}
+                if has_moved_keys(state) or has_left or any(now > deadline for deadline in deadlines.values()):
                     await in_thread(self._refuse, "the group has members that do not share this directory")
-                if others == [] and is_ready(state):
+                if members and not others and is_ready(state):
                     return
-                awaited = f"the leases of {', '.join(seen_at)} to expire" if others else "the keys"
+                awaited = f"the leases of {', '.join(deadlines)} to expire" if others else "the keys"
                 await self._wait_for(f"{awaited}, before restoring {self._directory}/saved")
 
     def _restore(self, state):
@@ -180,7 +181,7 @@ class Saver:
                 for _, entry in read(file):
                     if self._should_stop():
                         raise StartCanceled
-                    self._values.update(entry.key, lambda _, entry=entry: self._decode(entry.value))
+                    self._values.update(entry.key, lambda _, entry=entry: self._decoded(entry))
         except regfast.Error as error:
             self._refuse(f"another member may have taken keys ({error})")
         finally:
@@ -194,13 +195,22 @@ class Saver:
         sync(self._directory)
         logger.info("restored %d values", len(self._values))
 
+    def _decoded(self, entry):
+        try:
+            return self._decode(entry.value)
+        except Exception as error:
+            error.add_note(f"`decode` has failed for the saved key {entry.key[:64]!r}; start a version that reads it")
+            raise
+
     def _refuse(self, reason):
         """Marks all files as in doubt, because a later start could not tell that the group has run without them."""
         self._has_refused = True
         refused = self._directory / f"refused-{timestamp()}"
         keep_trying(lambda: (self._directory / "saved").rename(refused))
         keep_trying(lambda: sync(self._directory))
-        raise RuntimeError(f"the values in {refused} are in doubt, because {reason}; {remedy(self._directory)}")
+        message = f"the values in {refused} are in doubt, because {reason}; {remedy(self._directory)}"
+        logger.error("%s", message)  # An error of leaving would replace the exception.
+        raise RuntimeError(message)
 
     async def _begin_to_leave(self):
         deadline = time.monotonic() + LOCK_WAIT_S
@@ -439,7 +449,7 @@ def resolve(directory, places, problems, accepts, preferred):
     discarded = directory / f"discarded-{timestamp()}"
     make_directory(discarded)
     for file in problems:
-        file.rename(discarded / file.name)
+        file.rename(discarded / f"{file.parent.name}-{file.name}")
         sync(discarded)
         sync(file.parent)
     for refused in directory.glob("refused-*"):

@@ -7,6 +7,7 @@ import contextlib
 import http.client
 import itertools
 import json
+import os
 import random
 import re
 import resource
@@ -37,18 +38,20 @@ class Group:
 
     def __init__(self, cluster):
         self.cluster = cluster
-        self.registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0)
+        self.registry = cluster.registry(
+            "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.dir / "registry"
+        )
         self.addrs = {name: f"{cluster.ip}:{cluster.reserve_port()}" for name in "abc"}
         self.directory = cluster.dir / "shared"
         self.directory.mkdir()
         (self.directory / "lock").touch()
 
-    def start(self, name, directory=None, example="reminders.py", **faults):
+    def start(self, name, directory=None, example="reminders.py", wrapper=(), **faults):
         """faulty_saver.py describes the faults."""
         program = [FAULTY, EXAMPLES / example] if faults else [EXAMPLES / example]
         arguments = name, self.addrs[name], self.registry.addr, directory or self.directory
         env = {"HANDOVER_SECRET": SECRET, "RESUME": self.cluster.dir / "resume"} | faults
-        member = self.cluster.start(sys.executable, "-B", *program, *arguments, name=name, env=env)
+        member = self.cluster.start(*wrapper, sys.executable, "-B", *program, *arguments, name=name, env=env)
         member.addr = self.addrs[name]
         return member
 
@@ -205,7 +208,7 @@ def test_all_values_and_timers_return_after_a_full_stop(group, is_killed):
     assert group.saved() == dict.fromkeys(values, {"due": None})
 
 
-@pytest.mark.extended
+@pytest.mark.full
 def test_saving_and_restoring_need_little_memory(group):
     def peak_kib(member):
         return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{member.pid}/status").read_text())[1])
@@ -340,11 +343,16 @@ def test_values_are_in_doubt_if_another_member_joins_while_they_are_restored(gro
 
 
 @pytest.mark.extended
-def test_a_member_that_sends_no_keys_counts_once_it_has_outlasted_its_lease(group):
+@pytest.mark.parametrize("ttl, leaves", [("5s", False), ("300s", True)], ids=["stays", "leaves"])
+def test_a_member_that_sends_no_keys_counts_unless_its_lease_expires(group, ttl, leaves):
     group.write("1.jsonl", VALUES)
-    group.cluster.leased_service([group.registry], "reminders", "plain", "127.0.0.1:1", "-ttl", 5)
-    group.registry.await_state("reminders", "plain", "alive")
-    group.assert_blocked("members that do not share this directory")
+    other = group.cluster.leased_service([group.registry], "reminders", "other", "127.0.0.1:1", "-ttl", ttl)
+    group.registry.await_state("reminders", "other", "alive")
+    a = group.start("a")
+    a.wait_for("waiting for the leases of other")
+    if leaves:
+        other.stop()
+    assert a.wait() == 1 and "members that do not share this directory" in a.log()
 
 
 # ---- kills and faults of the disk ----
@@ -413,6 +421,46 @@ def test_a_value_that_cannot_be_decoded_does_not_cost_the_others(group):
     assert a.wait() == 1
     assert "`decode` has failed for the remaining key b'bob'" in a.log()
     assert group.saved() == VALUES
+
+
+@pytest.mark.extended
+def test_a_version_that_cannot_decode_a_saved_value_changes_no_file(group):
+    file = group.write("1.jsonl", VALUES)
+    text = file.read_text()
+    counter = group.start("a", example="counter.py")
+    assert counter.wait() == 1 and "`decode` has failed for the saved key b'key-0'" in counter.log()
+    assert [file.read_text() for file in group.directory.glob("saved/*")] == [text]
+
+
+@pytest.mark.extended
+def test_saving_on_a_full_disk_deletes_only_the_restored_copy(group):
+    """The disk has room for the values once, but not twice."""
+    values = {f"key-{number}": OLD for number in range(2000)}
+    size = group.write("1.jsonl", values).stat().st_size
+    disk = group.cluster.dir / "disk"
+    disk.mkdir()
+    script = f'mount -t tmpfs -o size={size * 3 // 2} none {disk}; cp -r {group.directory}/saved {disk}; "$@"'
+    script += f" & echo pid $!; wait; cp {disk}/saved/* {group.directory}/saved"
+    a = ready(group.start("a", disk, wrapper=["unshare", "-rm", "sh", "-c", script, "sh"]))
+    (group.directory / "saved/1.jsonl").unlink()
+    os.kill(int(a.wait_for(r"pid (\d+)")[1]), signal.SIGTERM)
+    assert a.wait() == 0 and "No space left on device" in a.log()
+    assert group.saved() == values
+
+
+@pytest.mark.full
+def test_the_command_recovers_a_stop_without_a_registry(group):
+    members = group.start_together()
+    values = put(members, VALUES)
+    group.registry.stop()
+    for member in members:
+        member.terminate()
+    for member in members:
+        member.wait(LONG_S)
+    group.registry = group.registry.again()
+    group.assert_blocked("has values in doubt")
+    group.command("accept")
+    assert served(group.start_together("cb"), values) == values
 
 
 # ---- the command ----
