@@ -85,6 +85,7 @@ def test_the_counts_survive_stops_and_restarts(shell, sandbox):
 
     def await_members():
         until(lambda: shell.capture("docker compose exec -T registry regfast members counters")[1].count("alive") == 3)
+        until(lambda: "ready" in shell.capture("curl -sf http://127.0.0.1:8000/ready")[1])
 
     blocks = section("docs/install.md", "macOS and Windows").split("```console")[1:]
     start, count, end = (f"```console{block}" for block in blocks)
@@ -94,7 +95,7 @@ def test_the_counts_survive_stops_and_restarts(shell, sandbox):
     assert count_all() == [1] * 60
     commands = (
         "start counter-3",
-        "restart",
+        "restart --timeout 60",  # Without this option, Podman kills the containers at once.
         "down && docker compose up -d",
         "restart registry",
         "up -d --force-recreate registry",
