@@ -91,6 +91,13 @@ class Receiver:
         self._exclusive._receivers.discard(self)
         return self._reply
 
+    def _abort(self) -> None:
+        """Also ends the server's read, because a server that stops waits for its requests."""
+        with self._lock:
+            if self._handle and self._on_abort:
+                self._on_abort(None)
+        self.finish()
+
 
 class Exclusive:
     """State that moves with its keys, without losing a write. Pass it to regfast.register and to
@@ -221,8 +228,8 @@ class Exclusive:
         ASGIMiddleware. Always call its `finish`. The server must take in several messages at once, also
         while requests wait in `acquire`.
 
-        `on_abort` is called if the message stalls for `handover_timeout`, or is the oldest of too many
-        that have not proved the secret. It should end the server's read, for example by
+        `on_abort` is called if the message stalls for `handover_timeout`, is the oldest of too many
+        that have not proved the secret, or outlasts the member. It should end the server's read, for example by
         `connection.shutdown(socket.SHUT_RD)`. It runs on any thread before `finish` returns, and must
         neither block nor use this module. Without it, give each read a timeout.
         """
@@ -351,7 +358,7 @@ class Exclusive:
             self._map._close(self._gate)
         self._gate.stop()
         for receiver in self._receivers.copy():
-            receiver.finish()
+            receiver._abort()
 
     def _close(self) -> None:
         if self._client is not None:

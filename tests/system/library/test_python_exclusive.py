@@ -287,6 +287,14 @@ def test_unauthenticated_messages_take_no_thread_and_the_oldest_is_evicted(clust
     offer_all(cluster, registry, a)
 
 
+def test_a_stalled_message_ends_when_the_member_has_left(cluster, start):
+    a = start("a", limit=3600, pack=None, install=None).await_keys()
+    connection = begin_message(cluster, a, MAGIC)
+    until(lambda: a.state._receivers)
+    a.registration.leave()
+    assert_is_aborted(connection)
+
+
 @pytest.mark.realtime
 def test_a_stalled_message_ends(cluster, registry, start):
     a = start("a", limit=2, reset=None).fill(b"1")

@@ -288,8 +288,7 @@ def test_values_are_in_doubt_beside_a_member_that_has_lost_its_lease(group):
     with b.paused():
         group.registry.await_state("reminders", "b", "failed")
         values = put([a], VALUES)
-        a.terminate()
-        a.wait_for("saved the remaining values")  # Its server may still wait for a request of the paused member.
+        stop(a)
     assert group.saved() == {} and group.saved(in_doubt=True) == values
 
 
