@@ -5,10 +5,10 @@
     app = saver.guard(regfast.ASGIMiddleware(...))
     async with saver.register("counters", ...):  # instead of regfast.register
 
-All members must share the directory, and run as the same user. See "Stop the whole group" in docs/guides/state.md.
-If no member starts because of values in doubt, `python3 saving.py DIRECTORY list` shows them. The directory has:
+All members of one group must share the directory, and run as the same user. See "Stop the whole group" in
+docs/guides/state.md. If values in doubt prevent a start, `python3 saving.py DIRECTORY list` shows them. The directory has:
 
-    lock             three fcntl locks, one on each of its first bytes
+    lock             three fcntl locks, one on each of its first bytes; they end with their processes, so never delete it
     saved/           a file from each member that had values after leaving, with a line for each value
     refused-TIME/    a former saved/, whose values are in doubt because the group was running without them
     restored/        the last saved/ that was restored; it is never read
@@ -34,7 +34,8 @@ from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
-import regfast
+if __name__ != "__main__":  # The command also runs outside the virtual environment of the members.
+    import regfast
 
 # Each member shares this lock until it has saved. The first one holds it exclusively until it has restored.
 MEMBER = 0
@@ -94,6 +95,8 @@ class Saver:
         """Like regfast.register with `exclusive`. The block begins when the values are restored, so use the map only
         within it. After a request to stop it begins early, with None for the registration, and must end at once.
         Raises RuntimeError, with the remedy, if the member must not start."""
+        if options.get("starts_unhealthy"):
+            raise ValueError("an unhealthy member gets no keys, so it could not restore them; remove starts_unhealthy")
         async with AsyncExitStack() as stack:
             registration = None
             with suppress(StartCanceled):
@@ -110,24 +113,24 @@ class Saver:
         registration = await stack.enter_async_context(regfast.register(group, **options | {"timeout": 0}))
         await self._await_registry(registration, options.get("timeout", 30))
         if must_restore:
-            await self._await_empty_group(group, options)
-            await in_thread(self._restore, options["exclusive"])
+            await self._restore(group, options)
         # A member that begins to leave from now on sees this one, and hands its values over instead of saving them.
-        if not is_first and not self._locks.is_held_by_others(SERVING):
+        if is_first:
+            self._locks.take(SERVING, fcntl.LOCK_SH)
+        elif not self._locks.join(SERVING):
             raise RuntimeError(f"the group '{group}' has stopped while this member was joining; start it again")
 
-        self._locks.take(SERVING, fcntl.LOCK_SH)
         self._locks.take(MEMBER, fcntl.LOCK_SH)
         self._locks.release(JOINING)
         stack.push_async_callback(self._begin_to_leave)
         self._may_serve.set()
         return registration
 
-    async def _wait_for(self, awaited):
+    async def _wait_for(self, awaited, level=logging.WARNING):
         if self._should_stop():
             raise StartCanceled
         if awaited != self._awaited:
-            logger.info("waiting for %s", awaited)
+            logger.log(level, "waiting for %s", awaited)
         self._awaited = awaited
         await asyncio.sleep(POLL_S)
 
@@ -150,7 +153,16 @@ class Saver:
                 is_late = timeout and time.monotonic() > began_at + timeout
                 if is_late or error.code not in (-errno.ETIMEDOUT, -errno.EEXIST):
                     raise
-            await self._wait_for("a registry to accept this member")
+            await self._wait_for("a registry to accept this member", logging.INFO)  # Each start has this wait.
+
+    async def _restore(self, group, options):
+        while True:
+            await self._await_empty_group(group, options)
+            try:
+                await in_thread(self._load_files, options["exclusive"])
+                return await in_thread(self._retire_files)
+            except regfast.Error as error:  # The member was paused, or another one is taking keys.
+                await self._wait_for(f"the keys, because restoring was interrupted: {error}")
 
     async def _await_empty_group(self, group, options):
         """Waits until this member has all keys. A killed member stays listed for its TTL. So only one that sends keys,
@@ -173,7 +185,7 @@ class Saver:
                 awaited = f"the leases of {', '.join(deadlines)} to expire" if others else "the keys"
                 await self._wait_for(f"{awaited}, before restoring {self._directory}/saved")
 
-    def _restore(self, state):
+    def _load_files(self, state):
         logger.info("restoring %s/saved", self._directory)
         self._is_restoring = True
         try:
@@ -182,12 +194,12 @@ class Saver:
                     if self._should_stop():
                         raise StartCanceled
                     self._values.update(entry.key, lambda _, entry=entry: self._decoded(entry))
-        except regfast.Error as error:
-            self._refuse(f"another member may have taken keys ({error})")
         finally:
-            if has_moved_keys(state) and not self._has_refused:
+            if has_moved_keys(state):
                 self._refuse("a member that does not share this directory has joined")
-        # One rename retires all files before the first request, so no crash brings back an outdated value.
+
+    def _retire_files(self):
+        """One rename retires all files before the first request, so no crash brings back an outdated value."""
         with suppress(FileNotFoundError):
             shutil.rmtree(self._directory / "restored")
         (self._directory / "saved").rename(self._directory / "restored")
@@ -296,12 +308,22 @@ class Locks:
     def __init__(self, directory):
         if not os.access(directory, os.W_OK):
             raise RuntimeError(f"{directory} is not writable; run all members as its owner")
-        self._file = open(directory / "lock", "a+b")
+        self._file = open(directory / "lock", "a+b", opener=lambda path, flags: os.open(path, flags, 0o600))
 
     def take(self, lock, mode):
         try:
             fcntl.lockf(self._file, mode | fcntl.LOCK_NB, 1, lock)
         except (BlockingIOError, PermissionError):
+            return False
+        return True
+
+    def join(self, lock):
+        """Shares a lock only while another process holds it, and returns whether that has succeeded."""
+        if not self.is_held_by_others(lock):  # Otherwise two late processes could each find the other's lock.
+            return False
+        self.take(lock, fcntl.LOCK_SH)
+        if not self.is_held_by_others(lock):  # This process may have been paused since the first test.
+            self.release(lock)
             return False
         return True
 
@@ -477,11 +499,10 @@ def main():
             sys.exit(f"{directory}/lock is held by another process; stop all members first")
         time.sleep(POLL_S)
     places, problems = survey(directory)
+    show(places, problems)
     if not problems:
         print(f"Nothing is in doubt. The next start restores {len(places)} values.")
-    elif arguments.action == "list":
-        show(places, problems)
-    else:
+    elif arguments.action != "list":
         resolve(directory, places, problems, arguments.action == "accept", [file.name for file in arguments.prefer])
         if arguments.action == "accept":
             print("Warning: accepted values may be outdated, and deleted values may return.", file=sys.stderr)

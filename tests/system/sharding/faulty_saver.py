@@ -7,14 +7,17 @@ TTL=SECONDS      It registers with this TTL.
 MESSAGES=N       Each value of reminders.py is stored with this many short messages.
 BAD_KEY=1        The value of reminders.py with the due time 1e12 cannot be decoded once it is stored.
 NO_INSTALL=FILE  It refuses arriving values while the file exists.
+QUIET=1          It does not configure logging.
 
 It prints each call of the steps `fsync` and `rename`.
 """
 
 import base64
 import collections
+import fcntl
 import functools
 import json
+import logging
 import os
 import runpy
 import signal
@@ -82,6 +85,10 @@ class Map(regfast.Map):
 
 regfast.Map = Map
 regfast.register = functools.partial(regfast.register, ttl=int(os.environ.get("TTL", 30)))
+if "QUIET" in os.environ:
+    logging.basicConfig = lambda **_: None
+intercept(Map, "__init__", "import")
+intercept(fcntl, "lockf", "lock")
 intercept(os, "fsync", "fsync")
 intercept(os, "rename", "rename")
 intercept(base64, "b64encode", "save")

@@ -170,6 +170,7 @@ def test_the_counter_keeps_any_key_if_it_has_a_directory(group):
         for key in "alice", "%C3%A4%0A%22":
             assert request(counter, "POST", f"/{key}") == b"a %d\n" % count
         stop(counter)
+    assert (group.directory / "new/lock").stat().st_mode & 0o077 == 0, "another user could hold the locks"
 
 
 @pytest.mark.full
@@ -238,7 +239,7 @@ def test_a_member_waits_while_another_restores_or_saves(group, step):
     if step.startswith("save"):
         ready(a).terminate()
     a.wait_for("holding")
-    b, c = group.start("b"), group.start("c")
+    b, c = group.start("b"), group.start("c", QUIET=1)
     for member in b, c:
         member.wait_for("waiting for .*/lock")
     assert [request(member, "GET", path) for member in (a, b) for path in ("/", "/key-0")] == [None] * 4
@@ -261,6 +262,22 @@ def test_a_stop_during_the_start_keeps_each_value_once(group, step):
 
 
 @pytest.mark.extended
+def test_a_container_stops_before_its_server_handles_signals(group):
+    """The first process of a container ignores a signal without a handler, and would be killed after restoring."""
+    counter = (TOP / "tools/packaging/compose.yaml").read_text().partition("\nservices:")[0]
+    entrypoint = json.loads("".join(re.findall(r"entrypoint: (.*)", counter)) or "[]")
+    group.write("1.jsonl", {"alice": 1})
+    a = group.start(
+        "a", example="counter.py", wrapper=["unshare", "-rp", "--kill-child", *entrypoint], HOLD_AT="import:1"
+    )
+    a.wait_for("holding")
+    os.kill(int(Path(f"/proc/{a.pid}/task/{a.pid}/children").read_text()), signal.SIGTERM)
+    group.resume()
+    a.wait()
+    assert group.saved() == {"alice": 1}
+
+
+@pytest.mark.extended
 def test_a_member_stops_while_it_waits_for_a_registry(group):
     group.write("1.jsonl", VALUES)
     group.registry.stop()
@@ -280,6 +297,43 @@ def test_a_member_serves_nothing_if_the_group_ends_while_it_joins(group):
     group.resume()
     assert b.wait() == 1 and "has stopped while this member was joining" in b.log()
     assert served([group.start("b")], VALUES) == VALUES
+
+
+@pytest.mark.extended
+def test_a_member_serves_nothing_if_the_group_ends_while_it_is_paused_in_joining(group):
+    group.write("1.jsonl", VALUES)
+    a = ready(group.start("a"))
+    b = group.start("b", HOLD_AT="lock:4", TTL=3)  # This call takes the serving lock.
+    b.wait_for("holding")
+    with b.paused():
+        group.registry.await_state("reminders", "b", "failed")
+        a.terminate()
+        a.wait_for("saved the remaining values", LONG_S)
+        group.resume()
+    until(lambda: request(b, "GET", "/key-0") or not b.running())
+    assert not b.running() and "has stopped while this member was joining" in b.log()
+
+
+@pytest.mark.extended
+def test_restoring_begins_again_after_a_pause(group):
+    group.write("1.jsonl", VALUES)
+    a = group.start("a", HOLD_AT="restore:10", TTL=3)
+    a.wait_for("holding")
+    with a.paused():
+        group.registry.await_state("reminders", "a", "failed")
+        group.resume()
+    assert served([ready(a)], VALUES) == VALUES
+
+
+@pytest.mark.extended
+def test_a_member_that_starts_unhealthy_is_refused(group):
+    """It could not restore, because only its block would make it healthy."""
+    program = group.cluster.dir / "unhealthy.py"
+    source = (EXAMPLES / "reminders.py").read_text().replace("timeout=None", "starts_unhealthy=True")
+    program.write_text(f"import sys; sys.path.append({str(EXAMPLES)!r})\n{source}")
+    group.write("1.jsonl", VALUES)
+    a = group.start("a", example=program)
+    assert a.wait() == 1 and "remove starts_unhealthy" in a.log()
 
 
 @pytest.mark.extended
@@ -481,6 +535,7 @@ def test_values_in_doubt_wait_for_the_command(group, action, expected):
         "'doubtful': in doubt in 1.jsonl",
     ]
     result = group.command(action, "--prefer", "1.jsonl")
+    assert "'doubtful': in doubt in 1.jsonl" in result.stdout
     assert ("deleted values may return" in result.stderr) == (action == "accept")
     assert group.saved() == expected and group.saved(in_doubt=True) == {}
     assert [file.read_text() for file in group.directory.glob("discarded-*/*")] == [text]
@@ -495,6 +550,11 @@ def test_a_key_with_two_values_needs_a_choice(group, in_doubt, action):
     assert "'both' has values in 1.jsonl and 2.jsonl" in group.command(action, code=1).stderr
     group.command(action, "--prefer", file)
     assert group.saved() == {"both": NEW, "first": OLD}
+
+
+def test_the_command_needs_no_package(group):
+    """The members' packages may be in a virtual environment, and the operator's Python may not."""
+    assert "Nothing is in doubt" in run(sys.executable, "-IS", EXAMPLES / "saving.py", group.directory, "list").stdout
 
 
 def test_a_damaged_line_blocks_the_start(group):
