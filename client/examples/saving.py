@@ -46,6 +46,7 @@ JOINING = 2
 
 LOCK_WAIT_S = 5
 POLL_S = 0.1
+DIRECTORY_META = "saving-directory"
 TRANSFER_PATH = "/.regfast/handover"
 CLIENT_OPTIONS = "registries", "discover", "ca_file", "server_name", "token_file", "token"
 logger = logging.getLogger("saving")
@@ -110,7 +111,9 @@ class Saver:
         must_restore = is_first and await in_thread(check_files, self._directory)
 
         stack.push_async_callback(in_thread, self._save)  # Values also remain if leaving has failed.
-        registration = await stack.enter_async_context(regfast.register(group, **options | {"timeout": 0}))
+        meta = {**(options.get("meta") or {}), DIRECTORY_META: self._locks.id}
+        registration = regfast.register(group, **options | {"timeout": 0, "meta": meta})
+        await stack.enter_async_context(registration)
         await self._await_registry(registration, options.get("timeout", 30))
         if must_restore:
             await self._restore(group, options)
@@ -165,24 +168,19 @@ class Saver:
                 await self._wait_for(f"the keys, because restoring was interrupted: {error}")
 
     async def _await_empty_group(self, group, options):
-        """Waits until this member has all keys. A killed member stays listed for its TTL. So only one that sends keys,
-        leaves, or stays much longer has certainly been running with another directory."""
+        """Waits until this member has all keys. Any other member with this directory is dead, because it has no lock."""
         state = options["exclusive"]
-        deadlines = {}
         with regfast.Client(**{name: options[name] for name in CLIENT_OPTIONS if name in options}) as client:
             while True:
-                members = []
+                running = []
                 with suppress(regfast.Error):
-                    members = await asyncio.to_thread(client.members, group)
-                has_left = any(m.id in deadlines and m.state is regfast.MemberState.LEFT for m in members)
-                others = [m for m in members if m.is_running and m.id != options["id"]]
-                now = time.monotonic()
-                deadlines = {m.id: deadlines.get(m.id, now + 2 * (m.ttl or 30)) for m in others}
-                if has_moved_keys(state) or has_left or any(now > deadline for deadline in deadlines.values()):
+                    running = [m for m in await asyncio.to_thread(client.members, group) if m.is_running]
+                if has_moved_keys(state) or any(m.meta.get(DIRECTORY_META) != self._locks.id for m in running):
                     await in_thread(self._refuse, "the group has members that do not share this directory")
-                if members and not others and is_ready(state):
+                others = [m.id for m in running if m.id != options["id"]]
+                if running and not others and is_ready(state):
                     return
-                awaited = f"the leases of {', '.join(deadlines)} to expire" if others else "the keys"
+                awaited = f"the leases of {', '.join(others)} to expire" if others else "the keys"
                 await self._wait_for(f"{awaited}, before restoring {self._directory}/saved")
 
     def _load_files(self, state):
@@ -309,6 +307,8 @@ class Locks:
         if not os.access(directory, os.W_OK):
             raise RuntimeError(f"{directory} is not writable; run all members as its owner")
         self._file = open(directory / "lock", "a+b", opener=lambda path, flags: os.open(path, flags, 0o600))
+        status = os.fstat(self._file.fileno())
+        self.id = f"{status.st_ino}-{status.st_mtime_ns}"  # It is the same in all containers, and differs for a copy.
 
     def take(self, lock, mode):
         try:

@@ -4,6 +4,7 @@
 KILL_AT=STEP:N   It is killed before the Nth call of a step. It first prints "lost KEY VALUE" for each unsaved value.
 HOLD_AT=STEP:N   It prints "holding" before that call, and waits until the file $RESUME exists.
 TTL=SECONDS      It registers with this TTL.
+GRACE=SECONDS    It stays listed for this time after a kill.
 MESSAGES=N       Each value of reminders.py is stored with this many short messages.
 BAD_KEY=1        The value of reminders.py with the due time 1e12 cannot be decoded once it is stored.
 NO_INSTALL=FILE  It refuses arriving values while the file exists.
@@ -84,7 +85,9 @@ class Map(regfast.Map):
 
 
 regfast.Map = Map
-regfast.register = functools.partial(regfast.register, ttl=int(os.environ.get("TTL", 30)))
+regfast.register = functools.partial(
+    regfast.register, ttl=int(os.environ.get("TTL", 30)), close_grace=int(os.environ.get("GRACE", 0))
+)
 if "QUIET" in os.environ:
     logging.basicConfig = lambda **_: None
 intercept(Map, "__init__", "import")

@@ -397,16 +397,31 @@ def test_values_are_in_doubt_if_another_member_joins_while_they_are_restored(gro
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("ttl, leaves", [("5s", False), ("300s", True)], ids=["stays", "leaves"])
-def test_a_member_that_sends_no_keys_counts_unless_its_lease_expires(group, ttl, leaves):
+def test_a_member_that_sends_no_keys_counts_too(group):
     group.write("1.jsonl", VALUES)
-    other = group.cluster.leased_service([group.registry], "reminders", "other", "127.0.0.1:1", "-ttl", ttl)
+    group.cluster.leased_service([group.registry], "reminders", "other", "127.0.0.1:1", "-ttl", "300s")
     group.registry.await_state("reminders", "other", "alive")
-    a = group.start("a")
-    a.wait_for("waiting for the leases of other")
-    if leaves:
-        other.stop()
-    assert a.wait() == 1 and "members that do not share this directory" in a.log()
+    group.assert_blocked("members that do not share this directory")
+
+
+@pytest.mark.extended
+def test_a_paused_member_with_another_directory_counts_too(group):
+    group.write("1.jsonl", VALUES)
+    b = ready(group.start("b", group.cluster.dir / "other"))
+    put([b], VALUES)
+    with b.paused():
+        group.assert_blocked("members that do not share this directory")
+
+
+@pytest.mark.extended
+def test_a_killed_member_with_the_same_directory_only_delays_restoring(group):
+    group.write("1.jsonl", VALUES)
+    assert group.start("a", KILL_AT="restore:10", TTL=300, GRACE=300).wait() == -signal.SIGKILL
+    b = group.start("b")
+    b.wait_for("waiting for the leases of a")
+    instance = group.registry.members("reminders")["a"]["instance"]
+    assert group.registry.write("DELETE", f"/v1/groups/reminders/members/a?instance={instance}").status == 200
+    assert served([ready(b)], VALUES) == VALUES
 
 
 # ---- kills and faults of the disk ----
@@ -415,7 +430,6 @@ def test_a_member_that_sends_no_keys_counts_unless_its_lease_expires(group, ttl,
 @pytest.mark.extended
 @pytest.mark.parametrize("step", ["restore:10", "rename:1"])
 def test_a_kill_while_restoring_loses_nothing(group, step):
-    """The killed member is still listed when the next one starts."""
     group.write("1.jsonl", VALUES)
     assert group.start("a", KILL_AT=step, TTL=8).wait() == -signal.SIGKILL
     assert served([group.start("b")], VALUES) == VALUES
