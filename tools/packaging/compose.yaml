@@ -11,8 +11,20 @@ x-image: &image
 x-counter: &counter
   <<: *image
   # As process 1, a member would ignore a SIGTERM during its start, and be killed later with all counts in its memory.
-  # This command passes the signal on, and sets no time limit. Unlike `init: true`, it needs no program on the host.
-  entrypoint: ["timeout", "--foreground", "0"]
+  # So a shell passes the signal on. Unlike `init: true`, it needs no program on the host.
+  entrypoint:
+    - sh
+    - -c
+    - |
+      stop() {
+        kill $$!
+        wait $$!
+        exit $$?
+      }
+      trap stop TERM
+      "$$@" &
+      wait $$!
+    - sh
   environment:
     HANDOVER_SECRET: ${HANDOVER_SECRET:-only-for-this-example}
   volumes: ["counts:/var/lib/regfast"] # The members save their counts here when all of them stop.

@@ -265,7 +265,8 @@ def test_a_stop_during_the_start_keeps_each_value_once(group, step):
 def test_a_container_stops_before_its_server_handles_signals(group):
     """The first process of a container ignores a signal without a handler, and would be killed after restoring."""
     counter = (TOP / "tools/packaging/compose.yaml").read_text().partition("\nservices:")[0]
-    entrypoint = json.loads("".join(re.findall(r"entrypoint: (.*)", counter)) or "[]")
+    script = re.search(r"- sh\n +- -c\n +- \|\n(.*)\n +- sh\n", counter, re.DOTALL)[1]
+    entrypoint = "sh", "-c", script.replace("$$", "$"), "sh"
     group.write("1.jsonl", {"alice": 1})
     a = group.start(
         "a", example="counter.py", wrapper=["unshare", "-rp", "--kill-child", *entrypoint], HOLD_AT="import:1"
