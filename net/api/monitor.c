@@ -532,11 +532,14 @@ static void write_target(struct rf_writer *out, const struct rf_member *member)
     rf_write_json(out, ",\"__meta_regfast_id\":", member->id);
     rf_write_json(out, ",\"__meta_regfast_state\":", rf_member_state_name(member->state));
     rf_write_json(out, ",\"__meta_regfast_health\":", rf_member_health_name(member->is_unhealthy));
-    rf_write_json(out,
-                  ",\"__meta_regfast_in_ring\":", rf_member_is_in_ring(member) ? "true" : "false");
+    rf_write(out, ",\"__meta_regfast_in_ring\":");
+    rf_write(out, rf_member_is_in_ring(member) ? "\"true\"" : "\"false\"");
     rf_write_json(out, ",\"__meta_regfast_source\":", rf_member_source_name(member->source));
     write_meta_labels(out, member->meta);
-    rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->weight);
+    char weight[RF_DECIMAL_SIZE];
+    (void)rf_decimal(weight, member->weight);
+    rf_write_json(out, ",\"__meta_regfast_weight\":", weight);
+    rf_write(out, "}}");
 }
 
 static void encode_targets(struct rf_writer *out, const struct rf_body_view *view)

@@ -47,9 +47,17 @@ void rf_write_format(struct rf_writer *writer, const char *format, ...)
     rf_write_bytes(writer, text, (size_t)size);
 }
 
+/* A table is faster than the comparisons, whose branches depend on the text. */
 static bool is_plain(unsigned char c)
 {
-    return c >= 0x20 && c < 0x80 && c != '"' && c != '\\' && c != '<' && c != '>' && c != '&';
+#define PLAIN(c)                                                                           \
+    ((c) >= 0x20 && (c) < 0x80 && (c) != '"' && (c) != '\\' && (c) != '<' && (c) != '>' && \
+     (c) != '&')
+#define PLAIN_4(c) PLAIN(c), PLAIN((c) + 1), PLAIN((c) + 2), PLAIN((c) + 3)
+#define PLAIN_16(c) PLAIN_4(c), PLAIN_4((c) + 4), PLAIN_4((c) + 8), PLAIN_4((c) + 12)
+#define PLAIN_64(c) PLAIN_16(c), PLAIN_16((c) + 16), PLAIN_16((c) + 32), PLAIN_16((c) + 48)
+    static const bool table[256] = {PLAIN_64(0), PLAIN_64(64)};
+    return table[c];
 }
 
 /* Escapes the first character of `text`. Returns its size in `text`. */
