@@ -39,7 +39,7 @@ struct rf_address rf_address_unmapped(const struct rf_address *address);
  * The prefix that identifies one client for rate limits: an IPv4 address (plain or mapped), or an
  * IPv6 /64. The port is 0.
  */
-struct rf_address rf_address_site(const struct rf_address *address);
+struct rf_address rf_address_prefix(const struct rf_address *address);
 
 /* "10.0.0.1:80", "[::1]:80"; "-" for no address. Returns `text`. */
 const char *rf_address_format(const struct rf_address *address, char text[RF_ADDRESS_TEXT_SIZE]);

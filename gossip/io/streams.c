@@ -30,7 +30,7 @@ struct stream {
     uint32_t interest;   /* registered epoll events */
     bool is_accepted;
     struct rf_address peer;
-    struct rf_address site; /* key of the per-address limits */
+    struct rf_address prefix; /* key of the per-address limits */
     uint64_t exchange_id;
     struct rf_stream_parser parser;
     bool has_message;  /* the parser has a complete message */
@@ -82,40 +82,40 @@ void rf_streams_free(struct rf_streams *streams)
 
 /* ---- bookkeeping ---- */
 
-/* Returns a site's number of incoming streams, and the bytes held by all its streams. */
-static void site_measure(const struct rf_streams *streams, const struct rf_address *site,
-                         size_t *ret_accepted_count, size_t *ret_size)
+/* Returns a prefix's number of incoming streams, and the bytes held by all its streams. */
+static void prefix_measure(const struct rf_streams *streams, const struct rf_address *prefix,
+                           size_t *ret_accepted_count, size_t *ret_size)
 {
     *ret_accepted_count = 0;
     *ret_size = 0;
     for (int slot = 0; slot < RF_STREAM_SLOTS; slot++) {
         const struct stream *stream = &streams->slots[slot];
-        if (stream->state != STATE_FREE && rf_address_equal(&stream->site, site)) {
+        if (stream->state != STATE_FREE && rf_address_equal(&stream->prefix, prefix)) {
             *ret_accepted_count += stream->is_accepted;
             *ret_size += stream->accounted_size;
         }
     }
 }
 
-/* Returns how many more bytes a stream may hold, under its site's limit and the global one. */
+/* Returns how many more bytes a stream may hold, under its prefix's limit and the global one. */
 static size_t available_size(const struct rf_streams *streams, const struct stream *stream,
-                             bool *ret_is_site)
+                             bool *ret_is_prefix)
 {
     size_t accepted_count;
-    size_t site_size;
-    site_measure(streams, &stream->site, &accepted_count, &site_size);
-    RF_ASSERT(site_size <= RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX);
-    RF_ASSERT(site_size <= streams->buffered_size);
-    size_t site_available = RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX - site_size;
+    size_t prefix_size;
+    prefix_measure(streams, &stream->prefix, &accepted_count, &prefix_size);
+    RF_ASSERT(prefix_size <= RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX);
+    RF_ASSERT(prefix_size <= streams->buffered_size);
+    size_t prefix_available = RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX - prefix_size;
     size_t available = RF_GOSSIP_STREAM_BYTES_MAX - streams->buffered_size;
-    *ret_is_site = site_available < available;
-    return site_available < available ? site_available : available;
+    *ret_is_prefix = prefix_available < available;
+    return prefix_available < available ? prefix_available : available;
 }
 
-static void count_refused(struct rf_streams *streams, bool is_site)
+static void count_refused(struct rf_streams *streams, bool is_prefix)
 {
-    rf_counter_add(&streams->config.counters->streams_refused, !is_site);
-    rf_counter_add(&streams->config.counters->streams_refused_address, is_site);
+    rf_counter_add(&streams->config.counters->streams_refused, !is_prefix);
+    rf_counter_add(&streams->config.counters->streams_refused_address, is_prefix);
 }
 
 /* `size`: this stream's momentary usage. */
@@ -237,8 +237,8 @@ static int output_set(struct rf_streams *streams, struct stream *stream, const u
     RF_ASSERT(stream->output == NULL); /* a stream sends one message */
     struct rf_stream_options options = {.is_reply = stream->is_accepted, .compress = true};
     size_t size_max = rf_stream_sealed_size_max(streams->config.envelope, &options, size);
-    bool is_site;
-    if (size_max > available_size(streams, stream, &is_site)) {
+    bool is_prefix;
+    if (size_max > available_size(streams, stream, &is_prefix)) {
         return RF_ELIMIT;
     }
     note_peak(streams, stream, stream->accounted_size + size_max);
@@ -432,15 +432,15 @@ static struct rf_stream_result feed(struct rf_streams *streams, int slot, size_t
     RF_ASSERT(stream->state == STATE_ACTIVE);
     RF_ASSERT(stream->output_size <= stream->accounted_size);
     struct rf_stream_parser *parser = &stream->parser;
-    bool is_site;
-    parser->memory_max = stream->accounted_size + available_size(streams, stream, &is_site) -
+    bool is_prefix;
+    parser->memory_max = stream->accounted_size + available_size(streams, stream, &is_prefix) -
                          stream->output_size; /* the output counts too */
     parser->memory_peak = 0;
     int code = rf_stream_parser_feed(parser, streams->read_buffer, size);
     note_peak(streams, stream, parser->memory_peak + stream->output_size);
     account(streams, stream);
     if (code == RF_ELIMIT && parser->refusal == RF_STREAM_REFUSAL_SILENT) {
-        count_refused(streams, is_site);
+        count_refused(streams, is_prefix);
         return fail(streams, slot, code, "the memory limit for streams is reached");
     }
     if (code < 0) {
@@ -593,25 +593,25 @@ void rf_streams_accept(struct rf_streams *streams, uint64_t now_ns, int fd,
                        const struct rf_address *peer)
 {
     struct rf_gossip_counters *counters = streams->config.counters;
-    struct rf_address site = rf_address_site(peer);
-    size_t site_count;
-    size_t site_size;
-    site_measure(streams, &site, &site_count, &site_size);
-    bool is_site = site_count >= RF_GOSSIP_ADDRESS_STREAMS_MAX;
-    if (is_site || streams->accepted_count >= RF_GOSSIP_STREAMS_MAX) {
-        count_refused(streams, is_site);
+    struct rf_address prefix = rf_address_prefix(peer);
+    size_t prefix_count;
+    size_t prefix_size;
+    prefix_measure(streams, &prefix, &prefix_count, &prefix_size);
+    bool is_prefix = prefix_count >= RF_GOSSIP_ADDRESS_STREAMS_MAX;
+    if (is_prefix || streams->accepted_count >= RF_GOSSIP_STREAMS_MAX) {
+        count_refused(streams, is_prefix);
         close(fd);
         return;
     }
     int slot = slot_take(streams, fd, STATE_ACTIVE, EPOLLIN);
     if (slot < 0) {
-        rf_counter_add(&counters->streams_refused, !is_site);
+        rf_counter_add(&counters->streams_refused, !is_prefix);
         return;
     }
     struct stream *stream = &streams->slots[slot];
     stream->is_accepted = true;
     stream->peer = *peer;
-    stream->site = site;
+    stream->prefix = prefix;
     rf_stream_parser_init(&stream->parser, streams->config.envelope, RF_STREAM_REQUEST);
     streams->accepted_count++;
     RF_ASSERT(streams->accepted_count <= RF_STREAM_SLOTS - streams->own_count);
@@ -651,7 +651,7 @@ struct rf_stream_result rf_streams_connect(struct rf_streams *streams,
     struct stream *stream = &streams->slots[slot];
     streams->own_count++;
     stream->peer = output->address;
-    stream->site = rf_address_site(&output->address);
+    stream->prefix = rf_address_prefix(&output->address);
     stream->exchange_id = output->exchange_id;
     rf_stream_parser_init(&stream->parser, streams->config.envelope,
                           output->expect == RF_EXPECT_ACK ? RF_STREAM_REPLY_PING

@@ -54,7 +54,7 @@ static size_t work_of(const struct rf_rpc *call)
     const struct rf_rpc_request *request = &call->request;
     const struct rf_writer *written = &call->reply.body;
     const size_t parsed_size = request->is_complete ? rf_writer_size(&request->body) : 0;
-    return CALL_WORK_SIZE + call->work_size + request->target_size +
+    return CALL_WORK_SIZE + call->work + request->target_size +
            parsed_size * (request->content == RF_CONTENT_OTHER ? WORK_PER_JSON_BYTE : 1) +
            (written->has_failed ? RF_RPC_TURN_SIZE : rf_writer_size(written));
 }
@@ -66,20 +66,20 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
     struct rf_rpc_reply *reply = &call->reply;
     const unsigned status_before = reply->status;
     const uint64_t wake_before_ns = call->wake_ns;
-    call->wake_ns = call->work_size = 0;
+    call->wake_ns = call->work = 0;
     const bool awaited_ring = call->ring.is_waiting;
     call->is_deferred = call->is_behind = call->ring.is_waiting = false;
     run_handler(call, context);
     if (call->is_deferred) {
         call->wake_ns = wake_before_ns;
         call->ring.is_waiting = awaited_ring;
-        return CALL_WORK_SIZE + call->work_size;
+        return CALL_WORK_SIZE + call->work;
     }
     call->is_woken = call->is_behind;
     if (call->wait.body != NULL && !rf_rpc_awaits_body(call)) { /* the handler had no use for it */
         rf_body_wait_end(&call->wait);
     }
-    const size_t work_size = work_of(call);
+    const size_t work = work_of(call);
     if (reply->status == 200 && reply->is_cached) {
         reply->status = 304;
         reply->type = NULL;
@@ -103,5 +103,5 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
         rf_buffer_shrink(context->pool, &request->head.buffer);
         rf_buffer_shrink(context->pool, &request->body.buffer);
     }
-    return work_size;
+    return work;
 }

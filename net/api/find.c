@@ -26,7 +26,7 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
         rf_rpc_fail(call, result.code, "%s", result.message);
     }
     if (result.group != NULL) {
-        call->work_size += need == RF_NEED_OWNER ? rf_work_of_keys(result.group, 1, 0) : 0;
+        call->work += need == RF_NEED_OWNER ? rf_work_of_keys(result.group, 1, 0) : 0;
         rf_api_set_version(call, result.group);
     }
     return result.group;
@@ -301,8 +301,7 @@ bool rf_api_choose(struct rf_rpc *call, const struct rf_service_context *context
                    const struct rf_group *group, uint64_t hash,
                    const struct rf_match_options *options, struct rf_choice *ret_choice)
 {
-    const bool is_ok =
-        rf_service_choose(context, group, hash, options, ret_choice, &call->work_size);
+    const bool is_ok = rf_service_choose(context, group, hash, options, ret_choice, &call->work);
     if (!is_ok) {
         rf_rpc_fail_memory(call);
     }
@@ -314,7 +313,7 @@ size_t rf_api_owners(struct rf_rpc *call, const struct rf_service_context *conte
                      bool is_across_zones, uint16_t *ret_slots)
 {
     count = rf_service_owners(context, group, rf_service_hash(context, group, key), count,
-                              is_across_zones, ret_slots, &call->work_size);
+                              is_across_zones, ret_slots, &call->work);
     if (count == 0) {
         rf_rpc_fail_memory(call);
     }
@@ -329,7 +328,7 @@ const struct rf_group *rf_api_find_hot_keys(struct rf_rpc *call,
     if (group != NULL) {
         rf_hot_keys_list(context->sampler->hot, group, context->now_ns, ret_list);
         ret_list->has_texts &= context->principal.is_admin;
-        call->work_size += RF_HOT_LIST_WORK_SIZE + rf_work_of_keys(group, ret_list->count, 0);
+        call->work += RF_HOT_LIST_WORK_SIZE + rf_work_of_keys(group, ret_list->count, 0);
     }
     return group;
 }
@@ -354,7 +353,7 @@ const struct rf_batch *rf_api_match_keys(struct rf_rpc *call, const struct rf_wi
         for (size_t i = 0; i < count; i++) {
             hashes[i] = rf_placement_spec_hash(rings[r].group->spec, keys[i].data, keys[i].size);
         }
-        if (!rf_batch_continue(&batches[r], &rings[r], hashes, count, &call->work_size)) {
+        if (!rf_batch_continue(&batches[r], &rings[r], hashes, count, &call->work)) {
             call->is_deferred = true;
             return NULL;
         }

@@ -495,7 +495,7 @@ void rf_monitor_metrics(const struct rf_request *request)
     }
     struct rf_body_view view = rf_rpc_view(call, context, NULL);
     view.state = rf_service_list(context->catalog).state;
-    call->work_size += rf_work_of_statistics(context) + 8 * exported_count(context->catalog);
+    call->work += rf_work_of_statistics(context) + 8 * exported_count(context->catalog);
     if (rf_rpc_attach_body(call, context, &format, &view) != NULL) {
         struct rf_writer *out = rf_rpc_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8");
         write_node(out, context);
@@ -583,7 +583,7 @@ static bool continue_group(struct rf_rpc *call, const struct rf_group *group, co
     struct rf_writer *out = &call->reply.body;
     struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(after), 0);
     for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
-        if (out->has_failed || rf_writer_size(out) + call->work_size >= part_size(&call->reply)) {
+        if (out->has_failed || rf_writer_size(out) + call->work >= part_size(&call->reply)) {
             return false;
         }
         if (rf_member_state_is_running(member->state)) {
@@ -591,7 +591,7 @@ static bool continue_group(struct rf_rpc *call, const struct rf_group *group, co
             write_target(out, member);
             listing->has_target = true;
         }
-        call->work_size += WORK_PER_MEMBER;
+        call->work += WORK_PER_MEMBER;
         (void)stpcpy(listing->group, group->name);
         (void)stpcpy(listing->id, member->id);
     }

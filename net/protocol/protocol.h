@@ -21,9 +21,9 @@
 
 /* The per-connection state of a protocol. Zeroed: nothing has been received. */
 struct rf_peer {
-    struct rf_watcher watcher;    /* while it is due, the connection calls `notify` */
-    const struct rf_token *token; /* of a protocol that authenticates whole connections */
-    void *state;                  /* private to the protocol; `end` frees it */
+    struct rf_client_state client_state; /* with a due watch, the connection calls `notify` */
+    const struct rf_token *token;        /* of a protocol that authenticates whole connections */
+    void *state;                         /* private to the protocol; `end` frees it */
 };
 
 /* How long a stopping server still serves requests after announcing the stop. A busy client may
@@ -45,7 +45,7 @@ struct rf_protocol_result {
     size_t answered;      /* requests, excluding a malformed one that ends the connection */
     size_t need;          /* see the status */
     uint64_t deadline_ns; /* when to call `feed` again; 0: never. Replaces any earlier one. */
-    size_t work_size;     /* see work.h */
+    size_t work;          /* see work.h */
     /* With NEED_OUTPUT: serve the other connections first. With a deadline, the input is held until
      * then, or until the connection is woken. */
     bool is_turn_over;

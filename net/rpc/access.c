@@ -57,7 +57,7 @@ bool rf_rpc_authorize(struct rf_rpc *call, const struct rf_service_context *cont
         rf_rpc_fail_error(call, &err);
         return false;
     }
-    rf_note_access(call->watcher, call->token, access);
+    rf_note_access(call->client_state, call->token, access);
     if (is_first && context->authorizer != NULL) {
         call->request.is_body_limited = access <= RF_ACCESS_PUBLIC;
         rf_count_insecure(context, call->token, access, 1);

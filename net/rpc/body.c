@@ -21,7 +21,7 @@ const struct rf_body *rf_rpc_attach_body(struct rf_rpc *call,
     RF_ASSERT(reply->shared == NULL && !rf_rpc_awaits_body(call));
     if (!is_usable(call, format, view)) {
         rf_body_wait_end(&call->wait);
-        call->work_size += rf_encoder_get(context, format, view, call->watcher, &call->wait);
+        call->work += rf_encoder_get(context, format, view, call->client_state, &call->wait);
     }
     if (rf_rpc_awaits_body(call)) {
         call->wake_ns = UINT64_MAX;

@@ -85,14 +85,14 @@ const char *rf_status_reason(unsigned status)
     return find_status(status)->reason;
 }
 
-void rf_rpc_init(struct rf_rpc *call, struct rf_watcher *watcher,
+void rf_rpc_init(struct rf_rpc *call, struct rf_client_state *client_state,
                  const struct rf_service_context *context)
 {
     const struct rf_writer empty = {.pool = context->pool};
     *call = (struct rf_rpc){
         .request = {.started_ns = context->now_ns, .head = empty, .body = empty},
         .reply = {.body = empty, .grpc_message = empty},
-        .watcher = watcher,
+        .client_state = client_state,
         .watches = context->watches,
         .counters = context->counters,
     };

@@ -117,7 +117,7 @@ struct rf_rpc {
     bool is_behind;               /* the handler runs again as soon as its output is sent */
     bool is_deferred;             /* the last run has left the reply to a later turn */
     bool needs_shares;            /* the client has asked for them */
-    size_t work_size;         /* of this run, besides parsing the request and writing the reply */
+    size_t work;              /* of this run, besides parsing the request and writing the reply */
     struct rf_body_wait wait; /* see rf_rpc_attach_body */
     uint64_t wake_ns;         /* when the call is due again; 0: no timer */
     struct rf_rpc_ring_wait {
@@ -131,15 +131,15 @@ struct rf_rpc {
     /* If a handler sets it, it runs from then on instead, and the request's buffers are freed. */
     void (*resume)(struct rf_rpc *call, const struct rf_service_context *context);
     struct rf_watch *watch; /* NULL: the call waits for no group */
-    struct rf_watcher *watcher;
+    struct rf_client_state *client_state;
     struct rf_watches *watches;
     struct rf_server_counters *counters;
 };
 
 /* ---- for protocols ---- */
 
-/* `watcher` is the connection's. The call must not move until rf_rpc_fini, which counts it. */
-void rf_rpc_init(struct rf_rpc *call, struct rf_watcher *watcher,
+/* `client_state` is the connection's. The call must not move until rf_rpc_fini, which counts it. */
+void rf_rpc_init(struct rf_rpc *call, struct rf_client_state *client_state,
                  const struct rf_service_context *context);
 void rf_rpc_fini(struct rf_rpc *call);
 

@@ -72,7 +72,7 @@ static uint32_t timeout_ms_of(const struct rf_rpc *call)
 void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
                       const struct rf_lease_request *request, rf_lease_encoder *encode)
 {
-    const struct rf_write_caller caller = {.watcher = call->watcher,
+    const struct rf_write_caller caller = {.client_state = call->client_state,
                                            .is_woken = &call->is_woken,
                                            .token = call->token,
                                            .timeout_ms = timeout_ms_of(call)};

@@ -12,10 +12,10 @@ struct call_watch {
     struct rf_rpc *call;
 };
 
-void rf_rpcs_wake(struct rf_watcher *watcher, struct rf_watches *watches)
+void rf_rpcs_wake(struct rf_client_state *client_state, struct rf_watches *watches)
 {
     struct rf_watch *watch;
-    while ((watch = rf_watcher_first(watcher)) != NULL) {
+    while ((watch = rf_watch_first_due(client_state)) != NULL) {
         struct rf_rpc *call = ((struct call_watch *)watch)->call;
         RF_ASSERT(call->watch == watch);
         call->is_woken = true;
@@ -71,7 +71,7 @@ static bool start_watch(struct rf_rpc *call, const struct rf_service_context *co
         return false;
     }
     struct rf_error err = {0};
-    const int code = rf_watch_start(call->watches, call->watcher, &own->watch, name, &err);
+    const int code = rf_watch_start(call->watches, call->client_state, &own->watch, name, &err);
     if (code < 0) {
         rf_buffer_pool_refund(context->pool, RF_RPC_WATCH_SIZE);
         free(own);

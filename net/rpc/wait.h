@@ -40,7 +40,7 @@ static inline bool rf_rpc_is_idle(const struct rf_rpc *call,
 }
 
 /* Wakes those calls of a connection whose groups have changed. */
-void rf_rpcs_wake(struct rf_watcher *watcher, struct rf_watches *watches);
+void rf_rpcs_wake(struct rf_client_state *client_state, struct rf_watches *watches);
 
 /* ---- for handlers ---- */
 

@@ -20,8 +20,8 @@ enum {
 static void set_class(struct rf_worker *worker, struct rf_connection *connection,
                       enum rf_client_class client_class)
 {
-    rf_sites_move(&worker->sites, &connection->address, connection->client_class, client_class,
-                  &connection->in_site);
+    rf_prefixes_move(&worker->prefixes, &connection->address, connection->client_class,
+                     client_class, &connection->in_prefix);
     connection->client_class = client_class;
 }
 
@@ -31,7 +31,7 @@ void rf_connection_classify(struct rf_worker *worker, struct rf_connection *conn
         connection->phase == RF_CONNECTION_CLOSED) {
         return;
     }
-    if (connection->peer.watcher.has_token || connection->peer.watcher.is_writer) {
+    if (connection->peer.client_state.has_token || connection->peer.client_state.is_writer) {
         set_class(worker, connection, RF_CLIENT_TRUSTED);
     } else if (connection->client_class == RF_CLIENT_NEW && worker->batch_answered > 0) {
         set_class(worker, connection, RF_CLIENT_ANONYMOUS);
@@ -40,7 +40,8 @@ void rf_connection_classify(struct rf_worker *worker, struct rf_connection *conn
 
 uint64_t rf_connections_aging_ns(const struct rf_worker *worker)
 {
-    return rf_sites_count(&worker->sites, RF_CLIENT_NEW) > 0 ? worker->aging_ns : UINT64_MAX;
+    return rf_prefixes_count(&worker->prefixes, RF_CLIENT_NEW) > 0 ? worker->aging_scan_ns
+                                                                   : UINT64_MAX;
 }
 
 void rf_connections_age(struct rf_worker *worker)
@@ -48,9 +49,9 @@ void rf_connections_age(struct rf_worker *worker)
     if (worker->now_ns < rf_connections_aging_ns(worker)) {
         return;
     }
-    worker->aging_ns = worker->now_ns + AGING_INTERVAL_MS * RF_MS;
+    worker->aging_scan_ns = worker->now_ns + AGING_INTERVAL_MS * RF_MS;
     /* The list is in the order of arrival, so the new connections are near its end. */
-    uint32_t left_count = rf_sites_count(&worker->sites, RF_CLIENT_NEW);
+    uint32_t left_count = rf_prefixes_count(&worker->prefixes, RF_CLIENT_NEW);
     for (struct rf_list_link *link = worker->all.last; left_count > 0; link = link->previous) {
         struct rf_connection *connection = RF_CONTAINER(link, struct rf_connection, in_all);
         if (connection->client_class != RF_CLIENT_NEW ||
@@ -71,26 +72,28 @@ void rf_connections_age(struct rf_worker *worker)
  * silent longest. */
 static uint64_t value_of(const struct rf_connection *connection)
 {
-    const struct rf_watcher *watcher = &connection->peer.watcher;
-    const bool is_in_use = watcher->count > 0 || rf_alarm_is_set(&connection->alarm);
-    return (uint64_t)(watcher->held != NULL) << 63 | (uint64_t)is_in_use << 62 |
-           connection->active_ns;
+    const struct rf_client_state *client_state = &connection->peer.client_state;
+    const bool is_in_use = client_state->watches_count > 0 || rf_alarm_is_set(&connection->alarm);
+    return (uint64_t)(client_state->held_leases != NULL) << 63 | (uint64_t)is_in_use << 62 |
+           connection->last_input_ns;
 }
 
-static struct rf_connection *first_of(const struct rf_site_share *share)
+static struct rf_connection *first_of(const struct rf_prefix_share *share)
 {
-    return RF_CONTAINER(share->connections.first, struct rf_connection, in_site);
+    return RF_CONTAINER(share->connections.first, struct rf_connection, in_prefix);
 }
 
 /* The sample moves to the end of the list, so that the next eviction compares others. */
-static struct rf_connection *lowest_of_sample(struct rf_site_share *share)
+static struct rf_connection *lowest_of_sample(struct rf_prefix_share *share)
 {
     struct rf_connection *lowest = first_of(share);
     for (uint32_t i = 0; i < share->count && i < EVICTION_SAMPLE_COUNT; i++) {
         struct rf_connection *connection = first_of(share);
-        rf_list_remove(&share->connections, &connection->in_site);
-        rf_list_append(&share->connections, &connection->in_site);
-        lowest = value_of(connection) < value_of(lowest) ? connection : lowest;
+        rf_list_remove(&share->connections, &connection->in_prefix);
+        rf_list_append(&share->connections, &connection->in_prefix);
+        if (value_of(connection) < value_of(lowest)) {
+            lowest = connection;
+        }
     }
     return lowest;
 }
@@ -98,7 +101,7 @@ static struct rf_connection *lowest_of_sample(struct rf_site_share *share)
 /* Returns false if the worker has no connection of this class. */
 static bool evict(struct rf_worker *worker, enum rf_client_class client_class)
 {
-    struct rf_site_share *share = rf_sites_largest(&worker->sites, client_class);
+    struct rf_prefix_share *share = rf_prefixes_largest(&worker->prefixes, client_class);
     if (share == NULL) {
         return false;
     }
@@ -114,7 +117,7 @@ static bool evict(struct rf_worker *worker, enum rf_client_class client_class)
                (unsigned)worker->config.info->connections_max,
                client_class == RF_CLIENT_TRUSTED ? "" : " without a token");
     }
-    rf_writes_refuse_held(&victim->peer.watcher);
+    rf_writes_extend_held(&victim->peer.client_state);
     rf_connection_abort(worker, victim, &worker->counters.connections_closed_evicted);
     return true;
 }
@@ -138,11 +141,11 @@ void rf_worker_evict_due(struct rf_worker *worker)
 struct class_load {
     enum rf_client_class client_class;
     uint64_t count;
-    struct rf_worker *evictor;   /* the worker with the largest site; NULL: none can evict */
-    struct rf_site_load largest; /* at that worker */
+    struct rf_worker *evictor;     /* the worker with the largest prefix; NULL: none can evict */
+    struct rf_prefix_load largest; /* at that worker */
 };
 
-/* Each worker counts only its own connections, but the kernel spreads those of a site evenly. */
+/* Each worker counts only its own connections, but the kernel spreads those of a prefix evenly. */
 static struct class_load measure(struct rf_worker *worker, enum rf_client_class client_class)
 {
     const unsigned workers_count = worker->config.info->workers_count;
@@ -151,13 +154,13 @@ static struct class_load measure(struct rf_worker *worker, enum rf_client_class 
     for (unsigned i = 0; i < workers_count; i++) {
         struct rf_worker *other =
             &worker->config.workers[(worker->config.index + i) % workers_count];
-        const uint32_t count = rf_sites_count(&other->sites, client_class);
+        const uint32_t count = rf_prefixes_count(&other->prefixes, client_class);
         const unsigned due_count = atomic_load(&other->evictions_due[client_class]);
         load.count += count;
         if (count <= due_count || atomic_load(&other->has_failed)) {
             continue;
         }
-        struct rf_site_load largest = rf_sites_largest_load(&other->sites, client_class);
+        struct rf_prefix_load largest = rf_prefixes_largest_load(&other->prefixes, client_class);
         largest.count -= MIN(largest.count, due_count);
         const uint64_t rank = (uint64_t)largest.count << 32 | (count - due_count);
         if (rank > best_rank) {
@@ -190,11 +193,12 @@ static struct class_load larger_tokenless_class(struct rf_worker *worker)
     return newcomers.count > anonymous.count ? newcomers : anonymous;
 }
 
-/* A site loses a trusted connection only to a client whose site has at least two fewer. */
+/* A prefix loses a trusted connection only to a client whose prefix has at least two fewer. */
 static bool evict_trusted_for(struct rf_worker *worker, const struct rf_address *address)
 {
     const struct class_load trusted = measure(worker, RF_CLIENT_TRUSTED);
-    const struct rf_site_load own = rf_sites_load(&worker->sites, address, RF_CLIENT_TRUSTED);
+    const struct rf_prefix_load own =
+        rf_prefixes_load(&worker->prefixes, address, RF_CLIENT_TRUSTED);
     return trusted.largest.id != own.id && trusted.largest.count > own.count + 1 &&
            request_eviction(worker, &trusted);
 }
@@ -205,10 +209,10 @@ bool rf_worker_admit(struct rf_worker *worker, const struct rf_address *address)
     uint64_t tokenless_count = 0;
     uint64_t trusted_count = 0;
     for (unsigned i = 0; i < worker->config.info->workers_count; i++) {
-        const struct rf_sites *sites = &worker->config.workers[i].sites;
-        tokenless_count +=
-            rf_sites_count(sites, RF_CLIENT_NEW) + rf_sites_count(sites, RF_CLIENT_ANONYMOUS);
-        trusted_count += rf_sites_count(sites, RF_CLIENT_TRUSTED);
+        const struct rf_prefixes *prefixes = &worker->config.workers[i].prefixes;
+        tokenless_count += rf_prefixes_count(prefixes, RF_CLIENT_NEW) +
+                           rf_prefixes_count(prefixes, RF_CLIENT_ANONYMOUS);
+        trusted_count += rf_prefixes_count(prefixes, RF_CLIENT_TRUSTED);
     }
     if (tokenless_count + trusted_count < count_max) {
         return true;

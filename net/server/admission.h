@@ -6,7 +6,7 @@
  * connection without a token can make room. New and anonymous connections (enum rf_client_class)
  * are counted apart, and the larger class loses one. Thus idle connections cannot make new clients
  * evict each other, and a flood of new connections does not displace all anonymous readers.
- * Within a class, the site with the most connections loses one.
+ * Within a class, the prefix with the most connections loses one.
  */
 #ifndef RF_NET_SERVER_ADMISSION_H
 #define RF_NET_SERVER_ADMISSION_H

@@ -23,7 +23,7 @@ static void fail(struct rf_worker *worker, struct rf_connection *connection, int
     if (code != -ECONNRESET && code != -EPIPE) {
         rf_counter_add(&worker->counters.io_errors, 1);
     } else if (!connection->is_peer_done) {
-        connection->peer.watcher.is_closed_by_client = true;
+        connection->peer.client_state.is_closed_by_client = true;
         rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
     }
     rf_connection_abort(worker, connection, NULL);
@@ -44,11 +44,11 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
     } else {
         size_t size = (size_t)event->result;
         rf_counter_add(&worker->counters.bytes_received, size);
-        connection->active_ns = worker->now_ns;
-        connection->received += (uint32_t)size;
-        connection->drain_left -=
-            size < connection->drain_left ? (uint32_t)size : connection->drain_left;
-        if (connection->timer == RF_TIMER_IDLE) {
+        connection->last_input_ns = worker->now_ns;
+        connection->received_bytes += (uint32_t)size;
+        connection->drain_bytes_left -=
+            size < connection->drain_bytes_left ? (uint32_t)size : connection->drain_bytes_left;
+        if (connection->timer_kind == RF_TIMER_IDLE) {
             rf_connection_start_timer(worker, connection, RF_TIMER_IDLE);
         }
         if (connection->tls != NULL || rf_connection_begins_tls(worker, connection, event->data)) {
@@ -66,7 +66,7 @@ static void resume_after_send(struct rf_worker *worker, struct rf_connection *co
     const bool was_blocked = connection->phase == RF_CONNECTION_BLOCKED;
     if (was_blocked) {
         connection->phase = RF_CONNECTION_SERVING;
-        connection->turn_ms = (uint32_t)(worker->now_ns / RF_MS);
+        connection->last_turn_ms = (uint32_t)(worker->now_ns / RF_MS);
     }
     rf_connection_notify_overdue(worker, connection);
     if (was_blocked) {
@@ -109,7 +109,7 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
 /* Whether all requests are answered, no more will be read, and the protocol has nothing to send. */
 static bool is_finished(const struct rf_worker *worker, struct rf_connection *connection)
 {
-    const bool is_drained = worker->is_stopping && connection->drain_left == 0;
+    const bool is_drained = worker->is_stopping && connection->drain_bytes_left == 0;
     if (!(connection->is_peer_done || is_drained) || connection->phase >= RF_CONNECTION_BLOCKED) {
         return false;
     }
@@ -133,7 +133,7 @@ void rf_connections_flush(struct rf_worker *worker)
         rf_list_set(&worker->dirty, &connection->in_dirty, false);
         if (connection->sending == NULL && rf_connection_has_output(connection)) {
             bool is_awaited = connection->phase != RF_CONNECTION_SERVING || worker->is_stopping ||
-                              connection->peer.watcher.due.first != NULL;
+                              connection->peer.client_state.due_watches.first != NULL;
             rf_connection_send_filled(worker, connection, is_awaited);
         }
         if (connection->phase == RF_CONNECTION_DRAINING && connection->sending == NULL &&
@@ -158,8 +158,8 @@ uint64_t rf_connections_deadline_ns(const struct rf_worker *worker)
     deadline_ns = rf_earlier(deadline_ns, rf_alarms_deadline_ns(&worker->leases_ends));
     for (int i = 0; i < RF_TIMER_KINDS_COUNT; i++) {
         const struct rf_connection *next = first_of_timer(worker, i);
-        if (next != NULL && next->deadline_ns < deadline_ns) {
-            deadline_ns = next->deadline_ns;
+        if (next != NULL && next->timer_deadline_ns < deadline_ns) {
+            deadline_ns = next->timer_deadline_ns;
         }
     }
     return deadline_ns;
@@ -171,7 +171,7 @@ void rf_connections_wake(struct rf_worker *worker)
     worker->has_skipped_backlog =
         worker->has_backlog && worker->round_answered > 0 && !worker->has_skipped_backlog;
     if (worker->has_backlog && !worker->has_skipped_backlog) {
-        worker->work_size = 0;
+        worker->round_work = 0;
     }
     for (int i = 0; i < RF_WAKE_ROUND_MAX && !rf_worker_is_busy(worker) &&
                     rf_alarms_deadline_ns(&worker->alarms) <= worker->now_ns;
@@ -180,7 +180,7 @@ void rf_connections_wake(struct rf_worker *worker)
             RF_CONTAINER(rf_alarms_take(&worker->alarms), struct rf_connection, alarm);
         if (connection->phase == RF_CONNECTION_BLOCKED && connection->sending == NULL) {
             /* Its next turn. If a watch became due meanwhile, it must be queued again. */
-            rf_watches_resume(&worker->watches, &connection->peer.watcher);
+            rf_watches_resume(&worker->watches, &connection->peer.client_state);
             resume_after_send(worker, connection);
         } else {
             rf_connection_resume(worker, connection);
@@ -197,7 +197,8 @@ void rf_connections_wake(struct rf_worker *worker)
 static uint32_t unread_size(const struct rf_connection *connection)
 {
     struct rf_tcp_bytes bytes;
-    return rf_tcp_bytes(connection->socket.fd, &bytes) ? bytes.received - connection->received : 0;
+    return rf_tcp_bytes(connection->socket.fd, &bytes) ? bytes.received - connection->received_bytes
+                                                       : 0;
 }
 
 /* Whether to keep waiting for a blocked send. The peer may be reading slowly, since the kernel
@@ -206,12 +207,12 @@ static uint32_t unread_size(const struct rf_connection *connection)
 static bool keeps_waiting(struct rf_worker *worker, struct rf_connection *connection)
 {
     struct rf_tcp_bytes bytes;
-    const uint32_t taken = rf_tcp_bytes(connection->socket.fd, &bytes) ? bytes.acked : 0;
+    const uint32_t acked_bytes = rf_tcp_bytes(connection->socket.fd, &bytes) ? bytes.acked : 0;
     const bool is_progressing =
-        taken != connection->taken && !rf_buffer_pool_is_critical(&worker->pool);
+        acked_bytes != connection->acked_bytes && !rf_buffer_pool_is_critical(&worker->pool);
     if (connection->stall_polls == 0 || is_progressing) {
         connection->stall_polls = 0;
-        connection->taken = taken;
+        connection->acked_bytes = acked_bytes;
     }
     connection->stall_polls++;
     if (connection->stall_polls > RF_STALL_POLLS) {
@@ -230,7 +231,8 @@ static void close_partial_requests(struct rf_worker *worker)
              RF_LIST_FIRST(&worker->all, struct rf_connection, in_all);
          connection != NULL && rf_buffer_pool_is_critical(&worker->pool);
          connection = RF_LIST_NEXT(connection, struct rf_connection, in_all)) {
-        if (connection->partial_ns > 0 && worker->now_ns - connection->partial_ns >= timeout_ns &&
+        if (connection->partial_since_ns > 0 &&
+            worker->now_ns - connection->partial_since_ns >= timeout_ns &&
             unread_size(connection) == 0) {
             rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         }
@@ -242,8 +244,8 @@ static void close_partial_requests(struct rf_worker *worker)
 static bool may_stay_idle(const struct rf_connection *connection)
 {
     return (connection->protocol != NULL && connection->protocol->has_no_idle_timeout) ||
-           connection->peer.watcher.held != NULL || rf_alarm_is_set(&connection->alarm) ||
-           unread_size(connection) > 0;
+           connection->peer.client_state.held_leases != NULL ||
+           rf_alarm_is_set(&connection->alarm) || unread_size(connection) > 0;
 }
 
 void rf_connections_expire(struct rf_worker *worker)
@@ -257,7 +259,7 @@ void rf_connections_expire(struct rf_worker *worker)
     for (int i = 0; i < RF_TIMER_KINDS_COUNT; i++) {
         struct rf_connection *connection;
         while ((connection = first_of_timer(worker, i)) != NULL &&
-               connection->deadline_ns <= worker->now_ns) {
+               connection->timer_deadline_ns <= worker->now_ns) {
             if (i == RF_TIMER_STALL && keeps_waiting(worker, connection)) {
                 continue;
             }
@@ -277,12 +279,12 @@ void rf_connections_expire(struct rf_worker *worker)
  * belong to a pool or a proxy, and carry other requests. */
 static bool is_needed(const struct rf_worker *worker, const struct rf_connection *connection)
 {
-    const struct rf_watcher *watcher = &connection->peer.watcher;
-    const bool is_in_use = watcher->count > 0 || rf_alarm_is_set(&connection->alarm) ||
+    const struct rf_client_state *client_state = &connection->peer.client_state;
+    const bool is_in_use = client_state->watches_count > 0 || rf_alarm_is_set(&connection->alarm) ||
                            connection->sending != NULL ||
-                           worker->now_ns - connection->active_ns < IN_USE_MS * RF_MS;
+                           worker->now_ns - connection->last_input_ns < IN_USE_MS * RF_MS;
     /* If this process was paused or is overloaded, a renewal may have arrived in time. */
-    return (watcher->held == NULL && is_in_use) || watcher->writes_count > 0 ||
+    return (client_state->held_leases == NULL && is_in_use) || client_state->writes_count > 0 ||
            connection->phase == RF_CONNECTION_BLOCKED || unread_size(connection) > 0;
 }
 
@@ -292,7 +294,7 @@ void rf_connections_close_silent(struct rf_worker *worker)
     for (int i = 0; i < RF_WAKE_ROUND_MAX && rf_alarms_deadline_ns(ends) <= worker->now_ns; i++) {
         struct rf_connection *connection =
             RF_CONTAINER(rf_alarms_take(ends), struct rf_connection, leases_end);
-        const uint64_t end_ns = rf_writes_leases_end_ns(&connection->peer.watcher);
+        const uint64_t end_ns = rf_writes_leases_end_ns(&connection->peer.client_state);
         if (end_ns == 0 || end_ns > worker->now_ns) {
             rf_alarm_set(ends, &connection->leases_end, end_ns);
         } else if (is_needed(worker, connection)) {
@@ -313,9 +315,9 @@ void rf_connections_drain(struct rf_worker *worker)
         if (connection->phase >= RF_CONNECTION_DRAINING) {
             continue;
         }
-        connection->drain_left = connection->is_peer_done ? 0 : unread_size(connection);
+        connection->drain_bytes_left = connection->is_peer_done ? 0 : unread_size(connection);
         if (connection->protocol == NULL) {
-            rf_connection_await_first_bytes(worker, connection, connection->active_ns);
+            rf_connection_await_first_bytes(worker, connection, connection->last_input_ns);
         } else if (connection->protocol->finish == NULL) {
             rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
         }
@@ -331,7 +333,7 @@ unsigned rf_connections_drop(struct rf_worker *worker)
             continue;
         }
         if (connection->sending != NULL || connection->filling != NULL ||
-            connection->drain_left > 0) {
+            connection->drain_bytes_left > 0) {
             waiting_count++;
         }
         rf_connection_abort(worker, connection, NULL);

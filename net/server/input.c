@@ -25,10 +25,10 @@ static void hold_until(struct rf_worker *worker, struct rf_connection *connectio
 static void end_turn(struct rf_worker *worker, struct rf_connection *connection)
 {
     const uint32_t now_ms = (uint32_t)(worker->now_ns / RF_MS);
-    const bool is_sparse = now_ms - connection->turn_ms > RF_SPARSE_TURN_MS;
+    const bool is_sparse = now_ms - connection->last_turn_ms > RF_SPARSE_TURN_MS;
     const uint64_t head_start_ns =
         is_sparse ? rf_earlier(RF_HEAD_START_MS * RF_MS, worker->now_ns) : 0;
-    connection->turn_ms = now_ms;
+    connection->last_turn_ms = now_ms;
     hold_until(worker, connection, worker->now_ns - head_start_ns + 1);
 }
 
@@ -37,7 +37,7 @@ static void end_turn(struct rf_worker *worker, struct rf_connection *connection)
 static void adapt_receiving(struct rf_connection *connection,
                             const struct rf_protocol_result *result)
 {
-    if (result->is_turn_over || result->work_size > RF_LIGHT_WORK_SIZE + result->consumed / 2) {
+    if (result->is_turn_over || result->work > RF_LIGHT_WORK_SIZE + result->consumed / 2) {
         connection->socket.wants_bulk = false;
     } else if (result->consumed > RF_ENGINE_BUFFER_SIZE / 2) {
         connection->socket.wants_bulk = connection->protocol->wants_bulk;
@@ -60,7 +60,7 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
         status =
             connection->protocol->feed(&connection->peer, context, data + consumed, size - consumed,
                                        out->data + out->end, rf_buffer_space(out), &result);
-        connection->peer.watcher.buffered_size += (uint32_t)(worker->pool.size - pool_size);
+        connection->peer.client_state.buffered_size += (uint32_t)(worker->pool.size - pool_size);
         consumed += result.consumed;
         rf_connection_take_output(worker, connection, status, &result);
         adapt_receiving(connection, &result);
@@ -77,7 +77,7 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
             return consumed;
         }
     } while (status == RF_PROTOCOL_NEED_OUTPUT);
-    connection->need = (uint32_t)result.need;
+    connection->needed_input_size = (uint32_t)result.need;
     return consumed;
 }
 
@@ -113,7 +113,7 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
     const bool is_blocked = connection->phase == RF_CONNECTION_BLOCKED;
     const size_t critical_max =
         RF_INPUT_HELD_CRITICAL_MAX + (connection->tls != NULL ? RF_TLS_RECORD_SIZE_MAX : 0);
-    bool is_too_much = is_blocked && !connection->peer.watcher.is_writer &&
+    bool is_too_much = is_blocked && !connection->peer.client_state.is_writer &&
                        rf_buffer_pool_is_critical(&worker->pool) &&
                        rf_buffer_used(connection->input) + size > critical_max;
     if (is_too_much || !rf_buffer_append(&worker->pool, &connection->input, data, size)) {
@@ -121,9 +121,9 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
         return;
     }
     const size_t held_max = rf_worker_is_busy(worker) ? RF_ENGINE_BUFFER_SIZE : RF_INPUT_HELD_MAX;
-    if (is_blocked && !connection->is_paused &&
+    if (is_blocked && !connection->is_receive_paused &&
         (rf_buffer_used(connection->input) >= held_max || rf_buffer_pool_is_low(&worker->pool))) {
-        connection->is_paused = true;
+        connection->is_receive_paused = true;
         rf_engine_receive_pause(worker->engine, &connection->socket);
     }
 }
@@ -140,8 +140,9 @@ static void take(struct rf_worker *worker, struct rf_connection *connection,
     }
     while (size > 0 && connection->input != NULL && connection->phase == RF_CONNECTION_SERVING) {
         size_t held = rf_buffer_used(connection->input);
-        RF_ASSERT(connection->need == 0 || connection->need > held);
-        size_t missing = connection->need == 0 ? size : connection->need - held;
+        RF_ASSERT(connection->needed_input_size == 0 || connection->needed_input_size > held);
+        size_t missing =
+            connection->needed_input_size == 0 ? size : connection->needed_input_size - held;
         size_t part = missing < size ? missing : size;
         hold(worker, connection, data, part);
         data += part;
@@ -172,9 +173,9 @@ void rf_connection_track_partial(const struct rf_worker *worker, struct rf_conne
     const bool has_partial =
         connection->input != NULL || (connection->tls != NULL && connection->tls->input != NULL);
     if (!has_partial || connection->phase == RF_CONNECTION_BLOCKED) {
-        connection->partial_ns = 0;
-    } else if (connection->partial_ns == 0 || worker->batch_answered > 0) {
-        connection->partial_ns = worker->now_ns;
+        connection->partial_since_ns = 0;
+    } else if (connection->partial_since_ns == 0 || worker->batch_answered > 0) {
+        connection->partial_since_ns = worker->now_ns;
     }
 }
 
@@ -223,11 +224,11 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
         worker->ring_waits.is_requested = false;
         rf_connection_set_ring_wait(worker, connection, true);
     }
-    struct rf_watcher *watcher = &connection->peer.watcher;
-    if (RF_UNLIKELY(watcher->has_new_lease) && connection->phase < RF_CONNECTION_DRAINING) {
-        watcher->has_new_lease = false;
+    struct rf_client_state *client_state = &connection->peer.client_state;
+    if (RF_UNLIKELY(client_state->has_new_lease) && connection->phase < RF_CONNECTION_DRAINING) {
+        client_state->has_new_lease = false;
         rf_alarm_set(&worker->leases_ends, &connection->leases_end,
-                     rf_writes_leases_end_ns(watcher));
+                     rf_writes_leases_end_ns(client_state));
     }
     rf_connection_track_partial(worker, connection);
     rf_connection_classify(worker, connection);
@@ -238,7 +239,7 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
 /* Rate-limited: the node retries indefinitely, and logs our reply itself. */
 static void log_gossip(struct rf_worker *worker, const struct rf_connection *connection)
 {
-    if (!rf_log_admit(&worker->gossip_log, worker->now_ns, 1, RF_GOSSIP_LOG_PAUSE_S)) {
+    if (!rf_log_admit(&worker->gossip_join_log, worker->now_ns, 1, RF_GOSSIP_LOG_PAUSE_S)) {
         return;
     }
     char text[RF_ADDRESS_TEXT_SIZE];
@@ -276,7 +277,7 @@ static void detect(struct rf_worker *worker, struct rf_connection *connection, c
     }
     connection->phase = RF_CONNECTION_SERVING;
     connection->socket.wants_bulk = connection->protocol->wants_bulk;
-    connection->need = (uint32_t)held + 1;
+    connection->needed_input_size = (uint32_t)held + 1;
     rf_connection_start_timer(worker, connection, RF_TIMER_IDLE);
     answer(worker, connection, data, size);
 }
@@ -298,8 +299,8 @@ void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connec
     if (connection->phase == RF_CONNECTION_SERVING) {
         answer(worker, connection, NULL, 0);
     }
-    if (connection->phase == RF_CONNECTION_SERVING && connection->is_paused) {
-        connection->is_paused = false;
+    if (connection->phase == RF_CONNECTION_SERVING && connection->is_receive_paused) {
+        connection->is_receive_paused = false;
         rf_engine_receive_resume(worker->engine, &connection->socket);
     }
 }

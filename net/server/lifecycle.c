@@ -8,30 +8,32 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
+enum { FRONT_OF_QUEUE_NS = 1 }; /* The earliest deadline; 0 would clear the alarm. */
+
 void rf_connection_check(const struct rf_connection *connection)
 {
     const enum rf_connection_phase phase = connection->phase;
     const bool is_sending = connection->sending != NULL;
     RF_ASSERT(is_sending || phase != RF_CONNECTION_BLOCKED || rf_alarm_is_set(&connection->alarm));
     RF_ASSERT(!is_sending || phase != RF_CONNECTION_LINGERING);
-    RF_ASSERT(is_sending == (connection->timer == RF_TIMER_STALL));
-    RF_ASSERT((phase == RF_CONNECTION_LINGERING) == (connection->timer == RF_TIMER_LINGER));
+    RF_ASSERT(is_sending == (connection->timer_kind == RF_TIMER_STALL));
+    RF_ASSERT((phase == RF_CONNECTION_LINGERING) == (connection->timer_kind == RF_TIMER_LINGER));
     RF_ASSERT(connection->protocol != NULL || phase != RF_CONNECTION_SERVING);
-    RF_ASSERT(!connection->is_paused || phase == RF_CONNECTION_BLOCKED ||
+    RF_ASSERT(!connection->is_receive_paused || phase == RF_CONNECTION_BLOCKED ||
               phase == RF_CONNECTION_DRAINING);
     if (phase >= RF_CONNECTION_DRAINING) {
-        RF_ASSERT(connection->input == NULL && connection->peer.watcher.count == 0);
+        RF_ASSERT(connection->input == NULL && connection->peer.client_state.watches_count == 0);
         RF_ASSERT(!rf_alarm_is_set(&connection->alarm));
     }
 }
 
 static void timer_stop(struct rf_worker *worker, struct rf_connection *connection)
 {
-    if (connection->timer == RF_TIMER_NONE) {
+    if (connection->timer_kind == RF_TIMER_NONE) {
         return;
     }
-    rf_list_remove(&worker->timers[connection->timer].connections, &connection->in_timer);
-    connection->timer = RF_TIMER_NONE;
+    rf_list_remove(&worker->timers[connection->timer_kind].connections, &connection->in_timer);
+    connection->timer_kind = RF_TIMER_NONE;
 }
 
 void rf_connection_start_timer(struct rf_worker *worker, struct rf_connection *connection,
@@ -42,8 +44,8 @@ void rf_connection_start_timer(struct rf_worker *worker, struct rf_connection *c
     if (list->timeout_ns == 0) {
         return;
     }
-    connection->timer = (uint8_t)kind;
-    connection->deadline_ns = worker->now_ns + list->timeout_ns;
+    connection->timer_kind = (uint8_t)kind;
+    connection->timer_deadline_ns = worker->now_ns + list->timeout_ns;
     rf_list_append(&list->connections, &connection->in_timer);
 }
 
@@ -54,20 +56,23 @@ void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *co
     }
 }
 
-void rf_connection_wake(void *context, struct rf_watcher *watcher)
+void rf_connection_wake(void *context, struct rf_client_state *client_state)
 {
     struct rf_worker *worker = context;
-    struct rf_connection *connection = RF_CONTAINER(watcher, struct rf_connection, peer.watcher);
+    struct rf_connection *connection =
+        RF_CONTAINER(client_state, struct rf_connection, peer.client_state);
     rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
 }
 
-void rf_connection_wake_first(void *context, struct rf_watcher *watcher)
+void rf_connection_wake_first(void *context, struct rf_client_state *client_state)
 {
     struct rf_worker *worker = context;
-    struct rf_connection *connection = RF_CONTAINER(watcher, struct rf_connection, peer.watcher);
+    struct rf_connection *connection =
+        RF_CONTAINER(client_state, struct rf_connection, peer.client_state);
     /* One that has used up its turn gets no extra turns by writing. */
     const bool is_blocked = connection->phase == RF_CONNECTION_BLOCKED;
-    rf_alarm_set(&worker->alarms, &connection->alarm, is_blocked ? worker->now_ns : 1);
+    rf_alarm_set(&worker->alarms, &connection->alarm,
+                 is_blocked ? worker->now_ns : FRONT_OF_QUEUE_NS);
 }
 
 void rf_connection_set_ring_wait(struct rf_worker *worker, struct rf_connection *connection,
@@ -98,7 +103,7 @@ void rf_connection_open(struct rf_worker *worker, int fd, const struct rf_addres
     const enum rf_client_class client_class =
         worker->authorizer.tokens != NULL ? RF_CLIENT_NEW : RF_CLIENT_TRUSTED;
     if (connection == NULL ||
-        !rf_sites_add(&worker->sites, address, client_class, &connection->in_site)) {
+        !rf_prefixes_add(&worker->prefixes, address, client_class, &connection->in_prefix)) {
         free(connection);
         rf_counter_add(&worker->counters.connections_refused, 1);
         (void)close(fd);
@@ -106,7 +111,7 @@ void rf_connection_open(struct rf_worker *worker, int fd, const struct rf_addres
     }
     connection->phase = RF_CONNECTION_DETECTING;
     connection->client_class = client_class;
-    connection->active_ns = worker->now_ns;
+    connection->last_input_ns = worker->now_ns;
     connection->address = *address;
     rf_list_append(&worker->all, &connection->in_all);
     rf_counter_add(&worker->counters.connections_accepted, 1);
@@ -121,8 +126,8 @@ void rf_connection_take_end(struct rf_worker *worker, struct rf_connection *conn
         return;
     }
     connection->is_peer_done = true;
-    connection->peer.watcher.is_closed_by_client = true;
-    connection->drain_left = 0;
+    connection->peer.client_state.is_closed_by_client = true;
+    connection->drain_bytes_left = 0;
     rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
     if (connection->phase == RF_CONNECTION_LINGERING) {
         rf_connection_abort(worker, connection, NULL);
@@ -153,12 +158,12 @@ static void end_requests(struct rf_worker *worker, struct rf_connection *connect
     if (connection->protocol != NULL && connection->protocol->end != NULL) {
         connection->protocol->end(&connection->peer);
     }
-    connection->peer.watcher.buffered_size = 0;
+    connection->peer.client_state.buffered_size = 0;
     rf_alarm_set(&worker->alarms, &connection->alarm, 0);
     rf_alarm_set(&worker->leases_ends, &connection->leases_end, 0);
     rf_connection_set_ring_wait(worker, connection, false);
-    rf_writes_end_held(&connection->peer.watcher, worker->is_stopping);
-    rf_watches_end(&worker->watches, &connection->peer.watcher);
+    rf_writes_end_held(&connection->peer.client_state, worker->is_stopping);
+    rf_watches_end(&worker->watches, &connection->peer.client_state);
     rf_buffer_put(&worker->pool, connection->input);
     connection->input = NULL;
     if (connection->tls != NULL) {
@@ -178,15 +183,15 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
         rf_counter_add(counter, 1);
     }
     if (counter == &worker->counters.connections_closed_memory) {
-        worker->shed_address = connection->address;
-        rf_writes_refuse_held(&connection->peer.watcher);
+        worker->last_shed_address = connection->address;
+        rf_writes_extend_held(&connection->peer.client_state);
     }
     if (connection->phase < RF_CONNECTION_DRAINING) {
         end_requests(worker, connection);
     }
     connection->phase = RF_CONNECTION_CLOSED;
-    rf_sites_remove(&worker->sites, &connection->address, connection->client_class,
-                    &connection->in_site);
+    rf_prefixes_remove(&worker->prefixes, &connection->address, connection->client_class,
+                       &connection->in_prefix);
     timer_stop(worker, connection);
     rf_list_set(&worker->dirty, &connection->in_dirty, false);
     rf_buffer_put(&worker->pool, connection->filling);
@@ -220,7 +225,8 @@ void rf_connection_begin_draining(struct rf_worker *worker, struct rf_connection
 
 void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connection *connection)
 {
-    bool is_idle = worker->now_ns - connection->active_ns >= (uint64_t)RF_LINGER_TIMEOUT_MS * RF_MS;
+    bool is_idle =
+        worker->now_ns - connection->last_input_ns >= (uint64_t)RF_LINGER_TIMEOUT_MS * RF_MS;
     if (connection->is_peer_done || (worker->is_stopping && is_idle)) {
         /* No input can be in flight, so closing cannot cause a reset that destroys replies. */
         rf_connection_abort(worker, connection, NULL);
@@ -228,8 +234,8 @@ void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connectio
     }
     connection->phase = RF_CONNECTION_LINGERING;
     (void)shutdown(connection->socket.fd, SHUT_WR); /* an error shows up in the next receive */
-    if (connection->is_paused) {
-        connection->is_paused = false;
+    if (connection->is_receive_paused) {
+        connection->is_receive_paused = false;
         rf_engine_receive_resume(worker->engine, &connection->socket);
     }
     rf_connection_start_timer(worker, connection, RF_TIMER_LINGER);

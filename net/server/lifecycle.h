@@ -38,11 +38,11 @@ void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connectio
 /* Adds the connection to those that are flushed at the end of this round. */
 void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *connection);
 
-/* Has the protocol of the watcher's connection run in this round. `context` is the worker. */
-void rf_connection_wake(void *context, struct rf_watcher *watcher);
+/* Schedules the protocol of a connection to run in this round. `context` is the worker. */
+void rf_connection_wake(void *context, struct rf_client_state *client_state);
 
 /* The same, but ahead of the connections that wait for their turn. */
-void rf_connection_wake_first(void *context, struct rf_watcher *watcher);
+void rf_connection_wake_first(void *context, struct rf_client_state *client_state);
 
 /* Adds the connection to those that wait for a ring, or removes it. */
 void rf_connection_set_ring_wait(struct rf_worker *worker, struct rf_connection *connection,

@@ -33,7 +33,7 @@ void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *con
     connection->sending = NULL;
     rf_connection_start_timer(worker, connection,
                               connection->protocol != NULL ? RF_TIMER_IDLE : RF_TIMER_DETECT);
-    rf_watches_resume(&worker->watches, &connection->peer.watcher);
+    rf_watches_resume(&worker->watches, &connection->peer.client_state);
 }
 
 /* Replaces the filled buffer with its records. False: out of memory. */
@@ -49,7 +49,7 @@ static bool encrypt(struct rf_worker *worker, struct rf_connection *connection)
             return false;
         }
         tls->can_write = !is_last;
-        worker->work_size += data.size / ENCRYPTED_PER_WORK;
+        worker->round_work += data.size / ENCRYPTED_PER_WORK;
     }
     rf_buffer_put(&worker->pool, filling);
     connection->filling = tls->session.output;
@@ -97,7 +97,7 @@ static enum space make_space(struct rf_worker *worker, struct rf_connection *con
                               ? rf_buffer_pool_is_critical(&worker->pool)
                               : rf_buffer_pool_is_low(&worker->pool);
     /* In small buffers, the metrics would need hundreds of turns. */
-    const bool is_minimal = is_short && !connection->peer.watcher.is_monitor;
+    const bool is_minimal = is_short && !connection->peer.client_state.is_monitor;
     size_t size = is_minimal ? need : RF_BUFFER_LARGE_SIZE - sizeof(struct rf_buffer);
     connection->filling = rf_buffer_get(&worker->pool, need > size ? need : size);
     return connection->filling == NULL ? SPACE_NO_MEMORY : SPACE_READY;
@@ -138,7 +138,7 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
     const bool needs_send = result->written > 0 && rf_buffer_used(connection->filling) == 0;
     connection->filling->end += (uint32_t)result->written;
     worker->batch_answered += result->answered;
-    worker->work_size += result->work_size + (needs_send ? RF_SEND_WORK_SIZE : 0);
+    worker->round_work += result->work + (needs_send ? RF_SEND_WORK_SIZE : 0);
     rf_alarm_set(&worker->alarms, &connection->alarm, result->deadline_ns);
     if (status == RF_PROTOCOL_CLOSE) {
         rf_connection_begin_draining(worker, connection);
@@ -194,7 +194,7 @@ static void notify(struct rf_worker *worker, struct rf_connection *connection,
         rf_connection_take_output(worker, connection, status, &result);
     } while (status == RF_PROTOCOL_NEED_OUTPUT);
     if (result.written > 0) {
-        worker->work_size += result.written / 2;
+        worker->round_work += result.written / 2;
         connection->is_watch_late = false;
         rf_connection_mark_dirty(worker, connection);
     }
@@ -212,20 +212,21 @@ void rf_connections_notify(struct rf_worker *worker)
     if (watches->queue.first != NULL) {
         worker->notify_cpu_ns = rf_clock_thread_ns();
     }
-    const size_t end_size = worker->work_size + RF_ROUND_WORK_SIZE / 2; /* also if it is busy */
-    for (int i = 0; i < RF_WATCH_ROUND_MAX && worker->work_size < end_size; i++) {
-        struct rf_watcher *watcher = rf_watches_take(watches);
-        if (watcher == NULL) {
+    const size_t end_work = worker->round_work + RF_ROUND_WORK_SIZE / 2; /* also if it is busy */
+    for (int i = 0; i < RF_WATCH_ROUND_MAX && worker->round_work < end_work; i++) {
+        struct rf_client_state *client_state = rf_watches_take(watches);
+        if (client_state == NULL) {
             break;
         }
-        notify(worker, RF_CONTAINER(watcher, struct rf_connection, peer.watcher), &context);
+        notify(worker, RF_CONTAINER(client_state, struct rf_connection, peer.client_state),
+               &context);
     }
     rf_reader_leave(&worker->reader);
 }
 
 void rf_connection_notify_overdue(struct rf_worker *worker, struct rf_connection *connection)
 {
-    const bool is_due = rf_watcher_first(&connection->peer.watcher) != NULL;
+    const bool is_due = rf_watch_first_due(&connection->peer.client_state) != NULL;
     const bool is_overdue = is_due && connection->is_watch_late && !rf_worker_is_busy(worker);
     connection->is_watch_late = is_due && !is_overdue;
     if (is_overdue) {

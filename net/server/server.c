@@ -237,7 +237,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .engine_buffers_count =
             config->io_buffers_count == 0 ? RF_ENGINE_BUFFERS_COUNT : config->io_buffers_count,
         .workers = server->workers,
-        .sites_seed = rf_random_seed(),
+        .prefixes_seed = rf_random_seed(),
         .publisher = config->publisher,
         .encoder = server->encoder,
         .info = &server->info,

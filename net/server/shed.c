@@ -28,7 +28,7 @@ static uint64_t held_size(const struct rf_connection *connection)
     if (connection->phase == RF_CONNECTION_CLOSED) {
         return 0;
     }
-    const uint64_t size = connection->peer.watcher.buffered_size +
+    const uint64_t size = connection->peer.client_state.buffered_size +
                           rf_buffer_size(connection->input) + rf_buffer_size(connection->sending) +
                           rf_buffer_size(connection->filling);
     return size + (connection->tls != NULL ? rf_buffer_size(connection->tls->input) : 0);
@@ -39,23 +39,23 @@ static uint64_t held_size(const struct rf_connection *connection)
 static unsigned rank_of(const struct rf_worker *worker, const struct rf_connection *connection,
                         uint64_t size)
 {
-    const struct rf_watcher *watcher = &connection->peer.watcher;
+    const struct rf_client_state *client_state = &connection->peer.client_state;
     const bool is_stalled =
-        connection->timer == RF_TIMER_STALL &&
-        connection->deadline_ns < worker->now_ns + worker->timers[RF_TIMER_STALL].timeout_ns;
+        connection->timer_kind == RF_TIMER_STALL &&
+        connection->timer_deadline_ns < worker->now_ns + worker->timers[RF_TIMER_STALL].timeout_ns;
     /* A short reply in a large buffer leaves at the end of this round, so only its bytes count. */
     if (connection->sending == NULL && connection->filling != NULL) {
         size -= rf_buffer_space(connection->filling);
     }
     const unsigned rank = 63 - (unsigned)__builtin_clzll(size) + (is_stalled ? STALLED_RANKS : 0);
-    return watcher->is_writer || watcher->is_monitor ? rank : rank + ESSENTIAL_RANKS;
+    return client_state->is_writer || client_state->is_monitor ? rank : rank + ESSENTIAL_RANKS;
 }
 
 /* TLS handshakes have limits of their own. */
 static bool is_tokenless(const struct rf_connection *connection)
 {
-    return !connection->peer.watcher.is_granted && !rf_token_is_valid(connection->peer.token) &&
-           !rf_connection_is_in_handshake(connection);
+    return !connection->peer.client_state.is_granted &&
+           !rf_token_is_valid(connection->peer.token) && !rf_connection_is_in_handshake(connection);
 }
 
 static uint64_t size_to_shed(const struct rf_connection *connection, bool is_only_tokenless)
@@ -98,7 +98,7 @@ static void shed(struct rf_worker *worker, bool is_only_tokenless, uint64_t want
 }
 
 /* The size of the pool at which the connections must be scanned again. */
-static uint64_t next_shed_size(const struct rf_worker *worker)
+static uint64_t next_shed_threshold(const struct rf_worker *worker)
 {
     const uint64_t used_size_max = size_of_parts(worker, USED_PARTS_MAX);
     if (worker->authorizer.tokens == NULL) {
@@ -118,24 +118,25 @@ void rf_worker_shed(struct rf_worker *worker)
     if (is_full && worker->pool.size > goal_size) {
         shed(worker, false, worker->pool.size - goal_size, UINT64_MAX);
     }
-    worker->shed_size = next_shed_size(worker);
+    worker->shed_threshold_size = next_shed_threshold(worker);
 }
 
 void rf_worker_review_memory(struct rf_worker *worker)
 {
     struct rf_server_counters *counters = &worker->counters;
-    const uint64_t next_size = next_shed_size(worker);
-    worker->shed_size = MIN(worker->shed_size, next_size);
+    const uint64_t next_size = next_shed_threshold(worker);
+    worker->shed_threshold_size = MIN(worker->shed_threshold_size, next_size);
     const uint64_t refusals_count = rf_counter_get(&counters->connections_closed_memory) +
                                     rf_counter_get(&counters->writes_refused);
-    if ((refusals_count == worker->refusals_count && !rf_buffer_pool_is_low(&worker->pool)) ||
+    if ((refusals_count == worker->memory_refusals_count &&
+         !rf_buffer_pool_is_low(&worker->pool)) ||
         worker->now_ns < rf_counter_get(&counters->shortage_ns) + RF_S) {
         return;
     }
-    worker->refusals_count = refusals_count;
+    worker->memory_refusals_count = refusals_count;
     rf_counter_set(&counters->shortage_ns, worker->now_ns);
     rf_counter_add(&counters->memory_shortages, 1);
-    if (rf_log_admit(&worker->shortage_log, worker->now_ns, 1, RF_LOG_PAUSE_S)) {
+    if (rf_log_admit(&worker->memory_shortage_log, worker->now_ns, 1, RF_LOG_PAUSE_S)) {
         char text[RF_ADDRESS_TEXT_SIZE];
         rf_log(worker->config.log, RF_LOG_WARN,
                "memory_shortage worker=%u buffers_percent=%u closed=%llu last_closed=%s "
@@ -143,8 +144,9 @@ void rf_worker_review_memory(struct rf_worker *worker)
                "or connections closed: stop those clients, or raise -max-buffer-memory\"",
                worker->config.index, (unsigned)(worker->pool.size * 100 / worker->pool.size_max),
                (unsigned long long)rf_counter_get(&counters->connections_closed_memory),
-               worker->shed_address.ip_size != 0 ? rf_address_format(&worker->shed_address, text)
-                                                 : "-",
+               worker->last_shed_address.ip_size != 0
+                   ? rf_address_format(&worker->last_shed_address, text)
+                   : "-",
                (unsigned long long)rf_counter_get(&counters->writes_refused));
     }
 }

@@ -17,7 +17,7 @@ void rf_worker_shed(struct rf_worker *worker);
  * connection. */
 static inline void rf_worker_make_room(struct rf_worker *worker)
 {
-    if (RF_UNLIKELY(worker->pool.size > worker->shed_size)) {
+    if (RF_UNLIKELY(worker->pool.size > worker->shed_threshold_size)) {
         rf_worker_shed(worker);
     }
 }

@@ -93,31 +93,31 @@ struct rf_connection_tls {
 struct rf_connection {
     struct rf_engine_socket socket; /* first */
     uint8_t phase;                  /* enum rf_connection_phase */
-    uint8_t timer;                  /* enum rf_timer_kind: the list it is in */
-    bool is_paused;                 /* receiving is paused */
+    uint8_t timer_kind;             /* enum rf_timer_kind: the list it is in */
+    bool is_receive_paused;         /* receiving is paused */
     bool is_peer_done;              /* EOF or close_notify was received */
     uint8_t stall_polls;            /* without progress, up to RF_STALL_POLLS */
     bool is_watch_late;             /* a watch has been due since the previous send */
-    uint8_t client_class;           /* enum rf_client_class: the list of `in_site` */
+    uint8_t client_class;           /* enum rf_client_class: the list of `in_prefix` */
     bool has_aged;                  /* rf_connections_age has seen it */
-    uint32_t need;                  /* size that `input` must reach; 0: any new data will do */
-    uint32_t received;              /* bytes from the socket so far, modulo 2^32 */
-    uint32_t taken;                 /* bytes acknowledged at the last stall poll, modulo 2^32 */
-    uint32_t drain_left;            /* while stopping: unread bytes that must still be answered */
+    uint32_t needed_input_size;     /* size that `input` must reach; 0: any new data will do */
+    uint32_t received_bytes;        /* bytes from the socket so far, modulo 2^32 */
+    uint32_t acked_bytes;           /* bytes acknowledged at the last stall poll, modulo 2^32 */
+    uint32_t drain_bytes_left;      /* while stopping: unread bytes that must still be answered */
     struct rf_alarm alarm;          /* the protocol's deadline */
     struct rf_alarm ring_wait;      /* set while it waits for a ring */
     struct rf_alarm leases_end;     /* at or before rf_writes_leases_end_ns */
-    uint32_t turn_ms;               /* when it last queued for a turn, or got one; modulo 2^32 */
-    uint64_t active_ns;             /* when data last arrived */
-    uint64_t partial_ns;       /* since when `input` has held a partial request; 0: it does not */
-    uint64_t deadline_ns;      /* of the timer */
-    struct rf_buffer *input;   /* a partial request, or input buffered while blocked */
-    struct rf_buffer *filling; /* output that is being written */
-    struct rf_buffer *sending; /* output that the engine is sending */
+    uint32_t last_turn_ms;          /* when it last queued for a turn, or got one; modulo 2^32 */
+    uint64_t last_input_ns;         /* when data last arrived */
+    uint64_t partial_since_ns;  /* since when `input` has held a partial request; 0: it does not */
+    uint64_t timer_deadline_ns; /* of the timer */
+    struct rf_buffer *input;    /* a partial request, or input buffered while blocked */
+    struct rf_buffer *filling;  /* output that is being written */
+    struct rf_buffer *sending;  /* output that the engine is sending */
     struct rf_list_link in_timer; /* the list of its timer */
     struct rf_list_link in_all;
     struct rf_list_link in_dirty;
-    struct rf_list_link in_site;        /* until it is aborted */
+    struct rf_list_link in_prefix;      /* until it is aborted */
     struct rf_connection_tls *tls;      /* NULL: plaintext */
     const struct rf_protocol *protocol; /* NULL until it is detected */
     struct rf_address address;          /* of the client; empty on the admin socket */
@@ -128,7 +128,7 @@ static_assert(sizeof(struct rf_connection) <= 352, "an idle connection costs nex
 
 static inline bool rf_connection_is_in_handshake(const struct rf_connection *connection)
 {
-    return connection->tls != NULL && connection->tls->handshake.site != NULL;
+    return connection->tls != NULL && connection->tls->handshake.prefix != NULL;
 }
 
 /* All timers of one kind have the same timeout, so appending keeps the list sorted. */
@@ -150,7 +150,7 @@ struct rf_worker_config {
     unsigned surplus_count;
     bool hands_over;           /* as in rf_server_config */
     struct rf_worker *workers; /* all that serve the client port */
-    uint64_t sites_seed;
+    uint64_t prefixes_seed;
     struct rf_publisher *publisher;
     struct rf_encoder *encoder;
     const struct rf_info_source *info;
@@ -170,7 +170,7 @@ struct rf_worker {
 
     /* Used only by the worker's thread. */
     struct rf_engine *engine;
-    bool is_ended; /* it ended cleanly; rf_worker_fini frees the engine */
+    bool has_ended_cleanly; /* it ended cleanly; rf_worker_fini frees the engine */
     struct rf_reader reader;
     struct rf_buffer_pool pool;
     struct rf_list all;   /* connections */
@@ -187,7 +187,7 @@ struct rf_worker {
     struct rf_writes writes;
     struct rf_encoder_client encoder;
     struct rf_authorizer authorizer;
-    size_t work_size;         /* in this round */
+    size_t round_work;        /* in this round */
     bool has_backlog;         /* the last round left connections waiting for their turn */
     bool has_skipped_backlog; /* in the last round */
     struct rf_sampler sampler;
@@ -196,25 +196,25 @@ struct rf_worker {
     struct rf_alarms ring_waiters; /* used as a set: a list link would not fit a connection */
     struct rf_alarms leases_ends;
     uint64_t ring_wakes_count;
-    size_t batch_answered;            /* requests answered in the current batch */
-    size_t round_answered;            /* and in the current round */
-    uint64_t accept_at_ns;            /* when to resume accepting; UINT64_MAX: not paused */
-    struct rf_log_limit accept_log;   /* limits the log lines about accepting */
-    struct rf_log_limit gossip_log;   /* about a join on this port */
-    struct rf_log_limit tls_log;      /* about a failed handshake */
-    struct rf_log_limit eviction_log; /* and about an eviction */
-    struct rf_log_limit shortage_log; /* and about a shortage of memory */
-    struct rf_address shed_address;   /* of the client that was last closed for lack of memory */
-    uint64_t shed_size;               /* of the pool; above it, rf_worker_shed must run */
-    uint64_t refusals_count;          /* for lack of memory, when a shortage was last counted */
-    uint64_t partial_scan_ns;         /* earliest next scan for partial requests */
-    uint64_t aging_ns;                /* earliest next scan of the new connections */
-    uint64_t drain_end_ns;            /* while stopping: new requests are served until then */
+    size_t batch_answered;                    /* requests answered in the current batch */
+    size_t round_answered;                    /* and in the current round */
+    uint64_t accept_at_ns;                    /* when to resume accepting; UINT64_MAX: not paused */
+    struct rf_log_limit accept_log;           /* limits the log lines about accepting */
+    struct rf_log_limit gossip_join_log;      /* about a join on this port */
+    struct rf_log_limit failed_handshake_log; /* about a failed handshake */
+    struct rf_log_limit eviction_log;         /* and about an eviction */
+    struct rf_log_limit memory_shortage_log;  /* and about a shortage of memory */
+    struct rf_address last_shed_address; /* of the client that was last closed for lack of memory */
+    uint64_t shed_threshold_size;        /* of the pool; above it, rf_worker_shed must run */
+    uint64_t memory_refusals_count;      /* for lack of memory, when a shortage was last counted */
+    uint64_t partial_scan_ns;            /* earliest next scan for partial requests */
+    uint64_t aging_scan_ns;              /* earliest next scan of the new connections */
+    uint64_t drain_end_ns;               /* while stopping: new requests are served until then */
     bool is_stopping;
     bool has_accepted; /* since the start of this round */
 
     /* Other workers use these at the connection limit. */
-    struct rf_sites sites;
+    struct rf_prefixes prefixes;
     _Atomic(unsigned) evictions_due[RF_CLIENT_CLASSES_COUNT]; /* that it is asked for */
     atomic_bool has_failed;                                   /* so it cannot evict */
 
@@ -234,7 +234,7 @@ struct rf_worker {
 
 static inline bool rf_worker_is_busy(const struct rf_worker *worker)
 {
-    return worker->work_size >= RF_ROUND_WORK_SIZE;
+    return worker->round_work >= RF_ROUND_WORK_SIZE;
 }
 
 /* Opens an epoch section, which rf_reader_leave closes, and returns the context for it. */

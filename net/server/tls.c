@@ -43,7 +43,7 @@ static void run_out_of_memory(struct rf_worker *worker, struct rf_connection *co
 static void log_failure(struct rf_worker *worker, const struct rf_connection *connection,
                         const char *reason)
 {
-    if (rf_log_admit(&worker->tls_log, worker->now_ns, 1, RF_LOG_PAUSE_S)) {
+    if (rf_log_admit(&worker->failed_handshake_log, worker->now_ns, 1, RF_LOG_PAUSE_S)) {
         char text[RF_ADDRESS_TEXT_SIZE];
         rf_log(worker->config.log, RF_LOG_WARN, "tls_handshake_failed from=%s error=\"%s\"",
                rf_address_format(&connection->address, text), reason);
@@ -185,7 +185,7 @@ static bool set_up(struct rf_worker *worker, struct rf_connection *connection)
     tls->connection = connection;
     connection->tls = tls;
     rf_handshakes_add(&worker->handshakes, &tls->handshake,
-                      rf_sites_find(&worker->sites, &connection->address), worker->now_ns);
+                      rf_prefixes_find(&worker->prefixes, &connection->address), worker->now_ns);
     if (worker->is_stopping) {
         rf_connection_await_first_bytes(worker, connection, worker->now_ns);
     }

@@ -225,7 +225,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
     int code =
         worker->notify_cpu_ns != 0 ? charge_watches(worker) : wait_events(worker, deadline_ns);
     worker->has_accepted = false;
-    worker->work_size = worker->has_backlog ? RF_ROUND_WORK_SIZE : 0; /* they go first */
+    worker->round_work = worker->has_backlog ? RF_ROUND_WORK_SIZE : 0; /* they go first */
     if (code < 0) {
         return code;
     }
@@ -389,7 +389,7 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     worker->timers[RF_TIMER_STALL].timeout_ns =
         (uint64_t)config->stall_timeout_ms * RF_MS / RF_STALL_POLLS;
     worker->timers[RF_TIMER_LINGER].timeout_ns = (uint64_t)RF_LINGER_TIMEOUT_MS * RF_MS;
-    worker->sites.seed = config->sites_seed;
+    worker->prefixes.seed = config->prefixes_seed;
     const unsigned slots_count = RF_HANDSHAKE_SLOTS / config->info->workers_count;
     worker->handshakes.slots_count =
         slots_count > RF_HANDSHAKE_WORKER_SLOTS_MIN ? slots_count : RF_HANDSHAKE_WORKER_SLOTS_MIN;
@@ -462,11 +462,11 @@ static void *run(void *context)
     rf_alarms_fini(&worker->alarms);
     rf_alarms_fini(&worker->ring_waiters);
     rf_alarms_fini(&worker->leases_ends);
-    rf_sites_fini(&worker->sites);
+    rf_prefixes_fini(&worker->prefixes);
     rf_balancers_fini(&worker->balancers);
     rf_watches_fini(&worker->watches);
     rf_token_hasher_free(worker->authorizer.hasher);
-    worker->is_ended = true;
+    worker->has_ended_cleanly = true;
     return NULL;
 }
 
@@ -532,7 +532,7 @@ unsigned rf_worker_join(struct rf_worker *worker)
 void rf_worker_fini(struct rf_worker *worker)
 {
     (void)sem_destroy(&worker->begin);
-    if (worker->is_ended) {
+    if (worker->has_ended_cleanly) {
         rf_engine_free(worker->engine);
     }
     rf_security_slot_fini(&worker->security);

@@ -20,7 +20,7 @@ static bool has_processed(const struct rf_connection *connection, uint32_t end)
         unseen_size = rf_buffer_used(connection->input) +
                       (connection->tls != NULL ? connection->tls->overhead_size : 0);
     }
-    return (int32_t)(connection->received - (uint32_t)unseen_size - end) >= 0;
+    return (int32_t)(connection->received_bytes - (uint32_t)unseen_size - end) >= 0;
 }
 
 /* Returns 0 to submit the write, RF_EMORE to leave it staged, or -ECANCELED to drop it. */
@@ -28,7 +28,7 @@ static int check(struct rf_pending_write *pending)
 {
     struct rf_write_origin *origin = &pending->origin;
     const struct rf_connection *connection =
-        RF_CONTAINER(origin->watcher, struct rf_connection, peer.watcher);
+        RF_CONTAINER(origin->client_state, struct rf_connection, peer.client_state);
     if (origin->has_input_end && !has_processed(connection, origin->input_end)) {
         return RF_EMORE;
     }
@@ -59,7 +59,7 @@ void rf_worker_submit_writes(struct rf_worker *worker)
             rf_writes_submit(&worker->writes, pending);
         } else if (code != RF_EMORE) {
             rf_writes_drop(&worker->writes, pending);
-            rf_connection_wake(worker, pending->origin.watcher);
+            rf_connection_wake(worker, pending->origin.client_state);
         }
     }
 }

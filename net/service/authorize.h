@@ -77,14 +77,14 @@ RF_NODISCARD int rf_authorize(const struct rf_service_context *context,
 
 /* Records what an authorized request shows about its connection, for a shortage of memory or of
  * connections. */
-static inline void rf_note_access(struct rf_watcher *watcher, const struct rf_token *token,
-                                  enum rf_access access)
+static inline void rf_note_access(struct rf_client_state *client_state,
+                                  const struct rf_token *token, enum rf_access access)
 {
     const bool is_monitor = access == RF_ACCESS_MONITOR;
-    watcher->has_token |= access > RF_ACCESS_PUBLIC && token != NULL;
-    watcher->is_granted |= access > RF_ACCESS_PUBLIC && (token != NULL || !is_monitor);
-    watcher->is_writer |= access == RF_ACCESS_REGISTER;
-    watcher->is_monitor |= is_monitor;
+    client_state->has_token |= access > RF_ACCESS_PUBLIC && token != NULL;
+    client_state->is_granted |= access > RF_ACCESS_PUBLIC && (token != NULL || !is_monitor);
+    client_state->is_writer |= access == RF_ACCESS_REGISTER;
+    client_state->is_monitor |= is_monitor;
 }
 
 /*

@@ -119,29 +119,32 @@ static void drop_watched(struct rf_watches *watches, struct rf_watched *watched)
 
 /* ---- the queue of watchers ---- */
 
-void rf_watches_resume(struct rf_watches *watches, struct rf_watcher *watcher)
+void rf_watches_resume(struct rf_watches *watches, struct rf_client_state *client_state)
 {
-    if (rf_watcher_first(watcher) != NULL) {
-        rf_list_set(&watches->queue, &watcher->in_queue, true);
+    if (rf_watch_first_due(client_state) != NULL) {
+        rf_list_set(&watches->queue, &client_state->in_queue, true);
     }
 }
 
-struct rf_watcher *rf_watches_take(struct rf_watches *watches)
+struct rf_client_state *rf_watches_take(struct rf_watches *watches)
 {
-    struct rf_watcher *watcher = RF_LIST_FIRST(&watches->queue, struct rf_watcher, in_queue);
-    if (watcher != NULL) {
-        RF_ASSERT(rf_watcher_first(watcher) != NULL);
-        rf_list_set(&watches->queue, &watcher->in_queue, false);
+    struct rf_client_state *client_state =
+        RF_LIST_FIRST(&watches->queue, struct rf_client_state, in_queue);
+    if (client_state != NULL) {
+        RF_ASSERT(rf_watch_first_due(client_state) != NULL);
+        rf_list_set(&watches->queue, &client_state->in_queue, false);
     }
-    return watcher;
+    return client_state;
 }
 
 /* Puts a watch at the end of one of its watcher's lists. */
 static void set_due(struct rf_watch *watch, bool is_due)
 {
-    struct rf_watcher *watcher = watch->watcher;
-    rf_list_remove(watch->is_due ? &watcher->due : &watcher->others, &watch->in_watcher);
-    rf_list_append(is_due ? &watcher->due : &watcher->others, &watch->in_watcher);
+    struct rf_client_state *client_state = watch->client_state;
+    rf_list_remove(watch->is_due ? &client_state->due_watches : &client_state->other_watches,
+                   &watch->in_client_state);
+    rf_list_append(is_due ? &client_state->due_watches : &client_state->other_watches,
+                   &watch->in_client_state);
     watch->is_due = is_due;
 }
 
@@ -154,10 +157,10 @@ static void set_count(struct rf_watches *watches, size_t count)
     atomic_store_explicit(&watches->are_active, count > 0, memory_order_seq_cst);
 }
 
-int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher, struct rf_watch *watch,
-                   struct rf_slice group, struct rf_error *err)
+int rf_watch_start(struct rf_watches *watches, struct rf_client_state *client_state,
+                   struct rf_watch *watch, struct rf_slice group, struct rf_error *err)
 {
-    if (watcher->count == RF_WATCHES_CONNECTION_MAX) {
+    if (client_state->watches_count == RF_WATCHES_CONNECTION_MAX) {
         return rf_error_set(err, RF_ELIMIT, "this connection has reached its limit of %d watches",
                             RF_WATCHES_CONNECTION_MAX);
     }
@@ -172,46 +175,49 @@ int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher, struc
         return rf_error_set(err, -ENOMEM, "out of memory for a new watch; retry later");
     }
     *watch = (struct rf_watch){
-        .watcher = watcher, .group = watched, .is_due = true, .lane = RF_WATCH_LANES};
+        .client_state = client_state, .group = watched, .is_due = true, .lane = RF_WATCH_LANES};
     watched->watches_count++;
     rf_list_append(&watched->watches, &watch->in_group);
-    rf_list_append(&watcher->due, &watch->in_watcher);
-    watcher->count++;
+    rf_list_append(&client_state->due_watches, &watch->in_client_state);
+    client_state->watches_count++;
     set_count(watches, watches->count + 1);
     rf_counter_add(&watches->counters->watches_open, 1);
-    rf_watches_resume(watches, watcher);
+    rf_watches_resume(watches, client_state);
     return 0;
 }
 
 void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch)
 {
-    struct rf_watcher *watcher = watch->watcher;
+    struct rf_client_state *client_state = watch->client_state;
     struct rf_watched *watched = watch->group;
-    RF_ASSERT(watcher->count > 0 && watches->count >= watcher->count);
+    RF_ASSERT(client_state->watches_count > 0 && watches->count >= client_state->watches_count);
     for (size_t i = 0; i < RF_WATCH_LANES; i++) {
         if (watches->lanes[i].next == watch) {
             watches->lanes[i].next = RF_LIST_NEXT(watch, struct rf_watch, in_group);
         }
     }
-    rf_list_remove(watch->is_due ? &watcher->due : &watcher->others, &watch->in_watcher);
-    if (watcher->due.first == NULL) {
-        rf_list_set(&watches->queue, &watcher->in_queue, false);
+    rf_list_remove(watch->is_due ? &client_state->due_watches : &client_state->other_watches,
+                   &watch->in_client_state);
+    if (client_state->due_watches.first == NULL) {
+        rf_list_set(&watches->queue, &client_state->in_queue, false);
     }
     rf_list_remove(&watched->watches, &watch->in_group);
     if (--watched->watches_count == 0) {
         drop_watched(watches, watched);
     }
     free(watch);
-    watcher->count--;
+    client_state->watches_count--;
     set_count(watches, watches->count - 1);
     rf_counter_subtract(&watches->counters->watches_open, 1);
 }
 
-void rf_watches_end(struct rf_watches *watches, struct rf_watcher *watcher)
+void rf_watches_end(struct rf_watches *watches, struct rf_client_state *client_state)
 {
-    while (watcher->count > 0) {
-        const struct rf_list *list = watcher->due.first != NULL ? &watcher->due : &watcher->others;
-        rf_watch_end(watches, RF_CONTAINER(list->first, struct rf_watch, in_watcher));
+    while (client_state->watches_count > 0) {
+        const struct rf_list *list = client_state->due_watches.first != NULL
+                                         ? &client_state->due_watches
+                                         : &client_state->other_watches;
+        rf_watch_end(watches, RF_CONTAINER(list->first, struct rf_watch, in_client_state));
     }
 }
 
@@ -299,7 +305,7 @@ static void scan_groups(struct rf_watches *watches, const struct rf_catalog *cat
 
 void rf_watches_published(struct rf_watches *watches)
 {
-    watches->is_published = true;
+    watches->has_new_catalog = true;
 }
 
 /* ---- pacing ---- */
@@ -327,7 +333,7 @@ static bool step_lane(struct rf_watches *watches, struct rf_watch_lane *lane)
     }
     watch->lane = (uint8_t)(lane - watches->lanes);
     set_due(watch, true);
-    rf_watches_resume(watches, watch->watcher);
+    rf_watches_resume(watches, watch->client_state);
     return true;
 }
 
@@ -356,8 +362,8 @@ static void run_lanes(struct rf_watches *watches, uint64_t now_ns)
 
 void rf_watches_scan(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns)
 {
-    if (watches->is_published) {
-        watches->is_published = false;
+    if (watches->has_new_catalog) {
+        watches->has_new_catalog = false;
         read_journal(watches, catalog);
     }
     scan_groups(watches, catalog, now_ns);
@@ -379,7 +385,7 @@ void rf_watches_charge(struct rf_watches *watches, uint64_t cost_ns, uint64_t no
 
 uint64_t rf_watches_deadline_ns(const struct rf_watches *watches)
 {
-    if (watches->queue.first != NULL || watches->is_published || watches->scan_group != NULL) {
+    if (watches->queue.first != NULL || watches->has_new_catalog || watches->scan_group != NULL) {
         return 0;
     }
     uint64_t deadline_ns = watches->needs_scan ? watches->scan_ns : UINT64_MAX;
@@ -441,8 +447,8 @@ void rf_watch_notified(struct rf_watches *watches, struct rf_watch *watch,
             (struct rf_watch_charge){watch->group, watch->lane};
     }
     set_due(watch, is_more);
-    rf_list_set(&watches->queue, &watch->watcher->in_queue, false);
+    rf_list_set(&watches->queue, &watch->client_state->in_queue, false);
     if (!is_more) {
-        rf_watches_resume(watches, watch->watcher);
+        rf_watches_resume(watches, watch->client_state);
     }
 }

@@ -5,7 +5,7 @@
  * The publisher wakes the workers that have watches (rf_server_notify). A worker then finds the
  * changed groups in the catalog's journal, and puts each into a lane, by what its watchers cost. A
  * lane makes a pass over its groups: their watchers become due, a few per round, and are queued.
- * The protocol takes the next due watch (rf_watcher_first), writes an update, and reports it
+ * The protocol takes the next due watch (rf_watch_first_due), writes an update, and reports it
  * (rf_watch_notified). The lane then pauses for as long as rf_pace_ns asks, which is not at all
  * while the work is light.
  *
@@ -44,24 +44,24 @@ struct rf_watched;
 /* One watcher's watch of one group. It is the first field of the protocol's own struct. All fields
  * are private. */
 struct rf_watch {
-    struct rf_watcher *watcher;
+    struct rf_client_state *client_state;
     struct rf_watched *group;
-    bool is_due;                    /* which list of its watcher it is in */
-    uint8_t lane;                   /* that made it due; RF_WATCH_LANES: it is new */
-    struct rf_list_link in_watcher; /* watcher->due or ->others */
-    struct rf_list_link in_group;   /* among the watches of its group */
+    bool is_due;                         /* which list of its watcher it is in */
+    uint8_t lane;                        /* that made it due; RF_WATCH_LANES: it is new */
+    struct rf_list_link in_client_state; /* `due_watches` or `other_watches` */
+    struct rf_list_link in_group;        /* among the watches of its group */
 };
 
 /* The watches of one connection, embedded in it. Zeroed: none. */
-struct rf_watcher {
-    struct rf_list due;           /* watches with a pending update, in order */
-    struct rf_list others;        /* all other watches */
-    struct rf_list_link in_queue; /* in rf_watches.queue */
-    struct rf_held_lease *held;   /* a list of the leases that the connection holds */
-    bool is_closed_by_client;     /* the connection has received a FIN or RST */
-    uint16_t count;               /* of its watches */
+struct rf_client_state {
+    struct rf_list due_watches;        /* watches with a pending update, in order */
+    struct rf_list other_watches;      /* all other watches */
+    struct rf_list_link in_queue;      /* in rf_watches.queue */
+    struct rf_held_lease *held_leases; /* a list of the leases that the connection holds */
+    bool is_closed_by_client;          /* the connection has received a FIN or RST */
+    uint16_t watches_count;            /* of its watches */
     /* Private to the protocol; here they use what would be padding. */
-    uint8_t phase;
+    uint8_t binary_phase;
     bool awaits_ring;
     uint16_t ring_since_s; /* modulo 2^16 */
 
@@ -73,9 +73,10 @@ struct rf_watcher {
     bool is_monitor;        /* it has read metrics or status */
 
     /* These decide when a connection that no longer renews is closed (write/write.h). */
-    bool has_new_lease;     /* rf_writes_leases_end_ns may have become earlier */
-    uint16_t writes_count;  /* that have started and not ended */
-    uint64_t unheld_end_ns; /* the last end of a TTL among its PUTs that hold nothing; 0: none */
+    bool has_new_lease;    /* rf_writes_leases_end_ns may have become earlier */
+    uint16_t writes_count; /* that have started and not ended */
+    uint64_t
+        unheld_leases_end_ns; /* the last end of a TTL among its PUTs that hold nothing; 0: none */
 };
 
 /* The changed groups of similar cost. They share a pause, and never wait for another lane. */
@@ -103,7 +104,7 @@ struct rf_watches {
     struct rf_watch_lane lanes[RF_WATCH_LANES];
     struct rf_watch_charge charges[RF_WATCH_ROUND_MAX];
     size_t charges_count;
-    bool is_published; /* a new catalog has not been examined yet */
+    bool has_new_catalog; /* a new catalog has not been examined yet */
     /* Of the catalog that was examined last. */
     uint64_t journal_count;
     struct rf_freshness freshness;
@@ -129,7 +130,7 @@ bool rf_watches_are_active(const struct rf_watches *watches);
  *            an error it stays the caller's.
  * Errors:    RF_ELIMIT too many watches on the connection or worker; -ENOMEM.
  */
-RF_NODISCARD int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher,
+RF_NODISCARD int rf_watch_start(struct rf_watches *watches, struct rf_client_state *client_state,
                                 struct rf_watch *watch, struct rf_slice group,
                                 struct rf_error *err);
 
@@ -137,7 +138,7 @@ RF_NODISCARD int rf_watch_start(struct rf_watches *watches, struct rf_watcher *w
 void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch);
 
 /* Ends all watches of a watcher, and frees them. */
-void rf_watches_end(struct rf_watches *watches, struct rf_watcher *watcher);
+void rf_watches_end(struct rf_watches *watches, struct rf_client_state *client_state);
 
 /* Call it after a catalog was published. */
 void rf_watches_published(struct rf_watches *watches);
@@ -152,17 +153,17 @@ void rf_watches_charge(struct rf_watches *watches, uint64_t cost_ns, uint64_t no
 uint64_t rf_watches_deadline_ns(const struct rf_watches *watches);
 
 /* Takes the next watcher that is due out of the queue. NULL: none is. */
-struct rf_watcher *rf_watches_take(struct rf_watches *watches);
+struct rf_client_state *rf_watches_take(struct rf_watches *watches);
 
 /* Call it when a watcher's output has been sent. If it is still due, it is queued again. */
-void rf_watches_resume(struct rf_watches *watches, struct rf_watcher *watcher);
+void rf_watches_resume(struct rf_watches *watches, struct rf_client_state *client_state);
 
 /* ---- for the protocol ---- */
 
 /* The watcher's next due watch, or NULL. */
-static inline struct rf_watch *rf_watcher_first(const struct rf_watcher *watcher)
+static inline struct rf_watch *rf_watch_first_due(const struct rf_client_state *client_state)
 {
-    return RF_LIST_FIRST(&watcher->due, struct rf_watch, in_watcher);
+    return RF_LIST_FIRST(&client_state->due_watches, struct rf_watch, in_client_state);
 }
 
 /* The version whose change makes a watch of that name due; 0: there is no such group. */

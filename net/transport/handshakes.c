@@ -11,32 +11,32 @@ static struct rf_handshake *oldest_of(const struct rf_list *stage)
 }
 
 void rf_handshakes_add(struct rf_handshakes *handshakes, struct rf_handshake *handshake,
-                       struct rf_site *site, uint64_t now_ns)
+                       struct rf_prefix *prefix, uint64_t now_ns)
 {
-    *handshake = (struct rf_handshake){.site = site, .since_ns = now_ns};
+    *handshake = (struct rf_handshake){.prefix = prefix, .since_ns = now_ns};
     rf_list_append(&handshakes->waiting, &handshake->in_stage);
 }
 
 void rf_handshakes_enqueue(struct rf_handshakes *handshakes, struct rf_handshake *handshake)
 {
-    struct rf_site *site = handshake->site;
+    struct rf_prefix *prefix = handshake->prefix;
     if (handshake->is_queued) {
         return;
     }
-    if (site->queued.first == NULL) {
-        rf_list_append(&handshakes->turns, &site->in_turns);
+    if (prefix->queued.first == NULL) {
+        rf_list_append(&handshakes->turns, &prefix->in_turns);
     }
-    rf_list_append(&site->queued, &handshake->in_queue);
+    rf_list_append(&prefix->queued, &handshake->in_queue);
     handshake->is_queued = true;
 }
 
 static void dequeue(struct rf_handshakes *handshakes, struct rf_handshake *handshake)
 {
-    struct rf_site *site = handshake->site;
-    rf_list_remove(&site->queued, &handshake->in_queue);
+    struct rf_prefix *prefix = handshake->prefix;
+    rf_list_remove(&prefix->queued, &handshake->in_queue);
     handshake->is_queued = false;
-    if (site->queued.first == NULL) {
-        rf_list_remove(&handshakes->turns, &site->in_turns);
+    if (prefix->queued.first == NULL) {
+        rf_list_remove(&handshakes->turns, &prefix->in_turns);
     }
 }
 
@@ -46,7 +46,7 @@ void rf_handshakes_remove(struct rf_handshakes *handshakes, struct rf_handshake 
         dequeue(handshakes, handshake);
     }
     if (handshake->is_begun) {
-        handshake->site->begun_count--;
+        handshake->prefix->begun_count--;
         handshakes->begun_count--;
         handshakes->retry_ns = 0;
     }
@@ -55,18 +55,19 @@ void rf_handshakes_remove(struct rf_handshakes *handshakes, struct rf_handshake 
     *handshake = (struct rf_handshake){0};
 }
 
-/* The oldest handshake of the site with most slots, if `site` may take its slot. Otherwise NULL. */
+/* The oldest handshake of the prefix with most slots, if `prefix` may take its slot. Otherwise
+ * NULL. */
 static struct rf_handshake *find_slot(const struct rf_handshakes *handshakes,
-                                      const struct rf_site *site, uint64_t now_ns)
+                                      const struct rf_prefix *prefix, uint64_t now_ns)
 {
     struct rf_handshake *found = oldest_of(&handshakes->begun);
     RF_ASSERT(found != NULL);
     RF_LIST_EACH(handshake, &handshakes->begun, struct rf_handshake, in_stage) {
-        if (handshake->site->begun_count > found->site->begun_count) {
+        if (handshake->prefix->begun_count > found->prefix->begun_count) {
             found = handshake;
         }
     }
-    const bool may_take = found->site->begun_count > site->begun_count + 1 ||
+    const bool may_take = found->prefix->begun_count > prefix->begun_count + 1 ||
                           now_ns - found->since_ns >= RF_HANDSHAKE_GRACE_MS * RF_MS;
     return may_take ? found : NULL;
 }
@@ -78,7 +79,7 @@ static void give_slot(struct rf_handshakes *handshakes, struct rf_handshake *han
     rf_list_append(&handshakes->begun, &handshake->in_stage);
     handshake->is_begun = true;
     handshake->since_ns = now_ns;
-    handshake->site->begun_count++;
+    handshake->prefix->begun_count++;
     handshakes->begun_count++;
 }
 
@@ -86,17 +87,17 @@ struct rf_handshake *rf_handshakes_next(struct rf_handshakes *handshakes, uint64
                                         struct rf_handshake **ret_dropped)
 {
     *ret_dropped = NULL;
-    struct rf_site *site = RF_LIST_FIRST(&handshakes->turns, struct rf_site, in_turns);
-    if (site == NULL || now_ns < handshakes->retry_ns) {
+    struct rf_prefix *prefix = RF_LIST_FIRST(&handshakes->turns, struct rf_prefix, in_turns);
+    if (prefix == NULL || now_ns < handshakes->retry_ns) {
         return NULL;
     }
-    rf_list_remove(&handshakes->turns, &site->in_turns);
-    rf_list_append(&handshakes->turns, &site->in_turns);
+    rf_list_remove(&handshakes->turns, &prefix->in_turns);
+    rf_list_append(&handshakes->turns, &prefix->in_turns);
     struct rf_handshake *handshake =
-        RF_CONTAINER(site->queued.first, struct rf_handshake, in_queue);
+        RF_CONTAINER(prefix->queued.first, struct rf_handshake, in_queue);
     if (!handshake->is_begun) {
         if (handshakes->begun_count == handshakes->slots_count) {
-            *ret_dropped = find_slot(handshakes, site, now_ns);
+            *ret_dropped = find_slot(handshakes, prefix, now_ns);
             if (*ret_dropped == NULL) {
                 handshakes->retry_ns = now_ns + RETRY_MS * RF_MS;
                 return NULL;

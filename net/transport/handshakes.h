@@ -3,7 +3,8 @@
  * handshakes.h - decides when a worker's TLS handshakes run, and which ones it gives up.
  *
  * Answering a ClientHello costs as much as hundreds of lookups, so it waits in a queue, in which
- * sites take turns. The handshake then has one of a limited number of slots until it is complete.
+ * prefixes take turns. The handshake then has one of a limited number of slots until it is
+ * complete.
  *
  * Threads: one.
  */
@@ -16,17 +17,17 @@ enum {
     RF_HANDSHAKE_SLOTS = 1024,           /* of all workers together */
     RF_HANDSHAKE_WORKER_SLOTS_MIN = 128, /* of each, however many there are */
     RF_HANDSHAKE_TIMEOUT_MS = 5000,      /* to get a slot, and again to complete */
-    /* For this long, only a site with fewer slots can take a handshake's slot. Otherwise, in a
+    /* For this long, only a prefix with fewer slots can take a handshake's slot. Otherwise, in a
      * burst of distant clients, each would lose its slot before it could answer. */
     RF_HANDSHAKE_GRACE_MS = 1000,
 };
 
 /* Embedded in a connection. Zeroed: not in progress. The caller may read the fields. */
 struct rf_handshake {
-    struct rf_site *site; /* NULL: not in progress */
+    struct rf_prefix *prefix; /* NULL: not in progress */
     uint64_t since_ns;
     struct rf_list_link in_stage; /* `waiting` or `begun` */
-    struct rf_list_link in_queue; /* of its site */
+    struct rf_list_link in_queue; /* of its prefix */
     bool is_begun;
     bool is_queued;
 };
@@ -37,13 +38,13 @@ struct rf_handshakes {
     unsigned begun_count;
     struct rf_list waiting; /* without a slot, oldest first */
     struct rf_list begun;   /* with a slot, oldest first */
-    struct rf_list turns;   /* sites with queued handshakes */
+    struct rf_list turns;   /* prefixes with queued handshakes */
     uint64_t retry_ns;      /* when to look for a slot again, while all are taken */
 };
 
-/* Starts the deadline of a handshake. `site` must live until rf_handshakes_remove. */
+/* Starts the deadline of a handshake. `prefix` must live until rf_handshakes_remove. */
 void rf_handshakes_add(struct rf_handshakes *handshakes, struct rf_handshake *handshake,
-                       struct rf_site *site, uint64_t now_ns);
+                       struct rf_prefix *prefix, uint64_t now_ns);
 
 /* Ends a handshake that is in progress. */
 void rf_handshakes_remove(struct rf_handshakes *handshakes, struct rf_handshake *handshake);

@@ -127,9 +127,9 @@ static void dialogue_feed(struct dialogue *d)
     }
 }
 
-static void dialogue_wake(void *context, struct rf_watcher *watcher)
+static void dialogue_wake(void *context, struct rf_client_state *client_state)
 {
-    (void)watcher;
+    (void)client_state;
     struct dialogue *d = context;
     d->deadline_ns = d->context.now_ns;
 }
@@ -143,7 +143,7 @@ static void dialogue_round(struct dialogue *d)
         uint8_t out[1];
         RF_ASSERT(d->protocol->notify(&d->peer, &d->context, out, sizeof(out), &result) ==
                   RF_PROTOCOL_NEED_INPUT);
-        RF_ASSERT(result.written == 0 && rf_watcher_first(&d->peer.watcher) == NULL);
+        RF_ASSERT(result.written == 0 && rf_watch_first_due(&d->peer.client_state) == NULL);
         d->deadline_ns = result.deadline_ns;
     }
     if (d->deadline_ns != 0 && d->deadline_ns <= d->context.now_ns) {
@@ -263,9 +263,9 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
         .output = output,
     };
     dialogue_play(&d, plan, data + size);
-    d.peer.watcher.is_closed_by_client = d.is_gone;
+    d.peer.client_state.is_closed_by_client = d.is_gone;
     protocol->end(&d.peer);
-    rf_writes_end_held(&d.peer.watcher, false);
+    rf_writes_end_held(&d.peer.client_state, false);
     sample_run_writes(&d.context, dialogue_wake, &d);
     rf_write_inbox_close(own_writes.inbox);
     RF_ASSERT(atomic_load(&writes.pending_size) == 0);

@@ -218,7 +218,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         repeat_as_pipeline(&peer, &context);
     }
     rf_binary_protocol.end(&peer);
-    rf_writes_end_held(&peer.watcher, false);
-    rf_watches_end(&watches, &peer.watcher);
+    rf_writes_end_held(&peer.client_state, false);
+    rf_watches_end(&watches, &peer.client_state);
     return 0;
 }

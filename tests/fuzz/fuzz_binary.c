@@ -62,7 +62,7 @@ static void send_all(struct rf_peer *peer, const struct rf_service_context *cont
                      size_t capacity)
 {
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
-    while (rf_watcher_first(&peer->watcher) != NULL) {
+    while (rf_watch_first_due(&peer->client_state) != NULL) {
         struct rf_protocol_result result;
         if (rf_binary_protocol.notify(peer, context, page, capacity, &result) ==
             RF_PROTOCOL_NEED_OUTPUT) {
@@ -77,10 +77,10 @@ static void send_all(struct rf_peer *peer, const struct rf_service_context *cont
     RF_ASSERT(rf_binary_protocol.finish(peer, false));
 }
 
-static void ignore_wake(void *context, struct rf_watcher *watcher)
+static void ignore_wake(void *context, struct rf_client_state *client_state)
 {
     (void)context;
-    (void)watcher;
+    (void)client_state;
 }
 
 /* Executes the writes, and closes the connection. */
@@ -94,9 +94,9 @@ static void finish_writes(struct rf_peer *peer, struct rf_service_context *conte
         is_done = rf_binary_leases_step(peer, context, out, sizeof(out), &size);
         RF_ASSERT(size == 0 ? is_done : size == RF_WIRE_HEADER_SIZE + rf_load_le32(out));
     }
-    peer->watcher.is_closed_by_client = true;
+    peer->client_state.is_closed_by_client = true;
     rf_binary_protocol.end(peer);
-    rf_writes_end_held(&peer->watcher, false);
+    rf_writes_end_held(&peer->client_state, false);
     sample_run_writes(context, ignore_wake, NULL);
     rf_write_inbox_close(context->writes->inbox);
     RF_ASSERT(atomic_load(&queue.pending_size) == 0);
@@ -155,7 +155,7 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
     }
     send_all(&peer, &context, capacity < RF_WIRE_PAGE_SIZE_MAX ? capacity : RF_WIRE_PAGE_SIZE_MAX);
     finish_writes(&peer, &context);
-    rf_watches_end(&watches, &peer.watcher);
+    rf_watches_end(&watches, &peer.client_state);
 }
 
 static void check_frames(const struct replies *replies)

@@ -32,7 +32,8 @@ static inline void sample_execute(struct rf_pending_write *pending)
 
 /* Executes all staged writes. `wake` is called for each that is done. */
 static inline void sample_run_writes(const struct rf_service_context *context,
-                                     void (*wake)(void *, struct rf_watcher *), void *wake_context)
+                                     void (*wake)(void *, struct rf_client_state *),
+                                     void *wake_context)
 {
     struct rf_writes *writes = context->writes;
     struct rf_write_queue *queue = context->info->writes;

@@ -133,7 +133,7 @@ static bool submit(const struct rf_request *request, parser *parse, const char *
     struct rf_admin_request admin = {0};
     int code = parse(request, body, &admin, &err);
     if (code == 0) {
-        const struct rf_write_caller caller = {.watcher = request->call->watcher,
+        const struct rf_write_caller caller = {.client_state = request->call->client_state,
                                                .is_woken = &request->call->is_woken};
         code = rf_service_start_admin(context, &caller, &admin, pending, &err);
     }

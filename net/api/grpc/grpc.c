@@ -172,7 +172,7 @@ static bool has_room_for_stream(const struct rf_rpc *call, const struct rf_servi
                              !rf_token_is_valid(call->token);
     if (lacks_token && method->access <= RF_ACCESS_PUBLIC) {
         return pool->size <= pool->size_max / 4 &&
-               call->watcher->buffered_size <= PUBLIC_STREAMS_SIZE_MAX;
+               call->client_state->buffered_size <= PUBLIC_STREAMS_SIZE_MAX;
     }
     return !rf_buffer_pool_is_low(pool);
 }

@@ -180,7 +180,7 @@ static void reply_owners(struct rf_rpc *call, const struct rf_group *group, cons
     part.fencing_token = group->fencing_token;
     rf_protobuf_add(call, &part.base); /* the list may stay empty */
     part.fencing_token = 0;
-    call->work_size += count * OWNER_WORK_SIZE;
+    call->work += count * OWNER_WORK_SIZE;
     for (size_t i = 0; i < count; i++) {
         struct names names;
         Regfast__V1__Owner owner = owner_of(rf_group_slot(group, slots[i]), &names);
@@ -228,7 +228,7 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
         part.n_next_owners = 1;
         part.next_owners = (Regfast__V1__Owner *[]){&owner};
         rf_protobuf_add(call, &part.base);
-        call->work_size += OWNER_WORK_SIZE;
+        call->work += OWNER_WORK_SIZE;
     }
 }
 

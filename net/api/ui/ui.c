@@ -136,7 +136,7 @@ void rf_ui_status(const struct rf_request *request)
     write_sources(out, request->context);
     write_lost_groups(out, request->context);
     write_traffic(out, info);
-    request->call->work_size += rf_work_of_statistics(request->context);
+    request->call->work += rf_work_of_statistics(request->context);
     rf_write(out, "}\n");
 }
 

@@ -274,7 +274,7 @@ static void route_key(const struct rf_request *request, const struct rf_group *g
     struct rf_choice choice;
     if (rf_match_options_are_plain(options) && !is_across) {
         uint16_t slots[2];
-        const size_t count = rf_ring_owners_counted(group->ring, hash, 2, slots, &call->work_size);
+        const size_t count = rf_ring_owners_counted(group->ring, hash, 2, slots, &call->work);
         reply_route(call, rf_group_slot(group, slots[0]), rf_group_slot(group, slots[count - 1]),
                     NULL);
     } else if (rf_api_choose(call, request->context, group, hash, options, &choice)) {
@@ -286,7 +286,7 @@ static void route_key(const struct rf_request *request, const struct rf_group *g
         }
         const uint16_t next =
             rf_balancer_backup(balancer, hash, choice.slot, options->zone, is_across);
-        call->work_size += balancer->work;
+        call->work += balancer->work;
         reply_route(call, rf_group_slot(group, choice.slot), rf_group_slot(group, next), &choice);
     }
 }

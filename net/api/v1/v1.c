@@ -196,7 +196,7 @@ static const struct rf_member *owner_of(const struct rf_request *request,
                                         const struct rf_without *without, struct rf_slice key)
 {
     const uint64_t hash = rf_service_hash(request->context, without->group, key);
-    return rf_group_slot(without->group, rf_without_slot(without, hash, &request->call->work_size));
+    return rf_group_slot(without->group, rf_without_slot(without, hash, &request->call->work));
 }
 
 /* Reads the parameter `next_owner`. False: the call has failed. */
@@ -416,8 +416,7 @@ void rf_v1_explain(const struct rf_request *request)
     const uint64_t hash =
         rf_service_hash(request->context, group, rf_request_param(request, "key"));
     uint16_t slots[2];
-    const size_t count =
-        rf_ring_owners_counted(group->ring, hash, 2, slots, &request->call->work_size);
+    const size_t count = rf_ring_owners_counted(group->ring, hash, 2, slots, &request->call->work);
     char text[RF_POSITION_TEXT_SIZE];
     rf_placement_format(group->spec.placement, hash, text);
     struct rf_writer *out = rf_request_reply_json(request);

@@ -69,7 +69,7 @@ static enum answer answer_one(struct run *run, const struct request *request)
         answer = operation->answer(run, request);
         rf_count_insecure(run->context, run->peer->token, operation->access, answer != NO_SPACE);
     }
-    run->work_size += REQUEST_WORK_SIZE + (run->written - offset) / 32;
+    run->work += REQUEST_WORK_SIZE + (run->written - offset) / 32;
     if (run->mark != RF_REPLY_MARK_NONE) {
         mark_replies(run, offset, run->mark);
     }
@@ -131,7 +131,7 @@ static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
     struct rf_error err = {0};
     int code = rf_wire_preface_check(run->in, run->in_size, &err);
     if (code == 0) {
-        run->peer->watcher.phase = REQUESTS;
+        run->peer->client_state.binary_phase = REQUESTS;
         run->consumed = RF_WIRE_PREFACE_SIZE;
         return true;
     }
@@ -166,7 +166,7 @@ static enum rf_protocol_status announce_revocation(struct run *run)
     if (reply_error(run, &none, rf_code_of_error(err.code), err.text) == NO_SPACE) {
         return RF_PROTOCOL_NEED_OUTPUT;
     }
-    run->peer->watcher.phase = NOTHING;
+    run->peer->client_state.binary_phase = NOTHING;
     return RF_PROTOCOL_CLOSE;
 }
 
@@ -179,9 +179,9 @@ static bool reauthorize(struct rf_peer *peer, const struct rf_service_context *c
         rf_binary_leases_are_authorized(peer, context)) {
         return false;
     }
-    rf_watches_end(context->watches, &peer->watcher);
+    rf_watches_end(context->watches, &peer->client_state);
     rf_binary_leases_end(peer);
-    peer->watcher.phase = REVOKED;
+    peer->client_state.binary_phase = REVOKED;
     return true;
 }
 
@@ -203,16 +203,16 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     if (!has_space) {
         run.need = RF_WIRE_LEASE_REPLY_SIZE_MAX;
         status = RF_PROTOCOL_NEED_OUTPUT;
-    } else if (peer->watcher.phase == REQUESTS ||
-               (peer->watcher.phase == PREFACE && take_preface(&run, &status))) {
+    } else if (peer->client_state.binary_phase == REQUESTS ||
+               (peer->client_state.binary_phase == PREFACE && take_preface(&run, &status))) {
         status = answer_all(&run);
-    } else if (peer->watcher.phase == REVOKED) {
+    } else if (peer->client_state.binary_phase == REVOKED) {
         status = announce_revocation(&run);
     }
     if (status == RF_PROTOCOL_CLOSE) {
         rf_counter_add(&context->counters->connections_closed_malformed,
-                       peer->watcher.phase != NOTHING);
-        peer->watcher.phase = NOTHING;
+                       peer->client_state.binary_phase != NOTHING);
+        peer->client_state.binary_phase = NOTHING;
         run.consumed = in_size; /* discard the rest */
         run.need = 0;
     }
@@ -223,7 +223,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                                               .written = run.written,
                                               .answered = run.answered,
                                               .need = run.need,
-                                              .work_size = run.work_size,
+                                              .work = run.work,
                                               .is_turn_over = run.is_turn_over};
     if (RF_UNLIKELY(peer->state != NULL) && status != RF_PROTOCOL_CLOSE && !run.is_turn_over) {
         ret_result->deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns);

@@ -78,7 +78,7 @@ static int start(struct rf_peer *peer, const struct rf_service_context *context,
     }
     *call = (struct call){.request_id = request_id};
     const struct rf_write_caller caller = {
-        .watcher = &peer->watcher, .is_woken = &leases->is_woken, .token = peer->token};
+        .client_state = &peer->client_state, .is_woken = &leases->is_woken, .token = peer->token};
     const int code = rf_service_start_lease(context, &caller, request, &call->pending, err);
     if (code < 0) {
         free(call);
@@ -94,7 +94,8 @@ size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_conte
                              const struct rf_lease_request *request, uint32_t request_id,
                              uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX])
 {
-    const struct rf_write_caller caller = {.watcher = &peer->watcher, .token = peer->token};
+    const struct rf_write_caller caller = {.client_state = &peer->client_state,
+                                           .token = peer->token};
     struct rf_write_step step;
     struct rf_error err = {0};
     if (!rf_service_renew_lease(context, &caller, request, &step)) {
@@ -145,7 +146,7 @@ bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
     if (leases == NULL) {
         return true;
     }
-    if (!rf_service_may_hold_leases(context, peer->token, &peer->watcher)) {
+    if (!rf_service_may_hold_leases(context, peer->token, &peer->client_state)) {
         return false;
     }
     RF_LIST_EACH(call, &leases->calls, struct call, link) {

@@ -34,12 +34,12 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
     if (!is_group_of_last(run, name)) {
         run->group_name = name;
         run->found = rf_service_use(run->context, name, RF_NEED_OWNER);
-        struct rf_watcher *watcher = &run->peer->watcher;
-        if (RF_UNLIKELY(run->found.unbuilt != NULL) && !watcher->awaits_ring) {
+        struct rf_client_state *client_state = &run->peer->client_state;
+        if (RF_UNLIKELY(run->found.unbuilt != NULL) && !client_state->awaits_ring) {
             rf_counter_add(&run->context->counters->ring_misses, 1);
-            watcher->ring_since_s = (uint16_t)(run->context->now_ns / RF_S);
+            client_state->ring_since_s = (uint16_t)(run->context->now_ns / RF_S);
         }
-        watcher->awaits_ring = run->found.unbuilt != NULL;
+        client_state->awaits_ring = run->found.unbuilt != NULL;
     }
     run->mark = rf_reply_mark_of(run->found.state);
     return run->found.group;
@@ -62,7 +62,7 @@ static void count_answered(struct run *run, size_t count)
 {
     run->answered += count;
     if (RF_UNLIKELY(run->context->authorizer != NULL) && count > 0) {
-        rf_note_access(&run->peer->watcher, run->peer->token, RF_ACCESS_READ);
+        rf_note_access(&run->peer->client_state, run->peer->token, RF_ACCESS_READ);
         rf_count_insecure(run->context, run->peer->token, RF_ACCESS_READ, count);
     }
 }
@@ -221,7 +221,7 @@ static enum answer answer_in_hot_group(struct run *run)
     parse_matches(group, at, batch_end(run), &matches);
     RF_ASSERT(matches.count > 0);
     const size_t parsed_size = (size_t)(matches.frames[matches.count] - at);
-    run->work_size += rf_work_of_keys(group, matches.count, parsed_size);
+    run->work += rf_work_of_keys(group, matches.count, parsed_size);
     size_t i = reply_short_owners(run, &matches, 0);
     while (i < matches.count &&
            reply_owner(run, request_id_of(&matches, i), group,
@@ -375,7 +375,7 @@ static enum answer reply_owners(struct run *run, const struct lookup_request *re
     uint16_t slots[RF_WIRE_OWNERS_MAX];
     const bool is_across = request->frame.header.op == RF_WIRE_OWNERS_ACROSS_ZONES;
     const size_t count = rf_service_owners(run->context, group, lookup->hash, request->owners_count,
-                                           is_across, slots, &run->work_size);
+                                           is_across, slots, &run->work);
     return count > 0 ? reply_slots(run, &request->frame, group, slots, count)
                      : reply_no_memory(run, &request->frame);
 }
@@ -387,8 +387,7 @@ static enum answer reply_choice(struct run *run, const struct lookup_request *re
         return no_space(run, RF_WIRE_CHOICE_SIZE_MAX);
     }
     struct rf_choice choice;
-    if (!rf_service_choose(run->context, group, hash, &request->options, &choice,
-                           &run->work_size)) {
+    if (!rf_service_choose(run->context, group, hash, &request->options, &choice, &run->work)) {
         return reply_no_memory(run, &request->frame);
     }
     const uint64_t version = rf_group_wire_version(group);
@@ -415,7 +414,7 @@ static enum answer answer_found(struct run *run, const struct lookup_request *re
         run->code = RF_CODE_OK;
         answer = is_choice ? reply_choice(run, request, group, lookup->hash)
                            : reply_owners(run, request, group, lookup);
-        run->work_size += REQUEST_WORK_SIZE + (run->written - offset) / 32;
+        run->work += REQUEST_WORK_SIZE + (run->written - offset) / 32;
         count_requests(run, is_choice ? RF_METHOD_MATCH : RF_METHOD_OWNERS, run->code,
                        answer == ANSWERED);
     }
@@ -425,9 +424,9 @@ static enum answer answer_found(struct run *run, const struct lookup_request *re
     if (RF_UNLIKELY(lookup->mark != RF_REPLY_MARK_NONE)) {
         mark_replies(run, offset, lookup->mark);
     }
-    if (RF_UNLIKELY(run->peer->watcher.awaits_ring)) {
+    if (RF_UNLIKELY(run->peer->client_state.awaits_ring)) {
         /* The next lookup without a ring starts a new wait. */
-        run->peer->watcher.awaits_ring = false;
+        run->peer->client_state.awaits_ring = false;
         run->group_name = (struct rf_slice){0};
     }
     run->consumed += RF_WIRE_HEADER_SIZE + header->payload_size;
@@ -450,7 +449,7 @@ __attribute__((noinline)) static size_t answer_usual(struct run *run,
         rf_size_min(pipeline->count, first + out_space(run) / RF_WIRE_MATCH_REPLY_SHORT_CAPACITY);
     const size_t work_max = turn_size(run);
     const uint64_t sequence = rf_counter_get(&context->counters->keys_matched) - first + 1;
-    size_t work = run->work_size;
+    size_t work = run->work;
     uint8_t *out = out_at(run);
     size_t i = first;
     for (; i < end && work < work_max; i++) {
@@ -471,7 +470,7 @@ __attribute__((noinline)) static size_t answer_usual(struct run *run,
         const struct request *last = &requests[i - 1].frame;
         run->consumed = (size_t)(last->payload + last->header.payload_size - run->in);
         run->written = (size_t)(out - run->out);
-        run->work_size = work;
+        run->work = work;
         rf_counter_add(&context->counters->keys_matched, i - first);
         count_requests(run, RF_METHOD_MATCH, RF_CODE_OK, i - first);
     }
@@ -488,20 +487,20 @@ __attribute__((noinline)) static enum answer answer_by_pipeline(struct run *run,
         return end_turn(run);
     }
     const size_t work_max = turn_size(run);
-    rf_pipeline_run(&pipeline, run->context, work_max - run->work_size);
+    rf_pipeline_run(&pipeline, run->context, work_max - run->work);
     enum answer answer = ANSWERED;
     size_t found_count = 0;
     size_t i = 0;
-    while (i < pipeline.count && answer == ANSWERED && run->work_size < work_max) {
+    while (i < pipeline.count && answer == ANSWERED && run->work < work_max) {
         const bool may_be_usual =
-            requests[i].frame.header.op == RF_WIRE_MATCH && !run->peer->watcher.awaits_ring;
+            requests[i].frame.header.op == RF_WIRE_MATCH && !run->peer->client_state.awaits_ring;
         const size_t usual_count = may_be_usual ? answer_usual(run, requests, &pipeline, i) : 0;
         if (usual_count > 0) {
             found_count += usual_count;
             i += usual_count;
             continue;
         }
-        run->work_size += pipeline.lookups[i].work;
+        run->work += pipeline.lookups[i].work;
         if (RF_LIKELY(pipeline.groups[i] != NULL)) {
             answer = answer_found(run, &requests[i], pipeline.groups[i], &pipeline.lookups[i]);
             found_count += answer == ANSWERED;
@@ -511,7 +510,7 @@ __attribute__((noinline)) static enum answer answer_by_pipeline(struct run *run,
         i++;
     }
     for (; i < pipeline.count; i++) { /* These got no reply, but their work has been done. */
-        run->work_size += pipeline.lookups[i].work;
+        run->work += pipeline.lookups[i].work;
     }
     count_answered(run, found_count);
     return answer;
@@ -587,7 +586,7 @@ __attribute__((noinline)) static enum answer answer_in_turns(struct run *run,
     }
     struct rf_batch *batch = state->batch;
     if (!rf_batch_continue(batch, &(struct rf_without){.group = group}, hashes, many.count,
-                           &run->work_size)) {
+                           &run->work)) {
         return end_turn(run);
     }
     const enum answer answer = reply_slots(run, request, group, batch->slots, many.count);
@@ -613,11 +612,11 @@ enum answer rf_binary_answer_match_many(struct run *run, const struct request *r
                    ? refuse_match_many(run, request)
                    : reply_result(run, &request->header, &run->found);
     }
-    const size_t work_size = rf_work_of_keys(group, many.count, payload_size);
-    if (RF_UNLIKELY(work_size > RF_BATCH_WORK_SIZE)) {
+    const size_t work = rf_work_of_keys(group, many.count, payload_size);
+    if (RF_UNLIKELY(work > RF_BATCH_WORK_SIZE)) {
         return answer_in_turns(run, request, many);
     }
-    run->work_size += work_size;
+    run->work += work;
     const struct rf_wire_cursor keys = many.keys;
     struct rf_wire_list list;
     bool has_space =

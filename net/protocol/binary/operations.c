@@ -20,11 +20,11 @@ static size_t page_space(const struct run *run)
 static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_truncated)
 {
     if (is_truncated && page_space(run) < RF_WIRE_PAGE_SIZE_MAX) {
-        run->work_size += page_space(run) / 2;
+        run->work += page_space(run) / 2;
         return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
     const size_t size = rf_wire_list_end(list, is_truncated);
-    run->work_size += size / 2;
+    run->work += size / 2;
     return wrote(run, size, RF_WIRE_PAGE_SIZE_MAX);
 }
 
@@ -103,7 +103,7 @@ enum answer rf_binary_answer_info(struct run *run, const struct request *request
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
-    run->work_size += rf_work_of_statistics(run->context);
+    run->work += rf_work_of_statistics(run->context);
     size_t size =
         rf_info_reply_encode(out_at(run), out_space(run), request->header.request_id,
                              run->context->info, run->context->catalog, run->context->now_ns);
@@ -140,7 +140,7 @@ enum answer rf_binary_answer_watch(struct run *run, const struct request *reques
     if (out_space(run) < ERROR_SIZE_MAX) { /* check first: starting a watch cannot be repeated */
         return no_space(run, ERROR_SIZE_MAX);
     }
-    run->work_size += WATCH_WORK_SIZE;
+    run->work += WATCH_WORK_SIZE;
     code = rf_binary_watch_start(run->peer, run->context, &watch, &request->header, &err);
     return code == 0 ? ANSWERED
                      : reply_error(run, &request->header, rf_code_of_error(code), err.text);

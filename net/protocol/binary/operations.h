@@ -31,7 +31,7 @@ struct run {
     size_t written;
     size_t answered;
     size_t need;
-    size_t work_size;
+    size_t work;
     bool is_turn_over;
     bool awaits_ring;
     struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
@@ -93,7 +93,7 @@ static inline enum answer reply_result(struct run *run, const struct rf_wire_hea
                                        const struct rf_result *result)
 {
     const uint16_t waited_s =
-        (uint16_t)(run->context->now_ns / RF_S - run->peer->watcher.ring_since_s);
+        (uint16_t)(run->context->now_ns / RF_S - run->peer->client_state.ring_since_s);
     run->awaits_ring = result->unbuilt != NULL && waited_s <= RF_RING_WAIT_MS / 1000;
     if (run->awaits_ring) {
         return no_space(run, 1);
@@ -123,7 +123,7 @@ static inline bool admit(struct run *run, const struct request *request, enum rf
     }
     struct rf_error err; /* not cleared, which would cost more than a lookup */
     if (rf_authorize(run->context, run->peer->token, access, head.group, &err) == 0) {
-        rf_note_access(&run->peer->watcher, run->peer->token, access);
+        rf_note_access(&run->peer->client_state, run->peer->token, access);
         return true;
     }
     *ret_answer = reply_error(run, &request->header, rf_code_of_error(err.code), err.text);
@@ -173,7 +173,7 @@ static inline size_t turn_size(const struct run *run)
 
 static inline bool must_yield(const struct run *run, const struct rf_wire_header *next)
 {
-    return run->work_size >= turn_size(run) || (run->context->is_busy && !is_light(next));
+    return run->work >= turn_size(run) || (run->context->is_busy && !is_light(next));
 }
 
 typedef enum answer rf_binary_handler(struct run *run, const struct request *request);

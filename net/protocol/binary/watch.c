@@ -43,7 +43,7 @@ int rf_binary_watch_start(struct rf_peer *peer, const struct rf_service_context 
         binary->cursor.version = request->version;
     }
     int code =
-        rf_watch_start(context->watches, &peer->watcher, &binary->watch, request->group, err);
+        rf_watch_start(context->watches, &peer->client_state, &binary->watch, request->group, err);
     if (code < 0) {
         free(binary);
     }
@@ -151,7 +151,7 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
                                          const struct rf_service_context *context, uint8_t *out,
                                          size_t out_size, struct rf_protocol_result *ret_result)
 {
-    struct binary_watch *binary = (struct binary_watch *)rf_watcher_first(&peer->watcher);
+    struct binary_watch *binary = (struct binary_watch *)rf_watch_first_due(&peer->client_state);
     RF_ASSERT(binary != NULL);
     const struct rf_group *group = rf_watch_group(&binary->watch, context->catalog);
     *ret_result = (struct rf_protocol_result){
@@ -191,9 +191,10 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
 bool rf_binary_watches_are_authorized(const struct rf_peer *peer,
                                       const struct rf_service_context *context)
 {
-    const struct rf_list *const lists[] = {&peer->watcher.due, &peer->watcher.others};
+    const struct rf_list *const lists[] = {&peer->client_state.due_watches,
+                                           &peer->client_state.other_watches};
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        RF_LIST_EACH(watch, lists[i], struct rf_watch, in_watcher) {
+        RF_LIST_EACH(watch, lists[i], struct rf_watch, in_client_state) {
             if (rf_authorize(context, peer->token, RF_ACCESS_READ, rf_watch_name(watch), NULL) <
                 0) {
                 return false;
@@ -205,8 +206,8 @@ bool rf_binary_watches_are_authorized(const struct rf_peer *peer,
 
 bool rf_binary_finish(struct rf_peer *peer, bool is_stopping)
 {
-    const struct rf_watch *watch = is_stopping ? NULL : rf_watcher_first(&peer->watcher);
-    for (; watch != NULL; watch = RF_LIST_NEXT(watch, struct rf_watch, in_watcher)) {
+    const struct rf_watch *watch = is_stopping ? NULL : rf_watch_first_due(&peer->client_state);
+    for (; watch != NULL; watch = RF_LIST_NEXT(watch, struct rf_watch, in_client_state)) {
         const struct binary_watch *binary = (const struct binary_watch *)watch;
         if (binary->cursor.is_in_progress || !binary->cursor.has_sent) {
             return false;

@@ -32,7 +32,7 @@ struct run {
     const uint8_t *in, *in_end;
     char *out, *out_end;
     size_t answered;
-    size_t work_size; /* of this turn */
+    size_t work; /* of this turn */
     uint64_t deadline_ns;
 };
 
@@ -103,7 +103,7 @@ static void put_body(struct run *run, struct exchange *exchange)
     if (exchange->is_chunked) {
         run->out += snprintf(run->out, CHUNK_FRAME_SIZE, "%zx\r\n", size);
     }
-    run->work_size += rf_rpc_take_unsent(call, run->out, size);
+    run->work += rf_rpc_take_unsent(call, run->out, size);
     run->out += size;
     if (exchange->is_chunked) {
         put(run, "\r\n");
@@ -119,7 +119,7 @@ static enum next begin(struct run *run)
                                    run->in_end - run->in < 2 ? (size_t)(run->in_end - run->in) : 2};
     if (rf_scan_is(first, "\r\n")) { /* old clients send an extra CRLF after a body */
         run->in += first.size;
-        run->work_size += first.size;
+        run->work += first.size;
         return CONTINUE;
     }
     if (first.size == 0 || rf_scan_is(first, "\r")) {
@@ -131,7 +131,7 @@ static enum next begin(struct run *run)
         rf_counter_add(&context->counters->connections_closed_memory, 1);
         return CLOSE;
     }
-    rf_rpc_init(&exchange->call, &run->peer->watcher, context);
+    rf_rpc_init(&exchange->call, &run->peer->client_state, context);
     run->peer->state = exchange;
     return CONTINUE;
 }
@@ -144,8 +144,7 @@ static enum next read_request(struct run *run, struct exchange *exchange)
         rf_http_parse(&exchange->parser, call, run->in, (size_t)(run->in_end - run->in));
     run->in += used;
     if (!call->reply.is_complete) { /* a body is charged when it is decoded */
-        run->work_size +=
-            WORK_PER_BYTE * (used - (rf_writer_size(&call->request.body) - body_size));
+        run->work += WORK_PER_BYTE * (used - (rf_writer_size(&call->request.body) - body_size));
     }
     if (exchange->parser.awaits_body) {
         rf_api_admit(call, run->context);
@@ -172,7 +171,7 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
 {
     struct rf_rpc *call = &exchange->call;
     if (rf_rpc_is_due(call, run->context)) {
-        run->work_size += rf_api_answer(call, run->context);
+        run->work += rf_api_answer(call, run->context);
         if (call->is_deferred) {
             return YIELD;
         }
@@ -222,7 +221,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                       .out_end = (char *)out + out_size};
     const size_t turn_size = context->is_busy ? RF_LIGHT_WORK_SIZE : RF_RPC_TURN_SIZE;
     enum next next = CONTINUE;
-    while (next == CONTINUE && run.out_end - run.out >= STEP_SPACE && run.work_size < turn_size) {
+    while (next == CONTINUE && run.out_end - run.out >= STEP_SPACE && run.work < turn_size) {
         struct exchange *exchange = peer->state;
         if (exchange == NULL) {
             next = begin(&run);
@@ -232,7 +231,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
             next = read_request(&run, exchange);
         }
     }
-    if (next == CONTINUE && run.work_size >= turn_size) {
+    if (next == CONTINUE && run.work >= turn_size) {
         next = YIELD;
     }
     *ret_result = (struct rf_protocol_result){
@@ -241,7 +240,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
         .answered = run.answered,
         .need = next < WAIT ? STEP_SPACE : 0,
         .deadline_ns = next == WAIT || next == HOLD ? run.deadline_ns : 0,
-        .work_size = run.work_size,
+        .work = run.work,
         .is_turn_over = next == YIELD || next == HOLD,
     };
     return next < WAIT    ? RF_PROTOCOL_NEED_OUTPUT
@@ -255,7 +254,7 @@ enum rf_protocol_status rf_http_notify(struct rf_peer *peer,
 {
     (void)out;
     (void)out_size;
-    rf_rpcs_wake(&peer->watcher, context->watches);
+    rf_rpcs_wake(&peer->client_state, context->watches);
     *ret_result = (struct rf_protocol_result){.deadline_ns = context->now_ns};
     return RF_PROTOCOL_NEED_INPUT;
 }

@@ -50,9 +50,9 @@ static bool take_regular(struct rf_http2_block *block, struct rf_http2_stream *s
         return true;
     }
     if (rf_scan_is(name, "content-length")) {
-        const bool is_first = !stream->has_length;
-        stream->has_length = true;
-        return is_first && rf_scan_number(&value, 10, &stream->length) && value.size == 0;
+        const bool is_first = !stream->has_content_length;
+        stream->has_content_length = true;
+        return is_first && rf_scan_number(&value, 10, &stream->content_length) && value.size == 0;
     }
     rf_rpc_add_header(&stream->call, name, value);
     return true;

@@ -47,7 +47,8 @@ static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream 
     }
     if (!call->request.is_complete && call->reply.status == 0) {
         /* The format of the error depends on headers that may not have arrived yet. */
-        return session->block_id == stream->id ? UINT64_MAX : rf_rpc_await_request(call, context);
+        return session->block_stream_id == stream->id ? UINT64_MAX
+                                                      : rf_rpc_await_request(call, context);
     }
     return call->wake_ns > context->now_ns ? call->wake_ns
                                            : UINT64_MAX; /* other replies go first */
@@ -59,7 +60,7 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
     const size_t size = rf_http2_request_size(stream);
     /* No watch starts while buffers are low. A write holds none once it has begun, and cannot be
      * recognized before. */
-    const bool is_over_limit = stream->call.watch == NULL && !session->watcher->is_writer &&
+    const bool is_over_limit = stream->call.watch == NULL && !session->client_state->is_writer &&
                                ++pass->count > STREAMS_CRITICAL_MAX &&
                                rf_buffer_pool_is_critical(session->context->pool);
     if (is_over_limit || pass->requests_size + size > REQUESTS_SIZE_MAX) {
@@ -80,12 +81,12 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
  * if another pass is needed. */
 static uint64_t serve_streams(struct rf_http2_session *session)
 {
-    struct pass pass = {.requests_size = session->parked_size, .deadline_ns = UINT64_MAX};
-    session->next = RF_LIST_FIRST(&session->active, struct rf_http2_stream, in_active);
-    while (session->next != NULL && rf_http2_can_continue(session)) {
-        struct rf_http2_stream *stream = session->next;
-        session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, in_active);
-        session->other_work_size += WORK_PER_STREAM;
+    struct pass pass = {.requests_size = session->parked_requests_size, .deadline_ns = UINT64_MAX};
+    session->next_in_pass = RF_LIST_FIRST(&session->active, struct rf_http2_stream, in_active);
+    while (session->next_in_pass != NULL && rf_http2_can_continue(session)) {
+        struct rf_http2_stream *stream = session->next_in_pass;
+        session->next_in_pass = RF_LIST_NEXT(stream, struct rf_http2_stream, in_active);
+        session->other_work += WORK_PER_STREAM;
         const size_t unsent_size = session->unsent_size;
         if (rf_http2_serve(session, stream) && rf_http2_can_continue(session)) {
             limit(session, stream, &pass);
@@ -122,10 +123,10 @@ static uint64_t send_goaways(struct rf_http2_session *session)
 static uint64_t await_partial_frame(struct rf_http2_session *session)
 {
     const struct rf_service_context *context = session->context;
-    if (session->partial_ns == 0) {
-        session->partial_ns = context->now_ns;
+    if (session->partial_since_ns == 0) {
+        session->partial_since_ns = context->now_ns;
     }
-    const uint64_t end_ns = session->partial_ns + context->timeout_ns;
+    const uint64_t end_ns = session->partial_since_ns + context->timeout_ns;
     if (context->now_ns >= end_ns) {
         rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM,
                       session->has_settings ? "timed out in a frame or header block"
@@ -143,7 +144,8 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
         const size_t left = in_size - result->consumed;
         result->need = rf_http2_need(session, in + result->consumed, left);
         if (result->need > left) {
-            const bool is_partial = left > 0 || session->block_id != 0 || !session->has_settings;
+            const bool is_partial =
+                left > 0 || session->block_stream_id != 0 || !session->has_settings;
             return is_partial ? await_partial_frame(session) : UINT64_MAX;
         }
         if (session->context->is_busy && result->need > RF_LIGHT_SIZE_MAX) {
@@ -153,8 +155,8 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
         struct rf_http2_stream *stream =
             rf_http2_receive(session, in + result->consumed, result->need);
         result->consumed += result->need;
-        if (session->block_id == 0) {
-            session->partial_ns = 0;
+        if (session->block_stream_id == 0) {
+            session->partial_since_ns = 0;
         }
         if (stream != NULL) {
             (void)rf_http2_serve(session, stream);
@@ -179,8 +181,8 @@ static enum rf_protocol_status serve_session(struct rf_http2_session *session, c
     const bool has_read_enough = rf_http2_is_turn_over(session);
     session->is_data_paused = false;
     rf_http2_flush(session, 0);
-    session->other_work_size += session->work_size;
-    session->work_size = 0; /* new calls must not starve the streams that wait */
+    session->other_work += session->work;
+    session->work = 0; /* new calls must not starve the streams that wait */
     uint64_t deadline_ns;
     do {
         deadline_ns = serve_streams(session);
@@ -248,15 +250,15 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     }
     struct rf_http2_session *session = peer->state;
     session->context = context;
-    session->watcher = &peer->watcher;
+    session->client_state = &peer->client_state;
     session->out = out;
     session->out_end = out + out_size;
-    session->answered = session->work_size = session->other_work_size = 0;
+    session->answered = session->work = session->other_work = 0;
     session->has_yielded = false;
     const enum rf_protocol_status status = serve_session(session, in, in_size, ret_result);
     ret_result->written = (size_t)(session->out - out);
     ret_result->answered = session->answered;
-    ret_result->work_size = session->work_size + session->other_work_size;
+    ret_result->work = session->work + session->other_work;
     return status;
 }
 

@@ -37,7 +37,7 @@ static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, const
     (void)flags;
     struct rf_http2_session *session = user;
     const size_t size = name_size + value_size + FIELD_OVERHEAD;
-    session->work_size += size / HEADER_BYTES_PER_WORK;
+    session->work += size / HEADER_BYTES_PER_WORK;
     session->block.size += size;
     if (session->block.size > BLOCK_SIZE_MAX) {
         rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM, "the header block is too large");
@@ -61,7 +61,7 @@ static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const ui
     if (stream != NULL) {
         const struct rf_buffer *body = stream->call.request.body.buffer;
         const bool will_move = body != NULL && rf_buffer_space(body) < size;
-        session->other_work_size +=
+        session->other_work +=
             (size + (will_move ? rf_buffer_used(body) : 0)) / RF_RPC_COPIED_PER_WORK;
         stream->received_size += size;
         rf_rpc_add_body(&stream->call, data, size);
@@ -87,8 +87,9 @@ static bool end_part(const struct rf_http2_session *session, struct rf_http2_str
     }
     /* curl truncates a body when it receives an error reply. */
     const bool is_partial =
-        is_last && stream->received_size < stream->length && !stream->is_submitted;
-    if (is_partial || (stream->has_length && stream->received_size > stream->length)) {
+        is_last && stream->received_size < stream->content_length && !stream->is_submitted;
+    if (is_partial ||
+        (stream->has_content_length && stream->received_size > stream->content_length)) {
         return false;
     }
     if (is_last) {
@@ -108,7 +109,7 @@ static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *
         return is_routine ? 0 : rf_http2_count_reset(session);
     }
     if (type == NGHTTP2_SETTINGS) {
-        session->work_size += WORK_PER_SETTINGS;
+        session->work += WORK_PER_SETTINGS;
     } else if (stream != NULL && (type == NGHTTP2_HEADERS || type == NGHTTP2_DATA) &&
                !end_part(session, stream, &frame->hd)) {
         return nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, stream->id,
@@ -145,10 +146,9 @@ struct rf_http2_stream *rf_http2_receive(struct rf_http2_session *session, const
         const uint8_t type = in[3];
         const bool is_block = type == NGHTTP2_HEADERS || type == NGHTTP2_CONTINUATION;
         id = (int32_t)(rf_load_be32(in + 5) & INT32_MAX);
-        session->block_id = is_block && (in[4] & NGHTTP2_FLAG_END_HEADERS) == 0 ? id : 0;
-        session->work_size +=
-            WORK_PER_FRAME +
-            (type == NGHTTP2_DATA ? 0 : (size - RF_HTTP2_HEAD_SIZE) * WORK_PER_BYTE);
+        session->block_stream_id = is_block && (in[4] & NGHTTP2_FLAG_END_HEADERS) == 0 ? id : 0;
+        session->work += WORK_PER_FRAME +
+                         (type == NGHTTP2_DATA ? 0 : (size - RF_HTTP2_HEAD_SIZE) * WORK_PER_BYTE);
         if (type == NGHTTP2_PRIORITY && id == 0) { /* RFC 9113, 6.3 */
             rf_http2_fail(session, NGHTTP2_PROTOCOL_ERROR, "PRIORITY needs a stream");
             return NULL;

@@ -56,7 +56,7 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* resets the stream with INTERNAL_ERROR */
     }
     if (size == 0 && !reply->is_complete) {
-        stream->is_deferred = true;
+        stream->is_data_deferred = true;
         return NGHTTP2_ERR_DEFERRED;
     }
     if (session->is_data_paused || !rf_http2_can_continue(session)) {
@@ -95,7 +95,7 @@ static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const ui
     struct rf_http2_stream *stream = source->ptr;
     RF_ASSERT(RF_HTTP2_HEAD_SIZE + size <= (size_t)(session->out_end - session->out));
     session->out = mempcpy(session->out, head, RF_HTTP2_HEAD_SIZE);
-    session->other_work_size += rf_rpc_take_unsent(&stream->call, session->out, size);
+    session->other_work += rf_rpc_take_unsent(&stream->call, session->out, size);
     session->out += size;
     record_progress(session, stream);
     session->progress_ns = session->context->now_ns;
@@ -136,7 +136,7 @@ static int submit_reply(struct rf_http2_session *session, struct rf_http2_stream
 
 static int resume_reply(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
-    stream->is_deferred = false;
+    stream->is_data_deferred = false;
     const int result = nghttp2_session_resume_data(session->nghttp2, stream->id);
     return result == NGHTTP2_ERR_INVALID_ARGUMENT ? 0 : result; /* it is queued already */
 }
@@ -145,7 +145,7 @@ static bool may_answer(const struct rf_http2_session *session)
 {
     /* A renewal must not wait for a reply that its client is slow to read. */
     const bool is_low =
-        !session->watcher->is_writer && rf_buffer_pool_is_low(session->context->pool);
+        !session->client_state->is_writer && rf_buffer_pool_is_low(session->context->pool);
     return !rf_http2_is_turn_over(session) &&
            session->unsent_size < (is_low ? 1 : RF_HTTP2_UNSENT_SIZE_MAX);
 }
@@ -156,7 +156,7 @@ bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *st
     while (stream != NULL && rf_http2_can_continue(session)) {
         const struct rf_rpc_reply *reply = &stream->call.reply;
         const bool has_more = reply->is_complete || rf_rpc_unsent_size(&stream->call) > 0;
-        if (stream->is_submitted ? stream->is_deferred && has_more : reply->status != 0) {
+        if (stream->is_submitted ? stream->is_data_deferred && has_more : reply->status != 0) {
             int result;
             if (stream->is_submitted) {
                 result = resume_reply(session, stream);
@@ -167,7 +167,7 @@ bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *st
             rf_http2_flush(session, result);
             stream = session->has_failed ? NULL : rf_http2_find(session, id);
         } else if (rf_rpc_is_due(&stream->call, session->context) && may_answer(session)) {
-            session->work_size += rf_api_answer(&stream->call, session->context);
+            session->work += rf_api_answer(&stream->call, session->context);
             session->has_yielded |= stream->call.is_deferred;
             record_progress(session, stream);
         } else {

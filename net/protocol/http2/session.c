@@ -29,7 +29,7 @@ bool rf_http2_open(struct rf_http2_session *session, int32_t id)
         return false;
     }
     stream->id = id;
-    rf_rpc_init(&stream->call, session->watcher, session->context);
+    rf_rpc_init(&stream->call, session->client_state, session->context);
     stream->call.request.is_http2 = true;
     rf_list_append(&session->streams, &stream->link);
     rf_list_append(&session->active, &stream->in_active);
@@ -39,7 +39,7 @@ bool rf_http2_open(struct rf_http2_session *session, int32_t id)
 void rf_http2_park(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
     rf_list_remove(&session->active, &stream->in_active);
-    session->parked_size += rf_http2_request_size(stream);
+    session->parked_requests_size += rf_http2_request_size(stream);
     session->parked_until_ns = rf_earlier(session->parked_until_ns, stream->call.wake_ns);
 }
 
@@ -49,7 +49,7 @@ void rf_http2_unpark_all(struct rf_http2_session *session)
     RF_LIST_EACH(stream, &session->streams, struct rf_http2_stream, link) {
         rf_list_append(&session->active, &stream->in_active);
     }
-    session->parked_size = 0;
+    session->parked_requests_size = 0;
     session->parked_until_ns = UINT64_MAX;
 }
 
@@ -57,13 +57,13 @@ static void stream_free(struct rf_http2_session *session, struct rf_http2_stream
 {
     RF_ASSERT(session->unsent_size >= stream->unsent_size);
     session->unsent_size -= stream->unsent_size;
-    if (session->next == stream) {
-        session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, in_active);
+    if (session->next_in_pass == stream) {
+        session->next_in_pass = RF_LIST_NEXT(stream, struct rf_http2_stream, in_active);
     }
     if (rf_list_has(&session->active, &stream->in_active)) {
         rf_list_remove(&session->active, &stream->in_active);
     } else {
-        session->parked_size -= rf_http2_request_size(stream);
+        session->parked_requests_size -= rf_http2_request_size(stream);
     }
     rf_list_remove(&session->streams, &stream->link);
     rf_rpc_fini(&stream->call);
@@ -122,7 +122,7 @@ int rf_http2_count_reset(struct rf_http2_session *session)
 {
     const uint64_t now_ns = session->context->now_ns;
     const uint64_t each_ns = RF_S / RF_HTTP2_RESETS_PER_S;
-    session->work_size += WORK_PER_RESET;
+    session->work += WORK_PER_RESET;
     session->resets_ns = (session->resets_ns > now_ns ? session->resets_ns : now_ns) + each_ns;
     if (session->resets_ns - now_ns <= RF_HTTP2_RESETS_BURST * each_ns) {
         return 0;

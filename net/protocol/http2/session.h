@@ -30,13 +30,13 @@ struct rf_http2_stream {
     struct rf_list_link link;
     struct rf_list_link in_active;
     int32_t id;
-    bool has_length;
-    uint64_t length;        /* content-length */
-    uint64_t received_size; /* of the body */
-    bool is_submitted;      /* libnghttp2 has the headers of the reply */
-    bool is_deferred;       /* libnghttp2 waits for more of the body */
-    size_t unsent_size;     /* its share of the session's unsent_size */
-    uint64_t progress_ns;   /* when its reply last grew or was sent */
+    bool has_content_length;
+    uint64_t content_length; /* content-length */
+    uint64_t received_size;  /* of the body */
+    bool is_submitted;       /* libnghttp2 has the headers of the reply */
+    bool is_data_deferred;   /* libnghttp2 waits for more of the body */
+    size_t unsent_size;      /* its share of the session's unsent_size */
+    uint64_t progress_ns;    /* when its reply last grew or was sent */
 };
 
 /* The header block that is being decoded. */
@@ -49,17 +49,19 @@ struct rf_http2_block {
 
 struct rf_http2_session {
     nghttp2_session *nghttp2;
-    struct rf_list streams;       /* the open ones, oldest first */
-    struct rf_list active;        /* those that are not parked, in the same order */
-    uint64_t parked_until_ns;     /* when the parked streams need a pass; UINT64_MAX: never */
-    size_t parked_size;           /* of their requests */
-    struct rf_http2_stream *next; /* of a loop over `active`; it advances if that one closes */
-    int32_t block_id;             /* the stream whose header block is incomplete; 0: none */
+    struct rf_list streams;      /* the open ones, oldest first */
+    struct rf_list active;       /* those that are not parked, in the same order */
+    uint64_t parked_until_ns;    /* when the parked streams need a pass; UINT64_MAX: never */
+    size_t parked_requests_size; /* of their requests */
+    struct rf_http2_stream
+        *next_in_pass;       /* of a loop over `active`; it advances if that one closes */
+    int32_t block_stream_id; /* the stream whose header block is incomplete; 0: none */
     struct rf_http2_block block;
-    uint64_t resets_ns;     /* when the reset rate limiter's bucket is empty again */
-    size_t unsent_size;     /* of all replies */
-    uint64_t progress_ns;   /* when DATA was last sent */
-    uint64_t partial_ns;    /* since when a frame or header block has been incomplete; 0: none is */
+    uint64_t resets_ns;   /* when the reset rate limiter's bucket is empty again */
+    size_t unsent_size;   /* of all replies */
+    uint64_t progress_ns; /* when DATA was last sent */
+    uint64_t
+        partial_since_ns;   /* since when a frame or header block has been incomplete; 0: none is */
     unsigned goaways_count; /* sent so far, of the two in a graceful shutdown */
     bool has_preface;
     bool has_settings; /* libnghttp2 accepts no other first frame */
@@ -67,12 +69,12 @@ struct rf_http2_session {
 
     /* Of one call of feed. */
     const struct rf_service_context *context;
-    struct rf_watcher *watcher;
+    struct rf_client_state *client_state;
     uint8_t *out, *out_end;
     size_t answered;
-    size_t work_size;       /* of this half of the turn: reading frames, or serving streams */
-    size_t other_work_size; /* of the turn; it counts only for the worker's round */
-    bool has_yielded;       /* to a busy worker */
+    size_t work;       /* of this half of the turn: reading frames, or serving streams */
+    size_t other_work; /* of the turn; it counts only for the worker's round */
+    bool has_yielded;  /* to a busy worker */
     bool is_data_paused;
 };
 
@@ -118,8 +120,7 @@ static inline bool rf_http2_can_continue(const struct rf_http2_session *session)
 static inline bool rf_http2_is_turn_over(const struct rf_http2_session *session)
 {
     return session->has_yielded ||
-           session->work_size >=
-               (session->context->is_busy ? RF_LIGHT_WORK_SIZE : RF_HTTP2_TURN_SIZE);
+           session->work >= (session->context->is_busy ? RF_LIGHT_WORK_SIZE : RF_HTTP2_TURN_SIZE);
 }
 
 /* Takes the result of the libnghttp2 call that may have queued frames: a negative one fails the

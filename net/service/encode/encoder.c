@@ -468,10 +468,10 @@ static bool may_be_small(const struct rf_body_format *format, const struct rf_bo
 }
 
 size_t rf_encoder_get(const struct rf_service_context *context, const struct rf_body_format *format,
-                      const struct rf_body_view *view, struct rf_watcher *watcher,
+                      const struct rf_body_view *view, struct rf_client_state *client_state,
                       struct rf_body_wait *wait)
 {
-    *wait = (struct rf_body_wait){.watcher = watcher};
+    *wait = (struct rf_body_wait){.client_state = client_state};
     struct rf_body *body = rf_body_new(format, view);
     if (body == NULL) {
         return 0;
@@ -509,7 +509,8 @@ static void stop_waiting(struct rf_body_wait *wait)
 }
 
 void rf_encoder_collect(struct rf_encoder_client *client,
-                        void (*wake)(void *context, struct rf_watcher *watcher), void *context)
+                        void (*wake)(void *context, struct rf_client_state *client_state),
+                        void *context)
 {
     struct rf_list_link *next =
         atomic_exchange(&client->has_news, false) ? client->waits.first : NULL;
@@ -518,7 +519,7 @@ void rf_encoder_collect(struct rf_encoder_client *client,
         next = next->next;
         if (wait->body->phase >= RF_BODY_COMPLETE) {
             stop_waiting(wait);
-            wake(context, wait->watcher);
+            wake(context, wait->client_state);
         }
     }
 }

@@ -53,7 +53,7 @@ void rf_encoder_remove_client(struct rf_encoder_client *client);
 struct rf_body_wait {
     struct rf_body *body;
     struct rf_encoder_client *client; /* NULL: the body is done, in one of the last three phases */
-    struct rf_watcher *watcher;
+    struct rf_client_state *client_state;
     struct rf_list_link link;
 };
 
@@ -63,13 +63,14 @@ struct rf_body_wait {
  * `wait` stays empty.
  */
 size_t rf_encoder_get(const struct rf_service_context *context, const struct rf_body_format *format,
-                      const struct rf_body_view *view, struct rf_watcher *watcher,
+                      const struct rf_body_view *view, struct rf_client_state *client_state,
                       struct rf_body_wait *wait);
 
 /* Ends the waits whose bodies are done, and calls `wake` for each. Call it outside an epoch
  * section, so that the next catalog is not older than those bodies. */
 void rf_encoder_collect(struct rf_encoder_client *client,
-                        void (*wake)(void *context, struct rf_watcher *watcher), void *context);
+                        void (*wake)(void *context, struct rf_client_state *client_state),
+                        void *context);
 
 /* Empties `wait`, and releases its body if it has one. */
 void rf_body_wait_end(struct rf_body_wait *wait);

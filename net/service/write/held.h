@@ -11,7 +11,7 @@
 #include "net/service/write/write_queue.h"
 
 struct rf_held_lease {
-    struct rf_held_lease *next; /* in rf_watcher.held */
+    struct rf_held_lease *next; /* in rf_client_state.held_leases */
     /* A member record (core/value/record.h), usually the lease table's. Only what a client states
      * is valid. */
     const struct rf_lease *lease;

@@ -112,28 +112,29 @@ static void dispose(struct rf_pending_write *pending)
 }
 
 void rf_writes_collect(struct rf_writes *writes,
-                       void (*wake)(void *context, struct rf_watcher *watcher), void *context)
+                       void (*wake)(void *context, struct rf_client_state *client_state),
+                       void *context)
 {
     struct rf_list returned = {0};
     rf_write_inbox_take(writes->inbox, &returned);
     for (struct rf_pending_write *pending; (pending = rf_pending_write_pop(&returned)) != NULL;) {
-        if (pending->origin.watcher == NULL) {
+        if (pending->origin.client_state == NULL) {
             dispose(pending);
         } else if (pending->needs_recheck) {
             stage(writes, pending);
         } else {
             set_done(pending);
-            wake(context, pending->origin.watcher);
+            wake(context, pending->origin.client_state);
         }
     }
 }
 
-void rf_writes_end_held(struct rf_watcher *watcher, bool is_stopping)
+void rf_writes_end_held(struct rf_client_state *client_state, bool is_stopping)
 {
-    while (watcher->held != NULL) {
-        struct rf_held_lease *held = watcher->held;
-        watcher->held = held->next;
-        if (watcher->is_closed_by_client && !is_stopping) {
+    while (client_state->held_leases != NULL) {
+        struct rf_held_lease *held = client_state->held_leases;
+        client_state->held_leases = held->next;
+        if (client_state->is_closed_by_client && !is_stopping) {
             rf_held_lease_report_close(held);
         }
         rf_held_lease_free(held);
@@ -147,17 +148,19 @@ static void note_refusal(struct rf_write_queue *queue, const struct rf_lease_req
     }
 }
 
-void rf_writes_refuse_held(const struct rf_watcher *watcher)
+void rf_writes_extend_held(const struct rf_client_state *client_state)
 {
-    for (const struct rf_held_lease *held = watcher->held; held != NULL; held = held->next) {
+    for (const struct rf_held_lease *held = client_state->held_leases; held != NULL;
+         held = held->next) {
         rf_renewals_refuse(&held->queue->renewals, &held->lease->member, rf_clock_boot_ns());
     }
 }
 
-uint64_t rf_writes_leases_end_ns(const struct rf_watcher *watcher)
+uint64_t rf_writes_leases_end_ns(const struct rf_client_state *client_state)
 {
-    uint64_t end_ns = watcher->unheld_end_ns;
-    for (const struct rf_held_lease *held = watcher->held; held != NULL; held = held->next) {
+    uint64_t end_ns = client_state->unheld_leases_end_ns;
+    for (const struct rf_held_lease *held = client_state->held_leases; held != NULL;
+         held = held->next) {
         end_ns = MAX(end_ns, held->answered_ns + held->lease->member.ttl_s * RF_S);
     }
     return end_ns;
@@ -169,9 +172,9 @@ void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pen
         return;
     }
     struct rf_write_origin *origin = &pending->origin;
-    origin->watcher->writes_count--;
-    origin->is_client_closed = origin->watcher->is_closed_by_client;
-    origin->watcher = NULL;
+    origin->client_state->writes_count--;
+    origin->is_client_closed = origin->client_state->is_closed_by_client;
+    origin->client_state = NULL;
     if (origin->phase == RF_WRITE_SUBMITTED) {
         rf_pending_write_abandon(pending);
         return;
@@ -199,7 +202,7 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
         return NULL;
     }
     pending->origin = (struct rf_write_origin){
-        .watcher = caller->watcher,
+        .client_state = caller->client_state,
         .is_woken = caller->is_woken,
         .timeout_ms = caller->timeout_ms,
         .staged_ns = context->now_ns,
@@ -209,7 +212,7 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
     if (pending->has_token) {
         memcpy(pending->token_hash, caller->token->hash, sizeof(pending->token_hash));
     }
-    caller->watcher->writes_count++;
+    caller->client_state->writes_count++;
     stage(context->writes, pending);
     return pending;
 }
@@ -250,10 +253,10 @@ static enum rf_access access_of(const struct rf_lease_request *request)
 
 /* Returns the link to the member's held lease, or else the end of the connection's list. *ret_index
  * is its position. */
-static struct rf_held_lease **find_held(struct rf_watcher *watcher, const struct rf_member *member,
-                                        size_t *ret_index)
+static struct rf_held_lease **find_held(struct rf_client_state *client_state,
+                                        const struct rf_member *member, size_t *ret_index)
 {
-    struct rf_held_lease **link = &watcher->held;
+    struct rf_held_lease **link = &client_state->held_leases;
     for (*ret_index = 0; *link != NULL; link = &(*link)->next, ++*ret_index) {
         const struct rf_member *held = &(*link)->lease->member;
         if (strcmp(held->id, member->id) == 0 && strcmp(held->group, member->group) == 0) {
@@ -269,7 +272,7 @@ static bool update_held(struct rf_pending_write *pending, enum rf_code code, uin
 {
     const struct rf_lease *lease = &pending->request.lease;
     size_t index;
-    struct rf_held_lease **link = find_held(pending->origin.watcher, &lease->member, &index);
+    struct rf_held_lease **link = find_held(pending->origin.client_state, &lease->member, &index);
     struct rf_held_lease *held = *link;
     if (held != NULL) {
         if (pending->request.op == RF_LEASE_PUT &&
@@ -301,9 +304,11 @@ static bool may_hold(const struct rf_service_context *context, const struct rf_t
 }
 
 bool rf_service_may_hold_leases(const struct rf_service_context *context,
-                                const struct rf_token *token, const struct rf_watcher *watcher)
+                                const struct rf_token *token,
+                                const struct rf_client_state *client_state)
 {
-    for (const struct rf_held_lease *held = watcher->held; held != NULL; held = held->next) {
+    for (const struct rf_held_lease *held = client_state->held_leases; held != NULL;
+         held = held->next) {
         if (!may_hold(context, token, held)) {
             return false;
         }
@@ -331,7 +336,7 @@ bool rf_service_renew_lease(const struct rf_service_context *context,
         return false;
     }
     size_t index;
-    struct rf_held_lease *held = *find_held(caller->watcher, member, &index);
+    struct rf_held_lease *held = *find_held(caller->client_state, member, &index);
     /* A request that equals a valid one needs no validation. */
     if (held == NULL || held->delegation == NULL ||
         !rf_held_lease_is_renewal(held, caller->token, request) ||
@@ -368,7 +373,7 @@ int rf_service_start_lease(const struct rf_service_context *context,
         return -EINVAL;
     }
     size_t count;
-    struct rf_held_lease *held = *find_held(caller->watcher, &lease.lease.member, &count);
+    struct rf_held_lease *held = *find_held(caller->client_state, &lease.lease.member, &count);
     if (lease.is_held && held == NULL && count >= RF_HELD_LEASES_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "this connection holds %zu leases, the limit; use another connection",
@@ -442,11 +447,11 @@ struct rf_write_step rf_service_step_lease(const struct rf_service_context *cont
         step.is_held = update_held(pending, step.code, context->now_ns);
     }
     if (pending->request.op == RF_LEASE_PUT) {
-        struct rf_watcher *watcher = pending->origin.watcher;
-        watcher->has_new_lease = true;
+        struct rf_client_state *client_state = pending->origin.client_state;
+        client_state->has_new_lease = true;
         if (!step.is_held) {
-            watcher->unheld_end_ns =
-                MAX(watcher->unheld_end_ns,
+            client_state->unheld_leases_end_ns =
+                MAX(client_state->unheld_leases_end_ns,
                     context->now_ns + pending->request.lease.member.ttl_s * RF_S);
         }
     }

@@ -28,8 +28,9 @@ struct rf_writes {
 
 /* Who waits for a write. Both pointers must be valid until rf_service_end_write. */
 struct rf_write_caller {
-    struct rf_watcher *watcher; /* of the connection, whose protocol is run when a write is done */
-    bool *is_woken;             /* set before that; may be NULL */
+    struct rf_client_state
+        *client_state; /* of the connection, whose protocol is run when a write is done */
+    bool *is_woken;    /* set before that; may be NULL */
     const struct rf_token *token; /* of the request; only borrowed for the start */
     uint32_t timeout_ms;          /* the client's deadline; 0: none */
 };
@@ -101,7 +102,8 @@ RF_NODISCARD int rf_service_reauthorize_lease(const struct rf_service_context *c
 
 /* Whether `token` still allows all leases that the connection holds. */
 bool rf_service_may_hold_leases(const struct rf_service_context *context,
-                                const struct rf_token *token, const struct rf_watcher *watcher);
+                                const struct rf_token *token,
+                                const struct rf_client_state *client_state);
 
 /* Starts an admin request, on behalf of the context's principal. After a success the result
  * is in `pending->response`. */
@@ -126,18 +128,19 @@ void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending);
 
 /* Releases the held leases of a connection that ends. If the client has closed it, RF_LEASE_CLOSED
  * is submitted for each, unless the registry `is_stopping` and has asked the client to go. */
-void rf_writes_end_held(struct rf_watcher *watcher, bool is_stopping);
+void rf_writes_end_held(struct rf_client_state *client_state, bool is_stopping);
 
 /* Call it before a connection is evicted, or closed for lack of memory. Its held leases then last
  * for another TTL, because a renewal may be lost with it. */
-void rf_writes_refuse_held(const struct rf_watcher *watcher);
+void rf_writes_extend_held(const struct rf_client_state *client_state);
 
 /* When all leases that were written on a connection will have gone their TTL without a PUT there.
  * 0: there are none. Cost: O(held leases). */
-uint64_t rf_writes_leases_end_ns(const struct rf_watcher *watcher);
+uint64_t rf_writes_leases_end_ns(const struct rf_client_state *client_state);
 
 /* Takes the writes that have returned, and calls `wake` for the connection of each that is done. */
 void rf_writes_collect(struct rf_writes *writes,
-                       void (*wake)(void *context, struct rf_watcher *watcher), void *context);
+                       void (*wake)(void *context, struct rf_client_state *client_state),
+                       void *context);
 
 #endif

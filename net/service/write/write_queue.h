@@ -56,12 +56,12 @@ enum rf_write_phase {
     RF_WRITE_DONE,      /* has its result */
 };
 
-struct rf_watcher;
+struct rf_client_state;
 
 /* The part of a write that only its worker uses. */
 struct rf_write_origin {
-    struct rf_watcher *watcher; /* identifies the connection; NULL: the caller has gone */
-    bool *is_woken;             /* set when the write is done; may be NULL */
+    struct rf_client_state *client_state; /* identifies the connection; NULL: the caller has gone */
+    bool *is_woken;                       /* set when the write is done; may be NULL */
     enum rf_write_phase phase;
     bool is_client_closed; /* RF_LEASE_CLOSED follows when the write returns */
     bool has_input_end;

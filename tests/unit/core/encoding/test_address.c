@@ -250,7 +250,7 @@ static struct rf_address parsed(const char *text)
     return address;
 }
 
-static void address_site_is_an_ipv4_address_or_an_ipv6_network(void **state)
+static void address_prefix_is_an_ipv4_address_or_an_ipv6_network(void **state)
 {
     (void)state;
     static const struct {
@@ -267,8 +267,8 @@ static void address_site_is_an_ipv4_address_or_an_ipv6_network(void **state)
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct rf_address both[2] = {parsed(cases[i].a), parsed(cases[i].b)};
-        struct rf_address sites[2] = {rf_address_site(&both[0]), rf_address_site(&both[1])};
-        assert_int_equal(rf_address_equal(&sites[0], &sites[1]), cases[i].is_one);
+        struct rf_address prefixes[2] = {rf_address_prefix(&both[0]), rf_address_prefix(&both[1])};
+        assert_int_equal(rf_address_equal(&prefixes[0], &prefixes[1]), cases[i].is_one);
     }
 }
 
@@ -286,7 +286,7 @@ int main(void)
         cmocka_unit_test(hosts_up_to_the_longest_dns_name_are_taken),
         cmocka_unit_test(literals_and_the_empty_host_resolve_without_a_resolver),
         cmocka_unit_test(a_host_that_cannot_exist_is_named),
-        cmocka_unit_test(address_site_is_an_ipv4_address_or_an_ipv6_network),
+        cmocka_unit_test(address_prefix_is_an_ipv4_address_or_an_ipv6_network),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -50,7 +50,7 @@ static struct rf_encoder_client client;
 static int wake_fd;
 static struct rf_server_counters counters;
 static struct rf_watches watches;
-static struct rf_watcher watcher;
+static struct rf_client_state client_state;
 static struct rf_buffer_pool pool = {.size_max = 64 << 20};
 static const struct rf_info_source info = {.instance = 1};
 static struct rf_service_context context = {.info = &info,
@@ -129,7 +129,7 @@ static int tear_down(void **state)
     return close(wake_fd);
 }
 
-static void ignore_wake(void *unused, struct rf_watcher *woken)
+static void ignore_wake(void *unused, struct rf_client_state *woken)
 {
     (void)unused;
     (void)woken;
@@ -149,7 +149,7 @@ static const struct rf_buffer *ask(struct rf_rpc *call, const struct list *list,
                                    struct rf_encoder_client *through)
 {
     context.encoder = through;
-    rf_rpc_init(call, &watcher, &context);
+    rf_rpc_init(call, &client_state, &context);
     call->request.is_http2 = true;
     rf_rpc_set_method(call, rf_slice_text(list->body != NULL ? "POST" : "GET"));
     rf_rpc_set_target(call, rf_slice_text(list->target));
@@ -245,7 +245,7 @@ static unsigned count_encoded_members(void)
     struct rf_body_wait wait;
     written_count = 0;
     context.encoder = &client;
-    rf_encoder_get(&context, &format, &view, &watcher, &wait);
+    rf_encoder_get(&context, &format, &view, &client_state, &wait);
     await_body(&wait);
     rf_body_wait_end(&wait);
     return written_count;
@@ -266,7 +266,7 @@ static void only_changed_members_are_encoded_again(void **state)
 
 static void begin_targets(struct rf_rpc *call)
 {
-    rf_rpc_init(call, &watcher, &context);
+    rf_rpc_init(call, &client_state, &context);
     rf_rpc_set_method(call, rf_slice_text("GET"));
     rf_rpc_set_target(call, rf_slice_text("/v1/sd/prometheus"));
     rf_rpc_end_request(call);

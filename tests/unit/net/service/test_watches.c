@@ -59,7 +59,7 @@ static void table_of_watched_groups_is_as_large_as_they_are_many(void **state)
     assert_uint_in_range(watches.groups.buckets_count, watches.groups.count,
                          2 * watches.groups.count);
     for (unsigned i = 1; i < PEERS; i++) {
-        rf_watches_end(&watches, &peers[i].watcher);
+        rf_watches_end(&watches, &peers[i].client_state);
     }
     assert_int_equal(watches.groups.count, RF_WATCHES_CONNECTION_MAX);
     /* A look passes each place of it, whoever watches or does not any more. */
@@ -67,9 +67,9 @@ static void table_of_watched_groups_is_as_large_as_they_are_many(void **state)
                          8 * watches.groups.count);
     watch(&peers[1], 0); /* it is there: the first connection's */
     assert_int_equal(watches.groups.count, RF_WATCHES_CONNECTION_MAX);
-    rf_watches_end(&watches, &peers[0].watcher);
+    rf_watches_end(&watches, &peers[0].client_state);
     assert_int_equal(watches.groups.count, 1);
-    rf_watches_end(&watches, &peers[1].watcher);
+    rf_watches_end(&watches, &peers[1].client_state);
     rf_watches_fini(&watches);
 }
 
@@ -100,7 +100,7 @@ static void names_cannot_be_picked_for_one_bucket(void **state)
         }
     }
     assert_uint_in_range(longest_bucket(&watches.groups), 1, 16);
-    rf_watches_end(&watches, &peers[0].watcher);
+    rf_watches_end(&watches, &peers[0].client_state);
     rf_watches_fini(&watches);
 }
 
@@ -142,11 +142,11 @@ static bool run_round(void)
     uint64_t cost_ns = 0;
     rf_watches_scan(&watches, context.catalog, now_ns);
     for (unsigned i = 0; i < RF_WATCH_ROUND_MAX; i++) {
-        struct rf_watcher *watcher = rf_watches_take(&watches);
-        if (watcher == NULL) {
+        struct rf_client_state *client_state = rf_watches_take(&watches);
+        if (client_state == NULL) {
             break;
         }
-        struct rf_peer *peer = RF_CONTAINER(watcher, struct rf_peer, watcher);
+        struct rf_peer *peer = RF_CONTAINER(client_state, struct rf_peer, client_state);
         struct rf_protocol_result result;
         assert_int_equal(rf_binary_notify(peer, &context, page, sizeof(page), &result),
                          RF_PROTOCOL_NEED_INPUT);
@@ -208,7 +208,7 @@ static int tear_down(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < PEERS; i++) {
-        rf_watches_end(&watches, &peers[i].watcher);
+        rf_watches_end(&watches, &peers[i].client_state);
     }
     rf_watches_fini(&watches);
     rf_reader_fini(&reader);
@@ -272,7 +272,7 @@ static void expensive_group_is_paced_and_does_not_delay_a_cheap_one(void **state
     pass_ms(RF_PACE_PAUSE_MS_MAX);
     (void)run_rounds();
     for (unsigned i = 0; i < WATCHERS; i++) {
-        rf_watches_end(&watches, &many[i].watcher);
+        rf_watches_end(&watches, &many[i].client_state);
     }
 }
 
@@ -316,7 +316,7 @@ static void group_with_many_watchers_takes_several_rounds_to_look_at(void **stat
     }
     (void)run_rounds();
     for (unsigned i = 0; i < 4 * RF_WATCH_SCAN_ROUND_MAX; i += 2) {
-        rf_watches_end(&watches, &many[i].watcher);
+        rf_watches_end(&watches, &many[i].client_state);
     }
     pass_ms(1000);
     change_group(3, true, "a");
@@ -324,7 +324,7 @@ static void group_with_many_watchers_takes_several_rounds_to_look_at(void **stat
     told_nothing();
     assert_true(run_round()); /* it is at those watchers now, one of whom ends */
     for (unsigned i = 4 * RF_WATCH_SCAN_ROUND_MAX; i-- > 0;) {
-        rf_watches_end(&watches, &many[i].watcher);
+        rf_watches_end(&watches, &many[i].client_state);
     }
     (void)run_rounds();
     assert_int_equal(told[3], 1);
@@ -404,7 +404,7 @@ static void watches_may_begin_and_end_during_a_look(void **state)
     (void)run_round();
     for (unsigned i = 0; i < PEERS; i++) { /* all but the one with 9000, the table shrinks */
         if (i != 9000 / RF_WATCHES_CONNECTION_MAX) {
-            rf_watches_end(&watches, &peers[i].watcher);
+            rf_watches_end(&watches, &peers[i].client_state);
         }
     }
     (void)run_round();

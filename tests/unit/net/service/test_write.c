@@ -21,15 +21,15 @@ static const struct rf_info_source info = {.writes = &queue};
 static struct rf_buffer_pool pool = {.size_max = 8 << 20};
 static struct rf_server_counters counters;
 static struct rf_writes writes;
-static struct rf_watcher watcher;
+static struct rf_client_state client_state;
 static struct rf_service_context context;
 static int wake_fd;
 static int wakes_count;
 
-static void count_wake(void *unused, struct rf_watcher *woken)
+static void count_wake(void *unused, struct rf_client_state *woken)
 {
     (void)unused;
-    assert_ptr_equal(woken, &watcher);
+    assert_ptr_equal(woken, &client_state);
     wakes_count++;
 }
 
@@ -38,7 +38,7 @@ static int set_up(void **state)
     (void)state;
     wake_fd = eventfd(0, EFD_NONBLOCK);
     writes = (struct rf_writes){.inbox = rf_write_inbox_new(wake_fd)};
-    watcher = (struct rf_watcher){0};
+    client_state = (struct rf_client_state){0};
     wakes_count = 0;
     context = (struct rf_service_context){
         .info = &info, .counters = &counters, .writes = &writes, .pool = &pool, .now_ns = RF_S};
@@ -66,7 +66,7 @@ static struct rf_pending_write *submit_held(uint64_t sequence)
                                              .lease.member.instance = 7,
                                              .sequence = sequence,
                                              .is_held = true};
-    const struct rf_write_caller caller = {.watcher = &watcher};
+    const struct rf_write_caller caller = {.client_state = &client_state};
     struct rf_pending_write *pending = NULL;
     assert_int_equal(rf_service_start_lease(&context, &caller, &request, &pending, NULL), 0);
     rf_writes_submit(&writes, pending);
@@ -106,7 +106,7 @@ static void a_close_during_the_put_follows_it_with_its_instance(void **state)
     struct rf_pending_write *pending = submit_held(1);
     assert_ptr_equal(take(), pending);
     sample_execute(pending);
-    watcher.is_closed_by_client = true;
+    client_state.is_closed_by_client = true;
     rf_service_end_write(&writes, pending);
     rf_pending_write_complete(pending);
     rf_writes_collect(&writes, count_wake, NULL);
@@ -132,8 +132,8 @@ static void a_stopping_registry_does_not_report_a_close(void **state)
     struct rf_pending_write *pending = submit_held(1);
     sample_run_writes(&context, count_wake, NULL);
     answer(pending, RF_CODE_OK);
-    watcher.is_closed_by_client = true;
-    rf_writes_end_held(&watcher, true);
+    client_state.is_closed_by_client = true;
+    rf_writes_end_held(&client_state, true);
     assert_null(take());
 }
 
@@ -150,8 +150,8 @@ static void a_close_carries_the_greatest_number_that_was_executed(void **state)
     answer(puts[2], RF_CODE_OK);
     answer(puts[1], RF_CODE_OK);
     answer(puts[3], RF_CODE_CANCELLED);
-    watcher.is_closed_by_client = true;
-    rf_writes_end_held(&watcher, false);
+    client_state.is_closed_by_client = true;
+    rf_writes_end_held(&client_state, false);
     struct rf_pending_write *closed = take();
     assert_true(closed->request.op == RF_LEASE_CLOSED && closed->request.sequence == 3);
     rf_pending_write_complete(closed);
@@ -166,7 +166,7 @@ static void an_unconfirmed_renewal_ends_the_hold(void **state)
     second->lease_result.is_confirmed = false;
     answer(first, RF_CODE_OK);
     answer(second, RF_CODE_UNCONFIRMED);
-    assert_null(watcher.held);
+    assert_null(client_state.held_leases);
 }
 
 static void at_the_memory_limit_held_leases_are_renewed_and_refusals_noted(void **state)
@@ -182,18 +182,18 @@ static void at_the_memory_limit_held_leases_are_renewed_and_refusals_noted(void 
 
     const struct rf_lease_request other = {
         .lease.member = {.group = "web", .id = "b", .addr = "h:1", .ttl_s = 3}};
-    const struct rf_write_caller caller = {.watcher = &watcher};
+    const struct rf_write_caller caller = {.client_state = &client_state};
     assert_int_equal(rf_renewals_refused_ns(&queue.renewals, &other.lease.member), 0);
     assert_int_equal(rf_service_start_lease(&context, &caller, &other, &second, NULL), -ENOMEM);
     assert_int_not_equal(rf_renewals_refused_ns(&queue.renewals, &other.lease.member), 0);
     assert_int_equal(rf_counter_get(&counters.writes_refused), 1);
     atomic_fetch_sub(&queue.pending_size, RF_PENDING_WRITES_SIZE_MAX);
 
-    const struct rf_member *held = &watcher.held->lease->member;
+    const struct rf_member *held = &client_state.held_leases->lease->member;
     assert_int_equal(rf_renewals_refused_ns(&queue.renewals, held), 0);
-    rf_writes_refuse_held(&watcher);
+    rf_writes_extend_held(&client_state);
     assert_int_not_equal(rf_renewals_refused_ns(&queue.renewals, held), 0);
-    rf_writes_end_held(&watcher, false);
+    rf_writes_end_held(&client_state, false);
 }
 
 static void a_held_lease_shares_only_a_stored_record_that_equals_its_request(void **state)
@@ -212,12 +212,12 @@ static void a_held_lease_shares_only_a_stored_record_that_equals_its_request(voi
             .lease.member = {.group = "web", .id = "a", .addr = "h:1", .ttl_s = 3, .instance = 7},
             .is_held = true};
         answer(put, RF_CODE_OK);
-        assert_int_equal(watcher.held->lease == stored, grace_s == 0);
-        assert_true(rf_held_lease_is_renewal(watcher.held, NULL, &request));
+        assert_int_equal(client_state.held_leases->lease == stored, grace_s == 0);
+        assert_true(rf_held_lease_is_renewal(client_state.held_leases, NULL, &request));
         request.lease.member.has_weight = true;
-        assert_false(rf_held_lease_is_renewal(watcher.held, NULL, &request));
+        assert_false(rf_held_lease_is_renewal(client_state.held_leases, NULL, &request));
     }
-    rf_writes_end_held(&watcher, false);
+    rf_writes_end_held(&client_state, false);
 }
 
 static void an_old_write_returns_once_for_a_recheck(void **state)

@@ -13,7 +13,7 @@
 enum { SLOTS_COUNT = 4, CLIENTS_MAX = 16 };
 
 static struct rf_handshakes handshakes;
-static struct rf_site a, b;
+static struct rf_prefix a, b;
 static struct rf_handshake clients[CLIENTS_MAX];
 static size_t clients_count;
 
@@ -21,15 +21,15 @@ static int set_up(void **state)
 {
     (void)state;
     handshakes = (struct rf_handshakes){.slots_count = SLOTS_COUNT};
-    a = b = (struct rf_site){0};
+    a = b = (struct rf_prefix){0};
     clients_count = 0;
     return 0;
 }
 
-static void say_hello(struct rf_site *site, size_t count, uint64_t now_ms)
+static void say_hello(struct rf_prefix *prefix, size_t count, uint64_t now_ms)
 {
     for (; count > 0; count--, clients_count++) {
-        rf_handshakes_add(&handshakes, &clients[clients_count], site, now_ms * RF_MS);
+        rf_handshakes_add(&handshakes, &clients[clients_count], prefix, now_ms * RF_MS);
         rf_handshakes_enqueue(&handshakes, &clients[clients_count]);
     }
 }
@@ -43,7 +43,7 @@ static void assert_next(uint64_t now_ms, int next, int dropped)
     assert_ptr_equal(ended, dropped < 0 ? NULL : &clients[dropped]);
 }
 
-static void sites_take_turns(void **state)
+static void prefixes_take_turns(void **state)
 {
     (void)state;
     say_hello(&a, 3, 0);
@@ -74,7 +74,7 @@ static void a_burst_waits_for_slots_and_takes_only_old_ones(void **state)
     assert_next(RF_HANDSHAKE_GRACE_MS, SLOTS_COUNT + 1, 0);
 }
 
-static void the_site_with_most_slots_loses_its_oldest(void **state)
+static void the_prefix_with_most_slots_loses_its_oldest(void **state)
 {
     (void)state;
     say_hello(&b, 1, 0);
@@ -108,9 +108,9 @@ static void a_slot_restarts_the_deadline(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(sites_take_turns, set_up),
+        cmocka_unit_test_setup(prefixes_take_turns, set_up),
         cmocka_unit_test_setup(a_burst_waits_for_slots_and_takes_only_old_ones, set_up),
-        cmocka_unit_test_setup(the_site_with_most_slots_loses_its_oldest, set_up),
+        cmocka_unit_test_setup(the_prefix_with_most_slots_loses_its_oldest, set_up),
         cmocka_unit_test_setup(a_slot_restarts_the_deadline, set_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,77 +9,79 @@
 
 #include "net/transport/sites.h"
 
-enum { SITES_COUNT = 9, CONNECTIONS_COUNT = 200 };
+enum { PREFIXES_COUNT = 9, CONNECTIONS_COUNT = 200 };
 
-/* Odd sites are IPv6 networks, in which each connection has an address of its own. */
+/* Odd prefixes are IPv6 networks, in which each connection has an address of its own. */
 static struct rf_address address_of(unsigned connection)
 {
-    const uint8_t site = connection % SITES_COUNT;
-    return (struct rf_address){.ip = {32, 1, 0, site, [15] = site % 2 * connection},
-                               .ip_size = site % 2 ? 16 : 4,
+    const uint8_t prefix = connection % PREFIXES_COUNT;
+    return (struct rf_address){.ip = {32, 1, 0, prefix, [15] = prefix % 2 * connection},
+                               .ip_size = prefix % 2 ? 16 : 4,
                                .port = (uint16_t)connection};
 }
 
-static void the_largest_site_is_known_whatever_opens_and_closes(void **state)
+static void the_largest_prefix_is_known_whatever_opens_and_closes(void **state)
 {
     (void)state;
-    struct rf_sites sites = {.seed = 1};
+    struct rf_prefixes prefixes = {.seed = 1};
     struct rf_list_link links[CONNECTIONS_COUNT];
     bool is_open[CONNECTIONS_COUNT] = {0};
-    uint32_t counts[SITES_COUNT] = {0};
+    uint32_t counts[PREFIXES_COUNT] = {0};
     unsigned seed = 1;
-    for (unsigned step = 0; step < 5000 || sites.table.count > 0; step++) {
+    for (unsigned step = 0; step < 5000 || prefixes.table.count > 0; step++) {
         const unsigned at = (unsigned)rand_r(&seed) % CONNECTIONS_COUNT;
         const struct rf_address address = address_of(at);
         if (is_open[at]) {
-            rf_sites_remove(&sites, &address, RF_CLIENT_TRUSTED, &links[at]);
-            counts[at % SITES_COUNT]--;
+            rf_prefixes_remove(&prefixes, &address, RF_CLIENT_TRUSTED, &links[at]);
+            counts[at % PREFIXES_COUNT]--;
             is_open[at] = false;
         } else if (step < 5000) {
-            assert_true(rf_sites_add(&sites, &address, RF_CLIENT_NEW, &links[at]));
-            assert_int_equal(rf_sites_count(&sites, RF_CLIENT_NEW), 1);
-            rf_sites_move(&sites, &address, RF_CLIENT_NEW, RF_CLIENT_TRUSTED, &links[at]);
-            counts[at % SITES_COUNT]++;
+            assert_true(rf_prefixes_add(&prefixes, &address, RF_CLIENT_NEW, &links[at]));
+            assert_int_equal(rf_prefixes_count(&prefixes, RF_CLIENT_NEW), 1);
+            rf_prefixes_move(&prefixes, &address, RF_CLIENT_NEW, RF_CLIENT_TRUSTED, &links[at]);
+            counts[at % PREFIXES_COUNT]++;
             is_open[at] = true;
         }
         uint32_t most = 0;
-        for (size_t i = 0; i < SITES_COUNT; i++) {
+        for (size_t i = 0; i < PREFIXES_COUNT; i++) {
             most = counts[i] > most ? counts[i] : most;
         }
-        assert_int_equal(rf_sites_load(&sites, &address, RF_CLIENT_TRUSTED).count,
-                         counts[at % SITES_COUNT]);
-        assert_int_equal(rf_sites_largest_load(&sites, RF_CLIENT_TRUSTED).count, most);
-        const struct rf_site_share *largest = rf_sites_largest(&sites, RF_CLIENT_TRUSTED);
+        assert_int_equal(rf_prefixes_load(&prefixes, &address, RF_CLIENT_TRUSTED).count,
+                         counts[at % PREFIXES_COUNT]);
+        assert_int_equal(rf_prefixes_largest_load(&prefixes, RF_CLIENT_TRUSTED).count, most);
+        const struct rf_prefix_share *largest = rf_prefixes_largest(&prefixes, RF_CLIENT_TRUSTED);
         const struct rf_address first =
             address_of(largest != NULL ? (unsigned)(largest->connections.first - links) : 0);
-        assert_int_equal(largest != NULL ? rf_sites_load(&sites, &first, RF_CLIENT_TRUSTED).id : 0,
-                         rf_sites_largest_load(&sites, RF_CLIENT_TRUSTED).id);
+        assert_int_equal(largest != NULL ? rf_prefixes_load(&prefixes, &first, RF_CLIENT_TRUSTED).id
+                                         : 0,
+                         rf_prefixes_largest_load(&prefixes, RF_CLIENT_TRUSTED).id);
     }
-    rf_sites_fini(&sites);
+    rf_prefixes_fini(&prefixes);
 }
 
-static void the_oldest_of_equal_sites_counts_as_the_largest(void **state)
+static void the_oldest_of_equal_prefixes_counts_as_the_largest(void **state)
 {
     (void)state;
-    struct rf_sites sites = {.seed = 1};
-    struct rf_list_link links[SITES_COUNT];
-    for (unsigned i = 0; i < SITES_COUNT; i++) {
+    struct rf_prefixes prefixes = {.seed = 1};
+    struct rf_list_link links[PREFIXES_COUNT];
+    for (unsigned i = 0; i < PREFIXES_COUNT; i++) {
         const struct rf_address address = address_of(i);
-        assert_true(rf_sites_add(&sites, &address, RF_CLIENT_NEW, &links[i]));
+        assert_true(rf_prefixes_add(&prefixes, &address, RF_CLIENT_NEW, &links[i]));
     }
-    for (unsigned i = 0; i < SITES_COUNT; i++) {
+    for (unsigned i = 0; i < PREFIXES_COUNT; i++) {
         const struct rf_address address = address_of(i);
-        assert_ptr_equal(rf_sites_largest(&sites, RF_CLIENT_NEW)->connections.first, &links[i]);
-        rf_sites_remove(&sites, &address, RF_CLIENT_NEW, &links[i]);
+        assert_ptr_equal(rf_prefixes_largest(&prefixes, RF_CLIENT_NEW)->connections.first,
+                         &links[i]);
+        rf_prefixes_remove(&prefixes, &address, RF_CLIENT_NEW, &links[i]);
     }
-    rf_sites_fini(&sites);
+    rf_prefixes_fini(&prefixes);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_largest_site_is_known_whatever_opens_and_closes),
-        cmocka_unit_test(the_oldest_of_equal_sites_counts_as_the_largest),
+        cmocka_unit_test(the_largest_prefix_is_known_whatever_opens_and_closes),
+        cmocka_unit_test(the_oldest_of_equal_prefixes_counts_as_the_largest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

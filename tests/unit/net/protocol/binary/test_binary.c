@@ -201,7 +201,7 @@ static struct rf_service_context context_now(void)
 
 static void hang_up(void)
 {
-    rf_watches_end(&watches, &peer.watcher);
+    rf_watches_end(&watches, &peer.client_state);
     peer = (struct rf_peer){0};
 }
 
@@ -940,7 +940,7 @@ static void binary_turn_ends_within_a_pipeline(void **state)
     }
     const struct rf_protocol_result result = take_busy_turn();
     assert_uint_in_range(result.answered, 1, RF_PIPELINE_MAX - 1);
-    assert_true(result.work_size - result.work_size / result.answered < RF_LIGHT_WORK_SIZE);
+    assert_true(result.work - result.work / result.answered < RF_LIGHT_WORK_SIZE);
 
     stream_start();
     add_match("web", "alice");

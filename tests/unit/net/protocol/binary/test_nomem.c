@@ -56,7 +56,7 @@ static bool watch_with_failing(const struct rf_catalog *catalog, size_t number)
     } else {
         assert_int_equal(header.op, RF_WIRE_PING);
     }
-    rf_watches_end(&watches, &peer.watcher);
+    rf_watches_end(&watches, &peer.client_state);
     rf_watches_fini(&watches);
     return has_failed;
 }

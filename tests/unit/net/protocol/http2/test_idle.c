@@ -131,7 +131,7 @@ static int tear_down(void **state)
 static size_t work_of_a_ping(void)
 {
     send_frame(PING, 0, 0, "12345678", 8);
-    return result.work_size;
+    return result.work;
 }
 
 static void idle_streams_add_no_work_to_a_read(void **state)

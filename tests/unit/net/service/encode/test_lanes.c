@@ -32,10 +32,10 @@ static void encode_after_gate(struct rf_writer *out, const struct rf_body_view *
     (void)pthread_mutex_unlock(&gate);
 }
 
-static void ignore(void *context, struct rf_watcher *watcher)
+static void ignore(void *context, struct rf_client_state *client_state)
 {
     (void)context;
-    (void)watcher;
+    (void)client_state;
 }
 
 static void await_body(struct rf_encoder_client *client, int fd, struct rf_body_wait *wait)
