@@ -71,7 +71,7 @@ static inline bool make_writable(struct rf_ring *ring, uint64_t k)
     }
     overlay->lines[overlay->count] = ring->lines[k];
     overlay->cold[overlay->count] = ring->cold[k];
-    overlay->numbers[overlay->count] = (uint32_t)k;
+    overlay->line_numbers[overlay->count] = (uint32_t)k;
     *bucket = (uint32_t)++overlay->count;
     return true;
 }

@@ -13,7 +13,7 @@ static inline uint32_t *rf_ring_overlay_bucket(const struct rf_ring_overlay *ove
 {
     const size_t count = 2 * overlay->capacity;
     size_t at = (size_t)((unsigned __int128)(k * 0x9e3779b97f4a7c15) * count >> 64);
-    while (overlay->index[at] != 0 && overlay->numbers[overlay->index[at] - 1] != k) {
+    while (overlay->index[at] != 0 && overlay->line_numbers[overlay->index[at] - 1] != k) {
         at = at + 1 < count ? at + 1 : 0;
     }
     return &overlay->index[at];

@@ -419,7 +419,7 @@ static void use_block(struct rf_ring *ring, struct rf_ring_block *block, uint64_
     ring->overflow = (void *)&ring->cold[lines_count];
     ring->lines_count = lines_count;
     ring->hot_lines = ring->lines;
-    ring->hot_count = lines_count;
+    ring->hot_lines_count = lines_count;
 }
 
 /*
@@ -460,7 +460,7 @@ static struct rf_ring_overlay *overlay_new(size_t capacity)
     *overlay = (struct rf_ring_overlay){.capacity = capacity,
                                         .size = size,
                                         .index = index,
-                                        .numbers = index + 2 * capacity,
+                                        .line_numbers = index + 2 * capacity,
                                         .cold = (void *)(index + 3 * capacity)};
     memset(index, 0, 2 * capacity * sizeof(index[0]));
     return overlay;
@@ -473,7 +473,7 @@ bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous, s
         return true;
     }
     ring->hot_lines = &ambiguous;
-    ring->hot_count = 0;
+    ring->hot_lines_count = 0;
     ring->overlay = overlay_new(capacity);
     return ring->overlay != NULL;
 }

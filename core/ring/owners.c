@@ -6,6 +6,8 @@
  * with one point among millions may come last. Such members are located by hashing their points
  * instead. The walk ends once it has cost as much as that would, which is within a factor of two of
  * the better method (the ski rental problem). Without a table, scans take the place of the walk.
+ *
+ * Costs are counted in "steps". One step is the cost of walking past one point.
  */
 #include <string.h>
 
@@ -14,38 +16,45 @@
 #include "core/ring/scan.h"
 
 enum {
-    WALK_FIRST = 16,       /* points per member; with equal weights, 1024 of 1024 take 8 each */
-    SCAN_MAX = 32,         /* up to this many results, duplicates are found by linear search */
-    STEPS_PER_SLOT = 2,    /* the cost of checking a slot, in points walked */
-    STEPS_PER_MEMBER = 64, /* of a member whose points are hashed */
-    STEPS_PER_POINT = 32,  /* of hashing one of them */
-    STEPS_PER_LAYER = 16,  /* in v2, instead of all three */
-    SPARSE_POINTS = 32,    /* up to this many in v2, trying all points beats trying the sectors */
-    STEPS_PER_WORK = 2,    /* about 5 ns */
-    REST_MAX = 1024,       /* members located by hashing their points: 16 KiB of stack */
-    CHUNK_POINTS = 256,    /* hashed per batch, on the stack */
+    /* Steps per wanted member before the walk first compares its cost with that of hashing. With
+     * equal weights, finding all of 1024 members takes 8 steps each. */
+    FIRST_WALK_STEPS = 16,
+
+    LINEAR_SEARCH_MAX = 32, /* up to this many results, duplicates are found by linear search */
+    STEPS_PER_SLOT = 2,     /* the cost of checking a slot */
+    STEPS_PER_MEMBER = 64,  /* the fixed cost of a member whose points are hashed */
+    STEPS_PER_POINT = 32,   /* the cost of hashing one point */
+    STEPS_PER_LAYER = 16,   /* in v2, replaces the costs per slot, member and point */
+
+    /* For a v2 member with at most this many points, hashing all of them is faster than trying the
+     * sectors in order. */
+    SPARSE_POINTS = 32,
+
+    STEPS_PER_WORK = 2,    /* steps in the unit of cost of ring.h, which is about 5 ns */
+    CANDIDATES_MAX = 1024, /* members that one pass can locate: 16 KiB of stack */
+    CHUNK_POINTS = 256,    /* points hashed per batch, on the stack */
 };
 
 struct search {
     const struct rf_ring *ring;
     uint64_t hash;
     struct rf_ring_filter *filter; /* may be NULL */
-    size_t wanted;                 /* at most the number of members */
-    size_t found;
-    size_t steps;
-    uint16_t *slots; /* [wanted], the first `found` of them set */
-    bool has_seen;
-    uint64_t seen[RF_RING_SLOTS_MAX / 64 + 1]; /* a bit for each slot, if has_seen */
-    struct rf_ring_point nearest[REST_MAX];    /* sorted candidates for the next results */
-    size_t nearest_count;
+    size_t wanted_count;           /* at most the number of members */
+    size_t found_count;
+    size_t steps;    /* the cost so far */
+    uint16_t *slots; /* the results: room for `wanted_count`, of which `found_count` are set */
+    bool uses_seen;  /* duplicates are detected by `seen`, and not by searching `slots` */
+    uint64_t seen[RF_RING_SLOTS_MAX / 64 + 1]; /* a bit for each slot that is among the results */
+    struct rf_ring_point candidates[CANDIDATES_MAX]; /* for the next results, nearest first */
+    size_t candidates_count;
 };
 
 static bool is_found(const struct search *search, uint16_t slot)
 {
-    if (search->has_seen) {
+    if (search->uses_seen) {
         return (search->seen[slot / 64] >> slot % 64 & 1) != 0;
     }
-    for (size_t i = 0; i < search->found; i++) {
+    for (size_t i = 0; i < search->found_count; i++) {
         if (search->slots[i] == slot) {
             return true;
         }
@@ -64,13 +73,14 @@ static void add_found(struct search *search, uint16_t slot)
     if (search->filter != NULL && search->filter->take != NULL) {
         search->filter->take(search->filter, slot);
     }
-    if (search->has_seen) {
+    if (search->uses_seen) {
         search->seen[slot / 64] |= (uint64_t)1 << slot % 64;
     }
-    search->slots[search->found++] = slot;
+    search->slots[search->found_count++] = slot;
 }
 
-/* steps_to_hash_rest with a filter. It checks the slots only once the walk has cost as much. */
+/* Like steps_to_hash_rest, with a filter. Counting the accepted members means checking every slot,
+ * so until the walk has cost that much, it returns only the cost of that check. */
 static size_t steps_to_hash_wanted(const struct search *search)
 {
     size_t steps = STEPS_PER_SLOT * search->ring->slots_count;
@@ -86,11 +96,11 @@ static size_t steps_to_hash_wanted(const struct search *search)
     return steps;
 }
 
-/* What find_rest would cost, in points walked. Cost: O(found) without a filter. */
+/* What find_rest would cost, in steps. Cost: O(found_count) without a filter. */
 static size_t steps_to_hash_rest(const struct search *search)
 {
     const struct rf_ring *ring = search->ring;
-    if (search->wanted - search->found > REST_MAX) {
+    if (search->wanted_count - search->found_count > CANDIDATES_MAX) {
         return SIZE_MAX;
     }
     if (ring->placement == RF_PLACEMENT_V2) {
@@ -100,11 +110,11 @@ static size_t steps_to_hash_rest(const struct search *search)
         return steps_to_hash_wanted(search);
     }
     size_t points_count = ring->points_count;
-    for (size_t i = 0; i < search->found; i++) {
+    for (size_t i = 0; i < search->found_count; i++) {
         points_count -= rf_ring_member(ring, search->slots[i])->replicas;
     }
     /* A member has a fixed cost too, and moves up a sorted list. */
-    const size_t members_count = ring->members_count - search->found;
+    const size_t members_count = ring->members_count - search->found_count;
     return STEPS_PER_SLOT * ring->slots_count + STEPS_PER_POINT * points_count +
            STEPS_PER_MEMBER * members_count;
 }
@@ -116,7 +126,7 @@ static void walk_line(struct search *search, struct rf_ring_cursor *at)
     const size_t count = rf_ring_line_count(ring, at->line);
     const uint16_t *slots = rf_ring_row(ring, at->line).line->slots;
     search->steps += count - at->at;
-    for (; at->at < count && search->found < search->wanted; at->at++) {
+    for (; at->at < count && search->found_count < search->wanted_count; at->at++) {
         const uint16_t slot =
             at->at < RF_RING_LINE_POINTS ? slots[at->at] : rf_ring_cursor_slot(ring, *at);
         if (is_wanted(search, slot)) {
@@ -124,7 +134,7 @@ static void walk_line(struct search *search, struct rf_ring_cursor *at)
         }
     }
     at->at = count - 1;
-    if (search->found < search->wanted) {
+    if (search->found_count < search->wanted_count) {
         *at = rf_ring_cursor_next(ring, *at);
     }
 }
@@ -133,8 +143,8 @@ static void walk_line(struct search *search, struct rf_ring_cursor *at)
 static void walk(struct search *search)
 {
     struct rf_ring_cursor at = rf_ring_cursor_find(search->ring, search->hash);
-    size_t check_steps = search->wanted * WALK_FIRST;
-    while (search->found < search->wanted) {
+    size_t check_steps = search->wanted_count * FIRST_WALK_STEPS;
+    while (search->found_count < search->wanted_count) {
         if (search->steps >= check_steps) {
             if (search->steps >= steps_to_hash_rest(search)) {
                 return;
@@ -215,8 +225,8 @@ static void insert_sorted(const struct rf_ring *ring, struct rf_ring_point *poin
 
 static bool has_enough_candidates(const struct search *search)
 {
-    return search->nearest_count == search->wanted - search->found ||
-           search->nearest_count == REST_MAX;
+    return search->candidates_count == search->wanted_count - search->found_count ||
+           search->candidates_count == CANDIDATES_MAX;
 }
 
 static void add_candidate(void *user, struct rf_ring_point point)
@@ -225,21 +235,21 @@ static void add_candidate(void *user, struct rf_ring_point point)
     const bool is_full = has_enough_candidates(search);
     if (is_wanted(search, point.slot) &&
         (!is_full ||
-         is_nearer(search->ring, &point, &search->nearest[search->nearest_count - 1]))) {
-        search->nearest_count += !is_full;
-        search->steps += search->nearest_count / 16;
-        insert_sorted(search->ring, search->nearest, search->nearest_count, point);
+         is_nearer(search->ring, &point, &search->candidates[search->candidates_count - 1]))) {
+        search->candidates_count += !is_full;
+        search->steps += search->candidates_count / 16;
+        insert_sorted(search->ring, search->candidates, search->candidates_count, point);
     }
 }
 
 static void take_candidates(struct search *search)
 {
-    for (size_t i = 0; i < search->nearest_count; i++) {
-        if (is_wanted(search, search->nearest[i].slot)) {
-            add_found(search, search->nearest[i].slot);
+    for (size_t i = 0; i < search->candidates_count; i++) {
+        if (is_wanted(search, search->candidates[i].slot)) {
+            add_found(search, search->candidates[i].slot);
         }
     }
-    search->nearest_count = 0;
+    search->candidates_count = 0;
 }
 
 /* Appends the nearest members not yet found, in order. */
@@ -251,7 +261,7 @@ static void find_rest(struct search *search)
             add_candidate(search, first_point(search->ring, search->hash, (uint16_t)slot));
         }
     }
-    RF_ASSERT(search->nearest_count > 0);
+    RF_ASSERT(search->candidates_count > 0);
     take_candidates(search);
 }
 
@@ -260,20 +270,22 @@ static void scan(struct search *search)
 {
     const struct rf_ring *ring = search->ring;
     uint64_t first = search->hash;
-    size_t count = search->wanted;
+    size_t count = search->wanted_count;
     size_t steps_left = 0; /* an estimate, at the rate of the last whole sector */
-    while (search->found < search->wanted &&
+    while (search->found_count < search->wanted_count &&
            search->steps + steps_left < steps_to_hash_rest(search)) {
         const uint64_t last = rf_ring_scan_end(&ring->layers, first, count);
         const size_t work = rf_ring_scan(ring, first, last, add_candidate, search);
         search->steps += STEPS_PER_WORK * work;
         if (last - first == RF_V2_SECTOR_SPAN) {
-            steps_left = STEPS_PER_WORK * work *
-                         ((search->wanted - search->found) / (search->nearest_count + 1));
+            steps_left =
+                STEPS_PER_WORK * work *
+                ((search->wanted_count - search->found_count) / (search->candidates_count + 1));
         }
         /* Candidates can be of the same member, so the points after them may still be needed. */
-        first = has_enough_candidates(search) ? search->nearest[search->nearest_count - 1].hash
-                                              : last + 1;
+        first = has_enough_candidates(search)
+                    ? search->candidates[search->candidates_count - 1].hash
+                    : last + 1;
         count = rf_ring_scan_widen(ring, count);
         take_candidates(search);
     }
@@ -300,11 +312,12 @@ size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
     search.ring = ring;
     search.hash = hash;
     search.filter = filter;
-    search.wanted = count;
-    search.found = search.steps = search.nearest_count = 0;
+    search.wanted_count = count;
+    search.found_count = search.steps = search.candidates_count = 0;
     search.slots = ret_slots;
-    search.has_seen = search.wanted > SCAN_MAX; /* 8 KiB, not worth clearing for a few results */
-    if (search.has_seen) {
+    search.uses_seen =
+        search.wanted_count > LINEAR_SEARCH_MAX; /* 8 KiB, not worth clearing for a few results */
+    if (search.uses_seen) {
         memset(search.seen, 0, (ring->slots_count / 64 + 1) * sizeof(search.seen[0]));
     }
     uint16_t pinned;
@@ -317,9 +330,10 @@ size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
     } else {
         scan(&search);
     }
-    while (search.found < search.wanted) { /* taking one candidate may rule out others */
+    while (search.found_count <
+           search.wanted_count) { /* taking one candidate may rule out others */
         search.steps += steps_to_hash_rest(&search);
         find_rest(&search);
     }
-    return search.steps / STEPS_PER_WORK + search.found;
+    return search.steps / STEPS_PER_WORK + search.found_count;
 }

@@ -1,6 +1,19 @@
 /* SPDX-License-Identifier: MIT
  *
  * private.h - the memory layout of a ring; see docs/internals/ring.md. Private to core/ring.
+ *
+ * A "position" is a 64-bit hash on the circle. Each member has "points" there, and a numbered
+ * "slot". The "table" divides the circle into equal parts, and stores the points of each part in
+ * one "line". A point's "residue" is its 16-bit offset within that part, and its "mark" has 16 more
+ * bits, from which the exact position can be recovered. These marks are unrelated to those of
+ * operators.
+ *
+ * Versions of a ring share the "block" that holds the lines. A patched version has its changed
+ * lines in an "overlay".
+ *
+ * In the placement v2, the circle has 1024 "sectors", and a member's points come in "layers" with
+ * at most one point per sector (core/placement/v2.h). A "scan" computes the points near a key from
+ * the layers, and needs no table. A "pin" assigns one exact position to a member.
  */
 #ifndef RF_CORE_RING_PRIVATE_H
 #define RF_CORE_RING_PRIVATE_H
@@ -16,12 +29,15 @@
 #include "core/value/disabled.h"
 
 enum {
-    RF_RING_LINE_SIZE = 64,        /* the cache line size of all supported CPUs */
-    RF_RING_LINE_POINTS = 15,      /* points that fit in a line */
-    RF_RING_MEAN_POINTS = 8,       /* mean points per line after a build; the best of 5 to 12 */
-    RF_RING_PAGE_SLOTS = 64,       /* members per page: a change copies about 3 KiB */
-    RF_RING_LANES = 8,             /* layers in the widest vector */
-    RF_RING_PIN_FILTER_SHIFT = 48, /* 8 KiB: with 1000 pins, one other key in 66 passes */
+    RF_RING_LINE_SIZE = 64,   /* the cache line size of all supported CPUs */
+    RF_RING_LINE_POINTS = 15, /* points that fit in a line */
+    RF_RING_MEAN_POINTS = 8,  /* mean points per line after a build; the best of 5 to 12 */
+    RF_RING_PAGE_SLOTS = 64,  /* members per page: a change copies about 3 KiB */
+    RF_RING_LANES = 8,        /* layers in the widest vector */
+
+    /* Shifts a position to its bit in rf_ring_pins.filter. The filter then has 8 KiB, and with 1000
+     * pins, one in 66 of the other keys passes it. */
+    RF_RING_PIN_FILTER_SHIFT = 48,
 };
 
 /*
@@ -62,27 +78,35 @@ struct rf_ring_entry {
 
 /* The header of the block with the lines, which consecutive versions of a ring share. */
 struct rf_ring_block {
-    size_t refs; /* versions */
-    size_t size;
-    size_t overflow_count; /* entries in use. They are never rewritten: an update appends. */
-    size_t overflow_soft_max;
-    size_t overflow_capacity;
+    size_t refs; /* the versions that use the block */
+    size_t size; /* bytes, including the lines, their cold parts and the overflow array */
+
+    /* Entries in use in the overflow array, which has the points of the lines that are too full.
+     * Entries are never rewritten: an update appends. */
+    size_t overflow_count;
+
+    size_t overflow_soft_max; /* with more entries in use, rf_ring_wants_rebuild is true */
+    size_t overflow_capacity; /* allocated entries */
 };
 
 /* The lines in which a version differs from its block. */
 struct rf_ring_overlay {
-    size_t count;
-    size_t capacity;
+    size_t count;    /* lines in use */
+    size_t capacity; /* allocated lines */
     size_t size;     /* bytes */
-    uint32_t *index; /* open addressing by line number, with 2 * capacity buckets: position + 1 */
-    uint32_t *numbers;
-    union rf_ring_cold *cold;
+
+    /* A hash table by line number, with open addressing and 2 * capacity buckets. A bucket holds an
+     * index into `lines` plus 1, or 0 if it is free. */
+    uint32_t *index;
+
+    uint32_t *line_numbers;   /* lines[i] replaces line line_numbers[i] of the block */
+    union rf_ring_cold *cold; /* cold[i] belongs to lines[i] */
     struct rf_ring_line lines[];
 };
 
 struct rf_ring_slot {
     struct rf_ring_member member; /* id == NULL: free */
-    uint64_t seed;                /* for v2: see rf_v2_words */
+    uint64_t seed;                /* the hash of the member's hash key, which seeds its v2 layers */
 };
 
 /*
@@ -95,12 +119,13 @@ struct rf_ring_slot {
  */
 struct rf_ring_layers {
     uint32_t *lows;
-    uint64_t mean_gap; /* positions per point */
-    uint32_t count;
-    bool has_gaps;   /* some layer lacks a point in some sector */
-    bool needs_tags; /* false: there are no gaps, and layer i belongs to slot i */
+    uint64_t mean_gap; /* the mean distance between points, in positions */
+    uint32_t count;    /* layers, without the padding */
+    bool has_gaps;     /* some layer lacks a point in some sector */
+    bool needs_tags;   /* false: there are no gaps, and layer i belongs to slot i */
 };
 
+/* The format of a tag: see struct rf_ring_layers. */
 enum { RF_RING_TAG_SHIFT = 16, RF_RING_FIRST_MASK = RF_V2_SECTORS + 1 };
 
 /* The length of each array, including its padding. */
@@ -125,9 +150,10 @@ static inline size_t rf_ring_layers_size(const struct rf_ring_layers *layers)
     return 3 * rf_ring_layers_stride(layers) * sizeof(uint32_t);
 }
 
+/* A copy of the layers of some members, such as those of one zone. */
 struct rf_ring_subset {
     alignas(RF_RING_LINE_SIZE / 2) struct rf_ring_layers layers; /* the arrays follow the struct */
-    size_t scan_work;
+    size_t scan_work; /* the mean cost of a scan, in units of about 5 ns */
 };
 
 /* The sectors in which a layer has a point that is not disabled. */
@@ -138,28 +164,31 @@ struct rf_ring_mask {
 /* Up to RF_RING_PAGE_SLOTS members with their strings, in one allocation. Versions share pages. */
 struct rf_ring_page {
     size_t refs;
-    uint32_t size; /* bytes */
-    uint16_t slots_count;
-    uint16_t members_count;
-    size_t layers_count; /* 0 unless the placement is v2 */
+    uint32_t size;          /* bytes */
+    uint16_t slots_count;   /* the length of `slots`, which ends with the last slot in use */
+    uint16_t members_count; /* slots in use */
+    size_t layers_count;    /* the layers of all its members; 0 unless the placement is v2 */
     struct rf_ring_slot *slots;
-    size_t pins_count;
-    uint64_t digest; /* of its layers and masks; 0 unless the placement is v2 */
-    struct rf_ring_mask masks[];
+    size_t pins_count;           /* the pins of all its members */
+    uint64_t digest;             /* a hash of its layers and masks; 0 unless the placement is v2 */
+    struct rf_ring_mask masks[]; /* for layers that may have disabled points; a tag selects one */
 };
 
 /* A point during a build or update, or a pin. */
 struct rf_ring_point {
-    uint64_t hash;
+    uint64_t hash; /* the position */
     uint16_t slot;
-    uint16_t mark;
+    uint16_t mark; /* see rf_ring_mark; 0 in a pin */
 };
 
 struct rf_ring_pins {
-    uint64_t filter[1 << (64 - RF_RING_PIN_FILTER_SHIFT - 6)]; /* by the top bits of a position */
-    uint64_t digest;
+    /* A bitmap, indexed by the top bits of a position. A clear bit means that no such position is
+     * pinned. */
+    uint64_t filter[1 << (64 - RF_RING_PIN_FILTER_SHIFT - 6)];
+
+    uint64_t digest; /* a hash of the positions and slots in `list` */
     size_t count;
-    struct rf_ring_point list[]; /* ascending */
+    struct rf_ring_point list[]; /* by position, ascending, without duplicates */
 };
 
 /*
@@ -167,33 +196,41 @@ struct rf_ring_pins {
  * lookup of one owner usually reads only the first cache line of the struct.
  */
 struct rf_ring {
-    /* The lines of the block. With an overlay or without a table, one line that is always ambiguous
-     * and the count 0, so that the fast path needs no test for them. */
+    /* The lines that the fast path of a lookup reads, normally `lines`. With an overlay or without
+     * a table, it is one line that sends every lookup to the slow path, so that the fast path needs
+     * no test for those cases. */
     alignas(RF_RING_LINE_SIZE) const struct rf_ring_line *hot_lines;
-    uint64_t hot_count;
-    struct rf_ring_pins *pins;   /* NULL: none */
-    struct rf_ring_block *block; /* NULL: no table */
-    struct rf_ring_layers layers;
-    enum rf_ring_form form;
-    uint32_t scan_work; /* the mean cost of a scan; 0 unless the placement is v2 */
 
-    uint64_t serial;
+    uint64_t hot_lines_count;     /* `lines_count`, or 0 with an overlay or without a table */
+    struct rf_ring_pins *pins;    /* NULL: none */
+    struct rf_ring_block *block;  /* NULL: no table */
+    struct rf_ring_layers layers; /* empty unless the placement is v2 */
+    enum rf_ring_form form;       /* the instruction set of searches and scans */
+    uint32_t scan_work; /* the mean cost of a scan, in units of about 5 ns; 0 except in v2 */
+
+    uint64_t serial; /* identifies this version in the process; never 0 */
     size_t members_count;
-    size_t slots_count;
-    size_t points_count;
-    struct rf_ring_page **pages;
+    size_t slots_count;          /* all slots in use are below it; some lower ones may be free */
+    size_t points_count;         /* without the disabled points */
+    struct rf_ring_page **pages; /* the members: slot i is in page i / RF_RING_PAGE_SLOTS */
     size_t pages_count;
     enum rf_placement placement;
-    unsigned position_bits; /* rf_placement_bits */
+    unsigned position_bits; /* the width of the placement's hashes: 32 or 64 */
 
+    /* ---- the table, if any; its three arrays are in `block` ---- */
     uint64_t lines_count;
-    struct rf_ring_line *lines; /* these three are in `block` */
-    union rf_ring_cold *cold;
-    struct rf_ring_entry *overflow;
+    struct rf_ring_line *lines;
+    union rf_ring_cold *cold;        /* cold[i] belongs to lines[i] */
+    struct rf_ring_entry *overflow;  /* all points of the lines that are too full */
     struct rf_ring_overlay *overlay; /* NULL: none */
 
-    uint64_t *shares; /* by slot: the positions that it owns, modulo 2^64; NULL: unknown */
-    size_t size;      /* of this allocation, the pages, the pins and the shares */
+    /* For each slot, the number of positions that it owns, modulo 2^64. NULL if they have not been
+     * computed. */
+    uint64_t *shares;
+
+    /* The bytes of this allocation, the pages, the pins, and the shares that come with a table. The
+     * block and the overlay have their own sizes. */
+    size_t size;
 };
 
 static_assert(offsetof(struct rf_ring, serial) <= RF_RING_LINE_SIZE, "a lookup reads one line");
@@ -205,7 +242,7 @@ static inline uint64_t rf_ring_lines_for(size_t points_count)
     return count > 0 ? count : 1;
 }
 
-/* A slot that is in use. */
+/* Returns the entry of `slot`, which must be in use. */
 static inline const struct rf_ring_slot *rf_ring_slot(const struct rf_ring *ring, uint16_t slot)
 {
     return &ring->pages[slot / RF_RING_PAGE_SLOTS]->slots[slot % RF_RING_PAGE_SLOTS];
@@ -238,7 +275,7 @@ static inline uint64_t rf_ring_line_of(const struct rf_ring *ring, uint64_t hash
 static inline const struct rf_ring_line *rf_ring_hot_line(const struct rf_ring *ring, uint64_t hash,
                                                           uint16_t *ret_residue)
 {
-    unsigned __int128 product = (unsigned __int128)hash * ring->hot_count;
+    unsigned __int128 product = (unsigned __int128)hash * ring->hot_lines_count;
     *ret_residue = (uint16_t)((uint64_t)product >> 48);
     return &ring->hot_lines[(uint64_t)(product >> 64)];
 }
@@ -271,8 +308,8 @@ uint16_t rf_ring_scan_owner(const struct rf_ring *ring, const struct rf_ring_lay
 /* The costs of scans with AVX2, in units of about 5 ns. */
 enum {
     RF_RING_SCAN_WORK = 4,                /* the fixed cost of a scan */
-    RF_RING_LAYERS_PER_WORK = 24,         /* in the scan by windows */
-    RF_RING_MINIMUM_LAYERS_PER_WORK = 32, /* in the vector minimum without gaps */
+    RF_RING_LAYERS_PER_WORK = 24,         /* layers per unit in the scan by windows (scan.c) */
+    RF_RING_MINIMUM_LAYERS_PER_WORK = 32, /* layers per unit in minimum.h, if there are no gaps */
 };
 
 /* ---- pins.c ---- */

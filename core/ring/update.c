@@ -205,8 +205,8 @@ static int merge_overlay(struct rf_ring_patcher *patch)
             return -EINPROGRESS;
         }
         const size_t i = patch->merged_count;
-        ring->lines[overlay->numbers[i]] = overlay->lines[i];
-        ring->cold[overlay->numbers[i]] = overlay->cold[i];
+        ring->lines[overlay->line_numbers[i]] = overlay->lines[i];
+        ring->cold[overlay->line_numbers[i]] = overlay->cold[i];
     }
     return 0;
 }
