@@ -198,7 +198,7 @@ void rf_group_request(const struct rf_group *group)
 {
     struct rf_ring_use *use = rf_group_block_of(group)->use;
     if (use != NULL) {
-        atomic_store(&use->is_wanted, true);
+        atomic_store(&use->is_ring_wanted, true);
         push_request(use);
     }
 }
@@ -235,9 +235,11 @@ void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_
         return;
     }
     /* A race only changes whose turn it is. */
-    if (atomic_load(&use->wanted_without) == 0 || since_ns < atomic_load(&use->wanted_since_ns)) {
+    if (atomic_load(&use->wanted_without_hash) == 0 ||
+        since_ns < atomic_load(&use->wanted_since_ns)) {
         atomic_store(&use->wanted_since_ns, since_ns);
-        atomic_store(&use->wanted_without, rf_member_hash(catalog->hash_seed, group->name, id));
+        atomic_store(&use->wanted_without_hash,
+                     rf_member_hash(catalog->hash_seed, group->name, id));
     }
     push_request(use);
 }
@@ -581,7 +583,7 @@ void rf_group_check(const struct rf_group *group)
 
 void rf_catalog_check(const struct rf_catalog *catalog)
 {
-    uint64_t groups_sum = 0;
+    uint64_t groups_digest_sum = 0;
     size_t members_count = 0;
     size_t in_ring_count = 0;
     uint8_t wait_s = RF_WAIT_S_MIN;
@@ -591,14 +593,14 @@ void rf_catalog_check(const struct rf_catalog *catalog)
         RF_ASSERT(group->version >= 1 && group->version <= catalog->version);
         RF_ASSERT(rf_catalog_group(catalog, group->name, group->name_size) == group);
         rf_group_check(group);
-        groups_sum += group->digest;
+        groups_digest_sum += group->digest;
         members_count += group->members_count;
         in_ring_count += group->in_ring_count;
         const bool may_resume = catalog->kept_count == 0 &&
                                 (catalog->freshness.resumed_waits >> group->wait_s & 1) != 0;
         wait_s = group->wait_s > wait_s && !may_resume ? group->wait_s : wait_s;
     }
-    RF_ASSERT(rf_digest_catalog(catalog->default_spec, groups_sum) == catalog->digest);
+    RF_ASSERT(rf_digest_catalog(catalog->default_spec, groups_digest_sum) == catalog->digest);
     RF_ASSERT(members_count == catalog->members_count);
     RF_ASSERT(in_ring_count == catalog->in_ring_count);
     RF_ASSERT(wait_s == catalog->wait_s);

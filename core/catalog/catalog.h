@@ -6,6 +6,17 @@
  * that did not change. One writer thread commits and frees them, so the reference counts of shared
  * parts are not atomic. docs/internals/ring.md explains versions, digests and lifetimes.
  *
+ * A member is "in the ring" if it can own keys, and has a numbered "slot" there (core/ring/ring.h).
+ * A ring's "table" is its lookup array, and its "shares" are the fractions of the keys that its
+ * members own. The placement v2 can do without both; the other placements need the table.
+ *
+ * In a registry, rings are "cached": a table is built when readers request it, and is evicted to
+ * stay within a memory budget. A background "job" builds a large one. If a round of the writer has
+ * no time left to update a group's table, the group is "deferred": its changes wait for a later
+ * round. It is "overdue" once it has waited too long, or if memory ran out for a change.
+ *
+ * freshness.h defines "waiting time" and "resume", and core/value/member.h the terms for members.
+ *
  * Lifetime: whatever a function returns lives as long as the catalog. None allocates or blocks.
  */
 #ifndef RF_CORE_CATALOG_CATALOG_H
@@ -38,11 +49,14 @@ enum {
     /* Tombstones per group. They all fit one page of the binary protocol. A watcher that has
      * missed more removals gets a snapshot. */
     RF_TOMBSTONES_MAX = 128,
-    RF_GROUP_PAGE_SLOTS = RF_WIRE_SHORT_PAGE_COUNT, /* a change copies one page, of 5 KiB */
-    RF_GROUP_WITHOUT_MAX = 8,                       /* see rf_group_without */
-    RF_CATALOG_SHARDS = 64,                         /* a change copies one shard of the index */
-    RF_RING_USE_MS = 100,                           /* see rf_group_touch */
-    RF_LOOKUPS_PER_SAMPLE = 1024,                   /* see rf_group_count_lookups */
+
+    /* Slots per page of rf_group.slots and .owners. A change copies one page, of 5 KiB. */
+    RF_GROUP_PAGE_SLOTS = RF_WIRE_SHORT_PAGE_COUNT,
+
+    RF_GROUP_WITHOUT_MAX = 8,     /* cached results of rf_group_without per group */
+    RF_CATALOG_SHARDS = 64,       /* parts of the name index; a change copies one */
+    RF_RING_USE_MS = 100,         /* the resolution of rf_group.used_ns */
+    RF_LOOKUPS_PER_SAMPLE = 1024, /* see rf_group_count_lookups */
 };
 
 /* Records the removal of a member, which may have been added again since. */
@@ -53,47 +67,80 @@ struct rf_tombstone {
 
 /* An immutable snapshot of one group. */
 struct rf_group {
-    const char *name; /* first: the key in rf_catalog.groups */
+    /* ---- what a lookup reads ---- */
+    const char *name; /* must be first, as the key in rf_catalog.groups */
     size_t name_size; /* bytes, without the NUL */
     uint64_t version; /* the catalog version of its last change; local to this node */
-    /* Stands for these members on every registry, and is greater for later ones. 0: none. */
+
+    /* Identifies this set of members on every registry, and is greater for a later set. It is 0 if
+     * the source has no fencing tokens, or while `omitted_count` is not 0. */
     uint64_t fencing_token;
+
     /* NULL: no member is in the ring, or the placement is not v2 and the ring is not built. A ring
      * can be replaced without a new version. */
     const struct rf_ring *ring;
-    /* With a ring: its pre-encoded members, in pages of RF_GROUP_PAGE_SLOTS slots. The size is 0
-     * for a member that is too long, and for all after rf_member_table_omit_encoded_owners. */
+
+    /* The id and address of the member in each slot, encoded for the binary protocol, in pages of
+     * RF_GROUP_PAGE_SLOTS slots. NULL without a ring. An entry has the size 0 if its member is too
+     * long. All entries have that size after rf_member_table_omit_encoded_owners. */
     const struct rf_wire_owner_short *const *owners;
-    struct rf_placement_spec spec; /* hash keys with this */
-    uint8_t wait_s; /* rf_freshness_wait_s of the longest TTL of its running members */
-    /* Replaces `wait_s` if the group may resume. It is RF_WAIT_S_MIN if a member has that waiting
-     * time, as gossiping ones do, and otherwise 0. */
+
+    struct rf_placement_spec spec; /* the placement that won the members' vote; hash keys with it */
+
+    /* How long a registry must listen before it knows all leases of this group: the longest TTL of
+     * its running members, clamped to 3..60 s. It is 3 s for an external source. */
+    uint8_t wait_s;
+
+    /* The waiting time that applies instead of `wait_s` if the group may resume. It is
+     * RF_WAIT_S_MIN if a running member has that waiting time, as gossiping ones do, and otherwise
+     * 0. */
     uint8_t resumed_wait_s;
-    bool has_kept;   /* `kept_count` is not 0; a lookup reads no other cache line for it */
-    bool is_overdue; /* lookups miss a change of it: memory ran out, or it is deferred too long */
-    bool has_leases; /* it lists a member with an embedded lease, in any state */
-    uint8_t source;  /* the external rf_member_source that it belongs to, otherwise 0 */
-    _Atomic(uint64_t) *used_ns; /* see rf_group_touch; NULL if rings are not cached */
-    const struct rf_member *const *const *slots; /* see rf_group_slot */
-    /* While a large ring is being rebuilt: the last version of the group that has one. In v2: a
-     * recent version whose ring has a table or shares, if this one lacks them. */
+
+    bool has_kept; /* `kept_count` is not 0; this copy saves lookups a cache line */
+
+    /* Lookups miss a change of the group, because memory ran out or the group has been deferred for
+     * too long. The group then counts as stale. */
+    bool is_overdue;
+
+    bool has_leases; /* a member, in any state, has the source RF_MEMBER_LEASE */
+    uint8_t source;  /* the external rf_member_source that the group belongs to, otherwise 0 */
+
+    /* When the ring was last used (rf_group_touch). NULL if rings are not cached. */
+    _Atomic(uint64_t) *used_ns;
+
+    const struct rf_member *const *const *slots; /* the member in each slot: see rf_group_slot */
+
+    /* An earlier version of the group, or NULL. While a large ring is being rebuilt, it is the last
+     * version that has a ring, and answers lookups. In v2, it is a recent version whose ring has a
+     * table or shares, if this version lacks them. */
     const struct rf_group *previous;
 
-    uint64_t digest;         /* of the members in the ring; equal on all nodes that agree */
-    uint64_t owners_version; /* of its last change that was more than load reports */
-    /* Items are struct rf_member, including left and failed ones, and their values are the versions
-     * in which they last changed. They are records (core/value/record.h), resolved for the
+    /* ---- members and their history ---- */
+
+    /* A hash of the placement and the members in the ring. It is equal on all nodes that agree. */
+    uint64_t digest;
+
+    uint64_t owners_version; /* like `version`, but it ignores changes that only report loads */
+
+    /* The items are struct rf_member, including left and failed ones, and their values are the
+     * versions in which they last changed. They are records (core/value/record.h), resolved for the
      * placement: `weight` is the effective weight, `hash_key` is the hashed string or NULL for the
      * id, and `placement` is NULL. `has_weight` has no meaning here. */
     struct rf_tree *members;
+
     size_t members_count;
     size_t in_ring_count; /* includes members with 0 points, which have no slot */
     size_t omitted_count; /* members that are not listed, because the ring would be too large */
-    /* For v >= since, the delta after version v consists of the members and the tombstones whose
-     * version is greater than v. A new `spec_text` resets the history. */
+
+    /* The oldest version from which a watcher can get a delta. For v >= since, the delta after
+     * version v consists of the members and the tombstones whose version is greater than v. A new
+     * `spec_text` resets the history. */
     uint64_t since;
+
     const struct rf_tombstone *tombstones; /* by version, ascending */
     size_t tombstones_count;
+
+    /* ---- summaries of the members ---- */
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
     size_t unhealthy_count;                        /* running members whose health check fails */
     size_t kept_count;                             /* members that have `is_kept` */
@@ -103,36 +150,69 @@ struct rf_group {
     uint32_t handover_problem_counts[RF_HANDOVER_PROBLEMS_COUNT]; /* members that report each */
     bool is_panic;       /* the ring has unhealthy members; see rf_member_table_update_panic */
     bool has_exceptions; /* a member in the ring has disabled points or pins */
-    char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE]; /* as listed: see RF_V2_EXCEPTIONS_NAME */
+
+    /* `spec` as member lists name it. With `has_exceptions`, it is RF_V2_EXCEPTIONS_NAME. */
+    char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE];
+
     size_t spec_conflicts_count; /* running members that request another placement */
 };
 
 struct rf_catalog {
     struct rf_published published; /* must be first */
-    uint64_t version; /* starts at 1, and stays if only rings are built; local to this node */
-    uint64_t digest;  /* of the default placement and all rings: equal digests mean equal answers */
+
+    /* Starts at 1, and is local to this node. A catalog in which only rings or marks have changed
+     * has the same version as its predecessor. */
+    uint64_t version;
+
+    /* A hash of the default placement and all rings. Equal digests mean equal answers. */
+    uint64_t digest;
+
     struct rf_placement_spec default_spec; /* for members without a placement tag */
-    struct rf_freshness freshness;
-    const atomic_bool *is_stalled; /* see rf_catalog_is_stalled; the writer may set it, or NULL */
-    uint8_t wait_s; /* the longest of its groups that cannot resume, at least RF_WAIT_S_MIN */
-    uint8_t panic_threshold; /* percent; 0: off */
-    uint64_t ring_built_ns;  /* when the ring cache last got a new ring */
-    uint64_t hash_seed;      /* private: secret, because names are untrusted */
-    struct rf_tree *marks;   /* items are struct rf_mark_item; `version` does not cover them */
-    struct rf_tree *groups;  /* items are struct rf_group, and their values are their versions */
+    struct rf_freshness freshness; /* decides which groups are current: see rf_catalog_state */
+
+    /* The flag that rf_catalog_is_stalled reads. The writer may set this pointer before publishing;
+     * otherwise it is NULL. */
+    const atomic_bool *is_stalled;
+
+    /* The longest waiting time among the groups that cannot resume, at least RF_WAIT_S_MIN. */
+    uint8_t wait_s;
+
+    /* If the percentage of healthy members in a group is below this value, members whose checks
+     * time out stay in the ring (rf_member_table_update_panic). 0 turns that off. */
+    uint8_t panic_threshold;
+
+    uint64_t ring_built_ns; /* when the ring cache last got a new ring */
+    uint64_t hash_seed; /* private; for hashes of names, and secret because names are untrusted */
+
+    /* The operators' marks, as struct rf_mark_item. `version` does not cover them. */
+    struct rf_tree *marks;
+
+    struct rf_tree *groups; /* items are struct rf_group, and their values are their versions */
+
+    /* ---- totals over all groups ---- */
     size_t groups_count;
-    size_t members_count; /* in all groups, including left and failed members */
-    size_t in_ring_count;
-    size_t overdue_count; /* groups that are overdue, including new ones that it lacks */
-    size_t kept_count;
+    size_t members_count; /* including left and failed members */
+    size_t in_ring_count; /* members that are in a ring */
+    size_t overdue_count; /* overdue groups, including new ones that the catalog lacks */
+    size_t kept_count;    /* members that have `is_kept` */
+
+    /* ---- the ring cache ---- */
     size_t rings_size;     /* bytes in the ring cache */
-    size_t rings_size_max; /* its budget; SIZE_MAX if rings are not cached */
-    /* How often a lookup has needed a table soon after its eviction, and the last such time. */
+    size_t rings_size_max; /* the budget for `rings_size`; SIZE_MAX if rings are not cached */
+
+    /* How often a lookup has needed a table soon after its eviction, which shows that the budget is
+     * too small. */
     uint64_t ring_rebuilds_count;
-    uint64_t ring_rebuild_ns;
+
+    uint64_t last_ring_rebuild_ns; /* when `ring_rebuilds_count` last rose; 0: never */
+
+    /* ---- other parts ---- */
     struct rf_catalog_shard *shards[RF_CATALOG_SHARDS]; /* private: name -> group */
-    struct rf_journal journal;
-    struct rf_exits *exits; /* a reference that the writer may add before publishing, or NULL */
+    struct rf_journal journal; /* the groups that the latest commits have changed */
+
+    /* Metrics of the members that have gone out of service, or NULL. The writer may add this
+     * counted reference before publishing. */
+    struct rf_exits *exits;
 };
 
 /* ---- groups ---- */
@@ -159,10 +239,12 @@ static inline const struct rf_group *rf_catalog_group_at(const struct rf_catalog
 
 #define RF_CATALOG_EACH(group, catalog) RF_TREE_EACH(struct rf_group, group, (catalog)->groups)
 
-/* Whether a name is among those of the first RF_METRICS_GROUPS_MAX groups, or would be. */
+/* Whether the group `name` has metrics of its own, or would have if it existed. Only the first
+ * RF_METRICS_GROUPS_MAX groups in the order of names do. */
 bool rf_catalog_has_metrics_for(const struct rf_catalog *catalog, const char *name);
 
-/* Whether this registry has left out members of a group whose owners must not depend on it. */
+/* Whether this registry has omitted members of a group whose source has fencing tokens. Such a
+ * group is unavailable, because its owners must not depend on one registry's limits. */
 static inline bool rf_group_is_partial(const struct rf_group *group)
 {
     return group->omitted_count > 0 && rf_source_kinds[group->source].has_fencing_tokens;
@@ -183,7 +265,7 @@ static inline bool rf_catalog_is_overdue(const struct rf_catalog *catalog,
     return rf_catalog_is_stalled(catalog) || (group != NULL && group->is_overdue);
 }
 
-/* The part of rf_catalog_state that depends on the sources. */
+/* Like rf_catalog_state, but ignores whether the group is overdue or the writer is stalled. */
 static inline enum rf_cluster_state rf_catalog_source_state(const struct rf_catalog *catalog,
                                                             const struct rf_group *group)
 {
@@ -203,7 +285,7 @@ static inline enum rf_cluster_state rf_catalog_source_state(const struct rf_cata
     if (RF_UNLIKELY(rf_group_is_partial(group))) {
         return RF_CLUSTER_UNAVAILABLE;
     }
-    if (RF_UNLIKELY(freshness->external[group->source] != RF_CLUSTER_CURRENT) &&
+    if (RF_UNLIKELY(freshness->external_states[group->source] != RF_CLUSTER_CURRENT) &&
         rf_freshness_is_away(freshness, group->source, rf_slice(group->name, group->name_size))) {
         return RF_CLUSTER_STALE;
     }
@@ -354,7 +436,8 @@ static inline void rf_group_touch(const struct rf_catalog *catalog, const struct
     }
 }
 
-/* The part of rf_group_count_lookups that writes to shared memory. */
+/* Adds RF_LOOKUPS_PER_SAMPLE to the recent lookups of the group, and requests its table if they
+ * justify it. It is the part of rf_group_count_lookups that writes to shared memory. */
 void rf_group_add_sample(const struct rf_group *group, uint64_t now_ns);
 
 /*
@@ -404,10 +487,14 @@ bool rf_group_is_deferred(const struct rf_group *group);
 
 enum { RF_SHOW_WAIT_MS = 500 }; /* only a very large ring takes longer to build */
 
+/* The state of a caller that polls rf_catalog_shows for one change of a group. */
 struct rf_ring_wait {
-    uint64_t version; /* the group has the change from this version on */
-    uint64_t end_ns;  /* UINT64_MAX while the change is deferred */
-    bool is_listed;   /* set by a caller who knows that the change itself is not deferred */
+    uint64_t version; /* the first version of the group that has the change; 0: not known yet */
+    uint64_t end_ns;  /* when the wait times out; UINT64_MAX while the change is deferred */
+
+    /* The caller sets this if it knows that the change is already committed, even if the group has
+     * other changes that are deferred. */
+    bool is_listed;
 };
 
 /* Returns whether lookups show a change of the group `name`, or RF_SHOW_WAIT_MS have passed since
@@ -427,7 +514,7 @@ void rf_catalog_free(struct rf_catalog *catalog);
 void rf_catalog_check(const struct rf_catalog *catalog);
 void rf_group_check(const struct rf_group *group);
 
-/* An upper bound for the bytes of a ring at rest. */
+/* An upper bound for the bytes of a ring with its table, while no build or patch is in progress. */
 static inline uint64_t rf_group_ring_size_bound(uint64_t points_count, size_t members_count)
 {
     return 13 * points_count + 256 * members_count;

@@ -123,7 +123,7 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     }
     if (rf_member_is_in_ring(member)) {
         group->in_ring_count += sign;
-        block->members_sum += sign * rf_digest_member(member);
+        block->members_digest_sum += sign * rf_digest_member(member);
         block->exceptions_count += rf_member_has_exceptions(member) ? sign : 0;
     }
 }
@@ -286,7 +286,7 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
         return false;
     }
     name_placement(block, resets_history);
-    next->digest = rf_digest_group(next->spec_text, block->members_sum);
+    next->digest = rf_digest_group(next->spec_text, block->members_digest_sum);
     next->source = (uint8_t)group->origin.source;
     next->wait_s = rf_source_is_external(next->source) ? RF_WAIT_S_MIN : longest_wait(waits, 0);
     next->resumed_wait_s = waits->counts[RF_WAIT_S_MIN] > 0 ? RF_WAIT_S_MIN : 0;
@@ -342,7 +342,7 @@ static void count_group(struct rf_member_table *table, const struct rf_group_blo
                         size_t sign)
 {
     if (block != NULL) {
-        table->groups_sum += sign * block->group.digest;
+        table->groups_digest_sum += sign * block->group.digest;
         table->waits.counts[block->group.wait_s] += (uint32_t)sign;
         table->catalog->members_count += sign * block->group.members_count;
         table->catalog->overdue_count += sign * block->group.is_overdue;
@@ -372,7 +372,7 @@ static bool publish_groups(struct rf_member_table *table)
         }
         if (version_of(group->published) != version_of(group->current) ||
             is_overdue(group->published) != is_overdue(group->current)) {
-            table->is_dirty = true;
+            table->needs_new_version = true;
             rf_journal_add(&table->catalog->journal, rf_slice_text(group->name));
         }
         count_group(table, group->published, (size_t)-1);
@@ -400,7 +400,7 @@ static bool mark_if_overdue(struct rf_member_table *table, struct rf_member_tabl
         return false;
     }
     rf_ring_cache_install(table, group, block); /* it sets `is_overdue` */
-    table->is_dirty = true;
+    table->needs_new_version = true;
     return true;
 }
 
@@ -419,7 +419,7 @@ static int commit_groups(struct rf_member_table *table, struct rf_error *err)
             }
             continue;
         }
-        table->is_dirty = true; /* a group that was deferred needs a new version too */
+        table->needs_new_version = true; /* a group that was deferred needs a new version too */
         const int ret = commit_group(table, group, err);
         code = ret != 0 ? ret : code;
     }
@@ -441,7 +441,7 @@ static void count_unpublished(const struct rf_member_table *table, struct rf_cat
 int rf_member_table_commit(struct rf_member_table *table, struct rf_catalog **ret_catalog,
                            struct rf_error *err)
 {
-    if (!table->is_dirty && !table->has_built) {
+    if (!table->needs_new_version && !table->has_unversioned_changes) {
         *ret_catalog = NULL;
         return 0;
     }
@@ -451,15 +451,15 @@ int rf_member_table_commit(struct rf_member_table *table, struct rf_catalog **re
     }
     struct rf_catalog *catalog = publish_groups(table) ? rf_catalog_copy(table->catalog) : NULL;
     if (catalog == NULL) {
-        return rf_error_set(err, -ENOMEM, "catalog of %zu groups", table->groups_used);
+        return rf_error_set(err, -ENOMEM, "catalog of %zu groups", table->nonempty_groups_count);
     }
-    table->catalog->version = catalog->version += table->is_dirty;
-    catalog->digest = rf_digest_catalog(catalog->default_spec, table->groups_sum);
+    table->catalog->version = catalog->version += table->needs_new_version;
+    catalog->digest = rf_digest_catalog(catalog->default_spec, table->groups_digest_sum);
     catalog->wait_s = longest_wait(&table->waits,
                                    catalog->kept_count == 0 ? catalog->freshness.resumed_waits : 0);
     count_unpublished(table, catalog);
-    table->is_dirty = code != 0;
-    table->has_built = false;
+    table->needs_new_version = code != 0;
+    table->has_unversioned_changes = false;
     *ret_catalog = catalog;
     return code;
 }
@@ -497,6 +497,6 @@ void rf_member_table_retry_failed(struct rf_member_table *table)
     struct rf_member_table_group *group = NULL;
     while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != NULL) {
         rf_groups_add(table, RF_GROUPS_DIRTY, group);
-        table->is_dirty = true;
+        table->needs_new_version = true;
     }
 }

@@ -79,12 +79,12 @@ static uint64_t seal(const char *placement, uint64_t sum)
     return XXH3_64bits(bytes, (size_t)(at - bytes));
 }
 
-uint64_t rf_digest_group(const char *placement, uint64_t members_sum)
+uint64_t rf_digest_group(const char *placement, uint64_t members_digest_sum)
 {
-    return members_sum == 0 ? 0 : seal(placement, members_sum);
+    return members_digest_sum == 0 ? 0 : seal(placement, members_digest_sum);
 }
 
-uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_sum)
+uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_digest_sum)
 {
-    return seal(RF_PLACEMENT_SPEC_TEXT(spec), groups_sum);
+    return seal(RF_PLACEMENT_SPEC_TEXT(spec), groups_digest_sum);
 }

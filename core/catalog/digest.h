@@ -20,9 +20,9 @@ uint64_t rf_digest_exceptions(const struct rf_member *member);
 
 /* The digest of a group, from the listed name of its placement, and the sum modulo 2^64 of the
  * digests of its members in the ring. */
-uint64_t rf_digest_group(const char *placement, uint64_t members_sum);
+uint64_t rf_digest_group(const char *placement, uint64_t members_digest_sum);
 
 /* The digest of a catalog, from its default placement and the sum of its groups' digests. */
-uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_sum);
+uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_digest_sum);
 
 #endif

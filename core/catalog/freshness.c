@@ -21,7 +21,7 @@ bool rf_freshness_is_away(const struct rf_freshness *freshness, enum rf_member_s
                           struct rf_slice group)
 {
     if (freshness->namespaces[source] == NULL || group.size == 0) {
-        return freshness->external[source] != RF_CLUSTER_CURRENT;
+        return freshness->external_states[source] != RF_CLUSTER_CURRENT;
     }
     for (uint64_t bits = freshness->stale_namespaces[source]; bits != 0; bits &= bits - 1) {
         if (rf_is_in_namespace(group, freshness->namespaces[source][__builtin_ctzll(bits)])) {

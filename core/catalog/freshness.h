@@ -3,8 +3,9 @@
  * freshness.h - how far a registry can vouch for its catalog.
  *
  * A registry knows all leases of a group only after it has listened for the group's longest TTL,
- * so the state is per group. After a short gap, a group can "resume": it is current again before
- * that time has passed. docs/internals/leases.md has the rules.
+ * so the state is per group. That TTL, clamped to 3..60 s, is the group's "waiting time". After a
+ * short loss of contact, a group can "resume": it is current again before its waiting time has
+ * passed. docs/internals/leases.md has the rules.
  */
 #ifndef RF_CORE_CATALOG_FRESHNESS_H
 #define RF_CORE_CATALOG_FRESHNESS_H
@@ -29,22 +30,32 @@ enum { RF_FRESHNESS_STATES_COUNT = RF_CLUSTER_UNAVAILABLE + 1 };
 enum { RF_WAIT_S_MIN = 3, RF_WAIT_S_MAX = 60 };
 
 struct rf_freshness {
-    uint8_t current_s;    /* groups that wait at most this long are current; 0..RF_WAIT_S_MAX */
-    uint8_t alone_s;      /* groups that wait at most this long are alone, unless current */
-    bool is_unavailable;  /* the other groups are unavailable, rather than stale */
+    /* Groups with at most this waiting time are current. The range is 0..RF_WAIT_S_MAX. */
+    uint8_t current_s;
+
+    uint8_t alone_s; /* groups with at most this waiting time are alone, unless they are current */
+    bool is_unavailable;  /* groups that are neither current nor alone are unavailable, not stale */
     bool may_lack_groups; /* an unknown group may have leases that were not renewed here yet */
-    bool is_warming_up;   /* members of any source may not have come back since the start */
+
+    /* The registry has restarted recently, so members of any source may not have come back yet. */
+    bool is_warming_up;
+
     bool has_unpublished; /* memory ran out for a new group, which the catalog therefore lacks */
     bool awaits_hold;     /* a peer keeps expired members that this registry may not know */
     /* The rf_cluster_state of each external source, by its enum rf_member_source: current (also if
      * it is off), stale, or unavailable as long as its groups have been neither listed nor
      * restored. */
-    uint8_t external[RF_MEMBER_SOURCES_COUNT];
-    /* Bit n is set if groups that wait n seconds may resume: see rf_group.resumed_wait_s. */
+    uint8_t external_states[RF_MEMBER_SOURCES_COUNT];
+
+    /* Bit n is set if groups whose waiting time is n seconds may resume: see
+     * rf_group.resumed_wait_s. */
     uint64_t resumed_waits;
-    /* A source may follow several namespaces, which fail separately. If so, these are their names,
-     * and a bit for each one that is not current. The names outlive all catalogs. */
+
+    /* For each source that follows several namespaces, which fail separately: the array of their
+     * names. Otherwise NULL. The names outlive all catalogs. */
     const char *const *namespaces[RF_MEMBER_SOURCES_COUNT];
+
+    /* For each source, bit i is set if namespaces[source][i] is not current. */
     uint64_t stale_namespaces[RF_MEMBER_SOURCES_COUNT];
 };
 
@@ -124,7 +135,9 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
                                  .has_unpublished = a.has_unpublished || b.has_unpublished,
                                  .awaits_hold = a.awaits_hold || b.awaits_hold};
     for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
-        worst.external[i] = a.external[i] > b.external[i] ? a.external[i] : b.external[i];
+        worst.external_states[i] = a.external_states[i] > b.external_states[i]
+                                       ? a.external_states[i]
+                                       : b.external_states[i];
         worst.namespaces[i] = a.namespaces[i] != NULL ? a.namespaces[i] : b.namespaces[i];
         worst.stale_namespaces[i] = a.stale_namespaces[i] | b.stale_namespaces[i];
     }
@@ -138,7 +151,7 @@ static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshn
            a.is_warming_up == b.is_warming_up && a.awaits_hold == b.awaits_hold &&
            a.has_unpublished == b.has_unpublished && a.resumed_waits == b.resumed_waits &&
            memcmp(a.stale_namespaces, b.stale_namespaces, sizeof(a.stale_namespaces)) == 0 &&
-           memcmp(a.external, b.external, sizeof(a.external)) == 0;
+           memcmp(a.external_states, b.external_states, sizeof(a.external_states)) == 0;
 }
 
 #endif

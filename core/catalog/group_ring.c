@@ -293,7 +293,7 @@ static int make_ring(struct update *update, struct rf_shared_ring **ret_shared)
 static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
 {
     const size_t left = rf_ring_slots_count(ring->ring) - number * RF_GROUP_PAGE_SLOTS;
-    const size_t count = ring->has_owners ? MIN(left, RF_GROUP_PAGE_SLOTS) : 0;
+    const size_t count = ring->has_encoded_owners ? MIN(left, RF_GROUP_PAGE_SLOTS) : 0;
     struct page *old = page_at(ring, number);
     if (old != NULL && old->refs == 1) {
         return old;
@@ -369,12 +369,12 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
         release_shared(shared);
         return NULL;
     }
-    const bool has_owners = !rf_group_block_of(update->group)->omits_owners;
+    const bool has_encoded_owners = !rf_group_block_of(update->group)->omits_owners;
     void **pointers = (void *)(ring + 1);
     *ring = (struct rf_group_ring){
         .refs = 1,
         .size = rf_ring_size(shared->ring) + count * page_size(0) +
-                (has_owners ? slots_count : 0) * sizeof(struct rf_wire_owner_short) +
+                (has_encoded_owners ? slots_count : 0) * sizeof(struct rf_wire_owner_short) +
                 rf_tree_count(update->in_ring) * TREE_ITEM_SIZE,
         .shared = shared,
         .ring = shared->ring,
@@ -382,7 +382,7 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
         .pages_count = count,
         .owners = (void *)pointers,
         .slots = (void *)(pointers + count),
-        .has_owners = has_owners,
+        .has_encoded_owners = has_encoded_owners,
     };
     update->in_ring = NULL;
     for (size_t i = 0; update->old != NULL && i < count && i < update->old->pages_count; i++) {

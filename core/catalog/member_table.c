@@ -27,7 +27,7 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
         return rf_error_set(err, -ENOMEM, "member table");
     }
     table->catalog = catalog;
-    table->is_dirty = true; /* the first commit always creates a catalog */
+    table->needs_new_version = true; /* the first commit always creates a catalog */
     *ret_member_table = table;
     return 0;
 }
@@ -84,13 +84,13 @@ bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_fres
         withhold_improvement(table, freshness);
     }
     table->catalog->freshness = freshness;
-    table->is_dirty |= is_changed;
+    table->needs_new_version |= is_changed;
     return is_changed;
 }
 
 bool rf_member_table_has_changes(const struct rf_member_table *table)
 {
-    return table->is_dirty;
+    return table->needs_new_version;
 }
 
 size_t rf_member_table_members_count(const struct rf_member_table *table)
@@ -384,7 +384,7 @@ int rf_member_table_check_put(const struct rf_member_table *table, const struct 
                             RF_QUOTED(member->id), RF_MEMBERS_MAX);
     }
     if ((group == NULL || group->totals.members_count == 0) &&
-        table->groups_used >= RF_GROUPS_MAX) {
+        table->nonempty_groups_count >= RF_GROUPS_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "member %s: group %s: the limit of %d groups is reached",
                             RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUPS_MAX);
@@ -406,8 +406,9 @@ static bool count_change(struct rf_member_table *table, struct rf_member_table_e
     }
     group->records_size += member != NULL ? rf_record_size(member) : 0;
     group->records_size -= entry->record != NULL ? rf_record_size(entry->record) : 0;
-    table->groups_used = table->groups_used + (group->totals.members_count > 0) - was_used;
-    table->is_dirty = true;
+    table->nonempty_groups_count =
+        table->nonempty_groups_count + (group->totals.members_count > 0) - was_used;
+    table->needs_new_version = true;
     rf_groups_add(table, RF_GROUPS_DIRTY, group);
     rf_member_table_entry_touch(entry);
     return true;
@@ -552,7 +553,7 @@ bool rf_member_table_put_mark(struct rf_member_table *table, const struct rf_mar
     const bool displaces =
         mark->kind == RF_MARK_PIN && (old == NULL) != mark->is_lifted &&
         rf_marks_count_pins(*marks, mark->group, false) + (old == NULL) > RF_PINS_MAX;
-    table->has_built = true;
+    table->has_unversioned_changes = true;
     if (!rf_marks_put(marks, mark, false)) {
         return false;
     }
@@ -566,7 +567,7 @@ bool rf_member_table_put_mark(struct rf_member_table *table, const struct rf_mar
 bool rf_member_table_put_fenced_marks(struct rf_member_table *table, const char *group,
                                       const struct rf_tree *marks)
 {
-    table->has_built |= rf_tree_count(marks) > 0 || table->catalog->marks != NULL;
+    table->has_unversioned_changes |= rf_tree_count(marks) > 0 || table->catalog->marks != NULL;
     return rf_marks_put_fenced(&table->catalog->marks, group, marks);
 }
 
@@ -595,7 +596,7 @@ void rf_member_table_set_origin(struct rf_member_table *table, const char *group
     if (found != NULL && (found->origin.source != origin.source ||
                           found->origin.fencing_token != origin.fencing_token)) {
         found->origin = origin;
-        table->is_dirty = true;
+        table->needs_new_version = true;
         rf_groups_add(table, RF_GROUPS_DIRTY, found);
     }
 }
@@ -646,7 +647,7 @@ bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned
         return false;
     }
     table->catalog->panic_threshold = (uint8_t)percent;
-    table->is_dirty = true;
+    table->needs_new_version = true;
     RF_HASH_TABLE_EACH(group, &table->groups, struct rf_member_table_group, by_name) {
         if (group->totals.unhealthy_counts[RF_FAILURE_TIMEOUT] > 0) {
             rf_groups_add(table, RF_GROUPS_DIRTY, group);

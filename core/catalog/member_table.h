@@ -3,6 +3,9 @@
  * member_table.h - the mutable set of members from which catalogs are committed.
  *
  * A catalog depends only on the members in the table, never on the order in which they were put.
+ * catalog.h defines the terms of the ring cache. A "source" here is a number that the caller gives
+ * to each origin of puts, except in struct rf_group_origin.
+ *
  * Threads: one writer, which also frees the catalogs.
  */
 #ifndef RF_CORE_CATALOG_MEMBER_TABLE_H
@@ -78,7 +81,7 @@ bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned
  * that the last commit has deferred does not become current or alone by this, but overdue. */
 bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness);
 
-/* As in struct rf_group. A new group has zeros. */
+/* Becomes `source` and `fencing_token` in struct rf_group. A new group has zeros. */
 struct rf_group_origin {
     enum rf_member_source source;
     uint64_t fencing_token;
@@ -94,7 +97,9 @@ void rf_member_table_set_origin(struct rf_member_table *table, const char *group
 RF_NODISCARD bool rf_member_table_put_mark(struct rf_member_table *table,
                                            const struct rf_mark *mark);
 
-/* As rf_marks_put_fenced. The caller must then put again each member whose mark has changed. */
+/* Replaces the marks that a source with fencing tokens stores for `group` (rf_marks_put_fenced).
+ * The caller must then put again each member whose mark has changed. Returns false if out of
+ * memory. */
 RF_NODISCARD bool rf_member_table_put_fenced_marks(struct rf_member_table *table, const char *group,
                                                    const struct rf_tree *marks);
 
@@ -124,14 +129,14 @@ bool rf_member_table_is_pending(const struct rf_member_table *table, const char 
 
 /* The totals that the next commit will give a group if none is left out; zeros without members. */
 struct rf_member_table_sums {
-    uint64_t digest;
+    uint64_t digest; /* as in struct rf_group */
     size_t members_count;
     size_t in_ring_count;
     size_t healthy_count;  /* active members that are healthy */
     size_t failing_count;  /* active members that are unhealthy, but have once passed their check */
-    size_t records_size;   /* bytes */
-    uint64_t points_count; /* as rf_member_points counts them */
-    bool is_departed;      /* it has members, and all have left or failed */
+    size_t records_size;   /* bytes of the members' records */
+    uint64_t points_count; /* the sum of rf_member_points over the members in the ring */
+    bool is_departed;      /* the group has members, and all have left or failed */
 };
 
 struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,
@@ -189,8 +194,8 @@ void rf_member_table_retry_failed(struct rf_member_table *table);
 /* ---- rings ---- */
 
 struct rf_ring_cache_config {
-    size_t size_max;       /* bytes of all tables, and therefore of one */
-    uint64_t large_points; /* from this size, a ring is built by a job */
+    size_t size_max;       /* the budget in bytes for all tables, which also limits a single one */
+    uint64_t large_points; /* a ring with at least this many points is built by a job */
     int wake_fd;           /* an eventfd that rf_group_request writes to; borrowed */
 };
 
@@ -231,10 +236,14 @@ void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_ma
 bool rf_member_table_has_deferred(const struct rf_member_table *table);
 
 struct rf_ring_progress {
-    bool is_changed;  /* commit the result */
+    bool is_changed;  /* rings or marks have changed: commit the result */
     bool is_answered; /* a request found its ring in place: notify the readers */
-    bool is_waiting; /* for old catalogs to be freed, or for room: call again within milliseconds */
-    bool has_more;   /* it has used up its budget: call again at once */
+
+    /* Some work waits for old catalogs to be freed, or for room in the cache. Call again within
+     * milliseconds. */
+    bool is_waiting;
+
+    bool has_more; /* the call has used up the round's budget: call again at once */
 };
 
 /*

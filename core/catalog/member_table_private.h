@@ -7,6 +7,8 @@
  * that by one with a ring. Such a group is *unpublished* until its block is in the table's own
  * catalog, of which the commit returns a copy. Each step either succeeds or leaves its work in the
  * list.
+ *
+ * catalog.h defines the terms of the ring cache, and private.h the blocks.
  */
 #ifndef RF_CORE_CATALOG_MEMBER_TABLE_PRIVATE_H
 #define RF_CORE_CATALOG_MEMBER_TABLE_PRIVATE_H
@@ -17,30 +19,30 @@
 #include "core/catalog/private.h"
 #include "core/catalog/totals.h"
 
+/* One member of the table. */
 struct rf_member_table_entry {
-    struct rf_hash_table_link by_name; /* unless it is removed */
-    struct rf_list_link in_group;      /* in `running` or `departed`, unless it is removed */
-    struct rf_list_link dirty;
+    struct rf_hash_table_link by_name; /* in the table's `entries`, unless `is_removed` */
+    struct rf_list_link in_group; /* in the group's `running` or `departed`, unless `is_removed` */
+    struct rf_list_link dirty;    /* in the group's `dirty` while a change waits for a commit */
     struct rf_member_table_group *group;
-    const struct rf_member *put;    /* as it was put, or with another `in_panic` */
-    const struct rf_member *record; /* the same record, unless a mark applies */
-    uint32_t generation;            /* the mark generation of its last put */
-    uint8_t source;                 /* see rf_member_table_put_record */
-    bool is_listed;  /* in the current block of its group, resolved for the placement */
-    bool is_removed; /* it is freed when the commit has taken it out of the list */
-    bool is_omitted; /* left out, because the ring would be too large */
+    const struct rf_member *put;    /* the record as it was put, apart from `in_panic` */
+    const struct rf_member *record; /* `put` with the operators' marks applied */
+    uint32_t generation;            /* the table's `generation` at the last put */
+    uint8_t source;                 /* the source of the last put: see rf_member_table_sweep_from */
+    bool is_listed;                 /* the group's `current` block has a version of this member */
+    bool is_removed; /* the entry remains only until a commit takes it out of `current` */
+    bool is_omitted; /* catalogs leave the member out, because the ring would be too large */
 };
 
 /* The table's lists of groups. A group can be in all of them. */
 enum rf_group_queue {
-    RF_GROUPS_DIRTY,
-    RF_GROUPS_UNPUBLISHED,
-    RF_GROUPS_RING_DUE,      /* rf_member_table_update_rings has work for it */
-    RF_GROUPS_CACHED,        /* it uses ring memory */
-    RF_GROUPS_OPTIONAL,      /* it is a v2 group with a table, or with outdated shares */
-    RF_GROUPS_COMMIT_FAILED, /* memory ran out in its last commit */
-    RF_GROUPS_RING_FAILED, /* lookups use its `previous` version, and memory ran out for a new ring
-                            */
+    RF_GROUPS_DIRTY,         /* the group has changes that wait for a commit */
+    RF_GROUPS_UNPUBLISHED,   /* the group's `current` block is not in the table's catalog yet */
+    RF_GROUPS_RING_DUE,      /* rf_member_table_update_rings has work for the group */
+    RF_GROUPS_CACHED,        /* the group's `rings_size` is not 0 */
+    RF_GROUPS_OPTIONAL,      /* a v2 group with a table or outdated shares, dropped when idle */
+    RF_GROUPS_COMMIT_FAILED, /* memory ran out in the group's last commit */
+    RF_GROUPS_RING_FAILED,   /* memory ran out for a new ring, so lookups use `previous` */
     RF_GROUP_QUEUES_COUNT,
 };
 
@@ -67,64 +69,96 @@ struct rf_wait_counts {
 };
 
 struct rf_member_table_group {
-    struct rf_hash_table_link by_name;
-    struct rf_list_link links[RF_GROUP_QUEUES_COUNT];
+    struct rf_hash_table_link by_name;                /* in the table's `groups` */
+    struct rf_list_link links[RF_GROUP_QUEUES_COUNT]; /* in the table's `queues` */
 
+    /* ---- the members, including changes that are not committed ---- */
     struct rf_totals totals;
     size_t records_size;                     /* bytes of its members' records */
-    struct rf_list running, departed, dirty; /* entries */
-    bool is_panic;                           /* as of the last rf_member_table_update_panic */
-    bool has_omitted;                        /* some entry may be omitted */
-    struct rf_group_origin origin;
+    struct rf_list running, departed, dirty; /* entries; `departed` have left or failed */
+    bool is_panic;                 /* in panic mode, as of the last rf_member_table_update_panic */
+    bool has_omitted;              /* some entry may have `is_omitted` */
+    struct rf_group_origin origin; /* the source and fencing token for the next commit */
 
-    struct rf_group_block *current;   /* NULL: never committed, or without members */
-    struct rf_group_block *published; /* in the table's catalog */
-    struct rf_wait_counts waits;      /* of the running members in `current` */
+    /* ---- the committed versions ---- */
+    struct rf_group_block *current;   /* the newest; NULL: never committed, or without members */
+    struct rf_group_block *published; /* the one in the table's catalog, or NULL */
+    struct rf_wait_counts waits;      /* counts the running members in `current` */
 
-    struct rf_ring_use *use; /* NULL if rings are not cached */
-    bool wants_ring;   /* it was requested, and has not been evicted since; in v2, its shares */
-    bool wants_table;  /* v2 only */
-    bool needs_build;  /* only a job can give it a ring, or a better one, or patch its v2 table */
-    size_t rings_size; /* bytes, in `current` */
-    struct rf_table_steps *steps; /* the build or patch in progress where rings are not cached */
-    struct rf_ring_task build_task, without_task;
-    uint64_t evicted_ns; /* when it lost a table that lookups need; 0 once they have asked again */
-    uint64_t overdue_at_ns;    /* while it is deferred: rounds from this time on mark it overdue */
-    uint64_t answered_version; /* the newest from which lookups could get an answer */
+    /* ---- the ring cache ---- */
+    struct rf_ring_use *use; /* shared with readers; NULL if rings are not cached */
+
+    /* Readers have requested the ring, and it has not been evicted since. In v2: readers have
+     * requested the shares, and no job has delivered them yet. */
+    bool wants_ring;
+
+    bool wants_table; /* in v2: lookups have requested a table, which is not built yet */
+
+    /* A job must build or rebuild the ring, or patch its v2 table. Where rings are not cached,
+     * rf_member_table_step does that work. */
+    bool needs_build;
+
+    size_t rings_size;              /* the bytes of `current` that count against the ring budget */
+    struct rf_table_steps *steps;   /* the build or patch in progress where rings are not cached */
+    struct rf_ring_task build_task; /* for `needs_build` */
+    struct rf_ring_task without_task; /* for a request of rf_group_without */
+
+    /* When a table that lookups need was evicted. It is 0 before that, and once lookups have
+     * requested the table again. */
+    uint64_t evicted_ns;
+
+    /* While the group is deferred, a round that starts at or after this time marks it overdue. */
+    uint64_t overdue_at_ns;
+
+    /* The newest version of the group from which lookups could get an answer. A job's result must
+     * not take them back to an older one. */
+    uint64_t answered_version;
 
     char name[];
 };
 
 struct rf_member_table {
-    struct rf_hash_table entries; /* by rf_member_hash */
-    struct rf_hash_table groups;  /* an empty one stays until it is out of the catalog */
+    struct rf_hash_table entries; /* all members, by rf_member_hash */
+    struct rf_hash_table groups;  /* an empty group stays until it is out of the catalog */
     struct rf_list queues[RF_GROUP_QUEUES_COUNT];
-    size_t groups_used; /* groups with members */
-    uint32_t generation;
-    bool is_dirty;  /* the next catalog gets a new version */
-    bool has_built; /* it differs from the last one in its rings or marks */
+    size_t nonempty_groups_count;
+    uint32_t generation;    /* raised by rf_member_table_mark; a sweep removes older entries */
+    bool needs_new_version; /* the next commit increments the catalog version */
 
-    struct rf_catalog *catalog; /* never published; its version is that of the last commit */
-    uint64_t groups_sum;        /* of the digests of its groups */
-    struct rf_wait_counts waits;
+    /* Rings or marks have changed, so a commit creates a catalog even without a new version. */
+    bool has_unversioned_changes;
 
-    bool omits_owners; /* see rf_member_table_omit_encoded_owners */
-    bool caches_rings;
-    uint64_t large_points;
+    /* The working catalog, of which each commit returns a copy. It is never published itself, and
+     * its version is that of the last commit. */
+    struct rf_catalog *catalog;
+
+    uint64_t groups_digest_sum;  /* the sum of the digests of the groups in `catalog` */
+    struct rf_wait_counts waits; /* counts the groups in `catalog` */
+
+    /* ---- rings ---- */
+    bool omits_owners;     /* see rf_member_table_omit_encoded_owners */
+    bool caches_rings;     /* rf_member_table_cache_rings has been called */
+    uint64_t large_points; /* a ring with at least this many points is built by a job */
     struct rf_ring_requests requests;
-    struct rf_list tasks;                               /* in the order of their turns */
-    struct rf_ring_job *jobs[RF_RING_PRIORITIES_COUNT]; /* in progress, or NULL */
-    bool job_awaits_room;                               /* new small rings must not take it */
-    size_t lagging_count; /* groups whose lookups use a `previous` version */
-    uint64_t sweep_at_ns;
-    uint64_t work, work_max; /* see rf_member_table_begin_round */
-    uint64_t round_ns;
-    bool has_deferred;
+    struct rf_list tasks; /* struct rf_ring_task, in the order of their turns */
+    struct rf_ring_job *jobs[RF_RING_PRIORITIES_COUNT]; /* the running ones, or NULL */
+
+    /* A job waits for room in the ring budget, so new small rings must not take that room. */
+    bool job_awaits_room;
+
+    size_t lagging_count;     /* groups whose lookups use a `previous` version */
+    uint64_t drop_idle_at_ns; /* when idle v2 tables and outdated shares are next dropped */
+
+    /* ---- the current round: see rf_member_table_begin_round ---- */
+    uint64_t round_work;     /* spent on builds and patches, in points of a build */
+    uint64_t round_work_max; /* no build or patch begins at or above it; 0: no limit */
+    uint64_t round_start_ns;
+    bool has_deferred; /* the last commit has deferred a group */
 };
 
 /* ---- member_table.c ---- */
 
-/* Append a group to a list unless it is in it, remove it if it is, and walk the list. */
+/* Append a group to a queue unless it is there already, or remove it if it is there. */
 void rf_groups_add(struct rf_member_table *table, enum rf_group_queue queue,
                    struct rf_member_table_group *group);
 void rf_groups_remove(struct rf_member_table *table, enum rf_group_queue queue,
@@ -147,7 +181,8 @@ struct rf_member_table_group *rf_member_table_find_group(const struct rf_member_
 /* Frees a group with its entries. */
 void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_table_group *group);
 
-/* Adds an entry to the dirty list of its group, and takes it out. A removed entry is then freed. */
+/* `touch` adds an entry to the dirty list of its group. `clean` takes it out of that list, and
+ * frees it if it has `is_removed`. */
 void rf_member_table_entry_touch(struct rf_member_table_entry *entry);
 void rf_member_table_entry_clean(struct rf_member_table_entry *entry);
 

@@ -17,17 +17,17 @@ enum {
 /* A node. It is never empty. */
 struct rf_tree {
     uint32_t refs;
-    uint8_t height;   /* 0: a leaf */
-    uint8_t capacity; /* the number of allocated slots, at most FANOUT */
-    uint16_t count;   /* the number of used slots */
-    size_t items_count;
-    const void *first; /* the item with the smallest key */
+    uint8_t height;     /* 0: a leaf */
+    uint8_t capacity;   /* the number of allocated slots, at most FANOUT */
+    uint16_t count;     /* the number of used slots */
+    size_t items_count; /* the number of items in the whole subtree */
+    const void *first;  /* the item with the smallest key in the subtree */
     struct slot {
         union {
-            const void *item;
-            struct rf_tree *child;
+            const void *item;      /* in a leaf */
+            struct rf_tree *child; /* in an inner node */
         };
-        uint64_t value; /* for a child, the largest below it */
+        uint64_t value; /* the item's value, or the largest value in the child's subtree */
     } slots[];
 };
 

@@ -4,6 +4,11 @@
  *
  * This is the one type for a member in sources, leases, the catalog and a client's copy. To add a
  * field, add it to the struct and to the table below it; see docs/internals/extending.md.
+ *
+ * A member is "running" unless it has left or failed, and "active" if it is alive or leaving. An
+ * active member is "in the ring", and so can own keys, if it is healthy or its group's "panic mode"
+ * keeps it there because too few members are healthy. A "placement" is the algorithm that maps keys
+ * to members; the members of a group choose it by vote. A "mark" is an operator's setting (mark.h).
  */
 #ifndef RF_CORE_VALUE_MEMBER_H
 #define RF_CORE_VALUE_MEMBER_H
@@ -59,14 +64,14 @@ enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 /* Why a member has its state and health. The values are those of the binary protocol. */
 enum RF_ONE_BYTE rf_member_reason {
     RF_REASON_REGISTERED,
-    RF_REASON_REPLACED,  /* it took over from another instance */
+    RF_REASON_REPLACED,  /* the member has taken over from another instance */
     RF_REASON_RECOVERED, /* its check passes again */
-    RF_REASON_DRAINING,
-    RF_REASON_STOPPED, /* a planned stop */
+    RF_REASON_DRAINING,  /* the member itself has set its weight to 0 */
+    RF_REASON_STOPPED,   /* a planned stop */
     RF_REASON_CRASHED,
     RF_REASON_EXPIRED, /* its lease was not renewed */
     RF_REASON_CHECK_FAILED,
-    RF_REASON_DRAINED, /* by an operator: see mark.h */
+    RF_REASON_DRAINED, /* an operator has drained the member: see mark.h */
 };
 
 enum { RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1 };
@@ -76,7 +81,7 @@ enum { RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1 };
 enum RF_ONE_BYTE rf_failure {
     RF_FAILURE_ERROR,        /* a refusal, a bad answer, or not stated */
     RF_FAILURE_TIMEOUT,      /* its latest checks have only timed out */
-    RF_FAILURE_NEVER_PASSED, /* it has not passed a check yet, and has perhaps not had one */
+    RF_FAILURE_NEVER_PASSED, /* no check has passed yet, and perhaps none has run */
 };
 
 enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
@@ -86,46 +91,60 @@ enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
  * describes them, have 1..RF_NAME_SIZE_MAX bytes and no control characters.
  */
 struct rf_member {
-    /* What the registrant states. The first three are required. */
+    /* What the registrant states. `id`, `group` and `addr` are required. */
     const char *id;
     const char *group;
     const char *addr;      /* returned to clients verbatim; usually HOST:PORT */
     const char *hash_key;  /* hashed instead of `addr` by other programs' placements; optional */
     const char *placement; /* the member's vote for its group's placement; optional */
-    const char *meta;      /* see meta.h; NULL if none */
-    const char *output; /* of the failed check, or why it was drained: printable UTF-8; optional */
-    const char *disabled_points; /* see disabled.h; only in the placement v2 */
+    const char *meta;      /* key-value metadata, encoded as in meta.h; NULL if none */
+
+    /* The output of the failed check, or the operator's reason for a drain. It is printable UTF-8,
+     * or NULL. */
+    const char *output;
+
+    /* The set of the member's ring points that own no keys (disabled.h), or NULL. Only the
+     * placement v2 uses it. */
+    const char *disabled_points;
+
     uint64_t load; /* the cost that it serves per minute, as it has last reported; 0: no report */
-    uint64_t instance; /* of its lease, otherwise 0 */
-    uint32_t ttl_s;    /* of its lease, otherwise 0 */
+    uint64_t instance; /* the number of the process that holds the lease; 0 without a lease */
+    uint32_t ttl_s;    /* the lease's TTL; 0 without a lease */
     uint32_t weight;   /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
     /* Not 0 only if a member gossips both `weight` and `replicas`. v2 and crc32 use this one. */
     uint32_t replicas_tag;
-    enum rf_failure failure; /* if unhealthy */
-    /* False: `weight` is a number of points for v2 and crc32, and counts as 1 in the others. */
+    enum rf_failure failure; /* how the check fails; meaningful only with `is_unhealthy` */
+
+    /* Whether `weight` applies in every placement. If false, it is a number of points for v2 and
+     * crc32, and the other placements use the weight 1. */
     bool has_weight;
+
     bool is_unhealthy; /* its health check fails, as last reported */
 
     /* What its source and the reconciler add. */
-    bool in_panic;       /* unhealthy and active, but kept in the ring by its group's panic mode */
-    bool is_kept;        /* its lease has lapsed, but that is no evidence of its death yet */
-    bool is_go_registry; /* only registries know it */
+    bool in_panic; /* unhealthy and active, but kept in the ring by its group's panic mode */
+
+    /* The member stays listed although its lease has lapsed or cannot be confirmed, because that is
+     * no evidence of its death yet. Its group is then stale. */
+    bool is_kept;
+
+    bool is_go_registry; /* a registry of the legacy Go implementation; not sent to clients */
     enum rf_member_state state;
-    enum rf_member_source source; /* also ranks the member's vote */
+    enum rf_member_source source; /* how it has registered; also ranks its vote for the placement */
     enum rf_member_reason reason;
     uint64_t since_ms; /* Unix time at which it got its present state and health */
 
     /* What an operator's marks add to a running member. */
-    const char *pins;        /* see pins.h; only in the placement v2 */
-    uint32_t marked_weight;  /* 0: none. `weight` already follows it. */
-    bool is_rebalancing_off; /* in the member's whole group */
+    const char *pins;        /* the key positions pinned to it (pins.h), or NULL; only in v2 */
+    uint32_t marked_weight;  /* the weight that an operator has set, or 0; `weight` follows it */
+    bool is_rebalancing_off; /* the group has that mark, so `disabled_points` is cleared */
 };
 
-/* Where a field of a member or a lease appears under its name, without code of its own. */
+/* Flags for rf_field.uses: where generic code handles a field of a member or a lease by name. */
 enum {
-    RF_FIELD_STATED = 1, /* in the body of a PUT and in RegisterRequest */
-    RF_FIELD_STORED = 2, /* in a stored lease: another value is a change, and not a renewal */
-    RF_FIELD_LISTED = 4, /* in member lists, in the order of the table: see rf_member_shows */
+    RF_FIELD_STATED = 1, /* clients state it in the body of a PUT and in RegisterRequest */
+    RF_FIELD_STORED = 2, /* leases store it, so a PUT with another value is more than a renewal */
+    RF_FIELD_LISTED = 4, /* member lists show it, in the order of the table: see rf_member_shows */
     RF_FIELD_GIVEN = RF_FIELD_STATED | RF_FIELD_STORED,
 };
 
@@ -234,7 +253,7 @@ static inline bool rf_member_is_in_ring(const struct rf_member *member)
     return rf_member_state_is_active(member->state) && (!member->is_unhealthy || member->in_panic);
 }
 
-/* Whether the member makes its ring differ from the plain placement. */
+/* Whether the member has "exceptions", which make its ring differ from the plain placement. */
 static inline bool rf_member_has_exceptions(const struct rf_member *member)
 {
     return member->disabled_points != NULL || member->pins != NULL;

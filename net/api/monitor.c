@@ -112,7 +112,8 @@ static void write_sources(struct rf_writer *out, const struct rf_service_context
     rf_status_snapshot_read_externals(context->info->status, &externals);
     for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         if (externals.sources[i].is_on) {
-            write_states(out, rf_member_source_names[i], context->catalog->freshness.external[i]);
+            write_states(out, rf_member_source_names[i],
+                         context->catalog->freshness.external_states[i]);
         }
     }
     write_family(out, RF_METRIC_regfast_source_age_seconds);

@@ -124,7 +124,7 @@ static void add_ring_rebuilds(struct rows *rows, const struct rf_catalog *catalo
     if (catalog->ring_rebuilds_count == 0) {
         return;
     }
-    const uint64_t last_ns = catalog->ring_rebuild_ns;
+    const uint64_t last_ns = catalog->last_ring_rebuild_ns;
     add_u64(rows, "ring_rebuilds", catalog->ring_rebuilds_count);
     add_u64(rows, "ring_rebuild_age_s", now_ns > last_ns ? (now_ns - last_ns) / RF_S : 0);
 }
@@ -228,7 +228,7 @@ static void add_externals(struct rows *rows, const struct rf_info_source *info,
         const size_t size = strlen(names);
         (void)snprintf(names + size, sizeof(names) - size, ",%s", name);
         add_text(rows, SOURCE_ROW(name, "state"),
-                 rf_cluster_state_name(catalog->freshness.external[i]));
+                 rf_cluster_state_name(catalog->freshness.external_states[i]));
         add_u64(rows, SOURCE_ROW(name, "age_ms"), status->age_ms);
         add_u64(rows, SOURCE_ROW(name, "version"), status->version);
         add_u64(rows, SOURCE_ROW(name, "groups"), status->groups_count);

@@ -66,7 +66,7 @@ static const char *message_of(const struct rf_catalog *catalog, enum rf_cluster_
 static const char *external_message(const struct rf_catalog *catalog, enum rf_cluster_state state)
 {
     for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
-        if (catalog->freshness.external[i] >= state) {
+        if (catalog->freshness.external_states[i] >= state) {
             return external_messages[i];
         }
     }

@@ -563,7 +563,7 @@ static struct rf_freshness freshness(const struct rf_source *source)
     result.namespaces[source->external] = mirror->config.namespaces;
     result.stale_namespaces[source->external] = stale;
     if (stale != 0 || now_ns >= stale_at_ns(mirror)) {
-        result.external[source->external] =
+        result.external_states[source->external] =
             mirror->applied.is_set ? RF_CLUSTER_STALE : RF_CLUSTER_UNAVAILABLE;
     }
     return result;
@@ -604,7 +604,7 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     if (has_shown) {
         wake(mirror->published_fd);
     }
-    log_state(mirror, catalog->freshness.external[source->external]);
+    log_state(mirror, catalog->freshness.external_states[source->external]);
     return next_ns;
 }
 

@@ -205,7 +205,7 @@ void rf_eviction_count_rebuild(struct rf_member_table *table, struct rf_member_t
 {
     if (group->evicted_ns != 0 && now_ns < group->evicted_ns + REBUILD_WINDOW_S * RF_S) {
         table->catalog->ring_rebuilds_count++;
-        table->catalog->ring_rebuild_ns = now_ns;
+        table->catalog->last_ring_rebuild_ns = now_ns;
     }
     group->evicted_ns = 0;
 }
@@ -224,8 +224,8 @@ static void drop_idle(struct rf_member_table *table, uint64_t now_ns)
 
 bool rf_eviction_trim(struct rf_member_table *table, uint64_t now_ns)
 {
-    if (table->caches_rings && now_ns >= table->sweep_at_ns) {
-        table->sweep_at_ns = now_ns + SWEEP_INTERVAL_MS * RF_MS;
+    if (table->caches_rings && now_ns >= table->drop_idle_at_ns) {
+        table->drop_idle_at_ns = now_ns + SWEEP_INTERVAL_MS * RF_MS;
         drop_idle(table, now_ns);
     }
     return make_room(table, 0, UINT64_MAX, now_ns);

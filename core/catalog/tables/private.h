@@ -18,18 +18,22 @@ struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *blo
 /* The version of a v2 group that has a table or shares, or NULL. `block` may be NULL. */
 struct rf_group_block *rf_v2_cache_block(const struct rf_group_block *block);
 
-/* The bytes of a v2 table in any block, or 0; and whether it is behind or has an overlay. */
+/* The bytes of the v2 table in `block` or its previous version, or 0. `block` may be NULL or have
+ * another placement. */
 size_t rf_v2_cache_size(const struct rf_group_block *block);
+
+/* Whether a v2 group has a table that belongs to its previous version, or has an overlay. */
 bool rf_v2_cache_needs_patch(const struct rf_group_block *block);
 
-/* The bytes of the group's own ring that count against the budget. `block` may be NULL. */
+/* The bytes of the group's ring that count against the budget, without the results of
+ * rf_group_without. `block` may be NULL. */
 size_t rf_ring_cache_own_size(const struct rf_group_block *block);
 
 /* Queues a task of the group. A task that is queued already keeps its turn. */
 void rf_ring_cache_queue_task(struct rf_member_table *table, struct rf_member_table_group *group,
                               struct rf_ring_task *task);
 
-/* Sets `needs_build`, and queues that task. */
+/* Sets `needs_build`, and queues the group's `build_task`. */
 void rf_ring_cache_need_build(struct rf_member_table *table, struct rf_member_table_group *group);
 
 /* ---- ring_cache.c ---- */
@@ -37,7 +41,7 @@ void rf_ring_cache_need_build(struct rf_member_table *table, struct rf_member_ta
 /* Whether this round may begin another build or patch. */
 static inline bool rf_ring_cache_has_budget(const struct rf_member_table *table)
 {
-    return table->work_max == 0 || table->work < table->work_max;
+    return table->round_work_max == 0 || table->round_work < table->round_work_max;
 }
 
 /*
@@ -68,7 +72,8 @@ bool rf_ring_cache_needs_without(const struct rf_member_table *table,
 int rf_v2_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
                        struct rf_group_block *from, struct rf_group_block *next);
 
-/* The same for a copy of the current block, which it installs. Returns false if out of memory. */
+/* Applies rf_v2_cache_derive to a copy of the current block, and installs that copy. With `from`
+ * NULL, this drops the table and the shares. Returns false if out of memory. */
 bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_group *group,
                          struct rf_group_block *from);
 

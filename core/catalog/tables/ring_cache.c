@@ -34,10 +34,10 @@ static bool is_large(const struct rf_member_table *table, const struct rf_group_
 void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max, uint64_t now_ns)
 {
     RF_ASSERT(table->caches_rings);
-    table->work = 0;
-    table->work_max = work_max;
-    table->round_ns = now_ns;
-    table->is_dirty |= table->has_deferred;
+    table->round_work = 0;
+    table->round_work_max = work_max;
+    table->round_start_ns = now_ns;
+    table->needs_new_version |= table->has_deferred;
 }
 
 bool rf_member_table_has_deferred(const struct rf_member_table *table)
@@ -53,7 +53,7 @@ bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_g
     const bool is_deferred =
         !rf_ring_cache_has_budget(table) && rf_ring_cache_ring_block(group->current) != NULL;
     if (!group->use->is_deferred) {
-        group->overdue_at_ns = table->round_ns + RF_DEFERRAL_OVERDUE_MS * RF_MS;
+        group->overdue_at_ns = table->round_start_ns + RF_DEFERRAL_OVERDUE_MS * RF_MS;
     }
     group->use->is_deferred = is_deferred;
     table->has_deferred |= is_deferred;
@@ -68,7 +68,7 @@ static int patch_ring(struct rf_member_table *table, const struct rf_group *from
 {
     struct rf_group_patch patch = rf_group_patch_begin(from, group);
     rf_group_patch_run(&patch);
-    table->work += patch.work;
+    table->round_work += patch.work;
     return rf_group_patch_end(&patch, ret_ring);
 }
 
@@ -82,7 +82,7 @@ int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_g
         rf_group_ring_release(ring);
         ring = NULL;
         code = rf_group_ring_build(from != NULL ? &from->group : NULL, &next->group, &ring);
-        table->work += code == 0 ? rf_ring_points_count(ring->ring) : 0;
+        table->round_work += code == 0 ? rf_ring_points_count(ring->ring) : 0;
     } else if (wants_build &&
                (ring != NULL || from == NULL || rf_ring_can_patch(from->group.ring))) {
         rf_ring_cache_need_build(table, group);
@@ -159,23 +159,23 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
 {
     const struct rf_group_block *block = group->current;
     const bool has_members = block != NULL && block->group.in_ring_count > 0;
-    const bool is_wanted = atomic_exchange(&group->use->is_wanted, false);
+    const bool is_ring_wanted = atomic_exchange(&group->use->is_ring_wanted, false);
     const bool is_table_wanted = atomic_exchange(&group->use->is_table_wanted, false);
-    bool is_answered = is_wanted && (!has_members || rf_ring_has_shares(block->group.ring));
-    if (!rf_block_is_v2(block) && is_wanted && !is_answered) {
+    bool is_answered = is_ring_wanted && (!has_members || rf_ring_has_shares(block->group.ring));
+    if (!rf_block_is_v2(block) && is_ring_wanted && !is_answered) {
         group->wants_ring = true;
         rf_eviction_count_rebuild(table, group, now_ns);
         rf_groups_add(table, RF_GROUPS_RING_DUE, group);
     } else if (rf_block_is_v2(block) && has_members && rf_v2_cache_size(block) == 0) {
-        group->wants_ring |= is_wanted && !is_answered;
+        group->wants_ring |= is_ring_wanted && !is_answered;
         group->wants_table |= is_table_wanted;
         /* rf_ring_job_take decides what to build, if anything. */
         rf_ring_cache_need_build(table, group);
     }
-    const uint64_t hash = atomic_load(&group->use->wanted_without);
+    const uint64_t hash = atomic_load(&group->use->wanted_without_hash);
     const struct rf_member *excluded;
     if (hash != 0 && !rf_ring_cache_needs_without(table, group, hash, &excluded)) {
-        atomic_store(&group->use->wanted_without, 0);
+        atomic_store(&group->use->wanted_without_hash, 0);
         is_answered = true;
     } else if (hash != 0) {
         rf_ring_cache_queue_task(table, group, &group->without_task);
@@ -263,14 +263,14 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
     struct rf_ring_progress progress = {.is_answered = take_requests(table, now_ns)};
     uint64_t points_left = table->job_awaits_room ? 0 : table->large_points;
     struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_RING_DUE, NULL);
-    table->work = 0;
+    table->round_work = 0;
     while (next != NULL && rf_ring_cache_has_budget(table)) {
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, RF_GROUPS_RING_DUE, group);
-        const uint64_t work_before = table->work;
+        const uint64_t work_before = table->round_work;
         if (update_ring(table, group, now_ns, &points_left)) {
             rf_groups_remove(table, RF_GROUPS_RING_DUE, group);
-        } else if (table->work_max != 0 && table->work > work_before) {
+        } else if (table->round_work_max != 0 && table->round_work > work_before) {
             /* Its next turn is last, or a group that always changes would starve the others. */
             rf_groups_remove(table, RF_GROUPS_RING_DUE, group);
             rf_groups_add(table, RF_GROUPS_RING_DUE, group);
@@ -280,7 +280,7 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
     progress.is_waiting = !rf_eviction_trim(table, now_ns) ||
                           table->queues[RF_GROUPS_RING_DUE].first != NULL ||
                           (table->jobs[RF_RING_NORMAL] == NULL && table->tasks.first != NULL);
-    progress.is_changed = table->has_built;
+    progress.is_changed = table->has_unversioned_changes;
     return progress;
 }
 

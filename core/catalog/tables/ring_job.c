@@ -12,14 +12,14 @@
 
 struct rf_ring_job {
     enum rf_ring_priority priority;
-    struct rf_group_block *source; /* the group when the job was taken */
+    struct rf_group_block *source; /* a copy of the group from when the job was taken */
     struct rf_without *without;    /* NULL: the job builds the group's own ring */
     bool with_table;               /* false: only the shares of a v2 ring */
     struct rf_group_ring *ring;    /* the result of a build or patch */
     struct rf_group_block *base;   /* the version whose table it patches, or NULL */
     struct rf_group_patch patch;
-    uint64_t table_size; /* see new_table_size */
-    int code;
+    uint64_t table_size; /* an upper bound for the bytes of a new table, or 0 */
+    int code;            /* 0, or the error of rf_ring_job_run */
 };
 
 static void job_free(struct rf_ring_job *job)
@@ -100,7 +100,7 @@ static bool is_due(struct rf_member_table *table, const struct rf_ring_task *tas
 {
     struct rf_member_table_group *group = task->group;
     if (!is_build(task)) {
-        const uint64_t hash = atomic_load(&group->use->wanted_without);
+        const uint64_t hash = atomic_load(&group->use->wanted_without_hash);
         return rf_ring_cache_needs_without(table, group, hash, ret_excluded);
     }
     if (priority_of(task) == RF_RING_OPTIONAL) {
@@ -118,7 +118,7 @@ static bool has_room(struct rf_member_table *table, const struct rf_ring_task *t
     if (is_build(task) && (rf_block_is_v2(block) || rf_ring_cache_ring_block(block) != NULL)) {
         return true; /* it was admitted, or it replaces a ring */
     }
-    return rf_eviction_make_room(table, task->group, now_ns) && !table->has_built;
+    return rf_eviction_make_room(table, task->group, now_ns) && !table->has_unversioned_changes;
 }
 
 /* Returns NULL if out of memory. */

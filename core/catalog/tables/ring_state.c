@@ -76,7 +76,8 @@ void rf_ring_cache_fail(struct rf_member_table *table, struct rf_member_table_gr
 bool rf_ring_cache_is_overdue(const struct rf_member_table *table,
                               const struct rf_member_table_group *group)
 {
-    if (group->use != NULL && group->use->is_deferred && table->round_ns >= group->overdue_at_ns) {
+    if (group->use != NULL && group->use->is_deferred &&
+        table->round_start_ns >= group->overdue_at_ns) {
         return true;
     }
     return rf_groups_have(table, RF_GROUPS_COMMIT_FAILED, group) ||
@@ -101,7 +102,7 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
     const bool changes_kind = is_v2 != rf_block_is_v2(group->current);
     rf_group_block_release(group->current);
     group->current = block;
-    table->has_built = true;
+    table->has_unversioned_changes = true;
     rf_groups_add(table, RF_GROUPS_UNPUBLISHED, group);
     rf_list_set(&table->queues[RF_GROUPS_CACHED], &group->links[RF_GROUPS_CACHED], size > 0);
     const bool is_optional =

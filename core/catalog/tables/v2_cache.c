@@ -27,7 +27,7 @@ static bool is_small(const struct rf_member_table *table, const struct rf_group_
     if (!table->caches_rings) {
         return patch->work <= RF_STEP_WORK; /* steps.c takes the place of the job */
     }
-    return table->work_max == 0 || patch->work <= PATCH_ROUNDS_MAX * table->work_max;
+    return table->round_work_max == 0 || patch->work <= PATCH_ROUNDS_MAX * table->round_work_max;
 }
 
 /* Sets *ret_ring only with PATCH_DONE. */
@@ -41,7 +41,8 @@ static enum patch_outcome patch_table(struct rf_member_table *table, const struc
     if (is_small(table, &patch)) {
         rf_group_patch_run(&patch);
     }
-    table->work += patch.work; /* even the beginning of a large patch is enough for one round */
+    table->round_work +=
+        patch.work; /* even the beginning of a large patch is enough for one round */
     struct rf_group_ring *ring = NULL;
     const int code = rf_group_patch_end(&patch, &ring);
     if (code == -EINPROGRESS) {

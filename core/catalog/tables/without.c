@@ -173,6 +173,6 @@ void rf_without_store(struct rf_member_table *table, struct rf_without *without,
     rf_ring_cache_mark_built(table, without->result->use, now_ns);
     uint64_t hash = rf_member_hash(table->catalog->hash_seed, next->group.name,
                                    rf_slice_text(rf_record_id(without->excluded)));
-    (void)atomic_compare_exchange_strong(&next->use->wanted_without, &hash,
+    (void)atomic_compare_exchange_strong(&next->use->wanted_without_hash, &hash,
                                          0); /* or an older one is next */
 }

@@ -90,8 +90,8 @@ static void write_sources(struct rf_writer *out, const struct rf_service_context
         if (status->is_on) {
             rf_write_comma(out);
             rf_write_json(out, "{\"name\":", rf_member_source_names[i]);
-            rf_write_json(
-                out, ",\"state\":", rf_cluster_state_name(context->catalog->freshness.external[i]));
+            rf_write_json(out, ",\"state\":",
+                          rf_cluster_state_name(context->catalog->freshness.external_states[i]));
             rf_write_json(out, ",\"error\":", status->error);
             rf_write_format(out, ",\"age_ms\":%" PRIu64 ",\"version\":\"%" PRIu64 "\"}",
                             status->age_ms, status->version);

@@ -230,10 +230,12 @@ static void a_proxy_gets_only_current_answers_unless_it_allows_others(void **sta
         {{.alone_s = RF_WAIT_S_MAX}, "regfast-stale: alone\r\nRegfast-Id: web-", "Regfast-Id: a"},
         {{.current_s = 0}, "regfast-stale: 1\r\nRegfast-Id: web-", "Regfast-Id: a"},
         {{.is_unavailable = true}, " 503 ", "Regfast-Id: a"},
-        {{.current_s = RF_WAIT_S_MAX, .external[RF_MEMBER_ETCD] = RF_CLUSTER_STALE},
+        {{.current_s = RF_WAIT_S_MAX, .external_states[RF_MEMBER_ETCD] = RF_CLUSTER_STALE},
          "no-store",
          "regfast-stale: 1\r\nRegfast-Id: a"},
-        {{.external[RF_MEMBER_ETCD] = RF_CLUSTER_STALE}, "Regfast-Id: web-", "Regfast-Id: a"},
+        {{.external_states[RF_MEMBER_ETCD] = RF_CLUSTER_STALE},
+         "Regfast-Id: web-",
+         "Regfast-Id: a"},
     };
     join("etcd", "a");
     rf_member_table_set_origin(table, "etcd", (struct rf_group_origin){.source = RF_MEMBER_ETCD});
@@ -247,7 +249,7 @@ static void a_proxy_gets_only_current_answers_unless_it_allows_others(void **sta
         assert_has(get_with("/v1/route/web?header=key", "Key: k\r\n"), own);
         assert_has(get("/readyz?require=current"), own);
         assert_has(get_with("/v1/route/etcd?header=key", "Key: k\r\n"),
-                   cases[i].freshness.external[RF_MEMBER_ETCD] == RF_CLUSTER_CURRENT
+                   cases[i].freshness.external_states[RF_MEMBER_ETCD] == RF_CLUSTER_CURRENT
                        ? " 200 "
                        : "allow=stale");
         assert_has(get_with("/v1/route/new?header=key", "Key: k\r\n"), " 503 ");

@@ -567,14 +567,14 @@ static void saved_groups_are_stale_until_a_list_replaces_them(void **state)
     assert_true(put(ETCD, true, 3, 5) > 0);
     restart("one"); /* no list was complete */
     assert_group(publish(), RF_MEMBER_ETCD, 3, 5);
-    assert_int_equal(catalog->freshness.external[RF_MEMBER_ETCD], RF_CLUSTER_UNAVAILABLE);
+    assert_int_equal(catalog->freshness.external_states[RF_MEMBER_ETCD], RF_CLUSTER_UNAVAILABLE);
     assert_true(put(ETCD, true, 7, 0) > 0);
     rf_mirror_confirm(mirrors[ETCD], rf_clock_ns() - 5 * RF_S, 77);
     for (int i = 0; i < 2; i++) {
         restart("one");
         assert_group(publish(), RF_MEMBER_ETCD, 7, 0);
         assert_string_equal(rf_group_member_at(publish(), 0)->meta, "zone=a\n");
-        assert_int_equal(catalog->freshness.external[RF_MEMBER_ETCD], RF_CLUSTER_STALE);
+        assert_int_equal(catalog->freshness.external_states[RF_MEMBER_ETCD], RF_CLUSTER_STALE);
         assert_int_equal(rf_mirror_token(mirrors[ETCD], "web"), 5);
         struct rf_external_status status;
         struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
@@ -596,7 +596,7 @@ static void saved_groups_are_stale_until_a_list_replaces_them(void **state)
     assert_true(put(ETCD, true, 3, 6) > 0);
     restart("another");
     assert_null(publish());
-    assert_int_equal(catalog->freshness.external[RF_MEMBER_ETCD], RF_CLUSTER_UNAVAILABLE);
+    assert_int_equal(catalog->freshness.external_states[RF_MEMBER_ETCD], RF_CLUSTER_UNAVAILABLE);
 }
 
 static void a_truncated_file_restores_no_part_of_a_group(void **state)
