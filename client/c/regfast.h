@@ -38,6 +38,7 @@
  * REGFAST_E... code, and leave the output parameters, whose names begin with `ret_`, unchanged.
  * Each function that creates a handle or talks to the cluster also writes a message to `errbuf`,
  * which may be NULL. For the others, such as local lookups, regfast_strerror describes the code.
+ * Each function lists its codes, and regfast_strerror defines the sets that several of them share.
  * Threads: Use a client or a registration from one thread at a time, unless the client has the
  * option `background`. Different clients are independent. No function is a cancellation point:
  * pthread_cancel(3) takes effect at the thread's next cancellation point after the call has
@@ -90,8 +91,8 @@ extern "C" {
 /* tools/api/pages makes section 3 of the manual from these headers. "---- PAGE: what it is ----"
  * begins a page. A comment describes the declaration below it, or the struct member before it.
  * Lines that begin with "Errors:", "Ownership:" and the like, or with "Returns", begin a part of
- * the description. Errors are codes with their reasons, separated by ";". The programs in
- * client/examples are the examples. */
+ * the description. Errors are codes with their reasons, separated by ";". A shared set of errors
+ * comes first. The programs in client/examples are the examples. */
 
 #define REGFAST_API __attribute__((visibility("default")))
 

@@ -65,10 +65,12 @@ struct regfast_options {
  * message has the remedy. The next call tries again.
  *
  * Ownership: All strings are copied. Free *ret_client with regfast_close.
- * Errors: -EINVAL an address is not HOST:PORT, or an option, a variable or a file is empty or
- * invalid; -ENOENT, -EACCES the CA file or the token file cannot be read; -ENOMEM; -EMFILE too many
- * open files: a client needs two besides its connection; -EAGAIN the thread for `background` could
- * not be started.
+ * Errors: -EINVAL an address is not HOST:PORT, there are more than 16, `ret_client` is NULL, or an
+ * option, a variable or a file is empty or invalid; -ENOENT, -EACCES the CA file or the token file
+ * cannot be read, which may also give another code of open(2) or read(2); -ENOMEM; -EMFILE, -ENFILE
+ * too many open files: a client needs two besides its connection; -EAGAIN the thread for
+ * `background` could not be started; -ESHUTDOWN TLS is needed, but an exit handler has already
+ * cleaned up OpenSSL.
  */
 REGFAST_API int regfast_open(const char *registries, const struct regfast_options *options,
                              struct regfast_client **ret_client, char *errbuf, size_t errbuf_size);

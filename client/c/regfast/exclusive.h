@@ -165,8 +165,9 @@ REGFAST_API void regfast_keys_fail(const struct regfast_keys *keys);
  * Ownership: Pass *ret_permit to regfast_release, before you free the registration.
  * Threads: any, until regfast_registration_free.
  * Errors: REGFAST_EMISDIRECTED another member should serve the key, or this one has left: refuse
- * the request, so that its client retries; -ETIMEDOUT the key has not arrived yet; -EINVAL an
- * argument is invalid, or the member is not exclusive; -ENOMEM.
+ * the request, so that its client retries; -ETIMEDOUT the key has not arrived yet, or the handover
+ * is paused; -EINVAL an argument is invalid, or the member is not exclusive; -ENOMEM;
+ * REGFAST_EFORKED the registration belongs to the parent process.
  */
 REGFAST_API int regfast_acquire(struct regfast_registration *registration, const void *key,
                                 size_t key_size, uint32_t timeout_ms,
@@ -178,7 +179,8 @@ REGFAST_API int regfast_acquire(struct regfast_registration *registration, const
  * Returns 1 if it would, otherwise 0.
  * Threads: any, until regfast_registration_free.
  * Errors: -ESHUTDOWN the member has left, so even an admitted write is lost; -EINVAL an argument is
- * invalid, or the member is not exclusive.
+ * invalid, or the member is not exclusive; REGFAST_EFORKED the registration belongs to the parent
+ * process.
  */
 REGFAST_API int regfast_exclusive_serves(struct regfast_registration *registration, const void *key,
                                          size_t key_size);
@@ -210,8 +212,9 @@ REGFAST_API void regfast_release(struct regfast_permit *permit);
  * probe, so that a broken deployment stops. Never pass its result to regfast_set_healthy, because
  * an unhealthy member gets no keys.
  * Threads: any, until regfast_registration_free.
- * Errors: REGFAST_ENOTREADY, and the message says why; -EINVAL the registration is NULL, or the
- * member is not exclusive.
+ * Errors: REGFAST_ENOTREADY the member is not ready, and the message says why; -EINVAL the
+ * registration is NULL, or the member is not exclusive; REGFAST_EFORKED the registration belongs to
+ * the parent process.
  */
 REGFAST_API int regfast_exclusive_ready(struct regfast_registration *registration, char *errbuf,
                                         size_t errbuf_size);
@@ -225,7 +228,7 @@ REGFAST_API int regfast_exclusive_ready(struct regfast_registration *registratio
  * Ownership: Pass both sets to regfast_keys_free. They may outlive the registration.
  * Threads: any, until regfast_registration_free.
  * Errors: -EBUSY the member has not left; -EINVAL an argument is NULL, or the member is not
- * exclusive.
+ * exclusive; REGFAST_EFORKED the registration belongs to the parent process.
  */
 REGFAST_API int regfast_exclusive_remaining(struct regfast_registration *registration,
                                             struct regfast_keys **ret_keys,
@@ -248,7 +251,8 @@ struct regfast_exclusive_status {
 /*
  * Reads the counters.
  * Threads: any, until regfast_registration_free.
- * Errors: -EINVAL an argument is NULL, `size` is not set, or the member is not exclusive.
+ * Errors: -EINVAL an argument is NULL, `size` is not set, or the member is not exclusive;
+ * REGFAST_EFORKED the registration belongs to the parent process.
  */
 REGFAST_API int regfast_exclusive_status(struct regfast_registration *registration,
                                          struct regfast_exclusive_status *ret_status);
@@ -281,8 +285,10 @@ struct regfast_message {
 /*
  * Produces the message, once, by calling `write` with pieces of up to 64 KiB. That function returns
  * 0 when it has sent the piece, or a negative code. It sets the pace at which `pack` runs.
- * Errors: the code of `write` or `pack`, or those of regfast_message_add; -EINVAL an argument is
- * NULL, or this is a second call; -ENOMEM. Close the connection after any of them.
+ * Close the connection after any error.
+ * Errors: any negative code that `write` or `pack` returns; -EIO one of them has returned a
+ * positive value; -ECANCELED the message is aborted or no longer wanted; -EINVAL `message` or
+ * `write` is NULL, this is a second call, or `pack` has added an invalid entry; -ENOMEM.
  */
 REGFAST_API int regfast_message_write(struct regfast_message *message,
                                       int (*write)(void *context, const void *data, size_t size),
@@ -291,9 +297,10 @@ REGFAST_API int regfast_message_write(struct regfast_message *message,
 /*
  * Adds an entry, from the callback `pack`. A key may have many entries, which are installed in the
  * same order. A key with too large an entry stays at this member, which is logged and is no error.
- * Return from `pack` with the first error.
- * Errors: -ECANCELED no further entries are wanted; -EINVAL an argument is invalid; -ENOMEM; the
- * code of `write`.
+ * Return from `pack` with the first error, which all later calls for this message return too.
+ * Errors: any negative code that `write` returns; -EIO `write` has returned a positive value;
+ * -ECANCELED no further entries are wanted; -EINVAL `message` is NULL, the key or the value is NULL
+ * but has a size, or `pack` is not running; -ENOMEM.
  */
 REGFAST_API int regfast_message_add(struct regfast_message *message, const void *key,
                                     size_t key_size, const void *value, size_t value_size);
@@ -318,7 +325,8 @@ struct regfast_receiver;
  * Begins to receive a message.
  * Ownership: Pass *ret_receiver to regfast_receiver_finish, before you free the registration.
  * Threads: any, until regfast_registration_free.
- * Errors: -EINVAL an argument is NULL, or the member is not exclusive; -ENOMEM.
+ * Errors: -EINVAL an argument is NULL, or the member is not exclusive; -ENOMEM; REGFAST_EFORKED the
+ * registration belongs to the parent process.
  */
 REGFAST_API int regfast_receiver_new(struct regfast_registration *registration,
                                      struct regfast_receiver **ret_receiver);
@@ -343,10 +351,11 @@ REGFAST_API size_t regfast_receiver_nonblocking_size(const struct regfast_receiv
 
 /*
  * Passes the next bytes of the message, in pieces of any size. It may wait for `drop`, and call
- * `install`. The other functions of a receiver do neither.
- * Errors: REGFAST_EDENIED the proof of the secret is wrong; REGFAST_EMALFORMED the bytes are no
- * message; -ECANCELED the message is aborted; -EINVAL an argument is NULL; -ENOMEM. After any of
- * them, stop reading and finish.
+ * `install`. The other functions of a receiver do neither. After any error, stop reading and call
+ * regfast_receiver_finish.
+ * Errors: REGFAST_EDENIED the proof of the secret is wrong; REGFAST_EMALFORMED the bytes are not a
+ * valid message, or it has another version or group; -ECANCELED the message is aborted; -EINVAL
+ * `receiver` is NULL, or `data` is NULL and `size` is not 0; -ENOMEM.
  */
 REGFAST_API int regfast_receiver_write(struct regfast_receiver *receiver, const void *data,
                                        size_t size);

@@ -56,7 +56,7 @@ REGFAST_API void regfast_handover_received(struct regfast_registration *registra
  * sets the weight without an announcement, and returns 0 unless it fails.
  * Returns the number of transfers that were incomplete when the time was up, normally 0. If a quota
  * refuses the announcement, it returns 1 at once, and the handover follows when the quota allows.
- * Errors: -EINVAL handover is off; and those of regfast_set_weight.
+ * Errors: those of regfast_set_weight; -EINVAL also if handover is off.
  */
 REGFAST_API int regfast_handover(struct regfast_registration *registration, uint32_t weight,
                                  char *errbuf, size_t errbuf_size);
@@ -65,9 +65,11 @@ REGFAST_API int regfast_handover(struct regfast_registration *registration, uint
  * Only announces a weight, 0..65535, for a program that takes the steps itself. -1 withdraws the
  * announcement, and so does regfast_set_weight. Both functions end a join that is still waiting for
  * transfers.
- * Errors: -EINVAL the weight is out of range, the metadata has no room for it, or the member is
- * exclusive; REGFAST_ELIMIT the gossip tags have no room; -EPERM a Go registry is in the cluster;
- * -ESHUTDOWN it has left; -ETIMEDOUT the gossip thread did not respond.
+ * Errors: -EINVAL the registration is NULL, the weight is out of range, the metadata has no room
+ * for it, or the member is exclusive; REGFAST_ELIMIT the gossip tags have no room; -EPERM a Go
+ * registry is in the cluster; -ESHUTDOWN the member is leaving, has left or was deleted; -ETIMEDOUT
+ * the gossip thread did not respond; -ENOMEM; REGFAST_EFORKED the registration belongs to the
+ * parent process.
  */
 REGFAST_API int regfast_set_next_weight(struct regfast_registration *registration,
                                         int32_t next_weight, char *errbuf, size_t errbuf_size);
@@ -76,8 +78,9 @@ REGFAST_API int regfast_set_next_weight(struct regfast_registration *registratio
  * Finds the owner of a key in the next ring. While no member announces a weight, that is the
  * present owner. Otherwise the first call after each change builds the next ring, which allocates
  * and takes about 25 microseconds per member. `fencing_token` is always 0.
- * Errors: REGFAST_ENOTFOUND the next ring is empty; REGFAST_ELIMIT it is too large;
- * REGFAST_ENOTREADY there is no copy yet; -EINVAL an argument is invalid; -ENOMEM.
+ * Errors: REGFAST_ENOTFOUND the next ring is empty; REGFAST_ELIMIT the next ring is larger than
+ * `max_copy_memory`; REGFAST_ENOTREADY there is no copy yet; -EINVAL an argument is invalid;
+ * -ENOMEM; REGFAST_EFORKED the reader belongs to the parent process.
  */
 REGFAST_API int regfast_local_next_owner(struct regfast_reader *reader, const void *key,
                                          size_t key_size, struct regfast_owner *ret_owner);

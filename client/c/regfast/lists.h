@@ -112,8 +112,9 @@ struct regfast_member_list {
  * version of the group. If a large group changes during the call, the call opens a second
  * connection.
  * Ownership: Free *ret_list, which includes its strings, with regfast_member_list_free.
- * Errors: REGFAST_ENOTFOUND the group does not exist; REGFAST_ERETRY the connections kept failing
- * while the list was read: retry.
+ * Errors: the request errors (see regfast_strerror); REGFAST_ENOTFOUND the group does not exist;
+ * REGFAST_ELIMIT the list is larger than `max_copy_memory`; REGFAST_ERETRY the connections kept
+ * failing while the list was read: retry; -EINVAL an argument is invalid.
  */
 REGFAST_API int regfast_members(struct regfast_client *client, const char *group,
                                 struct regfast_member_list **ret_list, char *errbuf,
@@ -145,7 +146,9 @@ struct regfast_group_list {
  * Lists all groups that the token may read. If a long list changes during the call, its entries
  * are from different moments, and the `version` and `digest` of the list are 0.
  * Ownership: Free *ret_list, which includes its strings, with regfast_group_list_free.
- * Errors: REGFAST_ERETRY the connections kept failing while the list was read: retry.
+ * Errors: the request errors (see regfast_strerror); REGFAST_ELIMIT the list is larger than
+ * `max_copy_memory`; REGFAST_ERETRY the connections kept failing while the list was read: retry;
+ * -EINVAL `client` or `ret_list` is NULL.
  */
 REGFAST_API int regfast_groups(struct regfast_client *client, struct regfast_group_list **ret_list,
                                char *errbuf, size_t errbuf_size);
@@ -174,6 +177,7 @@ struct regfast_info_list {
  * Queries a registry's status: its version, gossip address, counters and more. The command `regfast
  * info` shows all entries. A token needs the grant `monitor`.
  * Ownership: Free *ret_list, which includes its strings, with regfast_info_list_free.
+ * Errors: the request errors (see regfast_strerror); -EINVAL `client` or `ret_list` is NULL.
  */
 REGFAST_API int regfast_info(struct regfast_client *client, struct regfast_info_list **ret_list,
                              char *errbuf, size_t errbuf_size);
@@ -182,6 +186,7 @@ REGFAST_API void regfast_info_list_free(struct regfast_info_list *list);
 /*
  * Checks that a registry responds. Unless it is NULL, *ret_time_ns receives the round-trip time in
  * nanoseconds. This includes connecting only if the connection was lost.
+ * Errors: the request errors (see regfast_strerror); -EINVAL the client is NULL.
  */
 REGFAST_API int regfast_ping(struct regfast_client *client, uint64_t *ret_time_ns, char *errbuf,
                              size_t errbuf_size);

@@ -38,7 +38,8 @@ struct regfast_choice {
  * Like regfast_match, with options, which may be NULL. The registry finds the hot keys among the
  * lookups of its clients, so this also works for a process that makes only a few. The key and the
  * zone together have at most REGFAST_KEY_SIZE_MAX bytes.
- * Errors: REGFAST_ENOTFOUND the group does not exist, or its ring is empty.
+ * Errors: the request errors (see regfast_strerror); REGFAST_ENOTFOUND the group does not exist, or
+ * its ring is empty; -EINVAL an argument or an option is invalid.
  */
 REGFAST_API int regfast_match_with(struct regfast_client *client, const char *group,
                                    const void *key, size_t key_size,
@@ -46,7 +47,12 @@ REGFAST_API int regfast_match_with(struct regfast_client *client, const char *gr
                                    struct regfast_choice *ret_choice, char *errbuf,
                                    size_t errbuf_size);
 
-/* Starts regfast_match_with, in the way of regfast_submit_match. `options` are copied. */
+/*
+ * Starts regfast_match_with, in the way of regfast_submit_match. `options` are copied.
+ * Errors: the client errors (see regfast_strerror); REGFAST_EQUEUEFULL too many requests are
+ * outstanding: collect some with regfast_next_completion; -EINVAL an argument or an option is
+ * invalid; -ENOMEM.
+ */
 REGFAST_API int regfast_submit_match_with(struct regfast_client *client, const char *group,
                                           const void *key, size_t key_size,
                                           const struct regfast_match_options *options,
@@ -58,7 +64,8 @@ REGFAST_API int regfast_submit_match_with(struct regfast_client *client, const c
  * its own lookups, which takes some thousands of them, so keep the reader. The first call after a
  * change of the group visits all members. Spreading allocates about 800 bytes per member.
  * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
- * -EINVAL an argument or an option is invalid; -ENOMEM.
+ * -EINVAL an argument or an option is invalid; -ENOMEM; REGFAST_EFORKED the reader belongs to the
+ * parent process.
  * Method: Misra and Gries, "Finding Repeated Elements", 1982.
  */
 REGFAST_API int regfast_local_match_with(struct regfast_reader *reader, const void *key,
@@ -70,6 +77,8 @@ REGFAST_API int regfast_local_match_with(struct regfast_reader *reader, const vo
  * Like regfast_owners, but takes one member of every zone before a second one of any. The first is
  * the key's owner.
  * Returns the number of members found, which is less than `count` if the ring is smaller.
+ * Errors: the request errors (see regfast_strerror); REGFAST_ENOTFOUND the group does not exist, or
+ * its ring is empty; -EINVAL an argument is invalid, or `count` is not 1..REGFAST_OWNERS_MAX.
  */
 REGFAST_API int regfast_owners_across_zones(struct regfast_client *client, const char *group,
                                             const void *key, size_t key_size, size_t count,
@@ -80,7 +89,8 @@ REGFAST_API int regfast_owners_across_zones(struct regfast_client *client, const
  * Like regfast_owners_across_zones, in the local copy.
  * Returns the number of members found, which is less than `count` if the ring is smaller.
  * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
- * -EINVAL an argument is invalid; -ENOMEM.
+ * -EINVAL an argument is invalid, or `count` is not 1..REGFAST_OWNERS_MAX; -ENOMEM; REGFAST_EFORKED
+ * the reader belongs to the parent process.
  */
 REGFAST_API int regfast_local_owners_across_zones(struct regfast_reader *reader, const void *key,
                                                   size_t key_size, size_t count,

@@ -30,7 +30,8 @@ struct regfast_reader;
 /*
  * Creates a reader.
  * Ownership: Free *ret_reader with regfast_reader_free, before you close its watch.
- * Errors: -EINVAL an argument is NULL; -ENOMEM.
+ * Errors: -EINVAL `watch` or `ret_reader` is NULL; -ENOMEM; REGFAST_EFORKED the watch belongs to
+ * the parent process.
  */
 REGFAST_API int regfast_reader_new(struct regfast_watch *watch, struct regfast_reader **ret_reader,
                                    char *errbuf, size_t errbuf_size);
@@ -41,7 +42,8 @@ REGFAST_API void regfast_reader_free(struct regfast_reader *reader);
 /*
  * Finds the owner of a key.
  * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
- * -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX.
+ * -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX; REGFAST_EFORKED the
+ * reader belongs to the parent process.
  */
 REGFAST_API int regfast_local_match(struct regfast_reader *reader, const void *key, size_t key_size,
                                     struct regfast_owner *ret_owner);
@@ -50,7 +52,8 @@ REGFAST_API int regfast_local_match(struct regfast_reader *reader, const void *k
  * Finds the owners of many keys, all in the same version of the group. It is faster than one call
  * per key. On failure the contents of ret_owners are undefined.
  * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
- * -EINVAL an argument is NULL, or a key is longer than REGFAST_KEY_SIZE_MAX.
+ * -EINVAL an argument is NULL, or a key is longer than REGFAST_KEY_SIZE_MAX; REGFAST_EFORKED the
+ * reader belongs to the parent process.
  */
 REGFAST_API int regfast_local_match_many(struct regfast_reader *reader,
                                          const struct regfast_key *keys, size_t keys_count,
@@ -61,7 +64,8 @@ REGFAST_API int regfast_local_match_many(struct regfast_reader *reader,
  * contents of ret_owners are undefined.
  * Returns the number of members found, which is less than `count` if the ring is smaller.
  * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
- * -EINVAL an argument is invalid.
+ * -EINVAL an argument is invalid, or `count` is not 1..REGFAST_OWNERS_MAX; REGFAST_EFORKED the
+ * reader belongs to the parent process.
  */
 REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *key,
                                      size_t key_size, size_t count,
@@ -97,7 +101,8 @@ struct regfast_ownership {
  * availability, refuse requests unless `is_current` is set, but keep the state. A pause during
  * which the monotonic clock stands still, such as a suspend of the host, goes unnoticed until the
  * next heartbeat.
- * Errors: -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX.
+ * Errors: -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX;
+ * REGFAST_EFORKED the reader belongs to the parent process.
  */
 REGFAST_API int regfast_local_ownership(struct regfast_reader *reader, const char *id,
                                         const void *key, size_t key_size,
@@ -143,8 +148,8 @@ struct regfast_moves {
  * A registry sends a busy group's changes in batches, and another member that joins and leaves
  * within one batch is not seen.
  * Ownership: Free *ret_tracker with regfast_tracker_free, before you close its watch.
- * Errors: -EINVAL an argument is NULL, or `id` is empty or too long; -ENOMEM; -EMFILE too many
- * open files.
+ * Errors: -EINVAL `watch` or `ret_tracker` is NULL, or `id` does not have 1 to 255 bytes; -ENOMEM;
+ * -EMFILE, -ENFILE too many open files; REGFAST_EFORKED the watch belongs to the parent process.
  */
 REGFAST_API int regfast_tracker_new(struct regfast_watch *watch, const char *id,
                                     struct regfast_tracker **ret_tracker, char *errbuf,
@@ -156,8 +161,9 @@ REGFAST_API void regfast_tracker_free(struct regfast_tracker *tracker);
 /*
  * A descriptor that is readable while regfast_tracker_next has a result. Poll it, but do not read
  * it. Without the option `background`, also poll regfast_fd and call regfast_process.
+ * Returns the descriptor.
  * Lifetime: as long as the tracker.
- * Errors: -EINVAL the tracker is NULL.
+ * Errors: -EINVAL the tracker is NULL; REGFAST_EFORKED the tracker belongs to the parent process.
  */
 REGFAST_API int regfast_tracker_fd(const struct regfast_tracker *tracker);
 
@@ -166,7 +172,8 @@ REGFAST_API int regfast_tracker_fd(const struct regfast_tracker *tracker);
  * it.
  * Returns 1, or 0 if no key has moved and `is_current` has not changed.
  * Ownership: Free *ret_moves with regfast_moves_free. It may outlive the tracker.
- * Errors: -EINVAL an argument is NULL; -ENOMEM: nothing is lost, retry.
+ * Errors: -EINVAL an argument is NULL; -ENOMEM there is not enough memory, but no move is lost:
+ * retry; REGFAST_EFORKED the tracker belongs to the parent process.
  */
 REGFAST_API int regfast_tracker_next(struct regfast_tracker *tracker,
                                      struct regfast_moves **ret_moves);

@@ -33,7 +33,8 @@ struct regfast_key {
 
 /*
  * Finds the owner of a key.
- * Errors: REGFAST_ENOTFOUND the group does not exist, or its ring is empty.
+ * Errors: the request errors (see regfast_strerror); REGFAST_ENOTFOUND the group does not exist, or
+ * its ring is empty; -EINVAL an argument is invalid.
  */
 REGFAST_API int regfast_match(struct regfast_client *client, const char *group, const void *key,
                               size_t key_size, struct regfast_owner *ret_owner, char *errbuf,
@@ -44,6 +45,8 @@ REGFAST_API int regfast_match(struct regfast_client *client, const char *group, 
  * request, which is much faster than one call per key. If the group changes between requests, the
  * owners have different versions. With `keys_count` 0 it returns 0 without sending a request. On
  * failure the contents of ret_owners are undefined.
+ * Errors: the request errors (see regfast_strerror); REGFAST_ENOTFOUND the group does not exist, or
+ * its ring is empty; -EINVAL an argument or one of the keys is invalid.
  */
 REGFAST_API int regfast_match_many(struct regfast_client *client, const char *group,
                                    const struct regfast_key *keys, size_t keys_count,
@@ -59,6 +62,8 @@ REGFAST_API int regfast_match_many(struct regfast_client *client, const char *gr
  * With the placements "ketama", "ring_hash" and "haproxy", a member other than the second may take
  * over.
  * Returns the number of members found, which is less than `count` if the ring is smaller.
+ * Errors: the request errors (see regfast_strerror); REGFAST_ENOTFOUND the group does not exist, or
+ * its ring is empty; -EINVAL an argument is invalid, or `count` is not 1..REGFAST_OWNERS_MAX.
  */
 REGFAST_API int regfast_owners(struct regfast_client *client, const char *group, const void *key,
                                size_t key_size, size_t count, struct regfast_owner *ret_owners,
@@ -81,15 +86,15 @@ REGFAST_API int regfast_owners(struct regfast_client *client, const char *group,
  * The descriptor to poll for input. It is the same for the lifetime of the client. A forked child
  * gets a new one: call regfast_process there once, and then call this function again.
  * Returns the descriptor.
- * Errors: -EINVAL the client is NULL; REGFAST_EFORKED this is a child process that has not used the
- * client yet.
+ * Errors: -EINVAL the client is NULL; REGFAST_EFORKED this is a child process, and it has not used
+ * the client yet or the client has the option `background`.
  */
 REGFAST_API int regfast_fd(const struct regfast_client *client);
 
 /*
  * The maximum time to poll.
  * Returns a timeout for poll(2) in milliseconds: -1 for no limit, 0 if work is due. It returns -1
- * if the client is NULL.
+ * if the client is NULL, and 0 after one of the client errors, which regfast_process then reports.
  */
 REGFAST_API int regfast_timeout_ms(struct regfast_client *client);
 
@@ -97,6 +102,7 @@ REGFAST_API int regfast_timeout_ms(struct regfast_client *client);
  * Does all pending work without blocking: connects, sends, receives, fails over and updates
  * watches. The failure of a registry is not an error here: its requests are retried on another one.
  * Returns the number of completed requests, which regfast_next_completion then returns.
+ * Errors: the client errors (see regfast_strerror); -EINVAL the client is NULL.
  */
 REGFAST_API int regfast_process(struct regfast_client *client, char *errbuf, size_t errbuf_size);
 
@@ -109,12 +115,12 @@ enum {
  * Starts a lookup like regfast_match, without waiting for the reply. The next regfast_process sends
  * the request. regfast_next_completion returns it with `user` when it has completed, at the latest
  * after the client's `call_timeout_ms`. If a registry fails, the request is retried once on another
- * one.
+ * one. The completion has the errors of the lookup itself.
  *
  * Ownership: `group` and `key` are copied. *owner must stay valid until regfast_next_completion has
  * returned the request.
- * Errors: REGFAST_EQUEUEFULL too many requests are outstanding: collect some with
- * regfast_next_completion; -EINVAL an argument is invalid; -ENOMEM.
+ * Errors: the client errors (see regfast_strerror); REGFAST_EQUEUEFULL too many requests are
+ * outstanding: collect some with regfast_next_completion; -EINVAL an argument is invalid; -ENOMEM.
  */
 REGFAST_API int regfast_submit_match(struct regfast_client *client, const char *group,
                                      const void *key, size_t key_size, struct regfast_owner *owner,
@@ -123,12 +129,13 @@ REGFAST_API int regfast_submit_match(struct regfast_client *client, const char *
 /*
  * Starts a lookup of many keys, without waiting for the reply. The keys must fit in one request: at
  * most 1024 keys, and less than 64 KiB including the group name and 2 bytes per key. With
- * `keys_count` 0 the request completes at once.
+ * `keys_count` 0 the request completes at once. The completion has the errors of the lookup itself.
  *
  * Ownership: `group` and `keys` are copied. `owners` has `keys_count` elements, and must stay valid
  * until regfast_next_completion has returned the request.
- * Errors: REGFAST_ELIMIT the keys do not fit in one request; REGFAST_EQUEUEFULL too many requests
- * are outstanding; -EINVAL an argument is invalid; -ENOMEM.
+ * Errors: the client errors (see regfast_strerror); REGFAST_ELIMIT the keys do not fit in one
+ * request; REGFAST_EQUEUEFULL too many requests are outstanding: collect some with
+ * regfast_next_completion; -EINVAL an argument or one of the keys is invalid; -ENOMEM.
  */
 REGFAST_API int regfast_submit_match_many(struct regfast_client *client, const char *group,
                                           const struct regfast_key *keys, size_t keys_count,
@@ -138,7 +145,7 @@ REGFAST_API int regfast_submit_match_many(struct regfast_client *client, const c
 /* A completed request. */
 struct regfast_completion {
     void *user; /* the pointer that was submitted with it */
-    int code;   /* 0, or the negative code that regfast_match would have returned */
+    int code;   /* 0, REGFAST_ENOTFOUND, or one of the request errors (see regfast_strerror) */
     /* The error message, or "". It is valid until the next regfast_next_completion or regfast_close
      */
     const char *error;
@@ -148,7 +155,7 @@ struct regfast_completion {
 /*
  * Collects the next completed request, in order of completion.
  * Returns 1, or 0 if no request has completed.
- * Errors: -EINVAL an argument is NULL.
+ * Errors: the client errors (see regfast_strerror); -EINVAL an argument is NULL.
  */
 REGFAST_API int regfast_next_completion(struct regfast_client *client,
                                         struct regfast_completion *ret_completion);

@@ -31,7 +31,8 @@
  * a forked child have no effect.
  * Threads: any, until regfast_registration_free.
  * Errors: -EINVAL an argument is invalid, or the member gossips; -ESHUTDOWN the member has left;
- * -ENOMEM, -EAGAIN the thread could not be started.
+ * -ENOMEM, -EAGAIN the thread could not be started; REGFAST_EFORKED this is a child process, and
+ * the parent had not started the thread.
  */
 REGFAST_API int regfast_served(struct regfast_registration *registration, const void *key,
                                size_t key_size, uint32_t cost);
@@ -40,8 +41,9 @@ REGFAST_API int regfast_served(struct regfast_registration *registration, const 
  * Names the key that has recently caused the most load. The member publishes only its share, so log
  * the key for an operator who may want to pin it. The result changes at most every 30 intervals.
  * `ret_key` has room for REGFAST_NAME_SIZE bytes. It gets at most the first 255 bytes of the key
- * and a NUL, and *ret_size gets the number of those bytes. Returns the key's percentage of the
- * member's load, 10 to 100, or 0 if no key is that large. The output parameters are then unchanged.
+ * and a NUL, and *ret_size gets the number of those bytes.
+ * Returns the key's percentage of the member's load, 10 to 100, or 0 if no key is that large. The
+ * output parameters are then unchanged.
  * Threads: any, until regfast_registration_free.
  * Errors: -EINVAL an argument is NULL, or the member gossips; REGFAST_EFORKED this is a child
  * process.

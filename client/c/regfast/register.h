@@ -150,11 +150,17 @@ struct regfast_register_options {
  * free even if they outlive it.
  *
  * Ownership: All strings are copied. Free *ret_registration with regfast_registration_free.
- * Errors: -EINVAL an option is invalid, and the message names it; REGFAST_ELIMIT there are too many
- * registries, or `group`, `addr`, `hash_key` and `meta` exceed the 512 bytes of gossip tags;
- * -ENOENT `keyring_file`, the CA file or the token file does not exist; -EHOSTUNREACH the host name
- * in `bind` cannot be resolved; -EADDRINUSE, -EADDRNOTAVAIL the address `bind` cannot be used;
- * -ENOMEM.
+ * Errors: -EINVAL an argument is NULL, or an option, a variable or a file is invalid, and the
+ * message names it; REGFAST_ELIMIT a gossiping member has more than 64 registries, its keyring file
+ * is too large, or `group`, `addr`, `hash_key` and `meta` exceed the 512 bytes of gossip tags;
+ * -ENOENT, -EACCES `keyring_file`, the CA file or the token file cannot be read, which may also
+ * give another code of open(2) or read(2); -EACCES also if other users have access to
+ * `keyring_file`, or the port in `bind` is privileged; -EHOSTUNREACH the host name in `bind` or
+ * `bind_advertise` cannot be resolved; -EADDRINUSE, -EADDRNOTAVAIL the address `bind` cannot be
+ * used, which may also give another code of socket(2) or bind(2); -EMFILE, -ENFILE too many open
+ * files; -EAGAIN a thread could not be started; -ENOMEM; -ESHUTDOWN TLS is needed, but an exit
+ * handler has already cleaned up OpenSSL; REGFAST_EFORKED the `handover_watch` of an exclusive
+ * member belongs to the parent process.
  */
 REGFAST_API int regfast_register(const struct regfast_register_options *options,
                                  struct regfast_registration **ret_registration, char *errbuf,
@@ -176,14 +182,18 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * service that crashes and restarts at another address thus gets its keys back within 3 s after the
  * old instance is declared failed. Two instances that are both meant to run need different ids.
  *
- * Errors: -ETIMEDOUT it has not joined yet or has lost its lease, and the message says why;
- * -EEXIST another member has this id, and the library keeps waiting; -EPERM the weight is not
- * allowed beside a Go registry, and the registration has ended; -ESHUTDOWN it has left. For a
- * lease, -EEXIST also means that a Go registry is alive; and the registration has ended after
- * -EACCES, no registry allows leases, and -EIDRM, the member was deleted. After
- * REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS, no registry accepts the lease, and the
- * library keeps trying. With slow start these three may also mean that it cannot read the group,
- * and -EINVAL that the group's placement is unsuitable; it then has no keys, and keeps trying.
+ * Errors: -ETIMEDOUT the member has not joined yet, has lost its lease or is above a quota, and the
+ * message says why: the library keeps trying; -EEXIST another member has this id, or the member has
+ * a lease and a Go registry is alive: the library keeps waiting; REGFAST_EUNAUTHENTICATED,
+ * REGFAST_EDENIED, REGFAST_ETLS no registry accepts the lease, or allows the slow start or the
+ * handover to read the group: the library keeps trying; -EINVAL the group's placement or the TLS
+ * settings allow no slow start: the member has no keys, and keeps trying; -EPERM the weight is not
+ * allowed beside a Go registry: the registration has ended; REGFAST_ELIMIT the gossip tags have no
+ * room for the default weight: the registration has ended; -EACCES all registries reject the lease,
+ * for example because they allow no leases: the registration has ended; -EIDRM the member was
+ * deleted at a registry: the registration has ended; -ESHUTDOWN the member has left; -EINVAL also
+ * if the registration is NULL; -ENOMEM; REGFAST_EFORKED the registration belongs to the parent
+ * process.
  */
 REGFAST_API int regfast_registration_wait(struct regfast_registration *registration,
                                           uint32_t timeout_ms, char *errbuf, size_t errbuf_size);
@@ -192,15 +202,18 @@ REGFAST_API int regfast_registration_wait(struct regfast_registration *registrat
  * Reports the registration's state, which can change at any time. For example, if another member
  * takes the id during a network outage, this one goes back to waiting.
  * Returns an enum regfast_registration_state.
- * Errors: -EINVAL the registration is NULL.
+ * Errors: -EINVAL the registration is NULL; REGFAST_EFORKED the registration belongs to the parent
+ * process.
  */
 REGFAST_API int regfast_registration_state(struct regfast_registration *registration);
 
 /*
  * A descriptor that is readable if the state has changed since the last call of
  * regfast_registration_state. Poll it, but do not read it.
+ * Returns the descriptor.
  * Lifetime: as long as the registration.
- * Errors: -EINVAL the registration is NULL.
+ * Errors: -EINVAL the registration is NULL; REGFAST_EFORKED the registration belongs to the parent
+ * process.
  */
 REGFAST_API int regfast_registration_fd(const struct regfast_registration *registration);
 
@@ -212,9 +225,11 @@ REGFAST_API int regfast_registration_fd(const struct regfast_registration *regis
  *
  * If a quota refuses the weight of a lease, the member keeps its previous weight and tries again.
  * Meanwhile its state is REGFAST_REGISTRATION_JOINING, and regfast_registration_wait says why.
- * Errors: -EINVAL the weight is too large; -ESHUTDOWN it has left or was deleted; -ETIMEDOUT the
- * gossip thread did not respond, and the weight may still change later; -EPERM a Go registry is in
- * the cluster, and the weight is not 10000.
+ * Errors: -EINVAL the registration is NULL, or the weight is too large; -ESHUTDOWN the member is
+ * leaving, has left or was deleted; -ETIMEDOUT the gossip thread did not respond, and the weight
+ * may still change later; -EPERM a Go registry is in the cluster and the weight is not 10000, or
+ * the first weight was rejected for that reason; REGFAST_ELIMIT the gossip tags have no room for
+ * the weight; -ENOMEM; REGFAST_EFORKED the registration belongs to the parent process.
  */
 REGFAST_API int regfast_set_weight(struct regfast_registration *registration, uint32_t weight,
                                    char *errbuf, size_t errbuf_size);
@@ -227,9 +242,10 @@ REGFAST_API int regfast_set_weight(struct regfast_registration *registration, ui
  *
  * If the ring would have no healthy member, the group enters panic mode, and its unhealthy members
  * stay in the ring if they have ever been healthy. A Go registry treats every member as healthy.
- * Errors: -ESHUTDOWN it has left; -EPERM its weight was rejected; -ETIMEDOUT the gossip thread did
- * not respond: retry; REGFAST_ELIMIT `group` and `addr` leave less than the required 13 bytes of
- * gossip metadata.
+ * Errors: -EINVAL the registration is NULL; -ESHUTDOWN the member has left; -EPERM the member's
+ * weight was rejected beside a Go registry; -ETIMEDOUT the gossip thread did not respond: retry;
+ * REGFAST_ELIMIT `group` and `addr` leave less than the required 13 bytes of gossip tags; -ENOMEM;
+ * REGFAST_EFORKED the registration belongs to the parent process.
  */
 REGFAST_API int regfast_set_healthy(struct regfast_registration *registration, int is_healthy,
                                     char *errbuf, size_t errbuf_size);
@@ -237,7 +253,7 @@ REGFAST_API int regfast_set_healthy(struct regfast_registration *registration, i
 /*
  * Like regfast_set_healthy with 0, and publishes why: `output` appears in struct regfast_member. It
  * is truncated to 64 bytes, and left out if the gossip tags have no room. NULL is allowed.
- * Errors: as regfast_set_healthy.
+ * Errors: those of regfast_set_healthy.
  */
 REGFAST_API int regfast_set_unhealthy(struct regfast_registration *registration, const char *output,
                                       char *errbuf, size_t errbuf_size);
@@ -245,15 +261,18 @@ REGFAST_API int regfast_set_unhealthy(struct regfast_registration *registration,
 /*
  * Leaves the group gracefully: notifies the cluster, so that the keys move at once. This usually
  * takes one to two seconds and at most 11 s, so 12000 is a good `timeout_ms`. With 0 it does not
- * wait, and the cluster will probably have to detect the member as failed.
+ * wait, and the cluster will probably have to detect the member as failed. The registration ends
+ * even if the call fails, except with -EINVAL or REGFAST_EFORKED.
  *
  * Returns 0 once the cluster has been notified, and also if there are no other members or it has
  * already left.
- * Errors: the registration has ended in any case. -ETIMEDOUT some members may not have been
- * notified. -EHOSTUNREACH no member has responded for several seconds, because this host is
- * isolated or they are down. Any survivors will detect the member as failed. A lease
- * also has the refusals of regfast_registration_wait. REGFAST_ESTATELOST an exclusive member has
- * not handed over all its keys, and the message says why.
+ * Errors: -ETIMEDOUT some members or the registries may not have been notified within `timeout_ms`;
+ * -EHOSTUNREACH no member has responded for several seconds, or no registry could be reached,
+ * because this host is isolated or they are down: any survivors will detect the member as failed;
+ * REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED, REGFAST_ETLS the registries refuse to delete the
+ * lease; REGFAST_ESTATELOST an exclusive member has not handed over all its keys, and the message
+ * says why: this code takes precedence over those above; -EINVAL the registration is NULL;
+ * REGFAST_EFORKED the registration belongs to the parent process.
  */
 REGFAST_API int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms,
                               char *errbuf, size_t errbuf_size);
@@ -269,7 +288,8 @@ REGFAST_API int regfast_leave(struct regfast_registration *registration, uint32_
  *
  * A Go registry does not support weight 0. Beside one, this function leaves first and then waits
  * for `drain_ms`.
- * Errors: as regfast_leave; -ETIMEDOUT also if the gossip thread did not respond.
+ * Errors: those of regfast_leave; -ETIMEDOUT, -ESHUTDOWN, -ENOMEM, REGFAST_ELIMIT a gossiping
+ * member could not set its weight to 0, as in regfast_set_weight, and has left without draining.
  */
 REGFAST_API int regfast_drain_and_leave(struct regfast_registration *registration,
                                         uint32_t drain_ms, uint32_t leave_timeout_ms, char *errbuf,

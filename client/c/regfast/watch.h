@@ -22,7 +22,8 @@ enum {
  * copy is updated only during blocking calls, regfast_watch_wait and regfast_process.
  *
  * Ownership: Close *ret_watch with regfast_watch_close; regfast_close also closes it.
- * Errors: -EINVAL an argument is invalid; REGFAST_ELIMIT the client has too many watches; -ENOMEM.
+ * Errors: the client errors (see regfast_strerror); -EINVAL an argument is invalid; REGFAST_ELIMIT
+ * the client already has REGFAST_WATCHES_MAX watches; -ENOMEM.
  */
 REGFAST_API int regfast_watch(struct regfast_client *client, const char *group,
                               struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size);
@@ -32,8 +33,9 @@ REGFAST_API int regfast_watch(struct regfast_client *client, const char *group,
  * starts with its copy. That copy is stale until a registry has answered. So a new worker can look
  * up keys even while all registries are down. Close `inherited` only after this call.
  * Ownership: Close *ret_watch with regfast_watch_close; regfast_close also closes it.
- * Errors: -EINVAL an argument is invalid, or this process has created `inherited`; REGFAST_ELIMIT
- * the client has too many watches; -ENOMEM.
+ * Errors: the client errors (see regfast_strerror); -EINVAL an argument is invalid, or this process
+ * has created `inherited`; REGFAST_ELIMIT the client already has REGFAST_WATCHES_MAX watches;
+ * -ENOMEM.
  */
 REGFAST_API int regfast_watch_after_fork(struct regfast_client *client,
                                          const struct regfast_watch *inherited,
@@ -48,7 +50,9 @@ REGFAST_API void regfast_watch_close(struct regfast_watch *watch);
  * waits for the first copy. With `timeout_ms` 0 it only processes input that has already arrived.
  * Errors: -ETIMEDOUT nothing has changed, and the message names any problem with a registry;
  * REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED, REGFAST_ETLS no registry accepts the watch, which
- * keeps trying: the first wait returns this at once, and later ones after their timeout.
+ * keeps trying: the first wait returns this at once, and later ones after their timeout; -ESHUTDOWN
+ * another thread is closing the `background` client; -EINVAL the watch is NULL; REGFAST_EFORKED the
+ * watch belongs to the parent process.
  */
 REGFAST_API int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates_seen,
                                    uint32_t timeout_ms, char *errbuf, size_t errbuf_size);
@@ -87,7 +91,8 @@ struct regfast_watch_status {
 /*
  * Reports the freshness of the copy.
  * Threads: any.
- * Errors: -EINVAL an argument is NULL, or `size` is not set.
+ * Errors: -EINVAL an argument is NULL, or `size` is not set; REGFAST_EFORKED the watch belongs to
+ * the parent process.
  */
 REGFAST_API int regfast_watch_status(struct regfast_watch *watch,
                                      struct regfast_watch_status *ret_status);
@@ -96,7 +101,8 @@ REGFAST_API int regfast_watch_status(struct regfast_watch *watch,
  * Lists the group's members from the local copy.
  * Ownership: Free *ret_list with regfast_member_list_free.
  * Threads: any.
- * Errors: REGFAST_ENOTREADY there is no copy yet; -ENOMEM.
+ * Errors: REGFAST_ENOTREADY there is no copy yet; -EINVAL `watch` or `ret_list` is NULL; -ENOMEM;
+ * REGFAST_EFORKED the watch belongs to the parent process.
  */
 REGFAST_API int regfast_watch_members(struct regfast_watch *watch,
                                       struct regfast_member_list **ret_list, char *errbuf,
