@@ -91,10 +91,10 @@ REGFAST_API const char *regfast_last_registry(const struct regfast_client *clien
 
 /* How far a registry can vouch for its answer about a group. */
 enum regfast_cluster_state {
-    REGFAST_CLUSTER_CURRENT = 0, /* it hears a majority of the registries */
-    REGFAST_CLUSTER_ALONE = 1, /* it has no majority, and lists the members that it hears itself */
-    REGFAST_CLUSTER_STALE = 2, /* it may miss members, or list dead ones */
-    REGFAST_CLUSTER_UNAVAILABLE = 3, /* it knows too little to answer */
+    REGFAST_CLUSTER_CURRENT = 0,     /* the registry hears a majority of the registries */
+    REGFAST_CLUSTER_ALONE = 1,       /* no majority: the registry lists only the members it hears */
+    REGFAST_CLUSTER_STALE = 2,       /* the registry may miss members, or list dead ones */
+    REGFAST_CLUSTER_UNAVAILABLE = 3, /* the registry knows too little to answer */
 };
 
 /* The name of a state: "current", "alone", "stale", "unavailable", or "unknown". */

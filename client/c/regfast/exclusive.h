@@ -237,8 +237,8 @@ REGFAST_API int regfast_exclusive_remaining(struct regfast_registration *registr
 /* The counters of an exclusive member, for the application's metrics. */
 struct regfast_exclusive_status {
     size_t size;          /* sizeof(struct regfast_exclusive_status); set it before the call */
-    double held_share;    /* of the group's keys: 0..1 */
-    double pending_share; /* that it has still to hand over */
+    double held_share;    /* the fraction of the group's keys that the member serves: 0..1 */
+    double pending_share; /* the fraction of the group's keys that it has yet to hand over */
     uint64_t transfers_sent;
     uint64_t transfers_received;
     uint64_t transfers_failed; /* times that it has dropped keys that nobody had taken */

@@ -3,8 +3,15 @@
  * lists.h - part of <regfast.h>: the lists of members, groups and status entries.
  */
 
-/* ---- regfast_members: list the members of a group ---- */
+/*
+ * ---- regfast_members: list the members of a group ----
+ *
+ * A member either gossips, or holds a "lease": a registration that expires unless it is renewed
+ * within its time to live (TTL). If a group has no healthy member, or fewer than an operator's
+ * threshold, it is in "panic mode", in which unhealthy members can stay in the ring.
+ */
 
+/* Where a member is between its start and its end. */
 enum regfast_member_state {
     REGFAST_MEMBER_ALIVE = 0,    /* running */
     REGFAST_MEMBER_LEAVING = 1,  /* has announced that it will leave, and still serves its keys */
@@ -18,8 +25,8 @@ REGFAST_API const char *regfast_member_state_name(enum regfast_member_state stat
 
 /* The result of a member's health check, as last reported. */
 enum regfast_health {
-    REGFAST_HEALTHY = 0,   /* its check passes, or it has none */
-    REGFAST_UNHEALTHY = 1, /* its check fails; not in the ring, except in panic mode */
+    REGFAST_HEALTHY = 0,   /* the check passes, or the member has none */
+    REGFAST_UNHEALTHY = 1, /* the check fails; not in the ring, except in panic mode */
 };
 
 /* The name of a health value: "healthy", "unhealthy", or "unknown". */
@@ -28,8 +35,8 @@ REGFAST_API const char *regfast_health_name(enum regfast_health health);
 /* How the check of an unhealthy member fails, which decides whether panic mode applies to it. */
 enum regfast_failure {
     REGFAST_FAILURE_ERROR = 0,   /* a refusal or a bad answer, or the member has not said how */
-    REGFAST_FAILURE_TIMEOUT = 1, /* its latest checks have only timed out */
-    REGFAST_FAILURE_NEVER_PASSED = 2, /* it has not been healthy yet */
+    REGFAST_FAILURE_TIMEOUT = 1, /* the latest checks have only timed out */
+    REGFAST_FAILURE_NEVER_PASSED = 2, /* the member has not been healthy yet */
 };
 
 /* The name of a failure: "error", "timeout", "never_passed", or "unknown". */
@@ -37,11 +44,11 @@ REGFAST_API const char *regfast_failure_name(enum regfast_failure failure);
 
 /* How a member has registered. */
 enum regfast_source {
-    REGFAST_SOURCE_GOSSIP = 0,      /* it gossips */
-    REGFAST_SOURCE_LEASE = 1,       /* it renews a lease */
-    REGFAST_SOURCE_ETCD = 2,        /* it has a key in etcd, perhaps through a lease */
-    REGFAST_SOURCE_KUBERNETES = 3,  /* it is an endpoint of a Service */
-    REGFAST_SOURCE_ETCD_IMPORT = 4, /* a framework has registered it in etcd; see -etcd-import */
+    REGFAST_SOURCE_GOSSIP = 0,      /* the member gossips */
+    REGFAST_SOURCE_LEASE = 1,       /* the member renews a lease */
+    REGFAST_SOURCE_ETCD = 2,        /* the member has a key in etcd, perhaps through a lease */
+    REGFAST_SOURCE_KUBERNETES = 3,  /* the member is an endpoint of a Kubernetes Service */
+    REGFAST_SOURCE_ETCD_IMPORT = 4, /* a framework has written it to etcd; see -etcd-import */
 };
 
 /* The name of a source: "gossip", "lease", "etcd", "kubernetes", "etcd_import", or "unknown". */
@@ -49,15 +56,15 @@ REGFAST_API const char *regfast_source_name(enum regfast_source source);
 
 /* Why a member has its state and health. */
 enum regfast_reason {
-    REGFAST_REASON_REGISTERED = 0,   /* it has joined, or come back */
-    REGFAST_REASON_REPLACED = 1,     /* it took over from another instance with its id */
-    REGFAST_REASON_RECOVERED = 2,    /* its check passes again */
-    REGFAST_REASON_DRAINING = 3,     /* it has set its weight to 0 */
+    REGFAST_REASON_REGISTERED = 0,   /* the member has joined, or come back */
+    REGFAST_REASON_REPLACED = 1,     /* the member took over from another instance with its id */
+    REGFAST_REASON_RECOVERED = 2,    /* the health check passes again */
+    REGFAST_REASON_DRAINING = 3,     /* the member has set its weight to 0 */
     REGFAST_REASON_STOPPED = 4,      /* a planned stop */
-    REGFAST_REASON_CRASHED = 5,      /* it ended without leaving */
-    REGFAST_REASON_EXPIRED = 6,      /* its lease was not renewed */
-    REGFAST_REASON_CHECK_FAILED = 7, /* its check fails */
-    REGFAST_REASON_DRAINED = 8,      /* by an operator; `output` may say why */
+    REGFAST_REASON_CRASHED = 5,      /* the member ended without leaving */
+    REGFAST_REASON_EXPIRED = 6,      /* the lease was not renewed */
+    REGFAST_REASON_CHECK_FAILED = 7, /* the health check fails */
+    REGFAST_REASON_DRAINED = 8,      /* an operator has drained the member; `output` may say why */
 };
 
 /* The name of a reason: "registered", "check_failed" and so on, or "unknown". */
@@ -69,42 +76,59 @@ struct regfast_meta {
     const char *value; /* may be empty */
 };
 
+/* One member of a group, as a registry lists it. */
 struct regfast_member {
-    const char *id;
-    const char *addr;
-    uint32_t weight;
+    const char *id;   /* the member's name, unique in its group */
+    const char *addr; /* the address that the member registered, usually HOST:PORT */
+    uint32_t weight;  /* the member's relative share of the keys, 0..65535 */
     enum regfast_member_state state;
     enum regfast_health health;
-    int in_ring;                     /* 1: it can own keys; 0: it cannot */
+    int in_ring;                     /* 1: the member can own keys; 0: it cannot */
     const char *hash_key;            /* the string that the placement hashes; NULL: the id */
-    const struct regfast_meta *meta; /* sorted by key */
-    size_t meta_count;
+    const struct regfast_meta *meta; /* the member's metadata, sorted by key */
+    size_t meta_count;               /* number of pairs in `meta` */
     enum regfast_source source;
     enum regfast_reason reason;
-    uint64_t since_ms;            /* Unix time at which it got its state and health */
-    const char *output;           /* of its failed check; NULL: none */
-    uint64_t instance;            /* of its lease; otherwise 0 */
-    uint32_t ttl_s;               /* of its lease; otherwise 0 */
-    int32_t next_weight;          /* the weight that it has announced, 0..65535; -1: none */
-    enum regfast_failure failure; /* only if it is unhealthy */
-    uint64_t load; /* the cost that it serves per minute, as it has last reported; 0: no report */
-    /* The points that it has taken off the ring to rebalance: a bitmap in hexadecimal digits, as
-     * the reference of placements defines it. NULL: none */
+    uint64_t since_ms; /* Unix time in ms at which the member got its present state and health */
+    /* The output of the failed health check, or the operator's reason for a drain. NULL: none */
+    const char *output;
+
+    /* Tells apart the processes that hold a lease with this id: a newer one has a greater number,
+     * usually its start time in Unix milliseconds. 0: the member has no lease */
+    uint64_t instance;
+
+    uint32_t ttl_s; /* the lease's time to live in seconds; 0: the member has no lease */
+    /* The weight that the member has announced that it will take after a handover, 0..65535.
+     * -1: none */
+    int32_t next_weight;
+
+    enum regfast_failure failure; /* how the check fails; valid only if the member is unhealthy */
+    /* The cost that the member serves per minute, as it has last reported: see regfast_served.
+     * 0: no report */
+    uint64_t load;
+
+    /* The points that the member has taken off the ring to rebalance: a bitmap in hexadecimal
+     * digits, as the reference of placements defines it. NULL: none */
     const char *disabled_points;
-    /* The keys that an operator has pinned to it: for each, the 16 hexadecimal digits of its hash,
-     * in ascending order. NULL: none */
+
+    /* The keys that an operator has pinned to this member: for each key, the 16 hexadecimal digits
+     * of its hash, in ascending order. NULL: none */
     const char *pins;
-    uint32_t marked_weight; /* as an operator has set it; `weight` follows it. 0: none */
+
+    /* The weight that an operator has set in place of the member's own. `weight` already follows
+     * it, but is lower during a slow start, and 0 during a drain. 0: none is set */
+    uint32_t marked_weight;
 };
 
+/* The members of one group at one version. */
 struct regfast_member_list {
-    uint64_t version; /* of the group, as in struct regfast_owner */
-    uint64_t digest;  /* of the group: equal on all registries that agree */
-    size_t count;
+    uint64_t version; /* the group's version: see struct regfast_owner */
+    uint64_t digest;  /* the group's checksum, which is equal on all registries that agree */
+    size_t count;     /* number of `members` */
     const struct regfast_member *const *members; /* sorted by id */
     const char *placement;  /* the algorithm that maps keys to members, such as "v2" or "nginx" */
-    int panic;              /* 1: panic mode: the ring has unhealthy members */
-    uint64_t fencing_token; /* as in struct regfast_owner */
+    int panic;              /* 1: the group is in panic mode, so its ring has unhealthy members */
+    uint64_t fencing_token; /* the group's fencing token, or 0: see struct regfast_owner */
 };
 
 /*
@@ -119,26 +143,32 @@ struct regfast_member_list {
 REGFAST_API int regfast_members(struct regfast_client *client, const char *group,
                                 struct regfast_member_list **ret_list, char *errbuf,
                                 size_t errbuf_size);
+
+/* Frees the list, with its strings. NULL is allowed. */
 REGFAST_API void regfast_member_list_free(struct regfast_member_list *list);
 
 /* ---- regfast_groups: list the groups ---- */
 
+/* The summary of one group. */
 struct regfast_group {
     const char *name;
     uint32_t members_count; /* including left and failed members */
     uint32_t in_ring_count; /* members in the ring */
-    uint64_t version;
-    uint64_t digest;
-    const char *placement;                    /* as in struct regfast_member_list */
-    int panic;                                /* as in struct regfast_member_list */
-    enum regfast_cluster_state cluster_state; /* of this group, on the registry that answered */
-    uint64_t fencing_token;                   /* as in struct regfast_owner */
+    uint64_t version;       /* the group's version: see struct regfast_owner */
+    uint64_t digest;        /* the group's checksum, which is equal on all registries that agree */
+    const char *placement;  /* the algorithm that maps keys to members, such as "v2" or "nginx" */
+    int panic;              /* 1: the group is in panic mode, so its ring has unhealthy members */
+    /* How far the registry that answered can vouch for this group */
+    enum regfast_cluster_state cluster_state;
+
+    uint64_t fencing_token; /* the group's fencing token, or 0: see struct regfast_owner */
 };
 
+/* The groups of one registry. */
 struct regfast_group_list {
-    uint64_t version; /* of the entire catalog, on the registry that answered */
-    uint64_t digest;  /* of the entire catalog: equal on all registries that agree */
-    size_t count;
+    uint64_t version; /* a counter that the registry increments when any of its groups changes */
+    uint64_t digest;  /* the checksum of all groups, which is equal on all registries that agree */
+    size_t count;     /* number of `groups` */
     const struct regfast_group *const *groups; /* sorted by name */
 };
 
@@ -152,24 +182,28 @@ struct regfast_group_list {
  */
 REGFAST_API int regfast_groups(struct regfast_client *client, struct regfast_group_list **ret_list,
                                char *errbuf, size_t errbuf_size);
+
+/* Frees the list, with its strings. NULL is allowed. */
 REGFAST_API void regfast_group_list_free(struct regfast_group_list *list);
 
 /* ---- regfast_info: query the status of a registry ---- */
 
+/* The type of a status entry's value. */
 enum regfast_info_type {
     REGFAST_INFO_TEXT = 0,
     REGFAST_INFO_U64 = 1,
 };
 
+/* One entry of a registry's status. */
 struct regfast_info {
     const char *name;
     enum regfast_info_type type;
-    const char *text; /* for REGFAST_INFO_TEXT; otherwise NULL */
-    uint64_t number;  /* for REGFAST_INFO_U64; otherwise 0 */
+    const char *text; /* the value if `type` is REGFAST_INFO_TEXT; otherwise NULL */
+    uint64_t number;  /* the value if `type` is REGFAST_INFO_U64; otherwise 0 */
 };
 
 struct regfast_info_list {
-    size_t count;
+    size_t count;                              /* number of `entries` */
     const struct regfast_info *const *entries; /* in the order in which the registry sent them */
 };
 
@@ -181,6 +215,8 @@ struct regfast_info_list {
  */
 REGFAST_API int regfast_info(struct regfast_client *client, struct regfast_info_list **ret_list,
                              char *errbuf, size_t errbuf_size);
+
+/* Frees the list, with its strings. NULL is allowed. */
 REGFAST_API void regfast_info_list_free(struct regfast_info_list *list);
 
 /*

@@ -83,15 +83,18 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
  * key. To have a single writer, let a store check the `fencing_token`.
  */
 
+/* Whether one member owns one key, according to the local copy. */
 struct regfast_ownership {
-    int is_mine; /* 1: the owner has the given id */
+    int is_mine; /* 1: the key's owner has the given id */
     /* 1: a current registry has answered a heartbeat that was sent less than twice the client's
      * `heartbeat_ms` ago. 0: this process is cut off or was paused, or its registry is alone or
-     * stale, so others may have taken over its keys */
+     * stale, so other members may have taken over its keys */
     int is_current;
-    /* From the same version of the copy as `is_mine`. All zero if there is no copy yet, or the ring
-     * is empty */
+
+    /* The key's owner, from the same version of the copy as `is_mine`. All zero if there is no copy
+     * yet, or the ring is empty */
     struct regfast_owner owner;
+
     uint64_t reserved[4]; /* for later versions */
 };
 
@@ -114,33 +117,42 @@ REGFAST_API int regfast_local_ownership(struct regfast_reader *reader, const cha
  */
 struct regfast_tracker;
 
-/* Keys that have moved to or from one other member. */
+/* The keys that have moved between the tracked member and one other member. */
 struct regfast_move {
-    /* The other member. "": there is none or it is unknown, as with the first copy, an empty ring
-     * or a new placement */
+    /* The other member's id. "": there is none or it is unknown, as with the first copy, an empty
+     * ring or a new placement */
     const char *id;
-    const char *addr; /* of the other member, or "" */
-    double share;     /* of all the group's keys: 0..1 */
-};
 
-/* What has happened since the previous result. A key that went away and came back, or the other way
- * round, is both lost and gained; regfast_local_ownership says where it is now. So are all keys if
- * the member's `since_ms` shows that it was out of the ring meanwhile. */
-struct regfast_moves {
-    int is_current; /* as in struct regfast_ownership */
-    /* 1: the copy has become current again after a gap, in which some keys may have gone and come
-     * back unseen. That is no loss: every outage of the registries causes it. It stays 0 after a
-     * failover in time, and after a pause of this process during which the updates have waited */
-    int was_stale;
-    uint64_t fencing_token; /* of the copy after these moves, as in struct regfast_owner */
-    size_t lost_count;
-    const struct regfast_move *const *lost; /* by receiver, sorted by id */
-    size_t gained_count;
-    const struct regfast_move *const *gained; /* by previous owner, sorted by id */
+    const char *addr; /* the other member's address, or "" */
+    double share;     /* the fraction of all the group's keys that has moved this way: 0..1 */
 };
 
 /*
- * Starts tracking the keys of the member `id`. Those that it already has count as gained.
+ * What has happened since the previous result of regfast_tracker_next. A key that went away and
+ * came back, or the other way round, is both lost and gained; regfast_local_ownership says where it
+ * is now. All keys are both lost and gained if the member's `since_ms` shows that it was out of the
+ * ring meanwhile.
+ */
+struct regfast_moves {
+    int is_current; /* 1: a current registry has confirmed the copy: see struct regfast_ownership */
+    /* 1: the copy has become current again after a gap, in which some keys may have gone and come
+     * back unseen. This does not mean that keys were lost: every outage of the registries causes
+     * it. It stays 0 after a failover in time, and after a pause of this process during which the
+     * updates have waited on the connection */
+    int was_stale;
+
+    uint64_t fencing_token; /* the copy's token after these moves, or 0: see struct regfast_owner */
+    size_t lost_count;      /* number of entries in `lost` */
+    /* The keys that the tracked member has lost: an entry for each new owner, sorted by id */
+    const struct regfast_move *const *lost;
+
+    size_t gained_count; /* number of entries in `gained` */
+    /* The keys that the tracked member has gained: an entry for each former owner, sorted by id */
+    const struct regfast_move *const *gained;
+};
+
+/*
+ * Starts tracking the keys of the member `id`. The keys that it already has count as gained.
  *
  * Moves are merged until you collect them. Beyond 4096 other members or 262144 ranges of keys in
  * one direction, or if memory runs out, all keys count as moved, with the id "".
@@ -179,11 +191,16 @@ REGFAST_API int regfast_tracker_next(struct regfast_tracker *tracker,
                                      struct regfast_moves **ret_moves);
 
 /*
- * Find whether a key is among those lost, or gained.
- * Returns the entry of `lost` or `gained` for the key's latest such move, or NULL.
+ * Finds whether the tracked member has lost a key.
+ * Returns the entry of `lost` for the latest time that the key was lost, or NULL.
  */
 REGFAST_API const struct regfast_move *regfast_moves_lost(const struct regfast_moves *moves,
                                                           const void *key, size_t key_size);
+
+/*
+ * Finds whether the tracked member has gained a key.
+ * Returns the entry of `gained` for the latest time that the key was gained, or NULL.
+ */
 REGFAST_API const struct regfast_move *regfast_moves_gained(const struct regfast_moves *moves,
                                                             const void *key, size_t key_size);
 

@@ -11,14 +11,18 @@ struct regfast_exclusive_options;
 
 /* The state of a registration. */
 enum regfast_registration_state {
-    REGFAST_REGISTRATION_JOINING, /* it has not reached a registry or another member yet, or no
-                                     registry accepts its lease */
-    REGFAST_REGISTRATION_JOINED,  /* this process is a member of its group */
-    REGFAST_REGISTRATION_WAITING, /* another member has this id: the library joins as soon as the id
-                                     is free */
-    REGFAST_REGISTRATION_LEFT,    /* it has left, or was rejected or deleted */
-    REGFAST_REGISTRATION_LOST,    /* no registry has renewed its lease for a whole TTL; the library
-                                     keeps trying. Only a tracker says whether keys have moved */
+    /* The member has not reached a registry or another member yet, or no registry accepts its lease
+     * or its new weight */
+    REGFAST_REGISTRATION_JOINING,
+    /* This process is a member of its group */
+    REGFAST_REGISTRATION_JOINED,
+    /* Another member has this id: the library joins as soon as the id is free */
+    REGFAST_REGISTRATION_WAITING,
+    /* The member has left, or was rejected or deleted. This state is final */
+    REGFAST_REGISTRATION_LEFT,
+    /* No registry has renewed the lease for a whole TTL; the library keeps trying. Only a tracker
+     * says whether keys have moved */
+    REGFAST_REGISTRATION_LOST,
 };
 
 /* The options of a member that gossips. */
@@ -44,18 +48,22 @@ struct regfast_gossip_options {
 /* The options of a member that renews a lease. */
 struct regfast_lease_options {
     size_t size;    /* sizeof(struct regfast_lease_options) */
-    uint32_t ttl_s; /* 1..3600; 0: 30 */
+    uint32_t ttl_s; /* seconds until the lease expires without a renewal, 1..3600; 0: 30 */
     /* Seconds that the lease outlives a crash of this process, at most `ttl_s` */
     uint32_t close_grace_s;
-    const char *ca_file;     /* as in struct regfast_options */
-    const char *server_name; /* as in struct regfast_options */
-    const char *token_file;  /* as in struct regfast_options */
-    const char *token;       /* as in struct regfast_options */
-    uint64_t no_discovery;   /* as in struct regfast_options */
+
+    /* File with the CA certificates, which turns on TLS. This option and those below have the rules
+     * and defaults of struct regfast_options */
+    const char *ca_file;
+
+    const char *server_name; /* the name that a registry's certificate must have */
+    const char *token_file;  /* file with the token */
+    const char *token;       /* the token itself, instead of `token_file` */
+    uint64_t no_discovery;   /* 1: use only the given registries; 0: learn the others from them */
 };
 
-/* The options of any member. They alone choose between gossip and a lease: the environment does
- * not. */
+/* The options of any member. The fields `gossip` and `lease` choose how it registers. No
+ * environment variable affects that choice. */
 struct regfast_register_options {
     size_t size;    /* sizeof(struct regfast_register_options) */
     const char *id; /* name of this member, unique in the cluster, or with a lease in its group: 1
@@ -69,7 +77,7 @@ struct regfast_register_options {
      * of any other member also works. With `lease` they are 1 to 16 client addresses (default port
      * 9800), tried in random order, of registries with tokens or -allow-leases */
     const char *registries;
-    uint32_t weight; /* 1..65535; 0: the default, usually 1000 */
+    uint32_t weight; /* relative share of the keys, 1..65535; 0: the default, usually 1000 */
     /* The algorithm that maps the group's keys to members: "v2", "crc32", "nginx", "ketama",
      * "ring_hash" or "haproxy". Use the same one for all members. NULL: the registries' default */
     const char *placement;
@@ -89,12 +97,12 @@ struct regfast_register_options {
      * default-placement and peer-version. No member can use the key next-weight */
     const struct regfast_meta *meta;
     size_t meta_count; /* number of pairs in `meta` */
-    /* Turns on handover: see regfast_handover. It sends one transfer, and returns 0 once the
-     * receiver has it. NULL: no handover */
+    /* Turns on handover: see regfast_handover. The callback sends one transfer, and returns 0 once
+     * the receiver has it. NULL: no handover */
     int (*handover_send)(void *context, const struct regfast_transfer *transfer);
     void *handover_context; /* the `context` of `handover_send` */
-    /* For either handover: a watch of `group` on a `background` client. Close it after the
-     * registration is freed */
+    /* A watch of `group` on a `background` client, which `handover_send` and `exclusive` require.
+     * Close it after the registration is freed */
     struct regfast_watch *handover_watch;
     uint32_t handover_timeout_ms; /* time limit of one handover; 0: 10000 */
     /* Turns on slow start: the time in which the weight rises from a tenth to its full value, at
@@ -108,8 +116,8 @@ struct regfast_register_options {
      * and may be `handover_watch`. Close it after the registration is freed. It needs `lease`, the
      * placement "v2" and a weight of at most 4000. NULL: off */
     struct regfast_watch *rebalance_watch;
-    /* The time without a move after this member has given or received load. It must be as long as
-     * a moved key stays expensive. 0: 30 times `load_interval_ms`, so 5 minutes */
+    /* How long rebalancing moves no keys after this member has given or received load. It must be
+     * as long as a moved key stays expensive. 0: 30 times `load_interval_ms`, so 5 minutes */
     uint32_t rebalance_hold_ms;
     /* How often the load is measured, 10..3600000. All times of rebalancing are multiples of it, so
      * a test can shorten them. 0: 10000 */

@@ -70,8 +70,8 @@ enum regfast_watch_state {
 struct regfast_watch_status {
     size_t size;      /* sizeof(struct regfast_watch_status); set it before the call */
     uint32_t state;   /* enum regfast_watch_state */
-    uint64_t version; /* of the group on `registry`, as in struct regfast_owner */
-    uint64_t digest;  /* of the copy, verified against the registry's */
+    uint64_t version; /* the group's version on `registry`: see struct regfast_owner */
+    uint64_t digest;  /* the copy's checksum, verified against the registry's */
     uint64_t age_ms;  /* time since a registry last confirmed the copy */
     uint64_t updates; /* number of changes to the copy */
     uint64_t resyncs; /* number of digest mismatches, each of which forces a new snapshot */
@@ -85,7 +85,7 @@ struct regfast_watch_status {
     /* 0, or REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS while no registry accepts the
      * watch, as after a revocation. regfast_watch_wait has the message */
     int error;
-    uint64_t fencing_token; /* of the copy, as in struct regfast_owner */
+    uint64_t fencing_token; /* the copy's fencing token, or 0: see struct regfast_owner */
 };
 
 /*
