@@ -65,7 +65,7 @@ static bool has_heartbeat(const struct rf_leases *leases, const struct rf_lease_
 static bool is_direct(const struct rf_leases *leases, const struct rf_lease_table *table)
 {
     return table->streams_count > 0 && table->direct_heartbeat != 0 &&
-           leases->time.now_ns - table->direct_ns < RF_LEASES_SILENCE_NS;
+           leases->time.now_ns - table->direct_heartbeat_ns < RF_LEASES_SILENCE_NS;
 }
 
 /* Adopts the newest cluster size that a connected peer reports. A peer that is not connected yet is
@@ -160,7 +160,7 @@ static void count_registries(struct rf_leases *leases)
                                                    (int64_t)RF_LEASES_SILENCE_NS / 2;
         is_changed |= is_heard != table->is_heard || is_responsive != table->is_responsive;
         if (is_heard != table->is_heard) { /* the leases of an unheard registry count as late */
-            rf_lease_table_mark(leases, table);
+            rf_lease_table_set_dirty(leases, table);
         }
         if (table->is_heard && !is_heard) {
             rf_lease_finish_revocation(leases, table);
@@ -212,8 +212,9 @@ static void reset_waits(struct rf_leases *leases)
  * each new stream still delivers a heartbeat before it stalls. */
 static bool is_stalled(const struct rf_leases *leases, const struct rf_lease_table *peer)
 {
-    return peer->behind_ns != 0 && peer->status_ns - peer->behind_ns >= RF_LEASES_SILENCE_NS &&
-           leases->time.now_ns - peer->status_ns < RF_LEASES_BACKLOG_NS;
+    return peer->behind_since_ns != 0 &&
+           peer->status_received_ns - peer->behind_since_ns >= RF_LEASES_SILENCE_NS &&
+           leases->time.now_ns - peer->status_received_ns < RF_LEASES_BACKLOG_NS;
 }
 
 /* Whether a peer's data is late. This registry then knows that it lacks members, and is not alone.
@@ -222,8 +223,9 @@ static bool awaits_data(const struct rf_leases *leases)
 {
     for (size_t i = 0; i < leases->tables_count; i++) {
         const struct rf_lease_table *peer = leases->tables[i];
-        const bool is_late = peer->streams_count > 0 && peer->behind_ns != 0 &&
-                             leases->time.now_ns - peer->behind_ns >= RF_LEASES_SILENCE_NS / 2;
+        const bool is_late =
+            peer->streams_count > 0 && peer->behind_since_ns != 0 &&
+            leases->time.now_ns - peer->behind_since_ns >= RF_LEASES_SILENCE_NS / 2;
         if (is_late || is_stalled(leases, peer)) {
             return true;
         }
@@ -237,7 +239,7 @@ static bool has_data_of_majority(const struct rf_leases *leases)
     uint32_t count = leases->heard_count;
     for (size_t i = 0; i < leases->tables_count; i++) {
         const struct rf_lease_table *table = leases->tables[i];
-        count -= table->is_connected && !table->is_caught_up && table->behind_ns != 0;
+        count -= table->is_connected && !table->is_caught_up && table->behind_since_ns != 0;
     }
     return 2 * count > rf_lease_cluster_size(leases);
 }
@@ -315,7 +317,7 @@ static void update_resumption(struct rf_leases *leases)
 static bool has_wait(const struct rf_leases *leases, uint32_t low_s, uint32_t high_s)
 {
     for (uint32_t wait_s = low_s + 1; wait_s <= high_s; wait_s++) {
-        if (leases->waits[wait_s] > 0) {
+        if (leases->wait_counts[wait_s] > 0) {
             return true;
         }
     }
@@ -428,7 +430,7 @@ void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
     RF_ASSERT(time.now_ns >= leases->time.now_ns);
     const uint64_t elapsed_ns = time.now_ns - leases->time.now_ns;
     leases->time = time;
-    leases->incomplete_ns -= rf_earlier(leases->incomplete_ns, elapsed_ns);
+    leases->warm_up_left_ns -= rf_earlier(leases->warm_up_left_ns, elapsed_ns);
     if (elapsed_ns >= RF_LEASES_SILENCE_NS) { /* this process was paused */
         reset_waits(leases);
     } else {
@@ -473,7 +475,7 @@ static uint8_t round_wait(const struct rf_leases *leases, uint64_t elapsed_ns)
     if (wait_s < RF_WAIT_S_MIN) {
         return 0;
     }
-    while (wait_s < RF_WAIT_S_MAX && leases->waits[wait_s + 1] == 0) {
+    while (wait_s < RF_WAIT_S_MAX && leases->wait_counts[wait_s + 1] == 0) {
         wait_s++;
     }
     return (uint8_t)wait_s;
@@ -505,8 +507,8 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
                                  (leases->is_synchronized ? leases->resumable_waits : 0),
                 .is_unavailable = !leases->has_snapshot && !leases->had_majority &&
                                   !leases->was_alone && leases->connected_count == 1,
-                .may_lack_groups = leases->allows_leases && leases->incomplete_ns > 0,
-                .is_warming_up = leases->incomplete_ns > 0,
+                .may_lack_groups = leases->allows_leases && leases->warm_up_left_ns > 0,
+                .is_warming_up = leases->warm_up_left_ns > 0,
                 .awaits_hold = leases->holds.awaits_peer,
             },
         .has_majority = leases->has_majority,
@@ -580,7 +582,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     leases->secret = config->secret;
     leases->hosts.port = config->host_probe_port;
     leases->allows_leases = config->allows_leases;
-    leases->incomplete_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;
+    leases->warm_up_left_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;
     reset_waits(leases);
     rf_lease_update(leases);
     return leases;
@@ -619,7 +621,7 @@ void rf_leases_free(struct rf_leases *leases)
     {
         rf_lease_stop_probing(leases, member);
         rf_lease_record_unref(member->listed);
-        rf_lease_record_unref(member->failed);
+        rf_lease_record_unref(member->failed_check);
         rf_lease_charge_clear(&leases->accounts, &member->charges);
         rf_hash_table_remove(&leases->members, &member->link);
         free(member);

@@ -128,7 +128,7 @@ static void mark_newest(const struct rf_lease_member *member)
 
 static uint64_t rank_of(const struct rf_lease_record *lease)
 {
-    return lease != NULL ? rf_lease_rank(&lease->value.lease->member, lease->is_waiting) : 0;
+    return lease != NULL ? rf_lease_rank(&lease->value.lease->member, lease->awaits_first_pass) : 0;
 }
 
 uint64_t rf_lease_latest_instance(const struct rf_lease_member *member,
@@ -270,7 +270,7 @@ static bool shows_pass(const struct rf_lease_record *record, const struct rf_lea
         return result != NULL && result->has_passed;
     }
     const struct rf_lease *other = record->value.lease;
-    return other->check != NULL && !record->is_waiting &&
+    return other->check != NULL && !record->awaits_first_pass &&
            (other->member.instance == lease->member.instance || !lease->is_numbered) &&
            rf_text_is_equal(other->member.addr, lease->member.addr);
 }
@@ -287,7 +287,7 @@ static bool has_passed(const struct rf_lease_member *member, const struct rf_lea
         }
     }
     /* The records that showed the pass to the previous merge may have been replaced since. */
-    return rf_lease_member_is_running(member) && !member->is_waiting &&
+    return rf_lease_member_is_running(member) && !member->awaits_first_pass &&
            member->listed->value.lease->check != NULL &&
            rf_lease_is_same_target(member->listed->value.lease, lease);
 }
@@ -297,11 +297,11 @@ static bool has_passed(const struct rf_lease_member *member, const struct rf_lea
 static void note_passes(struct rf_leases *leases, const struct rf_lease_member *member)
 {
     RF_LEASE_RECORD_EACH(at, member) {
-        if (at->is_waiting && !at->value.is_ended && has_passed(member, at->value.lease)) {
-            at->is_waiting = false;
+        if (at->awaits_first_pass && !at->value.is_ended && has_passed(member, at->value.lease)) {
+            at->awaits_first_pass = false;
         }
         if (at->table == leases->own && at->value.kind == RF_RECORD_LEASE && !at->value.is_ended &&
-            !at->is_waiting && at->value.lease->awaits_check) {
+            !at->awaits_first_pass && at->value.lease->awaits_check) {
             rf_lease_record_set_passed(leases, at);
         }
     }
@@ -365,16 +365,16 @@ static struct rf_lease_record *resume_own_check(struct rf_leases *leases,
         return NULL;
     }
     const struct rf_member *kept = &member->listed->value.lease->member;
-    if ((member->failed == NULL && (!kept->is_unhealthy || lease->member.is_unhealthy)) ||
+    if ((member->failed_check == NULL && (!kept->is_unhealthy || lease->member.is_unhealthy)) ||
         strcmp(kept->addr, lease->member.addr) != 0) {
         return NULL;
     }
     struct rf_lease_check_result result = {.state = RF_LEASE_CHECK_FAILS,
                                            .is_timeout = kept->failure == RF_FAILURE_TIMEOUT,
                                            .output = kept->output};
-    if (member->failed != NULL) {
-        result.is_timeout = member->failed->value.check->result.is_timeout;
-        result.output = member->failed->value.check->result.output;
+    if (member->failed_check != NULL) {
+        result.is_timeout = member->failed_check->value.check->result.is_timeout;
+        result.output = member->failed_check->value.check->result.output;
     }
     return rf_lease_put_check(leases, record, &result);
 }
@@ -418,7 +418,7 @@ static struct rf_lease_record *judge_health(struct rf_leases *leases,
                                             struct verdict *verdict)
 {
     if (verdict->is_kept) {
-        return member->failed;
+        return member->failed_check;
     }
     if (verdict->record == NULL || verdict->state != RF_MEMBER_ALIVE) {
         return NULL;
@@ -427,7 +427,7 @@ static struct rf_lease_record *judge_health(struct rf_leases *leases,
     const bool is_same = rf_lease_member_is_running(member) &&
                          rf_lease_is_same_target(member->listed->value.lease, lease);
     struct rf_lease_record *resumed = resume_own_check(leases, member, verdict->record);
-    struct rf_lease_record *before = resumed == NULL && is_same ? member->failed : resumed;
+    struct rf_lease_record *before = resumed == NULL && is_same ? member->failed_check : resumed;
     struct rf_lease_record *failed = NULL;
     if (lease->check != NULL) {
         failed = leases->is_cut_off ? before : vote(leases, verdict->record, before);
@@ -489,9 +489,9 @@ static void update_lateness(struct rf_leases *leases, struct rf_lease_member *me
 static void list(struct rf_leases *leases, struct rf_lease_member *member,
                  const struct verdict *verdict, struct rf_lease_record *failed)
 {
-    const bool is_waiting = verdict->record != NULL && verdict->record->is_waiting;
-    if (verdict->record != member->listed || failed != member->failed ||
-        is_waiting != member->is_waiting || verdict->is_kept != member->is_kept ||
+    const bool awaits_first_pass = verdict->record != NULL && verdict->record->awaits_first_pass;
+    if (verdict->record != member->listed || failed != member->failed_check ||
+        awaits_first_pass != member->awaits_first_pass || verdict->is_kept != member->is_kept ||
         (verdict->record != NULL &&
          (verdict->state != member->state || verdict->reason != member->reason ||
           verdict->since_ms != member->since_ms))) {
@@ -499,8 +499,8 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
     }
     rf_lease_count_member(leases, member, -1);
     replace(&member->listed, verdict->record);
-    replace(&member->failed, failed);
-    member->is_waiting = is_waiting;
+    replace(&member->failed_check, failed);
+    member->awaits_first_pass = awaits_first_pass;
     member->is_kept = verdict->is_kept;
     member->state = verdict->state;
     member->reason = verdict->reason;
@@ -560,9 +560,9 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
     shown.since_ms = member->since_ms;
     shown.is_kept = member->is_kept;
     if (rf_lease_member_is_running(member)) {
-        const struct rf_lease_record *failed = member->failed;
+        const struct rf_lease_record *failed = member->failed_check;
         rf_lease_add_check(&shown, failed != NULL ? &failed->value.check->result : NULL,
-                           member->is_waiting);
+                           member->awaits_first_pass);
     } else {
         shown.output = departure_text(member);
         shown.is_unhealthy = false;

@@ -54,7 +54,7 @@ void rf_lease_count_member(struct rf_leases *leases, struct rf_lease_member *mem
     const size_t one = (size_t)step;
     const uint32_t ttl_s = member->listed->value.lease->member.ttl_s;
     leases->running_count += one;
-    leases->waits[rf_freshness_wait_s(ttl_s)] += one;
+    leases->wait_counts[rf_freshness_wait_s(ttl_s)] += one;
     if (ttl_s == 0) { /* a gossiping member that was restored from disk */
         return;
     }
@@ -225,8 +225,9 @@ static bool must_await(const struct rf_leases *leases, const struct rf_lease_tab
         return true;
     }
     /* The hold of a peer that fails lasts for the rest of its time. */
-    const int64_t end_ns = peer->heartbeat_ns + (int64_t)(RF_LEASES_SILENCE_NS + peer->hold_ns);
-    return peer->hold_ns > 0 && (int64_t)leases->time.now_ns < end_ns;
+    const int64_t end_ns =
+        peer->heartbeat_ns + (int64_t)(RF_LEASES_SILENCE_NS + peer->hold_left_ns);
+    return peer->hold_left_ns > 0 && (int64_t)leases->time.now_ns < end_ns;
 }
 
 /* A registry that was away cannot know which members its peers keep, so its leased groups are stale

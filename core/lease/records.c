@@ -165,7 +165,7 @@ static struct rf_lease_record *allocate_lease(const struct rf_lease_member *memb
         free(record);
         return NULL;
     }
-    record->is_waiting = value->lease->awaits_check;
+    record->awaits_first_pass = value->lease->awaits_check;
     return record;
 }
 
@@ -373,7 +373,8 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     /* The old record is removed only now, because `value` may borrow from it. */
     struct rf_lease_record *old = rf_lease_record_find(member, table, &record->value);
     if (old != NULL) {
-        record->revocation = old->value.stamp == record->value.stamp ? old->revocation : 0;
+        record->revocation_number =
+            old->value.stamp == record->value.stamp ? old->revocation_number : 0;
         rf_lease_record_remove(leases, old);
     }
     rf_list_set(&leases->dirty, &member->dirty, true);
@@ -387,7 +388,7 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     leases->own_tombstones_count += is_own_tombstone(leases, record);
     const uint32_t ttl_s = rf_lease_ttl_s(&record->value);
     table->ttl_max_s = ttl_s > table->ttl_max_s ? ttl_s : table->ttl_max_s;
-    table->ttls[ttl_s / 64] |= UINT64_C(1) << ttl_s % 64;
+    table->ttl_bits[ttl_s / 64] |= UINT64_C(1) << ttl_s % 64;
     table->keep_until_ns = deadline_ns > table->keep_until_ns ? deadline_ns : table->keep_until_ns;
     return record;
 }
@@ -513,7 +514,7 @@ void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_
 {
     for (size_t i = 0; rf_lease_has_recent_revocation(leases) && i < table->log_count; i++) {
         struct rf_lease_record *record = table->log[i].record;
-        if (record != NULL && record->revocation == leases->revocation) {
+        if (record != NULL && record->revocation_number == leases->revocation_number) {
             rf_lease_record_revoke(leases, record);
         }
     }
@@ -548,7 +549,7 @@ static void expire(struct rf_leases *leases, struct rf_lease_record *record)
         return;
     }
     struct rf_lease_table *table = record->table;
-    table->floor = MAX(table->floor, rf_lease_version_of(record));
+    table->purged_version = MAX(table->purged_version, rf_lease_version_of(record));
     rf_lease_record_remove(leases, record);
 }
 
@@ -618,7 +619,7 @@ bool rf_lease_table_is_superseded(const struct rf_leases *leases,
     return false;
 }
 
-void rf_lease_table_mark(struct rf_leases *leases, const struct rf_lease_table *table)
+void rf_lease_table_set_dirty(struct rf_leases *leases, const struct rf_lease_table *table)
 {
     for (size_t i = 0; i < table->log_count; i++) {
         if (table->log[i].record != NULL) {
@@ -682,7 +683,7 @@ static bool has_ttl(const struct rf_lease_table *table, int64_t low, int64_t hig
 {
     for (int64_t ttl_s = low < 0 ? 1 : low + 1; ttl_s <= high && ttl_s <= table->ttl_max_s;
          ttl_s++) {
-        if ((table->ttls[ttl_s / 64] >> ttl_s % 64 & 1) != 0) {
+        if ((table->ttl_bits[ttl_s / 64] >> ttl_s % 64 & 1) != 0) {
             return true;
         }
     }

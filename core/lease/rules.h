@@ -5,6 +5,9 @@
  *
  * An "instance" is one process of a member. Clients see one instance, the "listed" one, and the
  * others are "standbys". A "tombstone" records the end of an instance, so that it stays ended.
+ *
+ * A "store" keeps the leases: the registries' own tables, or etcd. An instance is "numbered" if its
+ * client chose its number. A "sequence" is the client's counter of the writes of one instance.
  */
 #ifndef RF_CORE_LEASE_RULES_H
 #define RF_CORE_LEASE_RULES_H
@@ -29,27 +32,35 @@ bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b
 
 /* What a store has about the member of a PUT. Each pointer may be NULL. */
 struct rf_lease_facts {
-    const struct rf_lease *known;  /* the newest lease for which rf_lease_is_named is true */
-    const struct rf_lease *listed; /* the lease with which the member is running */
-    uint64_t known_sequence;       /* with which `known` was stored; 0 without `known` */
-    uint64_t received_sequence;    /* of the last write of `known` that this registry has taken */
-    uint64_t crashed_sequence;     /* of the instance's last write before a detected crash */
-    bool is_deleted;               /* a DELETE has named the instance */
-    bool may_be_listed;            /* other registries or an earlier run may list it unnoticed */
-    uint64_t assigned_instance;    /* a new unnumbered instance must exceed this number */
-    uint64_t now_ms;               /* Unix time */
+    const struct rf_lease *known;  /* the newest lease of the PUT's instance (rf_lease_is_named) */
+    const struct rf_lease *listed; /* the lease that clients see, if the member is running */
+    uint64_t known_sequence;    /* the sequence with which `known` was stored; 0 without `known` */
+    uint64_t received_sequence; /* the instance's last sequence that this registry accepted, or 0 */
+    uint64_t crashed_sequence;  /* the instance's last sequence before a detected crash, or 0 */
+    bool is_deleted;            /* a DELETE has named the instance */
+
+    /* Other registries or an earlier run may list the instance without this registry's knowledge.
+     * Its `since_ms` is then its start time, and not the time of this PUT. */
+    bool may_be_listed;
+
+    uint64_t assigned_instance; /* a new unnumbered instance must exceed this number */
+    uint64_t now_ms;            /* Unix time */
 };
 
 struct rf_lease_decision {
-    struct rf_lease lease; /* its strings are borrowed from the request */
-    bool is_changed;       /* it differs from the known lease */
+    struct rf_lease lease; /* the lease to store; its strings are borrowed from the request */
+    bool is_changed;       /* `lease` is new, or differs from the known lease in a stored field */
     /* The client may have written elsewhere since its last write here. The other registries must
      * then learn the new `sequence`, or an older write or a crash report could override it. */
     bool skips_sequence;
-    bool needs_admission; /* it adds a member, or changes its ring points */
+
+    /* The PUT adds a member, or changes its weight or placement. The caller must check it against
+     * the catalog's limits. */
+    bool needs_admission;
 };
 
-/* Decides what a PUT stores. Errors: -EIDRM; -EEXIST if its `sequence` is outdated. */
+/* Decides what a PUT stores. Errors: -EIDRM if the instance was deleted; -EEXIST if its `sequence`
+ * is outdated. */
 RF_NODISCARD int rf_lease_decide_put(const struct rf_lease_request *request,
                                      const struct rf_lease_facts *facts,
                                      struct rf_lease_decision *ret_decision, struct rf_error *err);
@@ -58,7 +69,9 @@ RF_NODISCARD int rf_lease_decide_put(const struct rf_lease_request *request,
  * then, and its `sequence` does not show that it is the first PUT. */
 bool rf_lease_was_registered_before(const struct rf_lease_request *request, uint64_t time_ms);
 
-/* Whether a refused probe ends the instance whose held connection last carried `request`. */
+/* Whether an instance has crashed, given that its held connection (core/value/lease.h) has closed
+ * and its address has then refused a connection. `request` is the last PUT on the held connection.
+ * The result is false if that PUT has no sequence, or is outdated. */
 bool rf_lease_has_crashed(const struct rf_lease_request *request,
                           const struct rf_lease_facts *facts);
 
@@ -95,7 +108,7 @@ enum {
     RF_LEASE_HOLD_S_MAX = 15 * 60,
 };
 
-/* Leased members, or a sample of them. */
+/* Counts leased members, or a sample of them, and how many of those are late. */
 struct rf_lease_lateness {
     size_t count;
     size_t late_count;
@@ -104,7 +117,7 @@ struct rf_lease_lateness {
 /* The distinct hosts of late members, counted up to RF_LEASE_SILENT_HOSTS_MIN. Starts zeroed. */
 struct rf_lease_hosts {
     size_t count;
-    uint64_t hashes[RF_LEASE_SILENT_HOSTS_MIN];
+    uint64_t hashes[RF_LEASE_SILENT_HOSTS_MIN]; /* the hashes of the host names */
 };
 
 /* Adds the host of a member's `addr`. Returns true once there are enough hosts for silence. */
@@ -127,24 +140,26 @@ uint64_t rf_lease_checker_score(const char *group, const char *id, const char *r
 
 /* Each of these functions writes one error to `err`, and returns the error code. In order, they
  * report a standby (-EEXIST) and too many tombstones (RF_ELIMIT). They show only what the client
- * has sent, because it may not be allowed to read. */
+ * has sent, because the client may not be allowed to read the group. */
 int rf_lease_fail_standby(const struct rf_lease *standby, struct rf_error *err);
 int rf_lease_fail_tombstones(const struct rf_lease_request *request, struct rf_error *err);
 
-/* The last places for the marks of a kind are shared out, so that one group cannot take them all.
- */
+/* The cluster has RF_MARKS_MAX places for each kind of mark (core/value/mark.h). The last free
+ * places are rationed, so that one group cannot take them all. */
 enum {
-    RF_MARKS_PER_FREE_PLACE = 4, /* that a group may have */
+    /* A group gets no further mark once it has this many for each place that is still free. */
+    RF_MARKS_PER_FREE_PLACE = 4,
     /* Below this number of marks in the cluster, no group can have reached that share. */
     RF_MARKS_UNSHARED_MAX = RF_MARKS_MAX / (RF_MARKS_PER_FREE_PLACE + 1) * RF_MARKS_PER_FREE_PLACE,
-    /* The last places are only for listed members, because a grant for a prefix covers any number
-     * of groups that do not exist. */
+    /* This many last places are only for listed members, because a token's grant for a prefix
+     * covers any number of groups that do not exist. */
     RF_MARKS_RESERVED = 1000,
 };
 
-/* Checks the limits for a mark whose subject has none. The counts are of the marks of its kind, in
- * the cluster and in its group. `is_listed`: the catalog has its member, or its group if it is
- * about the group. Errors: RF_ELIMIT. */
+/* Checks the limits for a mark that does not replace an existing one. `kind_count` and
+ * `group_count` are the numbers of marks of its kind in the cluster and in its group. `is_listed`
+ * says that the catalog has its member, or its group if the mark is about the group. Errors:
+ * RF_ELIMIT. */
 RF_NODISCARD int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed,
                                          size_t kind_count, size_t group_count,
                                          struct rf_error *err);

@@ -175,7 +175,8 @@ static size_t send_changes(struct rf_leases *leases, int stream, struct rf_lease
                            uint8_t *out)
 {
     struct rf_lease_cursor *cursor = &table->cursors[stream];
-    if (table->floor > cursor->version && table->floor > cursor->snapshot_version) {
+    if (table->purged_version > cursor->version &&
+        table->purged_version > cursor->snapshot_version) {
         cursor->version = 0;
         cursor->snapshot_version = table->version;
     }
@@ -186,7 +187,7 @@ static size_t send_changes(struct rf_leases *leases, int stream, struct rf_lease
     changes.name = table->name;
     changes.from = cursor->version;
     changes.to = changes.latest = table->version;
-    changes.floor = table->floor;
+    changes.floor = table->purged_version;
     changes.heartbeat = table == leases->own ? own_heartbeat(leases) : table->heartbeat;
     changes.age_ms = (uint32_t)rf_earlier(
         (uint64_t)((int64_t)leases->time.now_ns - table->heartbeat_ns) / RF_MS, UINT32_MAX);
@@ -230,9 +231,9 @@ static size_t send_marks(const struct rf_leases *leases, struct rf_lease_stream 
                          uint8_t *out)
 {
     struct mark_batch batch = {0};
-    rf_leases_visit_marks(leases, &stream->drains_version, add_mark, &batch);
+    rf_leases_visit_marks(leases, &stream->sent_marks_version, add_mark, &batch);
     RfPeer__Drains drains = RF_PEER__DRAINS__INIT;
-    drains.version = stream->drains_version;
+    drains.version = stream->sent_marks_version;
     drains.n_drains = batch.count;
     drains.drains = batch.pointers;
     RfPeer__Message message = RF_PEER__MESSAGE__INIT;
@@ -246,9 +247,10 @@ static bool arrives_directly(const struct rf_leases *leases, const struct rf_lea
 {
     const uint64_t overdue_ns = RF_LEASES_OVERDUE_MS * RF_MS;
     if (table->is_complete) {
-        return table->is_connected && leases->time.now_ns - table->direct_ns < overdue_ns;
+        return table->is_connected && leases->time.now_ns - table->direct_heartbeat_ns < overdue_ns;
     }
-    return table->loading_ns != 0 && leases->time.now_ns - table->loading_ns < overdue_ns;
+    return table->direct_snapshot_ns != 0 &&
+           leases->time.now_ns - table->direct_snapshot_ns < overdue_ns;
 }
 
 struct vote_batch {
@@ -300,17 +302,17 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     status.hold_ms = (uint32_t)((leases->holds.left_ns + RF_MS - 1) / RF_MS);
     status.keeps_restored =
         leases->has_snapshot && leases->holds.is_cluster_silent && leases->kept.first != NULL;
-    status.incomplete_ms = (uint32_t)(leases->incomplete_ns / RF_MS);
+    status.incomplete_ms = (uint32_t)(leases->warm_up_left_ns / RF_MS);
     status.allows_leases = leases->allows_leases;
     status.secret = (ProtobufCBinaryData){sizeof(leases->secret.bytes), leases->secret.bytes};
     status.size = &size;
     status.size_estimate = leases->has_gossip ? leases->size_estimate : 0;
     status.digest = leases->digest;
-    status.drains_version = stream->table->drains_version;
+    status.drains_version = stream->table->received_marks_version;
     status.panic_threshold = &threshold;
     struct vote_batch votes;
     add_votes(leases, &votes, &status);
-    stream->status_ns = leases->time.now_ns;
+    stream->status_sent_ns = leases->time.now_ns;
     stream->wants_status = false;
     stream->was_caught_up = is_caught_up;
     RfPeer__Message message = RF_PEER__MESSAGE__INIT;
@@ -322,13 +324,13 @@ size_t rf_leases_send(struct rf_leases *leases, int number, uint8_t out[RF_LEASE
 {
     struct rf_lease_stream *stream = &leases->streams[number];
     struct rf_lease_table *table = next_table(leases, number);
-    const bool has_marks = stream->has_status && stream->drains_version < leases->marks.version;
+    const bool has_marks = stream->has_status && stream->sent_marks_version < leases->marks.version;
     const bool is_caught_up = table == NULL && stream->has_status && !has_marks;
     /* The first status message must precede the first heartbeat. The status carries the cluster
      * size, which the peer must know before the heartbeat makes it count this registry towards a
      * majority. */
     if (stream->wants_status || (is_caught_up && !stream->was_caught_up) ||
-        leases->time.now_ns - stream->status_ns >= RF_LEASES_OVERDUE_MS * RF_MS) {
+        leases->time.now_ns - stream->status_sent_ns >= RF_LEASES_OVERDUE_MS * RF_MS) {
         return send_status(leases, stream, is_caught_up, out);
     }
     /* Marks are sent before table changes, which include the heartbeats. So the peer already
@@ -365,7 +367,7 @@ static int receive_versions(struct rf_leases *leases, int stream, const RfPeer__
         }
         struct rf_lease_cursor *cursor = &table->cursors[stream];
         cursor->is_direct = theirs->is_direct;
-        if (theirs->version > cursor->version && theirs->version >= table->floor) {
+        if (theirs->version > cursor->version && theirs->version >= table->purged_version) {
             cursor->version = theirs->version;
         }
         if (table == leases->own) {
@@ -395,8 +397,9 @@ static int receive_marks(struct rf_leases *leases, struct rf_lease_table *peer,
             return rf_error_set(err, -ENOMEM, "out of memory for a peer's mark");
         }
     }
-    peer->drains_version =
-        drains->version > peer->drains_version ? drains->version : peer->drains_version;
+    peer->received_marks_version = drains->version > peer->received_marks_version
+                                       ? drains->version
+                                       : peer->received_marks_version;
     return 0;
 }
 
@@ -414,11 +417,12 @@ static void receive_votes(struct rf_leases *leases, struct rf_lease_table *peer,
 static void note_backlog(struct rf_lease_table *peer, bool is_caught_up, uint64_t now_ns)
 {
     if (is_caught_up) {
-        peer->behind_ns = 0;
-    } else if (peer->behind_ns == 0 || now_ns - peer->status_ns >= RF_LEASES_BACKLOG_NS) {
-        peer->behind_ns = now_ns;
+        peer->behind_since_ns = 0;
+    } else if (peer->behind_since_ns == 0 ||
+               now_ns - peer->status_received_ns >= RF_LEASES_BACKLOG_NS) {
+        peer->behind_since_ns = now_ns;
     }
-    peer->status_ns = now_ns;
+    peer->status_received_ns = now_ns;
 }
 
 static int receive_status(struct rf_leases *leases, int stream, const RfPeer__Status *status,
@@ -432,14 +436,14 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     }
     struct rf_lease_table *peer = leases->streams[stream].table;
     if (!leases->streams[stream].has_status) {
-        leases->streams[stream].drains_version =
+        leases->streams[stream].sent_marks_version =
             rf_earlier(status->drains_version, leases->marks.version);
     }
     leases->streams[stream].has_status = true;
     adopt_panic_threshold(leases, rf_lease_panic_threshold_decode(status->panic_threshold));
     peer->size = rf_lease_size_decode(status->size);
     peer->size_estimate = (uint32_t)rf_earlier(status->size_estimate, RF_LEASES_SIZE_MAX);
-    peer->hold_ns = rf_earlier(status->hold_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
+    peer->hold_left_ns = rf_earlier(status->hold_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
     peer->keeps_restored = status->keeps_restored;
     receive_votes(leases, peer, status);
     peer->digest = status->digest;
@@ -457,8 +461,8 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
         const uint64_t majority_ns = rf_earlier(status->majority_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
         leases->majority_ns = majority_ns > leases->majority_ns ? majority_ns : leases->majority_ns;
         if (majority_ns >= RF_WAIT_S_MIN * RF_S) {
-            leases->incomplete_ns =
-                rf_earlier(leases->incomplete_ns, status->incomplete_ms * RF_MS);
+            leases->warm_up_left_ns =
+                rf_earlier(leases->warm_up_left_ns, status->incomplete_ms * RF_MS);
         }
     }
     return 0;
@@ -591,7 +595,7 @@ static void receive_heartbeat(struct rf_leases *leases, struct rf_lease_stream *
     table->has_left |= changes->has_left != 0;
     if (table == stream->table) {
         table->direct_heartbeat = changes->heartbeat;
-        table->direct_ns = leases->time.now_ns;
+        table->direct_heartbeat_ns = leases->time.now_ns;
         stream->wants_status = true;
     }
 }
@@ -601,7 +605,7 @@ static void receive_heartbeat(struct rf_leases *leases, struct rf_lease_stream *
 static void note_direct_snapshot(struct rf_leases *leases, struct rf_lease_table *table)
 {
     const bool is_news = !arrives_directly(leases, table);
-    table->loading_ns = leases->time.now_ns;
+    table->direct_snapshot_ns = leases->time.now_ns;
     for (size_t i = 0; is_news && i < RF_LEASES_STREAMS_MAX; i++) {
         leases->streams[i].wants_status = true;
     }
@@ -621,16 +625,17 @@ static int receive_changes(struct rf_leases *leases, struct rf_lease_stream *str
         return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
     }
     (void)snprintf(table->name, sizeof(table->name), "%s", changes->name);
-    if (changes->latest < table->floor) {
+    if (changes->latest < table->purged_version) {
         /* Ignore the batch. The sender's copy of the table predates deletions whose records were
          * already purged here, so the batch could bring back leases that have ended. */
         return 0;
     }
-    if (changes->floor > table->floor && changes->floor > table->version) {
+    if (changes->floor > table->purged_version && changes->floor > table->version) {
         if (changes->from == 0) {
             begin_snapshot(table);
         }
-        table->floor = changes->from <= table->version ? changes->floor : table->floor;
+        table->purged_version =
+            changes->from <= table->version ? changes->floor : table->purged_version;
     }
     if (changes->from > table->version) {
         return rf_error_set(err, -ESTALE, "the copy of the table of %s has a gap",

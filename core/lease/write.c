@@ -79,7 +79,7 @@ static struct rf_lease_record *find_own(const struct rf_leases *leases,
 static bool may_be_listed(const struct rf_leases *leases, const struct rf_lease_member *member,
                           const struct rf_member *named)
 {
-    const bool has_started_recently = leases->incomplete_ns > 0 || !leases->had_majority;
+    const bool has_started_recently = leases->warm_up_left_ns > 0 || !leases->had_majority;
     return leases->holds.awaits_peer ||
            (member->listed == NULL && has_started_recently && named->instance > leases->saved_ms &&
             rf_freshness_wait_s(named->ttl_s) > leases->trusted_s);
@@ -140,7 +140,7 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
         kept = *facts.listed;
         kept.member.reason = member->reason;
         kept.member.since_ms = member->since_ms;
-        kept.awaits_check = member->is_waiting;
+        kept.awaits_check = member->awaits_first_pass;
         facts.known = &kept;
         facts.known_sequence = member->listed->value.sequence;
     }
@@ -292,9 +292,9 @@ struct revocation {
 static void expect_revocation(struct rf_leases *leases, struct rf_lease_record *record)
 {
     if (!rf_lease_has_recent_revocation(leases)) {
-        leases->revocation++;
+        leases->revocation_number++;
     }
-    record->revocation = leases->revocation;
+    record->revocation_number = leases->revocation_number;
     leases->revoked_ns = leases->time.now_ns;
 }
 
@@ -361,7 +361,7 @@ static struct rf_lease_check_result own_result(const struct rf_leases *leases,
                                                const struct rf_lease_record *lease,
                                                bool *ret_is_suspect)
 {
-    struct rf_lease_check_result result = {.has_passed = !lease->is_waiting};
+    struct rf_lease_check_result result = {.has_passed = !lease->awaits_first_pass};
     *ret_is_suspect = false;
     RF_LEASE_RECORD_EACH(at, lease->member) {
         const struct rf_lease_check_result *found = rf_lease_check_of(at, lease->value.lease);
@@ -387,7 +387,7 @@ void rf_leases_visit_checks(const struct rf_leases *leases, rf_leases_visit_chec
             }
             bool is_suspect;
             const struct rf_lease_check_result own = own_result(leases, at, &is_suspect);
-            if (is_suspect || at->is_waiting ||
+            if (is_suspect || at->awaits_first_pass ||
                 (at == member->listed && is_first_checker(leases, member))) {
                 visit(context, at->value.lease, &own, is_suspect);
             }

@@ -10,7 +10,10 @@ enum {
     WITNESSES_MAX = 32,
     LIBRARY_INTERVAL_MS = 5000, /* the libraries renew at least this often */
     IN_FLIGHT_MS = 1000,        /* a renewal can arrive this long after its host has failed */
-    WITNESS_MS = 2000, /* this recent an answer, or this long a silence, counts for a witness */
+
+    /* A witness counts as answering if its last answer is more recent than this, and as missing
+     * once it has been silent for this long. */
+    WITNESS_MS = 2000,
 };
 
 static bool is_within(uint64_t now_ns, uint64_t then_ns, uint64_t age_ms)
@@ -35,15 +38,17 @@ void rf_hosts_note_renewal(struct rf_hosts *hosts, struct rf_probed_member *prob
 
     struct rf_host *host = probed->host;
     if (host->missed_count > 0 && renewed_ns > host->first_missed_ns + IN_FLIGHT_MS * RF_MS) {
-        rf_hosts_set_unproven(hosts, host); /* it runs, so something drops the probes */
+        rf_hosts_set_unproven(hosts, host); /* the host runs, so something drops the probes */
     }
 }
 
 uint64_t rf_hosts_expected_interval_ns(const struct rf_probed_member *probed, uint64_t ttl_ns)
 {
     if (probed->intervals_ns[0] == 0) {
-        return ttl_ns / 3; /* as the manual advises */
+        return ttl_ns / 3; /* no interval is known yet, so assume the one that the manual advises */
     }
+    /* PUTs with changes can make all recent intervals short, so expect no less than the interval of
+     * the libraries. After half of the TTL a lease is late, whatever its earlier intervals were. */
     uint64_t longest_ns = MIN(ttl_ns / 3, LIBRARY_INTERVAL_MS * RF_MS);
     for (size_t i = 0; i < RF_RENEWAL_INTERVALS; i++) {
         longest_ns = MAX(longest_ns, probed->intervals_ns[i]);
@@ -53,12 +58,16 @@ uint64_t rf_hosts_expected_interval_ns(const struct rf_probed_member *probed, ui
 
 /* ---- the network of a group ---- */
 
+/* Such a host may be the next victim of an outage that is spreading, so its group gets no verdict
+ * until the host answers or has been silent for the shortest timeout. */
 bool rf_host_is_falling_silent(const struct rf_host *host)
 {
     return host->is_proven && host->missed_count >= RF_MISSED_NOTABLE &&
            host->missed_count < rf_probes_in(RF_HOST_TIMEOUT_S_MIN);
 }
 
+/* Requires both a count and a time, because suspects miss their first probes in quick
+ * succession. */
 static bool is_missing(uint64_t now_ns, const struct rf_host *host)
 {
     return host->missed_count >= RF_MISSED_NOTABLE &&
@@ -78,8 +87,8 @@ void rf_hosts_assess_group(struct rf_hosts *hosts, struct rf_probed_group *probe
     bool is_spreading = false;
     for (size_t i = 0; i < MIN(probed->count, WITNESSES_MAX); i++) {
         struct rf_host *host = probed->members[i]->host;
-        /* Failed members at silent hosts count, or an outage could remove a group piece by piece.
-         */
+        /* Failed members at silent hosts still count as witnesses. Otherwise each verdict would
+         * raise the share of answering hosts, and an outage could remove a group piece by piece. */
         if (!probed->members[i]->is_running && !is_missing(now_ns, host)) {
             continue;
         }
@@ -91,9 +100,12 @@ void rf_hosts_assess_group(struct rf_hosts *hosts, struct rf_probed_group *probe
             rf_hosts_request_probe(hosts, host);
         }
     }
+    /* A silent host is evidence of a death only while at least half of the group answers. Otherwise
+     * the network is the more probable cause. */
     if (is_spreading || answering_count == 0 || 2 * answering_count < count) {
         probed->troubled_round = hosts->round;
     }
+    /* An outage is remembered beyond this round, because the hosts return from it one by one. */
     if (2 * missing_count > count) {
         probed->outage_ns = now_ns;
     }
@@ -107,7 +119,7 @@ size_t rf_hosts_own_votes(const struct rf_hosts *hosts, uint64_t now_ns,
     size_t count = 0;
     size_t suspects_count = 0;
     RF_LIST_EACH(host, &hosts->suspects, struct rf_host, suspect) {
-        if (suspects_count++ == RF_SUSPECTS_MAX) {
+        if (suspects_count++ == RF_SUSPECTS_MAX) { /* later ones are not probed as suspects yet */
             break;
         }
         if (host->missed_count >= RF_MISSED_NOTABLE &&
@@ -124,6 +136,7 @@ void rf_hosts_add_vote(struct rf_hosts *hosts, struct rf_host_votes *votes, cons
     struct rf_host *host = rf_map_find(&hosts->by_name, name, NULL);
     if (host != NULL && votes->count < RF_SUSPECTS_MAX) {
         votes->items[votes->count++] = (struct rf_host_vote){host->key.link.hash, missed_count};
+        /* A verdict needs the votes of all heard registries, and the routine probe may be late. */
         rf_hosts_request_probe(hosts, host);
     }
 }

@@ -4,6 +4,10 @@
  *
  * The APIs create requests, and the lease table executes them. docs/internals/leases.md has the
  * rules.
+ *
+ * An "instance" is one process of a member, identified by a number. A client can "hold" the
+ * connection of its PUT: it keeps the connection open, so that the registry notices a crash when it
+ * closes. A "token" is an access token.
  */
 #ifndef RF_CORE_VALUE_LEASE_H
 #define RF_CORE_VALUE_LEASE_H
@@ -46,12 +50,18 @@ struct rf_lease {
      * chooses it. The health is the result of the client's own check. A stored lease also has
      * `reason` and `since_ms`. */
     struct rf_member member;
-    const char *check; /* for the registries to run; optional; see core/value/check_target.h */
+
+    /* The health check that the registries run (core/value/check_target.h), or NULL. */
+    const char *check;
+
     struct rf_check_settings check_settings;
-    uint32_t close_grace_s; /* how long the lease outlives a refusal after RF_LEASE_CLOSED */
+
+    /* How long the lease lasts after its held connection has closed and `addr` has refused a
+     * connection. The TTL still applies. */
+    uint32_t close_grace_s;
 
     /* The registry that gets the write sets these, never the client. */
-    uint32_t points;   /* what the member counts against the quota of `token` */
+    uint32_t points;   /* the ring points that count against the quota of `token` */
     const char *token; /* the name of the writer's token; NULL without tokens */
     bool allows_local; /* registries may check and probe `addr` even if rf_address_is_local */
     bool is_numbered;  /* the client chose `instance` */
@@ -71,11 +81,18 @@ struct rf_lease_request {
      * part of the lease, because writes with different numbers share one stored lease. */
     uint64_t sequence;
     bool has_crashed; /* for RF_LEASE_DELETE: list the member as failed instead of left */
-    bool is_forced;   /* mark even an unknown member or without a majority; drain the last one */
-    bool is_held;     /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */
-    bool holds_unconfirmed; /* with `is_held`: even if no majority has confirmed the PUT */
-    enum rf_mark_kind mark_kind;
-    uint64_t position; /* of a pin */
+
+    /* For RF_LEASE_MARK: set the mark even for an unknown member, without a majority, or if it
+     * drains the last member of the ring. */
+    bool is_forced;
+
+    bool is_held; /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */
+
+    /* With `is_held`: the connection counts as held even if no majority has confirmed the PUT. */
+    bool holds_unconfirmed;
+
+    enum rf_mark_kind mark_kind; /* for RF_LEASE_MARK and RF_LEASE_UNMARK */
+    uint64_t position;           /* for a pin: the hash of the pinned key */
 };
 
 /* The mark of an RF_LEASE_MARK or RF_LEASE_UNMARK. The request's member carries its strings. */
@@ -110,12 +127,13 @@ static inline struct rf_mark rf_lease_request_mark(const struct rf_lease_request
  *   -EIO       the change is in effect, but could not be saved
  */
 struct rf_lease_result {
-    uint64_t instance; /* of the stored lease; 0: none was stored */
-    uint32_t ttl_s;    /* of that lease */
-    /* With 0: false if the write is stored, but no majority of the registries has confirmed it. The
-     * client must then send it to the next registry too. This takes precedence over -EEXIST. */
+    uint64_t instance; /* the instance number of the stored lease; 0: none was stored */
+    uint32_t ttl_s;    /* the TTL of the stored lease */
+    /* For a request that ends with 0: false if the write is stored, but no majority of the
+     * registries has confirmed it. The client must then send it to the next registry too. This
+     * takes precedence over -EEXIST. */
     bool is_confirmed;
-    bool is_over_quota; /* with RF_ELIMIT: the quota of its token has refused it */
+    bool is_over_quota; /* with RF_ELIMIT: the limit is the quota of the writer's token */
     bool is_changed;    /* the write was more than a renewal */
 };
 
