@@ -37,9 +37,9 @@ enum rf_standing rf_standing_of(const struct rf_member *member, bool is_drained)
 
 /* All zero: no claims. */
 struct rf_claims {
-    struct rf_map owners;
-    struct rf_map displaced;
-    struct rf_map rivals; /* for each group, the sources that have displaced members */
+    struct rf_map owners;    /* for each group that an external source owns, that source */
+    struct rf_map displaced; /* the name, source and standing of each displaced member */
+    struct rf_map rivals;    /* for each group, the sources that have displaced members */
 };
 
 void rf_claims_fini(struct rf_claims *claims);

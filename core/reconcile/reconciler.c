@@ -613,6 +613,8 @@ static bool put_changes(struct rf_reconciler *reconciler, uint8_t source,
 static bool put_whole_group(struct rf_reconciler *reconciler, uint8_t source,
                             const struct rf_group_event *group)
 {
+    /* The owner is decided first, because it determines whether the members are stored or
+     * displaced. */
     if (!claim_group(reconciler, source, group)) {
         return false;
     }
@@ -638,6 +640,7 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
     const bool is_difference = !group->is_whole && !state->has_lost_event &&
                                rf_claims_owner(&reconciler->claims, group->name) == external;
     bool complete = true;
+    /* The marks come first, because the table applies them to each member as it is put. */
     if (rf_source_kinds[external].has_fencing_tokens &&
         (!is_difference || group->has_changed_marks)) {
         complete = rf_member_table_put_fenced_marks(reconciler->table, group->name, group->marks);
@@ -649,6 +652,8 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
     if (!is_difference || rf_member_table_sums(reconciler->table, group->name).members_count == 0) {
         complete &= put_whole_group(reconciler, source, group);
     }
+    /* The origin comes last, because a change of owner resets it, and a new group exists only once
+     * it has a member. */
     if (rf_claims_owner(&reconciler->claims, group->name) == external) {
         rf_member_table_set_origin(
             reconciler->table, group->name,
@@ -688,6 +693,7 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
                          const struct rf_source_event *event)
 {
     RF_ASSERT(source < RF_MEMBER_SOURCES_COUNT);
+    /* This precedes the event, because only a later event can make room for an omitted member. */
     for (size_t i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         reconciler->sources[i].wants_snapshot |= reconciler->sources[i].has_omissions;
     }

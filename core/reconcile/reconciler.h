@@ -33,7 +33,6 @@ enum {
      * because reasons contain text from other nodes and may all differ. A suppressed line is tried
      * again when a source next reports the member. */
     RF_RECONCILER_LINES_MAX = 60,
-    /* Slots in the direct-mapped cache of registries that run the legacy Go implementation. */
 };
 
 /* X(field, metric family, label values): see core/metrics/counters.h. `history_failing` is written
@@ -79,10 +78,10 @@ struct rf_reconciler {
     struct rf_log log;
     struct rf_placement_spec default_spec; /* this registry's default placement */
     struct rf_reconciler_counters counters;
-    uint64_t logged[RF_RECONCILER_LOGGED_COUNT];
+    uint64_t logged[RF_RECONCILER_LOGGED_COUNT]; /* hashes of the warnings already logged */
 
-    struct rf_log_limit log_limit;
-    struct rf_reconciler_source sources[RF_MEMBER_SOURCES_COUNT];
+    struct rf_log_limit log_limit; /* enforces RF_RECONCILER_LINES_MAX */
+    struct rf_reconciler_source sources[RF_MEMBER_SOURCES_COUNT]; /* in order of precedence */
     struct rf_claims claims;
 };
 

@@ -35,7 +35,7 @@ struct rf_tag_notes {
 struct rf_group_event {
     const char *name;
     /* If true, this source claims the group for itself, even if it has no members. claims.h says
-     * which of several sources gets a group. If false, it has none. */
+     * which of several sources gets a group. If false, the source has no members in the group. */
     bool is_claimed;
     uint64_t fencing_token; /* 0: none; at most RF_FENCING_TOKEN_MAX */
 
@@ -43,8 +43,11 @@ struct rf_group_event {
      * that are new, changed or removed, or whose marks are. */
     const char *const *changed;
     size_t changed_count;
-    bool has_changed_marks;
-    bool is_whole; /* those three fields are not set; so in the first event after a snapshot */
+    bool has_changed_marks; /* `marks` differs from that of the previous event */
+
+    /* The event replaces the whole group, and `changed`, `changed_count` and `has_changed_marks`
+     * are not set. This is so in the first event after a snapshot. */
+    bool is_whole;
 
     /* The group after the change. The reconciler reads all members only if `is_whole`, after a lost
      * event, or if the source does not own the group. */
@@ -86,10 +89,10 @@ struct rf_source_event {
     enum rf_source_event_kind kind;
     const struct rf_member *const *members; /* records; in RF_SOURCE_REMOVE, any members */
     const struct rf_tag_notes *notes;       /* gossip only: one for each member */
-    size_t count;
-    unsigned panic_threshold;           /* set for RF_SOURCE_PANIC_THRESHOLD, in percent */
-    struct rf_mark mark;                /* set for RF_SOURCE_MARK, which has no members */
-    const struct rf_group_event *group; /* set for RF_SOURCE_GROUP, which has no `members` */
+    size_t count;                           /* the length of `members` */
+    unsigned panic_threshold;               /* set for RF_SOURCE_PANIC_THRESHOLD, in percent */
+    struct rf_mark mark;                    /* set for RF_SOURCE_MARK, which has no members */
+    const struct rf_group_event *group;     /* set for RF_SOURCE_GROUP, which has no `members` */
 };
 
 /* Threads: the functions are called on the reconciler thread only. */

@@ -68,9 +68,10 @@ struct input {
 
 enum { BUILDERS_COUNT = RF_RING_JOBS_MAX };
 
+/* Runs one ring job at a time, on a thread of its own. */
 struct builder {
     struct rf_ring_job *job; /* NULL: idle */
-    struct rf_loop *loop;    /* woken when it is done */
+    struct rf_loop *loop;    /* woken when the job is done */
     pthread_t thread;
     bool has_thread;
     atomic_bool is_done;
@@ -89,22 +90,22 @@ struct rf_reconciler_thread {
     uint8_t inputs_count;
     struct rf_lease_writes *writes;        /* NULL: there are none */
     const struct rf_source *writes_source; /* reports their changes */
-    bool has_more_writes;                  /* the last round has reached its limit */
-    bool has_unreported_write; /* that source may have more changes of executed writes */
-    uint64_t tick_at_ns;
+    bool has_more_writes;                  /* the last round may have left writes in the queue */
+    bool has_unreported_write;     /* `writes_source` may have more changes of executed writes */
+    uint64_t tick_at_ns;           /* when the `tick` of the sources is next due */
     struct rf_freshness freshness; /* the value that was last set in the member table */
-    uint64_t improvement_ns;     /* when improve_freshness began to wait; 0 if it is not waiting */
-    struct rf_loop loop;         /* woken when a ring is requested, or a job is done */
-    pthread_mutex_t notify_lock; /* held while `notify` runs */
+    uint64_t improvement_since_ns; /* when improve_freshness began to wait; 0: not waiting */
+    struct rf_loop loop;           /* woken when a ring is requested, or a job is done */
+    pthread_mutex_t notify_lock;   /* held while `notify` runs */
     void (*notify)(void *context);
     void *notify_context;
     bool is_commit_wanted;       /* the member table may have unpublished changes */
     uint64_t commit_at_ns;       /* earliest retry of a failed commit; 0: the last one succeeded */
     uint64_t retry_groups_at_ns; /* earliest retry of the groups for which memory ran out */
     _Atomic(uint64_t) published_ns; /* see struct rf_reconciler_progress */
-    _Atomic(uint64_t) ready_ns;     /* the same */
-    atomic_bool is_stalled;         /* all catalogs point to it */
-    bool is_retired;                /* a replaced catalog is not freed yet */
+    _Atomic(uint64_t) ready_ns;     /* see struct rf_reconciler_progress */
+    atomic_bool is_stalled;         /* rf_catalog.is_stalled points to this flag */
+    bool has_retired_catalog;       /* a replaced catalog is not freed yet */
     struct rf_ring_progress rings;  /* the result of the last update_rings */
     struct builder builders[BUILDERS_COUNT];
     uint64_t job_at_ns;  /* earliest retry of a failed job */
@@ -306,16 +307,16 @@ static void improve_freshness(struct rf_reconciler_thread *thread, struct rf_fre
                               uint64_t round_ns)
 {
     if (rf_freshness_is_equal(freshness, thread->freshness)) {
-        thread->improvement_ns = 0;
+        thread->improvement_since_ns = 0;
         return;
     }
-    if (thread->improvement_ns == 0) {
-        thread->improvement_ns = round_ns;
+    if (thread->improvement_since_ns == 0) {
+        thread->improvement_since_ns = round_ns;
     }
     const uint64_t wait_ns = improvement_wait_ms(thread->reconciler.table) * RF_MS;
-    if (!thread->is_commit_wanted && rf_clock_ns() >= thread->improvement_ns + wait_ns) {
+    if (!thread->is_commit_wanted && rf_clock_ns() >= thread->improvement_since_ns + wait_ns) {
         set_freshness(thread, freshness);
-        thread->improvement_ns = 0;
+        thread->improvement_since_ns = 0;
     }
 }
 
@@ -377,7 +378,8 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
 {
     struct rf_catalog_diff diff =
         rf_catalog_compare(rf_catalog_of(rf_publisher_current(&thread->publisher)), catalog);
-    /* Whoever sees a change must find it in the metrics, the log and the history. */
+    /* These precede the publication, because a client that sees a change must also find it in the
+     * metrics, the log and the history. */
     catalog->exits = rf_transitions_record(thread->transitions, &diff, rf_clock_ns());
     rf_reconciler_log_groups(&thread->reconciler, &diff);
     log_ring_rebuilds(thread, &diff);
@@ -389,7 +391,7 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
         atomic_store(&thread->ready_ns, rf_clock_ns());
     }
     rf_publish(&thread->publisher, &catalog->published);
-    thread->is_retired = true;
+    thread->has_retired_catalog = true;
     thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
     notify_readers(thread);
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
@@ -446,6 +448,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
     if (thread->is_commit_wanted || rf_member_table_has_changes(table)) {
         is_published = commit(thread);
     }
+    /* Only the commit above shows which groups fail. A second one publishes them as overdue. */
     if (!rf_member_table_postpone_failed(table)) {
         is_published = false;
     } else if (rf_member_table_has_changes(table)) {
@@ -456,7 +459,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
 
 static void reclaim(struct rf_reconciler_thread *thread)
 {
-    thread->is_retired = rf_publisher_reclaim(&thread->publisher);
+    thread->has_retired_catalog = rf_publisher_reclaim(&thread->publisher);
 }
 
 /* ---- rings ---- */
@@ -513,25 +516,26 @@ static void end_job(struct rf_reconciler_thread *thread, struct builder *builder
  * rings. */
 static void update_rings(struct rf_reconciler_thread *thread)
 {
-    reclaim(thread);
+    reclaim(thread); /* a ring's overlay can be merged only after its older versions are freed */
     thread->rings = rf_member_table_update_rings(thread->reconciler.table, rf_clock_ns());
     if (thread->rings.is_changed) {
         thread->is_commit_wanted = true;
         publish_catalog(thread);
-        reclaim(thread);
+        reclaim(thread); /* frees the evicted rings, whose room the jobs below may need */
     }
     if (thread->rings.is_answered) {
         notify_readers(thread);
     }
     for (size_t i = 0; i < BUILDERS_COUNT; i++) {
         begin_job(thread, &thread->builders[i]);
-        thread->rings.is_waiting |= thread->builders[i].job != NULL; /* a second may lack room */
+        thread->rings.is_waiting |= thread->builders[i].job != NULL; /* another job may lack room */
     }
 }
 
 static void trim(struct rf_reconciler_thread *thread)
 {
-    if (thread->trim_at_ns != 0 && !thread->is_retired && rf_clock_ns() >= thread->trim_at_ns) {
+    if (thread->trim_at_ns != 0 && !thread->has_retired_catalog &&
+        rf_clock_ns() >= thread->trim_at_ns) {
         thread->trim_at_ns = 0;
         rf_trim_memory();
     }
@@ -551,6 +555,7 @@ static void record_progress(struct rf_reconciler_thread *thread)
     }
 }
 
+/* Each iteration of the loop is one round. */
 static void *run(void *context)
 {
     struct rf_reconciler_thread *thread = context;
@@ -560,9 +565,13 @@ static void *run(void *context)
     }
     while (rf_loop_continues(&thread->loop)) {
         const uint64_t round_ns = rf_clock_ns();
+
+        /* Finished jobs come first, so that their rings are in the catalog of this round. */
         for (size_t i = 0; i < BUILDERS_COUNT; i++) {
             end_job(thread, &thread->builders[i]);
         }
+
+        /* The events of all sources precede the commit, so that they share one catalog. */
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             if (thread->inputs[i].source == thread->writes_source) {
                 execute_writes(thread, i);
@@ -570,29 +579,47 @@ static void *run(void *context)
                 (void)take_events(thread, i);
             }
         }
+
+        /* Only the events of all sources together show which source should own a group. The review
+         * requests the snapshots for a takeover, so they follow it, and precede the commit. */
         rf_reconciler_review_owners(&thread->reconciler);
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_snapshot_if_due(thread, i);
         }
+
+        /* A source reports its freshness as of the last event taken, so it is read after the
+         * events. A worse state applies at once, and a better one waits for improve_freshness. */
         const struct rf_freshness freshness = least_fresh(thread);
         set_freshness(thread, rf_freshness_worst(thread->freshness, freshness));
-        /* Free replaced catalogs first. A patched (incrementally updated) ring shares memory with
-         * its older version, which those catalogs hold. The ring cannot be patched again until that
-         * version is freed, so the commit would have to rebuild it from scratch. */
+
+        /* Free replaced catalogs before the commit. A patched (incrementally updated) ring shares
+         * memory with its older version, which those catalogs hold. Until that version is freed,
+         * the commit could not patch the ring again, and would have to rebuild it. */
         reclaim(thread);
+
+        /* The first commit publishes the members. Only its outcome shows whether lookups still lack
+         * some of them, so an improvement of the state needs a second commit. Both share the budget
+         * of the round. */
         begin_round(thread, round_ns);
         publish_catalog(thread);
         improve_freshness(thread, freshness, round_ns);
         publish_catalog(thread);
-        /* The commits and update_rings may each build a slow ring, so each counts as progress. */
+
+        /* Requested rings follow the commits, so that watches do not wait for them. The commits and
+         * update_rings may each build a slow ring, so each counts as progress. */
         record_progress(thread);
         update_rings(thread);
         record_progress(thread);
+
+        /* A write completes only when lookups show it, so this follows all publications. */
         const uint64_t next_ns = report_catalog(thread);
+
+        /* Housekeeping comes last, so that it delays neither the catalog nor those writes. */
         trim(thread);
         tick_sources(thread);
-        const uint64_t wait_ms =
-            thread->is_retired || thread->rings.is_waiting ? RECLAIM_INTERVAL_MS : TICK_INTERVAL_MS;
+        const uint64_t wait_ms = thread->has_retired_catalog || thread->rings.is_waiting
+                                     ? RECLAIM_INTERVAL_MS
+                                     : TICK_INTERVAL_MS;
         rf_loop_wait(&thread->loop, fds, 1 + (size_t)thread->inputs_count,
                      rf_earlier(next_ns, rf_clock_ns() + wait_ms * RF_MS));
     }

@@ -7,6 +7,9 @@
  * fewer catalogs with more changes each, and no backlog of catalogs builds up. A ring is built when
  * it is first requested. Large rings are built one at a time on a separate thread, so that they do
  * not delay other groups.
+ *
+ * A "round" is one iteration of the thread's loop: it takes the events and writes, publishes the
+ * result, and builds the requested rings.
  */
 #ifndef RF_NET_RECONCILE_THREAD_H
 #define RF_NET_RECONCILE_THREAD_H
@@ -60,13 +63,17 @@ struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler
 struct rf_counters_view
 rf_reconciler_thread_file_counters(const struct rf_reconciler_thread *thread);
 
-/* The times are those of rf_clock_ns. They advance at least once a second, also in an idle
- * registry. */
+/* For detecting a hung or stalled thread. The times are those of rf_clock_ns. `round_ns` and
+ * `published_ns` normally advance at least once a second, also in an idle registry. */
 struct rf_reconciler_progress {
-    uint64_t round_ns;     /* the start of the latest round */
-    uint64_t published_ns; /* when a round that had taken all events last made progress, or 0 */
-    uint64_t
-        ready_ns; /* when the registry first became current or alone; 0: it is still starting */
+    uint64_t round_ns; /* the start of the latest round */
+
+    /* When a round last finished its commits or its rings, having applied all events of the
+     * sources. Deferred and overdue groups do not hold it back. It is 0 before the first such
+     * round. */
+    uint64_t published_ns;
+
+    uint64_t ready_ns; /* when the registry first became current or alone; 0: still starting */
 };
 
 /* Threads: any. */

@@ -43,7 +43,7 @@ void rf_lease_writes_free(struct rf_lease_writes *writes);
 /* Returns the queue to which the server submits writes. Threads: any. */
 struct rf_write_queue *rf_lease_writes_queue(struct rf_lease_writes *writes);
 
-/* Executes queued writes, up to the first that changes a member. Returns false if there was none.
+/* Executes queued writes, up to the first that changes a member. Returns false if none was queued.
  * The reconciler must have applied all earlier lease changes. Otherwise it would count too few
  * members when it checks a write against the catalog's limits. */
 bool rf_lease_writes_execute(struct rf_lease_writes *writes);
