@@ -41,8 +41,8 @@ RF_NODISCARD int rf_file_commit(int dir_fd, int fd, const char *temporary, const
                                 struct rf_slice contents);
 
 /*
- * Calls both functions above. Returns a descriptor that appends to the new file, which the caller
- * closes.
+ * Replaces the file `name` atomically, by rf_file_open_temporary and rf_file_commit. Returns a
+ * descriptor that appends to the new file, which the caller closes.
  */
 RF_NODISCARD int rf_file_replace(int dir_fd, const char *name, struct rf_slice contents);
 

@@ -2,7 +2,7 @@
  *
  * tls_files.h - follows the files of a CA, a certificate and its key while they are replaced.
  *
- * It polls their contents, which works alike for writes in place, renames and swapped symbolic
+ * It polls their contents, which works the same for writes in place, renames and swapped symbolic
  * links. Polling blocks on the disk. Threads: one.
  */
 #ifndef RF_CORE_SECURITY_TLS_FILES_H
@@ -21,37 +21,39 @@ typedef STACK_OF(X509) rf_certificates;
 rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err);
 EVP_PKEY *rf_pem_key(struct rf_slice pem, const X509 *certificate, struct rf_error *err);
 
-/* Whether the certificate at `index` is the first one, or on its path of issuers. Clients ignore
- * the others, such as a former CA. */
+/* Whether the certificate at `index` is the chain's first (leaf) certificate, or on the leaf's path
+ * of issuers. Clients ignore the others, such as a former CA. */
 bool rf_chain_needs(rf_certificates *chain, int index);
 
 enum rf_tls_file { RF_TLS_CA, RF_TLS_CERT, RF_TLS_KEY, RF_TLS_FILES_COUNT };
 
 /* Set the first group of fields, and zero the rest. Their pointers are borrowed. */
 struct rf_tls_files {
-    const char *user;                      /* for the log, such as "etcd" */
+    const char *user; /* what the files are for, such as "etcd"; only for the log */
     const char *paths[RF_TLS_FILES_COUNT]; /* NULL: not used; a certificate needs a key */
-    bool checks_issuers;                   /* a chain with an expired issuer is refused too */
+    bool checks_issuers; /* also refuse a chain in which a needed issuer has expired */
     const struct rf_log *log;
-    /* Called for a valid change, which it can still refuse with an error. May be NULL. */
+
+    /* Called for a valid change, before `contents` is updated. It can still refuse the change with
+     * an error. May be NULL. */
     int (*apply)(void *context, struct rf_error *err);
+
     void *context;
 
-    struct rf_slice contents[RF_TLS_FILES_COUNT]; /* in force; absent if never read */
-    struct rf_error refusal;                      /* of the files on disk; code 0: none */
+    struct rf_slice contents[RF_TLS_FILES_COUNT]; /* the files in use; empty if never read */
+    struct rf_error refusal; /* why the files on disk are not used; code 0: no refusal */
 
-    /* private */
-    struct rf_slice polled[RF_TLS_FILES_COUNT];
-    uint64_t next_ns;
+    struct rf_slice polled[RF_TLS_FILES_COUNT]; /* the files as they were last read */
+    uint64_t next_ns;                           /* when the files are read next */
 };
 
-/* Takes the present contents without checking them. */
+/* Reads the files into `contents` without checking them. */
 void rf_tls_files_init(struct rf_tls_files *files);
 void rf_tls_files_fini(struct rf_tls_files *files);
 
-/* For a reload by other means: makes the checks of rf_tls_files_poll, if the files have changed.
- * Without rf_tls_files_init, they count as changed.
- * Errors: -EINVAL; those of rf_secret_file_read. */
+/* For a caller that loads the files itself. If they differ from `contents`, validates them as
+ * rf_tls_files_poll does, but does not apply them. Without rf_tls_files_init, they always count as
+ * different. Errors: -EINVAL; those of rf_secret_file_read. */
 RF_NODISCARD int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err);
 
 /*

@@ -67,20 +67,28 @@ static inline bool rf_source_yields(enum rf_member_source source)
 
 enum { RF_EXTERNAL_TEXT_SIZE = 512 };
 
-/* An external source, as of up to a second ago. Zeroed: it is off. The texts are printable. */
+/* The status of an external source, up to a second old. It is all zeros if the source is off. The
+ * texts are printable. */
 struct rf_external_status {
     bool is_on;
-    bool is_save_failing;
-    bool is_full;     /* its server refuses writes for lack of space; only for etcd */
-    uint64_t age_ms;  /* since its groups were last known to be current, or since the start */
-    uint64_t version; /* its revision or resource version; 0: unknown */
+    bool is_save_failing; /* its groups cannot be saved in the data directory */
+    bool is_full;         /* its server refuses writes for lack of space; only for etcd */
+
+    /* The time since its groups were last known to be current, or else since the start. */
+    uint64_t age_ms;
+
+    uint64_t version; /* etcd's revision, or Kubernetes' resource version; 0: unknown */
     uint64_t groups_count;
-    char error[RF_EXTERNAL_TEXT_SIZE];     /* why it cannot be used; empty: it can */
-    uint64_t skipped_total;                /* objects that it has skipped since the start */
-    uint64_t skipped_count;                /* objects that it skips now */
-    char skipped[RF_EXTERNAL_TEXT_SIZE];   /* the last of them, with the reason */
-    uint64_t displaced_count;              /* running members of other sources in its groups */
-    char displaced[RF_EXTERNAL_TEXT_SIZE]; /* one of them */
+    char error[RF_EXTERNAL_TEXT_SIZE];   /* why the server cannot be used; empty if it can */
+    uint64_t skipped_total;              /* objects, such as etcd keys, ignored since the start */
+    uint64_t skipped_count;              /* objects that it ignores now */
+    char skipped[RF_EXTERNAL_TEXT_SIZE]; /* the last ignored object, with the reason */
+
+    /* Running members that are left out because another source owns their group. It covers the
+     * groups that this source owns, or has lost to gossip and leases. */
+    uint64_t displaced_count;
+
+    char displaced[RF_EXTERNAL_TEXT_SIZE]; /* one displaced member, as an example */
 };
 
 #endif

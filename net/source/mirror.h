@@ -29,8 +29,11 @@ struct rf_mirror_config {
      * that were saved with a different `scope` are not restored. The string is borrowed during
      * rf_mirror_new. */
     const char *scope;
-    /* Optional: see rf_mirror_confirm_namespace. The names must outlive all catalogs. */
+
+    /* Optional: the names of up to RF_MIRROR_NAMESPACES_MAX namespaces that become stale separately
+     * (rf_mirror_confirm_namespace). The names must outlive all catalogs. */
     const char *const *namespaces;
+
     size_t namespaces_count;
     int data_dir_fd; /* borrowed; -1: nothing is saved */
     struct rf_log log;
@@ -86,7 +89,8 @@ void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t versio
  * unknown groups fail as unavailable. The groups that were put are not affected. */
 void rf_mirror_set_partial(struct rf_mirror *mirror, bool is_partial);
 
-/* Declares whether the server refuses writes for lack of space. This only affects the status. */
+/* Declares whether the server refuses writes for lack of space. This only sets `is_full` in struct
+ * rf_external_status. */
 void rf_mirror_set_full(struct rf_mirror *mirror, bool is_full);
 
 /* Declares the same as rf_mirror_confirm for the groups of one namespace (rf_is_in_namespace),

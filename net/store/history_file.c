@@ -20,6 +20,9 @@ static bool are_pins(const char *text)
     return text[size] == '\0' && size % RF_PIN_DIGITS == 0 && size < RF_PINS_TEXT_SIZE;
 }
 
+/* Decodes a member and its ring as they were before or after a change. The results borrow the
+ * strings of `side`. Returns false if `side` is missing, or has a value that this release cannot
+ * use. */
 static bool decode_side(const RfSaved__Side *side, struct rf_member_summary *ret_member,
                         struct rf_ring_summary *ret_ring)
 {
@@ -42,7 +45,7 @@ static bool decode_side(const RfSaved__Side *side, struct rf_member_summary *ret
     return true;
 }
 
-/* Skips a change that this release cannot use. */
+/* Skips a change that this release cannot use. Returns false only if out of memory. */
 static bool load_change(struct rf_history *history, const RfSaved__Change *saved)
 {
     struct rf_change change = {.at_ms = saved->at_ms,
@@ -63,6 +66,7 @@ static bool load(void *history, const void *message)
     const RfSaved__Span *saved = entry->span;
     if (saved != NULL) {
         struct rf_history_span span = {.since_ms = saved->since_ms, .until_ms = saved->until_ms};
+        /* `gaps_ms` has the start and the end of each gap in turn. */
         for (size_t i = 0; i + 1 < saved->n_gaps_ms && i / 2 < RF_HISTORY_GAPS_MAX; i += 2) {
             span.gaps[span.gaps_count++] =
                 (struct rf_history_gap){saved->gaps_ms[i], saved->gaps_ms[i + 1]};
@@ -105,11 +109,14 @@ static void put_change(void *out, const struct rf_change *change)
     saved.after = &after;
     RfSaved__Entry entry = RF_SAVED__ENTRY__INIT;
     entry.change = &saved;
-    rf_log_file_stream(out); /* rf_history_follow has finished with the history itself */
+    /* Streaming avoids a copy of the whole history in memory. It is allowed here, because
+     * rf_history_follow holds no lock and no longer uses the history once it visits a change. */
+    rf_log_file_stream(out);
     rf_log_file_put(out, &entry.base);
 }
 
-/* The span is written even without a change, so that a crash leaves the time of the last life. */
+/* The span is written even without a change, so that after a crash the file shows when the registry
+ * last ran. */
 static void encode(void *history, uint64_t *version, struct rf_log_output *out)
 {
     const struct rf_history_span span = rf_history_follow(history, version, put_change, out);

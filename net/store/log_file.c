@@ -47,30 +47,32 @@ struct rf_log_file {
     int wake_fd;
     atomic_bool is_woken; /* saves a system call for each change of a burst */
     atomic_bool is_closing;
-    /* Since when the thread waits for the disk, including its waits for the earlier parts of the
-     * same write; 0: it does not wait. */
-    _Atomic(uint64_t) write_ns;
-    pthread_mutex_t lock; /* held while the thread uses what it has borrowed */
-    bool is_abandoned;
 
-    /* The thread's. */
-    uint64_t version;
-    size_t size;
-    size_t size_max; /* then the file is replaced; 0: at the next write */
-    bool is_failing; /* only the first of consecutive failures is logged */
+    /* When the thread began to wait for the disk, moved back by its waits for the earlier parts of
+     * the same write. It is 0 while the thread does not wait. */
+    _Atomic(uint64_t) write_ns;
+
+    pthread_mutex_t lock; /* held while the thread uses what it has borrowed */
+    bool is_abandoned; /* rf_log_file_close has stopped waiting, so nothing borrowed may be used */
+
+    /* ---- only for the thread ---- */
+    uint64_t version; /* `encode` has put the changes up to this version */
+    size_t size;      /* bytes of the records in the file */
+    size_t size_max;  /* at this size the file is replaced; 0: at the next write */
+    bool is_failing;  /* only the first of consecutive failures is logged */
 };
 
 /* One append or replacement. */
 struct rf_log_write {
     struct rf_log_file *file;
-    uint8_t *bytes; /* put, but not written yet */
+    uint8_t *bytes; /* the records that were put, but are not written yet */
     size_t size;
     size_t capacity;
-    bool is_streaming; /* the file's lock is released */
-    int fd;            /* -1 until the first part is written */
-    char temporary[NAME_MAX + 1];
-    uint64_t waited_ns; /* for the disk */
-    int code;           /* the first failure; nothing is written after it, so a file has no gap */
+    bool is_streaming;            /* rf_log_file_stream has released the file's lock */
+    int fd;                       /* -1 until the first part is written */
+    char temporary[NAME_MAX + 1]; /* the name of the new file during a replacement */
+    uint64_t waited_ns;           /* how long this write has waited for the disk so far */
+    int code; /* the first failure; nothing is written after it, so a file has no gap */
 };
 
 /* ---- reading ---- */

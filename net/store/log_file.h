@@ -16,32 +16,39 @@
 #include "core/base/log.h"
 #include "core/metrics/counters.h"
 
-/* What one call of `encode` has put. */
+/* Receives the messages of one call of `encode` (struct rf_log_file_config). */
 struct rf_log_output {
     struct rf_log_write *write; /* private */
-    size_t size;                /* bytes so far */
-    bool has_too_large;         /* a message was left out */
-    bool is_all;     /* the output replaces the file; `encode` may set it, and put everything */
-    bool is_skipped; /* `encode` may set it if it is not ready: nothing is written */
+    size_t size;        /* the bytes put so far, including the size and CRC of each message */
+    bool has_too_large; /* a message was left out because of its size */
+
+    /* The output replaces the file instead of being appended, so `encode` must put everything.
+     * `encode` may also set this flag itself. */
+    bool is_all;
+
+    bool is_skipped; /* `encode` sets this if it is not ready; nothing is written then */
 };
 
 /* All pointers and the descriptor are borrowed until rf_log_file_close. */
 struct rf_log_file_config {
-    int dir_fd;
-    const char *name; /* static */
-    const ProtobufCMessageDescriptor *type;
-    bool is_synced; /* each append is followed by fsync */
+    int dir_fd;                             /* the data directory */
+    const char *name;                       /* the file's name in that directory; a static string */
+    const ProtobufCMessageDescriptor *type; /* the type of all messages in the file */
+    bool is_synced;                         /* each append is followed by fsync */
     struct rf_log log;
     struct rf_counter *failing; /* set to 1 while the file cannot be written */
 
-    /* Gets each message of the existing file, in order. False: out of memory. */
+    /* Gets each message of the existing file, in order. Returns false if out of memory. */
     bool (*load)(void *context, const void *message);
-    /* Optional. Follows the last `load` of an existing file. False: a part of it was not used. */
+
+    /* Optional. Called after the last `load` of an existing file. Returns false if a part of the
+     * file was not used; the file is then kept (see rf_log_file_open). */
     bool (*on_loaded)(void *context);
-    /* Passes the changes after *version to rf_log_file_put, and advances *version. 0 asks for
-     * everything. Runs on the file's thread, when it is woken and every 10 s. */
+
+    /* Passes the changes after *version to rf_log_file_put, and advances *version. The version 0
+     * asks for everything. Runs on the file's thread, when it is woken and every 10 s. */
     void (*encode)(void *context, uint64_t *version, struct rf_log_output *out);
-    /* Optional. The changes up to `version` are written. */
+    /* Optional. Called when the changes up to `version` have been written. */
     void (*on_written)(void *context, uint64_t version);
     void *context;
 };

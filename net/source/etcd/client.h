@@ -112,7 +112,8 @@ void rf_etcd_call_send(struct rf_etcd_call *call, const ProtobufCMessage *reques
 /* Ends a call without a further callback. Accepts NULL. */
 void rf_etcd_call_cancel(struct rf_etcd_call *call);
 
-/* Whether etcd has refused a call because its database has reached its quota. */
+/* Whether `failure`, from a callback, says that etcd's database has reached its quota. The code
+ * -ENOSPC alone can also mean too many requests. */
 bool rf_etcd_is_quota_refusal(const struct rf_error *failure);
 
 static inline ProtobufCBinaryData rf_etcd_bytes(struct rf_slice slice)

@@ -115,10 +115,14 @@ struct rf_etcd_votes {
 };
 
 struct rf_etcd_seal {
-    uint64_t token; /* the fencing token, 1..RF_FENCING_TOKEN_MAX */
-    rf_etcd_digest digest;
-    uint32_t leases_count;              /* the ready leases */
-    uint32_t ttl_s;                     /* their longest TTL */
+    uint64_t token;        /* the fencing token, 1..RF_FENCING_TOKEN_MAX */
+    rf_etcd_digest digest; /* the contents to which `token` is bound */
+
+    /* The members that registries have written, that have a TTL, and that are ready, which means
+     * that they have passed their check once or have none. */
+    uint32_t leases_count;
+
+    uint32_t ttl_s;                     /* the longest TTL of those leases */
     struct rf_placement_spec placement; /* the default, for members that request no placement */
 };
 
@@ -128,9 +132,13 @@ struct rf_etcd_service {
     bool is_grpc; /* the address was chosen from a list of URLs, and is a gRPC endpoint */
 };
 
+/* The value of an RF_ETCD_STANDBY key. */
 struct rf_etcd_standby {
     struct rf_lease lease;
-    uint64_t sequence; /* the listed instance has a key for its own */
+
+    /* The sequence number of the standby's last stored write. The listed instance stores its number
+     * in an RF_ETCD_SEQUENCE key instead. */
+    uint64_t sequence;
 };
 
 /* The key's kind selects the field. RF_ETCD_REGISTRY has none. */
@@ -138,9 +146,9 @@ union rf_etcd_value {
     /* RF_ETCD_MEMBER and RF_ETCD_STANDBY. Only a standby stores `awaits_check`. If a
      * service wrote the key, `instance` and `ttl_s` are 0, and there is no `check`. */
     struct rf_lease lease;
-    struct rf_etcd_standby standby;
+    struct rf_etcd_standby standby; /* RF_ETCD_STANDBY; it begins with `lease` */
     struct rf_etcd_service service; /* RF_ETCD_MEMBER under a prefix of -etcd-import */
-    struct rf_mark mark;            /* without what its key says: see rf_etcd_mark_of */
+    struct rf_mark mark;            /* a mark, without the fields in its key: see rf_etcd_mark_of */
     struct rf_etcd_verdict verdict; /* RF_ETCD_CHECK */
     struct rf_etcd_ended ended;
     struct rf_etcd_sequence sequence;

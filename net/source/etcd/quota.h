@@ -18,11 +18,12 @@
  * needs no cleanup, because freeing the client ends its calls. */
 struct rf_etcd_quota {
     struct rf_etcd_client *client;
-    const char *prefix;
+    const char *prefix; /* the prefix of regfast's keys, under which the probe has its put */
 
-    /* Private. The counts are values of rf_etcd_client_quota_refusals. */
-    uint64_t probed_count;  /* when the last probe was started */
-    uint64_t cleared_count; /* when the last accepted probe was started */
+    /* Private. The counts are values of rf_etcd_client_quota_refusals. The database counts as full
+     * while the present value exceeds `cleared_count`. */
+    uint64_t probed_count;  /* the refusals before the start of the last probe */
+    uint64_t cleared_count; /* the refusals before the start of the last accepted probe */
     uint64_t probe_ns;      /* when the next probe may start; UINT64_MAX while one is running */
 };
 

@@ -6,6 +6,9 @@
  * binds a fencing token to the digest (a hash, see layout.h) of one version. A version is published
  * with a fencing token only after a seal with its digest has arrived from etcd.
  *
+ * A group is "held" while its expired keys may be no evidence that the members have died. Those
+ * members are then "kept": they stay listed (hold.h).
+ *
  * This module does no I/O and reads no clock. docs/internals/etcd.md has the rules and why they
  * hold.
  * Threads: one at a time.
@@ -58,7 +61,8 @@ struct rf_etcd_seals *rf_etcd_seals_new(const struct rf_etcd_seals_config *confi
 void rf_etcd_seals_free(struct rf_etcd_seals *seals);
 
 /* Adds a group from the data directory, so that its members are kept (hold.h) even if etcd has no
- * key of it. Call this function once for each such group, before the first list.
+ * key of it. Call this function once for each such group, before the first
+ * rf_etcd_seals_begin_list.
  * Errors: -ENOMEM. */
 RF_NODISCARD int rf_etcd_seals_add_saved(struct rf_etcd_seals *seals, const char *group);
 
