@@ -41,7 +41,11 @@ struct rf_freshness {
     bool is_warming_up;
 
     bool has_unpublished; /* memory ran out for a new group, which the catalog therefore lacks */
-    bool awaits_hold;     /* a peer keeps expired members that this registry may not know */
+
+    /* A peer or etcd has a "hold": it keeps expired members that this registry may not know. Groups
+     * with embedded leases are then stale, and an unknown group may exist. */
+    bool awaits_hold;
+
     /* The rf_cluster_state of each external source, by its enum rf_member_source: current (also if
      * it is off), stale, or unavailable as long as its groups have been neither listed nor
      * restored. */

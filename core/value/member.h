@@ -111,8 +111,12 @@ struct rf_member {
     uint64_t instance; /* the number of the process that holds the lease; 0 without a lease */
     uint32_t ttl_s;    /* the lease's TTL; 0 without a lease */
     uint32_t weight;   /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
-    /* Not 0 only if a member gossips both `weight` and `replicas`. v2 and crc32 use this one. */
+
+    /* If not 0, v2 and crc32 use this number of points instead of `weight`. It is set for a member
+     * that gossips both `weight` and `replicas`, and for one that is imported from the etcd keys of
+     * a framework. */
     uint32_t replicas_tag;
+
     enum rf_failure failure; /* how the check fails; meaningful only with `is_unhealthy` */
 
     /* Whether `weight` applies in every placement. If false, it is a number of points for v2 and

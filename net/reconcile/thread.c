@@ -51,8 +51,9 @@ enum {
      * events could postpone the publication forever. */
     EVENTS_PER_CATALOG_MAX = 4096,
 
-    /* Rings with more points than this are built on a helper thread. A smaller one delays all other
-     * groups by up to about 5 ms in crc32, and 0.9 s in uhashring with hash keys of 255 bytes. */
+    /* Rings with at least this many points are built on a helper thread. A smaller one delays all
+     * other groups by up to about 5 ms in crc32, and 0.9 s in uhashring with hash keys of 255
+     * bytes. */
     LARGE_POINTS = 256 * 1024,
     ROUND_WORK = 8 * 1024, /* about 1 ms: see rf_member_table_begin_round */
 };

@@ -5,8 +5,8 @@
  *
  * All pending events go into one catalog. So when members change quickly, the thread publishes
  * fewer catalogs with more changes each, and no backlog of catalogs builds up. A ring is built when
- * it is first requested. Large rings are built one at a time on a separate thread, so that they do
- * not delay other groups.
+ * it is first requested. Large rings are built on separate threads, so that they do not delay other
+ * groups.
  *
  * A "round" is one iteration of the thread's loop: it takes the events and writes, publishes the
  * result, and builds the requested rings.
