@@ -189,7 +189,6 @@ void rf_rpc_add_header(struct rf_rpc *call, struct rf_slice name, struct rf_slic
     (void)add_record(&call->request.head, name, value);
 }
 
-/* Returns the next value of the header `name` from *offset on, and advances *offset. */
 bool rf_rpc_next_field(const struct rf_rpc *call, size_t *offset, struct rf_slice *ret_name,
                        struct rf_slice *ret_value)
 {

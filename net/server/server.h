@@ -24,7 +24,7 @@
 #include "net/service/info.h"
 
 enum {
-    /* Across all workers. 65536 idle connections take about 16 MiB, and fit common open file
+    /* Across all workers. 65536 idle connections take about 22 MiB, and fit common open file
      * limits. */
     RF_CONNECTIONS_MAX_DEFAULT = 65536,
     RF_CONNECTIONS_MAX = 4 * 1024 * 1024,

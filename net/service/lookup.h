@@ -10,11 +10,12 @@
  *     stale         stale         unavailable   unavailable     stale
  *     unavailable   unavailable   unavailable   unavailable     unavailable
  *
- * A known group has its own state, an unknown one the registry's, and the list the worst of any
- * group. An unknown group is also unavailable while the registry may lack groups, as it does
- * while an external source is away.
+ * A known group has its own state, and an unknown one the registry's. The list has the worst state
+ * of any group, except that overdue groups do not count. An unknown group is also unavailable while
+ * the registry may lack groups, as it does while an external source is away.
  *
- * Lifetime: results are valid until the end of the epoch section. No function allocates or blocks.
+ * Lifetime: results are valid until the end of the epoch section. No function blocks. Only
+ * rf_service_choose and rf_service_owners may allocate.
  */
 #ifndef RF_NET_SERVICE_LOOKUP_H
 #define RF_NET_SERVICE_LOOKUP_H

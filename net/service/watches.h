@@ -69,7 +69,7 @@ struct rf_client_state {
     uint32_t buffered_size; /* of the buffers that its protocol holds */
     bool has_token : 1;     /* a request had a valid token */
     bool is_granted : 1;    /* a request had a token, or an anonymous grant other than monitor */
-    bool is_writer;         /* it has written a lease */
+    bool is_writer;         /* a request to write a lease was authorized */
     bool is_monitor;        /* it has read metrics or status */
 
     /* These decide when a connection that no longer renews is closed (write/write.h). */

@@ -65,7 +65,7 @@ struct rf_write_origin {
     enum rf_write_phase phase;
     bool is_client_closed; /* RF_LEASE_CLOSED follows when the write returns */
     bool has_input_end;
-    uint32_t input_end;  /* bytes that the kernel had received when the write was staged */
+    uint32_t input_end;  /* bytes that the kernel had received when the write was first checked */
     uint32_t timeout_ms; /* the client's deadline, from the arrival of its request; 0: none */
     uint64_t staged_ns;
 };
@@ -81,7 +81,7 @@ struct rf_pending_write {
     bool has_token;
     uint8_t token_hash[RF_TOKEN_HASH_SIZE];
 
-    /* Zeroed on submission. The consumer sets them. */
+    /* The outcome, which the consumer sets. A submission clears `result` and `lease_result`. */
     struct rf_error result; /* code 0: success */
     struct rf_lease_result lease_result;
     uint64_t reweighted_instance; /* of a PUT: listed at its address with another weight; or 0 */
@@ -117,7 +117,7 @@ struct rf_pending_write {
  * all its writes must be completed before it is freed. */
 struct rf_write_queue {
     int wake_fd;        /* a non-blocking eventfd, signalled when writes are submitted */
-    bool allows_local;  /* every writer gets rf_lease_request.allows_local */
+    bool allows_local;  /* every writer gets rf_lease.allows_local */
     bool is_admin_only; /* leases are not allowed, and marks only on the admin socket */
     _Atomic(struct rf_pending_write *) newest;
     atomic_size_t pending_size;
@@ -148,9 +148,8 @@ void rf_write_inbox_take(struct rf_write_inbox *inbox, struct rf_list *writes);
 /* All writes must have been abandoned. The inbox is freed when the last one is completed. */
 void rf_write_inbox_close(struct rf_write_inbox *inbox);
 
-/* Returns a write with a copy of `lease`, or a zeroed admin request if that is NULL. Returns NULL
- * at the limit on their memory, which is higher if the write `is_renewal`, or when out of memory.
- */
+/* Returns a write with a copy of `request`, or a zeroed admin request if that is NULL. Returns NULL
+ * if out of memory, or at the limit on the memory of writes, which is higher for a renewal. */
 struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
                                               const struct rf_lease_request *request,
                                               bool is_renewal);
