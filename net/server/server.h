@@ -52,52 +52,69 @@ enum rf_io {
 };
 
 struct rf_server_config {
-    const char
-        *addr; /* "HOST:PORT"; an empty host means all IPv4 addresses, port 0 any free port */
+    /* The client port, as "HOST:PORT". An empty host means all IPv4 addresses, and port 0 any free
+     * port. */
+    const char *addr;
+
     enum rf_io io;
-    unsigned workers;   /* 0: one per core that this process may use (sched_getaffinity) */
-    unsigned cpu_quota; /* in CPUs, rounded up; it limits that default. 0: there is none */
+    unsigned workers;   /* threads; 0: one per core that this process may use (sched_getaffinity) */
+    unsigned cpu_quota; /* whole CPUs, rounded up, which cap the default of `workers`; 0: no cap */
 
-    uint32_t busy_poll_us; /* 0: never; or RF_BUSY_POLL_ADAPTIVE */
+    /* How long a worker polls after a request before it sleeps. 0: never. RF_BUSY_POLL_ADAPTIVE:
+     * only while requests arrive frequently. */
+    uint32_t busy_poll_us;
 
-    /* 0 means the default above. */
+    /* Limits for all workers together. 0 selects the ..._DEFAULT above. */
     uint32_t connections_max;
-    uint64_t buffers_size_max; /* bytes */
+    uint64_t buffers_size_max; /* bytes of I/O buffers */
+
     /* The time for a client to identify its protocol. 0: three stall timeouts, at least 3 s. */
     uint32_t detect_timeout_ms;
+
+    /* The time for a client to read some of its pending replies, or to complete a request.
+     * 0: RF_STALL_TIMEOUT_MS_DEFAULT. */
     uint32_t stall_timeout_ms;
+
     uint32_t idle_timeout_ms; /* 0: idle connections stay open */
 
-    struct rf_publisher *publisher; /* of catalogs (core/catalog/catalog.h); outlives the server */
-    struct rf_log log;              /* copied; what its context points to outlives the server */
+    /* Publishes the catalogs (core/catalog/catalog.h) that are served. It outlives the server. */
+    struct rf_publisher *publisher;
+
+    struct rf_log log; /* copied; what its context points to outlives the server */
 
     struct rf_security *security; /* NULL: no TLS or tokens; the server takes its own references */
 
-    /* Names that the Host header may have. Both may be NULL, and outlive the server. */
+    /* Names of this registry that an HTTP Host header may have, against DNS rebinding. Both may be
+     * NULL, and outlive the server. */
     const char *http_hosts; /* comma-separated */
-    const char *advertise;  /* "HOST:PORT" */
+    const char *advertise;  /* "HOST:PORT" that the registry advertises */
 
-    const char *version; /* of the program, for `info`: "0.1.0" */
-    const char *node_id; /* of this node, for `info` */
+    /* What the INFO operation reports. */
+    const char *version; /* the program's version, such as "0.1.0" */
+    const char *node_id; /* the name of this registry */
+
     /* Counters of the rest of the program, for INFO and /metrics: at most RF_INFO_OTHERS_MAX in
      * total, with names of at most 32 bytes. They outlive the server. */
     struct rf_counters_view counters[RF_INFO_VIEWS_MAX];
-    const struct rf_request_counters *dns_requests; /* may be NULL; outlives the server */
-    struct rf_status_snapshot *status; /* for the web UI; may be NULL; outlives the server */
-    struct rf_write_queue *writes;     /* for registrations; may be NULL; outlives the server */
+
+    /* Each of these may be NULL, and outlives the server. */
+    const struct rf_request_counters *dns_requests; /* the DNS server's counters, for /metrics */
+    struct rf_status_snapshot *status;              /* the state of the cluster, for the web UI */
+    struct rf_write_queue *writes; /* takes registrations; NULL: they are refused */
 
     /* The admin socket, served by one more worker. Both are borrowed, and outlive the server. */
-    struct rf_write_queue *admin; /* NULL: there is none */
+    struct rf_write_queue *admin; /* takes admin requests; NULL: there is no admin socket */
     int admin_fd;                 /* a listening Unix socket */
 
-    /* For a restart that keeps the port open. */
-    const int *inherited_fds; /* from rf_server_listeners; the server closes them */
+    /* For a restart that keeps the port open. The server closes `inherited_fds`. */
+    const int *inherited_fds; /* the previous process's rf_server_listeners */
     unsigned inherited_count; /* 0: open `addr`; at most RF_WORKERS_MAX */
-    bool is_held;             /* clients wait in the backlog until rf_server_begin */
-    bool hands_over;          /* on stop, leave the backlog to the next process */
+    bool is_held;             /* Clients wait in the listen backlog until rf_server_begin. */
+    bool hands_over; /* A stop leaves the port open, and its listen backlog to the next process. */
 
-    unsigned io_features_off;  /* for tests: enum rf_engine_feature bits to disable */
-    unsigned io_buffers_count; /* for tests: provided buffers per worker; 0: the default */
+    /* For tests. */
+    unsigned io_features_off;  /* enum rf_engine_feature bits to disable */
+    unsigned io_buffers_count; /* io_uring's receive buffers per worker; 0: the default */
 };
 
 struct rf_server; /* private to server.c */
@@ -129,14 +146,15 @@ void rf_server_reconfigure(struct rf_server *server, const struct rf_server_conf
 /* Applies only `security`, to which the workers take their own references. */
 void rf_server_set_security(struct rf_server *server, struct rf_security *security);
 
-/* Wakes all workers, and returns the oldest time at which one last handled a wake-up. Never
- * blocks. */
+/* Wakes all workers, and returns the oldest time (rf_clock_ns) at which one last handled a wake-up.
+ * Over repeated calls, a time that does not advance shows a hung worker. Never blocks. */
 uint64_t rf_server_heartbeat(struct rf_server *server);
 
 /* Whether a worker has ended because its engine failed. The server should then be stopped. */
 bool rf_server_has_failed(const struct rf_server *server);
 
-/* Makes /livez and /readyz fail. `name` is static, and NULL ends that. Threads: any. */
+/* Makes /livez and /readyz fail, because the thread `name` hangs. `name` is a static string; NULL
+ * lets them pass again. Threads: any. */
 void rf_server_set_hung_thread(struct rf_server *server, const char *name);
 
 /* The bound address of the client port. */
@@ -158,8 +176,8 @@ void rf_server_set_leaving(struct rf_server *server);
 /* The engine, the workers and their counters. Lifetime: the server's. Threads: any may read. */
 const struct rf_info_source *rf_server_info(const struct rf_server *server);
 
-/* Notifies the workers that have watchers of a new catalog. Never blocks. Threads: any, but not
- * during or after rf_server_stop. */
+/* Call it after publishing a catalog. It wakes the workers that have watches, or requests that wait
+ * for a ring. Never blocks. Threads: any, but not during or after rf_server_stop. */
 void rf_server_notify(struct rf_server *server);
 
 /*

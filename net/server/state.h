@@ -2,6 +2,18 @@
  *
  * state.h - the state of a worker and of its connections, shared by the files of net/server.
  *
+ * A "round" is one iteration of the event loop. Requests are charged in units of "work"
+ * (net/service/work.h). A connection gets a limited amount of work at a time, its "turn", and then
+ * queues behind the others. Once a round has used its own budget, the worker is "busy", and the
+ * connections that still wait are its "backlog". A "batch" is the requests that one connection's
+ * protocol answers in one epoch section.
+ *
+ * The worker's buffer pool is "critical" when more than three quarters of it are in use. The worker
+ * "sheds" a connection to free its buffers (shed.h), and "evicts" one to admit another client at
+ * the connection limit (admission.h).
+ *
+ * Points in time are from the monotonic clock, rf_clock_ns.
+ *
  * Threads: the worker's own, except where a field says otherwise.
  */
 #ifndef RF_NET_SERVER_STATE_H
@@ -35,37 +47,41 @@ enum {
     /* After our half-close, the peer has this long to close. Closing at once could cause a reset,
      * which destroys replies that the peer has not read yet. */
     RF_LINGER_TIMEOUT_MS = 1000,
-    /* Input that is buffered while the output is full; then receiving pauses. It holds the largest
-     * request. */
+    /* A blocked connection buffers this much input, and then receiving pauses. The largest request
+     * fits. */
     RF_INPUT_HELD_MAX = 64 * 1024,
-    /* The same while the pool is critical, two receives. A connection that needs more is closed. */
+    /* While the pool is critical, a blocked connection with more input than this is closed, unless
+     * it writes leases. It is the size of two receives. */
     RF_INPUT_HELD_CRITICAL_MAX = 16 * 1024,
     /* How often per stall timeout the kernel is polled for the peer's progress. */
     RF_STALL_POLLS = 4,
     /* Interval between scans for overdue partial requests, while the pool is critical. A scan of
      * 65536 connections takes a few milliseconds. */
     RF_PARTIAL_SCAN_MS = 1000,
-    /* Expired protocol deadlines that are handled per round. */
+    /* The most alarms that a round takes from rf_worker.alarms, and again from `leases_ends`. */
     RF_WAKE_ROUND_MAX = 64,
-    RF_ROUND_WORK_SIZE = 160 * 1024, /* see work.h; then the worker is busy. About 1 ms. */
-    RF_SEND_WORK_SIZE = 1024,        /* the fixed cost of a send */
-    /* A connection that has had no turn for this long queues as if it had waited that long. */
+    RF_ROUND_WORK_SIZE = 160 * 1024, /* a round's budget of work, about 1 ms */
+    RF_SEND_WORK_SIZE = 1024,        /* the fixed work of a send */
+    /* A connection that has had no turn for RF_SPARSE_TURN_MS is queued as if it had already waited
+     * for RF_HEAD_START_MS. */
     RF_SPARSE_TURN_MS = 500,
     RF_HEAD_START_MS = 5000,
     /* A stopping server waits this long for the first bytes of a new connection. */
     RF_FIRST_BYTES_AT_STOP_MS = 250,
-    RF_HANDSHAKE_AT_STOP_MS = 1000, /* and this long for the client's next step of a handshake */
+    /* A stopping server waits this long for the client's next step of a TLS handshake. */
+    RF_HANDSHAKE_AT_STOP_MS = 1000,
     /* Minimum interval, per worker, between repeats of a log line. */
     RF_LOG_PAUSE_S = 10,
-    RF_GOSSIP_LOG_PAUSE_S = 600, /* the same for joins on the client port */
+    RF_GOSSIP_LOG_PAUSE_S = 600, /* replaces RF_LOG_PAUSE_S for gossip joins on the client port */
 };
 
+/* What a connection is waiting for. It has at most one timer, and is closed if that times out. */
 enum rf_timer_kind {
     RF_TIMER_NONE,
-    RF_TIMER_DETECT,
-    RF_TIMER_IDLE,
-    RF_TIMER_STALL,
-    RF_TIMER_LINGER,
+    RF_TIMER_DETECT, /* the bytes that identify the protocol */
+    RF_TIMER_IDLE,   /* more input */
+    RF_TIMER_STALL,  /* the end of a send; expires RF_STALL_POLLS times per stall timeout */
+    RF_TIMER_LINGER, /* the peer's close, after our half-close */
     RF_TIMER_KINDS_COUNT,
 };
 
@@ -73,7 +89,7 @@ enum rf_timer_kind {
 enum rf_connection_phase {
     RF_CONNECTION_DETECTING, /* its protocol is not known yet */
     RF_CONNECTION_SERVING,
-    RF_CONNECTION_BLOCKED,   /* until a send completes, its next turn, or a ring is built */
+    RF_CONNECTION_BLOCKED,   /* buffers its input, and waits for a send, a turn or a ring */
     RF_CONNECTION_DRAINING,  /* reads no more requests; sends its remaining output */
     RF_CONNECTION_LINGERING, /* half-closed; waits for the peer to close */
     RF_CONNECTION_CLOSED,    /* waits for RF_EVENT_CLOSED */
@@ -84,44 +100,70 @@ struct rf_connection_tls {
     struct rf_tls_session session;
     struct rf_handshake handshake;
     struct rf_connection *connection;
-    struct rf_buffer *input; /* a partial record, or a queued ClientHello */
-    /* Bytes received that are not plaintext, since the protocol last kept up with the input. */
+    struct rf_buffer *input; /* a partial record, or a queued ClientHello; NULL: none */
+
+    /* Bytes from the socket that have not become plaintext: partial records, and the framing of
+     * complete ones. The count restarts at each receive, unless the connection is blocked. */
     uint32_t overhead_size;
-    bool can_write; /* from the end of the handshake until close_notify or an error */
+
+    bool can_write; /* The handshake is complete, and no close_notify or error has ended output. */
 };
 
 struct rf_connection {
-    struct rf_engine_socket socket; /* first */
+    struct rf_engine_socket socket; /* first, so that an event's socket is its connection */
     uint8_t phase;                  /* enum rf_connection_phase */
-    uint8_t timer_kind;             /* enum rf_timer_kind: the list it is in */
-    bool is_receive_paused;         /* receiving is paused */
+    uint8_t timer_kind;             /* enum rf_timer_kind of the running timer */
+    bool is_receive_paused;         /* A blocked connection has buffered enough input. */
     bool is_peer_done;              /* EOF or close_notify was received */
-    uint8_t stall_polls;            /* without progress, up to RF_STALL_POLLS */
-    bool is_watch_late;             /* a watch has been due since the previous send */
-    uint8_t client_class;           /* enum rf_client_class: the list of `in_prefix` */
-    bool has_aged;                  /* rf_connections_age has seen it */
-    uint32_t needed_input_size;     /* size that `input` must reach; 0: any new data will do */
-    uint32_t received_bytes;        /* bytes from the socket so far, modulo 2^32 */
-    uint32_t acked_bytes;           /* bytes acknowledged at the last stall poll, modulo 2^32 */
-    uint32_t drain_bytes_left;      /* while stopping: unread bytes that must still be answered */
-    struct rf_alarm alarm;          /* the protocol's deadline */
-    struct rf_alarm ring_wait;      /* set while it waits for a ring */
-    struct rf_alarm leases_end;     /* at or before rf_writes_leases_end_ns */
-    uint32_t last_turn_ms;          /* when it last queued for a turn, or got one; modulo 2^32 */
-    uint64_t last_input_ns;         /* when data last arrived */
-    uint64_t partial_since_ns;  /* since when `input` has held a partial request; 0: it does not */
-    uint64_t timer_deadline_ns; /* of the timer */
-    struct rf_buffer *input;    /* a partial request, or input buffered while blocked */
-    struct rf_buffer *filling;  /* output that is being written */
-    struct rf_buffer *sending;  /* output that the engine is sending */
-    struct rf_list_link in_timer; /* the list of its timer */
-    struct rf_list_link in_all;
-    struct rf_list_link in_dirty;
-    struct rf_list_link in_prefix;      /* until it is aborted */
+    uint8_t stall_polls; /* polls of the pending send without progress, up to RF_STALL_POLLS */
+
+    /* A watch was due when the previous send completed, and has had no page since. After the next
+     * send it gets one ahead of the replies. */
+    bool is_watch_late;
+
+    uint8_t client_class; /* enum rf_client_class, which ranks the connection for eviction */
+    bool has_aged; /* rf_connections_age has seen it as new, and makes it anonymous next time */
+
+    /* The protocol runs again when `input` has this size. 0: any new data will do. */
+    uint32_t needed_input_size;
+
+    /* These count the bytes of the socket, including the overhead of TLS, modulo 2^32. */
+    uint32_t received_bytes;   /* total received */
+    uint32_t acked_bytes;      /* total that the peer had acknowledged at the last stall poll */
+    uint32_t drain_bytes_left; /* while stopping: unread bytes that must still be answered */
+
+    /* In rf_worker.alarms: when the protocol must run again, even without input. For a connection
+     * that waits for a turn, the time is its position in the queue. */
+    struct rf_alarm alarm;
+
+    struct rf_alarm ring_wait; /* in rf_worker.ring_waiters, while a request waits for a ring */
+
+    /* In rf_worker.leases_ends: when to check whether all leases that were written here have gone
+     * their TTL without a renewal (rf_writes_leases_end_ns), so that the connection is closed. */
+    struct rf_alarm leases_end;
+
+    uint32_t last_turn_ms;  /* when it last queued for a turn, or got one; modulo 2^32 */
+    uint64_t last_input_ns; /* when data last arrived; at first, when it was accepted */
+
+    /* When the buffered partial request or TLS record began. Each reply restarts this clock.
+     * 0: there is none, or the connection is blocked. */
+    uint64_t partial_since_ns;
+
+    uint64_t timer_deadline_ns;
+
+    /* Buffers of the worker's pool. Each is NULL while it is not needed. */
+    struct rf_buffer *input;   /* a partial request, or input buffered while blocked */
+    struct rf_buffer *filling; /* output that the protocol is writing */
+    struct rf_buffer *sending; /* output that the engine is sending */
+
+    struct rf_list_link in_timer;       /* in rf_worker.timers[timer_kind] */
+    struct rf_list_link in_all;         /* in rf_worker.all */
+    struct rf_list_link in_dirty;       /* in rf_worker.dirty */
+    struct rf_list_link in_prefix;      /* in rf_worker.prefixes, until the connection is aborted */
     struct rf_connection_tls *tls;      /* NULL: plaintext */
     const struct rf_protocol *protocol; /* NULL until it is detected */
-    struct rf_address address;          /* of the client; empty on the admin socket */
-    struct rf_peer peer;                /* the protocol's */
+    struct rf_address address;          /* the client's address; empty on the admin socket */
+    struct rf_peer peer;                /* the state of the protocol and of the service layer */
 };
 
 static_assert(sizeof(struct rf_connection) <= 352, "an idle connection costs next to nothing");
@@ -137,99 +179,142 @@ struct rf_timer_list {
     uint64_t timeout_ns; /* 0: this kind is off */
 };
 
-enum rf_stop { RF_STOP_NO, RF_STOP_DRAIN, RF_STOP_UNUSED };
+/* What the controlling thread asks of a worker. */
+enum rf_stop {
+    RF_STOP_NO,
+    RF_STOP_DRAIN,  /* Stop gracefully. */
+    RF_STOP_UNUSED, /* End without ever serving, and leave the listener as it is. */
+};
 
+/* A field without a comment means the same as in rf_server_config, with its default applied. */
 struct rf_worker_config {
-    enum rf_engine_kind engine_kind;
-    unsigned engine_features;
-    unsigned engine_buffers_count;
-    unsigned index;
-    bool is_admin;          /* it serves the admin socket */
-    int listener_fd;        /* borrowed */
-    const int *surplus_fds; /* inherited listeners without a worker (tcp.h); borrowed */
+    enum rf_engine_kind engine_kind; /* io_uring or epoll */
+    unsigned engine_features;        /* the enum rf_engine_feature bits that io_uring may use */
+    unsigned engine_buffers_count;   /* receive buffers for io_uring */
+    unsigned index;                  /* this worker's position in `workers` */
+    bool is_admin;                   /* This worker serves the admin socket, not the client port. */
+    int listener_fd;                 /* borrowed */
+
+    /* Inherited listeners beyond the number of workers (tcp.h); borrowed. At the start, the workers
+     * accept the clients that wait there, and shut these listeners down. */
+    const int *surplus_fds;
     unsigned surplus_count;
-    bool hands_over;           /* as in rf_server_config */
-    struct rf_worker *workers; /* all that serve the client port */
-    uint64_t prefixes_seed;
+
+    bool hands_over;
+    struct rf_worker *workers; /* all info->workers_count workers of the client port */
+    uint64_t prefixes_seed;    /* for hashing client addresses; the same in all workers */
     struct rf_publisher *publisher;
-    struct rf_encoder *encoder;
-    const struct rf_info_source *info;
+    struct rf_encoder *encoder;        /* the cache of encoded lists, which all workers share */
+    const struct rf_info_source *info; /* the server's identity, limits and counters */
     const struct rf_log *log;
-    struct rf_security *security; /* at the start; may be NULL */
+    struct rf_security *security; /* the initial certificate and tokens; NULL: neither */
     uint32_t busy_poll_us;
     uint32_t detect_timeout_ms;
     uint32_t stall_timeout_ms;
     uint32_t idle_timeout_ms;
-    uint64_t buffers_size_max; /* of this worker */
+    uint64_t buffers_size_max; /* the limit of this worker's own pool, in bytes */
 };
 
 struct rf_worker {
-    struct rf_server_counters counters; /* first: cache-line aligned */
-    struct rf_histogram latency;        /* from the end of the wait until the reply is passed on */
+    struct rf_server_counters counters; /* first: cache-line aligned; any thread may read */
+
+    /* Request latency in ns, from the end of a round's wait until the engine has the replies. */
+    struct rf_histogram latency;
+
     struct rf_worker_config config;
 
-    /* Used only by the worker's thread. */
-    struct rf_engine *engine;
-    bool has_ended_cleanly; /* it ended cleanly; rf_worker_fini frees the engine */
-    struct rf_reader reader;
+    /* The event loop. */
+    struct rf_engine *engine; /* Other threads may wake it. */
+    bool has_ended_cleanly;   /* Only then does rf_worker_fini free the engine. */
+    struct rf_reader reader;  /* reads the published catalog in epoch sections */
     struct rf_buffer_pool pool;
-    struct rf_list all;   /* connections */
-    struct rf_list dirty; /* connections to flush */
+    struct rf_list all;   /* all connections, oldest first */
+    struct rf_list dirty; /* connections to flush at the end of this round */
     struct rf_timer_list timers[RF_TIMER_KINDS_COUNT];
-    struct rf_alarms alarms;
-    struct rf_handshakes handshakes;
-    uint64_t handshakes_at_ns; /* until then, only a round without events runs any */
-    uint64_t now_ns;           /* when the last wait ended */
-    uint64_t answered_ns;      /* when the last requests were answered */
-    struct rf_spin spin;
+    struct rf_alarms alarms; /* rf_connection.alarm: protocol deadlines, and the queue for turns */
+    struct rf_handshakes handshakes; /* unfinished TLS handshakes */
+    uint64_t handshakes_at_ns; /* Before this time, a round that had events runs no handshakes. */
+    uint64_t now_ns;           /* when the last wait ended; the time of the whole round */
+    uint64_t answered_ns;      /* the end of the last round that answered a request */
+    struct rf_spin spin;       /* decides how long to busy-poll */
+
+    /* The service layer. */
     struct rf_watches watches;
-    uint64_t notify_cpu_ns; /* rf_clock_thread_ns before this round's notifications; 0: none */
+
+    /* The thread's CPU time (rf_clock_thread_ns) before this round notified watchers. The next
+     * round charges the difference to them. 0: none were notified. */
+    uint64_t notify_cpu_ns;
+
     struct rf_writes writes;
     struct rf_encoder_client encoder;
     struct rf_authorizer authorizer;
-    size_t round_work;        /* in this round */
-    bool has_backlog;         /* the last round left connections waiting for their turn */
-    bool has_skipped_backlog; /* in the last round */
-    struct rf_sampler sampler;
-    struct rf_balancers balancers;
+
+    /* Work charged to this round. At RF_ROUND_WORK_SIZE the worker is busy. */
+    size_t round_work;
+
+    bool has_backlog; /* The last round left connections waiting for their turn. */
+
+    /* The last round did not serve the backlog, so that its replies were sent first. That never
+     * happens twice in a row. */
+    bool has_skipped_backlog;
+
+    struct rf_sampler sampler;     /* samples lookups for the list of hot keys */
+    struct rf_balancers balancers; /* per-group state for lookups with a zone or spreading */
     struct rf_ring_waits ring_waits;
-    struct rf_alarms ring_waiters; /* used as a set: a list link would not fit a connection */
-    struct rf_alarms leases_ends;
-    uint64_t ring_wakes_count;
-    size_t batch_answered;                    /* requests answered in the current batch */
-    size_t round_answered;                    /* and in the current round */
-    uint64_t accept_at_ns;                    /* when to resume accepting; UINT64_MAX: not paused */
-    struct rf_log_limit accept_log;           /* limits the log lines about accepting */
-    struct rf_log_limit gossip_join_log;      /* about a join on this port */
-    struct rf_log_limit failed_handshake_log; /* about a failed handshake */
-    struct rf_log_limit eviction_log;         /* and about an eviction */
-    struct rf_log_limit memory_shortage_log;  /* and about a shortage of memory */
-    struct rf_address last_shed_address; /* of the client that was last closed for lack of memory */
-    uint64_t shed_threshold_size;        /* of the pool; above it, rf_worker_shed must run */
-    uint64_t memory_refusals_count;      /* for lack of memory, when a shortage was last counted */
-    uint64_t partial_scan_ns;            /* earliest next scan for partial requests */
-    uint64_t aging_scan_ns;              /* earliest next scan of the new connections */
-    uint64_t drain_end_ns;               /* while stopping: new requests are served until then */
-    bool is_stopping;
-    bool has_accepted; /* since the start of this round */
+
+    /* The connections whose requests wait for a ring to be built. The heap is used as a set,
+     * because a list link would not fit into a connection. */
+    struct rf_alarms ring_waiters;
+
+    struct rf_alarms leases_ends; /* holds rf_connection.leases_end */
+    uint64_t ring_wakes_count;    /* how often `ring_waiters` were woken to try again */
+    size_t batch_answered;        /* requests answered in the current batch */
+    size_t round_answered;        /* requests answered in the current round */
+    uint64_t accept_at_ns; /* when to resume accepting after an error; UINT64_MAX: not paused */
+
+    /* Rate limits for log lines. */
+    struct rf_log_limit accept_log;      /* a refused connection, or a failed accept */
+    struct rf_log_limit gossip_join_log; /* a node that tries to join on the client port */
+    struct rf_log_limit failed_handshake_log;
+    struct rf_log_limit eviction_log;
+    struct rf_log_limit memory_shortage_log;
+
+    /* Shortages of memory. */
+    struct rf_address last_shed_address; /* the client that was last closed for lack of memory */
+    uint64_t shed_threshold_size; /* rf_worker_shed must run when the pool uses more bytes. */
+
+    /* The total of connections closed and writes refused for lack of memory, as it was when the
+     * last shortage was counted. An increase shows a new shortage. */
+    uint64_t memory_refusals_count;
+
+    /* Periodic scans, and stopping. */
+    uint64_t partial_scan_ns; /* earliest time of the next scan for overdue partial requests */
+    uint64_t aging_scan_ns;   /* earliest time at which rf_connections_age scans again */
+    uint64_t drain_end_ns;    /* while stopping: new requests are served until this time */
+    bool is_stopping;         /* The worker accepts no more connections, and drains the others. */
+    bool has_accepted;        /* This round has accepted a client, so the listener may have more. */
 
     /* Other workers use these at the connection limit. */
-    struct rf_prefixes prefixes;
-    _Atomic(unsigned) evictions_due[RF_CLIENT_CLASSES_COUNT]; /* that it is asked for */
-    atomic_bool has_failed;                                   /* so it cannot evict */
+    struct rf_prefixes prefixes; /* the connections, grouped by client address and class */
+
+    /* By class, how many connections other workers have asked this one to evict. */
+    _Atomic(unsigned) evictions_due[RF_CLIENT_CLASSES_COUNT];
+
+    /* The event loop has failed, so other workers must not ask this one to evict. */
+    atomic_bool has_failed;
 
     /* Shared with the controlling thread. */
-    struct rf_security_slot security;
+    struct rf_security_slot security; /* the certificate and tokens in use, and any newer ones */
     pthread_t thread;
-    sem_t started; /* start_code and start_error are set */
-    int start_code;
+    sem_t started;  /* The worker posts it when `start_code` and `start_error` are set. */
+    int start_code; /* the result of the thread's setup: 0 or a negative error code */
     struct rf_error start_error;
-    sem_t begin;
+    sem_t begin;       /* The worker waits for it before it serves (rf_worker_begin). */
     _Atomic(int) stop; /* enum rf_stop */
-    _Atomic(uint64_t) stop_deadline_ns;
-    _Atomic(unsigned) dropped_count;
-    _Atomic(uint32_t) busy_poll_us; /* applied at the next wake-up */
-    _Atomic(uint64_t) woken_ns;     /* when it last handled a wake-up */
+    _Atomic(uint64_t) stop_deadline_ns; /* when a stop aborts the connections that remain */
+    _Atomic(unsigned) dropped_count;    /* connections that a stop aborted with unsent replies */
+    _Atomic(uint32_t) busy_poll_us;     /* replaces config.busy_poll_us at the next wake-up */
+    _Atomic(uint64_t) woken_ns;         /* when the worker last handled a wake-up: its heartbeat */
 };
 
 static inline bool rf_worker_is_busy(const struct rf_worker *worker)

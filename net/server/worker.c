@@ -26,8 +26,8 @@
 #include "net/service/status.h"
 
 enum {
-    /* Rounds in which a stopping worker still empties its backlog. With 64 accepts per round, only
-     * a flood outlasts them. */
+    /* Rounds in which a stopping worker still empties its listen backlog. With 64 accepts per
+     * round, only a flood outlasts them. */
     STOP_ACCEPT_ROUNDS_MAX = 64,
     STOP_RING_POLL_MS = 2,
 };
@@ -208,8 +208,9 @@ static void count_round(struct rf_worker *worker)
     }
 }
 
-/* Takes the place of the wait after notifications, whose cost includes their sends: io_uring
- * performs those here. Busy polling would distort it. */
+/* Replaces the wait after a round that notified watchers, and charges them for the CPU time. Their
+ * cost includes the sends, which io_uring performs only now. The wait returns at once, because busy
+ * polling would distort the measurement. */
 static int charge_watches(struct rf_worker *worker)
 {
     const int code = wait_events(worker, 0);
@@ -225,10 +226,13 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
     int code =
         worker->notify_cpu_ns != 0 ? charge_watches(worker) : wait_events(worker, deadline_ns);
     worker->has_accepted = false;
-    worker->round_work = worker->has_backlog ? RF_ROUND_WORK_SIZE : 0; /* they go first */
+    /* With a backlog the round starts busy, so new expensive requests queue behind it. */
+    worker->round_work = worker->has_backlog ? RF_ROUND_WORK_SIZE : 0;
     if (code < 0) {
         return code;
     }
+    /* Events come first, so that cheap requests do not wait for the expensive steps below.
+     * rf_worker_make_room follows whatever takes buffers, so that the next renewal finds room. */
     struct rf_event event;
     bool has_events = false;
     while (rf_engine_next(worker->engine, &event)) {
@@ -256,12 +260,23 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
         rf_worker_make_room(worker);
     }
     rf_connections_run_handshakes(worker, has_events);
+
+    /* Watches follow the events, which announce a new catalog. They precede the alarms, because
+     * HTTP only sets its alarm when it is notified, and writes the update when that fires. */
     rf_connections_notify(worker);
     rf_worker_make_room(worker);
     rf_connections_wake(worker);
+
+    /* All protocols have run now. The input behind a write has had its chance to cancel it, and a
+     * renewal that has arrived keeps its connection open. */
     rf_worker_submit_writes(worker);
     rf_connections_close_silent(worker);
+
+    /* No later step writes output, so one send per connection carries that of all steps. */
     rf_connections_flush(worker);
+
+    /* Timeouts are judged only now, after this round's input and sends have restarted the timers,
+     * and the tokens that have arrived have classified their connections. */
     rf_connections_expire(worker);
     rf_connections_age(worker);
     rf_worker_make_room(worker);
@@ -292,7 +307,7 @@ static int serve(struct rf_worker *worker)
     return code;
 }
 
-/* Empties the backlog, and then shuts down the listener. */
+/* Empties the listen backlog, and then shuts down the listener. */
 static int stop_accepting(struct rf_worker *worker)
 {
     int code = 0;
@@ -307,7 +322,7 @@ static int stop_accepting(struct rf_worker *worker)
     return code;
 }
 
-/* Leaves the backlog to the next process. */
+/* Leaves the listen backlog to the next process. */
 static int hand_over(struct rf_worker *worker)
 {
     int code = 0;
