@@ -7,6 +7,11 @@
  * write complete frames into the caller's buffer, and never past its end. No function allocates,
  * blocks or keeps state, so all are thread-safe.
  *
+ * The "version" of a group or of the catalog grows with each change, and is comparable only within
+ * one registry process. A "digest" is a checksum of the members in the ring, which is equal on
+ * registries that give the same answers. A "placement" names the algorithm that maps keys to
+ * members, such as "v2". A long list is sent as several frames, its "pages".
+ *
  * A server processes its input with:
  *   rf_wire_preface_check              once per connection
  *   rf_wire_header_load                when 12 bytes have arrived
@@ -36,17 +41,19 @@ enum {
     RF_WIRE_HEADER_SIZE = 12,
     RF_WIRE_REQUEST_SIZE_MAX = 64 * 1024, /* including the header; bounds the input buffer */
     RF_WIRE_REPLY_SIZE_MAX = 1024 * 1024, /* including the header; the largest reply has 513 KiB */
-    RF_WIRE_PAGE_SIZE_MAX =
-        64 * 1024,                /* a MEMBERS or GROUPS frame; bounds a worker's time per reply */
-    RF_WIRE_KEYS_MAX = 1024,      /* per MATCH_MANY: bounds one epoch section */
-    RF_WIRE_OWNERS_MAX = 1024,    /* per OWNERS: the same reply size as MATCH_MANY */
-    RF_WIRE_PING_SIZE_MAX = 1024, /* payload of PING */
-    RF_WIRE_INFO_TEXT_SIZE_MAX = 1024,                   /* a text value of INFO */
-    RF_WIRE_ERROR_TEXT_SIZE_MAX = 255,                   /* fits struct rf_error */
+    /* The largest frame of a MEMBERS or GROUPS reply. It bounds a worker's time per reply. */
+    RF_WIRE_PAGE_SIZE_MAX = 64 * 1024,
+    RF_WIRE_KEYS_MAX = 1024,           /* per MATCH_MANY: bounds one epoch section */
+    RF_WIRE_OWNERS_MAX = 1024,         /* per OWNERS: the same reply size as MATCH_MANY */
+    RF_WIRE_PING_SIZE_MAX = 1024,      /* payload of PING */
+    RF_WIRE_INFO_TEXT_SIZE_MAX = 1024, /* a text value of INFO */
+    RF_WIRE_ERROR_TEXT_SIZE_MAX = 255, /* fits struct rf_error */
     RF_WIRE_OWNER_SIZE_MAX = 2 * (1 + RF_NAME_SIZE_MAX), /* an entry of MATCH_MANY or OWNERS */
     RF_WIRE_MATCH_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 9 + 2 * RF_NAME_SIZE_MAX, /* a frame */
+    /* The largest frame of a MATCH_WITH reply. */
     RF_WIRE_CHOICE_SIZE_MAX = RF_WIRE_MATCH_REPLY_SIZE_MAX + 2 + RF_NAME_SIZE_MAX,
     RF_WIRE_OWNER_SHORT_SIZE_MAX = 62, /* an encoded owner and its size fill a cache line */
+    /* The bytes that rf_wire_match_reply_short overwrites. */
     RF_WIRE_MATCH_REPLY_SHORT_CAPACITY = RF_WIRE_HEADER_SIZE + 8 + RF_WIRE_OWNER_SHORT_SIZE_MAX,
 };
 
@@ -70,7 +77,7 @@ enum rf_wire_op {
     RF_WIRE_INFO = 6,
     RF_WIRE_PING = 7,
     RF_WIRE_WATCH = 8,
-    RF_WIRE_REGISTER = 9, /* this and the next: lease.h */
+    RF_WIRE_REGISTER = 9, /* lease.h has the payloads of REGISTER and DEREGISTER */
     RF_WIRE_DEREGISTER = 10,
     RF_WIRE_AUTH = 11,   /* the payload is a token, which applies to all later requests */
     RF_WIRE_GOSSIP = 12, /* no payload; the reply is the gossip address, as HOST:PORT */
@@ -103,16 +110,16 @@ static inline bool rf_wire_is_answer(uint8_t status)
 
 struct rf_wire_header {
     uint32_t payload_size;
-    uint8_t op;        /* enum rf_wire_op, or an unknown value */
-    uint8_t status;    /* enum rf_wire_status; 0 in requests */
-    uint16_t reserved; /* 0 */
-    uint32_t request_id;
+    uint8_t op;          /* enum rf_wire_op, or an unknown value */
+    uint8_t status;      /* enum rf_wire_status; 0 in requests */
+    uint16_t reserved;   /* 0 */
+    uint32_t request_id; /* chosen by the client, and repeated in the reply */
 };
 
 /* An iterator over a list that a decoder has validated. */
 struct rf_wire_cursor {
-    const uint8_t *at;
-    uint32_t left; /* entries */
+    const uint8_t *at; /* the next entry */
+    uint32_t left;     /* entries that have not been read */
 };
 
 enum { RF_WIRE_MEMBER_HEAD_SIZE = 2 }; /* a member record starts with the size of its rest */
@@ -139,7 +146,7 @@ static inline uint64_t rf_wire_version_number(uint64_t wire_version)
     return wire_version & ~RF_WIRE_VERSION_IS_TOKEN;
 }
 
-/* 0: none. */
+/* The fencing token in a version from the wire; 0: it has none. */
 static inline uint64_t rf_wire_fencing_token(uint64_t wire_version)
 {
     return wire_version >= RF_WIRE_VERSION_IS_TOKEN ? rf_wire_version_number(wire_version) : 0;
@@ -252,9 +259,9 @@ enum { RF_COST_MAX = UINT16_MAX };
 
 /* What a lookup can ask for, in every API. Zeroed: the plain owner. */
 struct rf_match_options {
-    struct rf_slice zone; /* empty: any */
-    uint32_t cost;        /* of the request, if it may be spread: 1..RF_COST_MAX; 0 means 1 */
-    bool spread;
+    struct rf_slice zone; /* prefer a member in this zone; empty: any */
+    uint32_t cost;        /* with `spread`, the load of this request: 1..RF_COST_MAX; 0 means 1 */
+    bool spread;          /* A hot key may be spread over its first few owners. */
 };
 
 /* Whether the result is the key's only owner. No other result has a fencing token. */
@@ -279,7 +286,7 @@ RF_NODISCARD int rf_wire_match_with_request_decode(const uint8_t *payload, size_
 
 struct rf_wire_match_many_request {
     struct rf_slice group;
-    uint16_t count; /* 1..RF_WIRE_KEYS_MAX */
+    uint16_t count; /* the number of keys: 1..RF_WIRE_KEYS_MAX */
     struct rf_wire_cursor keys;
     const uint8_t *keys_end; /* the end of the payload */
 };
@@ -348,8 +355,8 @@ RF_NODISCARD int rf_wire_ping_request_decode(size_t size, struct rf_error *err);
 
 struct rf_wire_watch_request {
     struct rf_slice group;
-    uint64_t instance; /* the server instance that `version` came from; 0: none */
-    uint64_t version;  /* the group version last received from that instance */
+    uint64_t instance; /* rf_wire_watch_head.instance of the last update; 0: none */
+    uint64_t version;  /* the group version of the last update, from which the watch resumes */
 };
 
 RF_NODISCARD int rf_wire_watch_request_decode(const uint8_t *payload, size_t size,
@@ -408,7 +415,7 @@ enum {
     RF_WIRE_MEMBER_TEXTS_SIZE =
         10 * (1 + RF_NAME_SIZE_MAX) + RF_META_TEXT_SIZE + RF_DISABLED_SIZE_MAX + 1
 };
-/* With the numbers and the pins. */
+/* The largest member record: its strings, numbers and pins. */
 enum { RF_WIRE_MEMBER_SIZE_MAX = RF_WIRE_MEMBER_TEXTS_SIZE + 64 + RF_PINS_MAX * 8 };
 
 /* A decoded member record. Do not copy it: the member's strings point into it. */
@@ -416,20 +423,21 @@ struct rf_wire_member {
     /* Resolved for its group's placement, and without `group`. Its `source` and
      * `reason` may have values of a later release. */
     struct rf_member member;
-    bool is_removed; /* only in a watch; the member then has only its id */
-    char texts[RF_WIRE_MEMBER_TEXTS_SIZE];
-    char pins[RF_PINS_TEXT_SIZE];
+    bool is_removed;                       /* only in a watch; the member then has only its id */
+    char texts[RF_WIRE_MEMBER_TEXTS_SIZE]; /* storage for the strings of `member` */
+    char pins[RF_PINS_TEXT_SIZE];          /* storage for member.pins */
 };
 
+/* An entry of a GROUPS reply. */
 struct rf_wire_group {
     struct rf_slice name;
     uint32_t members_count; /* including left and failed members */
-    uint32_t in_ring_count; /* in the ring */
-    uint64_t version;
+    uint32_t in_ring_count; /* members that are in the ring */
+    uint64_t version;       /* may have RF_WIRE_VERSION_IS_TOKEN */
     uint64_t digest;
     struct rf_slice placement;
-    bool is_panic;
-    uint8_t state; /* 0 current, 1 alone, 2 stale, 3 unavailable */
+    bool is_panic; /* Panic mode: so many members are unhealthy that they stay in the ring. */
+    uint8_t state; /* the registry's view of it: 0 current, 1 alone, 2 stale, 3 unavailable */
 };
 
 enum rf_wire_info_type {
@@ -437,10 +445,11 @@ enum rf_wire_info_type {
     RF_WIRE_INFO_U64 = 1,
 };
 
+/* An entry of an INFO reply. */
 struct rf_wire_info {
     struct rf_slice name;  /* lower case, digits, '_' */
     uint8_t type;          /* enum rf_wire_info_type; clients skip unknown types */
-    struct rf_slice value; /* as on the wire: a text, or 8 bytes little-endian */
+    struct rf_slice value; /* not decoded: a text, or 8 bytes little-endian */
 };
 
 /* Returns the frame size, at most RF_WIRE_MATCH_REPLY_SIZE_MAX, or 0 if it exceeds `out_size`. */
@@ -464,7 +473,7 @@ static inline size_t rf_wire_match_reply_encode(uint8_t *out, size_t out_size, u
 
 /* An owner that is pre-encoded as in a MATCH reply: the id's length, the id and the address. */
 struct rf_wire_owner_short {
-    _Alignas(64) uint16_t size;                  /* 0: the owner is too long */
+    _Alignas(64) uint16_t size;                  /* used in `bytes`; 0: the owner does not fit */
     uint8_t bytes[RF_WIRE_OWNER_SHORT_SIZE_MAX]; /* zeros from `size` on */
 };
 
@@ -507,10 +516,10 @@ static inline size_t rf_wire_match_reply_short(uint8_t *out, uint32_t request_id
 
 /* The reply to MATCH_WITH. */
 struct rf_wire_choice {
-    uint64_t version; /* of the group */
+    uint64_t version; /* the group's version; a fencing token only if the options were plain */
     struct rf_wire_owner member;
-    struct rf_slice zone; /* of the member; may be empty */
-    bool is_owner;
+    struct rf_slice zone; /* the member's zone; may be empty */
+    bool is_owner;        /* False: the key was spread to this member, away from its owner. */
 };
 
 /* Returns the frame size, at most RF_WIRE_CHOICE_SIZE_MAX, or 0 if it exceeds `out_size`. */
@@ -519,12 +528,12 @@ size_t rf_wire_choice_encode(uint8_t *out, size_t out_size, uint32_t request_id,
 
 /* A list reply under construction. The caller provides the storage; the fields are private. */
 struct rf_wire_list {
-    uint8_t *frame;
-    size_t size;     /* written so far, header included */
-    size_t size_max; /* of the caller's buffer */
-    size_t count_offset;
-    size_t more_offset; /* 0: the list has no `more` flag */
-    uint32_t count;
+    uint8_t *frame;      /* the caller's buffer, which starts with the header */
+    size_t size;         /* bytes written so far, header included */
+    size_t size_max;     /* the bytes that the frame may take in the caller's buffer */
+    size_t count_offset; /* where in `frame` rf_wire_list_end stores `count` */
+    size_t more_offset;  /* where it stores the flag `more`; 0: the list has no such flag */
+    uint32_t count;      /* entries so far */
     uint32_t count_max;
 };
 
@@ -549,10 +558,14 @@ RF_NODISCARD int rf_wire_info_reply_begin(struct rf_wire_list *list, uint8_t *ou
 /* The head of each page of a watch update. */
 struct rf_wire_watch_head {
     uint64_t instance; /* identifies the server process; versions are per instance */
-    uint64_t version;  /* of the group; the last page's version and digest apply to the update */
+
+    /* The group's version and digest. Those of the last page apply to the whole update. The version
+     * may have RF_WIRE_VERSION_IS_TOKEN. */
+    uint64_t version;
     uint64_t digest;
+
     bool is_snapshot;          /* discard all known members: the complete group follows */
-    struct rf_slice placement; /* of the group; changes only with a snapshot */
+    struct rf_slice placement; /* the group's placement; changes only with a snapshot */
 };
 
 RF_NODISCARD int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
@@ -634,7 +647,7 @@ size_t rf_wire_list_end(struct rf_wire_list *list, bool more);
  */
 
 struct rf_wire_match_reply {
-    uint64_t version; /* of the group */
+    uint64_t version; /* the group's version; may have RF_WIRE_VERSION_IS_TOKEN */
     struct rf_wire_owner owner;
 };
 
@@ -646,8 +659,8 @@ RF_NODISCARD int rf_wire_choice_decode(const uint8_t *payload, size_t size,
 
 /* MATCH_MANY: one owner per key, in order. OWNERS: distinct members, starting with the owner. */
 struct rf_wire_owners_reply {
-    uint64_t version; /* of the group */
-    uint16_t count;   /* 1..RF_WIRE_KEYS_MAX */
+    uint64_t version; /* the group's version; may have RF_WIRE_VERSION_IS_TOKEN */
+    uint16_t count;   /* the number of owners: 1..RF_WIRE_KEYS_MAX */
     struct rf_wire_cursor owners;
 };
 
@@ -656,13 +669,14 @@ RF_NODISCARD int rf_wire_owners_reply_decode(const uint8_t *payload, size_t size
                                              struct rf_error *err);
 bool rf_wire_owners_next(struct rf_wire_cursor *owners, struct rf_wire_owner *ret_owner);
 
+/* One page of a group's members. `version`, `digest` and `placement` describe the whole group. */
 struct rf_wire_members_reply {
-    uint64_t version; /* of the group; if it differs between pages, start again */
-    uint64_t digest;  /* of the group */
-    bool more;        /* request the page after the last id; never set on an empty page */
-    uint16_t count;
+    uint64_t version; /* may have RF_WIRE_VERSION_IS_TOKEN; if pages differ in it, start again */
+    uint64_t digest;
+    bool more;      /* request the page after the last id; never set on an empty page */
+    uint16_t count; /* members on this page */
     struct rf_wire_cursor members; /* ids strictly ascending: memcmp, then size */
-    struct rf_slice placement;     /* of the group */
+    struct rf_slice placement;
 };
 
 RF_NODISCARD int rf_wire_members_reply_decode(const uint8_t *payload, size_t size,
@@ -670,11 +684,12 @@ RF_NODISCARD int rf_wire_members_reply_decode(const uint8_t *payload, size_t siz
                                               struct rf_error *err);
 bool rf_wire_members_next(struct rf_wire_cursor *members, struct rf_wire_member *ret_member);
 
+/* One page of the list of groups. `version` and `digest` describe the whole catalog. */
 struct rf_wire_groups_reply {
-    uint64_t version; /* of the catalog; if it differs between pages, start again */
-    uint64_t digest;  /* of the catalog */
-    bool more;
-    uint16_t count;
+    uint64_t version; /* if pages differ in it, start again */
+    uint64_t digest;
+    bool more;                    /* request the page after the last name */
+    uint16_t count;               /* groups on this page */
     struct rf_wire_cursor groups; /* names strictly ascending */
 };
 
@@ -695,8 +710,8 @@ bool rf_wire_info_next(struct rf_wire_cursor *entries, struct rf_wire_info *ret_
 /* One page of a watch update. */
 struct rf_wire_watch_reply {
     struct rf_wire_watch_head head;
-    bool more; /* the update continues in the next reply of this watch */
-    uint16_t count;
+    bool more;      /* the update continues in the next reply of this watch */
+    uint16_t count; /* changes on this page */
     struct rf_wire_cursor changes;
 };
 

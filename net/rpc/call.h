@@ -6,6 +6,10 @@
  * the reply contains. A handler that cannot finish yet suspends the call (wait.h). It is later run
  * again from its beginning, with the catalog of that moment, so no output is ever queued. What must
  * survive between runs goes into rf_rpc_state.
+ *
+ * A "run" is one execution of the handler. Runs are charged in units of "work"
+ * (net/service/work.h). A connection gets a limited amount at a time, its "turn". Points in time
+ * are from rf_clock_ns.
  */
 #ifndef RF_NET_RPC_CALL_H
 #define RF_NET_RPC_CALL_H
@@ -23,16 +27,18 @@ enum {
     /* Target and headers. Browsers send the cookies of all applications on the same host. */
     RF_RPC_HEAD_SIZE_MAX = 32 * 1024,
     RF_RPC_BODY_SIZE_MAX = 128 * 1024, /* 1024 keys of 120 bytes; parsed within milliseconds */
-    RF_GRPC_MESSAGE_SIZE_MAX = 4 * 1024 * 1024, /* as in the Go registry */
-    RF_RPC_PUBLIC_BODY_SIZE_MAX = 16 * 1024, /* with TLS or tokens, of a request that needs none */
-    RF_RPC_CRITICAL_BODY_KIB = 16, /* while the pool is critical; enough for a registration */
-    RF_GRPC_PREFIX_SIZE = 5,       /* before each message: a flag and its size */
+    RF_GRPC_MESSAGE_SIZE_MAX = 4 * 1024 * 1024, /* the Go registry has the same limit */
+    /* If the registry has TLS or tokens, the limit on the body of a request that needs no token. */
+    RF_RPC_PUBLIC_BODY_SIZE_MAX = 16 * 1024,
+    /* The limit on a request body while the buffer pool is critical. A registration fits. */
+    RF_RPC_CRITICAL_BODY_KIB = 16,
+    RF_GRPC_PREFIX_SIZE = 5, /* before each message: a flag and its size */
     /* The work that a connection may cause in one turn, about 50 lookups. Then the worker serves
      * its other connections. Work is counted in bytes of formatted output, about 5 ns each. */
     RF_RPC_TURN_SIZE = 8 * 1024,
-    RF_RPC_COPIED_PER_WORK = 8,                      /* bytes that are only copied and sent */
-    RF_RPC_EXTRA_FIELDS_MAX = 6,                     /* from rf_rpc_set_reply_header */
-    RF_RPC_EXTRA_SIZE_MAX = 2304,                    /* their names and values, in bytes */
+    RF_RPC_COPIED_PER_WORK = 8,   /* Copying and sending this many bytes is one unit of work. */
+    RF_RPC_EXTRA_FIELDS_MAX = 6,  /* headers from rf_rpc_set_reply_header */
+    RF_RPC_EXTRA_SIZE_MAX = 2304, /* bytes of all their names and values */
     RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX, /* all headers of a reply */
     RF_RPC_FIELDS_SIZE_MAX = 256 + RF_RPC_EXTRA_SIZE_MAX,
     /* What a call with a watch counts in the buffer pool besides its buffers. It covers the call,
@@ -71,20 +77,21 @@ enum rf_grpc_code {
     RF_GRPC_UNAUTHENTICATED = 16,
 };
 
+/* An HTTP header. */
 struct rf_rpc_field {
     const char *name;
     const char *value;
 };
 
 struct rf_rpc_request {
-    uint64_t started_ns;
+    uint64_t started_ns; /* when the request began to arrive */
     enum rf_http_method method;
-    enum rf_content content;
-    bool is_complete;
+    enum rf_content content; /* from Content-Type */
+    bool is_complete;        /* The whole request has arrived, including its body. */
     bool is_http2;
-    bool is_body_limited;                /* to RF_RPC_PUBLIC_BODY_SIZE_MAX */
-    uint32_t target_offset, target_size; /* within `head` */
-    struct rf_writer head;               /* read it with rf_rpc_target and rf_rpc_header */
+    bool is_body_limited;                /* RF_RPC_PUBLIC_BODY_SIZE_MAX applies. */
+    uint32_t target_offset, target_size; /* where `head` has the path and query */
+    struct rf_writer head; /* target and headers; read them with rf_rpc_target and rf_rpc_header */
     struct rf_writer body;
 };
 
@@ -92,53 +99,70 @@ struct rf_rpc_reply {
     unsigned status;   /* HTTP status; 0: the reply has not begun */
     enum rf_code code; /* the outcome, for metrics */
     const char *type;  /* Content-Type, static; NULL: no body */
-    struct rf_rpc_field extra[RF_RPC_EXTRA_FIELDS_MAX];
-    struct rf_version version;   /* ETag */
-    uint32_t keep_alive_s;       /* how long the connection may then be idle; 0: not announced */
-    bool is_cached;              /* If-None-Match has this version: a 200 becomes a 304 */
-    enum rf_cluster_state state; /* for the header regfast-stale */
-    bool is_complete;            /* nothing more will be added */
-    bool has_parts;              /* the body is one document, which several runs write */
-    bool is_broken; /* such a body has failed: the protocol must not end the reply normally */
-    struct rf_writer body;  /* the part that is not sent yet */
-    struct rf_body *shared; /* follows `body`; may be NULL */
-    size_t shared_size;     /* the bytes at its end that are not sent yet */
-    enum rf_grpc_code grpc_code;
-    struct rf_writer grpc_message; /* percent-encoded */
+    struct rf_rpc_field extra[RF_RPC_EXTRA_FIELDS_MAX]; /* more headers; a NULL name ends them */
+    struct rf_version version;                          /* the ETag; zeroed: none */
+    uint32_t keep_alive_s; /* Keep-Alive: how long the connection may be idle; 0: not announced */
+    bool is_cached;        /* If-None-Match has this version, so a 200 becomes a 304. */
+    enum rf_cluster_state state; /* Stale or alone adds the header regfast-stale. */
+    bool is_complete;            /* Nothing more will be added, but bytes may still be unsent. */
+    bool has_parts;              /* The body is one document, which several runs write. */
+    bool is_broken; /* A body in parts has failed, so the protocol must not end it normally. */
+    struct rf_writer body;         /* what the handler has written, and is not sent yet */
+    struct rf_body *shared;        /* a cached encoding that is sent after `body`; may be NULL */
+    size_t shared_size;            /* the bytes at the end of `shared` that are not sent yet */
+    enum rf_grpc_code grpc_code;   /* the trailer grpc-status */
+    struct rf_writer grpc_message; /* the trailer grpc-message, percent-encoded */
 };
 
 struct rf_rpc {
     struct rf_rpc_request request;
     struct rf_rpc_reply reply;
-    const struct rf_token *token; /* see access.h */
-    bool is_authenticated;        /* `token` is set */
-    enum rf_method method;        /* set by the router, for metrics */
-    bool is_woken;                /* by request data, a change of the watched group, or a write */
-    bool is_behind;               /* the handler runs again as soon as its output is sent */
-    bool is_deferred;             /* the last run has left the reply to a later turn */
-    bool needs_shares;            /* the client has asked for them */
-    size_t work;              /* of this run, besides parsing the request and writing the reply */
-    struct rf_body_wait wait; /* see rf_rpc_attach_body */
-    uint64_t wake_ns;         /* when the call is due again; 0: no timer */
+    const struct rf_token *token; /* the request's token, valid or not (access.h); NULL: none */
+    bool is_authenticated;        /* `token` has been looked up, whatever the result. */
+    enum rf_method method;        /* the API's operation, which the router sets for metrics */
+
+    /* The handler must run, because of more request data, a change of the watched group, a finished
+     * write, a reload of the tokens, or `is_behind`. */
+    bool is_woken;
+
+    bool is_behind;    /* The handler has more to write, and runs again once its output is sent. */
+    bool is_deferred;  /* The last run has left the reply to the connection's next turn. */
+    bool needs_shares; /* The reply must show each member's share of the ring. */
+    size_t work;       /* this run's work, besides parsing the request and writing the reply */
+    struct rf_body_wait wait; /* a shared body that is being encoded; see rf_rpc_attach_body */
+
+    /* When a suspended call is due again. UINT64_MAX: only when it is woken. 0: the handler has not
+     * suspended the call. */
+    uint64_t wake_ns;
+
+    /* The wait for a group's ring to be built (rf_rpc_await_ring). */
     struct rf_rpc_ring_wait {
-        bool is_waiting;      /* for a ring, since the handler last ran */
-        uint64_t wakes_count; /* rf_service_context.ring_wakes_count at that time */
-        uint64_t end_ns;      /* 0: it has never waited */
-        uint64_t version_min; /* see rf_without_init and rf_api_with_shares */
+        bool is_waiting;      /* The last run suspended the call for a ring. */
+        uint64_t wakes_count; /* rf_service_context.ring_wakes_count in that run */
+        uint64_t end_ns;      /* when the call fails for lack of a ring; 0: it has never waited */
+
+        /* The oldest version of the group whose ring may answer; 0: not chosen yet. It is kept
+         * between runs, so that the wait ends even if the group keeps changing. */
+        uint64_t version_min;
     } ring;
-    void *state; /* the handler's: see rf_rpc_state */
+
+    void *state; /* what the handler keeps between runs (rf_rpc_state); may be NULL */
     void (*state_fini)(void *state);
-    /* If a handler sets it, it runs from then on instead, and the request's buffers are freed. */
+
+    /* If a handler sets this function, it replaces the handler in all later runs, and the request's
+     * buffers are freed. */
     void (*resume)(struct rf_rpc *call, const struct rf_service_context *context);
-    struct rf_watch *watch; /* NULL: the call waits for no group */
-    struct rf_client_state *client_state;
-    struct rf_watches *watches;
-    struct rf_server_counters *counters;
+
+    struct rf_watch *watch;               /* wakes the call when its group changes; NULL: none */
+    struct rf_client_state *client_state; /* the connection's */
+    struct rf_watches *watches;           /* the worker's */
+    struct rf_server_counters *counters;  /* the worker's */
 };
 
 /* ---- for protocols ---- */
 
-/* `client_state` is the connection's. The call must not move until rf_rpc_fini, which counts it. */
+/* `client_state` is the connection's. The call must not move until rf_rpc_fini, which counts it in
+ * the metrics. */
 void rf_rpc_init(struct rf_rpc *call, struct rf_client_state *client_state,
                  const struct rf_service_context *context);
 void rf_rpc_fini(struct rf_rpc *call);
@@ -174,6 +198,7 @@ static inline size_t rf_rpc_unsent_size(const struct rf_rpc *call)
 size_t rf_rpc_take_unsent(struct rf_rpc *call, void *out, size_t size);
 void rf_rpc_discard_unsent(struct rf_rpc *call);
 
+/* Whether the call waits for an encoder thread to finish the shared body of its reply. */
 static inline bool rf_rpc_awaits_body(const struct rf_rpc *call)
 {
     return call->wait.client != NULL;
@@ -184,10 +209,10 @@ struct rf_rpc_fields {
     struct rf_rpc_field list[RF_RPC_FIELDS_MAX];
     size_t count;
     char etag[RF_VERSION_TEXT_SIZE + 2];
-    char length[RF_DECIMAL_SIZE];
+    char length[RF_DECIMAL_SIZE]; /* Content-Length */
 };
 
-/* Call it before any of the body is sent. */
+/* Lists the headers of the reply. Call it before any of the body is sent. */
 void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields);
 
 /* Call it after rf_rpc_fields. A reply to HEAD ends with its headers, even if it is a stream. */
@@ -214,7 +239,8 @@ static inline struct rf_slice rf_rpc_target(const struct rf_rpc *call)
  * none. HTTP/2's :authority appears as "host". Cost: O(headers). */
 struct rf_slice rf_rpc_header(const struct rf_rpc *call, const char *name);
 
-/* The same for a header that may be repeated. *offset starts at 0, and each call advances it. */
+/* Like rf_rpc_header, for a header that may be repeated. *offset starts at 0, and each call
+ * advances it to the next value. */
 struct rf_slice rf_rpc_next_header(const struct rf_rpc *call, const char *name, size_t *offset);
 
 /* Iterates over the headers of all names. `offset` starts at 0. Returns false after the last. */

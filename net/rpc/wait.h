@@ -9,10 +9,10 @@
 #include "net/service/lookup.h"
 
 enum {
-    /* An idle stream runs this often, to send a
-     * keep-alive. Proxies commonly close a connection after 60 s of silence. */
+    /* The handler of an idle stream runs this often, to send a keep-alive. Proxies commonly close a
+     * connection after 60 s of silence. */
     RF_STREAM_POLL_MS = 5000,
-    RF_WAIT_MS_MAX = 10 * 60 * 1000, /* of a long poll; few proxies wait longer */
+    RF_WAIT_MS_MAX = 10 * 60 * 1000, /* the longest long poll; few proxies wait longer */
 };
 
 /* ---- for protocols ---- */
@@ -48,8 +48,8 @@ void rf_rpcs_wake(struct rf_client_state *client_state, struct rf_watches *watch
  * stopping, the call fails instead. */
 void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context, uint64_t wake_ns);
 
-/* After writing a part of a long reply: runs the handler again once that part is sent. The reply
- * breaks if a later run fails. */
+/* Call it after writing a part of a long reply. The handler runs again once that part is sent. If a
+ * later run fails, the reply is aborted, so that the client cannot take it for complete. */
 void rf_rpc_continue_reply(struct rf_rpc *call);
 
 /* After rf_service_await_catalog: runs the handler again when a catalog is published. The call
@@ -59,8 +59,8 @@ void rf_rpc_await_ring(struct rf_rpc *call, const struct rf_service_context *con
 /*
  * Implements the ETag and the long poll of a GET, for the group `name`, or for all groups if it is
  * empty. `since` and `wait` are the query parameters, empty if absent. Returns true if the handler
- * should reply now. Otherwise the call is suspended, or has failed. A poll that is `for_owners`
- * waits on through load reports.
+ * should reply now. Otherwise the call is suspended, or has failed. With `for_owners`, a change
+ * that consists only of load reports does not end the poll.
  */
 bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *context,
                       struct rf_slice name, struct rf_slice since, struct rf_slice wait,

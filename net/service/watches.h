@@ -2,12 +2,16 @@
  *
  * watches.h - the watches of one worker, and the order in which they are notified.
  *
+ * A "watcher" is a connection that has watches. A watch is "due" when its client must be sent an
+ * update, which consists of one or more "pages". A "round" is one iteration of the worker's event
+ * loop. Points in time are from rf_clock_ns.
+ *
  * The publisher wakes the workers that have watches (rf_server_notify). A worker then finds the
- * changed groups in the catalog's journal, and puts each into a lane, by what its watchers cost. A
- * lane makes a pass over its groups: their watchers become due, a few per round, and are queued.
- * The protocol takes the next due watch (rf_watch_first_due), writes an update, and reports it
- * (rf_watch_notified). The lane then pauses for as long as rf_pace_ns asks, which is not at all
- * while the work is light.
+ * changed groups in the catalog's journal, and puts each into a "lane", by the CPU time that its
+ * watchers cost. A lane makes a "pass" over its groups: their watches become due, a few per round,
+ * and their watchers are queued. The protocol takes the next due watch (rf_watch_first_due), writes
+ * a page, and reports it (rf_watch_notified). The lane then pauses for as long as rf_pace_ns asks,
+ * which is not at all while the work is light.
  *
  * Threads: one, except for rf_watches_are_active.
  */
@@ -30,7 +34,7 @@ enum {
     RF_WATCHES_CONNECTION_MAX = 256, /* per connection: about 100 KiB */
     RF_WATCHES_WORKER_MAX = 262144,  /* per worker: about 100 MiB */
     RF_WATCH_ROUND_MAX = 16,         /* watches that get a page per round: about 100 us */
-    RF_WATCH_LANES = 3,              /* for cheap, medium and expensive groups */
+    RF_WATCH_LANES = 3,              /* one each for cheap, medium and expensive groups */
     /* Pause after a scan of all watched groups, per group. It limits scanning to a tenth of the
      * worker's time, whatever the number of groups and the rate of changes. */
     RF_WATCH_SCAN_NS = 1000,
@@ -39,83 +43,100 @@ enum {
     RF_WATCH_SCAN_ROUND_MAX = 1024,
 };
 
-struct rf_watched;
+struct rf_watched; /* a watched group, which need not exist; private to watches.c */
 
 /* One watcher's watch of one group. It is the first field of the protocol's own struct. All fields
  * are private. */
 struct rf_watch {
     struct rf_client_state *client_state;
     struct rf_watched *group;
-    bool is_due;                         /* which list of its watcher it is in */
-    uint8_t lane;                        /* that made it due; RF_WATCH_LANES: it is new */
-    struct rf_list_link in_client_state; /* `due_watches` or `other_watches` */
-    struct rf_list_link in_group;        /* among the watches of its group */
+    bool is_due;
+    uint8_t lane; /* the index of the lane that last made it due; RF_WATCH_LANES: none has yet */
+    struct rf_list_link in_client_state; /* in `due_watches` if `is_due`, else `other_watches` */
+    struct rf_list_link in_group;        /* in the list of all watches of `group` */
 };
 
-/* The watches of one connection, embedded in it. Zeroed: none. */
+/* What the service layer keeps for one connection: its watches, its leases, and the facts that rank
+ * it for eviction. It is embedded in the connection, and starts zeroed. */
 struct rf_client_state {
-    struct rf_list due_watches;        /* watches with a pending update, in order */
-    struct rf_list other_watches;      /* all other watches */
-    struct rf_list_link in_queue;      /* in rf_watches.queue */
-    struct rf_held_lease *held_leases; /* a list of the leases that the connection holds */
-    bool is_closed_by_client;          /* the connection has received a FIN or RST */
-    uint16_t watches_count;            /* of its watches */
-    /* Private to the protocol; here they use what would be padding. */
-    uint8_t binary_phase;
-    bool awaits_ring;
-    uint16_t ring_since_s; /* modulo 2^16 */
+    struct rf_list due_watches;   /* in the order in which they get a page */
+    struct rf_list other_watches; /* the watches that are not due */
+    struct rf_list_link in_queue; /* in rf_watches.queue */
 
-    /* These decide which connections are closed when buffers or places are short. */
-    uint32_t buffered_size; /* of the buffers that its protocol holds */
-    bool has_token : 1;     /* a request had a valid token */
-    bool is_granted : 1;    /* a request had a token, or an anonymous grant other than monitor */
-    bool is_writer;         /* a request to write a lease was authorized */
-    bool is_monitor;        /* it has read metrics or status */
+    /* The leases that are tied to this connection, so that its close is reported to the lease table
+     * (write/held.h). NULL: none. */
+    struct rf_held_lease *held_leases;
+
+    bool is_closed_by_client; /* the connection has received a FIN or RST */
+    uint16_t watches_count;   /* in both lists */
+
+    /* Private to the binary protocol. They are here because they fit into what would be padding. */
+    uint8_t binary_phase;  /* expects the preface or requests, or is closing; see binary.c */
+    bool awaits_ring;      /* The last lookup found that its group's ring is not built yet. */
+    uint16_t ring_since_s; /* when `awaits_ring` became true, modulo 2^16 */
+
+    /* These decide which connections are closed when buffers run short, or at the connection limit.
+     * The flags record authorized requests (rf_note_access), and are never cleared. */
+    uint32_t buffered_size; /* bytes of the worker's buffer pool that the protocol holds */
+    bool has_token : 1;     /* A request that is not public had a valid token. */
+    bool is_granted : 1;    /* `has_token`, or a request used an anonymous grant except monitor. */
+    bool is_writer;         /* A request was authorized to write a lease. */
+    bool is_monitor;        /* A request was authorized to read metrics or status. */
 
     /* These decide when a connection that no longer renews is closed (write/write.h). */
-    bool has_new_lease;    /* rf_writes_leases_end_ns may have become earlier */
-    uint16_t writes_count; /* that have started and not ended */
-    uint64_t
-        unheld_leases_end_ns; /* the last end of a TTL among its PUTs that hold nothing; 0: none */
+    bool has_new_lease; /* A PUT has ended, so the worker must recompute rf_writes_leases_end_ns. */
+    uint16_t writes_count; /* writes that have started and not ended */
+
+    /* The latest end of a TTL among the PUTs here whose leases are not in `held_leases`. 0: there
+     * was no such PUT. */
+    uint64_t unheld_leases_end_ns;
 };
 
 /* The changed groups of similar cost. They share a pause, and never wait for another lane. */
 struct rf_watch_lane {
-    struct rf_list groups; /* that have changed, in order */
-    size_t groups_count;
-    size_t groups_left;    /* in the current pass: the first so many */
-    struct rf_watch *next; /* the next watch of the group that was taken last, or NULL */
-    size_t watches_left;   /* of that group; later watches began after its change */
-    uint64_t ready_ns;     /* earliest time of the next pass */
+    struct rf_list groups; /* changed groups that no pass has taken yet, oldest change first */
+    size_t groups_count;   /* the length of `groups` */
+    size_t groups_left;    /* how many groups, from the front, the current pass has yet to take */
+    struct rf_watch *next; /* the next watch of the group that was taken last; NULL: it is done */
+
+    /* How many watches of the group that was taken last the pass has yet to visit. Any further
+     * watches began after the group's change. */
+    size_t watches_left;
+
+    uint64_t ready_ns; /* earliest time of the next pass */
 };
 
-/* A page whose cost is not known yet. */
+/* A page that was written, and whose CPU time rf_watches_charge has yet to report. */
 struct rf_watch_charge {
     struct rf_watched *group; /* NULL: no longer watched */
-    uint8_t lane;
+    uint8_t lane;             /* the index of the lane that pays for the page */
 };
 
 /* Per worker. */
 struct rf_watches {
     struct rf_server_counters *counters;
     struct rf_hash_table groups; /* struct rf_watched, by name */
-    size_t count;                /* of watches */
-    struct rf_list queue;        /* watchers that are due, in order */
+    size_t count;                /* the number of watches on all connections */
+    struct rf_list queue;        /* rf_client_state of the watchers that wait for a page */
     struct rf_watch_lane lanes[RF_WATCH_LANES];
     struct rf_watch_charge charges[RF_WATCH_ROUND_MAX];
     size_t charges_count;
-    bool has_new_catalog; /* a new catalog has not been examined yet */
-    /* Of the catalog that was examined last. */
-    uint64_t journal_count;
+    bool has_new_catalog; /* A catalog was published, and its journal has not been read yet. */
+
+    /* What the catalog had when its journal was last read. The last three affect the state of any
+     * group without a journal entry, so a change in them sets `needs_scan`. */
+    uint64_t journal_count; /* changes that the journal had recorded in total */
     struct rf_freshness freshness;
-    bool was_stalled;
-    bool had_groups;
-    /* All watched groups are scanned if the journal does not tell which have changed. */
+    bool was_stalled; /* rf_catalog_is_stalled */
+    bool had_groups;  /* The catalog was not empty. */
+
+    /* A "scan" checks all watched groups, if the journal does not tell which have changed. */
     bool needs_scan;
     uint64_t scan_ns;              /* earliest time of the next scan */
-    struct rf_list scan;           /* all watched groups */
-    struct rf_watched *scan_group; /* the next one; NULL: not scanning */
-    _Atomic(bool) are_active;      /* count > 0, read by the publisher */
+    struct rf_list scan;           /* all watched groups, in the order of a scan */
+    struct rf_watched *scan_group; /* the next group to check; NULL: no scan is in progress */
+
+    _Atomic(bool) are_active; /* count > 0, read by the publisher */
 };
 
 void rf_watches_init(struct rf_watches *watches, struct rf_server_counters *counters);
@@ -140,13 +161,14 @@ void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch);
 /* Ends all watches of a watcher, and frees them. */
 void rf_watches_end(struct rf_watches *watches, struct rf_client_state *client_state);
 
-/* Call it after a catalog was published. */
+/* Call it after a catalog was published. The next rf_watches_scan then looks for its changes. */
 void rf_watches_published(struct rf_watches *watches);
 
 /* Finds changed groups, and makes up to RF_WATCH_ROUND_MAX watches due. Call it once per round. */
 void rf_watches_scan(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns);
 
-/* Reports the processor time of the notifications since the last call, their sends included. */
+/* Reports the CPU time of the pages since the last call, including their sends. It is divided
+ * evenly among them, and decides the pauses of their lanes. */
 void rf_watches_charge(struct rf_watches *watches, uint64_t cost_ns, uint64_t now_ns);
 
 /* When there is next a scan or a notification to do. 0: now; UINT64_MAX: none is scheduled. */
@@ -166,7 +188,8 @@ static inline struct rf_watch *rf_watch_first_due(const struct rf_client_state *
     return RF_LIST_FIRST(&client_state->due_watches, struct rf_watch, in_client_state);
 }
 
-/* The version whose change makes a watch of that name due; 0: there is no such group. */
+/* The version whose change makes a watch of `name` due: the group's, or the catalog's if `name` is
+ * empty. 0: there is no such group. */
 uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice name);
 
 /* The name that a watch was started with. */
@@ -180,10 +203,12 @@ const struct rf_group *rf_watch_group(const struct rf_watch *watch,
  * from malloc that is freed with the last watch. Returns NULL if there are no other watchers. */
 void **rf_watch_cache(const struct rf_watch *watch);
 
-/* Records that the client has seen `group` (may be NULL) outside a notification. */
+/* Records that the client has seen `group` (may be NULL) outside a notification. It is then
+ * notified even if the group disappears before the worker has noticed that it existed. */
 void rf_watch_observed(const struct rf_watch *watch, const struct rf_group *group);
 
-/* The same for the group's rf_watched_state. */
+/* Records that the client has seen the group in `state` (rf_watched_state) outside a notification.
+ * It is then notified even if the state changes back before the worker has noticed it. */
 void rf_watch_observed_state(const struct rf_watch *watch, enum rf_cluster_state state);
 
 /* The state whose changes wake a watch. A group that is unknown (NULL), but may exist, is stale. */

@@ -2,6 +2,9 @@
  *
  * operations.h - what the handlers of the binary protocol share. The lookups are in lookups.c, and
  * the other operations are in operations.c.
+ *
+ * Requests are charged in units of "work" (net/service/work.h). A connection gets a limited amount
+ * at a time, its "turn". A worker is "busy" once it has used the budget of its current round.
  */
 #ifndef RF_NET_PROTOCOL_BINARY_OPERATIONS_H
 #define RF_NET_PROTOCOL_BINARY_OPERATIONS_H
@@ -14,37 +17,45 @@
 #include "net/service/work.h"
 
 enum {
+    /* The largest error frame. */
     ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
-    TURN_SIZE = 64 * 1024,  /* of work: 30 000 lookups, or two pages */
-    REQUEST_WORK_SIZE = 32, /* of any request but a successful MATCH */
+    TURN_SIZE = 64 * 1024,  /* the work of one turn: 30 000 lookups, or two pages of a list */
+    REQUEST_WORK_SIZE = 32, /* the fixed work of any request but a successful MATCH */
 };
 
-/* One call of feed. */
+/* The state of one call of rf_protocol.feed, which answers the requests in `in`. */
 struct run {
     struct rf_peer *peer;
     const struct rf_service_context *context;
     const uint8_t *in;
     size_t in_size;
-    size_t consumed;
+    size_t consumed; /* bytes of `in` whose requests are done */
     uint8_t *out;
     size_t out_size;
-    size_t written;
-    size_t answered;
-    size_t need;
-    size_t work;
-    bool is_turn_over;
-    bool awaits_ring;
-    struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
-    struct rf_result found;     /* the result of that lookup */
-    enum rf_code code;          /* of the reply that is being written */
-    enum rf_reply_mark mark;    /* of that reply */
+    size_t written;    /* bytes of replies in `out` */
+    size_t answered;   /* requests that were answered, or whose writes were started */
+    size_t need;       /* bytes of input, or of free output, without which it cannot continue */
+    size_t work;       /* done so far in this call */
+    bool is_turn_over; /* The next request must wait for the connection's next turn. */
+    bool awaits_ring;  /* The next request must wait until its group's ring is built. */
+
+    /* The group of the last lookup, so that consecutive lookups find it only once. */
+    struct rf_slice group_name; /* points into `in`; empty: none yet */
+    struct rf_result found;     /* the group with that name, or the error */
+
+    /* The reply that is being written. */
+    enum rf_code code;       /* the outcome, for metrics */
+    enum rf_reply_mark mark; /* whether its status must say stale or alone */
 };
 
+/* The result of a handler. */
 enum answer {
     ANSWERED,
-    STARTED,  /* a write, which is counted when it ends */
-    NO_SPACE, /* nothing was written; run->need is set, and maybe a flag of `run` */
-    CLOSE,
+    STARTED, /* A write has started. It is answered and counted when it ends. */
+    /* Nothing was written, and the request is passed again later. run->need is set. The cause is a
+     * full output buffer, unless run->is_turn_over or run->awaits_ring is set. */
+    NO_SPACE,
+    CLOSE, /* The connection must close, after the output that was written. */
 };
 
 /* A complete request frame. */
@@ -69,7 +80,7 @@ static inline enum answer no_space(struct run *run, size_t need)
     return NO_SPACE;
 }
 
-/* Commits an encoded frame of `size` bytes; 0 means that it did not fit. */
+/* Commits an encoded frame of `size` bytes. 0 means that it did not fit, and needs `need` bytes. */
 static inline enum answer wrote(struct run *run, size_t size, size_t need)
 {
     if (size == 0) {
@@ -88,7 +99,8 @@ static inline enum answer reply_error(struct run *run, const struct rf_wire_head
     return wrote(run, size, ERROR_SIZE_MAX);
 }
 
-/* The message omits the group name: the client knows it, and it may contain any bytes. */
+/* Replies with the error in `result`, or waits for up to RF_RING_WAIT_MS if only the ring is
+ * missing. The message omits the group name: the client knows it, and it may contain any bytes. */
 static inline enum answer reply_result(struct run *run, const struct rf_wire_header *header,
                                        const struct rf_result *result)
 {
@@ -156,7 +168,7 @@ static inline void count_requests(const struct run *run, enum rf_method method, 
     rf_requests_count(&run->context->counters->requests, RF_VIA_BINARY, method, code, count);
 }
 
-/* Whether a busy worker answers it at once. */
+/* Whether a request is so cheap that even a busy worker answers it at once. */
 static inline bool is_light(const struct rf_wire_header *header)
 {
     const uint8_t op = header->op;
@@ -171,6 +183,7 @@ static inline size_t turn_size(const struct run *run)
     return run->context->is_busy ? RF_LIGHT_WORK_SIZE : TURN_SIZE;
 }
 
+/* Whether the request `next` must wait for the connection's next turn. */
 static inline bool must_yield(const struct run *run, const struct rf_wire_header *next)
 {
     return run->work >= turn_size(run) || (run->context->is_busy && !is_light(next));
