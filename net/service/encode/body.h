@@ -2,6 +2,10 @@
  *
  * body.h - an encoded reply whose size grows with a group or with the catalog. It is immutable once
  * it is complete, and shared by all calls that ask for the same content in the same format.
+ *
+ * A body's "subject" is one group, or the list of all groups. Its "key" is the subject, the format,
+ * the delta's base, the cluster state and any filter. Bodies with the same key differ only in
+ * `version` and `variant`. A member's "share" is the fraction of the ring that it owns.
  */
 #ifndef RF_NET_SERVICE_ENCODE_BODY_H
 #define RF_NET_SERVICE_ENCODE_BODY_H
@@ -20,59 +24,75 @@ struct rf_body_reuse;
 /* All that an encoding may depend on. Lifetime: one epoch section. */
 struct rf_body_view {
     const struct rf_catalog *catalog;
-    const struct rf_group *group;   /* NULL: the body describes all groups */
-    struct rf_slice readable;       /* of all groups, only these (rf_readable_groups) */
-    uint64_t instance;              /* of this process */
-    uint64_t base;                  /* only the group's changes after this version; 0: all of it */
-    struct rf_member_filter filter; /* for the formats that have one */
-    enum rf_cluster_state state;    /* of the group, or of the list of groups */
-    bool needs_shares; /* `group` has shares, and is rf_group_for_shares of the newest version */
+    const struct rf_group *group; /* NULL: the body describes all groups */
+
+    /* Without `group`: the patterns of the groups that the client may read (rf_readable_groups).
+     * Absent: it may read all. */
+    struct rf_slice readable;
+
+    uint64_t instance; /* the random id of this process, which qualifies its versions */
+    uint64_t base;     /* Encode only the group's changes after this version. 0: the whole group. */
+    struct rf_member_filter filter; /* which members to list; some formats ignore it */
+    enum rf_cluster_state state;    /* whether the subject is current, alone or stale */
+
+    /* The client has asked for shares. `group` then has them, and is rf_group_for_shares of the
+     * newest version. */
+    bool needs_shares;
+
     struct rf_body_reuse *reuse; /* private: set by rf_body_encode_after */
 };
 
 /* Static: its address identifies the format. Threads: both functions run on any. */
 struct rf_body_format {
-    /* Its loops must end once `out->has_failed`. */
+    /* Writes the whole body. Its loops must end once `out->has_failed`. */
     void (*encode)(struct rf_writer *out, const struct rf_body_view *view);
     /* Identifies what shows in the body but can change without a new version, such as the presence
      * of a ring. NULL: nothing does. */
     uint64_t (*variant)(const struct rf_body_view *view);
-    bool is_slow;      /* too slow for a worker, even if the body is small */
-    bool is_essential; /* it is served even when other lists are refused for lack of memory */
+    bool is_slow;      /* An encoder thread must encode it, even if the body is small. */
+    bool is_essential; /* Serve it even when other lists are refused for lack of memory. */
 };
 
 enum rf_body_phase {
-    RF_BODY_QUEUED,
-    RF_BODY_ENCODING, /* from here on, `version` and `variant` are set */
+    RF_BODY_QUEUED,   /* waits for an encoder thread, which will encode the newest version */
+    RF_BODY_ENCODING, /* `version` and `variant` are final from this phase on */
     RF_BODY_COMPLETE,
     RF_BODY_OBSOLETE,  /* the group, its ring or its state changed before the encoding began */
-    RF_BODY_TOO_LARGE, /* for the memory that is left */
+    RF_BODY_TOO_LARGE, /* the encoding did not fit into the memory that is left */
 };
 
 struct rf_body {
     const struct rf_body_format *format;
+
+    /* Copied from the struct rf_body_view that was requested. */
     uint64_t base;
-    struct rf_member_filter filter; /* its `meta` is the end of `name` */
+    struct rf_member_filter filter; /* its `meta` points to the end of `name` */
     enum rf_cluster_state state;
     bool needs_shares;
-    uint64_t version; /* of the group or catalog that was encoded */
-    uint64_t variant;
-    struct rf_buffer *buffer; /* from malloc; NULL: empty */
+
+    uint64_t version;         /* the version of the group or catalog that was encoded */
+    uint64_t variant;         /* the result of format->variant; 0 if the format has none */
+    struct rf_buffer *buffer; /* the encoded bytes, from malloc; NULL: there are none */
     _Atomic(enum rf_body_phase) phase;
 
-    /* private to this directory */
+    /* Private to this directory. */
     atomic_size_t refs;
-    struct rf_body_piece *pieces; /* where `buffer` has each member, in its order */
+
+    /* Where `buffer` has each member, in order, so that the next version can copy those bytes. */
+    struct rf_body_piece *pieces;
     size_t pieces_count;
-    struct rf_encoder *encoder; /* whose limit it counts against; may be NULL */
-    struct rf_hash_table_link by_key;
-    struct rf_list_link link;
-    uint64_t used_ns;
-    size_t name_size;
-    size_t readable_size; /* 0: absent */
-    size_t key_size;      /* of all that is in `name` */
-    char
-        name[]; /* of the group, or empty for all groups; then `readable` and the filter's `meta` */
+
+    struct rf_encoder *encoder;       /* whose memory limit it counts against; NULL: not cached */
+    struct rf_hash_table_link by_key; /* in the encoder's table */
+    struct rf_list_link link;         /* in the encoder's queue, LRU list or list to free */
+    uint64_t used_ns;                 /* when it was completed, or last given to a call */
+
+    /* `name` has three parts, without separators: the group's name, which is empty for all groups;
+     * the view's `readable`; and the filter's `meta`. */
+    size_t name_size;     /* bytes of the first part */
+    size_t readable_size; /* bytes of the second part; 0: absent */
+    size_t key_size;      /* bytes of all three parts */
+    char name[];
 };
 
 /* The `variant` of a format that shows shares if the group has a ring: 1 if it has. */
@@ -101,28 +121,30 @@ void rf_body_record_member(const struct rf_writer *out, const struct rf_body_vie
 struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf_body_view *view);
 void rf_body_free(struct rf_body *body);
 
-/* The memory that it takes, in bytes. */
+/* The memory that the body takes, in bytes. */
 size_t rf_body_memory_size(const struct rf_body *body);
 
-/* The part of that memory that the encoding has added, and a function that frees this part. */
+/* The bytes of `buffer` and `pieces`. */
 size_t rf_body_encoding_size(const struct rf_body *body);
+
+/* Frees `buffer` and `pieces`. */
 void rf_body_discard_encoding(struct rf_body *body);
 
-/* Whether both have the same format and subject, whatever their versions. */
+/* Whether two bodies have the same key, whatever their versions. */
 bool rf_body_has_same_key(const struct rf_body *a, const struct rf_body *b);
 
 /* Finds the body's subject in another catalog. False: the body is obsolete. */
 bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *catalog,
                        uint64_t instance, struct rf_body_view *ret_view);
 
-/* Sets `version` and `variant`. */
+/* Sets the body's `version` and `variant` from `view`. */
 void rf_body_stamp(struct rf_body *body, const struct rf_body_view *view);
 
 /* Sets `buffer`. False: the encoding needs much more than `size_max` bytes, or `pool` is full. */
 bool rf_body_encode(struct rf_body *body, const struct rf_body_view *view,
                     struct rf_buffer_pool *pool, uint32_t size_max);
 
-/* The same, but it copies the unchanged members from `previous`, and lets the next version do so.
+/* Like rf_body_encode, but copies the unchanged members from `previous`, and sets `pieces`.
  * `previous` is NULL, or a complete body with the same key whose version is not newer. */
 bool rf_body_encode_after(struct rf_body *body, const struct rf_body *previous,
                           const struct rf_body_view *view, struct rf_buffer_pool *pool,

@@ -2,9 +2,13 @@
  *
  * write.h - the write side of the service layer: leases and administration.
  *
- * A handler starts a write, and calls its step function at once, when it is woken, and at the time
- * that the last step has named. A write is first staged. The worker submits it only when it has
- * read all earlier input of the connection, and the client has neither closed nor cancelled.
+ * A handler starts a write, and then polls it with a "step" function: at once, when it is woken,
+ * and at the time that the last step has named. A write is first "staged" in its worker. The worker
+ * submits it only when it has read all earlier input of the connection, and the client has neither
+ * closed nor cancelled.
+ *
+ * A connection can "hold" a lease that was written on it. If the client then closes the connection,
+ * the lease table is told at once (RF_LEASE_CLOSED), instead of waiting for the TTL.
  */
 #ifndef RF_NET_SERVICE_WRITE_WRITE_H
 #define RF_NET_SERVICE_WRITE_WRITE_H
@@ -16,33 +20,40 @@
 #include "net/service/write/write_queue.h"
 
 enum {
-    RF_WRITE_TIMEOUT_MS = 10 * 1000, /* of a lease write; only an overloaded registry reaches it */
-    RF_HELD_LEASES_MAX = 256,        /* a connection with so many cannot start to hold another */
+    /* A lease write fails after this time, which only an overloaded registry reaches. */
+    RF_WRITE_TIMEOUT_MS = 10 * 1000,
+    RF_HELD_LEASES_MAX = 256, /* a connection with so many cannot start to hold another */
 };
 
 /* The writes of one worker. */
 struct rf_writes {
-    struct rf_write_inbox *inbox;
-    struct rf_list staged; /* by `link` */
+    struct rf_write_inbox *inbox; /* where submitted writes return */
+    struct rf_list staged;        /* rf_pending_write.link of those that are not submitted yet */
 };
 
-/* Who waits for a write. Both pointers must be valid until rf_service_end_write. */
+/* Who waits for a write. `client_state` and `is_woken` must be valid until rf_service_end_write. */
 struct rf_write_caller {
-    struct rf_client_state
-        *client_state; /* of the connection, whose protocol is run when a write is done */
-    bool *is_woken;    /* set before that; may be NULL */
-    const struct rf_token *token; /* of the request; only borrowed for the start */
-    uint32_t timeout_ms;          /* the client's deadline; 0: none */
+    /* The connection, whose protocol is run when the write is done. */
+    struct rf_client_state *client_state;
+
+    bool *is_woken;               /* set to true when the write is done; may be NULL */
+    const struct rf_token *token; /* the request's token, or NULL; borrowed only for the start */
+    uint32_t timeout_ms; /* the client's deadline, from the arrival of its request; 0: none */
 };
 
+/* The result of polling a write. Unless `is_ended`, only `wake_ns` is set. */
 struct rf_write_step {
-    bool is_ended;    /* with `code`; no further step is allowed */
+    bool is_ended;    /* `code` is the outcome, and no further step is allowed. */
     bool is_held;     /* the connection holds the lease, and stays open for at least `ttl_s` */
     uint64_t wake_ns; /* unless ended: the latest time for the next step */
     enum rf_code code;
-    const char *message; /* with RF_CODE_OK advice or NULL; valid until rf_service_end_write */
-    uint64_t instance;   /* of the stored lease; 0: none */
-    uint32_t ttl_s;      /* of the stored lease; 0: none */
+
+    /* The text of an error. With RF_CODE_OK it is advice for the client, or NULL. It is valid until
+     * rf_service_end_write. */
+    const char *message;
+
+    uint64_t instance; /* the member's instance in the stored or deleted lease; 0: none */
+    uint32_t ttl_s;    /* the TTL of the stored lease; 0: none */
 };
 
 static inline bool rf_write_is_stored(const struct rf_write_step *step)
@@ -55,9 +66,9 @@ static inline bool rf_write_is_stored(const struct rf_write_step *step)
 /* A request that is being parsed, with the storage for its strings. */
 struct rf_lease_draft {
     struct rf_lease_request request;
-    size_t texts_size;
+    size_t texts_size; /* bytes used in `texts` */
     char texts[RF_FIELDS_MAX * (RF_NAME_SIZE_MAX + 1)];
-    char meta[RF_META_TEXT_SIZE];
+    char meta[RF_META_TEXT_SIZE]; /* storage for the member's metadata */
 };
 
 /* Starts a request without fields, and returns its member. */
@@ -90,6 +101,8 @@ RF_NODISCARD int rf_service_start_lease(const struct rf_service_context *context
                                         const struct rf_lease_request *request,
                                         struct rf_pending_write **ret_pending,
                                         struct rf_error *err);
+
+/* Polls a lease write. When it ends, this also updates the leases that the connection holds. */
 struct rf_write_step rf_service_step_lease(const struct rf_service_context *context,
                                            struct rf_pending_write *pending);
 
@@ -134,8 +147,8 @@ void rf_writes_end_held(struct rf_client_state *client_state, bool is_stopping);
  * for another TTL, because a renewal may be lost with it. */
 void rf_writes_extend_held(const struct rf_client_state *client_state);
 
-/* When all leases that were written on a connection will have gone their TTL without a PUT there.
- * 0: there are none. Cost: O(held leases). */
+/* The time at which every lease that was written on a connection has gone its TTL without another
+ * PUT on that connection. 0: there are none. Cost: O(held leases). */
 uint64_t rf_writes_leases_end_ns(const struct rf_client_state *client_state);
 
 /* Takes the writes that have returned, and calls `wake` for the connection of each that is done. */

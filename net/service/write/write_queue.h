@@ -4,6 +4,9 @@
  *
  * A write belongs to one thread at a time. Its worker submits it to the queue. The consumer takes
  * it, executes it and completes it, which puts it into the worker's inbox and wakes the worker.
+ *
+ * One queue carries lease writes: PUTs, DELETEs, and an operator's "marks" such as a drain. Another
+ * carries admin requests. write.h says what it means to stage a write, and to hold a lease.
  */
 #ifndef RF_NET_SERVICE_WRITE_WRITE_QUEUE_H
 #define RF_NET_SERVICE_WRITE_WRITE_QUEUE_H
@@ -20,7 +23,8 @@
 enum {
     /* Memory of all writes of a queue, and of the held leases, which usually take 0.3 KiB each. */
     RF_PENDING_WRITES_SIZE_MAX = 256 << 20,
-    RF_RENEWALS_RESERVE_SIZE = 32 << 20, /* beyond that, for the writes of held leases */
+    /* The writes of held leases may exceed RF_PENDING_WRITES_SIZE_MAX by this many bytes. */
+    RF_RENEWALS_RESERVE_SIZE = 32 << 20,
     /* A lease write that has waited longer, as in a paused process, is not executed before its
      * worker has checked again that the client is still connected. */
     RF_WRITE_RECHECK_MS = 500,
@@ -42,12 +46,15 @@ const char *rf_admin_op_name(enum rf_admin_op op);
 struct rf_admin_request {
     enum rf_admin_op op;
     char argument[RF_NAME_SIZE_MAX + 1]; /* a member's name, a key or a fingerprint; empty: none */
-    bool prune;                          /* force-leave */
-    bool force;                          /* keyring */
-    long long relay_factor;              /* keyring; the consumer checks its range */
-    uint32_t size;                       /* cluster-size; 0 only reads it */
-    int percent;                         /* panic-threshold: 0..100; -1 only reads it */
-    uint32_t uid, pid;                   /* of the client, for the log */
+    bool prune; /* force-leave: remove the member at once, without a tombstone */
+    bool force; /* keyring: proceed although members have failed, or have no keyring file */
+
+    /* keyring: how many other nodes relay each response. The consumer checks the range. */
+    long long relay_factor;
+
+    uint32_t size;     /* cluster-size: the new number of registries; 0 only reads it */
+    int percent;       /* panic-threshold: the new value, 0..100; -1 only reads it */
+    uint32_t uid, pid; /* the client's process, for the log */
 };
 
 enum rf_write_phase {
@@ -63,11 +70,19 @@ struct rf_write_origin {
     struct rf_client_state *client_state; /* identifies the connection; NULL: the caller has gone */
     bool *is_woken;                       /* set when the write is done; may be NULL */
     enum rf_write_phase phase;
-    bool is_client_closed; /* RF_LEASE_CLOSED follows when the write returns */
+
+    /* The caller ended the write after its client had closed the connection. If the write stores a
+     * held lease, RF_LEASE_CLOSED follows when it returns. */
+    bool is_client_closed;
+
+    /* If input was still unprocessed when the worker first checked the write, `input_end` is the
+     * socket's count of received bytes then, modulo 2^32. The write stays staged until the protocol
+     * has got that far, because this input may cancel it. */
     bool has_input_end;
-    uint32_t input_end;  /* bytes that the kernel had received when the write was first checked */
+    uint32_t input_end;
+
     uint32_t timeout_ms; /* the client's deadline, from the arrival of its request; 0: none */
-    uint64_t staged_ns;
+    uint64_t staged_ns;  /* when it was first staged; RF_WRITE_TIMEOUT_MS counts from here */
 };
 
 struct rf_pending_write {
@@ -76,7 +91,7 @@ struct rf_pending_write {
         struct rf_admin_request admin;
     };
 
-    /* Who sent a lease write. The consumer finds the token in its own copy of the file. */
+    /* Who sent a lease write. The consumer looks the hash up in its own copy of the tokens file. */
     struct rf_address client;
     bool has_token;
     uint8_t token_hash[RF_TOKEN_HASH_SIZE];
@@ -84,44 +99,53 @@ struct rf_pending_write {
     /* The outcome, which the consumer sets. A submission clears `result` and `lease_result`. */
     struct rf_error result; /* code 0: success */
     struct rf_lease_result lease_result;
-    uint64_t reweighted_instance; /* of a PUT: listed at its address with another weight; or 0 */
-    /* Of a held PUT. Both may be NULL, and are released with the write. */
-    struct rf_delegation *delegation;
-    const struct rf_lease *stored; /* the lease table's record (core/value/record.h) */
-    char *response;                /* of an admin request: JSON from malloc, freed with the write */
+
+    /* If a PUT that is not held found its member running at the same address with another weight,
+     * the instance that was listed; otherwise 0. The reply warns if the PUT has replaced it. */
+    uint64_t reweighted_instance;
+
+    /* Set for a held PUT. Both may be NULL, and are released with the write. */
+    struct rf_delegation *delegation; /* lets the worker answer renewals (core/value/renewals.h) */
+    const struct rf_lease *stored;    /* the lease table's record (core/value/record.h) */
+
+    char *response; /* the reply to an admin request: JSON from malloc, freed with the write */
 
     /* For the consumer's own use, until it completes the write. */
     union {
-        uint64_t version;           /* of the lease table, which the peers must acknowledge */
-        uint64_t repetitions_count; /* of the probe that follows RF_LEASE_CLOSED */
+        uint64_t version;           /* the lease table's version that the peers must acknowledge */
+        uint64_t repetitions_count; /* how often the probe after RF_LEASE_CLOSED was repeated */
     };
-    uint64_t marks_version; /* of a mark: the version that the disk must have */
-    uint64_t executed_ns;
-    struct rf_ring_wait ring_wait;
-    struct rf_list_link link;
+    uint64_t marks_version; /* for a mark: the version of the marks that must be saved on disk */
+    uint64_t executed_ns;   /* when the wait for the peers, or for the next probe, began */
+    struct rf_ring_wait ring_wait; /* the wait until lookups show the change (rf_catalog_shows) */
+    struct rf_list_link link;      /* in a list of the thread that has the write */
 
-    /* private */
+    /* Private. */
     struct rf_write_origin origin;
     struct rf_write_queue *queue;
-    struct rf_write_inbox *inbox; /* NULL: nobody waits for the result */
-    struct rf_pending_write *earlier;
-    uint64_t recheck_ns; /* monotonic; 0: never */
-    uint32_t size;
-    bool is_lease;
-    bool needs_recheck; /* it has returned without being executed */
-    atomic_bool is_abandoned;
-    char strings[];
+    struct rf_write_inbox *inbox; /* where the write returns; NULL: nobody waits for the result */
+    struct rf_pending_write *earlier; /* the link in the lock-free stack of a queue or inbox */
+
+    /* If the consumer takes the write after this time (rf_clock_ns), it returns with
+     * `needs_recheck`. 0: never. See RF_WRITE_RECHECK_MS. */
+    uint64_t recheck_ns;
+
+    uint32_t size;      /* bytes of this allocation, which count in the queue's `pending_size` */
+    bool is_lease;      /* The union has `request`, not `admin`. */
+    bool needs_recheck; /* The write has returned without being executed, and is staged again. */
+    atomic_bool is_abandoned; /* see rf_pending_write_abandon */
+    char strings[];           /* storage for the strings of `request` */
 };
 
 /* Owned by the consumer, and zeroed except for the first three fields. It outlives the server, and
  * all its writes must be completed before it is freed. */
 struct rf_write_queue {
     int wake_fd;        /* a non-blocking eventfd, signalled when writes are submitted */
-    bool allows_local;  /* every writer gets rf_lease.allows_local */
+    bool allows_local;  /* Even a remote client's lease gets rf_lease.allows_local. */
     bool is_admin_only; /* leases are not allowed, and marks only on the admin socket */
-    _Atomic(struct rf_pending_write *) newest;
-    atomic_size_t pending_size;
-    struct rf_renewals renewals;
+    _Atomic(struct rf_pending_write *) newest; /* a lock-free stack of the submitted writes */
+    atomic_size_t pending_size;                /* bytes of all its writes and held leases */
+    struct rf_renewals renewals; /* what workers and the lease table share about renewals */
 };
 
 /* ---- for the consumer ---- */
