@@ -17,15 +17,18 @@
 
 /* It starts zeroed. Other modules use only the first two fields, and may read `progress_ns`. */
 struct rf_loop {
-    int wake_fd;    /* a non-blocking eventfd; writing to it wakes the thread */
-    bool may_block; /* set before the start: an iteration may take any time, and is not watched */
-    bool is_open;
+    int wake_fd; /* a non-blocking eventfd; writing to it wakes the thread */
+
+    /* An iteration may take any time, so rf_loop_slowest ignores it. Set it before the start. */
+    bool may_block;
+
+    bool is_open;     /* `wake_fd` exists */
     const char *name; /* NULL: the thread is not running */
     pthread_t thread;
     atomic_bool is_stopping;
-    _Atomic(uint64_t) progress_ns;
-    uint64_t collect_at_ns; /* for rf_collect_heap_if_due */
-    struct rf_list_link link;
+    _Atomic(uint64_t) progress_ns; /* when the thread last began an iteration (rf_clock_ns) */
+    uint64_t collect_at_ns;        /* when the thread next collects its heap (core/base/heap.h) */
+    struct rf_list_link link;      /* in the process's list of running loops */
 };
 
 struct rf_loop_progress {
@@ -57,7 +60,8 @@ void rf_loop_stop(struct rf_loop *loop);
 /* Stops the loop, and closes `wake_fd` if it is open. */
 void rf_loop_close(struct rf_loop *loop);
 
-/* The watched loop of this process with the oldest progress; UINT64_MAX if none. Threads: any. */
+/* Among the running loops without `may_block`, the one whose progress is oldest. If there is none,
+ * `progress_ns` is UINT64_MAX. Threads: any. */
 struct rf_loop_progress rf_loop_slowest(void);
 
 #endif

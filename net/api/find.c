@@ -43,6 +43,7 @@ bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *cont
         rf_rpc_await_ring(call, context);
         return false;
     }
+    /* A ring that lacks some of its members would name wrong owners. */
     if (*ret_next != NULL && (*ret_next)->omitted_count > 0) {
         rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
                     "the next ring of the group %s is too large for this registry; announce "
@@ -61,17 +62,21 @@ const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
                                           const struct rf_service_context *context,
                                           const struct rf_group *group, bool wants_shares)
 {
+    /* An empty ring has only shares of 0, and a 304 shows none, so neither needs a build. */
     call->needs_shares =
         group != NULL && wants_shares && group->in_ring_count > 0 && !call->reply.is_cached;
     if (!call->needs_shares) {
         return group;
     }
+    /* The version at the first run is enough. If each run asked for the newest one, a group that
+     * keeps changing would never be answered. */
     if (call->ring.version_min == 0) {
         call->ring.version_min = group->version;
     }
     const struct rf_group *found =
         rf_api_find(call, context, rf_slice(group->name, group->name_size), RF_NEED_SHARES);
-    if (found != NULL && found->version < call->ring.version_min) { /* it is being rebuilt */
+    /* While a ring is rebuilt, the search returns an earlier version, which may be too old. */
+    if (found != NULL && found->version < call->ring.version_min) {
         rf_service_request_ring(context, group);
         rf_rpc_await_ring(call, context);
         return NULL;
@@ -89,6 +94,8 @@ const struct rf_member *rf_api_member_with_share(struct rf_rpc *call,
     if (found == NULL) {
         return NULL;
     }
+    /* Shares belong to the members of the version that has the ring. A member that has joined since
+     * is returned unchanged. */
     const struct rf_member *earlier =
         found == *group ? NULL : rf_group_member(found, rf_slice_text(member->id));
     if (earlier == NULL) {
@@ -145,6 +152,8 @@ bool rf_api_get_filter(const struct rf_request *request, char buffer[RF_META_TEX
     return code == 0 && rf_api_get_flag(request, "all", "true", &ret_filter->wants_all);
 }
 
+/* rf_rpc_long_poll has set the ETag from the newest version. With that ETag on an older answer, the
+ * client would never fetch the newer one. */
 void rf_api_set_version(struct rf_rpc *call, const struct rf_group *group)
 {
     if (call->reply.version.number > group->version) {
@@ -182,6 +191,7 @@ static bool long_poll(const struct rf_request *request, struct rf_slice name, bo
 const struct rf_group *rf_api_get_group(const struct rf_request *request, enum rf_need need)
 {
     const struct rf_slice name = rf_request_param(request, "group");
+    /* A long poll would take an empty name for all groups, whereas rf_api_find refuses it. */
     return name.size == 0 || long_poll(request, name, need != RF_NEED_MEMBERS)
                ? rf_api_find(request->call, request->context, name, need)
                : NULL;
@@ -219,11 +229,13 @@ bool rf_api_admit_discovery(const struct rf_request *request, struct rf_slice na
                             struct rf_result *ret_result)
 {
     const struct rf_catalog *catalog = request->context->catalog;
+    /* The group is in the query, so the router could not check the grant for it. */
     if (name.size > 0 && !rf_rpc_authorize(request->call, request->context, RF_ACCESS_READ, name)) {
         return false;
     }
     const struct rf_result result =
         name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
+    /* A stale list may lack whole groups, and the consumer would drop their targets. */
     if (result.code == RF_CODE_UNAVAILABLE ||
         (name.size == 0 && rf_reply_mark_of(result.state) == RF_REPLY_MARK_STALE)) {
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
@@ -346,6 +358,8 @@ const struct rf_batch *rf_api_match_keys(struct rf_rpc *call, const struct rf_wi
                                          const struct rf_group *next, const struct rf_slice *keys,
                                          size_t count)
 {
+    /* The batches are in the call's state, because they can take several turns. The hashes are
+     * computed again in each turn and for each ring, since the placement may differ. */
     const struct rf_without rings[] = {*without, {.group = next}};
     struct rf_batch *batches = rf_rpc_state(call, 2 * sizeof(batches[0]), NULL);
     for (size_t r = 0; batches != NULL && r < 2 && rings[r].group != NULL; r++) {

@@ -3,7 +3,8 @@
  * find.h - translates the service layer's results into HTTP and gRPC replies.
  *
  * Each function marks the reply if the result is stale or alone. NULL or false: the call has
- * failed, or, where noted, is suspended.
+ * failed, or, where noted, is suspended. Either way, the handler must return. It runs again when a
+ * suspended call is due (net/rpc/call.h).
  */
 #ifndef RF_NET_API_FIND_H
 #define RF_NET_API_FIND_H
@@ -13,11 +14,12 @@
 #include "net/rpc/request.h"
 #include "net/service/batch.h"
 
-/* rf_service_use. Suspends the call until a ring that it needs is built. */
+/* Finds a group with rf_service_use. Suspends the call until a ring that it needs is built. */
 const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
                                    struct rf_slice name, enum rf_need need);
 
-/* rf_service_next_group for a `group` that may be NULL. May suspend the call. */
+/* Sets *ret_next to the group as it will be with its announced weights, or to NULL if that ring is
+ * empty (rf_service_next_group). Returns false if `group` is NULL. May suspend the call. */
 bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *context,
                       const struct rf_group *group, const struct rf_group **ret_next);
 
@@ -34,7 +36,8 @@ const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
                                           const struct rf_service_context *context,
                                           const struct rf_group *group, bool wants_shares);
 
-/* The same for a member of *group, or NULL. It may replace both by their earlier versions. */
+/* rf_api_with_shares for a member of *group. If the shares are from an earlier version that has the
+ * member, it returns that record and replaces *group. Returns NULL if `member` is NULL. */
 const struct rf_member *rf_api_member_with_share(struct rf_rpc *call,
                                                  const struct rf_service_context *context,
                                                  const struct rf_member *member, bool wants_shares,
@@ -64,19 +67,19 @@ const struct rf_member *rf_api_find_member(struct rf_rpc *call,
                                            struct rf_slice name, struct rf_slice id,
                                            const struct rf_group **ret_group);
 
-/* rf_service_list. */
+/* Whether the list of all groups may be served (rf_service_list). */
 bool rf_api_admit_list(struct rf_rpc *call, const struct rf_service_context *context);
 
-/* The same for a GET, with ETag and long poll. May suspend the call. */
+/* rf_api_admit_list for a GET, with ETag and long poll. May suspend the call. */
 bool rf_api_get_list(const struct rf_request *request);
 
 /* The view of all groups that the call may read. A filtered list has no ETag, because the filter
  * can change without a new version. */
 struct rf_body_view rf_api_list_view(const struct rf_request *request);
 
-/* Finds a group for service discovery, or checks the list of all groups if `name` is empty. After
- * an error, service discovery keeps its old targets. So an unknown group is no error, and a list of
- * groups that may be incomplete is one. False: the call has failed. */
+/* Finds a group for service discovery, or checks the list of all groups if `name` is empty. A
+ * consumer such as Prometheus keeps its old targets after an error. So an unknown group succeeds,
+ * with ret_result->group NULL, and a list that may be incomplete fails. */
 bool rf_api_admit_discovery(const struct rf_request *request, struct rf_slice name,
                             struct rf_result *ret_result);
 
@@ -113,7 +116,8 @@ bool rf_api_admit_keys(struct rf_rpc *call, size_t count);
 void rf_api_count_keys(const struct rf_service_context *context, const struct rf_group *group,
                        const struct rf_slice *keys, size_t count);
 
-/* Looks up admitted keys. Returns two batches, for `without` and for `next` unless that is NULL.
+/* Looks up keys that rf_api_admit_keys has allowed. Returns an array of two batches: the owners in
+ * `without`, and those in `next` unless that is NULL. It uses the call's state.
  * NULL: the call has failed, or its handler runs again in the next turn. */
 const struct rf_batch *rf_api_match_keys(struct rf_rpc *call, const struct rf_without *without,
                                          const struct rf_group *next, const struct rf_slice *keys,

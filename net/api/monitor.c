@@ -557,11 +557,16 @@ static void encode_targets(struct rf_writer *out, const struct rf_body_view *vie
     rf_write(out, "]\n");
 }
 
-/* The progress of a list of all targets. It has only names, so it keeps no catalog alive. Members
- * are visited in the order of those names, so none is visited twice, whatever has changed. */
+/* The progress of a list of all targets, which is sent in parts. It has only names, so it keeps no
+ * catalog alive. Members are visited in the order of those names, so none is visited twice,
+ * whatever has changed. */
 struct listing {
-    uint64_t readable_hash; /* of the token's patterns when the reply began */
-    bool has_target;        /* the next target needs a comma */
+    /* A hash of the patterns of groups that the token could read when the reply began; 0: it could
+     * read all. If a reload changes them, the reply is aborted. */
+    uint64_t readable_hash;
+
+    bool has_target; /* A target has been written, so the next one needs a comma. */
+
     /* The last member that was visited. Both names are empty before the first. */
     char group[RF_NAME_SIZE_MAX + 1];
     char id[RF_NAME_SIZE_MAX + 1];

@@ -14,14 +14,15 @@
 /* Provided buffers: the kernel picks one for each receive. */
 struct rf_uring_buffers {
     struct io_uring_buf_ring *ring; /* page-aligned, shared with the kernel */
-    uint8_t *data;                  /* count x size */
-    unsigned count;                 /* a power of two */
-    unsigned size;
+    uint8_t *data;  /* all buffers, one after the other, in the order of their ids */
+    unsigned count; /* the number of buffers, a power of two */
+    unsigned size;  /* bytes of each buffer */
 };
 
 /*
- * Creates a ring for the calling thread. A ring that defers task work must sleep in io_uring_enter,
- * because polling its descriptor is slow. Other rings sleep in poll.
+ * Creates a ring with `entries` submission slots for the calling thread. `defers_task_work` selects
+ * IORING_SETUP_DEFER_TASKRUN. Such a ring must sleep in io_uring_enter, because polling its
+ * descriptor is slow. Other rings sleep in poll.
  * Ownership: end it with io_uring_queue_exit.
  * Errors:    -EOPNOTSUPP the kernel can defer task work, but would count the sleep as iowait (Linux
  *            6.1 to 6.14); -EINVAL it is too old for this kind of ring; others of io_uring_setup.
@@ -33,7 +34,8 @@ int rf_uring_init_error(int code, struct rf_error *err);
 
 /*
  * Submits, and waits for a completion for up to `timeout_ns`; UINT64_MAX means no limit. The wait
- * never counts as iowait. Returns as io_uring_enter2, but a timeout need not give -ETIME.
+ * never counts as iowait. Returns the number of entries submitted, or a negative errno. A timeout
+ * may give either that number or -ETIME.
  */
 int rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns);
 

@@ -18,12 +18,13 @@
 
 enum { SCAN_MAX = 10000 }; /* bounds the time for which a reader holds the lock */
 
+/* The changes of one group. */
 struct group {
     struct rf_map_key key;
-    struct rf_list entries; /* never empty */
-    size_t count;
-    size_t size;     /* bytes of its entries */
-    bool is_running; /* it had a running member at the last call of trim */
+    struct rf_list entries; /* oldest first; never empty */
+    size_t count;           /* the length of `entries` */
+    size_t size;            /* bytes of its entries */
+    bool is_running;        /* The group had a running member at the last call of trim. */
     char name[];
 };
 
@@ -40,14 +41,14 @@ struct member_numbers {
 struct entry {
     struct rf_list_link in_history, in_group;
     struct group *group;
-    uint64_t version;
+    uint64_t version; /* its number among all changes, from 1 */
     uint64_t at_ms;
-    uint64_t digest_before, digest_after;
+    uint64_t digest_before, digest_after; /* the digests of `ring_before` and `ring_after` */
     struct member_numbers before, after;
-    uint32_t size; /* of this allocation */
-    atomic_uint refs;
+    uint32_t size;          /* bytes of this allocation */
+    atomic_uint refs;       /* one while it is listed, and one for each reader that will visit it */
     uint16_t present_texts; /* bit N is set if the string of text_offsets[N] is not NULL */
-    char texts[];           /* those strings with their terminators, in the same order */
+    char texts[];           /* the present strings with their terminators, in the order of N */
 };
 
 /* The strings of a change. The id is first, so that a query finds it without decoding the rest. */
@@ -74,13 +75,13 @@ enum { TEXTS_COUNT = sizeof(text_offsets) / sizeof(text_offsets[0]) };
 static_assert(TEXTS_COUNT <= 16, "present_texts has a bit for each");
 
 struct rf_history {
-    pthread_mutex_t lock; /* the writer needs it only for changes */
-    struct rf_list entries;
-    struct rf_map groups;
+    pthread_mutex_t lock;   /* Readers always take it, and the writer only to modify something. */
+    struct rf_list entries; /* the changes of all groups, oldest first */
+    struct rf_map groups;   /* struct group, by name */
     struct rf_history_span span;
-    uint64_t version;
-    size_t size;
-    bool is_resumed;
+    uint64_t version; /* the number of the last change that was added */
+    size_t size;      /* bytes of all entries */
+    bool is_resumed;  /* rf_history_add has seen a usable catalog, and records all later diffs. */
 };
 
 /* ---- entries ---- */

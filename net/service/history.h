@@ -14,11 +14,12 @@
 #include "core/catalog/diff.h"
 
 enum {
-    RF_HISTORY_CHANGES_MAX = 1000,    /* of one group, and of one reply */
-    RF_HISTORY_CHANGES_DEFAULT = 100, /* of one reply */
+    RF_HISTORY_CHANGES_MAX = 1000,    /* changes kept per group, and the most in one reply */
+    RF_HISTORY_CHANGES_DEFAULT = 100, /* changes in a reply whose request sets no limit */
     RF_HISTORY_SIZE_MAX = 10 << 20,   /* bytes of all changes, usually about 60000 */
-    RF_HISTORY_GAPS_MAX = 32,
-    RF_HISTORY_GAP_MS_MIN = 3000, /* the time after which peers miss a registry */
+    RF_HISTORY_GAPS_MAX = 32,         /* older gaps are forgotten */
+    /* A shorter interruption is no gap. It is the time after which peers miss a registry. */
+    RF_HISTORY_GAP_MS_MIN = 3000,
 };
 
 /* A member before or after a change. */
@@ -33,9 +34,9 @@ struct rf_member_summary {
     bool in_ring;
 };
 
-/* The group before or after the catalog that has a change. */
+/* A group's ring before or after a change. It is the same for all changes in one catalog. */
 struct rf_ring_summary {
-    uint64_t digest;
+    uint64_t digest;       /* rf_group.digest; 0: the ring is empty */
     const char *placement; /* NULL: there is no such group */
 };
 
@@ -43,15 +44,19 @@ struct rf_change {
     uint64_t at_ms; /* Unix time */
     const char *group;
     const char *id;     /* NULL: a change of the entire group */
-    const char *reason; /* a member's, or one of docs/reference/logs.md */
-    const char *output; /* optional: of a failed check, the reason of a drain, or a move's loads */
+    const char *reason; /* the kind of change, such as "drained"; see docs/reference/logs.md */
+
+    /* Details, or NULL: the output of a failed check, an operator's reason for a drain, or the
+     * loads that caused a rebalancing. */
+    const char *output;
+
     struct rf_member_summary before, after;
     struct rf_ring_summary ring_before, ring_after;
 };
 
 /* The times that a history covers, as Unix times. */
 struct rf_history_span {
-    uint64_t since_ms; /* it has all later changes; 0: it has not begun */
+    uint64_t since_ms; /* The history has all changes after this time. 0: it has not begun. */
     uint64_t until_ms; /* when the registry was last known to be current or alone */
     size_t gaps_count;
     struct rf_history_gap { /* the registry was down, paused or stale; oldest first */
@@ -59,7 +64,7 @@ struct rf_history_span {
     } gaps[RF_HISTORY_GAPS_MAX];
 };
 
-/* These include the present gap, if there is one at `now_ms`. */
+/* These two functions list the span's gaps, followed by any gap that is still open at `now_ms`. */
 static inline size_t rf_history_gaps_count(const struct rf_history_span *span, uint64_t now_ms)
 {
     return span->gaps_count +
@@ -89,8 +94,8 @@ void rf_history_free(struct rf_history *history); /* accepts NULL */
 bool rf_history_add(struct rf_history *history, const struct rf_catalog_diff *diff,
                     uint64_t now_ms);
 
-/* These restore a saved history, before the first rf_history_add, and apply
- * RF_HISTORY_SIZE_MAX as it does. False: out of memory. */
+/* These restore a saved history, oldest change first. Call them before the first rf_history_add.
+ * Old changes are dropped beyond RF_HISTORY_SIZE_MAX. False: out of memory. */
 RF_NODISCARD bool rf_history_restore(struct rf_history *history, const struct rf_change *change);
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span);
 
@@ -98,9 +103,9 @@ void rf_history_restore_span(struct rf_history *history, const struct rf_history
 
 struct rf_history_query {
     struct rf_slice group;    /* empty: all groups, among the latest 10000 changes */
-    struct rf_slice readable; /* for all groups: see rf_readable_groups */
+    struct rf_slice readable; /* patterns from rf_readable_groups; absent: no restriction */
     struct rf_slice id;       /* empty: all members */
-    size_t limit;             /* 1..RF_HISTORY_CHANGES_MAX */
+    size_t limit;             /* the most changes to visit: 1..RF_HISTORY_CHANGES_MAX */
 };
 
 typedef void rf_history_visitor(void *context, const struct rf_change *change);
@@ -111,8 +116,9 @@ struct rf_history_span rf_history_read(struct rf_history *history,
                                        const struct rf_history_query *query,
                                        rf_history_visitor *visit, void *context);
 
-/* Visits all changes after *version, oldest first, and advances it. Returns the span. From the
- * first visit on, it holds no lock and does not use `history`, which may then be freed. */
+/* Visits all changes after *version, oldest first, and returns the span. Changes are numbered from
+ * 1, and *version advances to the last one visited. From the first visit on, the function holds no
+ * lock and does not use `history`, which may then be freed. */
 struct rf_history_span rf_history_follow(struct rf_history *history, uint64_t *version,
                                          rf_history_visitor *visit, void *context);
 

@@ -34,16 +34,17 @@ enum { RF_RING_WAIT_MS = 10000 };
 /* The message of a result that has `unbuilt`. */
 extern const char rf_ring_unbuilt[];
 
+/* What a request needs of a group. Each value includes the ones before it. */
 enum rf_need {
     RF_NEED_MEMBERS, /* any group will do */
     RF_NEED_IN_RING, /* the group must have a member in its ring */
-    RF_NEED_OWNER,   /* and the ring must be built, as it always is in v2 */
-    RF_NEED_SHARES,  /* and its shares must be known */
+    RF_NEED_OWNER,   /* the ring must be built, as it always is with the placement v2 */
+    RF_NEED_SHARES,  /* each member's share of the ring must be known */
 };
 
 struct rf_result {
     enum rf_code code;            /* OK, INVALID_ARGUMENT, NOT_FOUND or UNAVAILABLE */
-    enum rf_cluster_state state;  /* of what was requested; also set with an error */
+    enum rf_cluster_state state;  /* how fresh the group or list is; also set with an error */
     bool is_ring_empty;           /* with NOT_FOUND: the group exists, but has no owner for keys */
     const struct rf_group *group; /* with OK, if a group was requested; otherwise NULL */
     /* With UNAVAILABLE: the group whose ring is not built yet. Otherwise NULL. */
@@ -96,17 +97,18 @@ static inline bool rf_service_is_awaited(const struct rf_catalog *catalog, struc
  */
 const char *rf_service_warm_up_reason(const struct rf_catalog *catalog);
 
-/* Decides whether `catalog->groups` may be served. An overdue group does not make the list stale,
- * or one group could stop the service discovery of all. */
+/* Decides whether `catalog->groups` may be served. A group is "overdue" if lookups miss a
+ * change of it. That does not make the list stale, because one group could then stop the
+ * service discovery of all. */
 struct rf_result rf_service_list(const struct rf_catalog *catalog);
 
-/* The state of that list, but at least stale if any group is overdue. */
+/* The state that rf_service_list gives, but at least stale if any group is overdue. */
 enum rf_cluster_state rf_service_worst_state(const struct rf_catalog *catalog);
 
 /* An iterator over the groups that match a list of patterns, in the order of their names. */
 struct rf_group_list {
     const struct rf_catalog *catalog;
-    struct rf_slice patterns; /* from rf_readable_groups; absent: all groups */
+    struct rf_slice patterns; /* the result of rf_readable_groups; absent: all groups */
     struct rf_tree_cursor cursor;
 };
 
