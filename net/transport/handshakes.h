@@ -11,7 +11,7 @@
 #ifndef RF_NET_TRANSPORT_HANDSHAKES_H
 #define RF_NET_TRANSPORT_HANDSHAKES_H
 
-#include "net/transport/sites.h"
+#include "net/transport/prefixes.h"
 
 enum {
     RF_HANDSHAKE_SLOTS = 1024,           /* of all workers together */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/transport/sites.h"
+#include "net/transport/prefixes.h"
 
 #include <stdlib.h>
 #include <xxhash.h>

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * sites.h - a worker's connections, grouped by the prefix of their client, and by their class.
+ * prefixes.h - a worker's connections, grouped by the prefix of their client, and by their class.
  *
  * A "prefix" is an IPv4 address or an IPv6 /64 (rf_address_prefix). It counts as one client.
  *
  * Threads: one, except where a function says otherwise.
  */
-#ifndef RF_NET_TRANSPORT_SITES_H
-#define RF_NET_TRANSPORT_SITES_H
+#ifndef RF_NET_TRANSPORT_PREFIXES_H
+#define RF_NET_TRANSPORT_PREFIXES_H
 
 #include <stdatomic.h>
 

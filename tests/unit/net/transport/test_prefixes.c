@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "net/transport/sites.h"
+#include "net/transport/prefixes.h"
 
 enum { PREFIXES_COUNT = 9, CONNECTIONS_COUNT = 200 };
 
