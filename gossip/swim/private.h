@@ -47,7 +47,7 @@ struct rf_swim_probe {
     uint64_t tcp_ping_ns; /* when to send the TCP ping */
     uint64_t timeout_ns;  /* when the direct ack is overdue and indirect pings are sent */
     uint64_t refused_ns;
-    uint64_t expiry_ns; /* start + probe interval, or earlier after a refusal */
+    uint64_t expiry_ns; /* when the probe ends without an ack; a refusal can make it earlier */
     uint32_t nacks_expected;
     uint32_t nacks_needed; /* nacks expected from helpers that are recent senders */
     uint32_t nacks;
@@ -343,7 +343,7 @@ void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
 void rf_swim_purge(struct rf_swim *swim, uint64_t now_ns);
 
 /* wildcard.c */
-/* The state being merged lists that node as alive. `was_here`: it was already alive. */
+/* The state being merged lists that node as alive. `was_live`: it was already alive. */
 void rf_swim_wildcard_merged(struct rf_swim *swim, struct rf_slice name, bool was_live);
 void rf_swim_wildcard_pinged(struct rf_swim *swim, const struct rf_address *from,
                              struct rf_slice source_node);
