@@ -319,7 +319,7 @@ int regfast_local_next_owner(struct regfast_reader *reader, const void *key, siz
 
 static inline uint64_t coarse_now_ns(const struct regfast_reader *reader)
 {
-    return atomic_load_explicit(&reader->replica->now_ns, memory_order_relaxed);
+    return atomic_load_explicit(&reader->replica->coarse_now_ns, memory_order_relaxed);
 }
 
 static inline void copy_choice(const struct rf_view *view, struct rf_choice choice,

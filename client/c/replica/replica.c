@@ -123,7 +123,7 @@ static void abandon_update(struct rf_replica *replica)
         replica->version = 0;
     }
     replica->is_updating = false;
-    replica->is_current = false;
+    replica->is_accepted = false;
     replica->is_deferred = false;
     replica->members_wait_ns = 0;
     (void)pthread_mutex_lock(&replica->mutex);
@@ -135,7 +135,7 @@ void rf_replica_connected(struct rf_replica *replica, const char *server)
 {
     abandon_update(replica);
     replica->is_disconnected = false;
-    replica->has_skipped = false;
+    replica->has_skipped_page = false;
     (void)snprintf(replica->server, sizeof(replica->server), "%s", server);
 }
 
@@ -270,7 +270,7 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_member 
 static void note_confirmed(struct rf_replica *replica, uint64_t now_ns)
 {
     replica->refusal[0] = '\0';
-    replica->is_alone = replica->state == RF_CLUSTER_ALONE;
+    replica->is_alone = replica->registry_state == RF_CLUSTER_ALONE;
     replica->members_waited_ns = 0;
     replica->confirmed_ns = now_ns;
     (void)snprintf(replica->status.registry, sizeof(replica->status.registry), "%s",
@@ -347,7 +347,7 @@ static bool table_pays(struct rf_replica *replica, const struct rf_ring *ring, u
 
 void rf_replica_tidy(struct rf_replica *replica, uint64_t now_ns)
 {
-    atomic_store(&replica->now_ns, now_ns);
+    atomic_store(&replica->coarse_now_ns, now_ns);
     if (rf_hazard_reclaim(&replica->hazard)) {
         return;
     }
@@ -457,8 +457,8 @@ static int publish_unless_worse(struct rf_replica *replica, uint64_t now_ns, str
         return refuse(replica, "is unknown there; the registry may have just started", err);
     }
     const uint64_t wait_ns =
-        replica->state == RF_CLUSTER_CURRENT ? 0 : missing_ttl_s(replica) * RF_S;
-    const bool is_alone = replica->state == RF_CLUSTER_ALONE;
+        replica->registry_state == RF_CLUSTER_CURRENT ? 0 : missing_ttl_s(replica) * RF_S;
+    const bool is_alone = replica->registry_state == RF_CLUSTER_ALONE;
     if (wait_ns > (is_alone ? replica->members_waited_ns : 0)) {
         replica->members_wait_ns = wait_ns;
         return refuse(replica, "lacks members there; they may be using another registry", err);
@@ -468,7 +468,7 @@ static int publish_unless_worse(struct rf_replica *replica, uint64_t now_ns, str
 
 bool rf_replica_wait_for_members(struct rf_replica *replica, uint64_t interval_ns)
 {
-    if (replica->state != RF_CLUSTER_ALONE ||
+    if (replica->registry_state != RF_CLUSTER_ALONE ||
         replica->members_waited_ns >= replica->members_wait_ns) {
         return false;
     }
@@ -478,7 +478,7 @@ bool rf_replica_wait_for_members(struct rf_replica *replica, uint64_t interval_n
 
 void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
 {
-    if (replica->is_current && !replica->is_updating) {
+    if (replica->is_accepted && !replica->is_updating) {
         (void)pthread_mutex_lock(&replica->mutex);
         replica->confirmed_ns = now_ns;
         (void)pthread_mutex_unlock(&replica->mutex);
@@ -518,7 +518,7 @@ static int end_update(struct rf_replica *replica, const struct rf_wire_watch_hea
     }
     replica->members_wait_ns = 0;
     const int code = publish_unless_worse(replica, now_ns, err);
-    replica->is_current = code == 0;
+    replica->is_accepted = code == 0;
     return code < 0 ? code : 1;
 }
 
@@ -550,13 +550,13 @@ static int take_page(struct rf_replica *replica, const struct rf_wire_watch_repl
 
 bool rf_replica_can_apply(const struct rf_replica *replica, const struct rf_wire_watch_reply *page)
 {
-    return !replica->has_skipped || page->head.is_snapshot;
+    return !replica->has_skipped_page || page->head.is_snapshot;
 }
 
 int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                     uint64_t now_ns, struct rf_error *err)
 {
-    replica->has_skipped = false;
+    replica->has_skipped_page = false;
     struct rf_error unread;
     err = err != NULL ? err : &unread;
     int code = take_page(replica, page, now_ns, err);
@@ -576,7 +576,7 @@ int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply
 
 bool rf_replica_can_defer(const struct rf_replica *replica, const struct rf_wire_watch_reply *page)
 {
-    return replica->is_current && !replica->is_updating && !page->head.is_snapshot && !page->more;
+    return replica->is_accepted && !replica->is_updating && !page->head.is_snapshot && !page->more;
 }
 
 int rf_replica_defer(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
@@ -609,7 +609,7 @@ void rf_replica_set_error(struct rf_replica *replica, int code)
 
 static void mark_stale(struct rf_replica *replica)
 {
-    replica->is_current = false;
+    replica->is_accepted = false;
     (void)pthread_mutex_lock(&replica->mutex);
     (void)snprintf(replica->refusal, sizeof(replica->refusal),
                    "%s: this registry is not synchronized with the cluster", replica->server);
@@ -618,7 +618,7 @@ static void mark_stale(struct rf_replica *replica)
 
 void rf_replica_set_state(struct rf_replica *replica, enum rf_cluster_state state)
 {
-    replica->state = state;
+    replica->registry_state = state;
     if (state == RF_CLUSTER_STALE) {
         mark_stale(replica);
     }
@@ -639,7 +639,7 @@ int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch
     if (replica->is_updating || (!has_better && !is_empty && rf_replica_can_apply(replica, page))) {
         code = rf_replica_page(replica, page, now_ns, err);
     } else {
-        replica->has_skipped = true;
+        replica->has_skipped_page = true;
         atomic_store(&replica->has_met_unsure, true);
     }
     if (code >= 0) {

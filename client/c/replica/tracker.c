@@ -20,8 +20,8 @@ struct regfast_tracker {
     int fd;
     pid_t process; /* a forked child shares the timer, and must leave it alone */
     struct rf_moves moves;
-    bool is_current; /* as last reported */
-    uint64_t period; /* the replica's, as last reported */
+    bool is_current;        /* as last reported */
+    uint64_t periods_count; /* the replica's, as last reported */
     char id[REGFAST_NAME_SIZE];
 };
 
@@ -32,7 +32,8 @@ static bool is_current(const struct rf_replica *replica, uint64_t now_ns)
 
 static bool has_news(const struct regfast_tracker *tracker, uint64_t now_ns)
 {
-    return !rf_moves_is_empty(&tracker->moves) || tracker->period != tracker->replica->period ||
+    return !rf_moves_is_empty(&tracker->moves) ||
+           tracker->periods_count != tracker->replica->periods_count ||
            tracker->is_current != is_current(tracker->replica, now_ns);
 }
 
@@ -93,10 +94,10 @@ void rf_replica_renew(struct rf_replica *replica, uint64_t until_ns)
     if (until_ns == 0 || replica->refusal[0] != '\0' || replica->status.error != 0) {
         atomic_store(&replica->current_until_ns, 0);
         replica->is_unbroken = false;
-    } else if (replica->is_current && !replica->is_updating && !replica->is_deferred) {
+    } else if (replica->is_accepted && !replica->is_updating && !replica->is_deferred) {
         if (now_ns < until_ns) {
             /* During a pause of this process, the updates have waited in the socket. */
-            replica->period += !is_current(replica, now_ns) && !replica->is_unbroken;
+            replica->periods_count += !is_current(replica, now_ns) && !replica->is_unbroken;
             replica->is_unbroken = true;
         }
         atomic_store(&replica->current_until_ns, until_ns);
@@ -124,7 +125,7 @@ int rf_tracker_new(struct rf_replica *replica, const char *id, struct regfast_tr
     RF_ASSERT(strlen(id) < sizeof(tracker->id));
     strcpy(tracker->id, id);
     (void)pthread_mutex_lock(&replica->mutex); /* also keeps the writer from retiring the view */
-    tracker->period = replica->period;
+    tracker->periods_count = replica->periods_count;
     rf_moves_add(&tracker->moves, id, NULL, rf_replica_view(replica));
     rf_list_append(&replica->trackers, &tracker->link);
     arm(tracker, rf_clock_ns());
@@ -162,10 +163,11 @@ static int take_news(struct regfast_tracker *tracker, uint64_t now_ns,
         return -ENOMEM;
     }
     moves->is_current = is_current(replica, now_ns);
-    moves->was_stale = replica->period != tracker->period && replica->period > 1;
+    moves->was_stale =
+        replica->periods_count != tracker->periods_count && replica->periods_count > 1;
     moves->fencing_token = rf_replica_view(replica)->fencing_token;
     tracker->is_current = moves->is_current;
-    tracker->period = replica->period;
+    tracker->periods_count = replica->periods_count;
     *ret_moves = moves;
     return 1;
 }

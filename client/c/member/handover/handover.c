@@ -98,7 +98,7 @@ static void report_progress(struct rf_handover *handover, struct rf_lifecycle *l
                                        : !transfer->is_sent;
     }
     life->group = plan->group;
-    life->transfers.missing_count = count;
+    life->transfers.missing_copies_count = count;
     rf_runner_step(handover->runner);
 }
 

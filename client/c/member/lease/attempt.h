@@ -10,26 +10,31 @@
 
 /* The caller sets the first three fields, which are borrowed, and zeroes the rest. */
 struct rf_lease_attempt {
-    struct rf_registry *registry;
-    struct rf_registries *registries; /* gets those that the registry lists; NULL: no discovery */
+    struct rf_registry *registry;     /* the registry to connect to */
+    struct rf_registries *registries; /* gets the ones that it lists; NULL: no discovery */
     struct rf_credentials *credentials;
-    bool is_open;
-    bool is_due;               /* a request is to be sent, once none is pending */
-    bool is_pending;           /* a request awaits its reply */
-    bool has_reply;            /* on this connection */
-    bool is_unconfirmed;       /* by the last reply on this connection */
-    bool may_hold;             /* the last request had `is_held` */
-    uint64_t sequence;         /* of the last request */
-    uint64_t sent_ns;          /* of the last request */
-    uint64_t deadline_ns;      /* for connecting, or for the pending reply */
-    struct rf_weights weights; /* of the last request */
-    bool awaits_fallback;      /* a quota has refused those */
-    struct rf_link link;       /* valid while it is open */
 
-    /* private */
-    struct rf_session session;         /* valid while it is open */
-    bool is_up;                        /* the session has begun */
-    char token[RF_TOKEN_SIZE_MAX + 1]; /* for this connection */
+    /* The connection. */
+    bool is_open;        /* it is connecting or connected */
+    bool is_due;         /* a request is to be sent, once none is pending */
+    bool is_pending;     /* a request awaits its reply */
+    bool has_reply;      /* a lease request has had a result on this connection */
+    bool is_unconfirmed; /* the last such result: the lease is stored, but not by a majority */
+
+    /* The last request that was sent. */
+    bool may_hold;             /* it had `is_held`, so the registry may take a close for a crash */
+    uint64_t sequence;         /* its sequence number */
+    uint64_t sent_ns;          /* when it was sent */
+    uint64_t deadline_ns;      /* when its reply, or else connecting, times out; UINT64_MAX: idle */
+    struct rf_weights weights; /* the weights that it had */
+    bool awaits_fallback; /* a quota has refused `weights`, so the next change is sent here too */
+
+    struct rf_link link; /* the socket, with TLS; valid while `is_open` */
+
+    /* The rest is private. */
+    struct rf_session session;         /* the protocol's state; valid while `is_open` */
+    bool is_up;                        /* the link is connected, and the session has begun */
+    char token[RF_TOKEN_SIZE_MAX + 1]; /* the token that this connection uses, or empty */
 };
 
 /* Starts connecting. `timeout_ns` also limits how long the kernel retransmits a request.
@@ -37,7 +42,8 @@ struct rf_lease_attempt {
 RF_NODISCARD int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
                                        uint64_t now_ns, struct rf_error *err);
 
-/* After `has_failed`, the next connection starts with the name's next address. */
+/* Closes the connection if it is open. With `has_failed`, the next connection starts with the next
+ * address of the registry's host name. */
 void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed);
 
 /* Connects, sends and reads. Returns 1 if it is connected and has nothing left to send, otherwise

@@ -21,63 +21,77 @@
 
 enum {
     RENEWALS_PER_TTL = 3,
-    RENEWAL_MS_MAX = 5000,    /* so that a silent registry is noticed soon, whatever the TTL */
-    STAGGER_MS_MAX = 1000,    /* between attempts; a reply takes up to 500 ms and a round trip */
-    STAGGER_MS_UNLIKELY = 50, /* after an attempt at a registry that is unproven or gone */
-    ATTEMPT_TIMEOUT_MS = 5000,
-    RETRY_MS_MIN = 100, /* between rounds without a confirmation */
-    RETRY_MS_MAX = 2000,
-    STANDBY_MS_MAX = 1000, /* between rounds while another instance is listed */
-    FLUSH_TIMEOUT_MS = 500,
+    /* The longest time between renewals, so that a silent registry is noticed soon at any TTL. */
+    RENEWAL_MS_MAX = 5000,
+
+    /* The longest time between two attempts of a round. A reply takes up to 500 ms and a round
+     * trip. */
+    STAGGER_MS_MAX = 1000,
+
+    STAGGER_MS_UNLIKELY = 50,  /* that time after an attempt at an unproven or gone registry */
+    ATTEMPT_TIMEOUT_MS = 5000, /* for connecting, and for each reply */
+    RETRY_MS_MIN = 100,        /* the first pause between rounds that get no confirmation */
+    RETRY_MS_MAX = 2000,       /* the longest such pause, unless a registry has stored the lease */
+    STANDBY_MS_MAX = 1000,     /* between rounds while another instance is listed */
+    FLUSH_TIMEOUT_MS = 500,    /* how long rf_lease_renewer_free waits for a pending change */
     NAME_SIZE = RF_NAME_SIZE_MAX + 1,
 };
 
+/*
+ * renewer.h defines a round and its holder. An "attempt" is the connection to one registry. A
+ * registry "stores" a lease by itself, and "confirms" it once a majority has it. It "rejects" a
+ * lease that it finds invalid, and "refuses" access because of TLS, the token or a grant.
+ */
 struct rf_lease_renewer {
     struct rf_list_link link; /* in `renewers` */
     pthread_t thread;
-    pthread_cond_t has_stepped;
-    int wake_fd;
+    pthread_cond_t has_stepped; /* broadcast after each step of the thread */
+    int wake_fd;                /* an eventfd that wakes the thread */
     rf_lease_state_callback *on_state;
-    void *context;
+    void *context; /* for `on_state` */
 
+    /* The request. */
     struct rf_credentials credentials;
-    struct rf_lease_request request;
-    char addr[NAME_SIZE];
-    struct rf_lifecycle_fields fields; /* the request borrows their strings */
-    const char *meta; /* the user's; with the library's pairs, the request has `next_meta` */
-    char next_meta[RF_META_TEXT_SIZE];
-    struct rf_lease_guess guess; /* port 0: `addr` was given with its host */
+    struct rf_lease_request request;   /* what is sent; its sequence number grows with each send */
+    char addr[NAME_SIZE];              /* the member's address, with an empty host filled in */
+    struct rf_lifecycle_fields fields; /* the latest ones; `request` borrows their strings */
+    const char *user_meta;             /* the application's metadata, or NULL */
+    char meta_buffer[RF_META_TEXT_SIZE]; /* for `user_meta` together with the library's pairs */
+    struct rf_lease_guess addr_guess;    /* finds the host; port 0: `addr` was given with one */
 
+    /* The status. */
     int state;              /* enum regfast_registration_state */
-    struct rf_error status; /* see rf_lease_renewer_status */
+    struct rf_error status; /* why the member is not joined; code 0: it is, or has left cleanly */
     bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
-    bool was_answered;      /* ever */
-    bool has_new_output;    /* it has changed, and no request has been started for that yet */
-    bool has_fields;
-    bool is_stopping;
+    bool was_answered;      /* `is_answered` has been true at some time */
+    bool has_new_output;    /* only the check's output has changed, and no round carries it yet */
+    bool has_fields;        /* the lifecycle has published `fields`; nothing is sent before that */
+    bool is_stopping;       /* the thread must end */
 
-    struct rf_weights stored; /* by the request with `stored_sequence`, unless that is 0 */
-    uint64_t stored_sequence;
-    struct rf_error quota_error; /* the last refusal of a weight */
-    bool has_new_quota_error;    /* for the weights in `fields`; the lifecycle is yet to be told */
-    bool has_fallback;           /* the lifecycle keeps an earlier weight */
+    /* Weights that a limit, such as a quota, does not allow. */
+    struct rf_weights stored_weights; /* those of the request with `stored_sequence` */
+    uint64_t stored_sequence;         /* the latest request that a registry has stored; 0: none */
+    struct rf_error weight_error;     /* why a registry has last refused a weight */
+    bool has_new_weight_error; /* the weights in `fields` are refused, unknown to the lifecycle */
+    bool has_fallback;         /* the lifecycle keeps an earlier weight */
 
+    /* Rounds. Each mask has one bit for each entry of `registries`. */
     struct rf_registries registries;
-    bool discovers;
+    bool discovers; /* further registries are learned from the given ones */
     struct rf_lease_attempt attempts[RF_REGISTRIES_MAX]; /* one for each entry of `registries` */
-    struct rf_lease_attempt *holder;                     /* NULL: rounds are running */
-    uint64_t outdated; /* requests up to this sequence number lack the last change */
+    struct rf_lease_attempt *holder;                     /* NULL while rounds search for one */
+    uint64_t outdated_sequence; /* requests up to this sequence number lack the last change */
     struct rf_lease_attempt *last_holder; /* starts the next round; may be NULL */
-    uint64_t expiry_ns;                   /* one TTL after the last answered request was sent */
-    size_t round_left;                    /* attempts that this round has not started */
-    uint32_t denied;         /* a bit for each registry whose last reply rejected the lease */
-    uint32_t failed;         /* ... whose attempt has failed since the last stored request */
-    uint32_t refused;        /* ... that has refused access since then */
-    struct rf_error refusal; /* the last of those */
-    uint64_t next_ns;        /* of the next attempt or round */
-    unsigned retries_count;  /* rounds since the last confirmation */
-    bool is_stored;          /* in this round */
-    char strings[];
+    uint64_t lease_expiry_ns;             /* one TTL after the last answered request was sent */
+    size_t attempts_left;                 /* attempts that this round has not started */
+    uint32_t rejected_mask;               /* registries whose last reply has rejected the lease */
+    uint32_t failed_mask;  /* registries whose new connection has failed since the last answer */
+    uint32_t refused_mask; /* those of `failed_mask` that have refused access */
+    struct rf_error last_refusal; /* the latest error that `refused_mask` counts */
+    uint64_t next_attempt_ns;     /* when the next attempt starts, or with it the next round */
+    unsigned retries_count;       /* rounds since there last was a holder, for the backoff */
+    bool is_stored_in_round;      /* a registry has stored the lease in this round, unconfirmed */
+    char strings[];               /* the request's constant strings */
 };
 
 /* One lock serves all renewers, so that fork(2) finds them between two steps. */
@@ -114,7 +128,7 @@ static bool is_above_quota(const struct rf_lease_renewer *renewer)
 
 static bool have_all_failed(const struct rf_lease_renewer *renewer)
 {
-    return (size_t)__builtin_popcount(renewer->failed) >= renewer->registries.count;
+    return (size_t)__builtin_popcount(renewer->failed_mask) >= renewer->registries.count;
 }
 
 static bool has_all_configured(const struct rf_lease_renewer *renewer, uint32_t bits)
@@ -141,14 +155,14 @@ static void close_others(struct rf_lease_renewer *renewer, const struct rf_lease
 
 static void begin_round(struct rf_lease_renewer *renewer, uint64_t start_ns)
 {
-    if (renewer->state == REGFAST_REGISTRATION_WAITING && renewer->is_stored) {
+    if (renewer->state == REGFAST_REGISTRATION_WAITING && renewer->is_stored_in_round) {
         renewer->state = REGFAST_REGISTRATION_JOINED; /* no registry knows a successor any more */
         renewer->status.code = 0;
     }
     renewer->holder = NULL;
-    renewer->round_left = renewer->registries.count;
-    renewer->next_ns = start_ns;
-    renewer->is_stored = false;
+    renewer->attempts_left = renewer->registries.count;
+    renewer->next_attempt_ns = start_ns;
+    renewer->is_stored_in_round = false;
 }
 
 static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
@@ -163,13 +177,13 @@ static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
 /* A round in progress goes on at its pace, so that frequent changes cannot delay a failover. */
 static void request_changed(struct rf_lease_renewer *renewer)
 {
-    renewer->is_answered = renewer->is_stored = renewer->has_new_output = false;
-    renewer->outdated = renewer->request.sequence;
+    renewer->is_answered = renewer->is_stored_in_round = renewer->has_new_output = false;
+    renewer->outdated_sequence = renewer->request.sequence;
     for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         struct rf_lease_attempt *attempt = &renewer->attempts[i];
         attempt->is_due |= attempt->is_open && attempt->awaits_fallback;
     }
-    begin_round(renewer, renewer->round_left > 0 ? renewer->next_ns : 0);
+    begin_round(renewer, renewer->attempts_left > 0 ? renewer->next_attempt_ns : 0);
     wake(renewer);
 }
 
@@ -182,8 +196,8 @@ static void move_on(struct rf_lease_renewer *renewer, const struct rf_lease_atte
     }
     if (renewer->holder == attempt) {
         begin_round(renewer, now_ns);
-    } else if (renewer->round_left > 0) {
-        renewer->next_ns = now_ns;
+    } else if (renewer->attempts_left > 0) {
+        renewer->next_attempt_ns = now_ns;
     }
 }
 
@@ -212,12 +226,12 @@ static void report(struct rf_lease_renewer *renewer, const struct rf_lease_attem
 static void report_refusal(struct rf_lease_renewer *renewer)
 {
     if (renewer->was_answered ? have_all_failed(renewer)
-                              : has_all_configured(renewer, renewer->refused)) {
+                              : has_all_configured(renewer, renewer->refused_mask)) {
         renewer->state = REGFAST_REGISTRATION_JOINING;
-        renewer->status = renewer->refusal;
+        renewer->status = renewer->last_refusal;
     } else if (renewer->state == REGFAST_REGISTRATION_JOINING) {
         (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: %s",
-                           renewer->refusal.text);
+                           renewer->last_refusal.text);
     }
 }
 
@@ -227,20 +241,20 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
     const uint32_t bit = 1U << (attempt - renewer->attempts);
     /* A held lease is tried again first: the token file may have a new token. */
     const bool is_counted = !attempt->has_reply;
-    renewer->failed |= is_counted ? bit : 0;
+    renewer->failed_mask |= is_counted ? bit : 0;
     if (is_counted && rf_is_refusal(err->code)) {
-        renewer->refused |= bit;
-        renewer->refusal = *err;
-        rf_credentials_explain(&renewer->credentials, &renewer->refusal);
-        (void)rf_error_prefix(&renewer->refusal, err->code, "%s", attempt->registry->text);
+        renewer->refused_mask |= bit;
+        renewer->last_refusal = *err;
+        rf_credentials_explain(&renewer->credentials, &renewer->last_refusal);
+        (void)rf_error_prefix(&renewer->last_refusal, err->code, "%s", attempt->registry->text);
     }
     if (err->code == RF_ELIMIT && renewer->state == REGFAST_REGISTRATION_JOINED &&
         have_all_failed(renewer)) {
         renewer->state = REGFAST_REGISTRATION_JOINING; /* above a quota, the lease will expire */
     }
-    if (renewer->refused != 0) {
+    if (renewer->refused_mask != 0) {
         report_refusal(renewer);
-    } else if (renewer->denied == 0) { /* a rejection says more */
+    } else if (renewer->rejected_mask == 0) { /* a rejection says more */
         report(renewer, attempt, err->text);
     }
     end_attempt(renewer, attempt, now_ns);
@@ -250,7 +264,8 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
 static bool are_weights_refused(const struct rf_lease_renewer *renewer,
                                 const struct rf_lease_attempt *attempt, int code)
 {
-    const struct rf_weights fallback = rf_weights_fallback(attempt->weights, renewer->stored);
+    const struct rf_weights fallback =
+        rf_weights_fallback(attempt->weights, renewer->stored_weights);
     return code == RF_ELIMIT && !attempt->is_pending && !is_leaving(renewer) &&
            renewer->stored_sequence != 0 && !rf_weights_equal(attempt->weights, fallback);
 }
@@ -266,8 +281,8 @@ static void on_weights_refused(struct rf_lease_renewer *renewer, struct rf_lease
         attempt->is_due = true;
         return;
     }
-    attempt->awaits_fallback = renewer->has_new_quota_error = true;
-    (void)rf_error_set(&renewer->quota_error, -ETIMEDOUT,
+    attempt->awaits_fallback = renewer->has_new_weight_error = true;
+    (void)rf_error_set(&renewer->weight_error, -ETIMEDOUT,
                        "the member keeps its previous weight: %s: %s", attempt->registry->text,
                        text);
     report(renewer, attempt, text);
@@ -289,10 +304,10 @@ static void set_holder(struct rf_lease_renewer *renewer, struct rf_lease_attempt
         sent_ns = rf_clock_ns();
     }
     renewer->holder = renewer->last_holder = attempt;
-    renewer->round_left = 0;
+    renewer->attempts_left = 0;
     renewer->retries_count = 0;
-    renewer->is_stored = false;
-    renewer->next_ns = sent_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, interval_ms_max);
+    renewer->is_stored_in_round = false;
+    renewer->next_attempt_ns = sent_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, interval_ms_max);
 }
 
 /* The connection stays open until a registry confirms, so that this one notices a crash. */
@@ -303,7 +318,7 @@ static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_att
         rf_lease_attempt_close(attempt, true);
     }
     move_on(renewer, attempt, now_ns);
-    renewer->is_stored = true;
+    renewer->is_stored_in_round = true;
     if (!is_registered(renewer)) {
         renewer->state = REGFAST_REGISTRATION_JOINED;
         renewer->status.code = 0;
@@ -326,9 +341,9 @@ static void on_conflict(struct rf_lease_renewer *renewer, struct rf_lease_attemp
 static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                       const char *text, uint64_t now_ns)
 {
-    renewer->denied |= 1U << (attempt - renewer->attempts);
+    renewer->rejected_mask |= 1U << (attempt - renewer->attempts);
     if (renewer->state == REGFAST_REGISTRATION_JOINING && !renewer->was_answered &&
-        has_all_configured(renewer, renewer->denied)) {
+        has_all_configured(renewer, renewer->rejected_mask)) {
         finish(renewer, is_leaving(renewer) ? 0 : -EACCES, text);
     } else {
         report(renewer, attempt, text);
@@ -340,20 +355,20 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
                      enum rf_wire_lease_result result, const char *text, uint64_t now_ns)
 {
     const uint64_t expiry_ns = attempt->sent_ns + renewer->request.lease.member.ttl_s * RF_S;
-    if (result != RF_WIRE_LEASE_INVALID && expiry_ns > renewer->expiry_ns) {
-        renewer->expiry_ns = expiry_ns;
+    if (result != RF_WIRE_LEASE_INVALID && expiry_ns > renewer->lease_expiry_ns) {
+        renewer->lease_expiry_ns = expiry_ns;
     }
     if (result != RF_WIRE_LEASE_INVALID && attempt->sequence > renewer->stored_sequence) {
-        renewer->stored = attempt->weights;
+        renewer->stored_weights = attempt->weights;
         renewer->stored_sequence = attempt->sequence;
     }
     if (renewer->holder != NULL && renewer->holder != attempt) {
         return; /* the holder's next reply closes it */
     }
-    if (attempt->sequence <= renewer->outdated) {
+    if (attempt->sequence <= renewer->outdated_sequence) {
         attempt->is_due = true;
         if (result == RF_WIRE_LEASE_CONFIRMED) {
-            renewer->next_ns = now_ns + stagger_ns(renewer);
+            renewer->next_attempt_ns = now_ns + stagger_ns(renewer);
         }
         return;
     }
@@ -361,9 +376,9 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
         on_denied(renewer, attempt, text, now_ns);
         return;
     }
-    renewer->denied &= ~(1U << (attempt - renewer->attempts));
+    renewer->rejected_mask &= ~(1U << (attempt - renewer->attempts));
     renewer->is_answered = renewer->was_answered = true;
-    renewer->failed = renewer->refused = 0;
+    renewer->failed_mask = renewer->refused_mask = 0;
     if (result == RF_WIRE_LEASE_UNCONFIRMED) {
         on_unconfirmed(renewer, attempt, now_ns);
     } else if (is_leaving(renewer)) {
@@ -384,10 +399,10 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
 static bool update_addr(struct rf_lease_renewer *renewer, uint64_t now_ns)
 {
     if (is_leaving(renewer) ||
-        !rf_lease_guess_update(&renewer->guess, &renewer->registries, now_ns)) {
+        !rf_lease_guess_update(&renewer->addr_guess, &renewer->registries, now_ns)) {
         return false;
     }
-    (void)rf_address_format(&renewer->guess.server.address, renewer->addr);
+    (void)rf_address_format(&renewer->addr_guess.server.address, renewer->addr);
     return true;
 }
 
@@ -398,8 +413,8 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
     enum rf_wire_lease_result result = RF_WIRE_LEASE_INVALID;
     int code = rf_lease_attempt_step(attempt, now_ns, &err);
     if (code == 1 && attempt->is_due && !attempt->is_pending) {
-        if (renewer->guess.port != 0) {
-            rf_lease_guess_note(&renewer->guess, attempt->link.fd);
+        if (renewer->addr_guess.port != 0) {
+            rf_lease_guess_note(&renewer->addr_guess, attempt->link.fd);
             (void)update_addr(renewer, now_ns);
         }
         renewer->request.sequence++;
@@ -434,7 +449,7 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
 /* Rounds without a confirmation back off, with jitter. */
 static uint64_t round_pause_ns(struct rf_lease_renewer *renewer)
 {
-    const uint64_t max_ms = renewer->is_stored ? RENEWAL_MS_MAX : RETRY_MS_MAX;
+    const uint64_t max_ms = renewer->is_stored_in_round ? RENEWAL_MS_MAX : RETRY_MS_MAX;
     return rf_backoff_ns(renewer->retries_count++, RETRY_MS_MIN * RF_MS,
                          ttl_share_ns(renewer, RENEWALS_PER_TTL, max_ms),
                          &renewer->registries.random);
@@ -443,7 +458,7 @@ static uint64_t round_pause_ns(struct rf_lease_renewer *renewer)
 /* A request that is still pending from before counts as this round's. */
 static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
 {
-    if (renewer->round_left == 0) {
+    if (renewer->attempts_left == 0) {
         begin_round(renewer, now_ns);
     }
     const struct rf_lease_attempt *last = renewer->last_holder;
@@ -462,9 +477,11 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
     }
     attempt->is_due |= !attempt->is_pending;
     const bool is_unlikely = registry->is_gone || rf_registry_is_unproven(registry);
-    renewer->next_ns = now_ns + (is_unlikely ? STAGGER_MS_UNLIKELY * RF_MS : stagger_ns(renewer));
-    if (--renewer->round_left == 0) {
-        renewer->next_ns = is_leaving(renewer) ? UINT64_MAX : now_ns + round_pause_ns(renewer);
+    renewer->next_attempt_ns =
+        now_ns + (is_unlikely ? STAGGER_MS_UNLIKELY * RF_MS : stagger_ns(renewer));
+    if (--renewer->attempts_left == 0) {
+        renewer->next_attempt_ns =
+            is_leaving(renewer) ? UINT64_MAX : now_ns + round_pause_ns(renewer);
     }
     struct rf_error err = {0};
     if (attempt->is_open ||
@@ -477,7 +494,8 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
 
 static uint64_t guess_due_ns(const struct rf_lease_renewer *renewer)
 {
-    return renewer->guess.due_ns == 0 || is_leaving(renewer) ? UINT64_MAX : renewer->guess.due_ns;
+    return renewer->addr_guess.due_ns == 0 || is_leaving(renewer) ? UINT64_MAX
+                                                                  : renewer->addr_guess.due_ns;
 }
 
 /* Does what is due. Fills `fds` and returns their number. */
@@ -496,20 +514,21 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
     if (now_ns >= guess_due_ns(renewer) && update_addr(renewer, now_ns)) {
         request_changed(renewer);
     }
-    const bool is_leave_sent = is_leaving(renewer) && renewer->round_left == 0;
+    const bool is_leave_sent = is_leaving(renewer) && renewer->attempts_left == 0;
     if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent && renewer->has_fields &&
-        now_ns >= renewer->next_ns) {
+        now_ns >= renewer->next_attempt_ns) {
         start_next(renewer, now_ns);
     }
-    const bool is_last_round = is_leaving(renewer) && renewer->round_left == 0;
-    *ret_deadline_ns = is_last_round || !renewer->has_fields ? UINT64_MAX : renewer->next_ns;
+    const bool is_last_round = is_leaving(renewer) && renewer->attempts_left == 0;
+    *ret_deadline_ns =
+        is_last_round || !renewer->has_fields ? UINT64_MAX : renewer->next_attempt_ns;
     *ret_deadline_ns = rf_earlier(*ret_deadline_ns, guess_due_ns(renewer));
-    if (is_registered(renewer) && now_ns >= renewer->expiry_ns) {
+    if (is_registered(renewer) && now_ns >= renewer->lease_expiry_ns) {
         renewer->state = REGFAST_REGISTRATION_LOST;
         (void)rf_error_set(&renewer->status, -ETIMEDOUT,
                            "the lease is lost: no registry has replied");
     } else if (is_registered(renewer)) {
-        *ret_deadline_ns = rf_earlier(*ret_deadline_ns, renewer->expiry_ns);
+        *ret_deadline_ns = rf_earlier(*ret_deadline_ns, renewer->lease_expiry_ns);
     }
     size_t count = 0;
     fds[count++] = (struct pollfd){.fd = renewer->wake_fd, .events = POLLIN};
@@ -521,7 +540,7 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
         }
     }
     if (count == 1 && is_last_round && renewer->state != REGFAST_REGISTRATION_LEFT) {
-        const int code = renewer->refused != 0 ? renewer->refusal.code : -EHOSTUNREACH;
+        const int code = renewer->refused_mask != 0 ? renewer->last_refusal.code : -EHOSTUNREACH;
         finish(renewer, renewer->is_answered ? 0 : code, "");
     }
     return count;
@@ -605,11 +624,11 @@ static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_r
     char *at = renewer->strings;
     *own = *request;
     rf_fields_put(rf_lease_fields, &own->lease, &at);
-    renewer->meta = own->lease.member.meta;
+    renewer->user_meta = own->lease.member.meta;
     struct rf_host_port service;
     if (rf_host_port_parse(request->lease.member.addr, 0, &service, NULL) == 0 &&
         service.host[0] == '\0') {
-        renewer->guess.port = service.port;
+        renewer->addr_guess.port = service.port;
         own->lease.member.addr = "localhost:1"; /* only for the check */
     }
     const int code = rf_lease_request_check(own, err);
@@ -732,7 +751,8 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
 {
     (void)pthread_mutex_lock(&lock);
     memcpy(addr, renewer->addr, sizeof(renewer->addr));
-    const struct rf_error status = is_above_quota(renewer) ? renewer->quota_error : renewer->status;
+    const struct rf_error status =
+        is_above_quota(renewer) ? renewer->weight_error : renewer->status;
     (void)pthread_mutex_unlock(&lock);
     return status.code == 0 ? 0 : rf_error_set(err, status.code, "%s", status.text);
 }
@@ -771,15 +791,16 @@ static void report_lease(void *context, struct rf_lifecycle *life)
     struct rf_lease_renewer *renewer = context;
     (void)pthread_mutex_lock(&lock);
     if (renewer->stored_sequence != 0) {
-        rf_lifecycle_stored(life, renewer->stored, renewer->state == REGFAST_REGISTRATION_WAITING);
+        rf_lifecycle_stored(life, renewer->stored_weights,
+                            renewer->state == REGFAST_REGISTRATION_WAITING);
     }
     if (renewer->status.code == -EIDRM) {
         rf_lifecycle_deleted(life);
     } else if (!is_registered(renewer)) {
         rf_lifecycle_lost(life);
     }
-    if (renewer->has_new_quota_error) {
-        renewer->has_new_quota_error = false;
+    if (renewer->has_new_weight_error) {
+        renewer->has_new_weight_error = false;
         rf_lifecycle_refused(life, renewer->fields.weights);
     }
     (void)pthread_mutex_unlock(&lock);
@@ -828,17 +849,17 @@ static int set_fields(struct rf_lease_renewer *renewer, const struct rf_lifecycl
     struct rf_member *member = &renewer->request.lease.member;
     const struct rf_weights weights = fields->weights;
     const int code = rf_meta_add_handover(
-        renewer->meta, weights.next_weight, null_if_empty(fields->status),
-        null_if_empty(fields->problem), renewer->next_meta, &member->meta, err);
+        renewer->user_meta, weights.next_weight, null_if_empty(fields->status),
+        null_if_empty(fields->problem), renewer->meta_buffer, &member->meta, err);
     if (code < 0) {
         return code;
     }
-    member->meta = add_optional_pairs(member->meta, fields, renewer->next_meta);
+    member->meta = add_optional_pairs(member->meta, fields, renewer->meta_buffer);
     if (member->is_unhealthy && !fields->health.is_unhealthy) {
-        renewer->guess.server.is_open =
-            false; /* a server that has restarted may listen elsewhere */
+        /* A server that has restarted may listen elsewhere. */
+        renewer->addr_guess.server.is_open = false;
     }
-    renewer->has_new_quota_error &= rf_weights_equal(renewer->fields.weights, weights);
+    renewer->has_new_weight_error &= rf_weights_equal(renewer->fields.weights, weights);
     renewer->fields = *fields;
     renewer->has_fields = true;
     member->has_weight = weights.weight != RF_WEIGHT_BY_DEFAULT;

@@ -181,8 +181,8 @@ static void step_ramp(struct rf_lifecycle *life)
 {
     struct rf_ramp *ramp = &life->ramp;
     if (!ramp->has_read_failed) {
-        ramp->failed_since_ns = 0;
-    } else if (has_elapsed(life, &ramp->failed_since_ns, FIRST_READ_TIMEOUT_MS * RF_MS)) {
+        ramp->read_failed_since_ns = 0;
+    } else if (has_elapsed(life, &ramp->read_failed_since_ns, FIRST_READ_TIMEOUT_MS * RF_MS)) {
         ramp->step = RAMP_STEPS;
     }
     if (ramp->step == 0) {
@@ -229,7 +229,7 @@ void rf_lifecycle_group_add(struct rf_lifecycle_group *group, const struct rf_me
 /* Whether entries should be copied before the member takes its target weight. */
 static bool wants_copies(const struct rf_lifecycle *life)
 {
-    return life->options.makes_copies && life->target != life->wanted.weight;
+    return life->options.has_cache_handover && life->target != life->wanted.weight;
 }
 
 static bool can_announce(const struct rf_lifecycle *life)
@@ -251,7 +251,7 @@ static bool has_copies(const struct rf_lifecycle *life)
     const struct rf_lifecycle_group *group = &life->group;
     const bool is_complete = group->self.is_listed &&
                              group->self.next_weight == life->wanted.next_weight &&
-                             life->transfers.missing_count == 0;
+                             life->transfers.missing_copies_count == 0;
     /* After a restart of the registry, the other members may not have registered again yet. */
     if (!group->has_copy ||
         (group->registry != life->announcement_registry && !group->has_others)) {

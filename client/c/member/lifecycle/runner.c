@@ -22,7 +22,7 @@ struct rf_runner {
     uint64_t wake_ns;            /* of the thread */
     struct rf_weights published; /* or rejected */
     struct rf_error result;      /* of publishing the last change of the weights */
-    int missing_count;           /* of copies, when a weight was last taken without them */
+    int missing_copies_count;    /* when a weight was last taken with copies missing */
 };
 
 struct rf_lifecycle *rf_runner_lock(struct rf_runner *runner)
@@ -114,7 +114,7 @@ void rf_runner_step(struct rf_runner *runner)
         skip_to_target(runner);
     } else if (life->incomplete_count != incomplete_count) {
         /* A copy that has never shown the announcement has no transfers to count. */
-        runner->missing_count = MAX(life->transfers.missing_count, 1);
+        runner->missing_copies_count = MAX(life->transfers.missing_copies_count, 1);
     }
 }
 
@@ -141,7 +141,7 @@ static struct rf_lifecycle *begin_request(struct rf_runner *runner)
 {
     struct rf_lifecycle *life = rf_runner_lock(runner);
     read_transport(runner);
-    runner->result.code = runner->missing_count = 0;
+    runner->result.code = runner->missing_copies_count = 0;
     return life;
 }
 
@@ -185,7 +185,7 @@ static int await_copies(struct rf_runner *runner, struct rf_error *err)
         runner->published.weight = previous;
         rf_runner_step(runner);
     }
-    return code < 0 ? code : runner->missing_count;
+    return code < 0 ? code : runner->missing_copies_count;
 }
 
 int rf_runner_set_weight(struct rf_runner *runner, uint32_t weight, bool may_announce,
@@ -257,7 +257,7 @@ struct rf_runner *rf_runner_new(const struct regfast_register_options *options)
     const struct rf_lifecycle_options own = {
         .weight = options->weight != 0 ? (int32_t)options->weight : RF_WEIGHT_BY_DEFAULT,
         .is_exclusive = options->exclusive != NULL,
-        .makes_copies = options->handover_send != NULL,
+        .has_cache_handover = options->handover_send != NULL,
         .limit_ns = (limit_ms != 0 ? limit_ms : LIMIT_MS_DEFAULT) * RF_MS,
         .slow_start_ns = options->slow_start_ms * RF_MS,
         .starts_unhealthy = options->starts_unhealthy != 0,

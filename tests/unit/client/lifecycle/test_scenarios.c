@@ -91,13 +91,13 @@ static void start(char **words)
     const struct rf_lifecycle_options options = {
         .weight = number(words, "weight=", RF_WEIGHT_BY_DEFAULT),
         .is_exclusive = has(words, "exclusive"),
-        .makes_copies = has(words, "handover"),
+        .has_cache_handover = has(words, "handover"),
         .limit_ns = 10 * RF_S,
         .slow_start_ns = duration_ns(words, "slow-start=", 0),
         .starts_unhealthy = has(words, "unhealthy"),
     };
     rf_lifecycle_init(&life, options);
-    life.transfers = (struct rf_lifecycle_transfers){.missing_count = 1, .status = "empty"};
+    life.transfers = (struct rf_lifecycle_transfers){.missing_copies_count = 1, .status = "empty"};
     now_ns = 1;
 }
 
@@ -139,7 +139,7 @@ static void set_group(char **words)
 
 static void set_transfers(char **words)
 {
-    life.transfers.missing_count = has(words, "copies") ? 0 : 1;
+    life.transfers.missing_copies_count = has(words, "copies") ? 0 : 1;
     life.transfers.is_founded = has(words, "founded");
     life.transfers.has_keys = has(words, "keys");
     life.transfers.is_on_trial = has(words, "trial");
