@@ -34,12 +34,12 @@ static void log_done(struct rf_gossip *gossip, const struct rf_key_job *job, int
 {
     if (code < 0) {
         rf_driver_log(gossip, RF_TOPIC_KEYS, RF_LOG_WARN,
-                      "keys_failed operation=%s by=%s error=\"%s\"", op_name(job), job->by,
-                      err->text);
+                      "keys_failed operation=%s by=%s error=\"%s\"", op_name(job),
+                      job->requested_by, err->text);
     } else {
         rf_driver_log(gossip, RF_TOPIC_KEYS, RF_LOG_INFO,
-                      "keys_changed operation=%s by=%s keys=%zu written=%s", op_name(job), job->by,
-                      rf_keyring_count(gossip->keyring),
+                      "keys_changed operation=%s by=%s keys=%zu written=%s", op_name(job),
+                      job->requested_by, rf_keyring_count(gossip->keyring),
                       gossip->keyring_thread != NULL ? "yes" : "no");
     }
 }
@@ -215,7 +215,7 @@ void rf_driver_key_request(struct rf_gossip *gossip, uint64_t now_ns,
         .request_id = output->request_id, .op = output->key_op, .key_size = output->bytes_size};
     size_t kept = output->bytes_size < RF_KEY_SIZE_MAX ? output->bytes_size : RF_KEY_SIZE_MAX;
     memcpy(job->key, output->bytes, kept);
-    rf_text_quote(output->name, job->by);
+    rf_text_quote(output->name, job->requested_by);
     jobs_do(gossip, now_ns);
 }
 
@@ -237,7 +237,7 @@ static int reload_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argumen
     RF_ASSERT(gossip->key_jobs_count < RF_KEY_JOBS_MAX);
     struct rf_key_job *job = &gossip->key_jobs[gossip->key_jobs_count++];
     *job = (struct rf_key_job){.reload = argument};
-    rf_text_quote(gossip->name, job->by);
+    rf_text_quote(gossip->name, job->requested_by);
     jobs_do(gossip, now_ns);
     return RF_DRIVER_LATER;
 }

@@ -10,6 +10,11 @@
  * - keys.c: the local keyring and its file
  * - thread.c: the event loop, which feeds the state machine and executes its outputs
  * - start.c: startup and shutdown
+ *
+ * The "driver" runs the Serf state machine (serf/serf.h) on the gossip thread: it has the sockets,
+ * the clock and the files. The "consumer" is the thread that reads the node's events. A "seed" is a
+ * configured address to join. A field that ends in `_wanted` asks the gossip thread for a change,
+ * and one that ends in `_at_ns` is the time at which something is next due.
  */
 #ifndef RF_GOSSIP_NODE_NODE_H
 #define RF_GOSSIP_NODE_NODE_H
@@ -59,26 +64,27 @@ enum rf_driver_topic {
     RF_TOPICS_COUNT,
 };
 
-/* Records waiting to be written to the snapshot file. */
+/* Records waiting to be written to the snapshot file, which lets the node rejoin after a restart.
+ */
 struct rf_driver_snapshot {
     struct rf_snapshot_file *file; /* NULL: no persistence */
-    uint8_t *bytes;                /* RF_SNAPSHOT_BATCH_SIZE bytes; lazily allocated */
-    size_t size;
-    bool is_lost;                     /* records were lost: a full snapshot is needed */
-    uint64_t next_ns;                 /* earliest time of the next batch */
-    struct rf_snapshot_clocks clocks; /* as last recorded */
-    uint32_t incarnation;
+    uint8_t *bytes;        /* the next batch: RF_SNAPSHOT_BATCH_SIZE bytes, lazily allocated */
+    size_t size;           /* used bytes of `bytes` */
+    bool has_lost_records; /* so the next batch must be a full snapshot */
+    uint64_t next_ns;      /* earliest time of the next batch */
+    struct rf_snapshot_clocks clocks; /* the Lamport clocks that were last recorded */
+    uint32_t incarnation;             /* this node's incarnation that was last recorded */
 };
 
 struct rf_call; /* call.c */
 
-/* A queued operation on the local keyring. */
+/* A queued operation on the local keyring: a key query from a node, or a reload of the file. */
 struct rf_key_job {
-    uint64_t request_id; /* from RF_OUTPUT_KEY_REQUEST; 0 for a reload */
+    uint64_t request_id; /* the id of the RF_OUTPUT_KEY_REQUEST to answer; 0 for a reload */
     enum rf_key_op op;
-    uint8_t key[RF_KEY_SIZE_MAX];
-    size_t key_size; /* as received; invalid if above RF_KEY_SIZE_MAX */
-    char by[RF_QUOTE_SIZE];
+    uint8_t key[RF_KEY_SIZE_MAX]; /* the key to install, use or remove */
+    size_t key_size;              /* the size in the query; above RF_KEY_SIZE_MAX it is invalid */
+    char requested_by[RF_QUOTE_SIZE]; /* the quoted name of the node that has asked, for the log */
     void *reload; /* the call waiting for a reload (rf_driver_call_end), or NULL */
 };
 
@@ -87,87 +93,115 @@ enum { RF_KEY_JOBS_MAX = RF_SERF_KEY_REQUESTS_MAX + 4 /* plus a few reloads */ }
 struct rf_gossip {
     struct rf_gossip_counters counters; /* written by the gossip thread */
 
-    /* constant after startup */
+    /* ---- constant after startup ---- */
     struct rf_log log;
     char name[RF_GOSSIP_OWN_NAME_SIZE_MAX + 1];
-    uint8_t label[RF_GOSSIP_LABEL_SIZE_MAX];
-    struct rf_address bound; /* changes only with `widens_bind` */
-    bool has_consumer;
-    bool checks_weight;
-    bool locks_keys;
+    uint8_t label[RF_GOSSIP_LABEL_SIZE_MAX]; /* the cluster label; `envelope.label` has its size */
+    struct rf_address bound; /* the sockets' local address; it changes only with `widens_bind` */
+    bool has_consumer;       /* events are queued for rf_gossip_event_next */
+    bool checks_weight;      /* this node's weight must be one that the cluster allows */
+    bool locks_keys;         /* only a reload changes the keys, and queries get only fingerprints */
     void (*on_state)(void *context, enum rf_gossip_state state); /* optional */
     void *on_state_context;
     pthread_t thread;
-    bool has_thread;
-    struct rf_fork_guard fork_guard; /* covers `sockets` and `streams` */
+    bool has_thread;                 /* `thread` was started, and must be joined */
+    struct rf_fork_guard fork_guard; /* closes `sockets` and `streams` in a forked child */
 
-    /* shared between threads */
-    int wake_fd; /* eventfd: wakes the gossip thread for the fields below, and for lookups */
-    atomic_bool stop_wanted;
-    atomic_bool leave_wanted;
-    _Atomic(enum rf_encryption) encryption_wanted;
-    _Atomic(struct rf_call *) call; /* the pending call */
-    pthread_mutex_t call_mutex;     /* held by the caller, never by the gossip thread */
-    /* posted when the sockets are closed; each waiter posts it again */
-    sem_t left;
-    atomic_int leave_code; /* result of rf_gossip_leave; written before `left` is posted */
-    struct rf_events events;
+    /* ---- shared between threads ---- */
+    int wake_fd; /* eventfd: wakes the gossip thread for the fields below, and for DNS lookups */
+    atomic_bool stop_wanted;  /* the thread must end at once, without a leave */
+    atomic_bool leave_wanted; /* the node must leave gracefully */
+    _Atomic(enum rf_encryption) encryption_wanted; /* the thread copies it to `encryption` */
+    _Atomic(struct rf_call *) call; /* the call that waits for the gossip thread, or NULL */
+    pthread_mutex_t call_mutex; /* allows one call at a time; the gossip thread never holds it */
+    sem_t left;                 /* posted when the sockets are closed; each waiter posts it again */
+    atomic_int leave_code;      /* result of rf_gossip_leave; written before `left` is posted */
+    struct rf_events events;    /* the consumer's queue */
+
     /* Guards the next six fields and changes of `keyring`. Never held across I/O. */
     pthread_mutex_t shared_mutex;
-    uint64_t keyring_generation;
-    struct rf_gossip_isolation isolation_wanted;
-    struct rf_address silent_seeds[RF_GOSSIP_SILENT_SEEDS_MAX];
+    uint64_t keyring_generation; /* starts at 1, and grows with each change of `keyring` */
+    struct rf_gossip_isolation isolation_wanted;                /* from rf_gossip_set_isolation */
+    struct rf_address silent_seeds[RF_GOSSIP_SILENT_SEEDS_MAX]; /* seeds that have never answered */
     size_t silent_seeds_count;
-    struct rf_address heard[RF_JOIN_HEARD_MAX]; /* from rf_gossip_reconnect */
-    size_t heard_count;
-    atomic_bool has_hints; /* `isolation_wanted` or `heard` changed */
+    /* Gossip addresses at which a registry was heard by another path (rf_gossip_reconnect), and
+     * which the gossip thread has yet to try. */
+    struct rf_address heard[RF_JOIN_HEARD_MAX];
 
-    /* owned by the gossip thread */
+    size_t heard_count;
+    atomic_bool has_hints; /* `isolation_wanted` or `heard` has changed, unseen by the thread */
+
+    /* ---- owned by the gossip thread ---- */
     int epoll_fd;
     struct rf_gossip_sockets sockets;
-    struct rf_keyring *keyring;
-    enum rf_encryption encryption;
-    struct rf_keyring_thread *keyring_thread;    /* NULL: no keyring file */
+
+    /* Keys. */
+    struct rf_keyring *keyring;               /* the keys in use; without any, gossip is plain */
+    enum rf_encryption encryption;            /* whether plaintext is sent or accepted with keys */
+    struct rf_keyring_thread *keyring_thread; /* reads and writes the file; NULL: no keyring file */
     struct rf_key_job key_jobs[RF_KEY_JOBS_MAX]; /* FIFO; the keyring thread works on [0] */
     size_t key_jobs_count;
-    bool is_keyring_busy;
-    struct rf_key_query *key_queries[RF_SERF_OWN_QUERIES_MAX]; /* key_query.c */
-    struct rf_envelope envelope;
+    bool is_keyring_busy; /* the keyring thread is working on key_jobs[0] */
+    /* The cluster-wide key operations that this node has started: key_query.c. */
+    struct rf_key_query *key_queries[RF_SERF_OWN_QUERIES_MAX];
+
+    /* The protocol. */
+    struct rf_envelope envelope; /* the label and the keys for sealing and opening messages */
     struct rf_serf *serf;
-    struct rf_streams *streams;
-    struct rf_replay packets_replay; /* separate sets, so that packet nonces do not evict */
-    struct rf_replay streams_replay; /* the rarer stream nonces */
-    struct rf_joiner joiner;
-    struct rf_advertise advertise;
-    uint64_t advertise_at_ns; /* next poll of the host's address; UINT64_MAX: both are explicit */
-    struct rf_address advertised;
+    struct rf_streams *streams; /* the open TCP connections */
+    /* The nonces of recent encrypted messages, to detect replays. There are two sets, so that the
+     * nonces of packets do not evict the rarer ones of streams. */
+    struct rf_replay packets_replay;
+    struct rf_replay streams_replay;
+
+    struct rf_joiner joiner;       /* joins and rejoins the cluster through the seeds */
+    struct rf_advertise advertise; /* our tags, and the addresses that follow the host's address */
+    /* The next poll of the host's address. UINT64_MAX: no advertised address depends on it. */
+    uint64_t advertise_at_ns;
+
+    struct rf_address advertised; /* the gossip address that peers are given */
     struct rf_driver_snapshot snapshot;
-    struct rf_error refusal; /* why the weight was rejected before joining; code 0: it was not */
-    struct rf_gossip_health health;
-    bool chooses_weight;
-    bool starts_draining;
-    bool widens_bind; /* cleared once it has rebound */
-    bool is_open;     /* the sockets are open */
-    bool is_leaving;
-    bool has_left;
-    bool has_lost_name;
-    enum rf_gossip_state state;     /* as last passed to on_state */
+
+    /* This node's state. */
+    struct rf_error weight_refusal; /* why the join rejected our weight; code 0: it did not */
+    struct rf_gossip_health health; /* the service's health, as the tags publish it */
+    bool chooses_weight;  /* the weight is a default, which the first member list may make 10000 */
+    bool starts_draining; /* the node joins with weight 0, unless the cluster has a Go registry */
+    /* The sockets are bound to loopback, and move to all addresses once a member on another host is
+     * seen. It is cleared after that. */
+    bool widens_bind;
+
+    bool is_open;               /* the sockets are open */
+    bool is_leaving;            /* a graceful leave has begun */
+    bool has_left;              /* the graceful leave is complete */
+    bool has_lost_name;         /* another node has won a conflict over our name */
+    enum rf_gossip_state state; /* the state that `on_state` was last given */
+
+    /* What the consumer was last told: see struct rf_gossip_event. */
     bool has_sent_joined;           /* RF_GOSSIP_EVENT_JOINED was queued */
-    uint64_t isolated_ns;           /* rf_serf_isolated_ns, as last sent to the consumer */
-    uint32_t seed_registries_count; /* as last sent to the consumer */
-    bool has_exchanged;             /* as last sent to the consumer */
-    bool close_wanted;
-    uint64_t lost_at_ns;       /* next read of the kernel's drop counter */
-    uint64_t accept_resume_ns; /* UINT64_MAX: accepting is not paused */
-    uint64_t resync_retry_ns;  /* retry of a failed resync allocation, or UINT64_MAX */
+    uint64_t isolated_ns;           /* when this node became isolated, or 0 */
+    uint32_t seed_registries_count; /* an upper bound on the other registries that the seeds name */
+    bool has_exchanged;             /* a push/pull with another node has completed */
+
+    /* The event loop. */
+    bool close_wanted;           /* close the sockets after the current outputs */
+    uint64_t drop_counter_at_ns; /* the next read of the kernel's count of dropped packets */
+    uint64_t accept_resume_ns;   /* when to accept connections again; UINT64_MAX: not paused */
+    /* When to retry queueing the full member list for the consumer, after memory ran out.
+     * UINT64_MAX: no retry is pending. */
+    uint64_t resync_retry_ns;
+
     struct rf_log_limit log_limits[RF_TOPICS_COUNT];
-    /* Exchanges that failed immediately. They are reported after the current outputs. */
-    struct rf_stream_result failures[RF_SWIM_EXCHANGES_MAX];
-    size_t failures_count;
-    struct rf_lzw_workspace workspace;
-    struct rf_packet packet;
-    struct rf_receiver *receiver;
-    uint8_t sealed[RF_PACKET_SIZE_MAX];
+    /* Outgoing streams that failed immediately. They are reported after the current outputs. */
+    struct rf_stream_result failed_exchanges[RF_SWIM_EXCHANGES_MAX];
+
+    size_t failed_exchanges_count;
+
+    /* Buffers. */
+    struct rf_lzw_workspace workspace;  /* for compression */
+    struct rf_packet packet;            /* the received packet that is being handled */
+    struct rf_receiver *receiver;       /* the last batch of received datagrams */
+    uint8_t sealed[RF_PACKET_SIZE_MAX]; /* the packet that is being sent, in its envelope */
 };
 
 /* Adds the sockets and the eventfd to epoll, before the thread starts. Returns 0 or -errno. */
@@ -197,7 +231,8 @@ enum { RF_DRIVER_LATER = 1 };
 RF_NODISCARD int rf_driver_call(struct rf_gossip *gossip, rf_driver_run_call *run, void *argument,
                                 size_t size, struct rf_error *err);
 
-/* The same for a call that may complete later: once it has started, waits up to `later_ms` more.
+/* Like rf_driver_call, for a call that may complete later: once it has started, waits up to
+ * `later_ms` more.
  * `drop` frees whatever the argument owns. If the caller times out, the call takes over that
  * ownership and `argument` is zeroed. */
 typedef void rf_driver_drop_argument(void *argument);
@@ -214,7 +249,7 @@ void rf_driver_call_end(void *argument, int code, const struct rf_error *err);
 struct rf_call *rf_driver_call_run(struct rf_gossip *gossip, uint64_t now_ns);
 void rf_driver_call_answer(struct rf_call *call);
 
-/* Threads: the gossip thread. */
+/* Returns the node's present state. Threads: the gossip thread. */
 enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip);
 
 /* ---- member.c; gossip thread only ---- */

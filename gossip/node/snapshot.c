@@ -18,13 +18,13 @@ static void lose(struct rf_driver_snapshot *snapshot)
     free(snapshot->bytes);
     snapshot->bytes = NULL;
     snapshot->size = 0;
-    snapshot->is_lost = true;
+    snapshot->has_lost_records = true;
 }
 
 static void put(struct rf_gossip *gossip, const uint8_t *record, size_t size)
 {
     struct rf_driver_snapshot *snapshot = &gossip->snapshot;
-    if (snapshot->is_lost) {
+    if (snapshot->has_lost_records) {
         rf_counter_add(&gossip->counters.snapshot_records_dropped, 1);
         return;
     }
@@ -84,11 +84,11 @@ static struct rf_snapshot_batch *batch_next(struct rf_gossip *gossip)
 {
     struct rf_driver_snapshot *snapshot = &gossip->snapshot;
     put_clocks(gossip);
-    if (!snapshot->is_lost && !rf_snapshot_file_wants_full(snapshot->file)) {
+    if (!snapshot->has_lost_records && !rf_snapshot_file_wants_full(snapshot->file)) {
         struct rf_snapshot_batch *batch =
             snapshot->size == 0 ? NULL
                                 : rf_snapshot_batch_new(snapshot->bytes, snapshot->size, false);
-        snapshot->is_lost = batch == NULL && snapshot->size > 0;
+        snapshot->has_lost_records = batch == NULL && snapshot->size > 0;
         if (snapshot->size > 0) {
             snapshot->bytes = NULL;
             snapshot->size = 0;
@@ -102,7 +102,7 @@ static struct rf_snapshot_batch *batch_next(struct rf_gossip *gossip)
         return NULL;
     }
     struct rf_snapshot_batch *batch = rf_snapshot_batch_new(bytes, size, true);
-    snapshot->is_lost = batch == NULL;
+    snapshot->has_lost_records = batch == NULL;
     return batch;
 }
 
@@ -125,7 +125,7 @@ void rf_driver_snapshot_tick(struct rf_gossip *gossip, uint64_t now_ns)
 uint64_t rf_driver_snapshot_deadline_ns(const struct rf_gossip *gossip)
 {
     const struct rf_driver_snapshot *snapshot = &gossip->snapshot;
-    bool has_something = snapshot->size > 0 || snapshot->is_lost;
+    bool has_something = snapshot->size > 0 || snapshot->has_lost_records;
     return snapshot->file != NULL && has_something ? snapshot->next_ns : UINT64_MAX;
 }
 

@@ -93,8 +93,8 @@ static void exchange_begin(struct rf_gossip *gossip, const struct rf_output *out
 {
     struct rf_stream_result result = rf_streams_connect(gossip->streams, output);
     if (result.type != RF_STREAM_RESULT_NONE) {
-        RF_ASSERT(gossip->failures_count < RF_SWIM_EXCHANGES_MAX);
-        gossip->failures[gossip->failures_count++] = result;
+        RF_ASSERT(gossip->failed_exchanges_count < RF_SWIM_EXCHANGES_MAX);
+        gossip->failed_exchanges[gossip->failed_exchanges_count++] = result;
     }
 }
 
@@ -251,7 +251,7 @@ static void poll_isolation(struct rf_gossip *gossip)
 static void node_close(struct rf_gossip *gossip)
 {
     RF_ASSERT(gossip->is_open);
-    RF_ASSERT(gossip->failures_count == 0);
+    RF_ASSERT(gossip->failed_exchanges_count == 0);
     gossip->close_wanted = false;
     gossip->is_open = false;
     rf_fork_guard_remove(&gossip->fork_guard);
@@ -274,14 +274,15 @@ static void outputs_do(struct rf_gossip *gossip, uint64_t now_ns)
     for (;;) {
         /* `failures` holds all exchanges that can be in flight at once, but one packet may open
          * more than that in sequence. */
-        while (gossip->failures_count < RF_SWIM_EXCHANGES_MAX &&
+        while (gossip->failed_exchanges_count < RF_SWIM_EXCHANGES_MAX &&
                rf_serf_next(gossip->serf, &output)) {
             output_do(gossip, now_ns, &output);
         }
-        if (gossip->failures_count == 0) {
+        if (gossip->failed_exchanges_count == 0) {
             break;
         }
-        const struct rf_stream_result failure = gossip->failures[--gossip->failures_count];
+        const struct rf_stream_result failure =
+            gossip->failed_exchanges[--gossip->failed_exchanges_count];
         rf_serf_exchange_done(gossip->serf, now_ns, failure.exchange_id, failure.code, failure.text,
                               NULL);
     }
@@ -474,7 +475,7 @@ static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
         widen_bind(gossip, now_ns);
     }
     if (result->message != NULL &&
-        rf_driver_settle_weight(gossip, now_ns, result->message, &gossip->refusal) < 0) {
+        rf_driver_settle_weight(gossip, now_ns, result->message, &gossip->weight_refusal) < 0) {
         node_close(gossip);
         return;
     }
@@ -737,8 +738,8 @@ int rf_driver_listen(const struct rf_gossip *gossip)
 static void gauges_set(struct rf_gossip *gossip)
 {
     uint64_t now_ns = rf_clock_boot_ns();
-    if (gossip->is_open && now_ns >= gossip->lost_at_ns) {
-        gossip->lost_at_ns = now_ns + LOST_EVERY_NS;
+    if (gossip->is_open && now_ns >= gossip->drop_counter_at_ns) {
+        gossip->drop_counter_at_ns = now_ns + LOST_EVERY_NS;
         rf_counter_set(&gossip->counters.packets_lost,
                        rf_receiver_lost_count(gossip->sockets.udp_fd));
     }

@@ -2,6 +2,15 @@
  *
  * private.h - internals of the Serf state machine.
  *
+ * An "intent" is a message by which a member says that it joins or leaves on purpose. An "event"
+ * is a user's broadcast, and a "query" is a broadcast that members answer. Each kind is ordered by
+ * a Lamport clock of its own, and `ltime` is a time on such a clock. "Reaping" removes a left or
+ * failed member after a timeout, and "pruning" removes it early. The "driver" is the code in
+ * gossip/node that has the sockets. "We" and "our" mean this node.
+ *
+ * An "input" is one call from the driver. A field that ends in `_at_ns` is the monotonic time at
+ * which something is next due or allowed.
+ *
  * Declarations are grouped by file, lowest layer first. A file calls only those listed before it.
  */
 #ifndef RF_GOSSIP_SERF_PRIVATE_H
@@ -21,22 +30,23 @@
 /* The SWIM layer's user queues, in order of priority. */
 enum { RF_QUEUE_INTENTS, RF_QUEUE_QUERIES, RF_QUEUE_EVENTS };
 
+/* A member as the Serf layer sees it. It outlives the SWIM layer's node, until it is reaped. */
 struct rf_member_entry {
-    struct rf_name_link link; /* must be first */
-    size_t list_index;
+    struct rf_name_link link;   /* in rf_serf.members; must be first */
+    size_t list_index;          /* the position in rf_serf.members_list */
     struct rf_list_link by_age; /* in `old_members` if is_old, otherwise in `recent_members` */
-    bool is_old;
-    uint64_t changed_ns; /* when its status last changed */
+    bool is_old;                /* it has been left or failed for config.recent_intent_ns */
+    uint64_t changed_ns;        /* when its status last changed */
     struct rf_address address;
-    uint8_t *meta;
+    uint8_t *meta; /* its encoded tags; owned */
     uint16_t meta_size;
-    uint8_t vsn[RF_VSN_SIZE];
+    uint8_t vsn[RF_VSN_SIZE]; /* memberlist's protocol and delegate versions: see RF_VSN_PMIN */
     enum rf_serf_status status;
-    uint64_t status_ltime;
-    uint64_t leave_ns;    /* when it left or failed; 0: neither */
-    uint64_t leaving_ns;  /* when it last became leaving */
-    bool is_returning;    /* it left and has sent a join intent since */
-    uint64_t prune_at_ns; /* remove it then unless it is alive again; UINT64_MAX: never */
+    uint64_t status_ltime; /* the Lamport time of its latest intent; older intents are ignored */
+    uint64_t leave_ns;     /* when it left or failed; 0: neither */
+    uint64_t leaving_ns;   /* when its status last became RF_SERF_LEAVING */
+    bool is_returning;     /* its status is RF_SERF_LEFT, but it has sent a join intent since */
+    uint64_t prune_at_ns;  /* remove it then unless it is alive again; UINT64_MAX: never */
     char name[];
 };
 
@@ -47,12 +57,13 @@ static inline bool rf_member_entry_has_left(const struct rf_member_entry *member
     return member->status == RF_SERF_LEFT && !member->is_returning;
 }
 
+/* An intent that has arrived before its member is known, and is buffered until then. */
 struct rf_intent {
-    struct rf_name_link link; /* must be first */
+    struct rf_name_link link; /* in rf_serf.intents; must be first */
     uint64_t ltime;
-    uint64_t at_ns;
-    bool is_leave;
-    char name[];
+    uint64_t received_ns; /* the intent is dropped config.recent_intent_ns later */
+    bool is_leave;        /* false: a join intent */
+    char name[];          /* the member's name */
 };
 
 static inline bool rf_member_entry_is_live(const struct rf_member_entry *member)
@@ -60,75 +71,81 @@ static inline bool rf_member_entry_is_live(const struct rf_member_entry *member)
     return member->status == RF_SERF_ALIVE || member->status == RF_SERF_LEAVING;
 }
 
+/* An event that has been seen. It is kept so that a duplicate is not passed on again. */
 struct rf_event {
-    struct rf_event *next;
+    struct rf_event *next; /* in the same slot */
     uint32_t name_size;
     uint32_t payload_size;
-    uint8_t bytes[]; /* name, payload */
+    uint8_t bytes[]; /* the name, and then the payload */
 };
 
+/* The events seen with one Lamport time. The slot's index is `ltime` modulo RF_SERF_EVENT_SLOTS. */
 struct rf_event_slot {
     uint64_t ltime;
     struct rf_event *first; /* NULL: the slot is empty */
-    uint32_t count;
+    uint32_t count;         /* events in the list */
 };
 
+/* The queries seen with one Lamport time. The slots are indexed like those of events. */
 struct rf_query_slot {
     uint64_t ltime;
-    uint32_t *ids;
-    uint32_t count;
-    size_t capacity;
+    uint32_t *ids;   /* the queries' ids, to detect duplicates */
+    uint32_t count;  /* used entries of `ids` */
+    size_t capacity; /* allocated entries of `ids` */
 };
 
-/* A conflict over this node's name: query/conflict.c. */
+/* A conflict with a "rival", another node that has this node's name: query/conflict.c. The members
+ * vote first. Without a majority, the two nodes compare their ages in a TCP ping. */
 struct rf_name_conflict {
-    bool is_running;         /* the vote is in progress */
-    struct rf_address rival; /* address of the other node */
-    uint64_t ltime;
-    uint32_t id;
-    uint64_t start_ns;
-    uint64_t deadline_ns; /* end of the vote, or time of the age query; UINT64_MAX: none */
-    uint32_t votes_all;   /* eligible voters */
+    bool is_voting;          /* the vote is in progress */
+    struct rf_address rival; /* the rival's address */
+    uint64_t ltime;          /* the Lamport time of the query that asks for the votes */
+    uint32_t id;             /* the id of that query */
+    uint64_t start_ns;       /* when the vote began */
+    uint64_t deadline_ns;    /* the end of the vote, or when to ask for the age; UINT64_MAX: none */
+    uint32_t eligible_voters_count;
     uint32_t votes_for_us;
     uint32_t votes_for_others;
-    uint64_t *voters; /* name hashes of the nodes that voted */
+    uint64_t *voters; /* name hashes of the nodes that have voted; NULL unless `is_voting` */
     uint32_t voters_count;
-    bool is_undecided; /* no majority: the older node keeps the name */
-    bool is_asked;     /* the rival has queried our age */
-    bool is_younger;   /* this node is younger, according to that query */
-    uint64_t ping_id;  /* exchange with the rival; 0: none */
-    uint64_t ping_until_ns;
-    uint64_t sent_age_ms; /* our age as sent in it; 0: the ping only checks liveness */
+    bool is_undecided;      /* the vote had no majority, so the older node keeps the name */
+    bool is_asked;          /* the rival has sent its age, and asked for ours */
+    bool is_younger;        /* this node is the younger one, according to the rival's ping */
+    uint64_t ping_id;       /* the exchange of our TCP ping to the rival; 0: none */
+    uint64_t ping_until_ns; /* when that ping times out */
+    uint64_t sent_age_ms;   /* our age as sent in that ping; 0: the ping only checks liveness */
 };
 
 /* A query that this node originated. */
 struct rf_own_query {
-    uint64_t id; /* 0: unused slot */
+    uint64_t id; /* identifies the query to the driver; 0: unused slot */
     uint64_t ltime;
-    uint32_t query_id;
-    uint64_t deadline_ns;
-    size_t expected_count;
-    size_t answers_count;
-    int code;                   /* result for RF_OUTPUT_QUERY_DONE; 1: still pending */
-    uint64_t *responders;       /* hash set of the responses and acks seen; 0: empty slot */
+    uint32_t query_id;     /* identifies the query on the wire, together with `ltime` */
+    uint64_t deadline_ns;  /* when the wait for responses ends */
+    size_t expected_count; /* live nodes at the start; that many responses end the query */
+    size_t answers_count;  /* responses received, not counting acks */
+    int code;             /* the result for RF_OUTPUT_QUERY_DONE: 0 or an error; 1: still pending */
+    uint64_t *responders; /* hash set of the responses and acks seen; 0: empty slot */
     size_t responders_capacity; /* a power of two, at least twice responders_count */
     size_t responders_count;
 };
 
-/* A key query waiting for the driver, with the fields needed to respond. */
+/* A query about the encryption keys that waits for the driver, with the fields needed to respond.
+ */
 struct rf_key_request {
-    uint64_t id; /* 0: unused slot */
+    uint64_t id; /* identifies the request to the driver; 0: unused slot */
     uint64_t ltime;
-    uint32_t query_id;
-    struct rf_address address;
-    bool wants_fingerprints;
-    uint8_t relay_factor;
-    uint8_t source_size;
-    char source_node[RF_NAME_SIZE_MAX];
+    uint32_t query_id;         /* identifies the query on the wire, together with `ltime` */
+    struct rf_address address; /* where the response goes */
+    bool wants_fingerprints;   /* the response lists fingerprints instead of the keys */
+    uint8_t relay_factor;      /* the number of other nodes that also relay the response */
+    uint8_t source_size;       /* bytes in `source_node` */
+    char source_node[RF_NAME_SIZE_MAX]; /* the name of the node that has asked, without a NUL */
 };
 
+/* The progress of this node's graceful leave. */
 enum rf_leave_step {
-    RF_LEAVE_NOT,
+    RF_LEAVE_NOT,       /* it is not leaving */
     RF_LEAVE_INTENT,    /* broadcasting the leave intent */
     RF_LEAVE_SWIM,      /* broadcasting the dead message */
     RF_LEAVE_PROPAGATE, /* still responding while the leave propagates */
@@ -137,68 +154,86 @@ enum rf_leave_step {
 
 struct rf_serf {
     struct rf_swim *swim;
-    struct rf_records out; /* struct rf_output, from both layers */
+    struct rf_records out; /* the driver's queue of struct rf_output, from both layers */
     struct rf_serf_config config;
-    uint64_t now_ns;  /* of the input being handled */
-    bool is_in_input; /* between rf_serf_begin and rf_serf_end */
-    uint64_t start_ns;
-    uint64_t member_time;
+    uint64_t now_ns;   /* the time of the input that is being handled */
+    bool is_in_input;  /* between rf_serf_begin and rf_serf_end */
+    uint64_t start_ns; /* when this node started, which gives its age in a name conflict */
+
+    /* The Lamport clocks. */
+    uint64_t member_time; /* for intents */
     uint64_t event_time;
     uint64_t query_time;
 
-    struct rf_name_table members;
-    struct rf_member_entry **members_list;
-    size_t members_capacity;
-    /* A member is old once it has been left or failed for recent_intent_ns. */
-    struct rf_list recent_members;
-    struct rf_list old_members; /* in the order in which push/pulls carry them */
-    size_t old_count;
-    size_t status_counts[5]; /* by enum rf_serf_status */
+    /* The members in any status, including this node. */
+    struct rf_name_table members;          /* struct rf_member_entry, by name */
+    struct rf_member_entry **members_list; /* the same entries in an array, in no order */
+    size_t members_capacity;               /* allocated entries of `members_list` */
+    struct rf_list recent_members;         /* the entries that are not `is_old` */
+    /* The other entries. A push/pull has room for only some, and takes them in this order. */
+    struct rf_list old_members;
 
-    bool has_exchanged; /* see rf_serf_has_exchanged */
+    size_t old_count;        /* entries in `old_members` */
+    size_t status_counts[5]; /* the number of members, indexed by enum rf_serf_status */
 
-    struct rf_previous_nodes previous; /* from the snapshot, and not yet members again */
-    size_t previous_next;              /* next index for rf_serf_rejoin_pick */
-    uint64_t previous_until_ns;        /* discarded then, unless this node is alone */
+    bool has_exchanged; /* a push/pull with another node has been merged */
 
-    struct rf_name_table intents; /* member/recent.c */
+    /* The nodes that the snapshot file lists, and that are not members again yet. */
+    struct rf_previous_nodes previous;
+    size_t previous_next;       /* the next index in `previous` for rf_serf_rejoin_pick */
+    uint64_t previous_until_ns; /* `previous` is discarded then, unless this node is alone */
 
+    struct rf_name_table intents; /* struct rf_intent, by member name: member/recent.c */
+
+    /* The events and queries that have been seen. */
     struct rf_event_slot *event_slots; /* RF_SERF_EVENT_SLOTS; NULL before the first event */
-    size_t event_bytes;
-    /* Older events were evicted, or seen before a restart, and are ignored. */
+    size_t event_bytes;                /* the memory that the events in the slots take */
+    /* Events with an earlier Lamport time were evicted, or seen before a restart. They are ignored.
+     */
     uint64_t event_time_min;
-    uint64_t query_time_min;           /* older queries were seen before a restart */
-    struct rf_query_slot *query_slots; /* likewise */
 
+    uint64_t query_time_min; /* earlier queries were seen before a restart, and are ignored */
+    struct rf_query_slot *query_slots; /* RF_SERF_EVENT_SLOTS; NULL before the first query */
+
+    /* Leaving. A "force-leave" broadcasts a leave intent on behalf of another member. */
     enum rf_leave_step leave_step;
-    int leave_code;                /* 0: the leave was confirmed */
-    uint64_t leave_at_ns;          /* end of the step; UINT64_MAX: none */
-    uint64_t force_leave_until_ns; /* deadline for broadcasting it; UINT64_MAX: none in progress */
-    bool force_leave_timed_out;    /* result of the last one */
-    uint64_t intent_at_ns; /* retry of our own intent after a failed allocation, or UINT64_MAX */
-    uint64_t resync_at_ns; /* when to resync members with the node table, or UINT64_MAX */
-    uint64_t reap_at_ns;
-    uint64_t reconnect_at_ns;
-    uint64_t conflict_notice_ns; /* rate limit of conflict notices */
-    uint64_t limits_at_ns;       /* next check for drops caused by limits */
-    uint64_t limits_seen[4];     /* drop counts at the last check */
-    struct rf_name_conflict conflict;
-    uint64_t last_preview_id;      /* push/pulls up to this exchange id were previews */
-    bool is_hidden;                /* see rf_serf_show */
-    bool is_waiting;               /* another node holds our name: query/name_wait.c */
-    struct rf_address name_holder; /* the address of that node */
-    uint64_t waiting_since_ns;
-    uint64_t announce_at_ns;    /* next announcement to the registries; UINT64_MAX: none */
-    uint64_t announce_until_ns; /* end of the announcements after we got the name */
-    struct rf_own_query own_queries[RF_SERF_OWN_QUERIES_MAX];
-    uint64_t own_query_id;   /* last one used */
-    const char *key_refusal; /* see rf_serf_refuse_key_queries */
-    uint64_t key_time_min;   /* key changes with an earlier Lamport time may be recordings */
-    struct rf_key_request key_requests[RF_SERF_KEY_REQUESTS_MAX];
-    uint64_t key_request_id; /* last one used */
-    uint64_t join_id;        /* last one used */
+    int leave_code;                /* 0, or -EHOSTUNREACH if no member has confirmed our leave */
+    uint64_t leave_at_ns;          /* when `leave_step` ends; UINT64_MAX: no timer runs */
+    uint64_t force_leave_until_ns; /* the force-leave's timeout; UINT64_MAX: none in progress */
+    bool force_leave_timed_out;    /* the last force-leave was not broadcast in time */
 
-    uint8_t *reply; /* to the last incoming stream */
+    /* Timers. */
+    uint64_t intent_at_ns; /* retry of our own intent after a failed allocation, or UINT64_MAX */
+    uint64_t resync_at_ns; /* when to resync members with the SWIM node table, or UINT64_MAX */
+    uint64_t reap_at_ns;
+    uint64_t reconnect_at_ns;       /* the next attempt to reach a failed member */
+    uint64_t conflict_notice_at_ns; /* the earliest time of the next notice about a name conflict */
+    uint64_t limits_at_ns;          /* the next check for messages that limits have dropped */
+    uint64_t limits_seen[4];        /* the drop count of each limit at the last check: time.c */
+
+    /* This node's name. */
+    struct rf_name_conflict conflict;
+    /* A "preview" is a push/pull that gets a peer's members without announcing this node. The
+     * push/pulls up to this exchange id were previews. */
+    uint64_t last_preview_id;
+
+    bool is_hidden;                /* this node only previews the cluster, until rf_serf_show */
+    bool is_waiting;               /* another node holds our name: query/name_wait.c */
+    struct rf_address name_holder; /* the address of the node that holds our name */
+    uint64_t waiting_since_ns;     /* when `is_waiting` was set */
+    uint64_t announce_at_ns; /* when we next claim our name at the registries; UINT64_MAX: never */
+    uint64_t announce_until_ns; /* when those claims end, once we have the name */
+
+    /* Queries. */
+    struct rf_own_query own_queries[RF_SERF_OWN_QUERIES_MAX];
+    uint64_t own_query_id;   /* the last rf_own_query.id that was used */
+    const char *key_refusal; /* why key queries fail, except for fingerprints; NULL: they do not */
+    uint64_t key_time_min;   /* key changes with an earlier Lamport time may be replays, and fail */
+    struct rf_key_request key_requests[RF_SERF_KEY_REQUESTS_MAX];
+    uint64_t key_request_id; /* the last rf_key_request.id that was used */
+
+    uint64_t join_id; /* the last id that was given to a join */
+    uint8_t *reply;   /* the reply to the last incoming stream, or NULL; the next input frees it */
     struct rf_serf_stats stats;
 };
 
@@ -297,8 +332,10 @@ void rf_serf_merge_state(struct rf_serf *serf, struct rf_slice user_state);
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due);
 
 /* query/name_wait.c */
-void rf_serf_wait_for_name(struct rf_serf *serf);   /* idempotent */
-void rf_serf_keep_announcing(struct rf_serf *serf); /* no effect unless it is announcing */
+/* Begins to wait for our name, unless this node already waits. */
+void rf_serf_wait_for_name(struct rf_serf *serf);
+/* Postpones `announce_until_ns`. It does not restart announcements that have ended. */
+void rf_serf_keep_announcing(struct rf_serf *serf);
 void rf_serf_waiting_tick(struct rf_serf *serf);
 
 /* query/conflict.c */

@@ -161,7 +161,7 @@ void rf_swim_claims_acked(struct rf_swim *swim, uint32_t seq_no)
     for (size_t i = 0; i < swim->claims_count; i++) {
         if (swim->claims[i]->is_started && swim->claims[i]->seq_no == seq_no) {
             claim_close(swim, i); /* the node is still at its old address */
-            start_queued(swim, swim->seen_ns);
+            start_queued(swim, swim->last_input_ns);
             return;
         }
     }

@@ -49,7 +49,7 @@ void rf_swim_on_successor(struct rf_swim *swim, uint64_t now_ns, const struct rf
 
 bool rf_swim_has_successor(const struct rf_swim *swim)
 {
-    return swim->seen_ns < swim->successor.until_ns && swim->incarnation < UINT32_MAX;
+    return swim->last_input_ns < swim->successor.until_ns && swim->incarnation < UINT32_MAX;
 }
 
 void rf_swim_hand_over(struct rf_swim *swim, struct rf_slice intent)

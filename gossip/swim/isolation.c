@@ -64,7 +64,7 @@ static void round_begin(struct rf_swim *swim, uint64_t now_ns)
     const struct rf_node_table *table = &swim->nodes;
     RF_ASSERT(isolation->targets_count == 0);
     isolation->first_seq_no = swim->seq_no + 1;
-    isolation->streams_at_ns = now_ns + swim->config.probe_timeout_ns;
+    isolation->tcp_pings_at_ns = now_ns + swim->config.probe_timeout_ns;
     isolation->end_ns = now_ns + round_ns(swim);
     isolation->monitor_at_ns = now_ns + swim->config.probe_interval_ns;
     if (swim->suspects.count > 0 && is_target(swim->suspects.list[0], swim)) {
@@ -92,8 +92,8 @@ static void round_begin(struct rf_swim *swim, uint64_t now_ns)
 static void ping_silent_by_tcp(struct rf_swim *swim)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
-    RF_ASSERT(isolation->streams_at_ns != UINT64_MAX); /* once per check */
-    isolation->streams_at_ns = UINT64_MAX;
+    RF_ASSERT(isolation->tcp_pings_at_ns != UINT64_MAX); /* once per check */
+    isolation->tcp_pings_at_ns = UINT64_MAX;
     for (uint32_t i = 0; i < isolation->targets_count; i++) {
         if (!isolation->targets[i].has_answered) {
             isolation->targets[i].exchange_id = /* 0 if too many streams are open */
@@ -218,8 +218,8 @@ static uint64_t due_ns(const struct rf_swim *swim, uint64_t now_ns)
     if (swim->isolation.mode.is_monitoring) {
         return swim->isolation.monitor_at_ns;
     }
-    if (swim->isolation.wanted_ns > now_ns &&
-        !rf_swim_is_reached(swim, swim->isolation.wanted_ns)) {
+    if (swim->isolation.refusal_death_ns > now_ns &&
+        !rf_swim_is_reached(swim, swim->isolation.refusal_death_ns)) {
         return now_ns;
     }
     if (swim->suspects.count == 0) {
@@ -240,7 +240,7 @@ static void round_tick(struct rf_swim *swim, uint64_t now_ns)
     } else if (isolation->end_ns <= now_ns) {
         round_end(swim);
         isolation->since_ns = isolation->since_ns == 0 ? now_ns : isolation->since_ns;
-    } else if (isolation->streams_at_ns <= now_ns) {
+    } else if (isolation->tcp_pings_at_ns <= now_ns) {
         ping_silent_by_tcp(swim);
     }
 }
@@ -263,17 +263,17 @@ uint64_t rf_swim_isolation_deadline_ns(const struct rf_swim *swim)
 {
     const struct rf_swim_isolation *isolation = &swim->isolation;
     if (isolation->targets_count == 0) {
-        return due_ns(swim, swim->seen_ns);
+        return due_ns(swim, swim->last_input_ns);
     }
     if (is_answered(isolation)) {
-        return swim->seen_ns;
+        return swim->last_input_ns;
     }
-    return rf_earlier(isolation->streams_at_ns, isolation->end_ns);
+    return rf_earlier(isolation->tcp_pings_at_ns, isolation->end_ns);
 }
 
 void rf_swim_isolation_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
     isolation->end_ns += pause_ns;
-    isolation->streams_at_ns += isolation->streams_at_ns == UINT64_MAX ? 0 : pause_ns;
+    isolation->tcp_pings_at_ns += isolation->tcp_pings_at_ns == UINT64_MAX ? 0 : pause_ns;
 }

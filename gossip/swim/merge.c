@@ -194,10 +194,10 @@ static uint64_t left_deadline_ns(const struct rf_swim *swim)
         return UINT64_MAX;
     }
     uint64_t next_ns = UINT64_MAX; /* gossip has deadlines of its own */
-    if (!rf_swim_leave_ack_is_over(swim, swim->seen_ns)) {
+    if (!rf_swim_leave_ack_is_over(swim, swim->last_input_ns)) {
         next_ns = swim->leave_ack.round_at_ns;
-    } else if (is_leave_delivered(swim, swim->seen_ns)) {
-        next_ns = swim->seen_ns;
+    } else if (is_leave_delivered(swim, swim->last_input_ns)) {
+        next_ns = swim->last_input_ns;
     }
     return rf_earlier(next_ns, swim->leave_deadline_ns);
 }

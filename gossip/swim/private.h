@@ -2,6 +2,24 @@
  *
  * private.h - internals of the SWIM state machine.
  *
+ * A "probe" tests one node. It sends a ping by UDP, then one by TCP, and then asks other members,
+ * the "helpers", to send "indirect pings". A helper that gets no ack replies with a "nack". After a
+ * failed probe the node is "suspect", and unless it "refutes" that with a higher "incarnation"
+ * number, it is declared dead. The "regular" probe runs once per probe interval. "Extra" probes
+ * follow a failure, and a "recheck" follows a TCP ping that the node's host has refused.
+ *
+ * A "push/pull" swaps the full member lists of two nodes, and "merging" applies the peer's list. An
+ * "exchange" is an outgoing TCP stream, for a push/pull or a ping. A "claim" is an alive message
+ * that gives a known name another address. An "isolation check" pings several nodes, to learn
+ * whether this node has lost its network. A "recent sender" is a member whose packet has just
+ * arrived. "We" and "our" mean this node.
+ *
+ * A function that ends in `_tick` does what is due, `_deadline_ns` says when that is next, and
+ * `_shift` postpones deadlines after this process was paused.
+ *
+ * An "input" is one call from outside: a packet, a stream or a tick. A field that ends in `_at_ns`
+ * is the monotonic time at which something is next due or allowed.
+ *
  * Declarations are grouped by file, lowest layer first. A file calls only those listed before it.
  */
 #ifndef RF_GOSSIP_SWIM_PRIVATE_H
@@ -18,7 +36,7 @@ enum {
     RF_SWIM_TRANSMITS_MIN = 12,     /* for broadcasts that nothing waits for: send/packets.c */
     RF_SWIM_REVERSE_SYNCS_MAX = 3,  /* push/pulls with unknown peers that ping us: send/reply.c */
     RF_SWIM_CLAIMS_MAX = 256,       /* name claims, queued or being verified */
-    RF_SWIM_CLAIM_STREAMS_MAX = 24, /* streams in flight for them; two per claim */
+    RF_SWIM_CLAIM_STREAMS_MAX = 24, /* streams in flight to verify claims; two per claim */
     RF_SWIM_OLD_ADDRESSES_MAX = 4,  /* former addresses of this node that are remembered */
     RF_SWIM_ISOLATION_TARGETS_MAX = 16, /* nodes pinged in one isolation check: isolation.c */
     /* Incarnations count refutations and updates, so legitimate values stay far below 2^31. Above
@@ -30,28 +48,29 @@ enum {
     RF_SWIM_RECENT_INTERVALS = 3,
 };
 
+/* Below this value, an incarnation may grow by any step. */
 #define RF_SWIM_INCARNATION_TRUSTED (UINT32_C(1) << 31)
 
 /* A probe in progress. */
 struct rf_swim_probe {
-    bool is_active;
-    bool is_recheck;   /* a recheck of a node that refused the TCP ping of an earlier probe */
-    bool is_extra;     /* started because another probe failed */
-    bool has_tcp_ping; /* the TCP ping was sent */
-    bool is_indirect;  /* indirect pings were sent */
-    bool tcp_acked;
+    bool is_active;       /* false: this slot is free */
+    bool is_recheck;      /* a recheck of a node that refused the TCP ping of an earlier probe */
+    bool is_extra;        /* started because another probe failed */
+    bool has_tcp_ping;    /* the TCP ping was sent, or skipped because it is not possible */
+    bool is_indirect;     /* the indirect pings were sent */
+    bool tcp_acked;       /* the TCP ping was acknowledged, so the node is alive even without UDP */
     bool is_refused;      /* the TCP ping got ECONNREFUSED */
-    struct rf_node *node; /* stays in the table during the probe */
-    uint32_t seq_no;
-    uint32_t incarnation; /* of the node at the start */
+    struct rf_node *node; /* the target, which stays in the table during the probe */
+    uint32_t seq_no;      /* the sequence number of all pings of this probe */
+    uint32_t incarnation; /* the target's incarnation when the probe started */
     uint64_t tcp_ping_ns; /* when to send the TCP ping */
-    uint64_t timeout_ns;  /* when the direct ack is overdue and indirect pings are sent */
-    uint64_t refused_ns;
-    uint64_t expiry_ns; /* when the probe ends without an ack; a refusal can make it earlier */
-    uint32_t nacks_expected;
-    uint32_t nacks_needed; /* nacks expected from helpers that are recent senders */
-    uint32_t nacks;
-    uint64_t exchange_id; /* of the TCP ping; 0: none */
+    uint64_t indirect_at_ns; /* when the direct ack is overdue, and the indirect pings are sent */
+    uint64_t refused_ns;     /* when the TCP ping was refused; valid with `is_refused` */
+    uint64_t expiry_ns;      /* when the probe ends without an ack; a refusal can make it earlier */
+    uint32_t nacks_expected; /* helpers that were asked for a nack */
+    uint32_t nacks_needed; /* helpers that are recent senders; that many nacks confirm a refusal */
+    uint32_t nacks;        /* nacks received */
+    uint64_t exchange_id;  /* the exchange of the TCP ping; 0: none */
 };
 
 struct rf_swim_claim; /* private to claim.c */
@@ -59,64 +78,70 @@ struct rf_swim_claim; /* private to claim.c */
 /* A node pinged in an isolation check. */
 struct rf_swim_isolation_target {
     struct rf_address address;
-    uint64_t exchange_id; /* of the TCP ping; 0: none */
-    bool is_registry;
-    bool has_answered;
+    uint64_t exchange_id; /* the exchange of the TCP ping; 0: none */
+    bool is_registry;     /* a registry's answer alone shows that we are not isolated */
+    bool has_answered;    /* a ping was acknowledged, by UDP or TCP */
 };
 
-/* State of a change of this node's address: move.c. */
+/* A "move" is a change of this node's address. It is announced as a leave from the former address,
+ * and some gossip rounds later as an alive message from the new one: move.c. */
 struct rf_swim_move {
-    /* ring buffer of former addresses */
-    struct rf_address old_addresses[RF_SWIM_OLD_ADDRESSES_MAX];
-    uint32_t count;       /* of moves */
-    uint32_t incarnation; /* last incarnation at a former address */
-    uint32_t rounds_left; /* gossip rounds until the new address is announced; 0: it was */
+    struct rf_address old_addresses[RF_SWIM_OLD_ADDRESSES_MAX]; /* a ring buffer */
+    uint32_t count;       /* moves so far, which may exceed the size of `old_addresses` */
+    uint32_t incarnation; /* our last incarnation at a former address */
+    uint32_t rounds_left; /* gossip rounds until the new address is announced; 0: it has been */
 };
 
-/* Acknowledgements of this node's leave: leave_ack.c. Zeroed until it leaves. */
+/* A leaving node also sends its leave directly to members, each time with a ping, and counts the
+ * acks: leave_ack.c. This is zeroed until the node leaves. */
 struct rf_swim_leave_ack {
-    uint32_t seq_no; /* shared by all its pings */
-    uint32_t pings;
-    uint32_t acks;
-    uint32_t passes; /* completed passes over the node list */
-    size_t visited;  /* nodes visited in this pass */
-    size_t next;     /* next index in the node list */
-    uint64_t round_at_ns;
+    uint32_t seq_no;      /* the sequence number that all those pings share */
+    uint32_t pings;       /* pings sent */
+    uint32_t acks;        /* acks received */
+    uint32_t passes;      /* completed passes over the node list */
+    size_t visited;       /* nodes visited in this pass */
+    size_t next;          /* the next index in the node list, modulo its size */
+    uint64_t round_at_ns; /* the next batch of pings, or the end of the wait for the last acks */
     uint64_t recent_since_ns; /* a packet after this time shows that we are not isolated */
-    uint8_t intent[RF_SWIM_INTENT_SIZE_MAX];
+    uint8_t intent[RF_SWIM_INTENT_SIZE_MAX]; /* Serf's encoded leave intent, sent with each ping */
     size_t intent_size;
 };
 
-/* A node that waits for this node's name: handover.c. */
+/* A node that waits for this node's name, and gets it when this node leaves: handover.c. */
 struct rf_swim_successor {
-    uint64_t until_ns; /* it counts as waiting until then */
+    uint64_t until_ns; /* the successor counts as waiting until then; each of its pings renews it */
     struct rf_address address;
     size_t meta_size;
-    uint8_t meta[RF_META_SIZE_MAX];
+    uint8_t meta[RF_META_SIZE_MAX]; /* the successor's encoded tags */
 };
 
 /* Isolation detection: isolation.c. */
 struct rf_swim_isolation {
-    struct rf_gossip_isolation mode;
-    uint64_t monitor_at_ns; /* next check while monitoring */
-    uint64_t wanted_ns; /* a node that refused a connection may be declared dead then; 0: none */
-    uint64_t since_ns;  /* when the node became isolated; 0: it is not */
-    uint64_t reached_until_ns; /* peers responded, so no check is needed before this time */
+    struct rf_gossip_isolation mode; /* when checks run, and whether failures wait for them */
+    uint64_t monitor_at_ns;          /* the next check while `mode.is_monitoring` */
+    /* When a node that has refused a TCP ping may be declared dead, so a check must cover that
+     * time. 0 or a past time: there is no such node. */
+    uint64_t refusal_death_ns;
+
+    uint64_t since_ns;         /* when this node became isolated; 0: it is not */
+    uint64_t reached_until_ns; /* peers have responded, so no check is needed before this time */
+
+    /* The check in progress. */
     struct rf_swim_isolation_target targets[RF_SWIM_ISOLATION_TARGETS_MAX];
-    size_t targets_count;   /* 0: no check is in progress */
-    uint32_t first_seq_no;  /* of the ping to targets[0]; the others are consecutive */
-    uint64_t streams_at_ns; /* when to ping silent targets over TCP; UINT64_MAX: done */
-    uint64_t end_ns;
+    size_t targets_count;     /* 0: no check is in progress */
+    uint32_t first_seq_no;    /* the ping to targets[i] has this sequence number plus i */
+    uint64_t tcp_pings_at_ns; /* when to ping silent targets over TCP; UINT64_MAX: done */
+    uint64_t end_ns;          /* without enough answers by then, this node is isolated */
 };
 
-/* A ping sent on behalf of another node. */
+/* A ping that this node has sent as a helper, on behalf of another node. */
 struct rf_swim_relay {
-    uint32_t seq_no;           /* ours */
-    uint32_t requester_seq_no; /* the requester's */
+    uint32_t seq_no;           /* the sequence number of our ping to the target */
+    uint32_t requester_seq_no; /* the sequence number for the ack or nack to the requester */
     struct rf_address requester;
-    uint64_t deadline_ns;
-    bool nack;
-    bool is_open; /* no ack yet */
+    uint64_t deadline_ns; /* when we stop waiting for the target's ack */
+    bool wants_nack;      /* the requester gets a nack if the deadline passes */
+    bool awaits_ack;      /* the target has not answered yet */
 };
 
 /* The first fields are shared. Each later group is modified only by the files named above it, and
@@ -124,91 +149,105 @@ struct rf_swim_relay {
 struct rf_swim {
     struct rf_swim_config config; /* name and meta are NULL: use `self` */
     struct rf_random random;
-    struct rf_node_table nodes;
-    struct rf_node *self;
-    struct rf_suspects suspects;
-    struct rf_broadcast_queue queue;
-    uint32_t seq_no;      /* last one used */
-    uint32_t incarnation; /* last one used */
-    bool is_leaving;
-    bool has_news;            /* a node changed since the last push/pulls that replaced gossip */
-    bool needs_own_broadcast; /* our latest alive or leave message could not be queued */
-    uint32_t died;            /* members declared dead in this probe interval, by any node */
-    uint64_t seen_ns;         /* time of the last input */
+    struct rf_node_table nodes;      /* all known nodes in any state, including this one */
+    struct rf_node *self;            /* this node's entry in `nodes` */
+    struct rf_suspects suspects;     /* the suspect nodes, earliest deadline first */
+    struct rf_broadcast_queue queue; /* alive, suspect and dead messages that are being gossiped */
+    uint32_t seq_no;                 /* the last sequence number that a ping has used */
+    uint32_t incarnation;            /* the last incarnation that this node has used */
+    bool is_leaving;                 /* this node has begun to leave */
+    /* A node has changed since the last push/pulls that a registry sends in place of gossip while
+     * UDP is blocked. */
+    bool has_unsynced_changes;
+
+    bool needs_own_broadcast; /* our latest alive or leave message has yet to be queued */
+    uint32_t deaths_count;    /* members declared dead in this probe interval, by any node */
+    uint64_t last_input_ns;
     struct rf_address outbound_peer; /* during a merge: the peer that we connected to, else empty */
-    struct rf_records *out;          /* struct rf_output; owned by the Serf layer */
+    struct rf_records *out; /* the driver's queue of struct rf_output; the Serf layer owns it */
     struct rf_swim_stats stats;
 
     /* events.c */
-    struct rf_records events; /* struct rf_swim_event */
+    struct rf_records events; /* the Serf layer's queue of struct rf_swim_event */
 
-    /* swim.c, send/reply.c */
-    bool has_packet;     /* the driver calls rf_swim_packet_begin */
-    size_t packet_left;  /* reply bytes that an unknown peer may still get for this packet */
-    bool is_misdirected; /* this packet began with a ping for another node */
-    bool has_acked;      /* this packet has had its one full reply */
-    uint32_t reverse_syncs_left; /* remaining push/pulls with unknown peers */
-    uint64_t reverse_sync_at_ns; /* earliest time of the next one */
+    /* swim.c, send/reply.c: the packet that is being handled */
+
+    /* The driver marks the start of each packet with rf_swim_packet_begin. Otherwise each message
+     * counts as a packet of its own. */
+    bool has_packet;
+
+    size_t reply_bytes_left; /* bytes that an unknown peer may still get in reply to this packet */
+    bool is_misdirected;     /* this packet had a ping for another node, so its rest is ignored */
+    bool has_acked;          /* this packet has had its one reply with piggybacked broadcasts */
+    uint32_t reverse_syncs_left; /* push/pulls that we may still start with unknown pingers */
+    uint64_t reverse_sync_at_ns; /* the earliest time of the next such push/pull */
 
     /* send/packets.c */
-    struct rf_broadcast_queue user_queues[RF_SWIM_USER_QUEUES];
-    size_t user_members_count; /* n in the user queues' transmit limit; set by the Serf layer */
-    uint64_t gossip_at_ns;
+    struct rf_broadcast_queue user_queues[RF_SWIM_USER_QUEUES]; /* the Serf layer's broadcasts */
+    size_t user_members_count; /* the cluster size for their transmit limit, from Serf */
+    uint64_t gossip_at_ns;     /* the next gossip round, if there is something to send */
 
     /* move.c, merge.c */
     struct rf_swim_move move;
 
     /* send/exchange.c */
-    struct rf_swim_exchange exchanges[RF_SWIM_EXCHANGES_MAX];
+    struct rf_swim_exchange exchanges[RF_SWIM_EXCHANGES_MAX]; /* those in flight */
     size_t exchanges_count;
-    uint64_t exchange_id; /* last one used */
+    uint64_t exchange_id; /* the last id that an exchange has used */
 
-    /* send/catch_up.c */
-    uint64_t catch_up_at_ns;    /* next push/pull of the series; UINT64_MAX: no series */
-    uint32_t catch_up_step;     /* push/pulls so far in this series */
-    size_t catch_up_nodes;      /* node count at the last one */
-    uint32_t catch_up_rechecks; /* further push/pulls owed because node counts differed */
+    /* send/catch_up.c: a series of early push/pulls, when this node may have missed updates */
+    uint64_t catch_up_at_ns; /* the next push/pull of the series; UINT64_MAX: no series */
+    uint32_t catch_up_step;  /* the index of the next push/pull in the series' table of delays */
+    size_t catch_up_nodes;   /* our node count at the last push/pull; a change extends the series */
+    uint32_t catch_up_rechecks; /* further push/pulls owed because a peer's node count differed */
 
     /* node.c */
+
+    /* Lifeguard's local health score: 0 is healthy. Missed nacks and local pauses raise it, and a
+     * regular probe lasts for this many additional probe intervals. */
     uint32_t awareness;
 
     /* probe/ */
-    struct rf_swim_probe probe;
+    struct rf_swim_probe probe;                                /* the regular probe */
     struct rf_swim_probe more_probes[RF_SWIM_MORE_PROBES_MAX]; /* rechecks and extra probes */
     size_t more_probes_end;                                    /* one past the last active slot */
-    uint64_t probe_at_ns;
-    struct rf_probe_schedule schedule;
+    uint64_t probe_at_ns;                                      /* the next regular probe */
+    struct rf_probe_schedule schedule;                         /* chooses the regular target */
     uint64_t clock_offset_ns; /* wall clock minus monotonic time, modulo 2^64 */
-    uint64_t round;           /* probe round in which dead nodes were last purged */
-    uint64_t probe_phase;     /* random offset of this node's probe within the interval */
-    uint32_t extra_ended;     /* extra probes completed in this interval */
-    uint32_t extra_failed;
-    size_t extra_next;              /* list index at which the search for an extra target resumes */
-    uint64_t mass_failure_until_ns; /* until then, a mass failure is assumed */
+    /* The probe round in which dead nodes were last purged. A round has one interval per node. */
+    uint64_t purged_round;
+
+    uint64_t probe_phase;  /* a random number that fixes when we probe within each interval */
+    uint32_t extra_ended;  /* extra probes completed in this interval */
+    uint32_t extra_failed; /* those of them that failed although the host or a helper responded */
+    size_t extra_next;     /* list index at which the search for an extra target resumes */
+    uint64_t mass_failure_until_ns; /* until then, extra probes sweep all nodes for more failures */
     struct rf_recent_senders recent_senders;
     struct rf_address peer_registry; /* another registry to use as an additional helper, or empty */
-    uint64_t peer_registry_at_ns;    /* when to choose another one */
+    uint64_t peer_registry_at_ns;    /* when to choose `peer_registry` again */
     struct rf_swim_relay *relays; /* ring buffer in seq_no and deadline order; lazily allocated */
-    size_t relays_first;
+    size_t relays_first;          /* the index of the oldest relay */
     size_t relays_count;
-    uint64_t named_ns; /* when we were last pinged by name; 0: never */
+    /* When a ping with our name last arrived, which shows that a member knows us. 0: never. */
+    uint64_t pinged_by_name_ns;
 
     /* claim.c */
     struct rf_swim_claim *claims[RF_SWIM_CLAIMS_MAX]; /* owned; oldest first */
     size_t claims_count;
-    uint64_t rival_gone_ns; /* when a rival for our name was last found gone; 0: never */
+    uint64_t rival_gone_ns; /* when another node with our name was last found gone; 0: never */
 
     /* rules.c */
-    uint64_t verify_at_ns; /* rate limit for verifying an out-of-range incarnation */
-    size_t accused_next;   /* next suspect whose suspicion is rebroadcast */
+    uint64_t verify_at_ns; /* the earliest push/pull that verifies an out-of-range incarnation */
+    size_t accused_next; /* index in `suspects` of the next suspicion to rebroadcast, modulo size */
 
     /* merge.c, wildcard.c, time.c */
-    uint64_t push_pull_at_ns;
-    uint64_t leave_deadline_ns; /* UINT64_MAX: not waiting */
+    uint64_t push_pull_at_ns;   /* the next periodic push/pull */
+    uint64_t leave_deadline_ns; /* when we stop waiting for our leave to spread; UINT64_MAX: none */
     bool has_gossiped_leave;    /* the leave message has reached its transmit limit */
-    struct rf_address
-        inbound_peer;       /* during a merge: the peer that connected; its port is ephemeral */
-    uint32_t inbound_scans; /* scans of the node table to identify it: wildcard.c */
+    /* During a merge: the peer that has connected to us, else empty. Its port is ephemeral. */
+    struct rf_address inbound_peer;
+
+    uint32_t inbound_scans; /* scans of the node table in this merge, to identify `inbound_peer` */
 
     /* handover.c */
     struct rf_swim_successor successor;
@@ -248,8 +287,9 @@ void rf_swim_notice(struct rf_swim *swim, enum rf_notice notice, const struct rf
 /* move.c */
 /* Broadcasts a leave from the former address, and later the new address. */
 void rf_swim_move_announce(struct rf_swim *swim);
+/* Returns true if `address` is one of the remembered former addresses of this node. */
 bool rf_swim_was_at(const struct rf_swim *swim, const struct rf_address *address);
-/* the leave from the former address */
+/* Returns the leave message from the former address. */
 struct rf_message rf_swim_move_message(const struct rf_swim *swim);
 /* Returns true if a message about this node with that incarnation shows that its sender missed the
  * move, and no announcement is in progress. */
@@ -312,8 +352,10 @@ void rf_swim_catch_up_tick(struct rf_swim *swim, uint64_t now_ns);
 /* send/reply.c: limits on the destination and size of replies */
 /* Returns true if a node in any state has that address, in mapped or unmapped form. */
 bool rf_swim_is_member_address(const struct rf_swim *swim, const struct rf_address *address);
+/* Replies to a ping: at the `claimed` address if that is the source or a member, else at `from`. */
 void rf_swim_answer(struct rf_swim *swim, const struct rf_address *from,
                     const struct rf_address *claimed, const struct rf_message *message);
+/* Starts a push/pull with an unknown peer that has pinged us by name, within a rate limit. */
 void rf_swim_reverse_sync(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *from);
 
 /* send/suspect_notify.c */
@@ -333,10 +375,12 @@ void rf_swim_probe_abandon(struct rf_swim *swim, const struct rf_node *node);
 /* node.c */
 /* Returns true if we acknowledge pings for `name`: it is empty or ours. */
 bool rf_swim_answers_to(const struct rf_swim *swim, struct rf_slice name);
+/* Changes the awareness score by `add`, within its limits. */
 void rf_swim_awareness_add(struct rf_swim *swim, int64_t add);
 /* Broadcasts an alive message with an incarnation above `accused`. */
 void rf_swim_raise_incarnation(struct rf_swim *swim, uint32_t accused);
-void rf_swim_refute(struct rf_swim *swim, uint32_t accused); /* the same, counted as a refutation */
+/* Like rf_swim_raise_incarnation, but counted as a refutation. */
+void rf_swim_refute(struct rf_swim *swim, uint32_t accused);
 /* Applies an alive message to `node`. The caller has validated it. */
 void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                     const struct rf_alive *alive);
@@ -353,14 +397,17 @@ void rf_swim_wildcard_pinged(struct rf_swim *swim, const struct rf_address *from
 void rf_swim_leave_ack_begin(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent);
 void rf_swim_leave_ack_tick(struct rf_swim *swim, uint64_t now_ns);
 void rf_swim_leave_ack_received(struct rf_swim *swim, uint32_t seq_no);
+/* Returns true if enough members have acknowledged the leave, or all passes have ended. */
 bool rf_swim_leave_ack_is_over(const struct rf_swim *swim, uint64_t now_ns);
-/* also true if there are no peers */
+/* Returns true if the leave has probably reached a live peer, or there are no peers. */
 bool rf_swim_leave_ack_is_confirmed(const struct rf_swim *swim);
 
 /* handover.c */
+/* Handles a ping by which another node asks for our name. */
 void rf_swim_on_successor(struct rf_swim *swim, uint64_t now_ns, const struct rf_ping *ping);
-void rf_swim_hand_over(struct rf_swim *swim,
-                       struct rf_slice intent); /* `intent`: see rf_swim_leave */
+/* Sends our leave and the successor's alive message to the registries, in one packet each.
+ * `intent`: see rf_swim_leave. */
+void rf_swim_hand_over(struct rf_swim *swim, struct rf_slice intent);
 
 /* claim.c */
 /* `alive` claims the name of `node`, possibly ours, for another address. Starts to verify it. */
@@ -399,6 +446,7 @@ uint64_t rf_swim_sync_deadline_ns(const struct rf_swim *swim);
 void rf_swim_isolation_tick(struct rf_swim *swim, uint64_t now_ns);
 uint64_t rf_swim_isolation_deadline_ns(const struct rf_swim *swim);
 void rf_swim_isolation_shift(struct rf_swim *swim, uint64_t pause_ns); /* after a local pause */
+/* Reports a push/pull. One with a registry ends an isolation, or restarts a monitoring check. */
 void rf_swim_isolation_exchanged(struct rf_swim *swim, uint64_t now_ns,
                                  const struct rf_address *peer);
 void rf_swim_isolation_acked(struct rf_swim *swim, uint32_t seq_no);
@@ -434,6 +482,7 @@ void rf_swim_probe_tick(struct rf_swim *swim, uint64_t now_ns);
 uint64_t rf_swim_probe_deadline_ns(const struct rf_swim *swim);
 /* Returns the next probe target, or NULL. Purges dead nodes when a probe round ends. */
 struct rf_node *rf_swim_probe_target(struct rf_swim *swim, uint64_t now_ns);
+/* Ends the probe that the ack belongs to. Returns false if there is none. */
 bool rf_swim_probe_acked(struct rf_swim *swim, const struct rf_ack *ack);
 void rf_swim_on_nack(struct rf_swim *swim, uint64_t now_ns, const struct rf_nack *nack);
 /* The TCP ping of that exchange was acknowledged. */

@@ -338,7 +338,7 @@ uint64_t rf_swim_suspicions_deadline_ns(const struct rf_swim *swim)
         return UINT64_MAX;
     }
     uint64_t deadline_ns = swim->suspects.list[0]->suspicion->deadline_ns;
-    uint64_t at_ns = deadline_ns > swim->seen_ns ? deadline_ns : swim->seen_ns;
+    uint64_t at_ns = deadline_ns > swim->last_input_ns ? deadline_ns : swim->last_input_ns;
     return rf_swim_is_reached(swim, at_ns) ? deadline_ns
                                            : UINT64_MAX; /* an isolation check must run first */
 }
@@ -392,7 +392,7 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
     rf_node_table_set_state(&swim->nodes, node, has_left ? RF_NODE_LEFT : RF_NODE_DEAD, now_ns);
     RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     if (!has_left) {
-        swim->died++;
+        swim->deaths_count++;
         node->claim_at_ns = 0; /* verify the next claim to its name at once */
         log_dead(swim, node, dead->from);
     }

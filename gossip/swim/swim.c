@@ -176,7 +176,7 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
         .leave_deadline_ns = UINT64_MAX,
         .catch_up_at_ns = UINT64_MAX,
         .reverse_syncs_left = RF_SWIM_REVERSE_SYNCS_MAX,
-        .seen_ns = now_ns,
+        .last_input_ns = now_ns,
         .recent_senders = {.last = {{.at_ns =
                                          now_ns}}}, /* give peers time to send their first packet */
         .user_members_count = 1,
@@ -247,7 +247,7 @@ void rf_swim_packet_begin(struct rf_swim *swim, size_t size)
 {
     swim->has_packet = true;
     swim->is_misdirected = false;
-    swim->packet_left = size;
+    swim->reply_bytes_left = size;
     swim->has_acked = false;
 }
 
@@ -310,10 +310,10 @@ void rf_swim_receive(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
 {
     (void)rf_swim_time(swim, now_ns);
     if (!swim->has_packet) {
-        swim->packet_left = bytes.size + swim->config.packet_overhead;
+        swim->reply_bytes_left = bytes.size + swim->config.packet_overhead;
         swim->has_acked = false;
     }
-    RF_ASSERT(now_ns == swim->seen_ns);
+    RF_ASSERT(now_ns == swim->last_input_ns);
     if (swim->is_misdirected) {
         return; /* the piggybacked gossip may be that of another cluster */
     }
@@ -381,9 +381,9 @@ struct rf_random *rf_swim_random(struct rf_swim *swim)
     return &swim->random;
 }
 
-uint64_t rf_swim_named_ns(const struct rf_swim *swim)
+uint64_t rf_swim_pinged_by_name_ns(const struct rf_swim *swim)
 {
-    return swim->named_ns;
+    return swim->pinged_by_name_ns;
 }
 
 uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim)

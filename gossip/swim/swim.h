@@ -294,7 +294,7 @@ const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim); /* includ
 struct rf_random *rf_swim_random(struct rf_swim *swim);
 
 /* When this node was last pinged by name; 0: never. */
-uint64_t rf_swim_named_ns(const struct rf_swim *swim);
+uint64_t rf_swim_pinged_by_name_ns(const struct rf_swim *swim);
 /* When a rival for our name was last found to be gone; 0: never. */
 uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim);
 /* When this registry became isolated; 0: it is not. */

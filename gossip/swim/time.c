@@ -36,7 +36,7 @@ uint64_t rf_swim_deadline_ns(const struct rf_swim *swim)
 static uint64_t pause_length_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t since_ns = due_ns(swim);
-    since_ns = since_ns > swim->seen_ns ? since_ns : swim->seen_ns;
+    since_ns = since_ns > swim->last_input_ns ? since_ns : swim->last_input_ns;
     return now_ns > since_ns ? now_ns - since_ns : 0;
 }
 
@@ -52,7 +52,7 @@ static void log_pause(struct rf_swim *swim, uint64_t pause_ns)
  * following push/pull recovers. */
 static void compensate(struct rf_swim *swim, uint64_t now_ns, uint64_t pause_ns)
 {
-    RF_ASSERT(pause_ns <= now_ns - swim->seen_ns); /* no pause counts twice */
+    RF_ASSERT(pause_ns <= now_ns - swim->last_input_ns); /* no pause counts twice */
     struct rf_suspicion_params params =
         rf_suspicion_params(swim->config.suspicion_mult, swim->config.suspicion_max_timeout_mult,
                             swim->config.probe_interval_ns, swim->nodes.count);
@@ -78,17 +78,17 @@ static void compensate(struct rf_swim *swim, uint64_t now_ns, uint64_t pause_ns)
 
 uint64_t rf_swim_time(struct rf_swim *swim, uint64_t now_ns)
 {
-    RF_ASSERT(now_ns >= swim->seen_ns);
+    RF_ASSERT(now_ns >= swim->last_input_ns);
     uint64_t bound_ns = swim->config.pause_threshold_ns;
     uint64_t pause_ns = 0;
-    if (bound_ns > 0 && now_ns - swim->seen_ns > bound_ns) {
+    if (bound_ns > 0 && now_ns - swim->last_input_ns > bound_ns) {
         pause_ns = pause_length_ns(swim, now_ns);
         pause_ns = pause_ns > bound_ns ? pause_ns : 0;
     }
     if (pause_ns > 0) {
         compensate(swim, now_ns, pause_ns);
     }
-    swim->seen_ns = now_ns;
+    swim->last_input_ns = now_ns;
     return pause_ns;
 }
 

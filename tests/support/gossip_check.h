@@ -149,7 +149,7 @@ static inline void rf_serf_check(const struct rf_serf *serf)
     rf_serf_events_check(serf);
     rf_serf_own_queries_check(serf);
     RF_ASSERT(serf->swim->events.count == 0);
-    RF_ASSERT((serf->conflict.voters != NULL) == serf->conflict.is_running);
+    RF_ASSERT((serf->conflict.voters != NULL) == serf->conflict.is_voting);
     RF_ASSERT((rf_swim_self(serf->swim)->state == RF_NODE_LEFT) ==
               (serf->leave_step >= RF_LEAVE_SWIM));
 }

@@ -49,7 +49,7 @@ bool rf_serf_recent_put(struct rf_serf *serf, struct rf_slice name, bool is_leav
     }
     intent->is_leave = is_leave;
     intent->ltime = ltime;
-    intent->at_ns = serf->now_ns;
+    intent->received_ns = serf->now_ns;
     return true;
 }
 
@@ -70,8 +70,8 @@ bool rf_serf_recent_take(struct rf_serf *serf, struct rf_slice name, bool *ret_i
 void rf_serf_recent_expire(struct rf_serf *serf)
 {
     RF_HASH_TABLE_EACH(intent, &serf->intents.table, struct rf_intent, link.link) {
-        RF_ASSERT(intent->at_ns <= serf->now_ns);
-        if (serf->now_ns - intent->at_ns > serf->config.recent_intent_ns) {
+        RF_ASSERT(intent->received_ns <= serf->now_ns);
+        if (serf->now_ns - intent->received_ns > serf->config.recent_intent_ns) {
             rf_name_table_remove(&serf->intents, &intent->link);
             free(intent);
         }

@@ -68,7 +68,7 @@ static void name_lost(struct rf_serf *serf, const char *why)
 static void ping_rival(struct rf_serf *serf, uint64_t own_ms)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
-    RF_ASSERT(!conflict->is_running); /* the vote comes first */
+    RF_ASSERT(!conflict->is_voting); /* the vote comes first */
     uint64_t timeout_ns = TIMEOUT_MULT * serf->config.swim.probe_timeout_ns;
     conflict->sent_age_ms = own_ms;
     conflict->ping_until_ns = serf->now_ns + timeout_ns;
@@ -85,7 +85,7 @@ static bool is_pinging(const struct rf_serf *serf)
 static void compare_ages(struct rf_serf *serf)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
-    RF_ASSERT(!conflict->is_running && conflict->deadline_ns == UINT64_MAX);
+    RF_ASSERT(!conflict->is_voting && conflict->deadline_ns == UINT64_MAX);
     conflict->is_undecided = true;
     if (conflict->is_younger) {
         ping_rival(serf, 0);
@@ -109,7 +109,8 @@ void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const stru
     uint64_t other_ms = 0;
     struct rf_unpacker unpacker = rf_unpacker(ack->payload);
     bool has_age = ack->payload.size > 0 && rf_unpack_uint(&unpacker, UINT64_MAX, &other_ms) == 0;
-    bool is_newcomer = conflict->votes_all > 0 && rf_swim_named_ns(serf->swim) == 0;
+    bool is_newcomer =
+        conflict->eligible_voters_count > 0 && rf_swim_pinged_by_name_ns(serf->swim) == 0;
     bool ends = has_age ? is_younger(serf, conflict->sent_age_ms, other_ms) : is_newcomer;
     if (conflict->sent_age_ms == 0 || ends) {
         conflict->is_undecided = false;
@@ -121,7 +122,7 @@ void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const stru
 
 static bool is_majority(const struct rf_name_conflict *conflict, uint32_t votes)
 {
-    return 2 * votes > conflict->votes_all;
+    return 2 * votes > conflict->eligible_voters_count;
 }
 
 /* Members that share an address have one vote, cast by the first live one. */
@@ -152,8 +153,8 @@ static uint32_t votes_count(const struct rf_serf *serf)
 
 static void vote_end(struct rf_name_conflict *conflict)
 {
-    RF_ASSERT(conflict->is_running);
-    conflict->is_running = false;
+    RF_ASSERT(conflict->is_voting);
+    conflict->is_voting = false;
     free(conflict->voters);
     conflict->voters = NULL;
 }
@@ -161,7 +162,7 @@ static void vote_end(struct rf_name_conflict *conflict)
 static void vote_start(struct rf_serf *serf, const struct rf_address *other)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
-    RF_ASSERT(!conflict->is_running && conflict->voters == NULL);
+    RF_ASSERT(!conflict->is_voting && conflict->voters == NULL);
     RF_ASSERT(serf->leave_step == RF_LEAVE_NOT && !serf->is_waiting);
     uint64_t *voters = calloc(RF_SERF_VOTERS_MAX, sizeof(voters[0]));
     if (voters == NULL) {
@@ -170,9 +171,9 @@ static void vote_start(struct rf_serf *serf, const struct rf_address *other)
     }
     uint64_t timeout_ns = rf_serf_query_timeout_ns(serf);
     *conflict = (struct rf_name_conflict){
-        .is_running = true,
+        .is_voting = true,
         .rival = *other,
-        .votes_all = votes_count(serf),
+        .eligible_voters_count = votes_count(serf),
         .ltime = serf->query_time,
         .id = (uint32_t)rf_random_below(rf_swim_random(serf->swim), 1u << 31),
         .start_ns = serf->now_ns,
@@ -207,8 +208,8 @@ static bool is_deciding(const struct rf_serf *serf)
 void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struct rf_address *other)
 {
     bool is_ours = rf_swim_is_self(serf->swim, name);
-    if (serf->now_ns >= serf->conflict_notice_ns) {
-        serf->conflict_notice_ns = serf->now_ns + CONFLICT_NOTICE_S * RF_S;
+    if (serf->now_ns >= serf->conflict_notice_at_ns) {
+        serf->conflict_notice_at_ns = serf->now_ns + CONFLICT_NOTICE_S * RF_S;
         rf_output_notice(&serf->out, is_ours ? RF_NOTICE_OWN_CONFLICT : RF_NOTICE_CONFLICT, name,
                          other, NULL);
     }
@@ -216,7 +217,7 @@ void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struc
         return;
     }
     serf->name_holder = *other;
-    if (serf->config.waits_for_name && rf_swim_named_ns(serf->swim) == 0) {
+    if (serf->config.waits_for_name && rf_swim_pinged_by_name_ns(serf->swim) == 0) {
         rf_serf_wait_for_name(serf); /* no member knows us yet, so there is nothing to vote about */
     } else if (!is_deciding(serf) && !serf->is_waiting) {
         vote_start(serf, other);
@@ -226,7 +227,7 @@ void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struc
 static bool is_new_voter(struct rf_serf *serf, struct rf_slice from)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
-    RF_ASSERT(conflict->is_running);
+    RF_ASSERT(conflict->is_voting);
     const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), from);
     if (node == NULL || !has_vote(serf, node)) {
         return false;
@@ -248,7 +249,7 @@ static bool is_new_voter(struct rf_serf *serf, struct rf_slice from)
 void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *response)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
-    if (!conflict->is_running || response->ltime != conflict->ltime ||
+    if (!conflict->is_voting || response->ltime != conflict->ltime ||
         response->id != conflict->id || (response->flags & RF_SERF_RESPONSE_ACK) != 0 ||
         !is_new_voter(serf, response->from)) {
         return;
@@ -271,17 +272,18 @@ void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *
 void rf_serf_conflict_tick(struct rf_serf *serf)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
-    RF_ASSERT((conflict->voters != NULL) == conflict->is_running);
+    RF_ASSERT((conflict->voters != NULL) == conflict->is_voting);
     if (serf->now_ns < conflict->deadline_ns) {
         return;
     }
     conflict->deadline_ns = UINT64_MAX;
-    if (!conflict->is_running) {
+    if (!conflict->is_voting) {
         ping_rival(serf, age_ms(serf));
         return;
     }
     vote_end(conflict);
-    conflict->votes_all = votes_count(serf); /* a newcomer may have learned of more members */
+    conflict->eligible_voters_count =
+        votes_count(serf); /* a newcomer may have learned of more members */
     uint64_t seen_ns = rf_swim_rival_gone_ns(serf->swim); /* not in Serf; see gossip/swim/claim.c */
     if (is_majority(conflict, conflict->votes_for_us)) {
         if (conflict->is_younger) { /* we replied as the younger before the votes were in */
@@ -320,7 +322,7 @@ uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping)
     }
     conflict->is_asked = true;
     conflict->is_younger = is_younger(serf, own_ms, ping->age_ms);
-    if (!conflict->is_running) {
+    if (!conflict->is_voting) {
         conflict->deadline_ns = UINT64_MAX; /* no need to query its age */
     }
     if (conflict->is_undecided && conflict->is_younger && !is_pinging(serf)) {

@@ -63,7 +63,7 @@ void rf_serf_waiting_tick(struct rf_serf *serf)
     if (serf->now_ns < serf->announce_at_ns) {
         return;
     }
-    if (serf->is_waiting && rf_swim_named_ns(serf->swim) > serf->waiting_since_ns) {
+    if (serf->is_waiting && rf_swim_pinged_by_name_ns(serf->swim) > serf->waiting_since_ns) {
         serf->is_waiting = false;
         rf_serf_keep_announcing(serf);
     }

@@ -49,7 +49,7 @@ static void start_regular(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
     RF_ASSERT(!swim->probe.is_active);
     const struct rf_swim_config *config = &swim->config;
     swim->probe = (struct rf_swim_probe){.tcp_ping_ns = now_ns + config->probe_timeout_ns / 2,
-                                         .timeout_ns = now_ns + config->probe_timeout_ns,
+                                         .indirect_at_ns = now_ns + config->probe_timeout_ns,
                                          .expiry_ns = now_ns + config->probe_interval_ns *
                                                                    (swim->awareness + 1)};
     swim->stats.probes++;
@@ -67,7 +67,7 @@ static void start_recheck(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_
     uint64_t tcp_ping_ns = refused->refused_ns + config->probe_interval_ns;
     *recheck = (struct rf_swim_probe){.is_recheck = true,
                                       .tcp_ping_ns = tcp_ping_ns > now_ns ? tcp_ping_ns : now_ns,
-                                      .timeout_ns = now_ns};
+                                      .indirect_at_ns = now_ns};
     recheck->expiry_ns = recheck->tcp_ping_ns + config->probe_timeout_ns;
     probe_start(swim, recheck, refused->node);
 }
@@ -118,7 +118,7 @@ static void probe_tcp_ping(struct rf_swim *swim, uint64_t now_ns, struct rf_swim
 void rf_swim_probe_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
     swim->probe.tcp_ping_ns += pause_ns;
-    swim->probe.timeout_ns += pause_ns;
+    swim->probe.indirect_at_ns += pause_ns;
     swim->probe.refused_ns += pause_ns;
     swim->probe.expiry_ns += pause_ns;
     for (size_t i = 1; i < rf_swim_probes_end(swim); i++) {
@@ -206,7 +206,7 @@ static bool start_extra_at(struct rf_swim *swim, uint64_t now_ns, struct rf_node
     }
     *probe = (struct rf_swim_probe){.is_extra = true,
                                     .tcp_ping_ns = now_ns + timeout_ns / 2,
-                                    .timeout_ns = now_ns + timeout_ns,
+                                    .indirect_at_ns = now_ns + timeout_ns,
                                     .expiry_ns = now_ns + 5 * timeout_ns / 2};
     swim->stats.probes++;
     probe_start(swim, probe, node);
@@ -240,12 +240,12 @@ static void sweep_after_mass_failure(struct rf_swim *swim, uint64_t now_ns)
     RF_ASSERT(swim->extra_failed <= swim->extra_ended);
     bool has_failed = swim->extra_failed >= MASS_FAILURE_MIN &&
                       MASS_FAILURE_PART * swim->extra_failed >= swim->extra_ended;
-    if (has_failed || swim->died >= MASS_FAILURE_MIN) {
+    if (has_failed || swim->deaths_count >= MASS_FAILURE_MIN) {
         swim->mass_failure_until_ns = now_ns + SWEEP_INTERVALS * swim->config.probe_interval_ns;
     }
     swim->extra_ended = 0;
     swim->extra_failed = 0;
-    swim->died = 0;
+    swim->deaths_count = 0;
     if (now_ns < swim->mass_failure_until_ns) {
         start_extra(swim, now_ns, 1 + swim->nodes.count / SWEEP_INTERVALS);
         rf_swim_accuse_again(swim);
@@ -262,8 +262,8 @@ static void replace_gossip(struct rf_swim *swim, uint64_t now_ns)
     if (!rf_node_is_registry(swim->self) || !rf_swim_all_peers_silent(swim, now_ns)) {
         return;
     }
-    size_t left = swim->has_news ? WITHOUT_UDP_MAX : 0;
-    swim->has_news = false;
+    size_t left = swim->has_unsynced_changes ? WITHOUT_UDP_MAX : 0;
+    swim->has_unsynced_changes = false;
     for (size_t i = 0;
          i < swim->nodes.count && left > 0 && rf_swim_exchanges_count(swim) < TCP_PINGS_MAX; i++) {
         const struct rf_node *node = swim->nodes.list[i];
@@ -319,7 +319,7 @@ static void on_refused(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_pro
 {
     RF_ASSERT(probe->is_refused && !probe->is_recheck);
     uint64_t end_ns = now_ns + swim->config.probe_interval_ns - swim->config.probe_timeout_ns;
-    end_ns = end_ns > probe->timeout_ns ? end_ns : probe->timeout_ns;
+    end_ns = end_ns > probe->indirect_at_ns ? end_ns : probe->indirect_at_ns;
     probe->expiry_ns = rf_earlier(probe->expiry_ns, end_ns);
     if (!probe->is_indirect) {
         probe_indirect(swim, now_ns, probe);
@@ -359,7 +359,7 @@ static void probe_step(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_pro
         rf_swim_probe_end(swim, probe); /* another node declared it dead first */
         return;
     }
-    if (!probe->is_indirect && probe->timeout_ns <= now_ns) {
+    if (!probe->is_indirect && probe->indirect_at_ns <= now_ns) {
         probe_indirect(swim, now_ns, probe);
     }
     if (!probe->has_tcp_ping && probe->tcp_ping_ns <= now_ns) {
@@ -374,8 +374,8 @@ static void probe_step(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_pro
 
 static uint64_t probe_step_ns(const struct rf_swim *swim, const struct rf_swim_probe *probe)
 {
-    uint64_t step_ns = has_ended(swim, swim->seen_ns, probe) ? 0 : probe->expiry_ns;
-    step_ns = probe->is_indirect ? step_ns : rf_earlier(step_ns, probe->timeout_ns);
+    uint64_t step_ns = has_ended(swim, swim->last_input_ns, probe) ? 0 : probe->expiry_ns;
+    step_ns = probe->is_indirect ? step_ns : rf_earlier(step_ns, probe->indirect_at_ns);
     return probe->has_tcp_ping ? step_ns : rf_earlier(step_ns, probe->tcp_ping_ns);
 }
 
@@ -385,8 +385,8 @@ struct rf_node *rf_swim_probe_target(struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t interval = (now_ns + swim->clock_offset_ns) / swim->config.probe_interval_ns;
     uint64_t round = interval / swim->nodes.count;
-    if (round != swim->round) {
-        swim->round = round;
+    if (round != swim->purged_round) {
+        swim->purged_round = round;
         rf_swim_purge(swim, now_ns);
     }
     return rf_probe_schedule_target(&swim->schedule, &swim->nodes, swim->self, interval);
@@ -477,7 +477,7 @@ void rf_swim_ping_refused(struct rf_swim *swim, uint64_t now_ns, uint64_t exchan
         if (probe->is_active && probe->exchange_id == exchange_id) {
             probe->is_refused = true;
             probe->refused_ns = now_ns;
-            swim->isolation.wanted_ns =
+            swim->isolation.refusal_death_ns =
                 now_ns + swim->config.probe_interval_ns + swim->config.probe_timeout_ns;
             if (!probe->is_recheck) {
                 on_refused(swim, now_ns, probe);

@@ -25,7 +25,7 @@ static struct rf_swim_relay *relay_find(const struct rf_swim *swim, uint32_t seq
     RF_LOWER_BOUND(low, swim->relays_count, i,
                    relay_at(swim, i)->seq_no - oldest < seq_no - oldest);
     struct rf_swim_relay *relay = low < swim->relays_count ? relay_at(swim, low) : NULL;
-    return relay != NULL && relay->seq_no == seq_no && relay->is_open ? relay : NULL;
+    return relay != NULL && relay->seq_no == seq_no && relay->awaits_ack ? relay : NULL;
 }
 
 bool rf_swim_relay_acked(struct rf_swim *swim, uint32_t seq_no)
@@ -34,7 +34,7 @@ bool rf_swim_relay_acked(struct rf_swim *swim, uint32_t seq_no)
     if (relay == NULL) {
         return false;
     }
-    relay->is_open = false;
+    relay->awaits_ack = false;
     const struct rf_message ack = {.type = RF_MESSAGE_ACK,
                                    .ack = {.seq_no = relay->requester_seq_no}};
     rf_swim_send(swim, &relay->requester, &ack);
@@ -47,7 +47,7 @@ void rf_swim_relays_tick(struct rf_swim *swim, uint64_t now_ns)
         struct rf_swim_relay relay = *relay_at(swim, 0);
         swim->relays_first = (swim->relays_first + 1) % RF_SWIM_RELAYS_MAX;
         swim->relays_count--;
-        if (relay.is_open && relay.nack) {
+        if (relay.awaits_ack && relay.wants_nack) {
             struct rf_message nack = {.type = RF_MESSAGE_NACK,
                                       .nack = {.seq_no = relay.requester_seq_no}};
             rf_swim_send(swim, &relay.requester, &nack);
@@ -80,7 +80,7 @@ void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
     rf_swim_answer(swim, from, &ping->source, &ack);
     rf_swim_wildcard_pinged(swim, from, ping->source_node);
     if (ping->node.size > 0) {
-        swim->named_ns = now_ns;
+        swim->pinged_by_name_ns = now_ns;
         rf_swim_reverse_sync(swim, now_ns, from);
     }
 }
@@ -109,8 +109,8 @@ void rf_swim_on_indirect_ping(struct rf_swim *swim, uint64_t now_ns, const struc
                                     .requester_seq_no = indirect_ping->seq_no,
                                     .requester = requester,
                                     .deadline_ns = now_ns + swim->config.probe_timeout_ns,
-                                    .nack = indirect_ping->nack,
-                                    .is_open = true};
+                                    .wants_nack = indirect_ping->nack,
+                                    .awaits_ack = true};
     struct rf_address target = indirect_ping->target;
     if (target.port == 0) {
         target.port = swim->config.address.port;

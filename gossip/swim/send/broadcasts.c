@@ -16,7 +16,7 @@ void rf_swim_queue_broadcast(struct rf_swim *swim, const struct rf_node *node,
     RF_ASSERT(size > 0); /* the buffer fits two names of 255 bytes and 512 of metadata */
     bool is_queued =
         rf_broadcast_queue(&swim->queue, node->link.name, rf_packer_slice(&packer), notice);
-    swim->has_news = true;
+    swim->has_unsynced_changes = true;
     if (node == swim->self) {
         swim->needs_own_broadcast = !is_queued;
     }

@@ -50,11 +50,11 @@ void rf_swim_answer(struct rf_swim *swim, const struct rf_address *from,
         return;
     }
     size_t overhead = swim->config.packet_overhead;
-    size_t size_max = swim->packet_left > overhead ? swim->packet_left - overhead : 0;
+    size_t size_max = swim->reply_bytes_left > overhead ? swim->reply_bytes_left - overhead : 0;
     size_t size = 0;
     if (rf_swim_send_bounded(swim, to, message, size_max, &size)) {
-        RF_ASSERT(size + overhead <= swim->packet_left);
-        swim->packet_left -= size + overhead;
+        RF_ASSERT(size + overhead <= swim->reply_bytes_left);
+        swim->reply_bytes_left -= size + overhead;
     } else {
         swim->stats.unknown_peers_refused++;
     }

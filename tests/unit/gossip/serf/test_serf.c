@@ -688,7 +688,7 @@ static void name_is_contested(void)
         .alive = {.incarnation = 9, .node = rf_slice_text("me"), .address = address_of("x")}};
     memcpy(other.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
     hear_node(&other);
-    assert_true(serf->conflict.is_running);
+    assert_true(serf->conflict.is_voting);
 }
 
 /* `from` reports our name at the address of `location`. */

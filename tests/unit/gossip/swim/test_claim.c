@@ -117,7 +117,7 @@ static void stream_ends(uint64_t exchange_id, int code)
 static void wait_ms(uint64_t ms)
 {
     now_ns += ms * MS;
-    swim->seen_ns = now_ns;
+    swim->last_input_ns = now_ns;
     rf_swim_claims_tick(swim, now_ns);
     take_outputs();
 }

@@ -87,7 +87,7 @@ static void a_probe_goes_on_after_a_pause_with_the_time_it_had_left(void **state
     now_ns = start_ns + 250 * MS + 7000 * MS;
     hear_alive("c", 1); /* the first input after it */
     assert_true(swim->probe.is_active);
-    assert_int_equal(swim->probe.timeout_ns, now_ns + 250 * MS);
+    assert_int_equal(swim->probe.indirect_at_ns, now_ns + 250 * MS);
     assert_int_equal(swim->probe.expiry_ns, now_ns + 750 * MS);
     struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = swim->probe.seq_no}};
     receive(&ack);

@@ -232,7 +232,7 @@ static void a_confirmation_after_the_time_is_over_leaves_time_for_a_refutation(v
         hear_alive(names[i], 1);
     }
     hear_suspect("a", 1, "b");
-    now_ns = swim->seen_ns =
+    now_ns = swim->last_input_ns =
         now_ns + 20000 * MS; /* of 24 s without, of 4 s with all confirmations */
     hear_suspect("a", 1, "c");
     hear_suspect("a", 1, "d");
@@ -346,7 +346,7 @@ static void a_node_at_the_end_of_its_incarnations_lives_as_long_as_it_answers(vo
     assert_int_equal(node("a")->incarnation, UINT32_MAX);
     for (int i = 0; i < 2; i++) {
         now_ns += 1000 * MS;
-        swim->seen_ns = now_ns;
+        swim->last_input_ns = now_ns;
         if (i == 0) {
             hear_suspect("a", UINT32_MAX, "b");
         } else {
