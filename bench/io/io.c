@@ -24,7 +24,7 @@ int rf_bench_io_new(enum rf_bench_engine engine, uint32_t sockets_max, bool busy
                                .busy_poll = busy_poll,
                                .sockets_max = sockets_max,
                                .sockets = sockets,
-                               .uring = {.held = -1},
+                               .uring = {.lent_buffer = -1},
                                .epoll = {.fd = -1}};
     for (uint32_t i = 0; i < sockets_max; i++) {
         sockets[i].fd = -1;

@@ -21,33 +21,33 @@ enum {
 };
 
 struct rf_bench_socket {
-    int fd; /* -1: none */
-    bool is_sending;
-    bool is_closed;
-    const uint8_t *out;
+    int fd;             /* -1: none */
+    bool is_sending;    /* a send is incomplete, so no other may start */
+    bool is_closed;     /* RF_BENCH_CLOSED was reported, so sends are ignored */
+    const uint8_t *out; /* the caller's bytes that the incomplete send has yet to write */
     size_t out_size;
 };
 
 struct rf_bench_uring {
     struct io_uring ring;
-    bool has_ring;
-    unsigned ready; /* completions left in this round */
-    struct rf_uring_buffers buffers;
-    int held; /* the buffer lent to the caller; -1: none */
+    bool has_ring;                   /* `ring` is set up, and must be freed */
+    unsigned completions_left;       /* completions of this round that are not handled yet */
+    struct rf_uring_buffers buffers; /* the kernel chooses one of them for each receive */
+    int lent_buffer; /* the id of the buffer with the caller's last received data; -1: none */
 };
 
 struct rf_bench_epoll {
     int fd;
-    int ready, at; /* number of events in this round, and index of the next */
-    uint8_t *buffer;
+    int ready, at;   /* number of events in this round, and index of the next */
+    uint8_t *buffer; /* RF_BENCH_EPOLL_BUFFER bytes, for each receive */
     struct epoll_event events[RF_BENCH_EPOLL_EVENTS];
 };
 
 struct rf_bench_io {
-    enum rf_bench_engine engine;
-    bool busy_poll;
+    enum rf_bench_engine engine; /* says whether `uring` or `epoll` is used */
+    bool busy_poll;              /* waits spin instead of blocking */
     uint32_t sockets_max;
-    struct rf_bench_socket *sockets;
+    struct rf_bench_socket *sockets; /* `sockets_max` entries, by the caller's index */
     struct rf_bench_uring uring;
     struct rf_bench_epoll epoll;
 };

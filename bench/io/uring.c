@@ -150,7 +150,8 @@ int rf_bench_uring_wait(struct rf_bench_io *io, uint64_t timeout_ns)
 {
     struct rf_bench_uring *uring = &io->uring;
     int code = io->busy_poll ? spin(uring, timeout_ns) : block(uring, timeout_ns);
-    uring->ready = io_uring_cq_ready(&uring->ring); /* later completions belong to the next round */
+    uring->completions_left =
+        io_uring_cq_ready(&uring->ring); /* later completions belong to the next round */
     return code;
 }
 
@@ -189,7 +190,7 @@ static bool on_receive(struct rf_bench_io *io, uint32_t index, int result, unsig
 {
     struct rf_bench_socket *socket = &io->sockets[index];
     if ((flags & IORING_CQE_F_BUFFER) != 0) {
-        io->uring.held = (int)(flags >> IORING_CQE_BUFFER_SHIFT);
+        io->uring.lent_buffer = (int)(flags >> IORING_CQE_BUFFER_SHIFT);
     }
     bool is_over = result == 0 || (result < 0 && result != -ENOBUFS);
     if (is_over) {
@@ -202,7 +203,7 @@ static bool on_receive(struct rf_bench_io *io, uint32_t index, int result, unsig
         return false;
     }
     ret_event->type = RF_BENCH_RECEIVED;
-    ret_event->data = rf_uring_buffer(&io->uring.buffers, (unsigned)io->uring.held);
+    ret_event->data = rf_uring_buffer(&io->uring.buffers, (unsigned)io->uring.lent_buffer);
     ret_event->size = (size_t)result;
     return true;
 }
@@ -212,15 +213,15 @@ bool rf_bench_uring_next(struct rf_bench_io *io, struct rf_bench_event *ret_even
     struct rf_bench_uring *uring = &io->uring;
     bool is_event = false;
     while (!is_event) {
-        if (uring->held >= 0) {
-            rf_uring_buffers_recycle(&uring->buffers, (unsigned)uring->held);
-            uring->held = -1;
+        if (uring->lent_buffer >= 0) {
+            rf_uring_buffers_recycle(&uring->buffers, (unsigned)uring->lent_buffer);
+            uring->lent_buffer = -1;
         }
         struct io_uring_cqe *cqe;
-        if (uring->ready == 0 || io_uring_peek_cqe(&uring->ring, &cqe) != 0) {
+        if (uring->completions_left == 0 || io_uring_peek_cqe(&uring->ring, &cqe) != 0) {
             return false;
         }
-        uring->ready--;
+        uring->completions_left--;
         uint32_t index = (uint32_t)(cqe->user_data >> 1);
         int result = cqe->res;
         unsigned flags = cqe->flags;

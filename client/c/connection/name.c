@@ -14,10 +14,10 @@ void rf_name_end_lookup(struct rf_name *name)
 
 void rf_name_shuffle(struct rf_name *name)
 {
-    if (name->seed == 0) {
+    if (name->shuffle_seed == 0) {
         return;
     }
-    struct rf_random random = {name->seed};
+    struct rf_random random = {name->shuffle_seed};
     struct rf_address *places[RF_LOOKUP_ADDRESSES_MAX];
     size_t count = 0;
     for (int i = 0; i < name->addresses_count; i++) {

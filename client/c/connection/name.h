@@ -18,12 +18,12 @@ enum { RF_NAME_WAIT_MS = 500 }; /* after this time at the latest, a lookup count
 
 /* A zeroed struct has never been resolved. */
 struct rf_name {
-    struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX]; /* of the last answer */
+    struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX]; /* from the last successful lookup */
     int addresses_count;
-    bool is_fixed;            /* the owner has set the addresses, and no lookup is made */
-    uint64_t seed;            /* for rf_name_shuffle; 0: keep the resolver's order */
-    struct rf_lookup *lookup; /* NULL: none */
-    pid_t process;            /* in which the lookup runs */
+    bool is_fixed;            /* the caller has set the addresses, and no lookup is made */
+    uint64_t shuffle_seed;    /* fixes the order of the addresses; 0: keep the resolver's order */
+    struct rf_lookup *lookup; /* the running DNS lookup; NULL: none */
+    pid_t process;            /* the process in which that lookup runs, to detect a fork */
     uint64_t slow_ns;         /* from this time of rf_clock_ns on, the lookup counts as slow */
 };
 

@@ -46,7 +46,7 @@ static void entry_add(struct rf_registries *registries, const struct rf_registry
     registries->count++;
     entry->rank =
         registries->in_order ? registries->ranked++ : rf_random_next(&registries->random) >> 1;
-    entry->name.seed = registries->in_order ? 0 : entry->rank;
+    entry->name.shuffle_seed = registries->in_order ? 0 : entry->rank;
     if (entry->is_configured) {
         entry->trusted_host =
             entry->host_port.host[0] != '\0' ? entry->host_port.host : "localhost";

@@ -22,11 +22,16 @@ import regfast.internal.Task;
  * Tries the registries in turn until one is current. It hedges: a slow registry does not keep it
  * from trying the next one. Lookups, watches and leases all fail over in this way. A search is used
  * once, by one thread.
+ *
+ * <p>An attempt asks one target, or resolves its host name, in a thread of its own. It does not
+ * change the search, but queues an action that the search's thread runs. So the state needs no
+ * lock.
  */
 public final class Search<T> {
     /** How long a lookup or a watch waits for one registry before it also tries the next. */
     public static final Duration HEDGE_DELAY = Duration.ofMillis(250);
 
+    /** How often a search without another timer checks whether its attempts are still running. */
     private static final Duration CHECK_INTERVAL = Duration.ofSeconds(1);
 
     /**
@@ -40,11 +45,13 @@ public final class Search<T> {
     /**
      * The time limits of a search.
      *
-     * @param stagger between the starts of two attempts
-     * @param settle how long it waits for a better answer, once it has one and has tried all
-     * @param attempt of one attempt
+     * @param stagger the time between the starts of two attempts
+     * @param settle how long the search waits for a better answer, once it has one and has started
+     *     all attempts. It is limited to three times the stagger.
+     * @param attempt the timeout of one attempt
      */
     public record Timing(Duration stagger, Duration settle, Duration attempt) {
+        /** Returns the timing of a lookup or a watch, which settles for as long as is allowed. */
         public static Timing ofRead(Duration stagger, Duration attempt) {
             return new Timing(stagger, stagger.multipliedBy(3), attempt);
         }
@@ -55,12 +62,24 @@ public final class Search<T> {
     private final Timing timing;
     private final Request<T> request;
 
+    /** The targets that have yet to be tried, in order. */
     private final List<Target> queue;
+
+    /** The addresses that need no further attempt, even if another host name resolves to them. */
     private final Set<HostPort> tried = new HashSet<>();
+
     private final List<Task> attempts = new ArrayList<>();
+
+    /** One action for each attempt that has ended, which the thread of the search runs. */
     private final BlockingQueue<Runnable> results = new LinkedBlockingQueue<>();
+
+    /** The number of attempts whose action has not run yet. */
     private int running;
+
+    /** How often a given registry has refused TLS, the token or a grant on a new connection. */
     private int refusals;
+
+    /** The outcome with the highest rank so far, or null. Its connection is kept open. */
     private Outcome<T> best;
 
     /** The previous connection may be null. It is tried first if it is open, and never closed. */
@@ -77,12 +96,15 @@ public final class Search<T> {
         return refusals >= cluster.registries().given().size();
     }
 
-    /** Is like {@link #run(Deadline)}, limited only by the attempts. */
+    /** Is like {@link #run(Deadline)}, but only the timeouts of the attempts limit it. */
     public Outcome<T> run() throws InterruptedException {
         return run(Deadline.after(Duration.ofDays(1)));
     }
 
-    /** Returns the best outcome, whose connection the caller must close. No attempt outlives it. */
+    /**
+     * Returns the best outcome, whose connection the caller must close. No attempt outlives this
+     * call.
+     */
     public Outcome<T> run(Deadline deadline) throws InterruptedException {
         Target first = queue.get(0);
         boolean isComplete = false;
@@ -90,8 +112,10 @@ public final class Search<T> {
             hedge(deadline);
             isComplete = true;
         } finally {
+            // All attempts are cancelled before the first is awaited, so that they end together.
             attempts.forEach(Task::cancel);
             attempts.forEach(Task::stop);
+            // A late outcome may have a connection, which its action either keeps or closes.
             results.forEach(Runnable::run);
             if (!isComplete && best != null) {
                 discard(best);
@@ -100,6 +124,12 @@ public final class Search<T> {
         return best != null ? best : Outcome.failed(first, null, new SocketTimeoutException());
     }
 
+    /**
+     * Starts the next attempt whenever one ends or the stagger has passed. It returns at the first
+     * current answer, at the deadline, or when all attempts have ended. Once all targets are tried
+     * and one has answered, the search settles: it waits only briefly for a better answer, so that
+     * a silent registry does not delay a usable one until its timeout.
+     */
     private void hedge(Deadline deadline) throws InterruptedException {
         Deadline next =
                 Connection.isOpen(previous) ? start(previous.target(), previous) : startNext();
@@ -125,7 +155,10 @@ public final class Search<T> {
         }
     }
 
-    /** An attempt that runs out of memory may end without a result. */
+    /**
+     * Returns whether a result may still come. Counting is not enough, because an attempt that runs
+     * out of memory may end without a result.
+     */
     private boolean awaitsResult() {
         return running > 0 && (!attempts.stream().allMatch(Task::hasEnded) || !results.isEmpty());
     }
@@ -136,7 +169,10 @@ public final class Search<T> {
         return start(target, null);
     }
 
-    /** Returns when the next attempt is due. A learned address may be unreachable from here. */
+    /**
+     * Starts an attempt, on the open connection unless that is null. Returns when the next attempt
+     * is due. That is sooner after a learned address, which may be unreachable from here.
+     */
     private Deadline start(Target target, Connection open) {
         attempts.add(cluster.threads().submit(() -> report(target, open)));
         running++;
@@ -144,7 +180,7 @@ public final class Search<T> {
         return Deadline.after(isUnproven ? timing.stagger.dividedBy(4) : timing.stagger);
     }
 
-    /** Runs in the thread of an attempt, and leaves what follows from it to that of the search. */
+    /** Makes one attempt in its own thread, and queues the result for the thread of the search. */
     private void report(Target target, Connection open) {
         try {
             if (target.address().ip().isEmpty()) {
@@ -161,6 +197,7 @@ public final class Search<T> {
         }
     }
 
+    /** Connects within the client's timeout, even if the whole attempt may take much longer. */
     private Outcome<T> connectAndSend(Target target) throws IOException, InterruptedException {
         Deadline deadline = Deadline.after(timing.attempt);
         Deadline connected = deadline.orEarlier(Deadline.after(cluster.timeout()));
@@ -183,11 +220,13 @@ public final class Search<T> {
         }
     }
 
+    /** Puts the addresses of a host name first, where the name was, so that the order is kept. */
     private void onResolved(List<Target> addresses) {
         running--;
         queue.addAll(0, cluster.registries().arrange(addresses, previous));
     }
 
+    /** Keeps the better of this outcome and the best one, or in a tie the earlier one. */
     private void onOutcome(Outcome<T> outcome) {
         running--;
         Target target = outcome.target();
@@ -212,6 +251,7 @@ public final class Search<T> {
         return previous != null && outcome.connection() == previous;
     }
 
+    /** Closes the outcome's connection, unless it is the previous one, which the caller owns. */
     private void discard(Outcome<T> outcome) {
         if (!isOnPrevious(outcome)) {
             Connection.closeIfAny(outcome.connection());

@@ -35,9 +35,14 @@ import regfast.internal.wire.Reply;
 /**
  * Follows the best registry for one group, and publishes its updates to a replica. The rules are in
  * docs/internals/conformance.md. It runs in one thread until that is interrupted.
+ *
+ * <p>The source is the watch at the registry that is being followed. While the source is not
+ * current, a probe searches for a better registry in a second thread.
  */
 final class Follower implements Runnable {
+    /** The number of heartbeat intervals for which a confirmation keeps the copy current. */
     private static final int HEARTBEATS_UNTIL_STALE = 4;
+
     private static final Duration SECOND = Duration.ofSeconds(1);
     private static final Duration LONGEST_PAUSE = Duration.ofSeconds(30);
 
@@ -51,10 +56,19 @@ final class Follower implements Runnable {
     private final Duration heartbeat;
     private final long maxSize;
 
+    /** The listing from which the replica's snapshot was made. The probe reads it too. */
     private volatile Listing published;
+
+    /** The closed connection to the last registry, which the next search tries last; or null. */
     private Connection previous;
+
+    /** Is false after a protocol error, so that the next watch asks for a whole snapshot. */
     private boolean canResume = true;
+
+    /** The searches since a registry was last followed for a second, which set the backoff. */
     private int failures;
+
+    /** The code of the last warning, which is not repeated; null while a registry is followed. */
     private Code logged;
 
     /** How long a registry that is alone has lacked members of the published ring. */
@@ -79,6 +93,11 @@ final class Follower implements Runnable {
         }
     }
 
+    /**
+     * Finds the best registry, and follows it until it fails or another may be better. The first
+     * failover is immediate, so that the copy stays current, and further ones back off. Always
+     * returns true, because only an interrupt ends the watch.
+     */
     private boolean followOneRegistry() throws InterruptedException {
         Outcome<Source> outcome =
                 Source.search(cluster, previous, published, canResume, maxSize).run();
@@ -104,7 +123,10 @@ final class Follower implements Runnable {
         return true;
     }
 
-    /** Records why no registry can be followed. */
+    /**
+     * Records why no registry can be followed. After a refusal or a limit, the copy is stale at
+     * once. After any other error it keeps its state until that expires.
+     */
     private void report(RegfastException error) {
         boolean isRefused = Errors.isRefusal(error) || error.code() == Code.LIMIT;
         replica.change(view -> isRefused ? view.staleBecause(error) : view.withError(error));
@@ -114,7 +136,10 @@ final class Follower implements Runnable {
         }
     }
 
-    /** Returns why it has left the registry. */
+    /**
+     * Publishes the updates of a source, and returns why it has left that registry. The backoff is
+     * reset only after a second, so that a registry which fails at once causes no busy loop.
+     */
     private Exception follow(Source source) throws InterruptedException {
         Deadline proven = Deadline.after(SECOND);
         AtomicReference<ClusterState> elsewhere = new AtomicReference<>(UNAVAILABLE);
@@ -136,7 +161,11 @@ final class Follower implements Runnable {
         }
     }
 
-    /** Handles replies and heartbeats until another registry may be better, and returns why. */
+    /**
+     * Handles replies and heartbeats until another registry may be better, and returns why.
+     *
+     * @param elsewhere the best state that the probe has found since it was last read
+     */
     private IOException receive(Source source, AtomicReference<ClusterState> elsewhere)
             throws IOException, InterruptedException {
         Deadline tick = Deadline.after(heartbeat);
@@ -169,6 +198,7 @@ final class Follower implements Runnable {
         return new IOException("another registry has a better state");
     }
 
+    /** Applies a page or a heartbeat's reply, and publishes unless an update is incomplete. */
     private void handle(Source source, Reply reply) throws IOException {
         ClusterState before = source.state;
         if (reply.op() != Op.PING) {
@@ -188,7 +218,10 @@ final class Follower implements Runnable {
         publish(source);
     }
 
-    /** Until the source is current, reports the best state of all registries now and then. */
+    /**
+     * Until the source is current, reports the best state of all registries now and then. Without
+     * that, the watch would stay with a registry that is cut off but still answers heartbeats.
+     */
     private void probe(Source source, AtomicReference<ClusterState> elsewhere) {
         try {
             for (int round = 0; source.state != CURRENT; round++) {
@@ -240,6 +273,10 @@ final class Follower implements Runnable {
         return membersWaited.compareTo(ttl) >= 0;
     }
 
+    /**
+     * Gives the received listing to the replica, or renews the copy's expiry if it is unchanged. If
+     * the source may know less than the copy, the old members stay, and the copy becomes stale.
+     */
     private void publish(Source source) {
         ClusterState state = source.state;
         Duration ttl = missingTtl(source);
@@ -254,10 +291,12 @@ final class Follower implements Runnable {
         Deadline expiry = source.confirmed.plus(staleAfter);
         replica.change(
                 view -> {
+                    // An expired confirmation does not show that this connection is up to date.
                     Connection proof = expiry.hasPassed() ? view.source() : source.connection;
                     return new View(snapshot, state, expiry, null, state == CURRENT ? proof : null);
                 });
-        // If that has run out of memory, the next attempt must not take the old copy for this one.
+        // This assignment comes last. If the change above runs out of memory, the next call must
+        // not take the old snapshot for one of this listing.
         published = source.updates.received();
         if (logged != null) {
             logged = null;
@@ -265,6 +304,7 @@ final class Follower implements Runnable {
         }
     }
 
+    /** Reuses the present snapshot if the listing is unchanged, as it is after most heartbeats. */
     private GroupSnapshot snapshotOf(Listing listing) {
         GroupSnapshot old = replica.view().snapshot();
         if (listing.equals(published) && old != null) {
