@@ -361,7 +361,8 @@ static bool is_overdue(const struct rf_group_block *block)
     return block != NULL && block->group.is_overdue;
 }
 
-/* Moves the current blocks into the table's catalog. Returns false if out of memory. */
+/* Moves the current blocks into the table's own catalog. Readers see them only when the caller of
+ * the commit passes its copy to rf_publish. Returns false if out of memory. */
 static bool publish_groups(struct rf_member_table *table)
 {
     struct rf_member_table_group *group;

@@ -236,6 +236,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     if (own != NULL) {
         rf_lease_record_set_late(leases, own, false);
     }
+    /* This merges the write into the view, and queues any change for rf_leases_peek_change. */
     rf_lease_update(leases);
     if (code < 0) {
         return code;

@@ -100,7 +100,8 @@ void rf_reader_wait(struct rf_reader *reader, uint64_t expires_ns);
 /*
  * Call it before a section. If `expires_ns` has passed (rf_clock_ns), this process was paused, and
  * its readers may have resumed before its writer. Then this waits until the writer has moved
- * `expires_ns`, but only once and for a second at most.
+ * `expires_ns`, but only once and for a second at most. In a registry, rf_lease_renew_catalog
+ * moves it.
  */
 static inline void rf_reader_await_renewal(struct rf_reader *reader, uint64_t now_ns)
 {

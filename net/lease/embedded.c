@@ -4,6 +4,7 @@
 #include "core/lease/quota.h"
 #include "core/value/record.h"
 
+/* Adjusts the default weight, and then calls `admit` in net/reconcile/writes.c. */
 static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_error *err)
 {
     const struct rf_lease_order *order = context;

@@ -4,7 +4,7 @@
  * clients' writes. If an event was lost, it asks the source for a "snapshot" of all its members. A
  * "commit" then builds a catalog from the table, with a "cluster state" or "freshness" such as
  * current or stale (core/catalog/freshness.h). Finally rings are built, each large one by a "job"
- * on another thread.
+ * on another thread. Workers read only the catalogs, never a source's snapshot.
  */
 #include "net/reconcile/thread.h"
 
@@ -150,16 +150,17 @@ static bool take_events(struct rf_reconciler_thread *thread, uint8_t index)
 }
 
 /* Alternates between the events of the lease source and the writes, so that each write is checked
- * against the effect of the earlier ones. */
+ * against the effect of the earlier ones. A write changes only the lease table. The change reaches
+ * the member table as an event, from `next` in net/source/lease/source.c. */
 static void execute_writes(struct rf_reconciler_thread *thread, uint8_t index)
 {
-    bool is_reported = take_events(thread, index);
+    bool has_all_events = take_events(thread, index);
     thread->has_more_writes = true;
-    for (int i = 0; is_reported && thread->has_more_writes && i < EVENTS_PER_CATALOG_MAX; i++) {
+    for (int i = 0; has_all_events && thread->has_more_writes && i < EVENTS_PER_CATALOG_MAX; i++) {
         thread->has_more_writes = rf_lease_writes_execute(thread->writes);
-        is_reported = !thread->has_more_writes || take_events(thread, index);
+        has_all_events = !thread->has_more_writes || take_events(thread, index);
     }
-    thread->has_unreported_write = !is_reported;
+    thread->has_unreported_write = !has_all_events;
     rf_lease_writes_flush(thread->writes);
 }
 
@@ -334,6 +335,8 @@ static void log_failure(struct rf_reconciler_thread *thread, const char *what,
            err->text, RETRY_INTERVAL_MS);
 }
 
+/* In a registry this calls rf_server_notify, which wakes the workers that have watches or wait for
+ * rings. The worker of a write is woken separately, by rf_pending_write_complete. */
 static void notify_readers(struct rf_reconciler_thread *thread)
 {
     (void)pthread_mutex_lock(&thread->notify_lock); /* cannot fail: the mutex is not held yet */

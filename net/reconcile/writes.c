@@ -52,8 +52,8 @@ struct rf_lease_writes {
     struct rf_log_limit address_log; /* limits the rate of the warning lease_address_changed */
     struct rf_log_limit load_log;    /* the same for rebalancing_refused */
     struct rf_log_limit quota_log;   /* the same for quota_exceeded; guarded by the lock */
-    bool wakes_streams;
-    bool wakes_checks;
+    bool wakes_streams;              /* The next flush wakes the peer thread. */
+    bool wakes_checks;               /* The next flush wakes the check thread. */
 };
 
 static const struct rf_catalog *published(const struct rf_lease_writes *writes)
@@ -532,6 +532,8 @@ static void refuse_load_fields(struct rf_lease_writes *writes, struct rf_lease_o
     }
 }
 
+/* Passes a PUT or DELETE to the backend. The embedded one (`submit` in net/lease/embedded.c)
+ * executes it at once, and so returns false even after a success. */
 static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
     struct rf_lease *lease = &order->request.lease;
@@ -583,6 +585,8 @@ static bool process(struct rf_lease_writes *writes, struct rf_pending_write *wri
     const bool has_changes = rf_lease_op_is_mark(write->request.op) ||
                              rf_leases_peek_change(writes->shared->leases, &view);
     const bool is_shown = !has_changes && !is_deferred(writes, write);
+    /* Version 0 leaves the peers nothing to acknowledge, as after a refusal. Any other write that
+     * is not shown and settled yet waits for rf_lease_writes_review. */
     if (write->version == 0 || (is_shown && settle(writes, write, false))) {
         rf_list_append(&writes->done, &write->link);
         return has_changes;

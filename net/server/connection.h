@@ -11,7 +11,8 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
                             const struct rf_event *event);
 void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connection, int result);
 
-/* Sends the output of this round, with one send per connection. */
+/* Sends the output of this round, with one send per connection. epoll sends at once; io_uring
+ * submits the sends in the next rf_engine_wait. */
 void rf_connections_flush(struct rf_worker *worker);
 
 /* Runs the protocols whose deadlines have passed. Call it once per round, before the flush. */

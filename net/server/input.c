@@ -13,8 +13,9 @@
 #include "net/service/work.h"
 #include "net/transport/unix.h"
 
-/* Defers the connection to `next_ns`. */
-static void hold_until(struct rf_worker *worker, struct rf_connection *connection, uint64_t next_ns)
+/* Blocks the connection, and sets its alarm to resume it at `next_ns`. */
+static void block_until(struct rf_worker *worker, struct rf_connection *connection,
+                        uint64_t next_ns)
 {
     connection->phase = RF_CONNECTION_BLOCKED;
     rf_alarm_set(&worker->alarms, &connection->alarm, next_ns);
@@ -29,7 +30,9 @@ static void end_turn(struct rf_worker *worker, struct rf_connection *connection)
     const uint64_t head_start_ns =
         is_sparse ? rf_earlier(RF_HEAD_START_MS * RF_MS, worker->now_ns) : 0;
     connection->last_turn_ms = now_ms;
-    hold_until(worker, connection, worker->now_ns - head_start_ns + 1);
+    /* The + 1 defers a connection without a head start to a later round. It also avoids 0, which
+     * would clear the alarm. */
+    block_until(worker, connection, worker->now_ns - head_start_ns + 1);
 }
 
 /* Input that is expensive to answer is received one buffer per round. Otherwise it would take all
@@ -44,7 +47,8 @@ static void adapt_receiving(struct rf_connection *connection,
     }
 }
 
-/* Passes data to the protocol until the connection blocks or ends. Returns the bytes consumed. */
+/* Passes data to the protocol until the connection blocks or ends. Returns the bytes consumed.
+ * rf_detect has chosen the protocol's own `feed`, such as that in net/protocol/binary/binary.c. */
 static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
                    const struct rf_service_context *context, const uint8_t *data, size_t size)
 {
@@ -65,11 +69,12 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
         rf_connection_take_output(worker, connection, status, &result);
         adapt_receiving(connection, &result);
         RF_ASSERT(!result.is_turn_over || status == RF_PROTOCOL_NEED_OUTPUT);
-        /* A socket may take one output buffer after another. */
+        /* If the socket accepts each full buffer at once, the connection never blocks. So a busy
+         * worker ends the turn here. */
         const bool has_done_enough =
             status == RF_PROTOCOL_NEED_OUTPUT && result.written > 0 && rf_worker_is_busy(worker);
         if (result.is_turn_over && result.deadline_ns != 0) {
-            hold_until(worker, connection, result.deadline_ns);
+            block_until(worker, connection, result.deadline_ns);
             return consumed;
         }
         if (result.is_turn_over || has_done_enough) {
@@ -102,6 +107,8 @@ static void feed_held(struct rf_worker *worker, struct rf_connection *connection
     }
 }
 
+/* Buffers input that the protocol cannot consume yet. This may pause receiving, or close the
+ * connection for lack of memory. */
 static void hold(struct rf_worker *worker, struct rf_connection *connection, const uint8_t *data,
                  size_t size)
 {
@@ -133,7 +140,8 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
 static void take(struct rf_worker *worker, struct rf_connection *connection,
                  const struct rf_service_context *context, const uint8_t *data, size_t size)
 {
-    /* To answer only the start of a pipeline would cost an extra send. */
+    /* Ending the turn blocks the connection, so that all the data is buffered below. To answer only
+     * the start of a pipeline would cost an extra send. */
     if (context->is_busy && size > RF_LIGHT_SIZE_MAX && !connection->protocol->wants_bulk &&
         !rf_buffer_pool_is_low(&worker->pool)) {
         end_turn(worker, connection);
@@ -277,6 +285,7 @@ static void detect(struct rf_worker *worker, struct rf_connection *connection, c
     }
     connection->phase = RF_CONNECTION_SERVING;
     connection->socket.wants_bulk = connection->protocol->wants_bulk;
+    /* `take` feeds any buffered bytes with one more. The protocol then says how many it needs. */
     connection->needed_input_size = (uint32_t)held + 1;
     rf_connection_start_timer(worker, connection, RF_TIMER_IDLE);
     answer(worker, connection, data, size);

@@ -146,6 +146,8 @@ static void on_woken(struct rf_worker *worker)
     }
     atomic_store_explicit(&worker->woken_ns, worker->now_ns, memory_order_relaxed);
     rf_watches_published(&worker->watches);
+    /* This only sets the connections' alarms. rf_connections_wake then runs their protocols, which
+     * write the replies. */
     rf_writes_collect(&worker->writes, rf_connection_wake_first, worker);
     rf_encoder_collect(&worker->encoder, rf_connection_wake, worker);
     rf_connections_wake_ring_waiters(worker);

@@ -126,6 +126,7 @@ void rf_pipeline_run(struct rf_pipeline *pipeline, const struct rf_service_conte
     for (size_t i = 0; i < targets.lines_count; i++) {
         __builtin_prefetch(targets.lines[i]);
     }
+    /* In a ring without a table, the owner is found by a scan of the ring's layers. */
     const bool has_scans = targets.lines_count < pipeline->count;
     pipeline->count = find_owners(pipeline, context, work_max, has_scans);
     for (size_t i = 0; i < pipeline->count; i++) {

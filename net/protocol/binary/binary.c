@@ -14,8 +14,9 @@
 /* The phase of a peer: what the next input is. */
 enum { PREFACE, REQUESTS, NOTHING, REVOKED /* nothing, after the error that is due */ };
 
-/* The payload of each operation with RF_ACCESS_READ begins with its group. A lookup of one key
- * reaches its handler here only if rf_binary_answer_lookups has no member for it. */
+/* The payload of each operation with RF_ACCESS_READ begins with its group. Successful lookups of
+ * one key bypass this table: rf_binary_answer_lookups answers them, and passes only the failures to
+ * answer_one. */
 static const struct operation {
     rf_binary_handler *answer;
     enum rf_method method;
@@ -197,6 +198,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                       .out_size = out_size};
     enum rf_protocol_status status = RF_PROTOCOL_CLOSE;
     size_t written = 0;
+    /* The replies to writes that have ended come first. */
     const bool has_space =
         peer->state == NULL || rf_binary_leases_step(peer, context, out, out_size, &written);
     run.written = written;

@@ -29,6 +29,8 @@ static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
         [RF_CODE_DELETED] = RF_WIRE_LEASE_DELETED,
         [RF_CODE_INVALID_ARGUMENT] = RF_WIRE_LEASE_INVALID,
     };
+    /* A code without an entry reads as RF_WIRE_LEASE_CONFIRMED, which is 0. Such a failure is sent
+     * as an error frame. */
     if (step->code != RF_CODE_OK && results[step->code] == RF_WIRE_LEASE_CONFIRMED) {
         return rf_wire_error_encode(out, RF_WIRE_LEASE_REPLY_SIZE_MAX, op,
                                     rf_binary_error_status(step->code), request_id, step->message);
@@ -42,12 +44,12 @@ static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
     return rf_wire_lease_reply_encode(out, op, request_id, &reply);
 }
 
-static void end_call(struct rf_binary_state *leases, struct call *call, enum rf_code code)
+static void end_call(struct rf_binary_state *state, struct call *call, enum rf_code code)
 {
-    rf_requests_count(leases->requests, RF_VIA_BINARY, method_of(&call->pending->request), code, 1);
-    rf_service_end_write(leases->writes, call->pending);
-    rf_list_remove(&leases->calls, &call->link);
-    leases->count--;
+    rf_requests_count(state->requests, RF_VIA_BINARY, method_of(&call->pending->request), code, 1);
+    rf_service_end_write(state->writes, call->pending);
+    rf_list_remove(&state->calls, &call->link);
+    state->calls_count--;
     free(call);
 }
 
@@ -66,27 +68,27 @@ struct rf_binary_state *rf_binary_state_of(struct rf_peer *peer,
 static int start(struct rf_peer *peer, const struct rf_service_context *context,
                  const struct rf_lease_request *request, uint32_t request_id, struct rf_error *err)
 {
-    struct rf_binary_state *leases = rf_binary_state_of(peer, context);
-    if (leases != NULL && leases->count == RF_BINARY_LEASES_MAX) {
+    struct rf_binary_state *state = rf_binary_state_of(peer, context);
+    if (state != NULL && state->calls_count == RF_BINARY_LEASES_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "this connection has %d pending writes, the limit; wait for a reply",
                             RF_BINARY_LEASES_MAX);
     }
-    struct call *call = leases != NULL ? malloc(sizeof(*call)) : NULL;
+    struct call *call = state != NULL ? malloc(sizeof(*call)) : NULL;
     if (call == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for a write; retry on another registry");
     }
     *call = (struct call){.request_id = request_id};
     const struct rf_write_caller caller = {
-        .client_state = &peer->client_state, .is_woken = &leases->is_woken, .token = peer->token};
+        .client_state = &peer->client_state, .is_woken = &state->is_woken, .token = peer->token};
     const int code = rf_service_start_lease(context, &caller, request, &call->pending, err);
     if (code < 0) {
         free(call);
         return code;
     }
-    rf_list_append(&leases->calls, &call->link);
-    leases->count++;
-    leases->wake_ns = rf_earlier(leases->wake_ns, context->now_ns + RF_WRITE_TIMEOUT_MS * RF_MS);
+    rf_list_append(&state->calls, &call->link);
+    state->calls_count++;
+    state->wake_ns = rf_earlier(state->wake_ns, context->now_ns + RF_WRITE_TIMEOUT_MS * RF_MS);
     return 0;
 }
 
@@ -114,12 +116,12 @@ size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_conte
 bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,
                            uint8_t *out, size_t out_size, size_t *written)
 {
-    struct rf_binary_state *leases = peer->state;
-    if (!leases->is_woken && context->now_ns < leases->wake_ns) {
+    struct rf_binary_state *state = peer->state;
+    if (!state->is_woken && context->now_ns < state->wake_ns) {
         return true;
     }
     uint64_t wake_ns = UINT64_MAX;
-    for (struct rf_list_link *next = leases->calls.first; next != NULL;) {
+    for (struct rf_list_link *next = state->calls.first; next != NULL;) {
         struct call *call = RF_CONTAINER(next, struct call, link);
         next = next->next;
         if (out_size - *written < RF_WIRE_LEASE_REPLY_SIZE_MAX) {
@@ -129,27 +131,27 @@ bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context
         if (step.is_ended) {
             *written += encode(out + *written, rf_wire_lease_op(&call->pending->request),
                                call->request_id, &step);
-            end_call(leases, call, step.code);
+            end_call(state, call, step.code);
         } else {
             wake_ns = rf_earlier(wake_ns, step.wake_ns);
         }
     }
-    leases->is_woken = false;
-    leases->wake_ns = wake_ns;
+    state->is_woken = false;
+    state->wake_ns = wake_ns;
     return true;
 }
 
 bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
                                      const struct rf_service_context *context)
 {
-    const struct rf_binary_state *leases = peer->state;
-    if (leases == NULL) {
+    const struct rf_binary_state *state = peer->state;
+    if (state == NULL) {
         return true;
     }
     if (!rf_service_may_hold_leases(context, peer->token, &peer->client_state)) {
         return false;
     }
-    RF_LIST_EACH(call, &leases->calls, struct call, link) {
+    RF_LIST_EACH(call, &state->calls, struct call, link) {
         if (rf_service_reauthorize_lease(context, peer->token, call->pending, NULL) < 0) {
             return false;
         }
@@ -159,24 +161,24 @@ bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
 
 uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_ns)
 {
-    const struct rf_binary_state *leases = peer->state;
-    if (leases == NULL || leases->count == 0) {
+    const struct rf_binary_state *state = peer->state;
+    if (state == NULL || state->calls_count == 0) {
         return 0;
     }
-    return leases->is_woken ? now_ns : leases->wake_ns;
+    return state->is_woken ? now_ns : state->wake_ns;
 }
 
 void rf_binary_leases_end(struct rf_peer *peer)
 {
-    struct rf_binary_state *leases = peer->state;
-    if (leases == NULL) {
+    struct rf_binary_state *state = peer->state;
+    if (state == NULL) {
         return;
     }
-    while (leases->calls.first != NULL) {
-        struct call *call = RF_CONTAINER(leases->calls.first, struct call, link);
-        end_call(leases, call, RF_CODE_CANCELLED);
+    while (state->calls.first != NULL) {
+        struct call *call = RF_CONTAINER(state->calls.first, struct call, link);
+        end_call(state, call, RF_CODE_CANCELLED);
     }
-    free(leases->batch);
-    free(leases);
+    free(state->batch);
+    free(state);
     peer->state = NULL;
 }

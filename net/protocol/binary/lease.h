@@ -2,6 +2,9 @@
  *
  * lease.h - REGISTER and DEREGISTER in the binary protocol. Their replies come when the write is
  * done, between those of later requests.
+ *
+ * The handler, rf_binary_answer_lease in operations.c, calls rf_binary_lease_start. When the write
+ * is done, the worker runs the protocol again, and rf_binary_leases_step writes the reply.
  */
 #ifndef RF_NET_PROTOCOL_BINARY_LEASE_H
 #define RF_NET_PROTOCOL_BINARY_LEASE_H
@@ -13,11 +16,11 @@
 struct rf_binary_state {
     struct rf_batch *batch; /* of the MATCH_MANY that is next in the input, or NULL */
     struct rf_list calls;   /* the pending writes */
-    size_t count;
+    size_t calls_count;
     struct rf_writes *writes;
     struct rf_request_counters *requests;
-    uint64_t wake_ns; /* UINT64_MAX: never */
-    bool is_woken;
+    uint64_t wake_ns; /* when to poll `calls` even without `is_woken`; UINT64_MAX: never */
+    bool is_woken;    /* A write in `calls` is done, and its reply is due. */
 };
 
 /* Finds or creates the state. NULL: out of memory. */

@@ -57,7 +57,7 @@ static inline bool may_read(const struct run *run, struct rf_slice group)
            rf_authorize(run->context, run->peer->token, RF_ACCESS_READ, group, NULL) == 0;
 }
 
-/* Records lookups that were authorized and answered without the dispatcher. */
+/* Records lookups that were authorized and answered without answer_one (binary.c). */
 static void count_answered(struct run *run, size_t count)
 {
     run->answered += count;
@@ -153,7 +153,7 @@ struct matches {
 
 static inline uint32_t request_id_of(const struct matches *matches, size_t i)
 {
-    return rf_load_le32(matches->frames[i] + 8);
+    return rf_load_le32(matches->frames[i] + 8); /* see rf_wire_header_load */
 }
 
 /*
@@ -170,7 +170,8 @@ __attribute__((noinline, flatten)) static void parse_matches(const struct rf_gro
     const size_t key_offset = RF_WIRE_HEADER_SIZE + name_size;
     size_t count = 0;
     for (; count < RF_PIPELINE_MAX && (size_t)(end - at) >= key_offset; count++) {
-        /* Size, operation, status and reserved bits at once: the last two must be 0. */
+        /* One load covers the payload size, operation, status and reserved bits. Unless this is a
+         * MATCH with 0 in the last two, the difference is so large that the check below fails. */
         const uint64_t key_size = rf_load_le64(at) - ((uint64_t)RF_WIRE_MATCH << 32 | name_size);
         const uint8_t *key = at + key_offset;
         if (key_size > (size_t)(end - key) || !is_same(at + RF_WIRE_HEADER_SIZE, name, name_size)) {
@@ -212,7 +213,7 @@ __attribute__((noinline)) static size_t reply_short_owners(struct run *run,
 }
 
 /* Answers a MATCH for run->found, together with those that follow it for the same group. */
-static enum answer answer_in_hot_group(struct run *run)
+static enum answer answer_by_table(struct run *run)
 {
     const struct rf_group *group = run->found.group;
     struct matches matches;
@@ -242,7 +243,7 @@ static enum answer answer_in_hot_group(struct run *run)
  * Returns whether `first` is a valid and authorized MATCH for a group with a table, and no other
  * group follows it directly. If so, that group is in run->found.
  */
-static bool find_hot_group(struct run *run, const struct request *first)
+static bool find_group_with_table(struct run *run, const struct request *first)
 {
     struct rf_wire_match_request match = {0};
     if (first->header.op != RF_WIRE_MATCH ||
@@ -448,6 +449,7 @@ __attribute__((noinline)) static size_t answer_usual(struct run *run,
     const size_t end =
         rf_size_min(pipeline->count, first + out_space(run) / RF_WIRE_MATCH_REPLY_SHORT_CAPACITY);
     const size_t work_max = turn_size(run);
+    /* `sequence + i` is the count of keys matched up to lookup i, by which lookups are sampled. */
     const uint64_t sequence = rf_counter_get(&context->counters->keys_matched) - first + 1;
     size_t work = run->work;
     uint8_t *out = out_at(run);
@@ -519,8 +521,8 @@ __attribute__((noinline)) static enum answer answer_by_pipeline(struct run *run,
 enum answer rf_binary_answer_lookups(struct run *run, const struct request *first,
                                      rf_binary_handler *dispatch)
 {
-    return find_hot_group(run, first) ? answer_in_hot_group(run)
-                                      : answer_by_pipeline(run, dispatch);
+    return find_group_with_table(run, first) ? answer_by_table(run)
+                                             : answer_by_pipeline(run, dispatch);
 }
 
 /* ---- MATCH_MANY ---- */

@@ -17,8 +17,8 @@ static inline bool rf_binary_is_lookup(uint8_t op)
 /*
  * Authorizes, answers, counts and consumes the lookup `first`, which is next in the input, and some
  * of the lookups that follow it. The turn must not be over. A lookup that is invalid, is forbidden
- * or has no owner goes to `dispatch`, which must do all that with rf_binary_fail_lookup as its
- * handler. Returns the result of the last request.
+ * or has no owner goes to `dispatch` (answer_one in binary.c), which must do all that with
+ * rf_binary_fail_lookup as its handler. Returns the result of the last request.
  */
 enum answer rf_binary_answer_lookups(struct run *run, const struct request *first,
                                      rf_binary_handler *dispatch);

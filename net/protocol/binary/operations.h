@@ -51,7 +51,7 @@ struct run {
 /* The result of a handler. */
 enum answer {
     ANSWERED,
-    STARTED, /* A write has started. It is answered and counted when it ends. */
+    STARTED, /* lease.c answers and counts this write when it ends, which may be at once. */
     /* Nothing was written, and the request is passed again later. run->need is set. The cause is a
      * full output buffer, unless run->is_turn_over or run->awaits_ring is set. */
     NO_SPACE,

@@ -389,7 +389,8 @@ int rf_service_start_lease(const struct rf_service_context *context,
         held->delegation = NULL;
     }
     if (lease.op == RF_LEASE_PUT && !lease.is_held) {
-        /* The client may close without waiting. */
+        /* Stop holding the member's earlier lease now. The client may close without waiting for the
+         * reply, and that must not be reported as a crash. */
         (void)update_held(*ret_pending, RF_CODE_CANCELLED, context->now_ns);
     }
     return 0;

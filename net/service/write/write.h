@@ -3,9 +3,9 @@
  * write.h - the write side of the service layer: leases and administration.
  *
  * A handler starts a write, and then polls it with a "step" function: at once, when it is woken,
- * and at the time that the last step has named. A write is first "staged" in its worker. The worker
- * submits it only when it has read all earlier input of the connection, and the client has neither
- * closed nor cancelled.
+ * and at the time that the last step has named. A write is first "staged" in its worker. Then
+ * rf_worker_submit_writes submits it, once the input that has arrived behind it is processed, and
+ * if the client has neither closed nor cancelled.
  *
  * A connection can "hold" a lease that was written on it. If the client then closes the connection,
  * the lease table is told at once (RF_LEASE_CLOSED), instead of waiting for the TTL.

@@ -7,6 +7,10 @@
  *
  * One queue carries lease writes: PUTs, DELETEs, and an operator's "marks" such as a drain. Another
  * carries admin requests. write.h says what it means to stage a write, and to hold a lease.
+ *
+ * The reconciler thread consumes lease writes in rf_lease_writes_execute, and
+ * tools/registry/admin/admin.c consumes admin requests. A worker empties its inbox in
+ * rf_writes_collect.
  */
 #ifndef RF_NET_SERVICE_WRITE_WRITE_QUEUE_H
 #define RF_NET_SERVICE_WRITE_WRITE_QUEUE_H
