@@ -489,8 +489,11 @@ enum { RF_SHOW_WAIT_MS = 500 }; /* only a very large ring takes longer to build 
 
 /* The state of a caller that polls rf_catalog_shows for one change of a group. */
 struct rf_ring_wait {
-    uint64_t version; /* the first version of the group that has the change; 0: not known yet */
-    uint64_t end_ns;  /* when the wait times out; UINT64_MAX while the change is deferred */
+    /* Lookups show the change once they use at least this version of the group. The first poll sets
+     * it to the group's version, plus 1 if the change is deferred. 0: there was no poll yet. */
+    uint64_t version;
+
+    uint64_t end_ns; /* when the wait times out; UINT64_MAX while the change is deferred */
 
     /* The caller sets this if it knows that the change is already committed, even if the group has
      * other changes that are deferred. */

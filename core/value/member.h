@@ -119,8 +119,10 @@ struct rf_member {
 
     enum rf_failure failure; /* how the check fails; meaningful only with `is_unhealthy` */
 
-    /* Whether `weight` applies in every placement. If false, it is a number of points for v2 and
-     * crc32, and the other placements use the weight 1. */
+    /* Whether `weight` was given as a relative weight. If false, `weight` still has a value: a
+     * default, or the gossip tag "replicas". v2 and crc32 ignore this flag, and the other
+     * placements use the weight 1 if it is false. In a request for a lease, false lets the registry
+     * choose `weight`. */
     bool has_weight;
 
     bool is_unhealthy; /* its health check fails, as last reported */

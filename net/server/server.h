@@ -52,8 +52,8 @@ enum rf_io {
 };
 
 struct rf_server_config {
-    /* The client port, as "HOST:PORT". An empty host means all IPv4 addresses, and port 0 any free
-     * port. */
+    /* The client port, as "HOST:PORT". An empty host means all IPv4 and IPv6 addresses, and port 0
+     * any free port. */
     const char *addr;
 
     enum rf_io io;

@@ -16,7 +16,8 @@ struct rf_dns_sockets {
 };
 
 /*
- * Opens both on "HOST:PORT" or "HOST". An empty host: every IPv4 address. Port 0: a free one.
+ * Opens both on "HOST:PORT" or "HOST". An empty host means all IPv4 and IPv6 addresses, and port 0
+ * any free port.
  * Ownership: the caller closes them.
  * Errors:    -EINVAL, -EHOSTUNREACH the address; -EADDRINUSE, -EACCES, ...
  * Cost:      may block to resolve a host name, and for a second if the port is in use.
