@@ -488,7 +488,7 @@ bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct
         return true;
     }
     if (wait->version == 0) {
-        const bool is_deferred = !wait->is_listed && rf_group_is_deferred(group);
+        const bool is_deferred = !wait->is_committed && rf_group_is_deferred(group);
         wait->version = is_deferred ? group->version + 1 : group->version;
         wait->end_ns = UINT64_MAX;
     }

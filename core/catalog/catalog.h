@@ -91,9 +91,10 @@ struct rf_group {
      * its running members, clamped to 3..60 s. It is 3 s for an external source. */
     uint8_t wait_s;
 
-    /* The waiting time that applies instead of `wait_s` if the group may resume. It is
-     * RF_WAIT_S_MIN if a running member has that waiting time, as gossiping ones do, and otherwise
-     * 0. */
+    /* The waiting time that applies instead of `wait_s` if the group may resume
+     * (rf_freshness.resumed_waits). It is RF_WAIT_S_MIN if a running member has no lease, as with
+     * gossip, or a TTL of at most that many seconds. Otherwise it is 0: the group resumes at
+     * once. */
     uint8_t resumed_wait_s;
 
     bool has_kept; /* `kept_count` is not 0; this copy saves lookups a cache line */
@@ -110,9 +111,10 @@ struct rf_group {
 
     const struct rf_member *const *const *slots; /* the member in each slot: see rf_group_slot */
 
-    /* An earlier version of the group, or NULL. While a large ring is being rebuilt, it is the last
-     * version that has a ring, and answers lookups. In v2, it is a recent version whose ring has a
-     * table or shares, if this version lacks them. */
+    /* An earlier version of the group whose ring has what this version lacks; normally NULL.
+     * Outside v2, it answers lookups while `ring` is NULL because a large ring is being rebuilt. In
+     * v2, lookups use `ring`, and the earlier version only supplies the shares, and a table to
+     * patch. */
     const struct rf_group *previous;
 
     /* ---- members and their history ---- */
@@ -371,8 +373,8 @@ static inline bool rf_group_has_delta_since(const struct rf_group *group, uint64
 
 /*
  * The weight of a member that gives none: 1 in the placements of other programs; RF_REPLICAS_GO if
- * most active members other than `id` have that, or it would get a tenth of their keys; otherwise
- * RF_REPLICAS_DEFAULT. `group` may be NULL.
+ * most active members other than `id` have that weight, because the default would give it only a
+ * tenth as many keys as each of them; otherwise RF_REPLICAS_DEFAULT. `group` may be NULL.
  */
 uint32_t rf_group_default_weight(const struct rf_group *group, const char *id);
 
@@ -465,9 +467,9 @@ const struct rf_group *rf_group_without(const struct rf_group *group, struct rf_
 
 /*
  * Ask the writer for the group's ring with its shares, or for rf_group_without. The answer is a
- * later catalog. A request may be dropped, so repeat it after each notification. Of the requests
- * for different ids, the one that has waited longest, `since_ns`, is served next or after one
- * other. Threads: any, inside a read section. Lock-free.
+ * later catalog. A request may be dropped, so repeat it after each notification. A group remembers
+ * only one requested id: the one whose caller has waited longest, since `since_ns`. A job that has
+ * already begun for another id finishes first. Threads: any, inside a read section. Lock-free.
  */
 void rf_group_request(const struct rf_group *group);
 void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_group *group,
@@ -497,12 +499,12 @@ struct rf_ring_wait {
 
     /* The caller sets this if it knows that the change is already committed, even if the group has
      * other changes that are deferred. */
-    bool is_listed;
+    bool is_committed;
 };
 
 /* Returns whether lookups show a change of the group `name`, or RF_SHOW_WAIT_MS have passed since
- * the change was listed or became overdue. The catalog must be the newest, and its commit must have
- * seen the change. Zero `wait` before the first call for each change. */
+ * the change was committed or became overdue. The catalog must be the newest, and its commit must
+ * have seen the change. Zero `wait` before the first call for each change. */
 bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct rf_ring_wait *wait,
                       uint64_t now_ns);
 

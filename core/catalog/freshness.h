@@ -42,8 +42,9 @@ struct rf_freshness {
 
     bool has_unpublished; /* memory ran out for a new group, which the catalog therefore lacks */
 
-    /* A peer or etcd has a "hold": it keeps expired members that this registry may not know. Groups
-     * with embedded leases are then stale, and an unknown group may exist. */
+    /* This registry waits for the end of a "hold", in which a peer or etcd keeps expired members
+     * that this registry may not know. Meanwhile an unknown group may exist, and groups with leases
+     * that the registries store themselves (rf_group.has_leases) are stale. */
     bool awaits_hold;
 
     /* The rf_cluster_state of each external source, by its enum rf_member_source: current (also if

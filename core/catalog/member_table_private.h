@@ -88,8 +88,9 @@ struct rf_member_table_group {
     /* ---- the ring cache ---- */
     struct rf_ring_use *use; /* shared with readers; NULL if rings are not cached */
 
-    /* Readers have requested the ring, and it has not been evicted since. In v2: readers have
-     * requested the shares, and no job has delivered them yet. */
+    /* Outside v2: readers have requested the ring. It stays set after the build, so that the ring
+     * follows each change, until the ring is evicted or empty. In v2: readers have requested the
+     * shares, and no job has delivered them yet. */
     bool wants_ring;
 
     bool wants_table; /* in v2: lookups have requested a table, which is not built yet */

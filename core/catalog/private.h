@@ -154,7 +154,7 @@ struct rf_group_ring {
     struct rf_ring *ring;
 
     /* The members in the ring. An item's value is its slot + 1, or RF_RING_SLOTS_MAX + 1 if the
-     * member has no points. */
+     * member has no points. The 1 is added because rf_tree_select skips the value 0. */
     struct rf_tree *in_ring;
 
     size_t pages_count;                        /* the length of `owners` and of `slots` */

@@ -2,11 +2,11 @@
  *
  * private.h - the memory layout of a ring; see docs/internals/ring.md. Private to core/ring.
  *
- * A "position" is a 64-bit hash on the circle. Each member has "points" there, and a numbered
- * "slot". The "table" divides the circle into equal parts, and stores the points of each part in
- * one "line". A point's "residue" is its 16-bit offset within that part, and its "mark" has 16 more
- * bits, from which the exact position can be recovered. These marks are unrelated to those of
- * operators.
+ * A "position" is a 64-bit hash on the circle; a 32-bit hash fills its upper half. Each member has
+ * "points" there, and a numbered "slot". The "table" divides the circle into equal parts, and
+ * stores the points of each part in one "line". A point's "residue" is its 16-bit offset within
+ * that part, and its "mark" has 16 more bits, from which the exact position can be recovered. These
+ * marks are unrelated to those of operators.
  *
  * Versions of a ring share the "block" that holds the lines. A patched version has its changed
  * lines in an "overlay".
@@ -92,7 +92,7 @@ struct rf_ring_block {
 /* The lines in which a version differs from its block. */
 struct rf_ring_overlay {
     size_t count;    /* lines in use */
-    size_t capacity; /* allocated lines */
+    size_t capacity; /* allocated lines; any number above 0 */
     size_t size;     /* bytes */
 
     /* A hash table by line number, with open addressing and 2 * capacity buckets. A bucket holds an
@@ -111,11 +111,13 @@ struct rf_ring_slot {
 
 /*
  * The v2 layers of a ring or of a subset, in the order of their slots. `lows` points to three
- * consecutive arrays: the low words, the high words and the tags. Each array is aligned for
+ * consecutive arrays of uint32_t: the low and the high halves of each layer's random value (struct
+ * rf_v2_words), from which its points are computed, and the tags. Each array is aligned for
  * vectors, and padded with zeros to a multiple of RF_RING_LANES.
  *
- * A tag has the layer's slot in its lower half, and its number of points in its upper half. From
- * RF_RING_FIRST_MASK on, that number instead selects a mask in the page of the slot.
+ * A tag has the layer's slot in its lower half, and its number of points in its upper half. For a
+ * layer that may have disabled points, the upper half is instead RF_RING_FIRST_MASK + i, where i is
+ * the index of its mask in the page of the slot.
  */
 struct rf_ring_layers {
     uint32_t *lows;
@@ -281,9 +283,10 @@ static inline const struct rf_ring_line *rf_ring_hot_line(const struct rf_ring *
 }
 
 /*
- * The extra 16 bits needed to recover a point's hash. For 32-bit positions they are the lowest bits
- * of the position. Otherwise the hash is recomputed: in v2 from the layer and the lower 9 bits of
- * the sector, and in the other placements from the point's number.
+ * The extra 16 bits needed to recover a point's hash. In a placement with 32-bit hashes they are
+ * the lower half of that hash, so bits 32..47 of the position. Otherwise the position is recomputed
+ * from them: in v2 they hold the layer and the lower 9 bits of the sector, and in the other
+ * placements the point's number within its member.
  */
 static inline uint16_t rf_ring_mark(const struct rf_ring *ring, uint64_t hash, uint32_t number)
 {
@@ -307,9 +310,12 @@ uint16_t rf_ring_scan_owner(const struct rf_ring *ring, const struct rf_ring_lay
 
 /* The costs of scans with AVX2, in units of about 5 ns. */
 enum {
-    RF_RING_SCAN_WORK = 4,                /* the fixed cost of a scan */
-    RF_RING_LAYERS_PER_WORK = 24,         /* layers per unit in the scan by windows (scan.c) */
-    RF_RING_MINIMUM_LAYERS_PER_WORK = 32, /* layers per unit in minimum.h, if there are no gaps */
+    RF_RING_SCAN_WORK = 4, /* the fixed cost of a scan */
+    /* The layers that one unit pays for when a scan selects all points in a range of positions
+     * (scan.c). */
+    RF_RING_LAYERS_PER_WORK = 24,
+    /* The same when it finds only the nearest point (minimum.h), among layers without gaps. */
+    RF_RING_MINIMUM_LAYERS_PER_WORK = 32,
 };
 
 /* ---- pins.c ---- */

@@ -112,9 +112,9 @@ struct rf_member {
     uint32_t ttl_s;    /* the lease's TTL; 0 without a lease */
     uint32_t weight;   /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
 
-    /* If not 0, v2 and crc32 use this number of points instead of `weight`. It is set for a member
-     * that gossips both `weight` and `replicas`, and for one that is imported from the etcd keys of
-     * a framework. */
+    /* If not 0, v2 and crc32 use this number of points instead of `weight`. For a member that
+     * gossips both the tags "weight" and "replicas", it is the latter. It is also set for a member
+     * that is imported from the etcd keys of a framework. */
     uint32_t replicas_tag;
 
     enum rf_failure failure; /* how the check fails; meaningful only with `is_unhealthy` */
@@ -125,7 +125,9 @@ struct rf_member {
      * choose `weight`. */
     bool has_weight;
 
-    bool is_unhealthy; /* its health check fails, as last reported */
+    /* Its health check fails or has not passed yet, according to the member itself, the registries'
+     * own checks, or an external source. */
+    bool is_unhealthy;
 
     /* What its source and the reconciler add. */
     bool in_panic; /* unhealthy and active, but kept in the ring by its group's panic mode */
@@ -134,7 +136,11 @@ struct rf_member {
      * no evidence of its death yet. Its group is then stale. */
     bool is_kept;
 
-    bool is_go_registry; /* a registry of the legacy Go implementation; not sent to clients */
+    /* The member is a registry of the legacy Go implementation: it gossips in RF_REGISTRY_GROUP
+     * with the weight RF_REPLICAS_GO, and announces no default placement. The flag is not sent to
+     * clients. */
+    bool is_go_registry;
+
     enum rf_member_state state;
     enum rf_member_source source; /* how it has registered; also ranks its vote for the placement */
     enum rf_member_reason reason;

@@ -532,7 +532,7 @@ struct rf_wire_list {
     size_t size;         /* bytes written so far, header included */
     size_t size_max;     /* the bytes that the frame may take in the caller's buffer */
     size_t count_offset; /* where in `frame` rf_wire_list_end stores `count` */
-    size_t more_offset;  /* where it stores the flag `more`; 0: the list has no such flag */
+    size_t more_offset;  /* where in `frame` the flag `more` goes; 0: the list has no such flag */
     uint32_t count;      /* entries so far */
     uint32_t count_max;
 };

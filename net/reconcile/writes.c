@@ -644,7 +644,7 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
     writes->waiting = (struct rf_list){0};
     for (struct rf_pending_write *write; (write = rf_pending_write_pop(&before)) != NULL;) {
         if (write->ring_wait.version == 0) {
-            write->ring_wait.is_listed = !is_deferred(writes, write);
+            write->ring_wait.is_committed = !is_deferred(writes, write);
         }
         const bool is_shown = rf_catalog_shows(published(writes), write->request.lease.member.group,
                                                &write->ring_wait, now_ns);

@@ -33,8 +33,9 @@ enum {
     /* The limit on a request body while the buffer pool is critical. A registration fits. */
     RF_RPC_CRITICAL_BODY_KIB = 16,
     RF_GRPC_PREFIX_SIZE = 5, /* before each message: a flag and its size */
-    /* The work that a connection may cause in one turn, about 50 lookups. Then the worker serves
-     * its other connections. Work is counted in bytes of formatted output, about 5 ns each. */
+    /* The work that a connection may cause in one turn, about 50 HTTP lookups. Then the worker
+     * serves its other connections. Work is counted in bytes of formatted output, about 5 ns
+     * each. */
     RF_RPC_TURN_SIZE = 8 * 1024,
     RF_RPC_COPIED_PER_WORK = 8,   /* Copying and sending this many bytes is one unit of work. */
     RF_RPC_EXTRA_FIELDS_MAX = 6,  /* headers from rf_rpc_set_reply_header */
@@ -56,7 +57,8 @@ enum rf_http_method {
     RF_HTTP_OPTIONS,
 };
 
-/* Any other content type is parsed as JSON, because `curl -d` sends a form type. */
+/* PROTO is application/proto, and GRPC is application/grpc or application/grpc+proto. Any other
+ * content type is parsed as JSON, because `curl -d` sends a form type. */
 enum rf_content { RF_CONTENT_OTHER, RF_CONTENT_PROTO, RF_CONTENT_GRPC };
 
 enum rf_grpc_code {
@@ -102,7 +104,10 @@ struct rf_rpc_reply {
     struct rf_rpc_field extra[RF_RPC_EXTRA_FIELDS_MAX]; /* more headers; a NULL name ends them */
     struct rf_version version;                          /* the ETag; zeroed: none */
     uint32_t keep_alive_s; /* Keep-Alive: how long the connection may be idle; 0: not announced */
-    bool is_cached;        /* If-None-Match has this version, so a 200 becomes a 304. */
+
+    /* The client already has `version`, as its If-None-Match shows, so a 200 becomes a 304. */
+    bool is_cached;
+
     enum rf_cluster_state state; /* Stale or alone adds the header regfast-stale. */
     bool is_complete;            /* Nothing more will be added, but bytes may still be unsent. */
     bool has_parts;              /* The body is one document, which several runs write. */
@@ -125,8 +130,12 @@ struct rf_rpc {
      * write, a reload of the tokens, or `is_behind`. */
     bool is_woken;
 
-    bool is_behind;    /* The handler has more to write, and runs again once its output is sent. */
-    bool is_deferred;  /* The last run has left the reply to the connection's next turn. */
+    bool is_behind; /* The handler has more to write, and runs again once its output is sent. */
+
+    /* The handler must run again in the connection's next turn. Either the worker was busy and the
+     * last run did nothing (rf_rpc_defer), or that run finished only a part of a batch of keys. */
+    bool is_deferred;
+
     bool needs_shares; /* The reply must show each member's share of the ring. */
     size_t work;       /* this run's work, besides parsing the request and writing the reply */
     struct rf_body_wait wait; /* a shared body that is being encoded; see rf_rpc_attach_body */

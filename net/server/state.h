@@ -117,23 +117,32 @@ struct rf_connection {
     bool is_peer_done;              /* EOF or close_notify was received */
     uint8_t stall_polls; /* polls of the pending send without progress, up to RF_STALL_POLLS */
 
-    /* A watch was due when the previous send completed, and has had no page since. After the next
-     * send it gets one ahead of the replies. */
+    /* A watch was due at the end of the last send, and no update has been written since. If one is
+     * still due after the next send, it goes ahead of the replies
+     * (rf_connection_notify_overdue). */
     bool is_watch_late;
 
     uint8_t client_class; /* enum rf_client_class, which ranks the connection for eviction */
-    bool has_aged; /* rf_connections_age has seen it as new, and makes it anonymous next time */
+
+    /* A scan of rf_connections_age has found the connection in RF_CLIENT_NEW. If the next scan does
+     * too, it moves the connection to RF_CLIENT_ANONYMOUS. */
+    bool has_aged;
 
     /* The protocol runs again when `input` has this size. 0: any new data will do. */
     uint32_t needed_input_size;
 
     /* These count the bytes of the socket, including the overhead of TLS, modulo 2^32. */
-    uint32_t received_bytes;   /* total received */
-    uint32_t acked_bytes;      /* total that the peer had acknowledged at the last stall poll */
-    uint32_t drain_bytes_left; /* while stopping: unread bytes that must still be answered */
+    uint32_t received_bytes; /* total received */
+    uint32_t acked_bytes;    /* total that the peer had acknowledged at the last stall poll */
+
+    /* While stopping: the bytes that were waiting in the socket when the stop began, and that the
+     * worker has not received yet. The requests in them must still be answered. */
+    uint32_t drain_bytes_left;
 
     /* In rf_worker.alarms: when the protocol must run again, even without input. For a connection
-     * that waits for a turn, the time is its position in the queue. */
+     * that waits for a turn, the time is its position in the queue: earliest first, and 1 is the
+     * front. During a stop, a connection whose protocol is still unknown is closed at this time.
+     * While the alarm is set, the connection counts as in use for eviction and the idle timeout. */
     struct rf_alarm alarm;
 
     struct rf_alarm ring_wait; /* in rf_worker.ring_waiters, while a request waits for a ring */
@@ -254,8 +263,8 @@ struct rf_worker {
 
     bool has_backlog; /* The last round left connections waiting for their turn. */
 
-    /* The last round did not serve the backlog, so that its replies were sent first. That never
-     * happens twice in a row. */
+    /* The last round skipped the backlog, so that the replies which it had already written were
+     * sent first. That never happens twice in a row. */
     bool has_skipped_backlog;
 
     struct rf_sampler sampler;     /* samples lookups for the list of hot keys */
@@ -283,8 +292,8 @@ struct rf_worker {
     struct rf_address last_shed_address; /* the client that was last closed for lack of memory */
     uint64_t shed_threshold_size; /* rf_worker_shed must run when the pool uses more bytes. */
 
-    /* The total of connections closed and writes refused for lack of memory, as it was when the
-     * last shortage was counted. An increase shows a new shortage. */
+    /* The sum of counters.connections_closed_memory and counters.writes_refused when
+     * counters.memory_shortages last rose. A greater sum shows a new shortage. */
     uint64_t memory_refusals_count;
 
     /* Periodic scans, and stopping. */

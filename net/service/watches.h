@@ -79,9 +79,11 @@ struct rf_client_state {
      * The flags record authorized requests (rf_note_access), and are never cleared. */
     uint32_t buffered_size; /* bytes of the worker's buffer pool that the protocol holds */
     bool has_token : 1;     /* A request that is not public had a valid token. */
-    bool is_granted : 1;    /* `has_token`, or a request used an anonymous grant except monitor. */
-    bool is_writer;         /* A request was authorized to write a lease. */
-    bool is_monitor;        /* A request was authorized to read metrics or status. */
+    /* `has_token`, or a request without a token was authorized for an access other than
+     * RF_ACCESS_PUBLIC and RF_ACCESS_MONITOR. */
+    bool is_granted : 1;
+    bool is_writer;  /* A request was authorized to write a lease. */
+    bool is_monitor; /* A request was authorized to read metrics or status. */
 
     /* These decide when a connection that no longer renews is closed (write/write.h). */
     bool has_new_lease; /* A PUT has ended, so the worker must recompute rf_writes_leases_end_ns. */
@@ -123,8 +125,9 @@ struct rf_watches {
     size_t charges_count;
     bool has_new_catalog; /* A catalog was published, and its journal has not been read yet. */
 
-    /* What the catalog had when its journal was last read. The last three affect the state of any
-     * group without a journal entry, so a change in them sets `needs_scan`. */
+    /* What the catalog had when its journal was last read. A change of `freshness`, `was_stalled`
+     * or `had_groups` can affect every group, but the journal does not record it, so it sets
+     * `needs_scan`. */
     uint64_t journal_count; /* changes that the journal had recorded in total */
     struct rf_freshness freshness;
     bool was_stalled; /* rf_catalog_is_stalled */

@@ -126,7 +126,9 @@ struct regfast_member_list {
     uint64_t digest;  /* the group's checksum, which is equal on all registries that agree */
     size_t count;     /* number of `members` */
     const struct regfast_member *const *members; /* sorted by id */
-    const char *placement;  /* the algorithm that maps keys to members, such as "v2" or "nginx" */
+    /* The algorithm that maps keys to members, with its parameters if it has any, such as "v2" or
+     * "nginx". A v2 group with pins or disabled points has "v2_exceptions" */
+    const char *placement;
     int panic;              /* 1: the group is in panic mode, so its ring has unhealthy members */
     uint64_t fencing_token; /* the group's fencing token, or 0: see struct regfast_owner */
 };

@@ -14,10 +14,11 @@
  * large change delays the client's calls; the reference of limits has the cost.
  *
  * Lookups keep working while no registry is reachable; regfast_watch_status reports the age of the
- * copy. A current registry is believed at once. The one exception is a group of gossiping members
- * that another registry does not know at all, as after a restart without -data-dir. If a registry
- * that is not current lacks a leased member, or lists it as expired, the copy stays as it is and is
- * stale. From a registry that is alone, such a list is accepted after the member's TTL.
+ * copy. An update from a current registry is applied at once, with one exception. If the copy has
+ * gossiping members, and a different or restarted registry does not know the group at all, as after
+ * a restart without -data-dir, the copy stays as it is and is stale. If a registry that is not
+ * current lacks a leased member, or lists it as expired, the copy stays as it is and is stale. From
+ * a registry that is alone, such a list is accepted after the member's TTL.
  */
 
 /*
@@ -137,8 +138,8 @@ struct regfast_moves {
     int is_current; /* 1: a current registry has confirmed the copy: see struct regfast_ownership */
     /* 1: the copy has become current again after a gap, in which some keys may have gone and come
      * back unseen. This does not mean that keys were lost: every outage of the registries causes
-     * it. It stays 0 after a failover in time, and after a pause of this process during which the
-     * updates have waited on the connection */
+     * it. It stays 0 after a failover that ends before `is_current` becomes 0, and after a pause of
+     * this process during which the updates have waited on the connection */
     int was_stale;
 
     uint64_t fencing_token; /* the copy's token after these moves, or 0: see struct regfast_owner */

@@ -32,13 +32,16 @@ struct regfast_gossip_options {
      * while `registries` and all members' gossip addresses are loopback addresses */
     const char *bind;
     const char *bind_advertise; /* HOST:PORT at which others reach `bind`; NULL: `bind` itself */
-    const char *encrypt;        /* the key: 16, 24 or 32 bytes in base64; NULL: no encryption */
-    /* Keyring file in Serf's format, mode 0600. The library rewrites it when the cluster's keys
-     * are rotated. NULL: none */
+    /* The key that encrypts gossip: 16, 24 or 32 bytes in base64. NULL: no encryption, unless
+     * `keyring_file` is set */
+    const char *encrypt;
+    /* Keyring file in Serf's format, mode 0600, instead of `encrypt`: setting both is an error. The
+     * library rewrites it when the cluster's keys are rotated. NULL: none */
     const char *keyring_file;
-    /* The step of turning on encryption in a running cluster; it needs a key. "accept" sends
-     * plaintext and accepts both, "send" encrypts and accepts both. NULL or "require": only
-     * encrypted gossip is accepted */
+    /* How strictly the key is used, so that a running cluster can turn on encryption in stages.
+     * "accept" sends plaintext and "send" encrypts; both need a key, and accept plaintext as well
+     * as encrypted gossip. NULL or "require": a member that has a key sends and accepts only
+     * encrypted gossip */
     const char *encryption;
     const char *label;   /* cluster label, at most 255 bytes; NULL: none */
     const char *profile; /* failure detection timing, which must match the registries': "lan", "wan"
@@ -65,17 +68,20 @@ struct regfast_lease_options {
 /* The options of any member. The fields `gossip` and `lease` choose how it registers. No
  * environment variable affects that choice. */
 struct regfast_register_options {
-    size_t size;    /* sizeof(struct regfast_register_options) */
-    const char *id; /* name of this member, unique in the cluster, or with a lease in its group: 1
-                       to 128 bytes of printable UTF-8; required */
+    size_t size; /* sizeof(struct regfast_register_options) */
+    /* Name of this member: 1 to 128 bytes of printable UTF-8; required. It must be unique in the
+     * cluster if the member gossips, and in its group if it has a lease */
+    const char *id;
     const char *group; /* name of the group; required */
-    const char *addr;  /* HOST:PORT at which clients reach this member; required. If HOST is empty,
-                          the library uses this host's address toward the registries, unless a TCP
-                          server listens at PORT only on another address. It follows changes */
-    /* "HOST:PORT,...": 1 to 64 registries; required. Each may be a client address, usually port
-     * 9800, or a gossip address, usually port 7370. A host alone means both. The gossip address
-     * of any other member also works. With `lease` they are 1 to 16 client addresses (default port
-     * 9800), tried in random order, of registries with tokens or -allow-leases */
+    /* HOST:PORT at which clients reach this member; required. If HOST is empty, the library uses
+     * this host's address toward the registries. If a TCP server listens at PORT only on another
+     * address of this host, it uses that one. It updates HOST when the host's address changes */
+    const char *addr;
+    /* "HOST:PORT,...": the registries; required. A member that gossips takes 1 to 64 addresses.
+     * Each is a registry's client address, usually port 9800, or the gossip address of a registry,
+     * usually port 7370, or of any other member. For a host without a port, both ports are tried.
+     * With `lease` they are 1 to 16 client addresses (default port 9800), tried in random order.
+     * Those registries need tokens or -allow-leases */
     const char *registries;
     uint32_t weight; /* relative share of the keys, 1..65535; 0: the default, usually 1000 */
     /* The algorithm that maps the group's keys to members: "v2", "crc32", "nginx", "ketama",
@@ -116,14 +122,16 @@ struct regfast_register_options {
      * and may be `handover_watch`. Close it after the registration is freed. It needs `lease`, the
      * placement "v2" and a weight of at most 4000. NULL: off */
     struct regfast_watch *rebalance_watch;
-    /* How long rebalancing moves no keys after this member has given or received load. It must be
-     * as long as a moved key stays expensive. 0: 30 times `load_interval_ms`, so 5 minutes */
+    /* How long this member waits before rebalancing again, after it has given or received load. Set
+     * it to at least the time for which a moved key costs more than usual, for example while a
+     * cache warms up. It needs `rebalance_watch`. 0: 30 times `load_interval_ms`, so 5 minutes */
     uint32_t rebalance_hold_ms;
     /* How often the load is measured, 10..3600000. All times of rebalancing are multiples of it, so
      * a test can shorten them. 0: 10000 */
     uint32_t load_interval_ms;
-    /* Turns on the exclusive handover: see regfast_acquire. It needs `lease` and `handover_watch`,
-     * and excludes `handover_send`, slow start and the metadata keys exclusive-handover,
+    /* Turns on the exclusive handover, in which a member serves only the keys whose state it holds:
+     * see regfast_acquire. It needs `lease`, `handover_watch` and the placement "v2" or "crc32". It
+     * cannot be combined with `handover_send`, slow start or the metadata keys exclusive-handover,
      * exclusive-version, exclusive-secret and exclusive-problem. NULL: off */
     const struct regfast_exclusive_options *exclusive;
 };
@@ -150,9 +158,10 @@ struct regfast_register_options {
  *
  * With `slow_start_ms`, the member reads its group at a registry's client address before it takes
  * keys, so a token needs the grant read. Its weight rises only while it is healthy and not drained.
- * It starts again when the member becomes healthy again. It takes its full weight once half of the
- * others in its zone, or without any those in its group, are newer. Slow start is off beside a Go
- * registry, and invalid with handover, weight 1, "ketama" and "ring_hash".
+ * It starts again when the member becomes healthy again. It takes its full weight once at least
+ * half of the other members in its zone are newer than it. If its zone has no others, the whole
+ * group counts. Slow start is off beside a Go registry, and invalid with handover, weight 1,
+ * "ketama" and "ring_hash".
  *
  * The process may fork workers. They do not inherit the registration's sockets, so its id becomes
  * free even if they outlive it.
@@ -183,8 +192,9 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
 
 /*
  * Waits until this member has joined, that is, until it sees another live member or registry. With
- * `timeout_ms` 0 it only checks. With handover it also waits until the weight is announced, but not
- * for the transfers or a trial, and reports a refusal of `handover_watch`.
+ * `timeout_ms` 0 it only checks. With handover it also waits until the weight is announced, and
+ * reports a refusal of `handover_watch`. It does not wait for the transfers, nor for the trial
+ * transfer that tests a new exclusive member.
  *
  * If another member has the same id, the library waits indefinitely for the id to become free. A
  * service that crashes and restarts at another address thus gets its keys back within 3 s after the

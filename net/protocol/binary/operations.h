@@ -19,7 +19,9 @@
 enum {
     /* The largest error frame. */
     ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
-    TURN_SIZE = 64 * 1024,  /* the work of one turn: 30 000 lookups, or two pages of a list */
+    /* The work of one turn: two pages of a list, or up to 30 000 binary lookups, which cost far
+     * less than those over HTTP. */
+    TURN_SIZE = 64 * 1024,
     REQUEST_WORK_SIZE = 32, /* the fixed work of any request but a successful MATCH */
 };
 
@@ -44,8 +46,11 @@ struct run {
     struct rf_result found;     /* the group with that name, or the error */
 
     /* The reply that is being written. */
-    enum rf_code code;       /* the outcome, for metrics */
-    enum rf_reply_mark mark; /* whether its status must say stale or alone */
+    enum rf_code code; /* the outcome, for metrics */
+
+    /* How the reply's status must show that the answer is not current: not at all, as alone, or as
+     * stale (enum rf_cluster_state). mark_replies applies it after the handler. */
+    enum rf_reply_mark mark;
 };
 
 /* The result of a handler. */
@@ -155,7 +160,8 @@ static inline void mark_replies(const struct run *run, size_t offset, enum rf_re
         const struct rf_wire_header header = rf_wire_header_load(frame);
         if (header.status == RF_WIRE_OK) {
             rf_wire_set_status(frame, rf_binary_status_of(mark));
-        } else if (header.status == RF_WIRE_NOT_FOUND) { /* a stale registry does not say that */
+        } else if (header.status == RF_WIRE_NOT_FOUND) {
+            /* The mark is "alone", because a stale registry replies UNAVAILABLE instead. */
             rf_wire_set_status(frame, RF_WIRE_NOT_FOUND_ALONE);
         }
         frame += RF_WIRE_HEADER_SIZE + header.payload_size;

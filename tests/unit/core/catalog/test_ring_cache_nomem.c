@@ -945,7 +945,7 @@ static void only_the_changed_members_of_a_deferred_group_are_pending(void **stat
             assert_int_equal(rf_member_table_is_pending(table, names[1], asked[i]),
                              round == 0 && i >= 2);
         }
-        struct rf_ring_wait renewal = {.is_listed = true};
+        struct rf_ring_wait renewal = {.is_committed = true};
         assert_true(rf_catalog_shows(catalog, names[1], &renewal, now_ns));
     }
 }
