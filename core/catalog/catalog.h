@@ -166,7 +166,8 @@ struct rf_catalog {
      * has the same version as its predecessor. */
     uint64_t version;
 
-    /* A hash of the default placement and all rings. Equal digests mean equal answers. */
+    /* A hash of the default placement and the digests of all groups. Equal digests mean that every
+     * key has the same owner. Member lists can still differ, for example in their metadata. */
     uint64_t digest;
 
     struct rf_placement_spec default_spec; /* for members without a placement tag */
@@ -180,7 +181,8 @@ struct rf_catalog {
     uint8_t wait_s;
 
     /* If the percentage of healthy members in a group is below this value, members whose checks
-     * time out stay in the ring (rf_member_table_update_panic). 0 turns that off. */
+     * time out stay in the ring (rf_member_table_update_panic). With 0, panic mode begins only when
+     * no active member is healthy. Groups whose source has fencing tokens always use 0. */
     uint8_t panic_threshold;
 
     uint64_t ring_built_ns; /* when the ring cache last got a new ring */

@@ -110,7 +110,10 @@ struct rf_member {
     uint64_t load; /* the cost that it serves per minute, as it has last reported; 0: no report */
     uint64_t instance; /* the number of the process that holds the lease; 0 without a lease */
     uint32_t ttl_s;    /* the lease's TTL; 0 without a lease */
-    uint32_t weight;   /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
+
+    /* 1..RF_REPLICAS_MAX if the member is active, and 0 if it is draining. A member that has left
+     * or failed keeps its last weight. */
+    uint32_t weight;
 
     /* If not 0, v2 and crc32 use this number of points instead of `weight`. For a member that
      * gossips both the tags "weight" and "replicas", it is the latter. It is also set for a member

@@ -64,9 +64,13 @@ struct rf_server_config {
      * only while requests arrive frequently. */
     uint32_t busy_poll_us;
 
-    /* Limits for all workers together. 0 selects the ..._DEFAULT above. */
+    /* The limit for all workers of the client port together. 0: RF_CONNECTIONS_MAX_DEFAULT. */
     uint32_t connections_max;
-    uint64_t buffers_size_max; /* bytes of I/O buffers */
+
+    /* Bytes of I/O buffers. Each worker of the client port gets an equal part, but at least
+     * RF_BUFFERS_WORKER_SIZE_MIN. The cache of encoded lists may take half as much in addition,
+     * with the same minimum. 0: RF_BUFFERS_SIZE_MAX_DEFAULT. */
+    uint64_t buffers_size_max;
 
     /* The time for a client to identify its protocol. 0: three stall timeouts, at least 3 s. */
     uint32_t detect_timeout_ms;

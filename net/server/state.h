@@ -133,7 +133,7 @@ struct rf_connection {
 
     /* These count the bytes of the socket, including the overhead of TLS, modulo 2^32. */
     uint32_t received_bytes; /* total received */
-    uint32_t acked_bytes;    /* total that the peer had acknowledged at the last stall poll */
+    uint32_t acked_bytes;    /* total acknowledged by the peer when `stall_polls` last became 1 */
 
     /* While stopping: the bytes that were waiting in the socket when the stop began, and that the
      * worker has not received yet. The requests in them must still be answered. */
