@@ -59,7 +59,8 @@ enum {
     RF_LOOKUPS_PER_SAMPLE = 1024, /* see rf_group_count_lookups */
 };
 
-/* Records the removal of a member, which may have been added again since. */
+/* Records that a member was removed or omitted (rf_group.omitted_count). It may have been added
+ * again since. */
 struct rf_tombstone {
     const char *id;
     uint64_t version; /* the version that removed it */
@@ -73,7 +74,7 @@ struct rf_group {
     uint64_t version; /* the catalog version of its last change; local to this node */
 
     /* Identifies this set of members on every registry, and is greater for a later set. It is 0 if
-     * the source has no fencing tokens, or while `omitted_count` is not 0. */
+     * the source has no fencing tokens or none for this set, or while `omitted_count` is not 0. */
     uint64_t fencing_token;
 
     /* NULL: no member is in the ring, or the placement is not v2 and the ring is not built. A ring
@@ -99,8 +100,8 @@ struct rf_group {
 
     bool has_kept; /* `kept_count` is not 0; this copy saves lookups a cache line */
 
-    /* Lookups miss a change of the group, because memory ran out or the group has been deferred for
-     * too long. The group then counts as stale. */
+    /* Lookups miss a change of the group, because memory ran out, or because the group has been
+     * deferred for too long or while its state would improve. The group then counts as stale. */
     bool is_overdue;
 
     bool has_leases; /* a member, in any state, has the source RF_MEMBER_LEASE */
@@ -119,7 +120,9 @@ struct rf_group {
 
     /* ---- members and their history ---- */
 
-    /* A hash of the placement and the members in the ring. It is equal on all nodes that agree. */
+    /* A hash of the placement and the members in the ring: their ids, addresses, weights, hash
+     * keys, zones and exceptions. It is equal on all nodes that agree. 0: no member is in the
+     * ring. */
     uint64_t digest;
 
     uint64_t owners_version; /* like `version`, but it ignores changes that only report loads */
@@ -127,7 +130,8 @@ struct rf_group {
     /* The items are struct rf_member, including left and failed ones, and their values are the
      * versions in which they last changed. They are records (core/value/record.h), resolved for the
      * placement: `weight` is the effective weight, `hash_key` is the hashed string or NULL for the
-     * id, and `placement` is NULL. `has_weight` has no meaning here. */
+     * id, `placement` is NULL, and `replicas_tag` is 0. Outside v2, `disabled_points` and `pins`
+     * are NULL. `has_weight` has no meaning here. */
     struct rf_tree *members;
 
     size_t members_count;
@@ -144,26 +148,32 @@ struct rf_group {
 
     /* ---- summaries of the members ---- */
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
-    size_t unhealthy_count;                        /* running members whose health check fails */
+    size_t unhealthy_count;                        /* running members that have `is_unhealthy` */
     size_t kept_count;                             /* members that have `is_kept` */
     size_t go_weight_count;    /* active members with the weight RF_REPLICAS_GO */
-    size_t next_weights_count; /* members that have announced a next weight */
+    size_t next_weights_count; /* members for which rf_member_next_weight gives a weight */
     size_t loads_count;        /* members that have reported a load */
-    uint32_t handover_problem_counts[RF_HANDOVER_PROBLEMS_COUNT]; /* members that report each */
+
+    /* The running members that report each problem. RF_HANDOVER_NO_PROBLEM is not counted. */
+    uint32_t handover_problem_counts[RF_HANDOVER_PROBLEMS_COUNT];
+
     bool is_panic;       /* the ring has unhealthy members; see rf_member_table_update_panic */
     bool has_exceptions; /* a member in the ring has disabled points or pins */
 
     /* `spec` as member lists name it. With `has_exceptions`, it is RF_V2_EXCEPTIONS_NAME. */
     char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE];
 
-    size_t spec_conflicts_count; /* running members that request another placement */
+    /* Running members whose vote is not for `spec`. One that names no placement votes for the
+     * catalog's `default_spec`. */
+    size_t spec_conflicts_count;
 };
 
 struct rf_catalog {
     struct rf_published published; /* must be first */
 
-    /* Starts at 1, and is local to this node. A catalog in which only rings or marks have changed
-     * has the same version as its predecessor. */
+    /* Starts at 1, and is local to this node. It rises with a change of a group, `freshness` or
+     * `panic_threshold`. It stays the same if only rings have changed, or marks that alter no
+     * member. */
     uint64_t version;
 
     /* A hash of the default placement and the digests of all groups. Equal digests mean that every
@@ -177,7 +187,8 @@ struct rf_catalog {
      * otherwise it is NULL. */
     const atomic_bool *is_stalled;
 
-    /* The longest waiting time among the groups that cannot resume, at least RF_WAIT_S_MIN. */
+    /* The longest waiting time among the groups that cannot resume, or among all groups while
+     * `kept_count` is not 0. It is at least RF_WAIT_S_MIN. */
     uint8_t wait_s;
 
     /* If the percentage of healthy members in a group is below this value, members whose checks
@@ -201,11 +212,14 @@ struct rf_catalog {
     size_t kept_count;    /* members that have `is_kept` */
 
     /* ---- the ring cache ---- */
-    size_t rings_size;     /* bytes in the ring cache */
-    size_t rings_size_max; /* the budget for `rings_size`; SIZE_MAX if rings are not cached */
+    size_t rings_size; /* bytes in the ring cache */
 
-    /* How often a lookup has needed a table soon after its eviction, which shows that the budget is
-     * too small. */
+    /* The budget for `rings_size`; SIZE_MAX if rings are not cached. Outside v2, it also limits a
+     * single ring, so that members are refused or omitted. */
+    size_t rings_size_max;
+
+    /* How often a table was needed within 60 s of its eviction, which shows that the budget is too
+     * small. Tables of v2 do not count. */
     uint64_t ring_rebuilds_count;
 
     uint64_t last_ring_rebuild_ns; /* when `ring_rebuilds_count` last rose; 0: never */

@@ -34,10 +34,19 @@ struct rf_freshness {
     uint8_t current_s;
 
     uint8_t alone_s; /* groups with at most this waiting time are alone, unless they are current */
-    bool is_unavailable;  /* groups that are neither current nor alone are unavailable, not stale */
-    bool may_lack_groups; /* an unknown group may have leases that were not renewed here yet */
 
-    /* The registry has restarted recently, so members of any source may not have come back yet. */
+    /* Groups that are neither current nor alone are unavailable, not stale. It is set at the start,
+     * and afterwards while the registry has no snapshot, has never had a majority or been alone,
+     * and is connected to no peer. */
+    bool is_unavailable;
+
+    /* An unknown group may have leases that were not renewed here yet. It is set with
+     * `is_warming_up` if the registry allows leases. */
+    bool may_lack_groups;
+
+    /* The registry has started recently, so members of any source may not have come back yet. This
+     * lasts 30 s, or less if a peer's warm-up ends earlier. A first start, with a data directory
+     * that has no snapshot, has no warm-up. */
     bool is_warming_up;
 
     bool has_unpublished; /* memory ran out for a new group, which the catalog therefore lacks */
@@ -49,7 +58,7 @@ struct rf_freshness {
 
     /* The rf_cluster_state of each external source, by its enum rf_member_source: current (also if
      * it is off), stale, or unavailable as long as its groups have been neither listed nor
-     * restored. */
+     * restored. A source with `namespaces` is current only if all of them are. */
     uint8_t external_states[RF_MEMBER_SOURCES_COUNT];
 
     /* Bit n is set if groups whose waiting time is n seconds may resume: see

@@ -89,6 +89,9 @@ enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
 /*
  * A member is named by its group and id. Strings are NUL-terminated and, unless another header
  * describes them, have 1..RF_NAME_SIZE_MAX bytes and no control characters.
+ *
+ * A catalog resolves some fields for the group's placement (rf_group.members). A request for a mark
+ * uses `output`, `weight` and `hash_key` for the mark's own values (rf_lease_request_mark).
  */
 struct rf_member {
     /* What the registrant states. `id`, `group` and `addr` are required. */
@@ -96,11 +99,12 @@ struct rf_member {
     const char *group;
     const char *addr;      /* returned to clients verbatim; usually HOST:PORT */
     const char *hash_key;  /* hashed instead of `addr` by other programs' placements; optional */
-    const char *placement; /* the member's vote for its group's placement; optional */
+    const char *placement; /* its vote for its group's placement; NULL votes for the default */
     const char *meta;      /* key-value metadata, encoded as in meta.h; NULL if none */
 
-    /* The output of the failed check, or the operator's reason for a drain. It is printable UTF-8,
-     * or NULL. */
+    /* Why the member is out of service: the output of the failed check, a note that no check has
+     * passed yet or how its lease ended, or the operator's reason for a drain. It is printable
+     * UTF-8, or NULL. */
     const char *output;
 
     /* The set of the member's ring points that own no keys (disabled.h), or NULL. Only the
@@ -108,16 +112,22 @@ struct rf_member {
     const char *disabled_points;
 
     uint64_t load; /* the cost that it serves per minute, as it has last reported; 0: no report */
-    uint64_t instance; /* the number of the process that holds the lease; 0 without a lease */
-    uint32_t ttl_s;    /* the lease's TTL; 0 without a lease */
+
+    /* The number of the process that holds the lease. A greater one counts as a later process. It
+     * is 0 without a lease, and may be 0 for a key that another program has written to etcd. In a
+     * request for a lease, 0 lets the registry choose it. */
+    uint64_t instance;
+
+    uint32_t ttl_s; /* the lease's TTL; 0 without a lease */
 
     /* 1..RF_REPLICAS_MAX if the member is active, and 0 if it is draining. A member that has left
      * or failed keeps its last weight. */
     uint32_t weight;
 
-    /* If not 0, v2 and crc32 use this number of points instead of `weight`. For a member that
-     * gossips both the tags "weight" and "replicas", it is the latter. It is also set for a member
-     * that is imported from the etcd keys of a framework. */
+    /* If not 0, v2 and crc32 use this instead of `weight`. For a member that gossips a valid tag
+     * "weight", it is the tag "replicas", or RF_REPLICAS_DEFAULT without that tag. For a member
+     * that is imported from the etcd keys of a framework, it is the weight, scaled so that the
+     * framework's default becomes RF_REPLICAS_DEFAULT. A weight mark clears it. */
     uint32_t replicas_tag;
 
     enum rf_failure failure; /* how the check fails; meaningful only with `is_unhealthy` */
@@ -136,7 +146,8 @@ struct rf_member {
     bool in_panic; /* unhealthy and active, but kept in the ring by its group's panic mode */
 
     /* The member stays listed although its lease has lapsed or cannot be confirmed, because that is
-     * no evidence of its death yet. Its group is then stale. */
+     * no evidence of its death yet. Its group is then stale. When a group in etcd is held for this
+     * reason, its other running members can have the flag too. */
     bool is_kept;
 
     /* The member is a registry of the legacy Go implementation: it gossips in RF_REGISTRY_GROUP
@@ -147,11 +158,19 @@ struct rf_member {
     enum rf_member_state state;
     enum rf_member_source source; /* how it has registered; also ranks its vote for the placement */
     enum rf_member_reason reason;
-    uint64_t since_ms; /* Unix time at which it got its present state and health */
+
+    /* Unix time at which it got its present state and health, replaced another instance, or was
+     * drained by an operator. A registry that has missed the registration may give an estimate. If
+     * a source reports 0, the reconciler sets this field and `reason`. */
+    uint64_t since_ms;
 
     /* What an operator's marks add to a running member. */
-    const char *pins;        /* the key positions pinned to it (pins.h), or NULL; only in v2 */
-    uint32_t marked_weight;  /* the weight that an operator has set, or 0; `weight` follows it */
+    const char *pins; /* the key positions pinned to it (pins.h), or NULL; only in v2 */
+
+    /* The weight that an operator has set, or 0. It replaces `weight` unless that is 0. During a
+     * slow start, `weight` is the present percentage of it. */
+    uint32_t marked_weight;
+
     bool is_rebalancing_off; /* the group has that mark, so `disabled_points` is cleared */
 };
 

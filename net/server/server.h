@@ -75,11 +75,14 @@ struct rf_server_config {
     /* The time for a client to identify its protocol. 0: three stall timeouts, at least 3 s. */
     uint32_t detect_timeout_ms;
 
-    /* The time for a client to read some of its pending replies, or to complete a request.
+    /* The time for a client to read some of its pending replies, or to complete a request. Outside
+     * HTTP and gRPC, a partial request times out only while buffers are scarce.
      * 0: RF_STALL_TIMEOUT_MS_DEFAULT. */
     uint32_t stall_timeout_ms;
 
-    uint32_t idle_timeout_ms; /* 0: idle connections stay open */
+    /* A connection without input or output for this long is closed, unless it uses HTTP/2, holds a
+     * lease, or waits for a reply or another deadline. 0: idle connections stay open. */
+    uint32_t idle_timeout_ms;
 
     /* Publishes the catalogs (core/catalog/catalog.h) that are served. It outlives the server. */
     struct rf_publisher *publisher;
@@ -88,12 +91,12 @@ struct rf_server_config {
 
     struct rf_security *security; /* NULL: no TLS or tokens; the server takes its own references */
 
-    /* Names of this registry that an HTTP Host header may have, against DNS rebinding. Both may be
-     * NULL, and outlive the server. */
+    /* Names of this registry that an HTTP Host header may have, against DNS rebinding. IP addresses
+     * and "localhost" are always allowed. Both fields may be NULL, and outlive the server. */
     const char *http_hosts; /* comma-separated */
     const char *advertise;  /* "HOST:PORT" that the registry advertises */
 
-    /* What the INFO operation reports. */
+    /* What INFO, /metrics and the web UI report. NULL counts as an empty string. */
     const char *version; /* the program's version, such as "0.1.0" */
     const char *node_id; /* the name of this registry */
 
@@ -103,8 +106,8 @@ struct rf_server_config {
 
     /* Each of these may be NULL, and outlives the server. */
     const struct rf_request_counters *dns_requests; /* the DNS server's counters, for /metrics */
-    struct rf_status_snapshot *status;              /* the state of the cluster, for the web UI */
-    struct rf_write_queue *writes; /* takes registrations; NULL: they are refused */
+    struct rf_status_snapshot *status;              /* the cluster's state, history and hot keys */
+    struct rf_write_queue *writes; /* takes leases and marks; NULL: they are refused */
 
     /* The admin socket, served by one more worker. Both are borrowed, and outlive the server. */
     struct rf_write_queue *admin; /* takes admin requests; NULL: there is no admin socket */
@@ -114,7 +117,10 @@ struct rf_server_config {
     const int *inherited_fds; /* the previous process's rf_server_listeners */
     unsigned inherited_count; /* 0: open `addr`; at most RF_WORKERS_MAX */
     bool is_held;             /* Clients wait in the listen backlog until rf_server_begin. */
-    bool hands_over; /* A stop leaves the port open, and its listen backlog to the next process. */
+
+    /* A stop leaves the port open, and its listen backlog to the next process. Because new clients
+     * wait meanwhile, RF_HAND_OVER_DRAIN_MS replaces RF_DRAIN_MS. */
+    bool hands_over;
 
     /* For tests. */
     unsigned io_features_off;  /* enum rf_engine_feature bits to disable */
@@ -189,7 +195,7 @@ void rf_server_notify(struct rf_server *server);
  * the workers. It half-closes each connection and waits for the peer to close, so that no reply is
  * lost. A second call does nothing.
  *
- * Returns how many connections were dropped with unsent replies at `timeout_ms`.
+ * Returns how many connections were dropped at `timeout_ms` with unsent replies or unread input.
  * Cost: blocks for up to about `timeout_ms`.
  */
 unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms);

@@ -75,7 +75,9 @@ enum {
     RF_GOSSIP_LOG_PAUSE_S = 600, /* replaces RF_LOG_PAUSE_S for gossip joins on the client port */
 };
 
-/* What a connection is waiting for. It has at most one timer, and is closed if that times out. */
+/* What a connection is waiting for. It has at most one timer, and is closed if that times out.
+ * DETECT and IDLE restart instead if the connection may stay idle (see idle_timeout_ms in
+ * server.h), or has unread input. */
 enum rf_timer_kind {
     RF_TIMER_NONE,
     RF_TIMER_DETECT, /* the bytes that identify the protocol */
@@ -113,13 +115,20 @@ struct rf_connection {
     struct rf_engine_socket socket; /* first, so that an event's socket is its connection */
     uint8_t phase;                  /* enum rf_connection_phase */
     uint8_t timer_kind;             /* enum rf_timer_kind of the running timer */
-    bool is_receive_paused;         /* A blocked connection has buffered enough input. */
-    bool is_peer_done;              /* EOF or close_notify was received */
-    uint8_t stall_polls; /* polls of the pending send without progress, up to RF_STALL_POLLS */
 
-    /* A watch was due at the end of the last send, and no update has been written since. If one is
-     * still due after the next send, it goes ahead of the replies
-     * (rf_connection_notify_overdue). */
+    /* Receiving is paused, because a blocked connection has buffered enough input, or has buffered
+     * some while the pool was low. */
+    bool is_receive_paused;
+
+    bool is_peer_done; /* EOF or close_notify was received */
+
+    /* Polls of the pending send since it last made progress. Above RF_STALL_POLLS, the connection
+     * is closed. While the pool is critical, acknowledged bytes do not count as progress. */
+    uint8_t stall_polls;
+
+    /* A watch was due when the last send ended or the last turn began, and no update has been
+     * written since. If one is still due the next time, it goes ahead of the replies, unless the
+     * worker is busy (rf_connection_notify_overdue). */
     bool is_watch_late;
 
     uint8_t client_class; /* enum rf_client_class, which ranks the connection for eviction */
@@ -171,8 +180,12 @@ struct rf_connection {
     struct rf_list_link in_prefix;      /* in rf_worker.prefixes, until the connection is aborted */
     struct rf_connection_tls *tls;      /* NULL: plaintext */
     const struct rf_protocol *protocol; /* NULL until it is detected */
-    struct rf_address address;          /* the client's address; empty on the admin socket */
-    struct rf_peer peer;                /* the state of the protocol and of the service layer */
+
+    /* The client's address. It is empty on the admin socket, and if the client had already reset
+     * the connection when it was accepted. */
+    struct rf_address address;
+
+    struct rf_peer peer; /* the state of the protocol and of the service layer */
 };
 
 static_assert(sizeof(struct rf_connection) <= 352, "an idle connection costs next to nothing");
@@ -201,8 +214,12 @@ struct rf_worker_config {
     unsigned engine_features;        /* the enum rf_engine_feature bits that io_uring may use */
     unsigned engine_buffers_count;   /* receive buffers for io_uring */
     unsigned index;                  /* this worker's position in `workers` */
-    bool is_admin;                   /* This worker serves the admin socket, not the client port. */
-    int listener_fd;                 /* borrowed */
+
+    /* This worker serves the admin socket, not the client port. It follows the others in `workers`,
+     * and has its own fixed engine, limits and idle timeout, and no TLS or tokens. */
+    bool is_admin;
+
+    int listener_fd; /* borrowed */
 
     /* Inherited listeners beyond the number of workers (tcp.h); borrowed. At the start, the workers
      * accept the clients that wait there, and shut these listeners down. */
@@ -258,10 +275,12 @@ struct rf_worker {
     struct rf_encoder_client encoder;
     struct rf_authorizer authorizer;
 
-    /* Work charged to this round. At RF_ROUND_WORK_SIZE the worker is busy. */
+    /* Work charged to this round. At RF_ROUND_WORK_SIZE the worker is busy. With a backlog, a round
+     * starts at that value, and restarts at 0 when it begins to serve the backlog. */
     size_t round_work;
 
-    bool has_backlog; /* The last round left connections waiting for their turn. */
+    /* The last round ended busy, and left connections that wait for a turn or have a due alarm. */
+    bool has_backlog;
 
     /* The last round skipped the backlog, so that the replies which it had already written were
      * sent first. That never happens twice in a row. */
@@ -299,17 +318,22 @@ struct rf_worker {
     /* Periodic scans, and stopping. */
     uint64_t partial_scan_ns; /* earliest time of the next scan for overdue partial requests */
     uint64_t aging_scan_ns;   /* earliest time at which rf_connections_age scans again */
-    uint64_t drain_end_ns;    /* while stopping: new requests are served until this time */
-    bool is_stopping;         /* The worker accepts no more connections, and drains the others. */
-    bool has_accepted;        /* This round has accepted a client, so the listener may have more. */
 
-    /* Other workers use these at the connection limit. */
+    /* While stopping: HTTP and gRPC serve new requests until this time. The other protocols do not
+     * wait for it (see rf_connection.drain_bytes_left). */
+    uint64_t drain_end_ns;
+
+    bool is_stopping;  /* The worker accepts no more connections, and drains the others. */
+    bool has_accepted; /* This round has accepted a client, so the listener may have more. */
+
+    /* Other workers use these to enforce the limits on connections and open files. */
     struct rf_prefixes prefixes; /* the connections, grouped by client address and class */
 
     /* By class, how many connections other workers have asked this one to evict. */
     _Atomic(unsigned) evictions_due[RF_CLIENT_CLASSES_COUNT];
 
-    /* The event loop has failed, so other workers must not ask this one to evict. */
+    /* The event loop has failed, so other workers must not ask this one to evict, and
+     * rf_server_has_failed returns true. */
     atomic_bool has_failed;
 
     /* Shared with the controlling thread. */
@@ -321,7 +345,7 @@ struct rf_worker {
     sem_t begin;       /* The worker waits for it before it serves (rf_worker_begin). */
     _Atomic(int) stop; /* enum rf_stop */
     _Atomic(uint64_t) stop_deadline_ns; /* when a stop aborts the connections that remain */
-    _Atomic(unsigned) dropped_count;    /* connections that a stop aborted with unsent replies */
+    _Atomic(unsigned) dropped_count;    /* this worker's part of rf_server_stop's result */
     _Atomic(uint32_t) busy_poll_us;     /* replaces config.busy_poll_us at the next wake-up */
     _Atomic(uint64_t) woken_ns;         /* when the worker last handled a wake-up: its heartbeat */
 };
