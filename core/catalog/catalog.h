@@ -214,8 +214,10 @@ struct rf_catalog {
     /* ---- the ring cache ---- */
     size_t rings_size; /* bytes in the ring cache */
 
-    /* The budget for `rings_size`; SIZE_MAX if rings are not cached. Outside v2, it also limits a
-     * single ring, so that members are refused or omitted. */
+    /* The budget for `rings_size`, in bytes; SIZE_MAX if rings are not cached. It is set once,
+     * before the first group is added. To make room, the cache first evicts v2 tables, which
+     * lookups can do without, and then the least recently used rings. Outside v2, the budget also
+     * limits a single ring, so that members are refused or omitted. */
     size_t rings_size_max;
 
     /* How often a table was needed within 60 s of its eviction, which shows that the budget is too
@@ -228,8 +230,9 @@ struct rf_catalog {
     struct rf_catalog_shard *shards[RF_CATALOG_SHARDS]; /* private: name -> group */
     struct rf_journal journal; /* the groups that the latest commits have changed */
 
-    /* Metrics of the members that have gone out of service, or NULL. The writer may add this
-     * counted reference before publishing. */
+    /* Counts of the members that have stopped, failed or begun to drain, by group and reason. They
+     * also record which groups were removed with failed members. NULL: nothing has been recorded.
+     * The writer may add this counted reference before publishing. */
     struct rf_exits *exits;
 };
 

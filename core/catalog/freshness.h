@@ -51,14 +51,17 @@ struct rf_freshness {
 
     bool has_unpublished; /* memory ran out for a new group, which the catalog therefore lacks */
 
-    /* This registry waits for the end of a "hold", in which a peer or etcd keeps expired members
-     * that this registry may not know. Meanwhile an unknown group may exist, and groups with leases
-     * that the registries store themselves (rf_group.has_leases) are stale. */
+    /* This registry may lack members that are kept listed elsewhere although their leases have
+     * expired (a "hold"). Either a peer has a hold and this registry has started, paused or lost
+     * its majority, or a group in etcd is held and this registry does not know its earlier members.
+     * While the flag is set, an unknown group may exist, and groups that have rf_group.has_leases
+     * and no external source are stale. */
     bool awaits_hold;
 
-    /* The rf_cluster_state of each external source, by its enum rf_member_source: current (also if
-     * it is off), stale, or unavailable as long as its groups have been neither listed nor
-     * restored. A source with `namespaces` is current only if all of them are. */
+    /* The enum rf_cluster_state of each external source, indexed by enum rf_member_source. A source
+     * is current if it is up to date in all its `namespaces`, or is not configured. Otherwise it is
+     * stale if its groups have been listed or restored, and unavailable if they have not. It is
+     * never RF_CLUSTER_ALONE. The entries of the other sources stay RF_CLUSTER_CURRENT. */
     uint8_t external_states[RF_MEMBER_SOURCES_COUNT];
 
     /* Bit n is set if groups whose waiting time is n seconds may resume: see

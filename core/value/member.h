@@ -95,7 +95,12 @@ enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
  */
 struct rf_member {
     /* What the registrant states. `id`, `group` and `addr` are required. */
+
+    /* The member's name, which is unique within its group. It is empty where the struct stands for
+     * no member: in a mark request that needs none (rf_mark_names_member), and in an external
+     * source's reservation of a group. */
     const char *id;
+
     const char *group;
     const char *addr;      /* returned to clients verbatim; usually HOST:PORT */
     const char *hash_key;  /* hashed instead of `addr` by other programs' placements; optional */
@@ -124,10 +129,12 @@ struct rf_member {
      * or failed keeps its last weight. */
     uint32_t weight;
 
-    /* If not 0, v2 and crc32 use this instead of `weight`. For a member that gossips a valid tag
-     * "weight", it is the tag "replicas", or RF_REPLICAS_DEFAULT without that tag. For a member
-     * that is imported from the etcd keys of a framework, it is the weight, scaled so that the
-     * framework's default becomes RF_REPLICAS_DEFAULT. A weight mark clears it. */
+    /* A second weight, which the placements v2 and crc32 use instead of `weight`. 0: they use
+     * `weight` too. It is the number of points in crc32; for v2, see rf_v2_points_count. A member
+     * that gossips a valid tag "weight" gets its tag "replicas" here, or RF_REPLICAS_DEFAULT
+     * without that tag. A member that is imported from the etcd keys of a framework gets its
+     * weight, scaled so that the framework's default becomes RF_REPLICAS_DEFAULT. A weight mark
+     * resets the field to 0. */
     uint32_t replicas_tag;
 
     enum rf_failure failure; /* how the check fails; meaningful only with `is_unhealthy` */

@@ -116,8 +116,10 @@ struct rf_connection {
     uint8_t phase;                  /* enum rf_connection_phase */
     uint8_t timer_kind;             /* enum rf_timer_kind of the running timer */
 
-    /* Receiving is paused, because a blocked connection has buffered enough input, or has buffered
-     * some while the pool was low. */
+    /* The engine does not read the socket. This is set when a blocked connection buffers input and
+     * then has at least RF_INPUT_HELD_MAX bytes, or RF_ENGINE_BUFFER_SIZE while the worker is busy.
+     * Any amount is enough while more than half of the pool is in use. It is cleared when the
+     * connection has processed its input and is no longer blocked, or when it begins to linger. */
     bool is_receive_paused;
 
     bool is_peer_done; /* EOF or close_notify was received */
@@ -134,7 +136,8 @@ struct rf_connection {
     uint8_t client_class; /* enum rf_client_class, which ranks the connection for eviction */
 
     /* A scan of rf_connections_age has found the connection in RF_CLIENT_NEW. If the next scan does
-     * too, it moves the connection to RF_CLIENT_ANONYMOUS. */
+     * too, it moves the connection to RF_CLIENT_ANONYMOUS. Of these two classes, eviction chooses
+     * the one that has more connections. */
     bool has_aged;
 
     /* The protocol runs again when `input` has this size. 0: any new data will do. */
@@ -213,7 +216,10 @@ struct rf_worker_config {
     enum rf_engine_kind engine_kind; /* io_uring or epoll */
     unsigned engine_features;        /* the enum rf_engine_feature bits that io_uring may use */
     unsigned engine_buffers_count;   /* receive buffers for io_uring */
-    unsigned index;                  /* this worker's position in `workers` */
+
+    /* This worker's position in `workers`. It is less than info->workers_count for a worker of the
+     * client port, and equal to it for the admin worker. */
+    unsigned index;
 
     /* This worker serves the admin socket, not the client port. It follows the others in `workers`,
      * and has its own fixed engine, limits and idle timeout, and no TLS or tokens. */
@@ -221,14 +227,19 @@ struct rf_worker_config {
 
     int listener_fd; /* borrowed */
 
-    /* Inherited listeners beyond the number of workers (tcp.h); borrowed. At the start, the workers
-     * accept the clients that wait there, and shut these listeners down. */
+    /* Inherited listeners beyond the number of workers (tcp.h); borrowed. All workers share this
+     * array. At the start, a worker takes the entries whose position modulo info->workers_count is
+     * its `index`, accepts the clients that wait there, and shuts these listeners down. The admin
+     * worker's `surplus_count` is 0. */
     const int *surplus_fds;
     unsigned surplus_count;
 
     bool hands_over;
-    struct rf_worker *workers; /* all info->workers_count workers of the client port */
-    uint64_t prefixes_seed;    /* for hashing client addresses; the same in all workers */
+
+    /* The info->workers_count workers of the client port, followed by the admin worker, if any. */
+    struct rf_worker *workers;
+
+    uint64_t prefixes_seed; /* for hashing client addresses; the same in all workers */
     struct rf_publisher *publisher;
     struct rf_encoder *encoder;        /* the cache of encoded lists, which all workers share */
     const struct rf_info_source *info; /* the server's identity, limits and counters */
@@ -275,8 +286,10 @@ struct rf_worker {
     struct rf_encoder_client encoder;
     struct rf_authorizer authorizer;
 
-    /* Work charged to this round. At RF_ROUND_WORK_SIZE the worker is busy. With a backlog, a round
-     * starts at that value, and restarts at 0 when it begins to serve the backlog. */
+    /* The work charged to this round, in units of about 5 ns (work.h). The worker is busy at
+     * RF_ROUND_WORK_SIZE or more. A round normally starts at 0. With `has_backlog`, it starts at
+     * RF_ROUND_WORK_SIZE, so that new expensive requests queue behind the backlog, and the count is
+     * reset to 0 when the round begins to serve the backlog. */
     size_t round_work;
 
     /* The last round ended busy, and left connections that wait for a turn or have a due alarm. */
