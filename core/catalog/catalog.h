@@ -127,11 +127,16 @@ struct rf_group {
 
     uint64_t owners_version; /* like `version`, but it ignores changes that only report loads */
 
-    /* The items are struct rf_member, including left and failed ones, and their values are the
-     * versions in which they last changed. They are records (core/value/record.h), resolved for the
-     * placement: `weight` is the effective weight, `hash_key` is the hashed string or NULL for the
-     * id, `placement` is NULL, and `replicas_tag` is 0. Outside v2, `disabled_points` and `pins`
-     * are NULL. `has_weight` has no meaning here. */
+    /* The listed members, including left and failed ones, ordered by id. Each item is a struct
+     * rf_member stored as a record (core/value/record.h), and its value in the tree is the catalog
+     * version of its last change. A group without members is not in the catalog, so the tree is
+     * empty only if all members are omitted.
+     *
+     * The items differ from what was registered, because rf_member_resolve adapts them to `spec`:
+     * - `weight` is the weight that the placement uses, and `has_weight` has no meaning.
+     * - `hash_key` is the string that the placement hashes, or NULL if it hashes the id.
+     * - `placement` is NULL, and `replicas_tag` is 0.
+     * - `disabled_points` and `pins` are NULL unless the placement is v2. */
     struct rf_tree *members;
 
     size_t members_count;

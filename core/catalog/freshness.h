@@ -68,11 +68,13 @@ struct rf_freshness {
      * rf_group.resumed_wait_s. */
     uint64_t resumed_waits;
 
-    /* For each source that follows several namespaces, which fail separately: the array of their
-     * names. Otherwise NULL. The names outlive all catalogs. */
+    /* For each source whose namespaces fail separately, the array of their names; otherwise NULL. A
+     * NULL name in the array stands for all namespaces. The names outlive all catalogs. */
     const char *const *namespaces[RF_MEMBER_SOURCES_COUNT];
 
-    /* For each source, bit i is set if namespaces[source][i] is not current. */
+    /* For each source, bit i is set if namespaces[source][i] is not current. The source's groups
+     * named NAME.NAMESPACE are then stale, or all its groups if that array entry is NULL. For a
+     * source without an array, the mask is 0 and `external_states` decides. */
     uint64_t stale_namespaces[RF_MEMBER_SOURCES_COUNT];
 };
 

@@ -38,7 +38,7 @@
 
 enum {
     RF_NAME_SIZE_MAX = 255,     /* bytes of an id, group or address: one length byte on the wire */
-    RF_REPLICAS_MAX = 65535,    /* points per member; keeps a ring's total within 32 bits */
+    RF_REPLICAS_MAX = 65535,    /* the largest weight of a member: two bytes on the wire */
     RF_REPLICAS_DEFAULT = 1000, /* if the tag is absent */
     RF_REPLICAS_GO = 10000,     /* what the Go registry and its services advertise */
     RF_OUTPUT_SIZE_MAX = 255,   /* bytes of a check's output */
@@ -118,9 +118,15 @@ struct rf_member {
 
     uint64_t load; /* the cost that it serves per minute, as it has last reported; 0: no report */
 
-    /* The number of the process that holds the lease. A greater one counts as a later process. It
-     * is 0 without a lease, and may be 0 for a key that another program has written to etcd. In a
-     * request for a lease, 0 lets the registry choose it. */
+    /* The incarnation number of the process that holds the lease; a later process has a greater
+     * one. A value of at least 10^12 is also read as the process's start, in Unix milliseconds.
+     *
+     * If several instances have leases for one id, the greatest is listed and the others are
+     * standbys. An instance that has yet to pass its first check ranks below those that are ready,
+     * but it still displaces smaller instances at its own address.
+     *
+     * The field is 0 without a lease, and may be 0 for a key that another program has written to
+     * etcd. In a request for a lease, 0 lets the registry choose the number. */
     uint64_t instance;
 
     uint32_t ttl_s; /* the lease's TTL; 0 without a lease */
@@ -152,9 +158,14 @@ struct rf_member {
     /* What its source and the reconciler add. */
     bool in_panic; /* unhealthy and active, but kept in the ring by its group's panic mode */
 
-    /* The member stays listed although its lease has lapsed or cannot be confirmed, because that is
-     * no evidence of its death yet. Its group is then stale. When a group in etcd is held for this
-     * reason, its other running members can have the flag too. */
+    /* The member stays listed as running although the registry cannot confirm that it is alive. Its
+     * group is then stale. The source sets the flag in these cases:
+     * - The member's lease has expired, but an outage may be the cause: the registry has not been
+     *   in contact for long enough, or the group has a hold (core/catalog/freshness.h).
+     * - The member is a gossip member, without a lease, that was restored from disk, and the
+     *   registry is still isolated.
+     * - The member's group is in etcd and has a hold. Even members with valid leases can then have
+     *   the flag. */
     bool is_kept;
 
     /* The member is a registry of the legacy Go implementation: it gossips in RF_REGISTRY_GROUP
@@ -163,7 +174,12 @@ struct rf_member {
     bool is_go_registry;
 
     enum rf_member_state state;
-    enum rf_member_source source; /* how it has registered; also ranks its vote for the placement */
+
+    /* How the member has registered. While a group has a running gossip member, only the votes of
+     * gossip members decide its placement. If a ring would be too large, gossip members are
+     * admitted to it before members with leases (rf_group.omitted_count). */
+    enum rf_member_source source;
+
     enum rf_member_reason reason;
 
     /* Unix time at which it got its present state and health, replaced another instance, or was
