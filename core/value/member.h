@@ -66,7 +66,7 @@ enum RF_ONE_BYTE rf_member_reason {
     RF_REASON_REGISTERED,
     RF_REASON_REPLACED,  /* the member has taken over from another instance */
     RF_REASON_RECOVERED, /* its check passes again */
-    RF_REASON_DRAINING,  /* the member itself has set its weight to 0 */
+    RF_REASON_DRAINING,  /* its source reports the weight 0; see also rf_member_is_joining */
     RF_REASON_STOPPED,   /* a planned stop */
     RF_REASON_CRASHED,
     RF_REASON_EXPIRED, /* its lease was not renewed */
@@ -131,8 +131,10 @@ struct rf_member {
 
     uint32_t ttl_s; /* the lease's TTL; 0 without a lease */
 
-    /* 1..RF_REPLICAS_MAX if the member is active, and 0 if it is draining. A member that has left
-     * or failed keeps its last weight. */
+    /* In a catalog, it is 1..RF_REPLICAS_MAX if the member is active, and 0 if it is draining. A
+     * source may report an active member with 0, which the reconciler makes draining, or with a
+     * larger weight, which it caps. A member that has left or failed keeps its last weight without
+     * the marks, which may be 0. */
     uint32_t weight;
 
     /* A second weight, which the placements v2 and crc32 use instead of `weight`. 0: they use
