@@ -15,6 +15,10 @@
  * no time left to update a group's table, the group is "deferred": its changes wait for a later
  * round. It is "overdue" once it has waited too long, or if memory ran out for a change.
  *
+ * A client's replica (client/c/replica/view.h) has a catalog with at most one group. Its versions
+ * are its own, its `freshness` is always current, and the group's `fencing_token` and `source` are
+ * always 0.
+ *
  * freshness.h defines "waiting time" and "resume", and core/value/member.h the terms for members.
  *
  * Lifetime: whatever a function returns lives as long as the catalog. None allocates or blocks.
@@ -73,8 +77,10 @@ struct rf_group {
     size_t name_size; /* bytes, without the NUL */
     uint64_t version; /* the catalog version of its last change; local to this node */
 
-    /* Identifies this set of members on every registry, and is greater for a later set. It is 0 if
-     * the source has no fencing tokens or none for this set, or while `omitted_count` is not 0. */
+    /* Identifies this set of running members and their marks on every registry, and is greater for
+     * a later set. It does not cover `load` and `is_kept`. It is 0 if the source has no fencing
+     * tokens or none for this set, if memory ran out for a part of the set, or while
+     * `omitted_count` is not 0. */
     uint64_t fencing_token;
 
     /* NULL: no member is in the ring, or the placement is not v2 and the ring is not built. A ring
@@ -82,11 +88,15 @@ struct rf_group {
     const struct rf_ring *ring;
 
     /* The id and address of the member in each slot, encoded for the binary protocol, in pages of
-     * RF_GROUP_PAGE_SLOTS slots. NULL without a ring. An entry has the size 0 if its member is too
-     * long. All entries have that size after rf_member_table_omit_encoded_owners. */
+     * RF_GROUP_PAGE_SLOTS slots. NULL without a ring. An entry has the size 0 if the id and address
+     * are too long. All entries have that size after rf_member_table_omit_encoded_owners, and in a
+     * result of rf_group_without. The entry of a free slot may still hold an earlier member. */
     const struct rf_wire_owner_short *const *owners;
 
-    struct rf_placement_spec spec; /* the placement that won the members' vote; hash keys with it */
+    /* The placement that won the vote of the running members; without any, it stays as it was. Hash
+     * keys with the `spec` of the version whose ring you use, because that of `previous` can
+     * differ. */
+    struct rf_placement_spec spec;
 
     /* How long a registry must listen before it knows all leases of this group: the longest TTL of
      * its running members, clamped to 3..60 s. It is 3 s for an external source. */
@@ -105,12 +115,17 @@ struct rf_group {
     bool is_overdue;
 
     bool has_leases; /* a member, in any state, has the source RF_MEMBER_LEASE */
-    uint8_t source;  /* the external rf_member_source that the group belongs to, otherwise 0 */
 
-    /* When the ring was last used (rf_group_touch). NULL if rings are not cached. */
+    /* The external rf_member_source that the group belongs to. 0, which equals RF_MEMBER_GOSSIP,
+     * stands for gossip and leases alike. */
+    uint8_t source;
+
+    /* When the ring was last used (rf_group_touch) or added to the cache, by rf_clock_ns; 0: never.
+     * All versions of the group share the value. NULL if rings are not cached. */
     _Atomic(uint64_t) *used_ns;
 
-    const struct rf_member *const *const *slots; /* the member in each slot: see rf_group_slot */
+    /* The member in each slot: see rf_group_slot. NULL without a ring. */
+    const struct rf_member *const *const *slots;
 
     /* An earlier version of the group whose ring has what this version lacks; normally NULL.
      * Outside v2, it answers lookups while `ring` is NULL because a large ring is being rebuilt. In
@@ -120,9 +135,9 @@ struct rf_group {
 
     /* ---- members and their history ---- */
 
-    /* A hash of the placement and the members in the ring: their ids, addresses, weights, hash
-     * keys, zones and exceptions. It is equal on all nodes that agree. 0: no member is in the
-     * ring. */
+    /* A hash of the group's name, its placement and the members in the ring: their ids, addresses,
+     * weights, hash keys, zones and exceptions. It is equal on all nodes that agree. 0: no member
+     * is in the ring. */
     uint64_t digest;
 
     uint64_t owners_version; /* like `version`, but it ignores changes that only report loads */
@@ -139,16 +154,19 @@ struct rf_group {
      * - `disabled_points` and `pins` are NULL unless the placement is v2. */
     struct rf_tree *members;
 
-    size_t members_count;
+    size_t members_count; /* the items in `members` */
     size_t in_ring_count; /* includes members with 0 points, which have no slot */
-    size_t omitted_count; /* members that are not listed, because the ring would be too large */
+
+    /* Members that would be in the ring, but are not listed because it would be too large. They
+     * still vote, so `spec_conflicts_count` includes them. No other count in a catalog does. */
+    size_t omitted_count;
 
     /* The oldest version from which a watcher can get a delta. For v >= since, the delta after
      * version v consists of the members and the tombstones whose version is greater than v. A new
      * `spec_text` resets the history. */
     uint64_t since;
 
-    const struct rf_tombstone *tombstones; /* by version, ascending */
+    const struct rf_tombstone *tombstones; /* by ascending version; an id can occur repeatedly */
     size_t tombstones_count;
 
     /* ---- summaries of the members ---- */
@@ -157,7 +175,7 @@ struct rf_group {
     size_t kept_count;                             /* members that have `is_kept` */
     size_t go_weight_count;    /* active members with the weight RF_REPLICAS_GO */
     size_t next_weights_count; /* members for which rf_member_next_weight gives a weight */
-    size_t loads_count;        /* members that have reported a load */
+    size_t loads_count;        /* members, in any state, whose `load` is not 0 */
 
     /* The running members that report each problem. RF_HANDOVER_NO_PROBLEM is not counted. */
     uint32_t handover_problem_counts[RF_HANDOVER_PROBLEMS_COUNT];
@@ -185,7 +203,10 @@ struct rf_catalog {
      * key has the same owner. Member lists can still differ, for example in their metadata. */
     uint64_t digest;
 
-    struct rf_placement_spec default_spec; /* for members without a placement tag */
+    /* The vote of members that name no placement. In a client's replica, it is the placement of the
+     * group, not the registry's default. */
+    struct rf_placement_spec default_spec;
+
     struct rf_freshness freshness; /* decides which groups are current: see rf_catalog_state */
 
     /* The flag that rf_catalog_is_stalled reads. The writer may set this pointer before publishing;
@@ -196,15 +217,21 @@ struct rf_catalog {
      * `kept_count` is not 0. It is at least RF_WAIT_S_MIN. */
     uint8_t wait_s;
 
-    /* If the percentage of healthy members in a group is below this value, members whose checks
-     * time out stay in the ring (rf_member_table_update_panic). With 0, panic mode begins only when
-     * no active member is healthy. Groups whose source has fencing tokens always use 0. */
+    /* If less than this percentage of a group's active members is healthy, members whose checks
+     * time out stay in the ring (rf_member_table_update_panic). Members that have never passed a
+     * check do not count. With 0, panic mode begins only when no active member is healthy. Groups
+     * whose source has fencing tokens always use 0. */
     uint8_t panic_threshold;
 
-    uint64_t ring_built_ns; /* when the ring cache last got a new ring */
+    /* When the ring cache last got a new ring or a result of rf_group_without, by rf_clock_ns; 0:
+     * never. Patches do not count. */
+    uint64_t ring_built_ns;
+
     uint64_t hash_seed; /* private; for hashes of names, and secret because names are untrusted */
 
-    /* The operators' marks, as struct rf_mark_item. `version` does not cover them. */
+    /* The operators' marks, as struct rf_mark_item; NULL is the empty tree. A mark may name a
+     * member or group that is not listed, and marks.h says which marks apply to which source.
+     * `version` does not cover them. */
     struct rf_tree *marks;
 
     struct rf_tree *groups; /* items are struct rf_group, and their values are their versions */
@@ -217,7 +244,10 @@ struct rf_catalog {
     size_t kept_count;    /* members that have `is_kept` */
 
     /* ---- the ring cache ---- */
-    size_t rings_size; /* bytes in the ring cache */
+
+    /* The bytes of what the cache can evict: v2 tables, the rings of other placements, and the
+     * results of rf_group_without. It can exceed `rings_size_max` for a while. */
+    size_t rings_size;
 
     /* The budget for `rings_size`, in bytes; SIZE_MAX if rings are not cached. It is set once,
      * before the first group is added. To make room, the cache first evicts v2 tables, which
@@ -483,7 +513,8 @@ static inline void rf_group_count_lookups(const struct rf_group *group, size_t c
 /*
  * The group as it would be after the member `id` had left, or NULL if that is not cached. It has
  * only running members, a ring unless none of them is in it, and the version of `group` from which
- * it was made, which may be an earlier one. The last RF_GROUP_WITHOUT_MAX are kept.
+ * it was made, which may be an earlier one. The last RF_GROUP_WITHOUT_MAX are kept. If no
+ * member remains, its `name` is empty and its `spec` has no meaning.
  *
  * An empty `id` gives the group as it will be with the next weights: see rf_group_next_members.
  */

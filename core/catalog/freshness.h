@@ -29,11 +29,17 @@ enum { RF_FRESHNESS_STATES_COUNT = RF_CLUSTER_UNAVAILABLE + 1 };
 /* The range of a group's waiting time, in seconds. */
 enum { RF_WAIT_S_MIN = 3, RF_WAIT_S_MAX = 60 };
 
+/* `current_s`, `alone_s`, `is_unavailable` and `resumed_waits` describe the registry itself and the
+ * groups of gossip and leases. rf_catalog_state (catalog.h) gives the final state of any group. */
 struct rf_freshness {
-    /* Groups with at most this waiting time are current. The range is 0..RF_WAIT_S_MAX. */
+    /* Groups with at most this waiting time are current; with 0, none is. The range is
+     * 0..RF_WAIT_S_MAX. It is not the time that the registry has listened, because it is rounded up
+     * to just below the next waiting time that a running member has. */
     uint8_t current_s;
 
-    uint8_t alone_s; /* groups with at most this waiting time are alone, unless they are current */
+    /* Groups with at most this waiting time are alone, unless they are current. It is rounded like
+     * `current_s`, and is 0 unless it is greater than `current_s`. */
+    uint8_t alone_s;
 
     /* Groups that are neither current nor alone are unavailable, not stale. It is set at the start,
      * and afterwards while the registry has no snapshot, has never had a majority or been alone,
@@ -41,7 +47,7 @@ struct rf_freshness {
     bool is_unavailable;
 
     /* An unknown group may have leases that were not renewed here yet. It is set with
-     * `is_warming_up` if the registry allows leases. */
+     * `is_warming_up` if the registry allows leases. rf_freshness_may_lack has all causes. */
     bool may_lack_groups;
 
     /* The registry has started recently, so members of any source may not have come back yet. This
@@ -65,11 +71,13 @@ struct rf_freshness {
     uint8_t external_states[RF_MEMBER_SOURCES_COUNT];
 
     /* Bit n is set if groups whose waiting time is n seconds may resume: see
-     * rf_group.resumed_wait_s. */
+     * rf_group.resumed_wait_s. The bits up to `current_s` are normally set too, even if contact was
+     * never lost. */
     uint64_t resumed_waits;
 
     /* For each source whose namespaces fail separately, the array of their names; otherwise NULL. A
-     * NULL name in the array stands for all namespaces. The names outlive all catalogs. */
+     * NULL name in the array stands for all namespaces. The array has no terminator, so read only
+     * the entries that `stale_namespaces` selects. The names outlive all catalogs. */
     const char *const *namespaces[RF_MEMBER_SOURCES_COUNT];
 
     /* For each source, bit i is set if namespaces[source][i] is not current. The source's groups

@@ -64,14 +64,14 @@ enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 /* Why a member has its state and health. The values are those of the binary protocol. */
 enum RF_ONE_BYTE rf_member_reason {
     RF_REASON_REGISTERED,
-    RF_REASON_REPLACED,  /* the member has taken over from another instance */
-    RF_REASON_RECOVERED, /* its check passes again */
-    RF_REASON_DRAINING,  /* its source reports the weight 0; see also rf_member_is_joining */
-    RF_REASON_STOPPED,   /* a planned stop */
-    RF_REASON_CRASHED,
-    RF_REASON_EXPIRED, /* its lease was not renewed */
-    RF_REASON_CHECK_FAILED,
-    RF_REASON_DRAINED, /* an operator has drained the member: see mark.h */
+    RF_REASON_REPLACED,     /* it has taken over from another instance, address or source */
+    RF_REASON_RECOVERED,    /* its check passes again */
+    RF_REASON_DRAINING,     /* its source reports the weight 0; see also rf_member_is_joining */
+    RF_REASON_STOPPED,      /* a planned stop */
+    RF_REASON_CRASHED,      /* also a gossip member that has failed for any cause */
+    RF_REASON_EXPIRED,      /* its lease was not renewed, or was revoked */
+    RF_REASON_CHECK_FAILED, /* also if it reports itself unhealthy before its first check */
+    RF_REASON_DRAINED,      /* an operator has drained the member: see mark.h */
 };
 
 enum { RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1 };
@@ -101,22 +101,41 @@ struct rf_member {
      * source's reservation of a group. */
     const char *id;
 
+    /* The name of its group. It is NULL for a gossip node without the tag "group", which is no
+     * member, and may be NULL where the enclosing list or report names the group. */
     const char *group;
-    const char *addr;      /* returned to clients verbatim; usually HOST:PORT */
-    const char *hash_key;  /* hashed instead of `addr` by other programs' placements; optional */
-    const char *placement; /* its vote for its group's placement; NULL votes for the default */
-    const char *meta;      /* key-value metadata, encoded as in meta.h; NULL if none */
+
+    /* It is returned to clients verbatim, and is usually HOST:PORT. It may be NULL where the struct
+     * only names a member, as in a removal or a mark request, and in a gossip member that has not
+     * been validated yet. */
+    const char *addr;
+
+    /* The string from which its ring points are derived; NULL stands for `addr`. The placements v2
+     * and crc32 ignore it, and hash `id`. */
+    const char *hash_key;
+
+    /* Its vote for its group's placement, as a text for rf_placement_spec_parse. NULL votes for the
+     * registry's default. The etcd source replaces NULL with the default in the group's seal
+     * (net/source/etcd/seals.h). */
+    const char *placement;
+
+    /* Key-value metadata, encoded as in meta.h; NULL if none. It includes the pairs that regfast
+     * itself adds or interprets, such as the next weight and the zone. */
+    const char *meta;
 
     /* Why the member is out of service: the output of the failed check, a note that no check has
      * passed yet or how its lease ended, or the operator's reason for a drain. It is printable
-     * UTF-8, or NULL. */
+     * UTF-8, or NULL if no text was given. A drain replaces any other text, even with NULL. A
+     * source may report a text for a healthy running member, which the reconciler drops. */
     const char *output;
 
     /* The set of the member's ring points that own no keys (disabled.h), or NULL. Only the
      * placement v2 uses it. */
     const char *disabled_points;
 
-    uint64_t load; /* the cost that it serves per minute, as it has last reported; 0: no report */
+    /* The cost that it serves per minute, as it has last reported. 0 means that there is no report,
+     * so the client library reports at least 1. A member that has left or failed may keep it. */
+    uint64_t load;
 
     /* The incarnation number of the process that holds the lease; a later process has a greater
      * one. A value of at least 10^12 is also read as the process's start, in Unix milliseconds.
@@ -129,7 +148,9 @@ struct rf_member {
      * etcd. In a request for a lease, 0 lets the registry choose the number. */
     uint64_t instance;
 
-    uint32_t ttl_s; /* the lease's TTL; 0 without a lease */
+    /* The lease's whole TTL, not the time that remains. It is 0 without a lease, and for a key in
+     * etcd whose value states no TTL, even if the key has an etcd lease. */
+    uint32_t ttl_s;
 
     /* In a catalog, it is 1..RF_REPLICAS_MAX if the member is active, and 0 if it is draining. A
      * source may report an active member with 0, which the reconciler makes draining, or with a
@@ -182,11 +203,15 @@ struct rf_member {
      * admitted to it before members with leases (rf_group.omitted_count). */
     enum rf_member_source source;
 
+    /* Why it has its state and health. The value does not imply a state: a leaving member can have
+     * RF_REASON_STOPPED, and a draining one RF_REASON_CHECK_FAILED. */
     enum rf_member_reason reason;
 
     /* Unix time at which it got its present state and health, replaced another instance, or was
      * drained by an operator. A registry that has missed the registration may give an estimate. If
-     * a source reports 0, the reconciler sets this field and `reason`. */
+     * a source reports 0, as gossip and Kubernetes do, the reconciler sets this field and `reason`
+     * when it sees the change, so registries differ. The time can decrease: when a drain is lifted,
+     * the source's time applies again. */
     uint64_t since_ms;
 
     /* What an operator's marks add to a running member. */
