@@ -140,7 +140,11 @@ struct rf_group {
      * is in the ring. */
     uint64_t digest;
 
-    uint64_t owners_version; /* like `version`, but it ignores changes that only report loads */
+    /* The catalog version of the group's last change, not counting changes that only alter the
+     * `load` of listed members. Every other change raises it, even one that moves no key, such as
+     * new metadata. It is at most `version`. Long polls for owners and the DNS cache use it to
+     * ignore load reports. It has no meaning in a result of rf_group_without. */
+    uint64_t owners_version;
 
     /* The listed members, including left and failed ones, ordered by id. Each item is a struct
      * rf_member stored as a record (core/value/record.h), and its value in the tree is the catalog
@@ -180,7 +184,13 @@ struct rf_group {
     /* The running members that report each problem. RF_HANDOVER_NO_PROBLEM is not counted. */
     uint32_t handover_problem_counts[RF_HANDOVER_PROBLEMS_COUNT];
 
-    bool is_panic;       /* the ring has unhealthy members; see rf_member_table_update_panic */
+    /* Panic mode keeps at least one listed member in the ring although it is unhealthy
+     * (rf_member.in_panic). If no active member is healthy, it keeps those whose checks fail with
+     * an error or time out, whatever the threshold. Otherwise it keeps only those whose checks time
+     * out, and only below rf_catalog.panic_threshold. It never keeps a member that has not yet
+     * passed a check. */
+    bool is_panic;
+
     bool has_exceptions; /* a member in the ring has disabled points or pins */
 
     /* `spec` as member lists name it. With `has_exceptions`, it is RF_V2_EXCEPTIONS_NAME. */

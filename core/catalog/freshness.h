@@ -46,8 +46,10 @@ struct rf_freshness {
      * and is connected to no peer. */
     bool is_unavailable;
 
-    /* An unknown group may have leases that were not renewed here yet. It is set with
-     * `is_warming_up` if the registry allows leases. rf_freshness_may_lack has all causes. */
+    /* A group that the catalog lacks may have leases that were not renewed here yet. The flag is
+     * true while `is_warming_up` is true, provided that this registry allows leases or a peer has
+     * reported that leases are allowed. A group can be missing for other reasons too, so call
+     * rf_freshness_may_lack before answering that it does not exist. */
     bool may_lack_groups;
 
     /* The registry has started recently, so members of any source may not have come back yet. This

@@ -129,8 +129,10 @@ struct rf_member {
      * source may report a text for a healthy running member, which the reconciler drops. */
     const char *output;
 
-    /* The set of the member's ring points that own no keys (disabled.h), or NULL. Only the
-     * placement v2 uses it. */
+    /* The points that the member has taken off the ring to shed load, as a hexadecimal bitmap
+     * (disabled.h); NULL if there are none. Their keys go to the next point on the ring. In a
+     * catalog, it is NULL unless the group's placement is v2. The mark RF_MARK_REBALANCING_OFF
+     * clears it only in running members, so a member that has left or failed may keep it. */
     const char *disabled_points;
 
     /* The cost that it serves per minute, as it has last reported. 0 means that there is no report,
