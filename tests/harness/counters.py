@@ -66,8 +66,12 @@ class Counters:
 
     def __exit__(self, _, error, __):
         """A missed time limit gets a second run, so it must not hide what the clients have seen until then."""
-        if is_only_late(error):
-            assert_each_write_counts([request for client in self.clients for request in self.requests(client)])
+        if not is_only_late(error):
+            return
+        for client in self.clients:  # Otherwise one client's record would be newer than another's.
+            client.kill()
+        requests = [request for client in self.clients for request in self.requests(client)]
+        assert_each_concurrent_write_counts(requests, len(self.clients))
 
     def launch(self, name, language=None, host=None, **env):
         """Starts a member, which gets the attributes `id`, `addr` and `host`."""
@@ -254,13 +258,40 @@ def lost_writes(requests):
     return {key: lost for key, writes in acknowledged(requests).items() if (lost := len(writes) - writes[-1].count) > 0}
 
 
+def assert_no_failure(requests):
+    failed = [request for request in requests if request.member == "error"]
+    assert not failed, f"{len(failed)} requests have failed: {failed[:10]}"
+
+
 def assert_each_write_counts(requests):
     """No write is lost, has failed, or was executed twice."""
-    lost, failed = lost_writes(requests), [request for request in requests if request.member == "error"]
+    lost = lost_writes(requests)
     assert not lost, f"acknowledged writes are lost: {lost}"
-    assert not failed, f"{len(failed)} requests have failed: {failed[:10]}"
+    assert_no_failure(requests)
     for writes in acknowledged(requests).values():
         assert [write.count for write in writes] == list(range(1, len(writes) + 1)), writes
+
+
+def counts_that_fell(writes):
+    """How many writes of one key got a count that another one has too, or that is below that of an earlier one."""
+    by_count = sorted(writes, key=lambda write: write.count)
+    latest_starts = itertools.accumulate((write.start for write in by_count), max)
+    return sum(
+        higher.count == lower.count or higher.end < latest_start
+        for (lower, higher), latest_start in zip(itertools.pairwise(by_count), latest_starts)
+    )
+
+
+def assert_each_concurrent_write_counts(requests, clients_count):
+    """As assert_each_write_counts, for clients that wrote at the same time until they were killed."""
+    by_key = acknowledged(requests)
+    lost = {key: count for key, writes in by_key.items() if (count := counts_that_fell(writes))}
+    assert not lost, f"acknowledged writes are lost: {lost}"
+    assert_no_failure(requests)
+    for writes in by_key.values():
+        # The highest count can include one write of each other client, whose reply was not recorded.
+        unrecorded = max(write.count for write in writes) - len(writes)
+        assert unrecorded < clients_count, f"a request was executed twice: {writes}"
 
 
 def keys_with_losses(requests):

@@ -7,7 +7,8 @@ import sys
 import textwrap
 
 import pytest
-from harness import TOP, need, run
+from harness import TOP, MissedTimeLimit, assert_in_time, need, run
+from harness.counters import Counters
 from harness.go import MODULE, MODULE_PATH
 
 # What a cmocka program prints if its only failure is a missed time limit.
@@ -209,6 +210,30 @@ def test_a_lost_write_is_final(report, tmp_path, second_count, ending, is_repeat
     script = "run_pytest p -n 1; run_again"
     assert_verdict(report(python=python, script=script), tmp_path, is_repeated)
     assert ("writes are lost: {'key-0': 1}" in (tmp_path / "log").read_text()) != is_repeated
+
+
+@pytest.mark.parametrize(
+    "records, verdict",
+    [
+        # For each client, the start, the end and the count of its writes to one key.
+        pytest.param([["0 1 1", "4 5 3"], ["2 3 2"]], None, id="in_turn"),
+        pytest.param([["0 3 2"], ["1 2 1"]], None, id="overtaken"),
+        pytest.param([["0 1 1", "4 5 3"], []], None, id="a_reply_is_not_recorded"),
+        pytest.param([["0 3 1"], ["1 2 1"]], "are lost", id="one_count_twice"),
+        pytest.param([["0 1 2", "2 3 1"], []], "are lost", id="a_count_falls"),
+        pytest.param([["0 1 3", "4 5 1"], ["0 6 2"]], "are lost", id="a_count_falls_during_a_long_request"),
+        pytest.param([["0 1 1", "4 5 4"], []], "executed twice", id="two_counts_are_skipped"),
+        pytest.param([["0 1 1", "4 5 3"]], "executed twice", id="a_sole_client_skips_a_count"),
+    ],
+)
+def test_after_a_missed_limit_the_writes_of_all_clients_are_judged_together(cluster, records, verdict):
+    counters = Counters(cluster, None, [])
+    for writes in records:
+        lines = "".join("key-0 {} {} a {}\n".format(*write.split()) for write in writes)
+        counters.clients.append(cluster.start("sh", "-c", 'echo "$0 ready"; exec sleep 600', lines))
+        counters.clients[-1].wait_for("ready")
+    with pytest.raises(AssertionError if verdict else MissedTimeLimit, match=verdict), counters:
+        assert_in_time(2, 1)
 
 
 @pytest.mark.parametrize("cleanup", ["pass", "assert_in_time(2, 1)"], ids=["alone", "before_a_late_cleanup"])
