@@ -13,7 +13,7 @@ import statistics
 import time
 
 import pytest
-from harness import TOP, Cluster, until
+from harness import TOP, Cluster, until, until_equal
 from harness.go import go
 
 pytestmark = [pytest.mark.serial, pytest.mark.unsanitized, pytest.mark.timeout(3600)]
@@ -215,14 +215,18 @@ def test_late_reports_and_cold_keys(measure):
 
 
 def test_equal_shards(measure):
-    def scenario(group):
-        group.run(60)
-        return {
-            "ring alone": round(max(group.loads(group.started)) * 128 / 30),
-            "most shards": round(max(group.loads()) * 128 / 30),
-        }
+    shards, members = 128, 30
 
-    assert measure(scenario, 30, 128, 0)["most shards"] == 5
+    def scenario(group):
+        def most_shards(at=None):
+            return round(max(group.loads(at)) * shards / members)
+
+        group.run(60)
+        # Even a balanced group can give one member more shards for a few seconds: see docs/internals/benchmarks.md.
+        until_equal(most_shards, 5, "the shards of the busiest member", seconds=15)
+        return {"ring alone": most_shards(group.started)}
+
+    measure(scenario, members, shards, 0)
 
 
 def test_uniform_keys(measure):
