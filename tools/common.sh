@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
+# shellcheck disable=SC2034 # The scripts that source this file use its variables.
 #
 # common.sh - sourced by tools/test, tools/demo and tools/release: lists and installs the required
 # packages, and builds with progress output. Requires only bash 5.

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
+# shellcheck disable=SC2034,SC2154 # This file shares its variables with tools/test.
 #
 # test-full.sh - sourced by tools/test: the four parts of --full, and the programs that only they need.
 # tests/repo/test_tiers.py checks that every test belongs to a part.
@@ -156,13 +157,14 @@ system_in()
 # file_by_file PRESET MARKERS: each file is a step, so that an interruption wastes little.
 file_by_file()
 {
-    local listing=build/$1/collected file
+    local listing=build/$1/collected files file
     if ! python3 -B -m pytest tests --build-dir="build/$1" --collect-only -qq -m "$2" >"$listing"; then
         cat "$listing"
         count_failure "$1: collecting the tests with -m '$2'"
         return
     fi
-    for file in $(grep -oP '^tests/\S+(?=: \d+$)' "$listing"); do
+    mapfile -t files < <(grep -oP '^tests/\S+(?=: \d+$)' "$listing")
+    for file in "${files[@]}"; do
         resumable system_in "$file" "$@"
     done
 }

@@ -10,6 +10,13 @@ from harness import TOP, need, run
 HERE = TOP / "tests/repo"
 
 
+def git(*arguments):
+    need("git")
+    if not (TOP / ".git").exists():
+        pytest.skip("this tree is no git checkout")
+    return run("git", *arguments, cwd=TOP).stdout
+
+
 def test_includes_follow_the_table():
     run(HERE / "includes", TOP)
 
@@ -64,6 +71,16 @@ def test_format():
 
 
 @pytest.mark.unsanitized  # once is enough
+def test_shellcheck_accepts_all_scripts():
+    need("shellcheck")
+    # A file that is only sourced names its shell in a directive.
+    found = git("grep", "-nE", r"^(#!.*[/ ](ba)?sh\b|# shellcheck shell=)")
+    scripts = sorted(set(re.findall(r"(?m)^([^:]+):[1-3]:", found)))
+    assert {".ci/run", "tools/test", "tools/common.sh", "tools/regfast/completion/regfast.bash"} <= set(scripts)
+    run("shellcheck", "--external-sources", *scripts, cwd=TOP, timeout=600)
+
+
+@pytest.mark.unsanitized  # once is enough
 @pytest.mark.full
 def test_a_plain_cmake_build_installs_working_programs(tmp_path):
     """As a packager builds: no preset, no Ninja, no cmocka, no -Werror."""
@@ -78,10 +95,7 @@ def test_a_plain_cmake_build_installs_working_programs(tmp_path):
 
 
 def test_the_tree_can_be_checked_out_on_macos_and_windows():
-    need("git")
-    if not (TOP / ".git").exists():
-        pytest.skip("this tree is no git checkout")
-    names = run("git", "ls-files", "-z", cwd=TOP).stdout.lower().split("\0")
+    names = git("ls-files", "-z").lower().split("\0")
     assert len(set(names)) == len(names), "two names differ only in case"
     reserved = re.compile(r'[<>:"|?*\\]|[. ](/|$)|(^|/)(aux|con|nul|prn|com\d|lpt\d)([./]|$)')
     assert list(filter(reserved.search, names)) == []
