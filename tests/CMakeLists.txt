@@ -59,6 +59,7 @@ endif()
 foreach(name test_net_store_log_file test_net_source_lease_snapshot_nomem) # tests/support/failing_disk.h
     target_link_options(${name} PRIVATE LINKER:--wrap=write)
 endforeach()
+target_link_options(test_net_store_log_file PRIVATE LINKER:--wrap=calloc LINKER:--wrap=realloc)
 
 # rf_label(LABEL REGEX): adds the label to the matching tests of the calling directory.
 # docs/internals/testing.md explains `full` and `realtime`.

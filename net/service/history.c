@@ -549,27 +549,29 @@ struct rf_history_span rf_history_read(struct rf_history *history,
     return span;
 }
 
-struct rf_history_span rf_history_follow(struct rf_history *history, uint64_t *version,
-                                         rf_history_visitor *visit, void *context)
+bool rf_history_follow(struct rf_history *history, uint64_t *version, rf_history_visitor *visit,
+                       void *context, struct rf_history_span *ret_span)
 {
     (void)pthread_mutex_lock(&history->lock);
-    const struct rf_history_span span = history->span;
+    *ret_span = history->span;
     size_t count = 0;
     struct rf_list_link *link = history->entries.last;
     for (; link != NULL && RF_CONTAINER(link, struct entry, in_history)->version > *version;
          link = link->previous) {
         count++;
     }
-    /* Without memory, the next call has them. */
     struct entry **entries = count > 0 ? calloc(count, sizeof(const void *)) : NULL;
-    count = entries != NULL ? count : 0;
+    if (entries == NULL) {
+        (void)pthread_mutex_unlock(&history->lock);
+        return count == 0;
+    }
     link = history->entries.last;
     for (size_t i = count; i-- > 0 && link != NULL; link = link->previous) {
         entries[i] = hold(RF_CONTAINER(link, struct entry, in_history));
     }
-    *version = entries != NULL ? history->version : *version;
+    *version = history->version;
     (void)pthread_mutex_unlock(&history->lock);
     visit_all(entries, count, visit, context);
     free((void *)entries);
-    return span;
+    return true;
 }

@@ -116,10 +116,11 @@ struct rf_history_span rf_history_read(struct rf_history *history,
                                        const struct rf_history_query *query,
                                        rf_history_visitor *visit, void *context);
 
-/* Visits all changes after *version, oldest first, and returns the span. Changes are numbered from
- * 1, and *version advances to the last one visited. From the first visit on, the function holds no
- * lock and does not use `history`, which may then be freed. */
-struct rf_history_span rf_history_follow(struct rf_history *history, uint64_t *version,
-                                         rf_history_visitor *visit, void *context);
+/* Visits all changes after *version, oldest first. Changes are numbered from 1, and *version
+ * advances to the last one visited. From the first visit on, the function holds no lock and does
+ * not use `history`, which may then be freed. Returns false, before any visit, if out of memory. */
+RF_NODISCARD bool rf_history_follow(struct rf_history *history, uint64_t *version,
+                                    rf_history_visitor *visit, void *context,
+                                    struct rf_history_span *ret_span);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/store/history_file.h"
 
+#include <errno.h>
 #include <history.pb-c.h>
 #include <string.h>
 
@@ -119,7 +120,11 @@ static void put_change(void *out, const struct rf_change *change)
  * last ran. */
 static void encode(void *history, uint64_t *version, struct rf_log_output *out)
 {
-    const struct rf_history_span span = rf_history_follow(history, version, put_change, out);
+    struct rf_history_span span;
+    if (!rf_history_follow(history, version, put_change, out, &span)) {
+        rf_log_file_fail(out, -ENOMEM);
+        return;
+    }
     uint64_t gaps_ms[2 * RF_HISTORY_GAPS_MAX];
     RfSaved__Span saved = RF_SAVED__SPAN__INIT;
     saved.since_ms = span.since_ms;

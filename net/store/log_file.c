@@ -286,6 +286,13 @@ void rf_log_file_put(struct rf_log_output *out, const ProtobufCMessage *message)
     write->size += record_size;
 }
 
+void rf_log_file_fail(struct rf_log_output *out, int code)
+{
+    if (out->write->code == 0) {
+        out->write->code = code;
+    }
+}
+
 void rf_log_file_stream(struct rf_log_output *out)
 {
     if (!out->write->is_streaming) {
@@ -298,7 +305,7 @@ void rf_log_file_stream(struct rf_log_output *out)
 static int finish(const struct rf_log_output *out)
 {
     struct rf_log_write *write = out->write;
-    int code = 0;
+    int code = write->code;
     begin_waiting(write);
     if (out->is_all) {
         code = finish_replacement(write);

@@ -68,6 +68,10 @@ RF_NODISCARD int rf_log_file_open(const struct rf_log_file_config *config,
  * are written, but the write is reported as failed, with EMSGSIZE. */
 void rf_log_file_put(struct rf_log_output *out, const ProtobufCMessage *message);
 
+/* For `encode`, if it cannot put all messages. The write fails with `code`, a negative errno, and
+ * is retried. It does not replace the file. */
+void rf_log_file_fail(struct rf_log_output *out, int code);
+
 /*
  * For `encode`. From now on rf_log_file_put writes the messages in parts of 64 KiB, instead of
  * collecting them in memory. It then waits for the disk, and rf_log_file_close may return

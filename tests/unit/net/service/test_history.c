@@ -179,11 +179,12 @@ static void all_groups_together_have_a_limit_too(void **state)
     (void)add(catalog, catalog, now_ms);
     size_t count = 0;
     uint64_t version = 0;
-    const struct rf_history_span span = rf_history_follow(history, &version, count_change, &count);
+    struct rf_history_span span;
+    assert_true(rf_history_follow(history, &version, count_change, &count, &span));
     assert_uint_in_range(count, COUNT / 2, RF_HISTORY_SIZE_MAX / ENTRY_SIZE_MIN);
     assert_int_equal(span.since_ms, now_ms + COUNT - count);
     count = 0;
-    (void)rf_history_follow(history, &version, count_change, &count);
+    assert_true(rf_history_follow(history, &version, count_change, &count, &span));
     assert_int_equal(count, 0);
 }
 
@@ -231,8 +232,8 @@ static void a_large_file_is_limited_while_it_is_restored(void **state)
         assert_true(rf_history_restore(history, &gone));
     }
     size_t count = 0;
-    const struct rf_history_span span =
-        rf_history_follow(history, &(uint64_t){0}, count_change, &count);
+    struct rf_history_span span;
+    assert_true(rf_history_follow(history, &(uint64_t){0}, count_change, &count, &span));
     assert_uint_in_range(count, count_max / 8, count_max);
     assert_int_equal(span.since_ms, 2 + 3 * count_max - count);
     assert_int_equal(look(name, "")->count, 1);
@@ -278,8 +279,8 @@ static void a_restart_notes_the_groups_that_differ(void **state)
     put("changed", "a", "h:1", 1);
     advance();
     struct rf_history *next = rf_history_new();
-    const struct rf_history_span span =
-        rf_history_follow(history, &(uint64_t){0}, copy_change, next);
+    struct rf_history_span span;
+    assert_true(rf_history_follow(history, &(uint64_t){0}, copy_change, next, &span));
     rf_history_restore_span(next, &span);
     rf_history_free(history);
     history = next;

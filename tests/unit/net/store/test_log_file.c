@@ -219,7 +219,9 @@ static void open_large(void)
     assert_int_equal(rf_history_file_open(large.dir_fd, large.history, &log, &large.subject.failing,
                                           &large.file, NULL),
                      0);
-    (void)rf_history_follow(large.history, &(uint64_t){0}, count_change, &large.count);
+    struct rf_history_span span;
+    assert_true(
+        rf_history_follow(large.history, &(uint64_t){0}, count_change, &large.count, &span));
     assert_int_equal(faccessat(large.dir_fd, "history.log.kept.1", F_OK, 0), -1);
 }
 
@@ -297,6 +299,45 @@ static void a_full_disk_in_any_part_of_a_replacement_leaves_the_previous_file(vo
     failing_disk.stays_full = false;
 }
 
+void *__real_calloc(size_t count, size_t size);
+void *__wrap_calloc(size_t count, size_t size);
+void *__real_realloc(void *pointer, size_t size);
+void *__wrap_realloc(void *pointer, size_t size);
+
+/* The allocator that fails on the file's thread. */
+static _Atomic enum { NO_ALLOCATOR, CALLOC, REALLOC } failing_allocator;
+
+static bool is_file_thread(void)
+{
+    return gettid() != getpid();
+}
+
+void *__wrap_calloc(size_t count, size_t size)
+{
+    return failing_allocator == CALLOC && is_file_thread() ? NULL : __real_calloc(count, size);
+}
+
+void *__wrap_realloc(void *pointer, size_t size)
+{
+    return failing_allocator == REALLOC && is_file_thread() ? NULL : __real_realloc(pointer, size);
+}
+
+static void a_lack_of_memory_is_reported_and_leaves_the_previous_file(void **state)
+{
+    (void)state;
+    for (int allocator = CALLOC; allocator <= REALLOC; allocator++) {
+        failing_allocator = allocator;
+        open_large();
+        close_large();
+        failing_allocator = NO_ALLOCATOR;
+        open_large();
+        close_large();
+        assert_int_equal(large.count, CHANGES_COUNT);
+        assert_non_null(strstr(large.subject.line, "Cannot allocate memory"));
+        large.subject.line[0] = '\0';
+    }
+}
+
 /* The disk has room again for the next part, which would follow a gap. */
 static void an_append_ends_at_its_first_failure_and_the_file_is_then_replaced(void **state)
 {
@@ -366,6 +407,7 @@ int main(void)
         cmocka_unit_test(a_small_file_that_has_failed_is_retried_soon),
         LARGE_TEST(a_large_file_is_written_in_parts),
         LARGE_TEST(a_full_disk_in_any_part_of_a_replacement_leaves_the_previous_file),
+        LARGE_TEST(a_lack_of_memory_is_reported_and_leaves_the_previous_file),
         LARGE_TEST(an_append_ends_at_its_first_failure_and_the_file_is_then_replaced),
         LARGE_TEST(a_stalled_write_blocks_neither_the_history_nor_its_end),
         LARGE_TEST(the_waits_for_the_parts_of_a_write_add_up),
