@@ -18,16 +18,20 @@ apache2-bin       file /usr/sbin/apache2
 bind9             daemon named
 caddy             daemon caddy
 chromium          command chromium
+dnsdist           daemon dnsdist
 dnsmasq-base      file /usr/sbin/dnsmasq
 fish              command fish
 golang-etcd-server-dev file /usr/share/gocode/src/go.etcd.io/etcd/clientv3/naming/endpoints
 haproxy           daemon haproxy
+knot-resolver     daemon kresd
 libnss3-tools     command certutil
 mariadb-server    daemon mariadb
 memcached         daemon memcached
 musl-tools        command musl-gcc
+netcat-openbsd    command nc
 nginx             daemon nginx
 nutcracker        daemon nutcracker
+pdns-recursor     daemon pdns-recursor
 unbound           daemon unbound
 zsh               command zsh
 '

@@ -23,6 +23,12 @@ def recipe(page, language, start=""):
     return re.search(rf"(?ms)^```{language}\n({start}.*?)^```", page.read_text(encoding="utf-8"))[1]
 
 
+def settings_of(forwarder):
+    """The code spans in a row of the manual's table of forwarders."""
+    row = re.search(rf"(?m)^\| {forwarder} \|.*", DNS.read_text(encoding="utf-8"))[0]
+    return re.findall("`(.*?)`", row)
+
+
 class Site:
     """A host with a registry. A resolver takes port 53 of 127.0.0.1."""
 
@@ -124,6 +130,20 @@ class Site:
     def coredns(self):
         self.start("coredns", "-conf", self.write("Corefile", recipe(DNS, "coredns")))
 
+    def powerdns(self):
+        setting, lua = settings_of("PowerDNS Recursor")
+        self.write("recursor.conf", f"{setting}\nlua-config-file={self.write('recursor.lua', lua)}\n")
+        options = f"--config-dir={self.cluster.dir}", "--socket-dir=.", "--dnssec=validate", "--security-poll-suffix="
+        self.start("pdns_recursor", *options)
+
+    def knot(self):
+        lines = "net.listen('127.0.0.1')", "cache.size = 10 * MB", *settings_of("Knot Resolver 5")
+        self.start("kresd", "--noninteractive", "--config", self.write("kresd.conf", "\n".join(lines)))
+
+    def dnsdist(self):
+        lines = "setSecurityPollSuffix('')", *settings_of("dnsdist")
+        self.start("dnsdist", "--supervised", "--config", self.write("dnsdist.conf", "\n".join(lines)))
+
     def use_resolver(self):
         self.host.run("mount", "--bind", self.write("resolv.conf", "nameserver 127.0.0.1\n"), "/etc/resolv.conf")
 
@@ -204,11 +224,11 @@ def test_bind_iterates_in_the_zone(cluster, kind):
     check_zone(site, follows_cname=True)
 
 
-@pytest.mark.parametrize("resolver", [Site.dnsmasq, Site.coredns])
+@pytest.mark.parametrize("resolver", [Site.dnsmasq, Site.coredns, Site.powerdns, Site.knot, Site.dnsdist])
 def test_forwarder(cluster, resolver):
     site = Site(cluster)
     resolver(site)
-    check_zone(site, follows_cname=False)
+    check_zone(site, follows_cname=resolver is Site.powerdns)
 
 
 @pytest.mark.realtime
