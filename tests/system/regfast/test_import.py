@@ -104,11 +104,21 @@ class TestLists(Case):
                 assert self.differences(self.RULES[setting], servers, keys, owners) == 0, f"{path.stem} {name}"
         assert (len(sizes), sum(sizes)) == (16, 4804)
 
-    def test_import_finds_a_ketama_ring_that_hashes_the_default_port(self):
-        servers = [f"10.0.0.{number}:11211" for number in range(1, 4)]
-        log = self.sample("ketama", ",".join(f"{server}@{server}:11211" for server in servers))
-        assert self.check_commands(",".join(servers), self.write("log", log))[1] == "ketama"
-        self.measure(",".join(f"{server}@{server}" for server in servers), log, code=1)
+    @pytest.mark.parametrize(
+        "listed, hashed",
+        [
+            pytest.param("a:11211,b:11211", "a:11211@a:11211:11211,b:11211@b:11211:11211", id="unnamed"),
+            pytest.param("a:1@x:11211,b:1@y:11211", "a:1@x:11211:11211,b:1@y:11211:11211", id="named"),
+            pytest.param("a:11211,b:1@y:11211", "a:11211,b:1@y:11211:11211", id="named_beside_unnamed"),
+            pytest.param("a:11211,b:1@y:11211", "a:11211@a:11211:11211,b:1@y:11211", id="unnamed_beside_named"),
+            pytest.param("a:11211,b:1@y:11211", "a:11211@a:11211:11211,b:1@y:11211:11211", id="both"),
+            pytest.param("a:1@x:11211:11211,b:1@y", "a:1@x:11211:11211,b:1@y", id="already_doubled"),
+        ],
+    )
+    def test_import_finds_a_ketama_ring_that_hashes_the_default_port(self, listed, hashed):
+        log = self.sample("ketama", hashed)
+        assert self.check_commands(listed, self.write("log", log))[1] == "ketama"
+        assert "ketama" not in self.measure(listed, log)["ties"]
 
     def test_json_names_the_rule_and_the_server(self):
         run = self.regfast("match", "-json", "-placement", "ketama:md5", "-servers", "a=0, b,", "key")
@@ -192,6 +202,13 @@ class TestSamples(Case):
         report = self.measure(self.THREE, "/x\ta:80\n/x\tb:80\n/x\ta:80\n" + text, code=1)
         assert (report["placement"], report["agree"], report["keys"]) == ("nginx", 300, 301)
         assert "'/x' went to both 'a:80' and 'b:80'" in report["causes"]
+
+    @pytest.mark.parametrize("earlier", ["a:1,b:1", "a:1,b:1,removed:1"])
+    def test_a_server_whose_keys_all_have_older_copies_is_not_called_empty(self, earlier):
+        text = self.sample("ketama", earlier) + self.sample("ketama", "a:1,b:1,c:1")
+        causes = self.measure("a:1,b:1,c:1", text, code=1)["causes"]
+        assert "was added" in causes and "'c:1' has" not in causes
+        assert "'d:1' has 0 keys" in self.measure("a:1,b:1,c:1,d:1", text, code=1)["causes"]
 
     def test_too_few_keys_prove_nothing(self):
         for servers, keys, cause in [
@@ -500,30 +517,33 @@ class TestPrograms(Case):
                 self.ask(f"pool{i}", "get %s\r\n", b"END\r\n", "^VALUE .*\n(.*)"),
             )
 
-    def test_twemproxy_with_the_key_lists_of_the_guide(self):
-        need("redis-server")
-        port = self.cache().split(":")[1]  # held on 127.0.0.1, so it is free on other addresses
-        a, b = (f"127.0.9.{i}:{port}" for i in (1, 2))
-        for server in a, b:
-            self.cluster.start(
-                "redis-server", "--bind", server.split(":")[0], "--port", port, "--save", "", "--dir", self.directory
-            )
-            until(
-                lambda server=server: subprocess.getoutput(f"redis-cli -u redis://{server} ping") == "PONG",
-                "Redis answers",
-            )
-        path = self.write(
-            "file",
-            f"pool:\n  listen: {self.directory}/pool\n  redis: true\n  servers:\n   - {a}:1\n   - {b}:2 cache1\n",
-        )
-        self.start("nutcracker", "-c", path, "-a", "127.0.9.9", "-s", port)
-        self.ask(
-            "pool",
-            "*3\r\n$3\r\nSET\r\n$8\r\n%s\r\n$1\r\nv\r\n",
-            b"+OK\r\n",
-            "",
-            [f"{CHANCE.getrandbits(32):08x}" for _ in PATHS],
-        )
-        script = self.recipe("sh")[1].replace("10.0.0.11:6379", a).replace("10.0.0.12:6379", b)
-        subprocess.run(["sh", "-ec", script], cwd=self.directory, check=True)
-        assert self.check_commands(f"{a},{b}=2@cache1", self.directory / "keys.log")[1] == "ketama:fnv1a_64"
+    @pytest.mark.parametrize("tag", ["", "{}"], ids=["plain", "hash_tag"])
+    @pytest.mark.parametrize("program", ["memcached", "redis-server"])
+    def test_twemproxy_with_the_key_lists_of_the_guide(self, program, tag):
+        """The pool has grown, so its first server has old copies. The second one's name ends in the default port."""
+        need(program, "nutcracker", "nc")
+        host, is_redis = self.cluster.host(), program == "redis-server"
+        port = 6379 if is_redis else 11211
+        first, second = (f"10.0.0.{number}:{port}" for number in (11, 12))
+        for ip in "10.0.0.11", "10.0.0.12":
+            host.run("ip", "address", "add", ip, "dev", "lo")
+            options = ("--save", "", "--protected-mode", "no", "--bind") if is_redis else ("-u", "root", "-l")
+            self.cluster.start(program, *options, ip, host=host, cwd=self.directory)
+            until(lambda ip=ip: host.run("nc", "-z", ip, port, code=None).returncode == 0, f"{program} listens")
+        old_keys = "".join(f"set old-{n} 1\r\n" if is_redis else f"set old-{n} 0 0 1\r\n1\r\n" for n in range(500))
+        host.run("nc", "-N", "10.0.0.11", port, input=old_keys)
+        pool = f"""pool:
+            listen: 127.0.0.1:22121
+            redis: {str(is_redis).lower()}
+            {tag and f'hash_tag: "{tag}"'}
+            servers:
+              - {first}:1
+              - {second}:2 cache1:11211\n"""
+        self.cluster.start("nutcracker", "-c", self.write("file", pool), "-o", "/dev/stderr", host=host)
+        until(lambda: host.run("nc", "-z", "127.0.0.1", 22121, code=None).returncode == 0, "twemproxy listens")
+
+        log = self.directory / "keys.log"
+        host.run("sh", "-ec", f"cd {self.directory}\n" + self.recipe("sh")[is_redis])
+        assert log.read_text().count("\n") == 2000
+        placement = self.check_commands(f"{first},{second}=2@cache1:11211", log)[1]
+        assert placement == "ketama:fnv1a_64" + (tag and f":tag={tag}")

@@ -31,11 +31,16 @@ struct sample_key {
     char text[];
 };
 
+struct server_keys {
+    size_t count;           /* A key counts only for the server of its first line. */
+    bool has_uncounted_key; /* It also has a key whose first line names another server. */
+};
+
 /* The distinct keys of the file. */
 struct sample {
     struct cli_servers servers;
-    size_t *server_keys_counts; /* for each server */
-    void *tree;                 /* of the texts of `keys`, for tsearch */
+    struct server_keys *server_keys; /* for each server */
+    void *tree;                      /* of the texts of `keys`, for tsearch */
     struct sample_key *keys[KEYS_MAX];
     size_t count;
     size_t size; /* bytes of all keys */
@@ -66,18 +71,29 @@ static struct sample_key *key_of(const char *text)
     return (struct sample_key *)(void *)(text - offsetof(struct sample_key, text));
 }
 
+static void repeat_key(struct sample *sample, struct sample_key *key, const char *server)
+{
+    if (rf_text_is_equal(key->server, server)) {
+        return;
+    }
+    if (key->server != NULL) {
+        (void)rf_cli_text(sample->second_server,
+                          "\n- The key %s went to both %s and %s. A server was down or was added, "
+                          "or the proxy does not choose by this key alone.",
+                          RF_QUOTED(key->text), RF_QUOTED(key->server), RF_QUOTED(server));
+        key->server = NULL;
+    }
+    const size_t index = rf_cli_servers_find(&sample->servers, server);
+    if (index < sample->servers.count) {
+        sample->server_keys[index].has_uncounted_key = true;
+    }
+}
+
 static void add_key(struct sample *sample, const char *text, const char *server)
 {
     const char *const *found = tfind(text, &sample->tree, compare_texts);
     if (found != NULL) {
-        struct sample_key *key = key_of(*found);
-        if (key->server != NULL && strcmp(key->server, server) != 0) {
-            (void)rf_cli_text(sample->second_server,
-                              "\n- The key %s went to both %s and %s. A server was down, or the "
-                              "proxy does not choose by this key alone.",
-                              RF_QUOTED(text), RF_QUOTED(key->server), RF_QUOTED(server));
-            key->server = NULL;
-        }
+        repeat_key(sample, key_of(*found), server);
         return;
     }
     const size_t size = strlen(text) + 1;
@@ -88,7 +104,7 @@ static void add_key(struct sample *sample, const char *text, const char *server)
     const size_t index = rf_cli_servers_find(&sample->servers, server);
     if (index < sample->servers.count) {
         key->server = sample->servers.members[index].id;
-        sample->server_keys_counts[index]++;
+        sample->server_keys[index].count++;
     } else {
         (void)rf_cli_text(sample->unknown_server,
                           "\n- The server %s of line %zu is not in -servers. Write each server as "
@@ -152,13 +168,14 @@ static const char *find_shortage(const struct sample *sample, char text[CLI_TEXT
     size_t weighted_count = 0;
     for (size_t i = 0; i < sample->servers.count; i++) {
         const struct rf_weighted_member *server = &sample->servers.members[i];
+        const struct server_keys *keys = &sample->server_keys[i];
         weighted_count += server->weight > 0;
-        if (server->weight > 0 && sample->server_keys_counts[i] < SERVER_KEYS_MIN) {
+        /* An uncounted key has two servers, so that sample is refused for a better reason. */
+        if (server->weight > 0 && keys->count < SERVER_KEYS_MIN && !keys->has_uncounted_key) {
             return rf_cli_text(text,
                                "\n- The server %s has %zu keys, and each needs at least %d. Log "
                                "more requests. If it is down or a backup, give it the weight 0.",
-                               RF_QUOTED(server->id), sample->server_keys_counts[i],
-                               SERVER_KEYS_MIN);
+                               RF_QUOTED(server->id), keys->count, SERVER_KEYS_MIN);
         }
     }
     return weighted_count > 1
@@ -179,14 +196,15 @@ static size_t count_agreeing(const struct sample *sample, const struct cli_serve
     return count;
 }
 
+/* `port_keepers` is 0, or the argument for rf_cli_servers_keep_port. */
 static void try_placement(const struct sample *sample, struct rf_placement_spec spec,
-                          const char *list, bool keeps_port, struct result *result)
+                          const char *list, unsigned port_keepers, struct result *result)
 {
     struct cli_servers servers;
     struct rf_error err;
     int code = rf_cli_servers_init(&servers, spec, list, &err);
-    if (code == 0 && keeps_port) {
-        code = rf_cli_servers_keep_port(&servers, &err);
+    if (code == 0 && port_keepers != 0) {
+        code = rf_cli_servers_keep_port(&servers, port_keepers, &err);
     }
     if (code == 0) {
         const size_t count = count_agreeing(sample, &servers);
@@ -200,7 +218,7 @@ static void try_placement(const struct sample *sample, struct rf_placement_spec 
         } else if (count == result->agree_count) {
             (void)json_array_append_new(result->ties, json_string(RF_PLACEMENT_SPEC_TEXT(spec)));
         }
-    } else if (!keeps_port && result->untried[0] == '\0') {
+    } else if (port_keepers == 0 && result->untried[0] == '\0') {
         (void)rf_cli_text(result->untried, "\n- The placement %s was not tried: %s.",
                           RF_PLACEMENT_SPEC_TEXT(spec), err.text);
     }
@@ -255,7 +273,7 @@ static bool has_best_placement(const struct sample *sample, const struct result 
     }
     double busiest_count = 0;
     for (size_t i = 0; i < sample->servers.count; i++) {
-        busiest_count = fmax(busiest_count, (double)sample->server_keys_counts[i]);
+        busiest_count = fmax(busiest_count, (double)sample->server_keys[i].count);
     }
     return (double)result->agree_count > busiest_count + 2 * sqrt((double)sample->count);
 }
@@ -345,16 +363,19 @@ int rf_cli_import(const struct cli_options *options)
     if (rf_cli_servers_init(&sample.servers, spec, options->servers, &err) < 0) {
         return rf_cli_fail(err.code, "option -servers: %s", err.text);
     }
-    sample.server_keys_counts = rf_alloc(sample.servers.count * sizeof(size_t));
+    sample.server_keys = rf_alloc(sample.servers.count * sizeof(*sample.server_keys));
     const int status = read_sample(&sample, options->arguments[0]);
     if (status != CLI_OK) {
         return status;
     }
     spec = placement != NULL ? spec : RF_PLACEMENT_SPEC(RF_PLACEMENT_V2);
     do {
-        try_placement(&sample, spec, options->servers, false, &result);
+        try_placement(&sample, spec, options->servers, 0, &result);
         if (spec.placement == RF_PLACEMENT_KETAMA || spec.placement == RF_PLACEMENT_KETAMA_PLAIN) {
-            try_placement(&sample, spec, options->servers, true, &result);
+            try_placement(&sample, spec, options->servers, CLI_UNNAMED_SERVERS, &result);
+            try_placement(&sample, spec, options->servers, CLI_NAMED_SERVERS, &result);
+            try_placement(&sample, spec, options->servers, CLI_UNNAMED_SERVERS | CLI_NAMED_SERVERS,
+                          &result);
         }
     } while (placement == NULL && rf_placement_spec_next(&spec));
     return report(options, &sample, &result);

@@ -128,22 +128,23 @@ int rf_cli_servers_init(struct cli_servers *servers, struct rf_placement_spec sp
                : code;
 }
 
-int rf_cli_servers_keep_port(struct cli_servers *servers, struct rf_error *err)
+int rf_cli_servers_keep_port(struct cli_servers *servers, unsigned kinds, struct rf_error *err)
 {
     static const char port[] = ":11211";
     servers->port_keys = rf_alloc(servers->count * sizeof(*servers->port_keys));
-    bool has_any = false;
+    unsigned found_kinds = 0;
     for (size_t i = 0; i < servers->count; i++) {
         struct rf_weighted_member *member = &servers->members[i];
-        const bool is_default = member->hash_key == member->id;
-        if (is_default && rf_text_is_equal(strrchr(member->id, ':'), port) &&
-            strlen(member->id) + strlen(port) <= RF_NAME_SIZE_MAX) {
-            (void)stpcpy(stpcpy(servers->port_keys[i], member->id), port);
+        const char *name = member->hash_key;
+        const unsigned kind = name == member->id ? CLI_UNNAMED_SERVERS : CLI_NAMED_SERVERS;
+        if ((kinds & kind) != 0 && rf_text_is_equal(strrchr(name, ':'), port) &&
+            strlen(name) + strlen(port) <= RF_NAME_SIZE_MAX) {
+            (void)stpcpy(stpcpy(servers->port_keys[i], name), port);
             member->hash_key = servers->port_keys[i];
-            has_any = true;
+            found_kinds |= kind;
         }
     }
-    if (!has_any) {
+    if (found_kinds != kinds) {
         return RF_ENOTFOUND;
     }
     rf_weighted_ring_fini(&servers->placed);

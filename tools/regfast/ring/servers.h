@@ -28,12 +28,17 @@ RF_NODISCARD int rf_cli_servers_init(struct cli_servers *servers, struct rf_plac
                                      const char *list, struct rf_error *err);
 void rf_cli_servers_fini(struct cli_servers *servers);
 
+/* A server is named if its entry in the list has a hash key. */
+enum cli_server_kind { CLI_UNNAMED_SERVERS = 1, CLI_NAMED_SERVERS = 2 };
+
 /*
- * The ketama placements drop one ":11211" from a hash key, whereas some libraries hash that port.
- * This doubles it for the servers without an explicit hash key, and builds the ring again. Call it
- * once. Errors: RF_ENOTFOUND there is no such server; those of rf_ring_build.
+ * The ketama placements drop one ":11211" from a hash key. Some libraries hash that port, and
+ * twemproxy hashes it in the name of a named server. This doubles the port for the servers of
+ * `kinds`, a set of enum cli_server_kind, and builds the ring again. Call it once.
+ * Errors: RF_ENOTFOUND one of the kinds has no server with that port; those of rf_ring_build.
  */
-RF_NODISCARD int rf_cli_servers_keep_port(struct cli_servers *servers, struct rf_error *err);
+RF_NODISCARD int rf_cli_servers_keep_port(struct cli_servers *servers, unsigned kinds,
+                                          struct rf_error *err);
 
 /* The index of the server `id` in `members`, or `count` if there is none. */
 size_t rf_cli_servers_find(const struct cli_servers *servers, const char *id);
