@@ -19,7 +19,8 @@ struct rf_call {
     struct rf_waiter *waiter; /* woken after completion; NULL: no thread sleeps for it */
     const uint8_t *frame;     /* borrowed until completion */
     size_t frame_size;
-    /* Decodes a successful reply. The payload is valid only during the callback. */
+    /* Decodes a successful reply. The payload is valid only during the callback. RF_ELIMIT and a
+     * lack of local resources fail only this call; any other error fails the connection. */
     int (*take)(struct rf_call *call, const uint8_t *payload, size_t size, struct rf_error *err);
     uint64_t deadline_ns;         /* of the entire call */
     uint64_t attempt_deadline_ns; /* of the current attempt */

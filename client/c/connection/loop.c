@@ -336,7 +336,7 @@ static void take_reply(struct regfast_client *client, const struct rf_session_ev
         int code = call->take(call, event->payload, event->header.payload_size, &err);
         if (code >= 0) {
             take_answer(client, call, code, state);
-        } else if (rf_dial_is_local(code)) {
+        } else if (code == RF_ELIMIT || rf_dial_is_local(code)) {
             (void)rf_error_prefix(&err, code, "%s", client->server);
             rf_call_finish(client, call, code, &err);
         } else {

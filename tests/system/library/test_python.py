@@ -1323,3 +1323,17 @@ def test_a_group_above_the_budget_is_named_with_its_size_and_the_remedy(regfast,
         cluster.build.regfast, "watch", "web", "-registries", registry.addr, "-max-copy-memory", "1KiB"
     )
     watcher.wait_for("is too large")
+
+
+@pytest.mark.parametrize("call, arguments", [("members", ["web"]), ("groups", [])], ids=["members", "groups"])
+def test_a_list_above_the_budget_fails_no_other_call(regfast, cluster, call, arguments):
+    registry = cluster.registry("-allow-leases")
+    for number in range(10):
+        registry.put("web", f"member-{number}", "h:80")
+        registry.put(f"group-{number}", "a", "h:80")
+    with regfast.Client(registry.addr, max_copy_memory=100) as client, ThreadPoolExecutor(4) as pool:
+        lookups = [pool.submit(client.match, "web", "alice") for _ in range(2000)]
+        while not lookups[-1].done():
+            with pytest.raises(regfast.Error, match="raise max_copy_memory"):
+                getattr(client, call)(*arguments)
+        assert len({lookup.result().id for lookup in lookups}) == 1
