@@ -246,6 +246,9 @@ report()
         echo "the slowest tests:"
         printf '%s\n' "${times[@]}" | sort -rg |
             awk '!seen[$2 $3]++ { printf "%7.1f s  %s %s\n", $1, $2, $3 }' | head -n 10
+        printf '%s\n' "${times[@]}" |
+            awk 'sub(/::.*/, "") { sum[$3] += $1 } END { for (file in sum) print sum[file], file }' | sort -rg |
+            awk 'NR == 1 { print "the slowest files, in all builds:" } NR <= 10 { printf "%7.1f s  %s\n", $1, $2 }'
     fi
     for name in "${messages[@]}"; do
         echo "message: $name"

@@ -357,6 +357,11 @@ def test_the_ten_slowest_tests_are_named(report):
     assert len(slowest) == 10 and slowest[:2] == ["  123.0 s  a: first", "    9.5 s  a: second"]
 
 
+def test_the_times_of_each_file_are_added_up(report):
+    _, lines = report(script="times=('4 a: x.py::one' '5 a: y.py::one[a b]' '3 b: x.py::A::two' '9 a: unit')")
+    assert lines[lines.index("the slowest files, in all builds:") + 1 : -1] == ["    7.0 s  x.py", "    5.0 s  y.py"]
+
+
 def test_each_step_has_its_wall_and_cpu_time(report):
     code, lines = report(script="count_step idle sleep 2; count_step busy sh -c 'ulimit -t 2; while :; do :; done'")
     times = {name: (int(wall), int(cpu)) for wall, cpu, name in map(str.split, lines[1:3])}
