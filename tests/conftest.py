@@ -25,6 +25,9 @@ LIBRARY_FILES = {
     "java": ("java/*",),
     "c": ("library/*",),
 }
+# A test of tools/test --full gets the marker of exactly one part. These parts are chosen by hand, and imply `full`.
+MARKED_PARTS = ("serial", "long", "soak", "packages", "systems")
+PART_OF_DIRECTORY = {"conformance": "libraries", "java": "libraries", "library": "libraries", "sharding": "sharding"}
 
 # Registries must not read the options of an installed one, nor talk to systemd.
 os.environ["REGFAST_CONFIG"] = "none"
@@ -136,13 +139,16 @@ def pytest_collection_modifyitems(config, items):
     items[:] = [item for item in items if item not in left_out]
     for item in items:
         variants = parameter_of(item, "engine"), parameter_of(item, "backend")
-        if (
-            any(map(item.get_closest_marker, ("packages", "long", "serial")))
+        if any(map(item.get_closest_marker, MARKED_PARTS)):
+            item.add_marker("full")
+        elif (
+            item.get_closest_marker("full")
             or any(marker.args[0] in variants for marker in item.iter_markers("full_with"))
             or item.get_closest_marker("full_if_sanitized")
             and sanitizers
         ):
             item.add_marker("full")
+            item.add_marker(PART_OF_DIRECTORY.get(item.path.parent.name, "slow"))
         if is_extended(item):
             item.add_marker("extended")
         item.user_properties.append(("id", item.nodeid))  # for tools/test-results

@@ -2,10 +2,11 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2034,SC2154 # This file shares its variables with tools/test.
 #
-# test-full.sh - sourced by tools/test: the four parts of --full, and the programs that only they need.
+# test-full.sh - sourced by tools/test: the parts of --full, and the programs that only they need.
 # tests/repo/test_tiers.py checks that every test belongs to a part.
 
-parts=(slow soak packages builds)
+all_parts=(slow libraries sharding sanitizers serial long soak packages systems builds analysis)
+parts=("${all_parts[@]}")
 
 toolchain_needs='
 default-jdk-headless command javac
@@ -35,14 +36,14 @@ pdns-recursor     daemon pdns-recursor
 unbound           daemon unbound
 zsh               command zsh
 '
-part_needs[soak]=$system_needs$toolchain_needs'
+part_needs[libraries]=${part_needs[slow]}
+part_needs[sharding]=${part_needs[slow]}
+part_needs[sanitizers]=${part_needs[slow]}
+part_needs[serial]=$ci_needs
+part_needs[long]=$ci_needs'
 busybox-static    command busybox
-libfaketime       file /usr/share/doc/libfaketime
-libhiredis-dev    library hiredis
-python3-redis     python redis
-python3-sortedcontainers python sortedcontainers
-redis-server      daemon redis-server
 '
+part_needs[soak]=${part_needs[long]}
 part_needs[packages]=$system_needs$toolchain_needs'
 aardvark-dns      file /usr/lib/podman/aardvark-dns
 buildah           command buildah
@@ -62,7 +63,9 @@ runc              file /usr/sbin/runc
 systemd-container command systemd-nspawn
 python3-venv      python ensurepip
 '
+part_needs[systems]=${part_needs[packages]}
 part_needs[builds]=$ci_needs
+part_needs[analysis]=$ci_needs
 
 # Debian has neither the servers of Kubernetes nor Helm. Without them, their tests are skipped.
 install_kubernetes()
@@ -173,35 +176,72 @@ file_by_file()
     done
 }
 
-part_slow()
+install_peers()
 {
-    local slow='full and not packages and not long and not serial'
     count_step go install_go
     count_step compatibility-tools tests/compatibility/install-tools
     count_step etcd build_newest_etcd
     count_step proxies install_proxies
     count_step valkey install_valkey
-    count_step llama install_llama
     count_step kubernetes install_kubernetes
-    build_presets release asan tsan fuzz || return
+}
+
+# With --dist loadgroup, the tests are handed out singly. Otherwise one worker runs the last batch for ten minutes while
+# the others idle.
+part_slow()
+{
+    install_peers
+    build_presets release || return
     resumable programs release -L '^full$' -LE '^interop$'
+    resumable system release slow --dist loadgroup
+}
+
+part_libraries()
+{
+    install_peers
+    build_presets release || return
+    resumable system release libraries --dist loadgroup
+}
+
+part_sharding()
+{
+    install_peers
+    count_step llama install_llama
+    build_presets release || return
+    resumable system release sharding --dist loadgroup
+}
+
+part_sanitizers()
+{
+    install_peers
+    build_presets release asan tsan fuzz || return
     resumable programs asan -L '^full$'
-    # The tests are handed out singly. Otherwise one worker runs the last batch for ten minutes while the others idle.
-    resumable system release "$slow" --dist loadgroup
-    resumable system asan "$slow" --dist loadgroup
+    resumable system asan 'slow or libraries or sharding' --dist loadgroup
     resumable system tsan 'full and threads'
     resumable system fuzz 'full and (threads or quick)'
+}
+
+part_serial()
+{
+    count_step go install_go
+    build_presets release || return
     file_by_file release serial
+}
+
+part_long()
+{
+    count_step go install_go
+    build_presets release asan || return
+    resumable system release long -n 4 --dist loadgroup
+    resumable system asan long -n 4 --dist loadgroup
 }
 
 part_soak()
 {
     count_step go install_go
     count_step kubernetes install_kubernetes
-    build_presets release asan || return
-    resumable system release 'long and both_engines' -n 4 --dist loadgroup
-    resumable system release 'long and not both_engines' -n 4 --dist loadgroup
-    resumable system asan long -n 4 --dist loadgroup
+    build_presets release || return
+    resumable system release soak -n 2 --dist loadgroup
 }
 
 part_packages()
@@ -215,11 +255,10 @@ part_packages()
     file_by_file release packages
 }
 
-# fuzz_for SECONDS: the time is an argument, so that a run with another time repeats the step. Fuzzers never wait, so
-# one runs on each processor.
-fuzz_for()
+part_systems()
 {
-    RF_FUZZ_SECONDS=$1 run_ctest fuzz --parallel "$(nproc)" -L '^fuzz$'
+    build_presets release || return
+    file_by_file release systems
 }
 
 part_builds()
@@ -239,6 +278,18 @@ part_builds()
     resumable programs fuzz -LE '^(interop|sim|fuzz)$'
     resumable system fuzz '(threads or quick) and not full'
     resumable programs dev -L "$quick_labels" -LE '^(full|sim)$'
+}
+
+# fuzz_for SECONDS: the time is an argument, so that a run with another time repeats the step. Fuzzers never wait, so
+# one runs on each processor.
+fuzz_for()
+{
+    RF_FUZZ_SECONDS=$1 run_ctest fuzz --parallel "$(nproc)" -L '^fuzz$'
+}
+
+part_analysis()
+{
+    build_presets fuzz || return
     resumable count_step tidy-all tidy all_sources
     resumable fuzz_for "$RF_FUZZ_SECONDS"
 }

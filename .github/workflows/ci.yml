@@ -20,7 +20,7 @@ jobs:
       matrix:
         stage: [ci, extended]
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120 # twice the time of --extended on two cores
     container:
       image: debian:12
       # Docker's default profiles forbid io_uring, namespaces and ptrace, which the tests use.

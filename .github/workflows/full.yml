@@ -15,9 +15,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [slow, soak, packages, builds]
+        part: [slow, libraries, sharding, sanitizers, serial, long, soak, packages, systems, builds, analysis]
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 300 # twice the longest time that a part may take on two cores
     container:
       image: debian:12
       # Docker's default profiles forbid io_uring, namespaces and ptrace, which the tests use.

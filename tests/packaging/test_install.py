@@ -9,7 +9,7 @@ import pytest
 from harness.debian import CLONE, Debian
 from harness.shell import Shell, section
 
-pytestmark = pytest.mark.packages
+pytestmark = pytest.mark.systems
 
 PACKAGES_SIZE_MAX = 480e6  # bytes
 

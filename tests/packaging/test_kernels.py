@@ -8,7 +8,7 @@ import pytest
 from harness.debian import SLOW_S
 from harness.kernels import Kernel
 
-pytestmark = [pytest.mark.packages, pytest.mark.unsanitized, pytest.mark.timeout(SLOW_S)]
+pytestmark = [pytest.mark.systems, pytest.mark.unsanitized, pytest.mark.timeout(SLOW_S)]
 
 
 @pytest.mark.parametrize("release, version", [("bookworm", "6.1."), ("trixie", "6.12.")])

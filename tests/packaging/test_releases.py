@@ -8,7 +8,7 @@ import time
 import pytest
 from harness.debian import Debian
 
-pytestmark = pytest.mark.packages
+pytestmark = pytest.mark.systems
 
 PIP = "apt-get install -y python3-venv; python3 -m venv venv; venv/bin/pip install ./client/python"
 

@@ -52,7 +52,7 @@ def test_help_and_unknown_options(script):
         ("tools/test", ["--fuzz-seconds", "none"], "1 to 999"),
         ("tools/demo", ["--build-dir", "/nonexistent"], "bin/registry"),
         ("tools/test", ["--only", "rust"], "c, go, python and java"),
-        ("tools/test", ["--full", "fast"], "--full 'fast': allowed are slow, soak, packages and builds"),
+        ("tools/test", ["--full", "fast"], "--full 'fast': allowed are slow libraries sharding"),
         ("tools/test", ["--ci", "--only", "go"], "--ci and --only"),
         ("tests/soak/fuzz", ["none"], "no fuzzer 'none'"),
     ],

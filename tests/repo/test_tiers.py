@@ -3,10 +3,12 @@
 
 import collections
 import json
+import re
 import sys
 
 import pytest
 from harness import TOP, run
+from harness.shell import section
 
 pytestmark = pytest.mark.unsanitized  # These tests use no build.
 
@@ -54,11 +56,23 @@ def executions(options, cases):
                 yield preset, engine, name
 
 
+@pytest.fixture(scope="module")
+def parts():
+    return in_tier("--full", 'echo "${parts[@]}"').split()
+
+
+def test_the_help_the_manual_and_the_workflow_have_all_parts(parts):
+    assert re.findall(r"(?m)^ {17}(\w+)  ", run(TOP / "tools/test", "--help").stdout) == parts
+    assert re.findall(r"(?m)^\| `(\w+)` \|", section("docs/internals/testing.md", "The parts of the full tier")) == parts
+    assert f"part: [{', '.join(parts)}]" in (TOP / ".github/workflows/full.yml").read_text()
+
+
 @pytest.mark.extended
-def test_each_case_belongs_to_one_part(cases):
-    in_parts = [row for part in ("slow", "soak", "packages", "builds") for row in executions(f"--full {part}", cases)]
+def test_each_case_belongs_to_one_part(cases, parts):
+    in_parts = [row for part in parts for row in executions(f"--full {part}", cases)]
     assert in_parts == list(executions("--full", cases))
-    sanitized = [name for name, markers in cases["asan"].items() if not {"packages", "serial"} & set(markers)]
+    release_only = {"packages", "systems", "serial"}
+    sanitized = [name for name, markers in cases["asan"].items() if not release_only & set(markers)]
     assert sorted(name for preset, _, name in in_parts if preset == "release") == sorted(cases["release"])
     assert sorted(name for preset, _, name in in_parts if preset == "asan") == sorted(sanitized)
 

@@ -30,7 +30,7 @@ from harness import need, until
 from harness.drivers import Driver, driver_command
 from harness.memory import debian_13_allocator
 
-pytestmark = [pytest.mark.long, pytest.mark.unsanitized, pytest.mark.both_engines]
+pytestmark = [pytest.mark.soak, pytest.mark.unsanitized, pytest.mark.both_engines]
 
 PLACEMENTS = "v2", "crc32", "nginx", "ketama", "ring_hash", "haproxy"
 RETENTION = "tombstone-timeout=2m,reconnect-timeout=2m"  # by default, departed members accumulate for a day
