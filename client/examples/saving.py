@@ -389,7 +389,7 @@ def saved_files(directory):
     return sorted(file for folder in folders for file in folder.iterdir())
 
 
-def survey(directory):
+def scan_files(directory):
     """Returns the places of each key's values, and the problem of each file that must not be restored."""
     places = defaultdict(list)
     problems = {}
@@ -415,7 +415,7 @@ def survey(directory):
 def check_files(directory):
     """Returns whether there are values to restore."""
     sync(directory)  # The previous first member may have been killed between its rename and its sync.
-    places, problems = survey(directory)
+    places, problems = scan_files(directory)
     if problems:
         reasons = ", and ".join(f"{file} {problem}" for file, problem in problems.items())
         raise RuntimeError(f"no member starts, because {reasons}; {remedy(directory)}")
@@ -498,7 +498,7 @@ def main():
         if time.monotonic() > deadline:
             sys.exit(f"{directory}/lock is held by another process; stop all members first")
         time.sleep(POLL_S)
-    places, problems = survey(directory)
+    places, problems = scan_files(directory)
     show(places, problems)
     if not problems:
         print(f"Nothing is in doubt. The next start restores {len(places)} values.")
