@@ -39,6 +39,7 @@ class Host:
             ).pid
         self._channel.settimeout(TIMEOUT_S)
         assert self._channel.recv(16) == b"ready"
+        self._channel_lock = threading.Lock()
         self.ip = None
         # Without --wd, entering a mount namespace changes to its root directory.
         self.prefix = [
@@ -58,8 +59,9 @@ class Host:
 
     def socket(self, family=socket.AF_INET, kind=socket.SOCK_STREAM):
         """A new socket of this host, for use in the test's own process."""
-        self._channel.send(bytes([family, kind]))
-        return socket.socket(fileno=socket.recv_fds(self._channel, 16, 1)[1][0])
+        with self._channel_lock:  # or two threads could get each other's sockets
+            self._channel.send(bytes([family, kind]))
+            return socket.socket(fileno=socket.recv_fds(self._channel, 16, 1)[1][0])
 
     def filter(self, *rules):
         """Replaces the nftables rules for incoming packets, such as "udp dport 7370 drop". No rule admits all."""
