@@ -15,6 +15,10 @@ set_target_properties(stuck_disk PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_B
 add_library(host_faults MODULE host_faults.c)
 set_target_properties(host_faults PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 
+add_library(old_uring MODULE old_uring.c)
+set_target_properties(old_uring PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+target_link_libraries(old_uring PRIVATE PkgConfig::RF_URING)
+
 add_executable(lying_registry lying_registry.c)
 set_target_properties(lying_registry PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(lying_registry PRIVATE rf_core)
