@@ -13,6 +13,7 @@ from .process import until
 DEREGISTER, AUTH = 10, 11
 WRITES_PER_CONNECTION = 250  # a registry executes this many at once
 ANSWERED = {0, 7, 8}  # the statuses of a registry that is current, stale or alone
+UNAVAILABLE = 5
 
 
 def register(group, member, weight, placement="crc32", hash_key="", meta=""):
@@ -41,13 +42,13 @@ def connect(registry, token):
     return client
 
 
-def _batches(writes):
+def batches(writes):
     return [writes[first : first + WRITES_PER_CONNECTION] for first in range(0, len(writes), WRITES_PER_CONNECTION)]
 
 
 def send(registry, writes, token=None):
     """Sends the requests at once, and does not wait. `token` is a name in the registry's Secure."""
-    for batch in _batches(writes):
+    for batch in batches(writes):
         client = connect(registry, token)
         registry.cluster.defer(client.close)  # a write is dropped with its connection
         client.send(b"".join(batch))
@@ -56,7 +57,7 @@ def send(registry, writes, token=None):
 def write(registry, writes, token=None):
     """As `send`, but waits until each write is stored."""
     with contextlib.closing(connect(registry, token)) as client:
-        for batch in _batches(writes):
+        for batch in batches(writes):
             client.send(b"".join(batch))
             for _ in batch:
                 status, payload = read_frame(client)

@@ -100,10 +100,10 @@ class Registry(Process):
         with contextlib.suppress(OSError):  # a registry of another user does not share its port
             reservation.bind((self.ip, self.port))
 
-    def again(self, *options):
+    def again(self, *options, **process_options):
         """After it has ended: a new Registry with the same id, addresses and options, and these in addition."""
         options = override(override(self._options, ("-addr", self.addr, "-bind", self.gossip)), options)
-        return self.cluster.registry(*options, name=self.id, host=self.host)
+        return self.cluster.registry(*options, name=self.id, host=self.host, **process_options)
 
     def reload(self):
         """Sends SIGHUP to a registry with TLS or tokens, and waits for the outcome. Returns that line of the log."""

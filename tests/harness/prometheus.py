@@ -23,29 +23,37 @@ def get(addr, path):
 
 class Prometheus:
     """Scrapes the client addresses `targets` every `seconds`, with the token "root" of `secure` if that is given.
-    It listens at `addr`."""
+    It listens at `addr`.
 
-    def __init__(self, cluster, targets, secure=None, seconds=1, host=None):
+    With `discovers`, it also reads the list of all targets from each address, in a job with that name, but scrapes none
+    of them. It then scrapes itself, so that its metrics about discovery can be queried."""
+
+    def __init__(self, cluster, targets, secure=None, seconds=1, host=None, discovers=False):
         need("prometheus")
-        job = {"job_name": "regfast", "static_configs": [{"targets": targets}]}
+        self._host, self._port = host, 9090 if host else cluster.reserve_port()
+        self.addr = f"127.0.0.1:{self._port}"
+        scheme, access = "https" if secure else "http", {}
         if secure:
-            job |= {
-                "scheme": "https",
+            access = {
                 "tls_config": {"ca_file": str(secure.ca), "server_name": SERVER_NAME},
                 "authorization": {"credentials_file": str(secure.token_file())},
             }
+        jobs = [{"job_name": "regfast", "static_configs": [{"targets": targets}], "scheme": scheme, **access}]
+        if discovers:
+            jobs.append({"job_name": "prometheus", "static_configs": [{"targets": [self.addr]}]})
+            for addr in targets:
+                source = {"url": f"{scheme}://{addr}/v1/sd/prometheus", "refresh_interval": f"{seconds}s", **access}
+                jobs.append({"job_name": addr, "http_sd_configs": [source], "relabel_configs": [{"action": "drop"}]})
         config = cluster.dir / "prometheus.yml"
         config.write_text(
             json.dumps(
                 {
                     "global": {"scrape_interval": f"{seconds}s", "evaluation_interval": f"{seconds}s"},
                     "rule_files": [str(MONITORING / "alerts.yml")],
-                    "scrape_configs": [job],
+                    "scrape_configs": jobs,
                 }
             )
         )
-        self._host, self._port = host, 9090 if host else cluster.reserve_port()
-        self.addr = f"127.0.0.1:{self._port}"
         cluster.start(
             "prometheus",
             f"--config.file={config}",

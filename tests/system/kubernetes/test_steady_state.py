@@ -1,14 +1,22 @@
 # SPDX-License-Identifier: MIT
 """Churn with every source and feature: the memory, descriptors and CPU time of registries and clients must level off.
 
-There are two secured clusters, because leases are either embedded or in etcd. Both read a real Kubernetes API server.
-Members and groups get new names all the time, as they do in deployments. One registry of each cluster has the allocator
-of Debian 13. The samples are written to samples.tsv in the test's directory. Before a release, run it with
-`-s --soak seconds=7200`.
+All clusters are secured, and read a real Kubernetes API server. Members and groups get new names all the time, as they
+do in deployments. The samples are written to samples.tsv in the test's directory.
+
+With epoll there are two clusters, because leases are either embedded or in etcd. With io_uring there is one BusySite, to
+which everything happens together. `--soak` takes these settings, of which the last two apply only to that site:
+
+    seconds=3600  Ten minutes suffice for all checks but the one for growth. Before a release, use 7200.
+    previous=1    Runs the registries of release 0.5.0, which must fail on readiness and on memory.
+    table_ms=0    Does not delay tables. That release then fails on memory, but stays ready if it gets enough CPU time.
+    mimalloc3=0   Uses the system's allocator. That release then fails on readiness, but its memory stays below the sum.
 """
 
 import collections
 import contextlib
+import copy
+import functools
 import http.client
 import itertools
 import json
@@ -24,11 +32,15 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import fleet
 import pytest
 from control_plane import PODS, ControlPlane
-from harness import need, until
+from harness import backlog, need, until
 from harness.drivers import Driver, driver_command
-from harness.memory import debian_13_allocator
+from harness.host_faults import SLOW_TABLE, HostFaults
+from harness.memory import container_limit_mib, debian_13_allocator, peak_mib
+from harness.prometheus import Prometheus
+from harness.releases import release_tree
 
 pytestmark = [pytest.mark.soak, pytest.mark.unsanitized, pytest.mark.both_engines]
 
@@ -53,12 +65,16 @@ Sample = collections.namedtuple("Sample", "time rounds memory_kib descriptors cp
 
 
 class Site:
-    """Three registries on one host, and their clients. The first registry restarts; the processes in `measured` do not."""
+    """Three registries on one host, and their clients. The first registry restarts; the processes in `measured` do not.
+
+    `failures` has a list of messages for each kind of failure.
+    """
 
     def __init__(self, cluster, name, options, drivers, seed, etcd=None):
         self.cluster, self.name, self.etcd, self.random = cluster, name, etcd, random.Random(seed)
         self.host, self.secure = cluster.host(), cluster.secure(name=name)
         self.secure.add("dns", "read:*")
+        self.failures, self.began = collections.defaultdict(list), time.monotonic()
         self.registries = []
         for number in range(3):
             self.registries.append(
@@ -75,7 +91,7 @@ class Site:
                     name=f"{name}-{number}",
                     host=self.host,
                     join=self.registries[0] if self.registries else None,
-                    env=debian_13_allocator() if number == 2 else None,
+                    env=self.environment(number),
                 )
             )
         self.seeds = ",".join(registry.addr for registry in self.registries)
@@ -93,14 +109,29 @@ class Site:
             driver.reaches("joined", "state")
             driver.do("track", library)
         self.measured = {
-            "registry 1": self.registries[1],
-            "registry 2 with mimalloc 3": self.registries[2],
+            **self.steady_registries(),
             **self.drivers,
             "run by gossip": self.run_service("steady", "gossip"),
             "run by lease": self.run_service("steady", "lease"),
             "watch": self.start(cluster.build.regfast, "-s", self.seeds, "watch", "pods.default"),
         }
         self.samples = collections.defaultdict(list)
+
+    def environment(self, number):
+        return debian_13_allocator() if number == 2 else None
+
+    def steady_registries(self):
+        return {"registry 1": self.registries[1], "registry 2 with mimalloc 3": self.registries[2]}
+
+    def activities(self):
+        """The functions that each run on a thread, until the event that they get is set."""
+        return [self.churn]
+
+    def fail(self, kind, message):
+        """Records a failure. The run continues, so that one kind cannot hide another."""
+        self.failures[kind].append(f"{self.name}, after {time.monotonic() - self.began:.0f} s: {message}")
+        if len(self.failures[kind]) == 1:
+            print(f"FAILURE of {kind}: {self.failures[kind][0]}")
 
     def start(self, *command, **options):
         return self.cluster.start(*command, host=self.host, env=self.secure.variables(), **options)
@@ -250,10 +281,12 @@ class Site:
         )
         self.counts["gRPC", "grpc-status: 0" in reply.stdout] += 1
 
-    def disturb_registries(self):
+    def renew_certificate(self):
         self.secure.run("renew")
         for registry in self.registries:
             registry.send_signal(signal.SIGHUP)
+
+    def disturb_registries(self):
         with self.random.choice(self.registries).paused():
             time.sleep(3)
         self.random.choice((self.registries[0].stop, self.registries[0].kill))()
@@ -279,8 +312,6 @@ class Site:
     def churn(self, ended):
         """Runs about one round per second, each on a new connection."""
         periods = {
-            self.fill_history: 1,
-            self.replace_leases: 1,
             self.replace_etcd_keys: 1,
             self.look_up: 1,
             self.use_libraries: 1,
@@ -288,20 +319,231 @@ class Site:
             self.operate: 20,
             self.replace_services: 20,
             self.hand_over: 20,
+            # These follow the steps that can be slow, because a registry closes a connection one TTL after its last PUT.
+            self.fill_history: 1,
+            self.replace_leases: 1,
             self.abandon_stream: 1,
+            self.renew_certificate: 60,
             self.disturb_registries: 60,
         }
         self.began = time.monotonic()
         while not ended.is_set():
             now = time.monotonic()
             self.rounds += 1
-            with contextlib.closing(http.client.HTTPConnection(self.addr)) as self.connection:
-                self.connection.sock = self.random.choice(self.registries).connect()
-                self.connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            with contextlib.closing(connect(self.random.choice(self.registries))) as self.connection:
                 for step, period in periods.items():
                     if self.rounds % period == 0:
                         step()
             time.sleep(max(0, now + 1 - time.monotonic()))
+
+    def judge(self, seconds):
+        """The checks at the end of the run."""
+        for name, samples in self.samples.items():
+            if not is_flat(name, samples, seconds):
+                self.fail("growth", name)
+        totals = {kind: (self.counts[kind, True], self.counts[kind, False]) for kind, _ in self.counts}
+        print(f"{self.name}: {self.rounds} rounds; successes and failures: {totals}")
+        for kind, (successes, failures) in totals.items():
+            if successes <= 4 * failures:
+                self.fail("features", f"{kind} has {successes} successes and {failures} failures")
+
+
+class BusySite(Site):
+    """Adds a fleet and Prometheus. All registries have Debian 13's allocator, and wait as they do on Debian's kernels.
+
+    Registry 1 is never restarted or paused. A registry is judged all the time, except from its restart or pause until it
+    is current again. The limits for rings and buffers are so low that the manual's sum is at most twice the peak.
+    """
+
+    WORKERS, RING_MIB, BUFFER_MIB = 2, 44, 16
+    UNCHANGED_GROUPS = {"unchanged-v2": "v2", "unchanged-crc32": "crc32"}
+
+    def __init__(self, cluster, options, drivers, soak):
+        self.soak, self.faults = soak, HostFaults(cluster)
+        limits = "-max-ring-memory", f"{self.RING_MIB}MiB", "-max-buffer-memory", f"{self.BUFFER_MIB}MiB"
+        super().__init__(cluster, "busy", (*options, *limits, "-workers", self.WORKERS), drivers, soak.seed)
+        quotas = f" monitor members={2 * fleet.SIZE} points=100000000"
+        self.secure.tokens.write_text(self.secure.tokens.read_text().replace(" monitor", quotas))
+        for registry in self.registries:
+            assert "reloaded" in registry.reload()
+        self.await_current(*self.registries)
+
+        self.judged, self.judged_lock = {}, threading.Lock()  # the connection to each judged registry
+        self.fleet = fleet.Fleet(lambda: self.random.choice(self.registries), soak.seed)
+        self.renew_unchanged_groups()
+        with contextlib.closing(connect(self.registries[1])) as connection:
+            self.owners = {
+                group: until(lambda: self.current_owners(connection, group)) for group in self.UNCHANGED_GROUPS
+            }
+        self.most, self.peaks = collections.Counter(), {}
+        for registry in self.registries:
+            self.begin_judging(registry)
+        addrs = [registry.addr for registry in self.registries]
+        self.prometheus = Prometheus(cluster, addrs, self.secure, seconds=15, host=self.host, discovers=True)
+
+    def environment(self, number):
+        libraries = [self.faults.env["LD_PRELOAD"], self.cluster.build.dir / "tests/libold_uring.so"]
+        if self.soak.mimalloc3:
+            libraries.append(debian_13_allocator()["LD_PRELOAD"])  # last, because the first library wraps malloc
+        return self.faults.env | {"LD_PRELOAD": ":".join(map(str, libraries))}
+
+    def steady_registries(self):
+        return {"registry 1": self.registries[1]}
+
+    def activities(self):
+        periods = {
+            self.check_service: 0.25,
+            self.check_memory: 5,
+            self.read_large_group: 1,
+            self.renew_unchanged_groups: 60,
+            # A deployment in crc32 waits behind the tables of a lost rack, while the one in v2 continues.
+            functools.partial(self.fleet.deploy, "v2", 20): 1,
+            functools.partial(self.fleet.deploy, "crc32", 10): 1,
+        }
+        return [self.churn, self.lose_racks, *(functools.partial(repeat, *step) for step in periods.items())]
+
+    # ---- The load ----
+
+    def fill_history(self):
+        """The fleet fills it."""
+
+    def renew_unchanged_groups(self):
+        groups = self.UNCHANGED_GROUPS.items()
+        self.fleet.write([backlog.register(group, member, 1000, way) for group, way in groups for member in "abcde"])
+
+    def read_large_group(self):
+        with self.judged_lock:
+            registry = self.random.choice(list(self.judged))
+        with contextlib.suppress(OSError, http.client.HTTPException):  # its restart may have begun since
+            reply = registry.request("GET", f"/v1/groups/{self.random.choice(fleet.LARGE_GROUPS)}")
+            self.counts["large list", len(reply.body) > 1 << 20] += 1
+
+    def lose_racks(self, ended):
+        """The racks take turns, so each member is replaced before its lease expires.
+
+        An idle host rebuilds the tables that fit the low limit too quickly. So each one is delayed, to give the backlog
+        of a larger fleet on any host. The pauses are random, so that losses and restarts overlap in many ways.
+        """
+        for rack in itertools.cycle(range(fleet.RACKS)):
+            if ended.wait(self.random.uniform(20, 60)):
+                return
+            with self.faults.inject(SLOW_TABLE, self.soak.table_ms, "rf-reconciler"):
+                slots = self.fleet.lose(rack)
+            self.fleet.start(slots)
+
+    def disturb_registries(self):
+        self.await_current(*self.registries)
+        number = self.random.choice((0, 2))
+        registry = self.registries[number]
+        self.check_memory()  # a restart forgets the peak
+        with self.judged_lock:
+            self.judged.pop(registry).close()
+        disturbance = ("kill", "pause", "stop")[self.rounds // 60 % 3]
+        if disturbance == "pause":
+            with registry.paused():
+                time.sleep(5)
+        else:
+            getattr(registry, disturbance)()
+            self.registries[number] = registry.again(env=self.environment(number))
+        self.begin_judging(self.registries[number])
+        self.counts[disturbance, True] += 1
+
+    # ---- The checks ----
+
+    def await_current(self, *registries):
+        until(
+            lambda: all(registry.request("GET", "/readyz?require=current").status == 200 for registry in registries),
+            "the registries are ready and current",
+        )
+
+    def begin_judging(self, registry):
+        assert not self.soak.mimalloc3 or "trixie/libmimalloc.so.3" in Path(f"/proc/{registry.pid}/maps").read_text()
+        assert self.soak.previous or "without deferred task work" in registry.info()["engine_reason"]
+        self.await_current(registry)
+        with self.judged_lock:
+            self.judged[registry] = connect(registry)
+        backlog.build_tables(registry, fleet.GROUPS_WITH_TABLES)
+
+    def current_owners(self, connection, group):
+        """The owners of some keys, or None if the group is not current."""
+        keys = json.dumps({"keys": [f"key-{number}" for number in range(50)]})
+        connection.request("POST", f"/v1/match/{group}", keys, self.secure.header())
+        reply = connection.getresponse()
+        body = reply.read()
+        if reply.status != 200 or reply.getheader("regfast-stale"):
+            return None
+        return [owner["id"] for owner in json.loads(body)["owners"]]
+
+    def check_service(self):
+        with self.judged_lock:
+            for registry, connection in self.judged.items():
+                connection.request("GET", "/readyz")
+                reply = connection.getresponse()
+                reason = reply.read().decode().strip()
+                if reply.status != 200:
+                    self.fail("readiness", f"{registry.id}: {reason}")
+                for group, expected in self.owners.items():
+                    owners = self.current_owners(connection, group)
+                    if owners is None:
+                        self.fail("currency", f"{registry.id}: {group} is not current")
+                    elif owners != expected:
+                        self.fail("owners", f"{registry.id}: {group} has the owners {owners} instead of {expected}")
+
+    def memory_limit_mib(self):
+        """The manual's sum, for the most members, groups and connections that a registry has had."""
+        return container_limit_mib(
+            workers=self.WORKERS,
+            members=self.most["members"],
+            groups=self.most["groups"],
+            connections=self.most["connections_open"],
+            ring_mib=self.RING_MIB,
+            buffer_mib=self.BUFFER_MIB,
+        )
+
+    def check_memory(self):
+        with self.judged_lock:
+            for registry, connection in self.judged.items():
+                peak = peak_mib(registry)
+                self.peaks[registry.id] = max(peak, self.peaks.get(registry.id, 0))
+                connection.request("GET", "/metrics", headers=self.secure.header())
+                metrics = connection.getresponse().read().decode()
+                for name, count in re.findall(r"(?m)^regfast_(members|groups|connections_open) (\d+)", metrics):
+                    self.most[name] = max(self.most[name], int(count))
+                if peak > (limit := self.memory_limit_mib()):
+                    self.fail("memory", f"{registry.id}: the peak is {peak:.0f} MiB, and the sum {limit:.0f} MiB")
+
+    def judge(self, seconds):
+        self.check_memory()
+        limit, peaks = self.memory_limit_mib(), {name: round(peak) for name, peak in self.peaks.items()}
+        print(f"peaks in MiB: {peaks}; the manual's sum: {limit:.0f} MiB for {dict(self.most)}")
+        if limit > 2 * max(self.peaks.values()):
+            self.fail("features", "the sum is over twice the peak, so it would hide a leak; lower the limits")
+        if not self.soak.previous and self.soak.table_ms and "group_overdue" not in self.registries[1].log():
+            self.fail("features", "no lost rack has caused a backlog of 5 s")
+
+        def total(series):
+            return int(self.prometheus.query(f"sum(last_over_time({series}[5m]))")[0]["value"][1])
+
+        failed = total("prometheus_sd_http_failures_total")
+        self.counts["discovery", False] = failed
+        self.counts["discovery", True] = total("prometheus_sd_refresh_duration_seconds_count") - failed
+        for registry in self.registries:
+            targets = total(f'prometheus_sd_discovered_targets{{config="{registry.addr}"}}')
+            if targets < 0.8 * fleet.SIZE:  # a rack may be missing
+                self.fail("features", f"Prometheus has {targets} targets from {registry.id}")
+        super().judge(seconds)
+
+
+def connect(registry):
+    connection = http.client.HTTPConnection(registry.addr)
+    connection.sock = registry.connect()
+    connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return connection
+
+
+def repeat(step, seconds, ended):
+    while not ended.wait(seconds):
+        step()
 
 
 def levels(samples):
@@ -316,8 +558,12 @@ def levels(samples):
 
 def is_flat(name, samples, seconds):
     """Compares the first and the last third of the run's second half. CPU time varies with the host's other load."""
-    early = levels([sample for sample in samples if 3 / 6 <= sample.time / seconds <= 4 / 6])
-    late = levels([sample for sample in samples if 5 / 6 <= sample.time / seconds])
+    first = [sample for sample in samples if 3 / 6 <= sample.time / seconds <= 4 / 6]
+    last = [sample for sample in samples if 5 / 6 <= sample.time / seconds]
+    if min(len(first), len(last)) < 2:
+        print(f"{name}: the run is too short to show that it levels off")
+        return False
+    early, late = levels(first), levels(last)
     print(
         "{:36} {:6.0f} -> {:6.0f} KiB  {:3.0f} -> {:3.0f} descriptors  {:5.1f} -> {:5.1f} ms of CPU".format(
             name, *itertools.chain(*zip(early, late))
@@ -329,29 +575,31 @@ def is_flat(name, samples, seconds):
 @pytest.mark.timeout(0)
 def test_resources_level_off(cluster, regfast, settings):
     need("busybox", "curl")
-    soak = settings(seconds=3600)
+    soak = settings(seconds=3600, previous=0, table_ms=80, mimalloc3=1)
+    if soak.previous:
+        cluster.build = copy.copy(cluster.build)
+        cluster.build.registry = release_tree("0.5.0", "bin/registry") / "build/release/bin/registry"
     drivers = {library: driver_command(cluster.build, library, race=False) for library in ("c", "python", "go")}
-    plane, etcd = ControlPlane(cluster), cluster.etcd(1, "--auto-compaction-retention", "5m", hosts=True)
+    plane = ControlPlane(cluster)
     plane.start_kubelet()
     plane.create_group("pods", 10)
     (cluster.dir / "token").write_text("test-token")
     ca = shutil.copy(plane.ca, cluster.dir)  # or the harness would expect the registries' certificates from this CA
     kubernetes = "-kubernetes", plane.url, "-kubernetes-ca-file", ca, "-kubernetes-token-file", cluster.dir / "token"
-    sites = [
-        Site(cluster, "embedded", kubernetes, drivers, soak.seed),
-        Site(
-            cluster,
-            "etcd",
-            (*kubernetes, "-etcd", etcd.urls, "-etcd-import", "grpc:services"),
-            drivers,
-            soak.seed,
-            etcd,
-        ),
-    ]
+    if cluster.engine == "uring":
+        sites = [BusySite(cluster, kubernetes, drivers, soak)]
+    else:
+        etcd = cluster.etcd(1, "--auto-compaction-retention", "5m", hosts=True)
+        with_etcd = *kubernetes, "-etcd", etcd.urls, "-etcd-import", "grpc:services"
+        sites = [
+            Site(cluster, "embedded", kubernetes, drivers, soak.seed),
+            Site(cluster, "etcd", with_etcd, drivers, soak.seed, etcd),
+        ]
+    activities = [activity for site in sites for activity in site.activities()]
     ended, deadline = threading.Event(), time.monotonic() + soak.seconds
-    with ThreadPoolExecutor() as pool, contextlib.ExitStack() as at_end:
+    with ThreadPoolExecutor(len(activities)) as pool, contextlib.ExitStack() as at_end:
         at_end.callback(ended.set)
-        runs = [pool.submit(site.churn, ended) for site in sites]
+        runs = [pool.submit(activity, ended) for activity in activities]
         while time.monotonic() < deadline and not any(run.done() for run in runs):
             pod = random.choice(until(lambda: plane.call("GET", PODS)["items"]))
             plane.call("DELETE", f"{PODS}/{pod['metadata']['name']}", allowed=(404,))
@@ -359,13 +607,11 @@ def test_resources_level_off(cluster, regfast, settings):
     for run in runs:
         run.result()
 
-    growing = [
-        name for site in sites for name, samples in site.samples.items() if not is_flat(name, samples, soak.seconds)
-    ]
     for site in sites:
-        totals = {kind: (site.counts[kind, True], site.counts[kind, False]) for kind, _ in site.counts}
-        print(f"{site.name}: {site.rounds} rounds; successes and failures: {totals}")
-        assert all(successes > 4 * failures for successes, failures in totals.values()), (
-            "the features were not exercised"
-        )
-    assert not growing
+        site.judge(soak.seconds)
+    failures = [
+        f"{kind}: failed {len(messages)} times\n  first: {messages[0]}\n  last: {messages[-1]}"
+        for site in sites
+        for kind, messages in site.failures.items()
+    ]
+    assert not failures, "\n".join(failures)
