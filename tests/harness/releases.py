@@ -10,7 +10,7 @@ import pytest
 from .cluster import TOP
 from .process import run
 
-COMMITS = {"0.1.0": "1a24b119", "0.2.0": "a0b6a8fe", "0.3.0": "bea19f97", "0.4.0": "560919b1", "0.5.0": "af769567"}
+COMMITS = {"0.1.0": "1a24b119", "0.2.0": "a0b6a8fe", "0.5.0": "af769567"}
 
 
 def release_tree(version, *targets):

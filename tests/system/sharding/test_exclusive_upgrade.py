@@ -31,7 +31,7 @@ from harness.upgrade import Registries, undisturbed_services
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
 
-PREVIOUS = "0.4.0"
+PREVIOUS = "0.5.0"
 
 
 def old_command(language, directory):
@@ -56,6 +56,24 @@ def await_ready(member):
     until(lambda: status(member, "GET", "/ready") == 200, f"{member.name} is ready")
 
 
+def upgrade_and_downgrade(counters, count, old, new, client, order):
+    """Restarts `count` members in turn with the commands `new`, and then with `old`. Each write must count."""
+    counters.commands = old | {"client": client}
+    members = counters.start(*(f"member-{number}" for number in range(count)))
+    counters.await_rest(*members)
+    counters.send(language="client")
+    for release in new, old:
+        counters.commands = release
+        for index, member in enumerate(members):
+            if order == "stop_first":
+                counters.stop(member)
+            (members[index],) = counters.start(member.id)
+            if order == "start_first":
+                counters.stop(member)
+            counters.await_replies(members[index])
+    assert_each_write_counts(counters.finish())
+
+
 @pytest.mark.parametrize("order", ["stop_first", "start_first"])
 @pytest.mark.parametrize(
     "languages, env",
@@ -70,20 +88,17 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
     old = {language: old_command(language, tmp_path) for language in set(languages)}
     new = {language: commands[language] for language in languages}
     counters = new_group(languages=languages, LIMIT=None, **env)
-    counters.commands = old | {"client": commands["go"]}
-    members = counters.start(*(f"member-{number}" for number in range(len(languages))))
-    counters.await_rest(*members)
-    counters.send(language="client")
-    for release in new, old:
-        counters.commands = release
-        for index, member in enumerate(members):
-            if order == "stop_first":
-                counters.stop(member)
-            (members[index],) = counters.start(member.id)
-            if order == "start_first":
-                counters.stop(member)
-            counters.await_replies(members[index])
-    assert_each_write_counts(counters.finish())
+    upgrade_and_downgrade(counters, len(languages), old, new, commands["go"], order)
+
+
+def test_a_rolling_restart_adds_and_removes_the_saving_module(new_group, commands, tmp_path):
+    """The members of the previous release do not have the directory, as in docs/operations/upgrade-applications.md."""
+    directory = tmp_path / "counts"
+    old = {"python": old_command("python", tmp_path)}
+    new = {"python": ["sh", "-c", f'exec "$@" {directory}', "sh", *commands["python"]]}
+    upgrade_and_downgrade(new_group(languages=["python"], LIMIT=None), 3, old, new, commands["go"], "stop_first")
+    assert (directory / "lock").exists(), "the members have not used the directory"
+    assert not list(directory.glob("*/*")), "a later upgrade would restore these outdated values"
 
 
 def give_labels(counters, member, count):
@@ -110,8 +125,8 @@ def give_labels(counters, member, count):
 
 
 @pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
-def test_the_greatest_number_of_labels_moves_to_0_4_and_back(new_group, commands, tmp_path, language):
-    """A member keeps up to 262144 labels, which is twice as many as in 0.4.0. Each counter needs two of them."""
+def test_the_greatest_number_of_labels_moves_between_the_releases(new_group, commands, tmp_path, language):
+    """A member keeps up to 262144 labels, so each release must accept as many. Each counter needs two of them."""
     old = {language: old_command(language, tmp_path)}
     counters = new_group(languages=[language], LIMIT=None, ACTIVE_KEYS=0)
     (holder,) = counters.start_under_load(1)
@@ -218,7 +233,21 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
             registries.replace(number, build)
         await_services()
         for registry in registries.all:
-            assert owners_at(registry) == owners, "the pin and the weight must remain"
+            assert marks_at(registry) == marks
+            assert owners_at(registry) == owners, "the pins and the weights must remain in effect"
+
+    def add_marks(source, target):
+        """Sets a mark of each kind, and returns all marks and the resulting owners."""
+        first = registries.all[0]
+        count = len(marks_at(first))
+        first.regfast("weight", GROUP, target, 2 * first.members(GROUP)[target]["weight"])
+        first.regfast("drain", GROUP, f"spare-{target}", "-force")
+        counters.await_rest(*members)
+        pinned = next(key for key in ACTIVE_KEYS if counters.owner(key).id == source)
+        first.regfast("pin", GROUP, pinned, target)
+        counters.await_rest(*members)
+        assert (len(marks_at(first)), counters.owner(pinned).id) == (count + 3, target)
+        return marks_at(first), owners_at(first)
 
     def restart_members(release):
         counters.commands = release
@@ -226,6 +255,9 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
             counters.stop(members[index])
             (members[index],) = counters.start(language, language=language)
             await_ready(members[index])
+
+    def marks_at(registry):
+        return registry.get("/v1/marks")["marks"]
 
     def owners_at(registry):
         return [registry.get(f"/v1/match/{GROUP}/{key}")["id"] for key in ACTIVE_KEYS]
@@ -241,11 +273,7 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
     with undisturbed_services(cluster, registries) as await_services, rooms.under_load():
         members = counters.start(*LANGUAGES)
         counters.await_rest(*members)
-        registries.all[0].regfast("weight", GROUP, "go", 2 * counters.listing(members[0])["weight"])
-        pinned = next(key for key in ACTIVE_KEYS if counters.owner(key).id == "c")
-        registries.all[0].regfast("pin", GROUP, pinned, "java")
-        counters.await_rest(*members)
-        owners = owners_at(registries.all[0])
+        marks, owners = add_marks("c", "java")
         counters.send()  # this client stays on the previous release
 
         replace_registries(cluster.build)
@@ -254,6 +282,7 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
         rooms.restart_routers(new_proxy)
         if not cluster.lease_store:  # etcd excludes this option
             replace_registries(cluster.build, probes_hosts=True)
+        marks, owners = add_marks("python", "go")  # the previous release must also keep what this one has written
 
         rooms.restart_sidecars(old_proxy)
         rooms.restart_routers(old_proxy)
