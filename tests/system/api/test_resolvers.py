@@ -81,7 +81,8 @@ class Site:
 
     def start(self, *command):
         need(command[0])
-        program = self.cluster.start(*command, host=self.host, cwd=self.cluster.dir)
+        # Entering a host changes the directory, and some resolvers create files in theirs.
+        program = self.cluster.start("env", "-C", self.cluster.dir, *command, name=command[0], host=self.host)
         until(
             lambda: self.dig("registry-group.regfast")[0] == "NOERROR" or not program.running(), f"{command[0]} answers"
         )
