@@ -63,7 +63,9 @@ def parts():
 
 def test_the_help_the_manual_and_the_workflow_have_all_parts(parts):
     assert re.findall(r"(?m)^ {17}(\w+)  ", run(TOP / "tools/test", "--help").stdout) == parts
-    assert re.findall(r"(?m)^\| `(\w+)` \|", section("docs/internals/testing.md", "The parts of the full tier")) == parts
+    assert (
+        re.findall(r"(?m)^\| `(\w+)` \|", section("docs/internals/testing.md", "The parts of the full tier")) == parts
+    )
     assert f"part: [{', '.join(parts)}]" in (TOP / ".github/workflows/full.yml").read_text()
 
 
