@@ -114,7 +114,7 @@ install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONE
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT development)
 # The README's section on the design links to these sources.
 foreach(source core/catalog/catalog.h core/sync/publish.h gossip/gossip.h net/protocol/binary/lookups.c
-               net/server/worker.c)
+               net/reconcile/thread.c net/server/worker.c net/service/write/write_queue.h)
     cmake_path(GET source PARENT_PATH directory)
     install(FILES ${source} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${directory} COMPONENT development)
 endforeach()
