@@ -27,13 +27,14 @@ def peak_mib(process):
     return _status_mib(process, "VmHWM")
 
 
-def container_limit_mib(*, workers, members, groups, connections, ring_mib, buffer_mib):
+def container_limit_mib(*, workers, members, groups, connections, ring_mib, buffer_mib, deregistrations=0):
     """The sum that the guide to capacity recommends, from the figures in its table."""
     factors = {
         "The program": 1,
         "The history": 1,
         "Each worker": workers,
         "Each member": members,
+        "Each deregistration": deregistrations,
         "Each group": groups,
         "Each TLS connection": connections,
         "`-max-ring-memory`": ring_mib * MIB,

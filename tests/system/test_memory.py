@@ -208,6 +208,17 @@ class TestTheLimitOfAContainer:
             backlog.build_tables(registry, [f"checkout-{group}" for group in range(first, first + 500)])
         self.check([registry], members=20000, groups=10000, connections=0)
 
+    def test_the_tombstones_of_a_group_with_a_long_ttl(self, start):
+        """The deregistration of an unknown member leaves the same tombstone, but lists no departed member."""
+        first = start("-allow-leases")
+        registries = [first, *(start("-allow-leases", name=name, join=first) for name in "bc")]
+        self.fill(first, 1, 1000)
+        for registry in registries:
+            until(lambda: len(registry.members("checkout-0")) == 1000, "it knows the group's TTL")
+            members = (f"checkout-7d9f000-{registry.id}-{number:08}" for number in range(60000))
+            backlog.write(registry, [backlog.deregister("checkout-0", member) for member in members])
+        self.check(registries, members=1000, deregistrations=180000, groups=1, connections=0)
+
     def test_a_tls_connection_for_each_member(self, cluster, start):
         hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
