@@ -16,10 +16,10 @@ ANSWERED = {0, 7, 8}  # the statuses of a registry that is current, stale or alo
 UNAVAILABLE = 5
 
 
-def register(group, member, weight, placement="crc32", hash_key="", meta=""):
-    """A request of the binary protocol, for the instance 1 with a TTL of an hour. `meta` has lines of KEY=VALUE."""
+def register(group, member, weight, placement="crc32", hash_key="", meta="", ttl_s=3600):
+    """A request of the binary protocol, for the instance 1. `meta` has lines of KEY=VALUE."""
     identity = name(group.encode()) + name(member.encode()) + struct.pack("<Q", 1) + name(b"10.0.0.1:80")
-    numbers = struct.pack("<QBHHH11x", 0, 2, weight, 3600, 0)
+    numbers = struct.pack("<QBHHH11x", 0, 2, weight, ttl_s, 0)
     texts = b"".join(name(text.encode()) for text in ("", placement, hash_key, ""))
     return binary(REGISTER, identity + numbers + texts + meta.encode())
 

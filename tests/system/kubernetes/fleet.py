@@ -1,16 +1,22 @@
 # SPDX-License-Identifier: MIT
 """Thousands of leased members in a few large groups and hundreds of small ones, which are replaced all the time."""
 
+import bisect
 import contextlib
 import itertools
 import random
 import struct
 import threading
+import time
 
 from harness import backlog, until
 from harness.lists import read_frame
 
 RACKS = 6
+# No member renews its lease, so the TTL exceeds the time in which each rack is lost once. A registry's memory grows until
+# the first tombstones end, which must happen in the first half of the run.
+TTL_S = 600
+TOMBSTONE_S = 2 * TTL_S + 60
 # With these labels, a member's names and labels stay below the 200 bytes that the manual's sum includes.
 LABELS = "app=checkout\nenv=production\nhost=node-{:06}.eu-west-1.internal\nteam=payments\nzone=eu-west-1a\n"
 # The placement, members and weight of each group. The list of a large group exceeds 1 MiB even after a loss, and a job
@@ -54,6 +60,7 @@ class Fleet:
         self._choose_registry, self._random = choose_registry, random.Random(seed)
         self._lock, self._numbers = threading.Lock(), itertools.count()
         self._ids = {}  # by slot, apart from the slots that a thread is changing
+        self._deregistered = []  # the time of each deregistration
         self.start([(group, index) for group, (_, size, _) in GROUPS.items() for index in range(size)])
 
     def write(self, writes):
@@ -71,7 +78,8 @@ class Fleet:
         for (group, index), number in zip(slots, self._numbers):
             placement, _, weight = GROUPS[group]
             ids[group, index] = f"checkout-7d9f000-{number:08}"
-            writes.append(backlog.register(group, ids[group, index], weight, placement, meta=LABELS.format(number)))
+            labels = LABELS.format(number)
+            writes.append(backlog.register(group, ids[group, index], weight, placement, meta=labels, ttl_s=TTL_S))
         self.write(writes)
         with self._lock:
             self._ids |= ids
@@ -80,6 +88,7 @@ class Fleet:
         """Deregisters the members in the slots that choose(slots) returns, and returns those slots."""
         with self._lock:
             ids = {slot: self._ids.pop(slot) for slot in choose(self._ids)}
+            self._deregistered += [time.monotonic()] * len(ids)
         self.write([backlog.deregister(group, member) for (group, _), member in ids.items()])
         return list(ids)
 
@@ -94,3 +103,8 @@ class Fleet:
     def lose(self, rack):
         """Removes a sixth of each group at once. Returns the slots, for `start`."""
         return self._stop(lambda slots: [slot for slot in slots if slot[1] % RACKS == rack])
+
+    def tombstones(self):
+        """The number of deregistrations that the registries still remember."""
+        with self._lock:
+            return len(self._deregistered) - bisect.bisect(self._deregistered, time.monotonic() - TOMBSTONE_S)

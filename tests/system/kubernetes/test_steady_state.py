@@ -490,10 +490,11 @@ class BusySite(Site):
                         self.fail("owners", f"{registry.id}: {group} has the owners {owners} instead of {expected}")
 
     def memory_limit_mib(self):
-        """The manual's sum, for the most members, groups and connections that a registry has had."""
+        """The manual's sum, for the most members, deregistrations, groups and connections that a registry has had."""
         return container_limit_mib(
             workers=self.WORKERS,
             members=self.most["members"],
+            deregistrations=self.most["deregistrations"],
             groups=self.most["groups"],
             connections=self.most["connections_open"],
             ring_mib=self.RING_MIB,
@@ -502,6 +503,7 @@ class BusySite(Site):
 
     def check_memory(self):
         with self.judged_lock:
+            self.most["deregistrations"] = max(self.most["deregistrations"], self.fleet.tombstones())
             for registry, connection in self.judged.items():
                 peak = peak_mib(registry)
                 self.peaks[registry.id] = max(peak, self.peaks.get(registry.id, 0))
