@@ -275,7 +275,7 @@ static void merge(struct rf_tree *node, size_t at, const struct rf_tree_owner *o
     delete_slot(node, other);
 }
 
-/* The key exists. An emptied node is freed, and *ref becomes NULL. False: out of memory. */
+/* The key exists, and is not the only one in `*ref`. Returns false if out of memory. */
 static bool remove_below(struct rf_tree **ref, const struct rf_tree_owner *owner,
                          struct rf_slice key)
 {
@@ -289,20 +289,17 @@ static bool remove_below(struct rf_tree **ref, const struct rf_tree_owner *owner
             owner->release(node->slots[at].item);
         }
         delete_slot(node, at);
-    } else if (!remove_below(&node->slots[at].child, owner, key)) {
-        return false;
-    } else if (node->slots[at].child == NULL) {
+    } else if (node->slots[at].child->items_count == 1) {
+        rf_tree_release(node->slots[at].child, owner);
         delete_slot(node, at);
-    } else {
+    } else if (remove_below(&node->slots[at].child, owner, key)) {
         node->slots[at] = slot_of(node->slots[at].child);
         merge(node, at, owner);
-    }
-    if (--node->items_count == 0) {
-        free(node);
-        *ref = NULL;
     } else {
-        node->first = first_of(node, 0);
+        return false;
     }
+    node->items_count--;
+    node->first = first_of(node, 0);
     return true;
 }
 
@@ -311,10 +308,15 @@ int rf_tree_remove(struct rf_tree **tree, const struct rf_tree_owner *owner, con
     if (rf_tree_find(*tree, rf_slice_text(key), NULL) == NULL) {
         return 0;
     }
+    if ((*tree)->items_count == 1) {
+        rf_tree_release(*tree, owner);
+        *tree = NULL;
+        return 0;
+    }
     if (!remove_below(tree, owner, rf_slice_text(key))) {
         return -ENOMEM;
     }
-    while (*tree != NULL && (*tree)->height > 0 && (*tree)->count == 1) {
+    while ((*tree)->height > 0 && (*tree)->count == 1) {
         struct rf_tree *child = rf_tree_retain((*tree)->slots[0].child);
         rf_tree_release(*tree, owner);
         *tree = child;
