@@ -9,6 +9,7 @@
 
 #include "core/balance/load.h"
 #include "core/base/alloc.h"
+#include "core/base/assert.h"
 #include "core/base/list.h"
 #include "core/base/map.h"
 #include "core/base/text.h"
@@ -566,7 +567,8 @@ bool rf_history_follow(struct rf_history *history, uint64_t *version, rf_history
         return count == 0;
     }
     link = history->entries.last;
-    for (size_t i = count; i-- > 0 && link != NULL; link = link->previous) {
+    for (size_t i = count; i-- > 0; link = link->previous) {
+        RF_ASSERT(link != NULL);
         entries[i] = hold(RF_CONTAINER(link, struct entry, in_history));
     }
     *version = history->version;
