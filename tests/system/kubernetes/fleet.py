@@ -13,9 +13,10 @@ from harness import backlog, until
 from harness.lists import read_frame
 
 RACKS = 6
+LOSS_PERIOD_S = 50
 # No member renews its lease, so the TTL exceeds the time in which each rack is lost once. A registry's memory grows until
 # the first tombstones end, which must happen in the first half of the run.
-TTL_S = 600
+TTL_S = 480
 TOMBSTONE_S = 2 * TTL_S + 60
 # With these labels, a member's names and labels stay below the 200 bytes that the manual's sum includes.
 LABELS = "app=checkout\nenv=production\nhost=node-{:06}.eu-west-1.internal\nteam=payments\nzone=eu-west-1a\n"

@@ -408,8 +408,9 @@ class BusySite(Site):
         """The fleet fills it."""
 
     def renew_unchanged_groups(self):
-        groups = self.UNCHANGED_GROUPS.items()
-        self.fleet.write([backlog.register(group, member, 1000, way) for group, way in groups for member in "abcde"])
+        """They have the fleet's TTL, because all leases of a stopped registry are kept for the longest of their TTLs."""
+        for group, placement in self.UNCHANGED_GROUPS.items():
+            self.fleet.write([backlog.register(group, name, 1000, placement, ttl_s=fleet.TTL_S) for name in "abcde"])
 
     def read_large_group(self):
         with self.judged_lock:
@@ -422,13 +423,16 @@ class BusySite(Site):
         """The racks take turns, so each member is replaced before its lease expires.
 
         An idle host rebuilds the tables that fit the low limit too quickly. So each one is delayed, to give the backlog
-        of a larger fleet on any host. The pauses are random, so that losses and restarts overlap in many ways.
+        of a larger fleet on any host. Each period has one loss, so that the number of tombstones is steady. Its moment
+        is random, so that losses and restarts overlap in many ways.
         """
-        for rack in itertools.cycle(range(fleet.RACKS)):
-            if ended.wait(self.random.uniform(20, 60)):
+        began = time.monotonic()
+        for period in itertools.count():
+            due = began + (period + self.random.uniform(0.4, 1)) * fleet.LOSS_PERIOD_S
+            if ended.wait(due - time.monotonic()):
                 return
             with self.faults.inject(SLOW_TABLE, self.soak.table_ms, "rf-reconciler"):
-                slots = self.fleet.lose(rack)
+                slots = self.fleet.lose(period % fleet.RACKS)
             self.fleet.start(slots)
 
     def disturb_registries(self):
