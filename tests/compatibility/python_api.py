@@ -16,6 +16,8 @@ def without_details(node):
     for name in "docstring", "git_info", "source_link", "analysis", "imports", "endlineno":
         node.pop(name, None)
     blank = {"lineno": 1, "filepath": "regfast", "annotation": None, "returns": None, "decorators": []}
+    if node.get("kind") == "variadic positional":
+        node["name"] = "args"  # A caller cannot use this name, but Griffe would report its change as a removal.
     if node.get("kind") == "class":
         node["members"] = {
             name: member
