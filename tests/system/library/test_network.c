@@ -71,12 +71,13 @@ static int end(void **state)
     return 0;
 }
 
-/* At the registry's port. */
+/* Uses the registry's port. The addresses are not shuffled, so the good one is tried last. */
 static void open_client(const char *host)
 {
+    const struct regfast_options options = {.size = sizeof(options), .in_order = 1};
     char registry[40];
     (void)snprintf(registry, sizeof(registry), "%s%s", host, strchr(served.addr, ':'));
-    assert_int_equal(regfast_open(registry, NULL, &client, error, sizeof(error)), 0);
+    assert_int_equal(regfast_open(registry, &options, &client, error, sizeof(error)), 0);
 }
 
 /* Asks once, and returns how long that took. */
