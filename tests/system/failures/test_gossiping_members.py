@@ -95,24 +95,42 @@ def test_defaults_work_without_ipv6(cluster, lacks):
 # ---- restarts ----
 
 
-@pytest.mark.realtime
-@pytest.mark.full_if_sanitized
-def test_many_restart_at_once(cluster):
-    def start_all(addr):
-        return [cluster.service(",".join(r.gossip for r in registries), "web", name, addr) for name in names]
+def kill_and_restart(cluster, registries, old_ports, new_ports, **deadline):
+    """Starts a member on each of the old gossip ports, kills all, and waits until they own keys from the new ports."""
+
+    def start_all(addr, ports):
+        seeds = ",".join(registry.gossip for registry in registries)
+        return [
+            cluster.service(seeds, "web", name, addr, "-bind", f"{cluster.ip}:{port}")
+            for name, port in zip(names, ports, strict=True)
+        ]
 
     def all_are_at(addr):
         return all(addrs(registry) == dict.fromkeys(names, addr) for registry in registries)
 
-    registries = cluster.registries(3)
-    names = [f"m{number}" for number in range(40)]
-    services = start_all("h:1")
+    names = [f"m{number}" for number in range(len(old_ports))]
+    services = start_all("h:1", old_ports)
     until(lambda: all_are_at("h:1"))
     for service in services:
         service.kill()
-    start_all("h:2")
-    until(lambda: all_are_at("h:2"), seconds=10 if cluster.build.sanitizers else 2)
+    start_all("h:2", new_ports)
+    until(lambda: all_are_at("h:2"), **deadline)
+
+
+@pytest.mark.realtime
+@pytest.mark.full_if_sanitized
+def test_many_restart_at_once(cluster):
+    """The ports are fixed, because in one run of twenty the kernel would give a member the old port of another."""
+    registries = cluster.registries(3)
+    seconds = 10 if cluster.build.sanitizers else 2
+    kill_and_restart(cluster, registries, range(7000, 7040), range(7100, 7140), seconds=seconds)
     assert [counter(registry, "events", "name_check_skipped") for registry in registries] == [0, 0, 0]
+
+
+@pytest.mark.realtime
+def test_restarted_members_swap_their_ports(cluster):
+    """The old addresses still accept connections, so each member waits until its predecessor is declared dead."""
+    kill_and_restart(cluster, cluster.registries(3), [7000, 7001], [7001, 7000], seconds=60)
 
 
 @pytest.mark.realtime
