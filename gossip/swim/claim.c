@@ -17,6 +17,10 @@
  *
  * A node whose own name is claimed probes the other address too. If that refuses connections, it
  * was a previous run of this node, and votes for it are ignored (gossip/serf/query/conflict.c).
+ *
+ * A restarted node raises its incarnation above that of its previous run. The registries must have
+ * the higher one when the name moves, or a late dead message about that run would apply to the new
+ * process. Nobody forwards a claim before verifying it, so the node sends it to them directly.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -111,10 +115,24 @@ static void start_queued(struct rf_swim *swim, uint64_t now_ns)
     }
 }
 
+/* Copies `alive` into the pending claims that it supersedes. */
+static void update_pending(struct rf_swim *swim, const struct rf_alive *alive)
+{
+    for (size_t i = 0; i < swim->claims_count; i++) {
+        const struct rf_alive *pending = &swim->claims[i]->alive;
+        if (alive->incarnation > pending->incarnation &&
+            rf_address_equal(&alive->address, &pending->address) &&
+            rf_slice_equal(alive->node, pending->node)) {
+            copy_alive(swim->claims[i], alive);
+        }
+    }
+}
+
 void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                    const struct rf_alive *alive)
 {
     RF_ASSERT(rf_slice_equal(node->link.name, alive->node));
+    update_pending(swim, alive);
     if (swim->is_leaving || rf_address_is_same(&node->address, &alive->address) ||
         node->claim_at_ns > now_ns) {
         return;
@@ -146,6 +164,7 @@ static bool settle(struct rf_swim *swim, uint64_t now_ns, const struct rf_swim_c
         swim->rival_gone_ns = now_ns;
         if (claim->alive.incarnation >= swim->incarnation) {
             rf_swim_raise_incarnation(swim, claim->alive.incarnation);
+            rf_swim_send_alive_to_registries(swim);
         }
     } else if (rf_address_equal(&node->address, &claim->old_address)) {
         swim->stats.address_changes++;

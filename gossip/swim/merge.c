@@ -128,6 +128,7 @@ int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address
     swim->outbound_peer = is_inbound ? (struct rf_address){0} : *peer;
     swim->inbound_peer = is_inbound ? *peer : (struct rf_address){0};
     swim->inbound_scans = 0;
+    const uint32_t old_incarnation = swim->incarnation;
     struct rf_push_node_state state;
     struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
     uint32_t dropped_count = 0;
@@ -140,6 +141,10 @@ int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address
     }
     swim->outbound_peer = (struct rf_address){0};
     swim->inbound_peer = (struct rf_address){0};
+    if (swim->incarnation != old_incarnation) {
+        /* The refuted state may be that of our previous run at another address; see claim.c. */
+        rf_swim_send_alive_to_registries(swim);
+    }
     swim->stats.dropped_malformed += dropped_count;
     swim->stats.push_pulls++;
     if (message->push_pull.header.nodes_count != swim->nodes.count) {
@@ -283,8 +288,7 @@ int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf_slice meta)
     }
     swim->incarnation = alive.incarnation;
     /* Not in memberlist. Gossip may wait for its timer at each hop, and a drain must not. */
-    const struct rf_message message = rf_swim_alive_message(swim->self);
-    rf_swim_send_to_registries(swim, &message, 1);
+    rf_swim_send_alive_to_registries(swim);
     return 0;
 }
 

@@ -403,6 +403,8 @@ bool rf_swim_leave_ack_is_over(const struct rf_swim *swim, uint64_t now_ns);
 bool rf_swim_leave_ack_is_confirmed(const struct rf_swim *swim);
 
 /* handover.c */
+/* Sends our alive message directly to each live registry. */
+void rf_swim_send_alive_to_registries(struct rf_swim *swim);
 /* Handles a ping by which another node asks for our name. */
 void rf_swim_on_successor(struct rf_swim *swim, uint64_t now_ns, const struct rf_ping *ping);
 /* Sends our leave and the successor's alive message to the registries, in one packet each.

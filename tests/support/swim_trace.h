@@ -143,6 +143,13 @@ static inline const char *hear_alive(const char *name, uint32_t incarnation)
     return receive(&message);
 }
 
+static inline void hear_registry(const char *name)
+{
+    struct rf_message message = alive(name, 1);
+    message.alive.meta = rf_slice_text("\377\202\245group\256registry-group\254peer-version\2411");
+    receive(&message);
+}
+
 static inline const char *hear_suspect(const char *name, uint32_t incarnation, const char *from)
 {
     struct rf_message message = {

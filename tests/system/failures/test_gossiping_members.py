@@ -95,15 +95,19 @@ def test_defaults_work_without_ipv6(cluster, lacks):
 # ---- restarts ----
 
 
-def kill_and_restart(cluster, registries, old_ports, new_ports, **deadline):
-    """Starts a member on each of the old gossip ports, kills all, and waits until they own keys from the new ports."""
+def kill_and_restart(cluster, registries, old_ports, new_ports, interval=0, **deadline):
+    """Starts a member on each of the old gossip ports, kills all, and waits until they own keys from the new ports.
 
-    def start_all(addr, ports):
+    `interval` is the time in seconds between two restarts.
+    """
+
+    def start_all(addr, ports, interval=0):
         seeds = ",".join(registry.gossip for registry in registries)
-        return [
-            cluster.service(seeds, "web", name, addr, "-bind", f"{cluster.ip}:{port}")
-            for name, port in zip(names, ports, strict=True)
-        ]
+        services = []
+        for name, port in zip(names, ports, strict=True):
+            services.append(cluster.service(seeds, "web", name, addr, "-bind", f"{cluster.ip}:{port}"))
+            time.sleep(interval)
+        return services
 
     def all_are_at(addr):
         return all(addrs(registry) == dict.fromkeys(names, addr) for registry in registries)
@@ -113,7 +117,7 @@ def kill_and_restart(cluster, registries, old_ports, new_ports, **deadline):
     until(lambda: all_are_at("h:1"))
     for service in services:
         service.kill()
-    start_all("h:2", new_ports)
+    start_all("h:2", new_ports, interval)
     until(lambda: all_are_at("h:2"), **deadline)
 
 
@@ -125,6 +129,19 @@ def test_many_restart_at_once(cluster):
     seconds = 10 if cluster.build.sanitizers else 2
     kill_and_restart(cluster, registries, range(7000, 7040), range(7100, 7140), seconds=seconds)
     assert [counter(registry, "events", "name_check_skipped") for registry in registries] == [0, 0, 0]
+
+
+@pytest.mark.realtime
+@pytest.mark.full_if_sanitized
+def test_the_death_of_a_previous_run_does_not_remove_the_restarted_member(cluster):
+    """The restarts are spread over the seconds in which the other members declare the old processes dead."""
+    registries = cluster.registries(3)
+    for number in range(20):
+        registries[0].service("other", f"o{number}", "h:1")
+    kill_and_restart(cluster, registries, range(7000, 7040), range(7100, 7140), interval=0.06)
+    time.sleep(3)  # until the last probe of an old address has ended
+    for registry in registries:
+        assert re.findall(r"member_crashed id='(\w+)' group='web' addr='h:2'", registry.log()) == []
 
 
 @pytest.mark.realtime

@@ -91,17 +91,29 @@ static void receive(const struct rf_message *message)
     take_outputs();
 }
 
+static void hear_tags(const char *name, char where, uint32_t incarnation, const char *tags)
+{
+    struct rf_message message = {.type = RF_MESSAGE_ALIVE,
+                                 .alive = {.incarnation = incarnation,
+                                           .node = rf_slice_text(name),
+                                           .address = address_of(where),
+                                           .meta = rf_slice_text(tags)}};
+    memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
+    receive(&message);
+}
+
 static void hear_alive(const char *name, char where, uint32_t incarnation)
 {
     stream_to_old_address = stream_to_claimant = 0;
     packet_seq_no = 0;
     events = 0;
-    struct rf_message message = {.type = RF_MESSAGE_ALIVE,
-                                 .alive = {.incarnation = incarnation,
-                                           .node = rf_slice_text(name),
-                                           .address = address_of(where),
-                                           .meta = rf_slice_text("tags")}};
-    memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
+    hear_tags(name, where, incarnation, "tags");
+}
+
+static void hear_dead(const char *name, uint32_t incarnation)
+{
+    const struct rf_message message = {
+        .type = RF_MESSAGE_DEAD, .dead = {incarnation, rf_slice_text(name), rf_slice_text("b")}};
     receive(&message);
 }
 
@@ -156,9 +168,7 @@ static void a_name_of_a_dead_node_moves_and_joins(void **state)
 {
     (void)state;
     hear_alive("a", LOCATION, 5);
-    struct rf_message dead = {.type = RF_MESSAGE_DEAD,
-                              .dead = {5, rf_slice_text("a"), rf_slice_text("b")}};
-    receive(&dead);
+    hear_dead("a", 5);
     hear_alive("a", CLAIMANT, 1);
     stream_ends(stream_to_old_address, -ECONNREFUSED);
     wait_ms(700);
@@ -166,6 +176,38 @@ static void a_name_of_a_dead_node_moves_and_joins(void **state)
     stream_ends(stream_to_claimant, 0); /* late, not too late */
     assert_int_equal(events, 1);
     assert_int_equal(location_of("a"), CLAIMANT);
+}
+
+static void a_name_moves_with_the_newest_message_of_its_claimant(void **state)
+{
+    (void)state;
+    claim_begins();
+    stream_ends(stream_to_old_address, -ECONNREFUSED);
+    stream_ends(stream_to_claimant, 0);
+    hear_tags("a", CLAIMANT, 7, "newest");
+    hear_tags("a", CLAIMANT, 6, "reordered");
+    hear_tags("a", 'y', 8, "another claimant");
+    hear_alive("b", LOCATION, 1);
+    hear_tags("b", CLAIMANT, 9, "another name");
+    wait_ms(500);
+    const struct rf_node *node = rf_node_table_find(&swim->nodes, rf_slice_text("a"));
+    assert_int_equal(location_of("a"), CLAIMANT);
+    assert_int_equal(node->incarnation, 7);
+    assert_true(rf_slice_equal(rf_slice(node->meta, node->meta_size), rf_slice_text("newest")));
+}
+
+static void a_late_report_of_the_old_process_does_not_kill_the_new_one(void **state)
+{
+    (void)state;
+    claim_begins();
+    stream_ends(stream_to_old_address, -ECONNREFUSED);
+    stream_ends(stream_to_claimant, 0);
+    hear_dead("a", 5);
+    hear_alive("a", CLAIMANT, 6); /* after a death, this opens a second claim */
+    wait_ms(500);
+    assert_int_equal(location_of("a"), CLAIMANT);
+    hear_dead("a", 5);
+    assert_int_equal(rf_node_table_find(&swim->nodes, rf_slice_text("a"))->state, RF_NODE_ALIVE);
 }
 
 static void a_name_stays_when_its_address_answers_in_any_way(void **state)
@@ -282,18 +324,30 @@ static void our_name_at_an_address_that_refuses_is_ours_and_outbid(void **state)
     assert_int_equal(swim->rival_gone_ns, 0);
 }
 
+static void we_exceed_the_newest_incarnation_of_our_previous_run(void **state)
+{
+    (void)state;
+    hear_alive("me", CLAIMANT, 7);
+    hear_tags("me", CLAIMANT, 9, "tags"); /* from a seed that knows more */
+    stream_ends(stream_to_claimant, -ECONNREFUSED);
+    assert_int_equal(swim->incarnation, 10);
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         CASE(a_name_moves_when_its_address_refuses_and_who_claims_it_answers),
         CASE(a_name_of_a_dead_node_moves_and_joins),
+        CASE(a_name_moves_with_the_newest_message_of_its_claimant),
+        CASE(a_late_report_of_the_old_process_does_not_kill_the_new_one),
         CASE(a_name_stays_when_its_address_answers_in_any_way),
         CASE(a_name_stays_when_its_address_is_silent_or_unreachable),
         CASE(a_name_stays_when_who_claims_it_does_not_answer_to_it),
         CASE(a_name_is_looked_at_once_in_an_interval_and_few_at_a_time),
         CASE(our_own_lateness_is_no_silence),
         CASE(our_name_at_an_address_that_refuses_is_ours_and_outbid),
+        CASE(we_exceed_the_newest_incarnation_of_our_previous_run),
     };
 #undef CASE
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -22,13 +22,6 @@ static int setup_registry(void **state)
     return code;
 }
 
-static void hear_registry(const char *name)
-{
-    struct rf_message message = alive(name, 1);
-    message.alive.meta = rf_slice_text("\377\202\245group\256registry-group\254peer-version\2411");
-    receive(&message);
-}
-
 /* What the layer above does. */
 static void tick_all_at(uint64_t at_ns)
 {
