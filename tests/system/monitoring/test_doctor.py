@@ -262,7 +262,10 @@ def test_a_host_that_was_only_learned_gets_no_request(cluster, trust, command):
 
     def listen():
         while True:
-            connection, _ = listener.accept()
+            try:
+                connection, _ = listener.accept()
+            except OSError:
+                return  # the listener was shut down
             with connection, contextlib.suppress(OSError):
                 first = connection.recv(1, socket.MSG_PEEK)
                 attempts.append(first)
@@ -284,6 +287,7 @@ def test_a_host_that_was_only_learned_gets_no_request(cluster, trust, command):
                 cluster.regfast(*command.split(), "-s", f"localhost:{registry.port}", env=env, code=None) and attempts
             )
         )
+        listener.shutdown(socket.SHUT_RDWR)  # closing it would leave the thread in accept
     assert set(attempts) == {b"\x16"} and not any(received)
 
 
