@@ -69,7 +69,7 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
                       name, address);
         break;
     case RF_NOTICE_NAME_KEPT:
-        rf_driver_log(gossip, RF_TOPIC_OWN_CONFLICT, RF_LOG_INFO,
+        rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_INFO,
                       "name_kept name=%s text=\"the name's previous address no longer responds, so "
                       "this node keeps the name\"",
                       name);

@@ -44,9 +44,10 @@ struct rf_member_entry {
     enum rf_serf_status status;
     uint64_t status_ltime; /* the Lamport time of its latest intent; older intents are ignored */
     uint64_t leave_ns;     /* when it left or failed; 0: neither */
-    uint64_t leaving_ns;   /* when its status last became RF_SERF_LEAVING */
-    bool is_returning;     /* its status is RF_SERF_LEFT, but it has sent a join intent since */
-    uint64_t prune_at_ns;  /* remove it then unless it is alive again; UINT64_MAX: never */
+    uint32_t last_incarnation; /* the one in which it left or failed */
+    uint64_t leaving_ns;       /* when its status last became RF_SERF_LEAVING */
+    bool is_returning;         /* its status is RF_SERF_LEFT, but it has sent a join intent since */
+    uint64_t prune_at_ns;      /* remove it then unless it is alive again; UINT64_MAX: never */
     char name[];
 };
 
@@ -326,7 +327,8 @@ void rf_serf_events_fini(struct rf_serf *serf);
 
 /* member/state.c */
 /* Encodes a push/pull message, which the caller frees. Errors: RF_ELIMIT, -ENOMEM. */
-int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes, size_t *ret_size);
+int rf_serf_make_push_pull(struct rf_serf *serf, enum rf_swim_state_kind kind, uint8_t **ret_bytes,
+                           size_t *ret_size);
 void rf_serf_merge_state(struct rf_serf *serf, struct rf_slice user_state);
 /* Opens the stream of a push/pull, with our state. */
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due);

@@ -58,6 +58,12 @@ static int check_config(const struct rf_serf_config *config, struct rf_error *er
     return rf_serf_check_settings(config, err);
 }
 
+static uint32_t departed_incarnation(const void *context, struct rf_slice name)
+{
+    const struct rf_member_entry *member = rf_serf_member(context, name);
+    return member != NULL ? member->last_incarnation : 0;
+}
+
 static void start(struct rf_serf *serf, const struct rf_serf_config *config, uint64_t now_ns)
 {
     serf->config = *config;
@@ -94,6 +100,8 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
         return rf_error_set(err, -ENOMEM, "Serf state of %zu bytes: out of memory", sizeof(*serf));
     }
     struct rf_swim_config swim_config = config->swim;
+    swim_config.departed_incarnation = departed_incarnation;
+    swim_config.departed_context = serf;
     if (config->restore != NULL && config->swim.name != NULL &&
         strcmp(config->restore->name, config->swim.name) == 0) {
         swim_config.incarnation = config->restore->incarnation;

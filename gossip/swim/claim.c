@@ -1,26 +1,33 @@
 /* SPDX-License-Identifier: MIT
  *
- * claim.c - verifies a claim to a known name from another address.
+ * claim.c - decides whether a process gets a name that this node already knows.
  *
- * Deviation from memberlist, where a name stays at its address until the node is dead and purged. A
- * process that is killed and restarted on another port would have to wait for that, or lose the
- * vote on its own name and exit.
+ * A claim is an alive message that is not accepted on hearsay. It gives a known name another
+ * address or, at a registry, brings back a node that has left or failed. The "claimant" is the
+ * process at the claimed address, and the "holder" is the live node that has the name, if any. In
+ * memberlist a name stays at its address until the node is purged, and then any old message
+ * revives it.
  *
- * Here both addresses are probed. The name moves if the old address refuses TCP connections and
- * ignores a UDP ping, and the claimant acknowledges a ping for that name. The host of a running
- * process accepts connections even if the process is stopped or overloaded, so a claim cannot take
- * a live node's name. Silence alone is not enough, since the local network may be at fault, unless
- * the node has already been declared dead.
+ * Each claimed name and address has one claim, which is in one of four states:
  *
- * Many nodes may restart at once. Their claims wait in a queue for streams, which refusals free
- * within a round trip.
+ *   CHECK_CLAIMANT  The claimant is pinged by name. Without an answer the claim is closed. With an
+ *                   answer it is granted if there is no holder, and else goes to CHECK_HOLDER.
+ *   CHECK_HOLDER    The holder is pinged by UDP, TCP and helpers. The claim is granted if its host
+ *                   refuses the connection and no ack arrives. After silence it goes to HELD.
+ *   HELD            The holder is suspect, as after a failed probe, and may refute that. The checks
+ *                   are repeated after a probe interval.
+ *   CLOSED          The claim is granted or rejected. It is freed, or is checked again if its
+ *                   message has been repeated, but at most once per probe interval.
  *
- * A node whose own name is claimed probes the other address too. If that refuses connections, it
- * was a previous run of this node, and votes for it are ignored (gossip/serf/query/conflict.c).
+ * In any state, an answer of the holder closes the claim. If the holder is declared dead and the
+ * claimant has answered, the claim is granted instead, so that the name is never vacant.
  *
- * A restarted node raises its incarnation above that of its previous run. The registries must have
- * the higher one when the name moves, or a late dead message about that run would apply to the new
- * process. Nobody forwards a claim before verifying it, so the node sends it to them directly.
+ * Serf sends its claim once and forwards none, so nothing here relies on the claimant. A registry
+ * forwards the claim to the other registries. The name is granted with a higher incarnation than
+ * it had, which makes all messages about the previous process stale.
+ *
+ * Serf quits if it sees its name alive at another address. So the holder is listed as suspect while
+ * the claim of a joining node is open. If the holder answers, a push/pull tells the claimant.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -29,158 +36,281 @@
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
 
-enum { TIMEOUT_MULT = 3 }; /* a lost SYN is retransmitted after 1 s */
-
-struct rf_swim_claim {
-    bool is_started;        /* false: it waits for free streams */
-    uint32_t streams_count; /* in flight */
-    bool is_gone;           /* the old address refuses connections, or the node is dead */
-    bool has_answered;      /* the claimant acknowledged a ping for that name */
-    uint32_t seq_no;
-    uint64_t settle_ns; /* wait until then for an ack from the old address */
-    uint64_t deadline_ns;
-    uint64_t old_exchange_id; /* exchange with the old address */
-    uint64_t claimant_id;     /* exchange with the claimant; 0 if the name is ours */
-    struct rf_address old_address;
-    struct rf_alive alive; /* the claim; its name and metadata point into `bytes` */
-    uint8_t bytes[RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX];
+enum {
+    TIMEOUT_MULT = 3, /* probe timeouts for the claimant; a lost SYN is retransmitted after 1 s */
+    MISSES_MAX = 2,   /* lost pings in a row that a claimant survives once it has answered */
+    RETRY_PART = 50,  /* a ping without a free stream is retried after 1/n of a probe interval */
+    RESERVED_STREAMS = 8, /* for the claimants of held names, which silent hosts must not delay */
 };
 
-/* Frees the claim at `index`. Later ones move down. */
-static void claim_close(struct rf_swim *swim, size_t index)
+enum state { CHECK_CLAIMANT, CHECK_HOLDER, HELD, CLOSED };
+
+struct rf_swim_claim {
+    struct rf_list_link link;   /* in rf_swim.claims */
+    struct rf_swim_claim *next; /* an older claim to the same name */
+    struct rf_node *node;       /* it is not purged while it has a claim */
+    enum state state;
+    uint64_t deadline_ns; /* the end of the state; UINT64_MAX: its ping waits for a stream */
+    uint64_t exchange_id; /* the TCP ping in flight; 0: none */
+    uint32_t holder_seq_no;
+    uint32_t claimant_seq_no;
+    uint32_t misses;       /* pings that the claimant has missed since its last answer */
+    bool has_answered;     /* the claimant has answered a ping */
+    bool is_refused;       /* the TCP ping of this check was refused */
+    bool is_repeated;      /* the message has arrived again since the checks began */
+    bool is_join;          /* it came with a join */
+    struct rf_alive alive; /* the newest message; its metadata points into `meta` */
+    uint8_t meta[RF_META_SIZE_MAX];
+};
+
+/* ---- transitions ---- */
+
+static void end_ping(struct rf_swim *swim, struct rf_swim_claim *claim)
 {
-    struct rf_swim_claim *claim = swim->claims[index];
-    (void)rf_swim_exchange_take(swim, claim->old_exchange_id, NULL);
-    (void)rf_swim_exchange_take(swim, claim->claimant_id, NULL);
-    free(claim);
-    swim->claims_count--;
-    for (size_t i = index; i < swim->claims_count; i++) {
-        swim->claims[i] = swim->claims[i + 1];
-    }
+    (void)rf_swim_exchange_take(swim, claim->exchange_id, NULL);
+    claim->exchange_id = 0;
+    swim->claims_at_ns = swim->last_input_ns; /* another claim may wait for the stream */
 }
 
-static void copy_alive(struct rf_swim_claim *claim, const struct rf_alive *alive)
+static void enter(struct rf_swim *swim, struct rf_swim_claim *claim, enum state state,
+                  uint64_t deadline_ns)
 {
-    RF_ASSERT(alive->node.size + alive->meta.size <= sizeof(claim->bytes));
-    claim->alive = *alive;
-    uint8_t *meta = claim->bytes + alive->node.size;
-    memcpy(claim->bytes, alive->node.data, alive->node.size);
-    if (alive->meta.size > 0) {
-        memcpy(meta, alive->meta.data, alive->meta.size);
-    }
-    claim->alive.node = rf_slice(claim->bytes, alive->node.size);
-    claim->alive.meta = rf_slice(meta, alive->meta.size);
+    end_ping(swim, claim);
+    claim->state = state;
+    claim->deadline_ns = deadline_ns;
+    claim->is_refused = false;
 }
 
-/* Probes both addresses. Returns false if the claim is obsolete, or too many streams are open. */
-static bool claim_start(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+/* Begins a check. Its TCP ping starts in a tick, after those that have waited longer. */
+static void enqueue(struct rf_swim *swim, struct rf_swim_claim *claim, enum state check)
 {
-    const struct rf_slice name = claim->alive.node;
-    const struct rf_node *node = rf_node_table_find(&swim->nodes, name);
-    if (node == NULL || swim->is_leaving ||
-        rf_address_equal(&node->address, &claim->alive.address)) {
-        return false;
-    }
-    const bool is_self = node == swim->self;
+    enter(swim, claim, check, UINT64_MAX);
+    rf_list_remove(&swim->claims, &claim->link);
+    rf_list_append(&swim->claims, &claim->link);
+}
+
+static void close_claim(struct rf_swim *swim, struct rf_swim_claim *claim, uint64_t until_ns)
+{
+    enter(swim, claim, CLOSED, until_ns);
+    claim->has_answered = false;
+    claim->is_join = false;
+}
+
+/* Discards the results so far. The checks begin again at the next tick. */
+static void reset(struct rf_swim *swim, struct rf_swim_claim *claim)
+{
+    claim->is_repeated |= claim->state != CLOSED;
+    claim->has_answered = false;
+    enter(swim, claim, CLOSED, 0);
+}
+
+/* UDP needs no stream, so it settles most claims of a burst. The claimant of a held name gets no
+ * UDP ping, which would tell it that it has the name (gossip/serf/query/name_wait.c). */
+static void begin_checks(struct rf_swim *swim, struct rf_swim_claim *claim)
+{
+    const struct rf_node *node = claim->node;
     swim->stats.name_checks++;
-    claim->is_started = true;
-    claim->streams_count = is_self ? 1 : 2;
-    claim->is_gone = node->state == RF_NODE_DEAD;
-    claim->has_answered = is_self;
-    claim->seq_no = ++swim->seq_no;
-    claim->settle_ns = now_ns + (is_self ? 0 : swim->config.probe_timeout_ns);
-    claim->deadline_ns = now_ns + TIMEOUT_MULT * swim->config.probe_timeout_ns;
-    claim->old_address = is_self ? claim->alive.address : node->address;
-    claim->old_exchange_id =
-        rf_swim_ping_by_tcp(swim, &claim->old_address, name, claim->seq_no,
-                            claim->is_gone ? claim->settle_ns : claim->deadline_ns);
-    if (!is_self) {
-        claim->claimant_id = rf_swim_ping_by_tcp(swim, &claim->alive.address, name, claim->seq_no,
-                                                 claim->deadline_ns);
-        rf_swim_ping_direct(swim, &claim->old_address, name, claim->seq_no);
-    }
-    return claim->old_exchange_id != 0 && (is_self || claim->claimant_id != 0);
-}
-
-/* Starts the oldest queued claims, as far as streams are free. The started ones come first. */
-static void start_queued(struct rf_swim *swim, uint64_t now_ns)
-{
-    uint32_t streams_count = 0;
-    for (size_t i = 0; i < swim->claims_count && streams_count + 2 <= RF_SWIM_CLAIM_STREAMS_MAX;) {
-        if (swim->claims[i]->is_started || claim_start(swim, now_ns, swim->claims[i])) {
-            streams_count += swim->claims[i++]->streams_count;
-        } else {
-            claim_close(swim, i);
-        }
+    enqueue(swim, claim, CHECK_CLAIMANT);
+    claim->is_repeated = false;
+    claim->holder_seq_no = ++swim->seq_no;
+    claim->claimant_seq_no = ++swim->seq_no;
+    if (rf_node_is_live(node)) {
+        rf_swim_ping_direct(swim, rf_node_destination(node), node->link.name, claim->holder_seq_no);
+    } else {
+        rf_swim_ping_direct(swim, &claim->alive.address, node->link.name, claim->claimant_seq_no);
     }
 }
 
-/* Copies `alive` into the pending claims that it supersedes. */
-static void update_pending(struct rf_swim *swim, const struct rf_alive *alive)
+static void tell_registries(struct rf_swim *swim, struct rf_message message)
 {
-    for (size_t i = 0; i < swim->claims_count; i++) {
-        const struct rf_alive *pending = &swim->claims[i]->alive;
-        if (alive->incarnation > pending->incarnation &&
-            rf_address_equal(&alive->address, &pending->address) &&
-            rf_slice_equal(alive->node, pending->node)) {
-            copy_alive(swim->claims[i], alive);
-        }
+    if (rf_node_is_registry(swim->self)) {
+        rf_swim_send_to_registries(swim, &message, 1);
     }
 }
 
-void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
-                   const struct rf_alive *alive)
+static void grant(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
 {
-    RF_ASSERT(rf_slice_equal(node->link.name, alive->node));
-    update_pending(swim, alive);
-    if (swim->is_leaving || rf_address_is_same(&node->address, &alive->address) ||
-        node->claim_at_ns > now_ns) {
+    struct rf_node *node = claim->node;
+    struct rf_message message = {.type = RF_MESSAGE_ALIVE, .alive = claim->alive};
+    /* The claimant would ignore an incarnation beyond the trusted range. */
+    if (claim->alive.incarnation <= node->incarnation &&
+        node->incarnation < RF_SWIM_INCARNATION_TRUSTED - 1) {
+        message.alive.incarnation = node->incarnation + 1;
+        rf_swim_send_direct(swim, &claim->alive.address, &message); /* so that it exceeds that */
+    }
+    const bool is_moved = !rf_address_equal(&node->address, &claim->alive.address);
+    node->returned_ns = is_moved ? 0 : now_ns;
+    rf_swim_probe_abandon(swim, node);
+    rf_swim_accept(swim, now_ns, node, &message.alive);
+    tell_registries(swim, message);
+    if (is_moved) {
+        swim->stats.address_changes++;
+        rf_swim_notice(swim, RF_NOTICE_MOVED, node, NULL);
+    }
+    close_claim(swim, claim, now_ns);
+    for (struct rf_swim_claim *any = node->claims; any != NULL; any = any->next) {
+        reset(swim, any); /* the name has another holder */
+    }
+}
+
+static void hold(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+{
+    enter(swim, claim, HELD, now_ns + swim->config.probe_interval_ns);
+    const struct rf_message message = rf_swim_accusation(swim, claim->node);
+    rf_swim_apply_suspicion(swim, now_ns, claim->node, &message.suspect);
+}
+
+static void on_claimant_answer(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+{
+    claim->has_answered = true;
+    claim->misses = 0;
+    if (!rf_node_is_live(claim->node)) {
+        grant(swim, now_ns, claim);
         return;
     }
+    tell_registries(swim, (struct rf_message){.type = RF_MESSAGE_ALIVE, .alive = claim->alive});
+    enqueue(swim, claim, CHECK_HOLDER);
+}
+
+static void on_claimant_silence(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+{
+    claim->misses++;
+    if (claim->has_answered && claim->misses <= MISSES_MAX) {
+        begin_checks(swim, claim);
+        return;
+    }
+    close_claim(swim, claim, now_ns);
+    /* A node that was away still lists the name. Confirmations shorten its suspicion. */
+    const struct rf_node *node = claim->node;
+    if (!rf_node_is_live(node) && claim->alive.incarnation <= node->incarnation) {
+        const struct rf_message message = rf_swim_accusation(swim, node);
+        rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);
+    }
+}
+
+static void on_holder_answer(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+{
+    if (claim->is_join) { /* if all streams are busy, the claimant's own push/pull tells it */
+        (void)rf_swim_push_pull(swim, now_ns, &claim->alive.address, claim->node->link.name,
+                                RF_EXCHANGE_PERIODIC, 0);
+    }
+    close_claim(swim, claim, now_ns + swim->config.probe_interval_ns); /* limits the rate */
+}
+
+/* ---- inputs ---- */
+
+static bool is_live_at(const struct rf_node *node, const struct rf_address *address)
+{
+    return rf_node_is_live(node) && rf_address_is_same(&node->address, address);
+}
+
+static struct rf_swim_claim *find(const struct rf_node *node, const struct rf_address *address)
+{
+    struct rf_swim_claim *claim = node->claims;
+    while (claim != NULL && !rf_address_equal(&claim->alive.address, address)) {
+        claim = claim->next;
+    }
+    return claim;
+}
+
+static struct rf_swim_claim *add(struct rf_swim *swim, struct rf_node *node)
+{
     struct rf_swim_claim *claim =
         swim->claims_count < RF_SWIM_CLAIMS_MAX ? calloc(1, sizeof(*claim)) : NULL;
     if (claim == NULL) {
         swim->stats.name_checks_dropped++;
-        return; /* the claim will be repeated */
+        return NULL;
     }
-    node->claim_at_ns = now_ns + swim->config.probe_interval_ns;
-    claim->deadline_ns = now_ns + TIMEOUT_MULT * swim->config.probe_timeout_ns;
-    copy_alive(claim, alive);
-    swim->claims[swim->claims_count++] = claim;
-    start_queued(swim, now_ns);
+    claim->node = node;
+    claim->next = node->claims;
+    node->claims = claim;
+    rf_list_append(&swim->claims, &claim->link);
+    swim->claims_count++;
+    return claim;
 }
 
-/* Applies the claim and returns true, once all conditions are met. */
-static bool settle(struct rf_swim *swim, uint64_t now_ns, const struct rf_swim_claim *claim)
+static void copy_alive(struct rf_swim_claim *claim, const struct rf_alive *alive)
 {
-    if (!claim->is_gone || !claim->has_answered || now_ns < claim->settle_ns) {
-        return false;
+    RF_ASSERT(alive->meta.size <= sizeof(claim->meta));
+    if (alive->meta.size > 0) {
+        memcpy(claim->meta, alive->meta.data, alive->meta.size);
     }
-    struct rf_node *node = rf_node_table_find(&swim->nodes, claim->alive.node);
-    if (node == NULL || swim->is_leaving) {
-        return true;
+    claim->alive = *alive;
+    claim->alive.node = claim->node->link.name;
+    claim->alive.meta = rf_slice(claim->meta, alive->meta.size);
+}
+
+void rf_swim_claim(struct rf_swim *swim, struct rf_node *node, const struct rf_alive *alive)
+{
+    RF_ASSERT(node != swim->self && rf_slice_equal(node->link.name, alive->node));
+    if (is_live_at(node, &alive->address)) {
+        return; /* the same address in its other form, IPv4 or IPv6 */
     }
-    if (node == swim->self) {
-        swim->rival_gone_ns = now_ns;
-        if (claim->alive.incarnation >= swim->incarnation) {
-            rf_swim_raise_incarnation(swim, claim->alive.incarnation);
-            rf_swim_send_alive_to_registries(swim);
+    struct rf_swim_claim *claim = find(node, &alive->address);
+    if (claim != NULL) {
+        claim->is_repeated = true;
+        if (alive->incarnation > claim->alive.incarnation) {
+            copy_alive(claim, alive);
         }
-    } else if (rf_address_equal(&node->address, &claim->old_address)) {
-        swim->stats.address_changes++;
-        rf_swim_probe_abandon(swim, node);
-        rf_swim_accept(swim, now_ns, node, &claim->alive);
-        rf_swim_notice(swim, RF_NOTICE_MOVED, node, NULL);
+        return;
     }
-    return true;
+    claim = add(swim, node);
+    if (claim != NULL) {
+        copy_alive(claim, alive);
+        begin_checks(swim, claim);
+    }
 }
 
-void rf_swim_claims_acked(struct rf_swim *swim, uint32_t seq_no)
+void rf_swim_claim_by_join(const struct rf_node *node, const struct rf_address *address)
 {
-    for (size_t i = 0; i < swim->claims_count; i++) {
-        if (swim->claims[i]->is_started && swim->claims[i]->seq_no == seq_no) {
-            claim_close(swim, i); /* the node is still at its old address */
-            start_queued(swim, swim->last_input_ns);
+    struct rf_swim_claim *claim = find(node, address);
+    if (claim != NULL) {
+        claim->is_join = true;
+    }
+}
+
+bool rf_node_is_disputed(const struct rf_node *node)
+{
+    for (const struct rf_swim_claim *claim = node->claims; claim != NULL; claim = claim->next) {
+        if (claim->is_join) {
+            return node->state == RF_NODE_ALIVE;
+        }
+    }
+    return false;
+}
+
+bool rf_swim_claims_on_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
+                            const struct rf_dead *dead)
+{
+    for (struct rf_swim_claim *claim = node->claims; claim != NULL; claim = claim->next) {
+        if (claim->has_answered) {
+            node->incarnation = dead->incarnation;
+            tell_registries(swim, rf_swim_dead_message(node, dead->from));
+            grant(swim, now_ns, claim);
+            return node->state == RF_NODE_ALIVE; /* unless memory ran out */
+        }
+    }
+    return false;
+}
+
+void rf_swim_claims_on_leave(struct rf_swim *swim, const struct rf_node *node, uint32_t incarnation)
+{
+    for (struct rf_swim_claim *claim = node->claims; claim != NULL; claim = claim->next) {
+        reset(swim, claim);
+        /* The leave may be that of the claimant, which still answers pings for a while. */
+        claim->is_repeated &= claim->alive.incarnation > incarnation;
+    }
+}
+
+void rf_swim_claims_acked(struct rf_swim *swim, uint64_t now_ns, uint32_t seq_no)
+{
+    RF_LIST_EACH(claim, &swim->claims, struct rf_swim_claim, link) {
+        if (claim->state != CLOSED && claim->holder_seq_no == seq_no) {
+            on_holder_answer(swim, now_ns, claim);
+            return;
+        }
+        if (claim->state == CHECK_CLAIMANT && claim->claimant_seq_no == seq_no) {
+            on_claimant_answer(swim, now_ns, claim);
             return;
         }
     }
@@ -188,54 +318,145 @@ void rf_swim_claims_acked(struct rf_swim *swim, uint32_t seq_no)
 
 void rf_swim_claims_tcp_done(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id, int code)
 {
-    for (size_t i = 0; i < swim->claims_count && exchange_id != 0; i++) {
-        struct rf_swim_claim *claim = swim->claims[i];
-        const bool is_old = claim->old_exchange_id == exchange_id;
-        if (!is_old && claim->claimant_id != exchange_id) {
+    RF_LIST_EACH(claim, &swim->claims, struct rf_swim_claim, link) {
+        if (claim->exchange_id != exchange_id || exchange_id == 0) {
             continue;
         }
-        const bool is_confirmed =
-            is_old ? code == -ECONNREFUSED || (claim->is_gone && code < 0) : code == 0;
-        claim->streams_count -= claim->streams_count > 0;
-        claim->is_gone |= is_confirmed && is_old;
-        claim->has_answered |= is_confirmed && !is_old;
-        if (!is_confirmed || settle(swim, now_ns, claim)) {
-            claim_close(swim, i);
+        if (code < 0) { /* until the deadline, an ack may still arrive by UDP */
+            claim->is_refused = code == -ECONNREFUSED;
+            claim->has_answered &= !claim->is_refused || claim->state == CHECK_HOLDER;
+            end_ping(swim, claim);
+        } else if (claim->state == CHECK_CLAIMANT) {
+            on_claimant_answer(swim, now_ns, claim);
+        } else {
+            on_holder_answer(swim, now_ns, claim);
         }
-        start_queued(swim, now_ns);
         return;
+    }
+}
+
+/* ---- timers ---- */
+
+static void remove_claim(struct rf_swim *swim, struct rf_swim_claim *claim)
+{
+    struct rf_swim_claim **place = &claim->node->claims;
+    while (*place != claim) {
+        place = &(*place)->next;
+    }
+    *place = claim->next;
+    end_ping(swim, claim);
+    rf_list_remove(&swim->claims, &claim->link);
+    swim->claims_count--;
+    free(claim);
+}
+
+static void on_deadline(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+{
+    switch (claim->state) {
+    case CHECK_CLAIMANT:
+        on_claimant_silence(swim, now_ns, claim);
+        break;
+    case CHECK_HOLDER:
+        if (claim->is_refused) {
+            grant(swim, now_ns, claim);
+        } else {
+            hold(swim, now_ns, claim);
+        }
+        break;
+    case HELD:
+        begin_checks(swim, claim);
+        break;
+    case CLOSED:
+        if (claim->is_repeated) {
+            begin_checks(swim, claim);
+        } else {
+            remove_claim(swim, claim);
+        }
+        break;
+    }
+}
+
+/* As in a probe, helpers ping the address too, because a firewall may block only this node. */
+static void ask_helpers(struct rf_swim *swim, uint64_t now_ns, const struct rf_node *node,
+                        const struct rf_address *address, uint32_t seq_no)
+{
+    struct rf_node *helpers[RF_SWIM_GOSSIP_NODES_MAX + 1];
+    uint32_t recent_count;
+    const size_t count = rf_swim_choose_helpers(swim, now_ns, node, helpers, &recent_count);
+    for (size_t i = 0; i < count; i++) {
+        rf_swim_ping_indirect(swim, helpers[i], address, node->link.name, seq_no, false);
+    }
+}
+
+/* Opens the TCP ping of the current check, if a stream is free. */
+static void start_ping(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim,
+                       size_t streams_count)
+{
+    const struct rf_node *node = claim->node;
+    const bool is_holder = claim->state == CHECK_HOLDER;
+    const bool is_rival = !is_holder && rf_node_is_live(node);
+    if (streams_count + (is_rival ? 0 : RESERVED_STREAMS) >= RF_SWIM_CLAIM_STREAMS_MAX) {
+        return;
+    }
+    const struct rf_address *address =
+        is_holder ? rf_node_destination(node) : &claim->alive.address;
+    const uint32_t seq_no = is_holder ? claim->holder_seq_no : claim->claimant_seq_no;
+    const uint64_t end_ns = now_ns + (is_holder ? 1 : TIMEOUT_MULT) * swim->config.probe_timeout_ns;
+    claim->exchange_id = rf_swim_ping_by_tcp(swim, address, node->link.name, seq_no, end_ns);
+    if (claim->exchange_id == 0) {
+        return;
+    }
+    claim->deadline_ns = end_ns;
+    if (!is_rival) {
+        ask_helpers(swim, now_ns, node, address, seq_no);
     }
 }
 
 void rf_swim_claims_tick(struct rf_swim *swim, uint64_t now_ns)
 {
-    for (size_t i = 0; i < swim->claims_count;) {
-        const struct rf_swim_claim *claim = swim->claims[i];
-        if (settle(swim, now_ns, claim) || claim->deadline_ns <= now_ns) {
-            swim->stats.name_checks_dropped += !claim->is_started;
-            claim_close(swim, i);
+    if (now_ns < swim->claims_at_ns) {
+        return;
+    }
+    size_t streams_count = 0;
+    struct rf_swim_claim *next = RF_LIST_FIRST(&swim->claims, struct rf_swim_claim, link);
+    while (next != NULL) {
+        struct rf_swim_claim *claim = next;
+        next = RF_LIST_NEXT(claim, struct rf_swim_claim, link);
+        if (is_live_at(claim->node, &claim->alive.address)) {
+            remove_claim(swim, claim);
+        } else if (claim->deadline_ns <= now_ns) {
+            on_deadline(swim, now_ns, claim);
         } else {
-            i++;
+            streams_count += claim->exchange_id != 0;
         }
     }
-    start_queued(swim, now_ns);
-}
-
-uint64_t rf_swim_claims_deadline_ns(const struct rf_swim *swim)
-{
-    uint64_t deadline_ns = UINT64_MAX;
-    for (size_t i = 0; i < swim->claims_count; i++) {
-        const struct rf_swim_claim *claim = swim->claims[i];
-        bool is_seen = claim->is_gone && claim->has_answered;
-        deadline_ns = rf_earlier(deadline_ns, is_seen ? claim->settle_ns : claim->deadline_ns);
+    swim->claims_at_ns = UINT64_MAX;
+    const uint64_t retry_ns = now_ns + swim->config.probe_interval_ns / RETRY_PART;
+    RF_LIST_EACH(claim, &swim->claims, struct rf_swim_claim, link) {
+        if (claim->deadline_ns == UINT64_MAX) {
+            start_ping(swim, now_ns, claim, streams_count);
+            streams_count += claim->exchange_id != 0;
+        }
+        const uint64_t due_ns = claim->deadline_ns == UINT64_MAX ? retry_ns : claim->deadline_ns;
+        swim->claims_at_ns = rf_earlier(swim->claims_at_ns, due_ns);
     }
-    return deadline_ns;
 }
 
 void rf_swim_claims_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
-    for (size_t i = 0; i < swim->claims_count; i++) {
-        swim->claims[i]->settle_ns += pause_ns;
-        swim->claims[i]->deadline_ns += pause_ns;
+    const bool is_long = pause_ns > swim->config.probe_interval_ns;
+    RF_LIST_EACH(claim, &swim->claims, struct rf_swim_claim, link) {
+        if (is_long) {
+            reset(swim, claim); /* a claimant that has answered may have ended since */
+        } else if (claim->deadline_ns != UINT64_MAX) {
+            claim->deadline_ns += pause_ns;
+        }
+    }
+}
+
+void rf_swim_claims_fini(struct rf_swim *swim)
+{
+    while (swim->claims.first != NULL) {
+        free(RF_LIST_POP(&swim->claims, struct rf_swim_claim, link));
     }
 }

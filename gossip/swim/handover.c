@@ -24,12 +24,6 @@ void rf_swim_send_to_registries(struct rf_swim *swim, const struct rf_message *m
     }
 }
 
-void rf_swim_send_alive_to_registries(struct rf_swim *swim)
-{
-    const struct rf_message message = rf_swim_alive_message(swim->self);
-    rf_swim_send_to_registries(swim, &message, 1);
-}
-
 void rf_swim_ask_for_name(struct rf_swim *swim, const struct rf_address *holder)
 {
     struct rf_message message = {

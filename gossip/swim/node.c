@@ -98,7 +98,7 @@ void rf_swim_purge(struct rf_swim *swim, uint64_t now_ns)
 {
     for (size_t i = swim->nodes.count; i-- > 0;) {
         struct rf_node *node = swim->nodes.list[i];
-        if (!rf_node_is_live(node) && node != swim->self &&
+        if (!rf_node_is_live(node) && node != swim->self && node->claims == NULL &&
             now_ns - node->state_change_ns > swim->config.gossip_to_the_dead_ns) {
             rf_swim_probe_abandon(swim, node);
             rf_node_table_remove(&swim->nodes, node);

@@ -10,9 +10,9 @@
  *
  * A "push/pull" swaps the full member lists of two nodes, and "merging" applies the peer's list. An
  * "exchange" is an outgoing TCP stream, for a push/pull or a ping. A "claim" is an alive message
- * that gives a known name another address. An "isolation check" pings several nodes, to learn
- * whether this node has lost its network. A "recent sender" is a member whose packet has just
- * arrived. "We" and "our" mean this node.
+ * that gives a known name another address, or revives it. An "isolation check" pings several nodes,
+ * to learn whether this node has lost its network. A "recent sender" is a member whose packet has
+ * just arrived. "We" and "our" mean this node.
  *
  * A function that ends in `_tick` does what is due, `_deadline_ns` says when that is next, and
  * `_shift` postpones deadlines after this process was paused.
@@ -25,6 +25,7 @@
 #ifndef RF_GOSSIP_SWIM_PRIVATE_H
 #define RF_GOSSIP_SWIM_PRIVATE_H
 
+#include "core/base/list.h"
 #include "gossip/swim/swim.h"
 #include "gossip/table/probe_schedule.h"
 #include "gossip/table/recent_senders.h"
@@ -35,8 +36,8 @@ enum {
     RF_SWIM_MORE_PROBES_MAX = 128,  /* besides the regular probe; each lasts about a second */
     RF_SWIM_TRANSMITS_MIN = 12,     /* for broadcasts that nothing waits for: send/packets.c */
     RF_SWIM_REVERSE_SYNCS_MAX = 3,  /* push/pulls with unknown peers that ping us: send/reply.c */
-    RF_SWIM_CLAIMS_MAX = 256,       /* name claims, queued or being verified */
-    RF_SWIM_CLAIM_STREAMS_MAX = 24, /* streams in flight to verify claims; two per claim */
+    RF_SWIM_CLAIMS_MAX = 4096,      /* claims in any state; each takes about 700 bytes */
+    RF_SWIM_CLAIM_STREAMS_MAX = 24, /* streams in flight to verify claims; one per claim */
     RF_SWIM_OLD_ADDRESSES_MAX = 4,  /* former addresses of this node that are remembered */
     RF_SWIM_ISOLATION_TARGETS_MAX = 16, /* nodes pinged in one isolation check: isolation.c */
     /* Incarnations count refutations and updates, so legitimate values stay far below 2^31. Above
@@ -72,8 +73,6 @@ struct rf_swim_probe {
     uint32_t nacks;        /* nacks received */
     uint64_t exchange_id;  /* the exchange of the TCP ping; 0: none */
 };
-
-struct rf_swim_claim; /* private to claim.c */
 
 /* A node pinged in an isolation check. */
 struct rf_swim_isolation_target {
@@ -232,9 +231,9 @@ struct rf_swim {
     uint64_t pinged_by_name_ns;
 
     /* claim.c */
-    struct rf_swim_claim *claims[RF_SWIM_CLAIMS_MAX]; /* owned; oldest first */
+    struct rf_list claims; /* owned; in the order in which they get streams */
     size_t claims_count;
-    uint64_t rival_gone_ns; /* when another node with our name was last found gone; 0: never */
+    uint64_t claims_at_ns; /* when a claim next needs a tick; UINT64_MAX: there is none */
 
     /* rules.c */
     uint64_t verify_at_ns; /* the earliest push/pull that verifies an out-of-range incarnation */
@@ -340,6 +339,10 @@ uint64_t rf_swim_ping_by_tcp(struct rf_swim *swim, const struct rf_address *addr
                              struct rf_slice name, uint32_t seq_no, uint64_t deadline_ns);
 void rf_swim_ping_direct(struct rf_swim *swim, const struct rf_address *address,
                          struct rf_slice name, uint32_t seq_no);
+/* Asks `helper` to ping `name` at `address`, and to forward the ack. */
+void rf_swim_ping_indirect(struct rf_swim *swim, const struct rf_node *helper,
+                           const struct rf_address *address, struct rf_slice name, uint32_t seq_no,
+                           bool wants_nack);
 
 /* send/catch_up.c */
 /* Starts a series of early push/pulls with random nodes, for example after a join: about 1, 3 and 7
@@ -403,24 +406,44 @@ bool rf_swim_leave_ack_is_over(const struct rf_swim *swim, uint64_t now_ns);
 bool rf_swim_leave_ack_is_confirmed(const struct rf_swim *swim);
 
 /* handover.c */
-/* Sends our alive message directly to each live registry. */
-void rf_swim_send_alive_to_registries(struct rf_swim *swim);
 /* Handles a ping by which another node asks for our name. */
 void rf_swim_on_successor(struct rf_swim *swim, uint64_t now_ns, const struct rf_ping *ping);
 /* Sends our leave and the successor's alive message to the registries, in one packet each.
  * `intent`: see rf_swim_leave. */
 void rf_swim_hand_over(struct rf_swim *swim, struct rf_slice intent);
 
+/* suspect.c */
+/* Starts or confirms a suspicion of `node`, which is not this node. The caller has validated it. */
+void rf_swim_apply_suspicion(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
+                             const struct rf_suspect *suspect);
+
+/* probe/helpers.c */
+/* Chooses the members that ping `target` on our behalf, and returns their number. The first
+ * *ret_recent of them are recent senders. */
+size_t rf_swim_choose_helpers(struct rf_swim *swim, uint64_t now_ns, const struct rf_node *target,
+                              struct rf_node *helpers[RF_SWIM_GOSSIP_NODES_MAX + 1],
+                              uint32_t *ret_recent);
+/* Returns true if no member has sent a packet for 10 probe intervals. */
+bool rf_swim_all_peers_silent(const struct rf_swim *swim, uint64_t now_ns);
+
 /* claim.c */
-/* `alive` claims the name of `node`, possibly ours, for another address. Starts to verify it. */
-void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
-                   const struct rf_alive *alive);
-void rf_swim_claims_acked(struct rf_swim *swim, uint32_t seq_no);
+/* `alive` claims the name of `node`, which is not this node. Starts to verify that. */
+void rf_swim_claim(struct rf_swim *swim, struct rf_node *node, const struct rf_alive *alive);
+/* Notes that the claim from `address`, if there is one, came with a join. */
+void rf_swim_claim_by_join(const struct rf_node *node, const struct rf_address *address);
+/* Returns true if the node is alive, but a push/pull must list it as suspect. */
+bool rf_node_is_disputed(const struct rf_node *node);
+/* `dead` applies to the live `node`. Returns true if a claimant has taken the name instead. */
+bool rf_swim_claims_on_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
+                            const struct rf_dead *dead);
+void rf_swim_claims_on_leave(struct rf_swim *swim, const struct rf_node *node,
+                             uint32_t incarnation);
+void rf_swim_claims_acked(struct rf_swim *swim, uint64_t now_ns, uint32_t seq_no);
 /* Reports the result of a TCP ping; 0: acknowledged. Ignored unless it belongs to a claim. */
 void rf_swim_claims_tcp_done(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id, int code);
 void rf_swim_claims_tick(struct rf_swim *swim, uint64_t now_ns);
-uint64_t rf_swim_claims_deadline_ns(const struct rf_swim *swim);
 void rf_swim_claims_shift(struct rf_swim *swim, uint64_t pause_ns);
+void rf_swim_claims_fini(struct rf_swim *swim);
 
 /* Returns true if a suspect may be declared dead at `at_ns`; false while this node may be
  * isolated. */
@@ -454,15 +477,6 @@ void rf_swim_isolation_exchanged(struct rf_swim *swim, uint64_t now_ns,
 void rf_swim_isolation_acked(struct rf_swim *swim, uint32_t seq_no);
 /* Reports the result of a TCP ping; 0: acknowledged. Ignored unless it belongs to a check. */
 void rf_swim_isolation_tcp_done(struct rf_swim *swim, uint64_t exchange_id, int code);
-
-/* probe/helpers.c */
-/* Chooses the members that ping `target` on our behalf, and returns their number. The first
- * *ret_recent of them are recent senders. */
-size_t rf_swim_choose_helpers(struct rf_swim *swim, uint64_t now_ns, const struct rf_node *target,
-                              struct rf_node *helpers[RF_SWIM_GOSSIP_NODES_MAX + 1],
-                              uint32_t *ret_recent);
-/* Returns true if no member has sent a packet for 10 probe intervals. */
-bool rf_swim_all_peers_silent(const struct rf_swim *swim, uint64_t now_ns);
 
 /* probe/relay.c */
 void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *from,

@@ -7,16 +7,13 @@
 #include "gossip/swim/private.h"
 
 enum {
-    RECENTLY_DEAD = 2,  /* dead nodes are notified for this many times gossip_to_the_dead_ns */
-    ACCUSED_AGAIN = 64, /* suspicions rebroadcast per probe interval: two or three packets */
+    RECENTLY_DEAD = 2,     /* dead nodes are notified for this many times gossip_to_the_dead_ns */
+    ACCUSED_AGAIN = 64,    /* suspicions rebroadcast per probe interval: two or three packets */
+    RETURN_INTERVALS = 10, /* probe intervals in which a returned node drops its old suspicions */
+    REFUTE_INTERVALS = 2,  /* probe intervals in which a node may refute a doubtful death */
 };
 
 /* ---- helpers ---- */
-
-static uint64_t accuser_hash(const struct rf_swim *swim, struct rf_slice from)
-{
-    return rf_name_hash(swim->nodes.names.seed, from);
-}
 
 static bool is_out_of_range(struct rf_swim *swim, uint32_t known, uint32_t incarnation)
 {
@@ -26,6 +23,14 @@ static bool is_out_of_range(struct rf_swim *swim, uint32_t known, uint32_t incar
         swim->stats.dropped_out_of_range++;
     }
     return result;
+}
+
+static uint32_t departed_incarnation(const struct rf_swim *swim, struct rf_slice name)
+{
+    const struct rf_swim_config *config = &swim->config;
+    return config->departed_incarnation == NULL
+               ? 0
+               : config->departed_incarnation(config->departed_context, name);
 }
 
 /* ---- alive ---- */
@@ -40,7 +45,15 @@ static bool vsn_suits(const uint8_t ours[RF_VSN_SIZE], const uint8_t theirs[RF_V
            theirs[RF_VSN_DCUR] <= ours[RF_VSN_DMAX];
 }
 
-/* An alive message with incarnation 0 is never accepted, so it creates no entry. */
+/* Not in memberlist. A node that was paused or cut off still lists the members that have departed
+ * meanwhile, and they must not return to a ring. A wildcard address cannot be pinged. */
+static bool verifies_returns(const struct rf_swim *swim, const struct rf_alive *alive)
+{
+    return rf_node_is_registry(swim->self) && !rf_address_is_wildcard(&alive->address);
+}
+
+/* Adds the node as long dead. An alive message with incarnation 0 is never accepted, so it creates
+ * no entry. */
 static struct rf_node *node_add(struct rf_swim *swim, const struct rf_alive *alive)
 {
     if (alive->incarnation == 0) {
@@ -59,17 +72,35 @@ static struct rf_node *node_add(struct rf_swim *swim, const struct rf_alive *ali
     rf_node_table_set_address(&swim->nodes, node, &alive->address);
     /* Set now: even if a later allocation fails, push/pulls must carry a valid vector. */
     memcpy(node->vsn, alive->vsn, RF_VSN_SIZE);
+    if (verifies_returns(swim, alive)) {
+        node->incarnation = departed_incarnation(swim, alive->node);
+    }
     return node;
 }
 
-/* Returns true if the node's name may move to another address. A dead node's name may move as soon
- * as the node could be purged; the purge itself waits for the end of a probe round, which can take
- * minutes. */
-static bool is_reclaimable(const struct rf_swim *swim, const struct rf_node *node, uint64_t now_ns)
+/* Returns true if the node could be purged. The purge itself waits for the end of a probe round,
+ * which can take minutes. */
+static bool is_long_gone(const struct rf_swim *swim, const struct rf_node *node, uint64_t now_ns)
 {
-    const uint64_t after_ns = swim->config.gossip_to_the_dead_ns;
-    return node->state == RF_NODE_LEFT ||
-           (node->state == RF_NODE_DEAD && now_ns - node->state_change_ns > after_ns);
+    return !rf_node_is_live(node) &&
+           now_ns - node->state_change_ns > swim->config.gossip_to_the_dead_ns;
+}
+
+/* Returns true if `alive` would bring back a departed node, and must be verified first. */
+static bool is_doubtful_return(const struct rf_swim *swim, uint64_t now_ns,
+                               const struct rf_node *node, const struct rf_alive *alive)
+{
+    if (rf_node_is_live(node) || node->incarnation == 0 || !verifies_returns(swim, alive)) {
+        return false;
+    }
+    const bool is_newer = alive->incarnation > node->incarnation;
+    if (rf_address_equal(&node->address, &alive->address)) {
+        /* A node that has just left still answers pings, so it has to refute its leave. */
+        return is_newer || is_long_gone(swim, node, now_ns);
+    }
+    const bool is_handover = is_newer && node->state == RF_NODE_LEFT &&
+                             now_ns - node->state_change_ns <= swim->config.gossip_interval_ns;
+    return !is_handover;
 }
 
 static void report_conflict(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
@@ -164,7 +195,10 @@ static void on_alive_self(struct rf_swim *swim, uint64_t now_ns, const struct rf
             return;
         }
         report_conflict(swim, now_ns, self, &alive->address);
-        rf_swim_claim(swim, now_ns, self, alive);
+        if (alive->incarnation >= self->incarnation) {
+            /* It may be our previous run, whose death must not apply to us. */
+            rf_swim_raise_incarnation(swim, alive->incarnation);
+        }
         return;
     }
     bool is_ours = alive->incarnation == self->incarnation &&
@@ -200,9 +234,13 @@ static void on_alive_other(struct rf_swim *swim, uint64_t now_ns, const struct r
     if (node == NULL) {
         return;
     }
-    if (!is_same_address && !is_reclaimable(swim, node, now_ns)) {
+    const bool is_conflict =
+        !is_same_address && node->state != RF_NODE_LEFT && !is_long_gone(swim, node, now_ns);
+    if (is_conflict) {
         report_conflict(swim, now_ns, node, &alive->address);
-        rf_swim_claim(swim, now_ns, node, alive);
+    }
+    if (is_conflict || is_doubtful_return(swim, now_ns, node, alive)) {
+        rf_swim_claim(swim, node, alive);
         return;
     }
     /* At UINT32_MAX a node can refute only by answering our push/pull. */
@@ -238,35 +276,6 @@ void rf_swim_alive(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive 
 
 /* ---- suspect ---- */
 
-static void suspicion_start(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
-                            struct rf_slice from)
-{
-    RF_ASSERT(node->state == RF_NODE_ALIVE && node != swim->self);
-    struct rf_suspicion suspicion;
-    struct rf_suspicion_params params =
-        rf_suspicion_params(swim->config.suspicion_mult, swim->config.suspicion_max_timeout_mult,
-                            swim->config.probe_interval_ns, swim->nodes.count);
-    rf_suspicion_start(&suspicion, &params, now_ns, accuser_hash(swim, from));
-    if (!rf_suspects_add(&swim->suspects, node, &suspicion)) {
-        swim->stats.dropped_memory++;
-        return; /* it stays alive until the next suspect message */
-    }
-    rf_node_table_set_state(&swim->nodes, node, RF_NODE_SUSPECT, now_ns);
-    RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
-    swim->stats.suspicions++;
-    rf_swim_notice(swim, RF_NOTICE_SUSPECT, node, NULL);
-}
-
-/* Not in memberlist. A confirmation that would expire the suspicion at once leaves one gossip
- * interval, because the refutation may be queued right behind it. */
-static void keep_open(const struct rf_swim *swim, uint64_t now_ns, struct rf_suspicion *suspicion,
-                      uint64_t old_deadline_ns)
-{
-    uint64_t open_ns = now_ns + swim->config.gossip_interval_ns;
-    open_ns = open_ns < old_deadline_ns ? open_ns : old_deadline_ns;
-    suspicion->deadline_ns = suspicion->deadline_ns > open_ns ? suspicion->deadline_ns : open_ns;
-}
-
 void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_suspect *suspect)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, suspect->node);
@@ -280,29 +289,11 @@ void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_susp
     if (is_out_of_range(swim, node->incarnation, suspect->incarnation)) {
         return;
     }
-    RF_ASSERT((node->suspicion != NULL) == (node->state == RF_NODE_SUSPECT));
-    struct rf_message message = {.type = RF_MESSAGE_SUSPECT, .suspect = *suspect};
-    if (node->suspicion != NULL) {
-        uint64_t deadline_ns = node->suspicion->deadline_ns;
-        if (rf_suspicion_confirm(node->suspicion, accuser_hash(swim, suspect->from))) {
-            keep_open(swim, now_ns, node->suspicion, deadline_ns);
-            rf_suspects_decrease(&swim->suspects, node);
-            rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);
-        }
-        return;
-    }
-    if (node->state != RF_NODE_ALIVE) {
-        return;
-    }
-    if (node == swim->self) {
+    if (node != swim->self) {
+        rf_swim_apply_suspicion(swim, now_ns, node, suspect);
+    } else if (node->state == RF_NODE_ALIVE) {
         rf_swim_refute(swim, suspect->incarnation);
         rf_swim_answer_accuser(swim, now_ns, suspect->from);
-        return;
-    }
-    suspicion_start(swim, now_ns, node, suspect->from);
-    if (node->state == RF_NODE_SUSPECT) {
-        node->incarnation = suspect->incarnation;
-        rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);
     }
 }
 
@@ -356,6 +347,38 @@ static void log_dead(struct rf_swim *swim, const struct rf_node *node, struct rf
     rf_swim_notice(swim, RF_NOTICE_DEAD, node, by);
 }
 
+/* Not in memberlist. A node that was cut off suspects everyone, and may declare running members
+ * dead as it returns. So a registry doubts the report of a node that is gone or has just
+ * returned. */
+static bool is_doubtful_death(const struct rf_swim *swim, uint64_t now_ns,
+                              const struct rf_dead *dead)
+{
+    if (!rf_node_is_registry(swim->self) || rf_swim_is_self(swim, dead->from)) {
+        return false;
+    }
+    const struct rf_node *sender = rf_node_table_find(&swim->nodes, dead->from);
+    if (sender == NULL) {
+        return departed_incarnation(swim, dead->from) != 0;
+    }
+    return !rf_node_is_live(sender) ||
+           sender->returned_ns > rf_swim_intervals_ago_ns(swim, now_ns, RETURN_INTERVALS);
+}
+
+/* Suspects the node for a short time only, and tells it so. */
+static void allow_refutation(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
+                             uint32_t incarnation)
+{
+    struct rf_message message = rf_swim_accusation(swim, node);
+    message.suspect.incarnation = incarnation;
+    rf_swim_apply_suspicion(swim, now_ns, node, &message.suspect);
+    if (node->suspicion == NULL || !rf_swim_is_first(&node->notified_ns, now_ns)) {
+        return;
+    }
+    rf_suspicion_limit(node->suspicion, now_ns + REFUTE_INTERVALS * swim->config.probe_interval_ns);
+    rf_suspects_decrease(&swim->suspects, node);
+    rf_swim_send_direct(swim, rf_node_destination(node), &message);
+}
+
 void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *dead)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, dead->node);
@@ -373,6 +396,9 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
         return;
     }
     bool has_left = rf_slice_equal(dead->from, dead->node);
+    if (has_left) {
+        rf_swim_claims_on_leave(swim, node, dead->incarnation);
+    }
     if (node->state == RF_NODE_DEAD && has_left) { /* lets its name move at once; see move.c */
         node->incarnation = dead->incarnation;
         rf_node_table_set_state(&swim->nodes, node, RF_NODE_LEFT, now_ns);
@@ -386,6 +412,13 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
         rf_swim_refute(swim, dead->incarnation);
         return;
     }
+    if (!has_left && is_doubtful_death(swim, now_ns, dead)) {
+        allow_refutation(swim, now_ns, node, dead->incarnation);
+        return;
+    }
+    if (rf_swim_claims_on_dead(swim, now_ns, node, dead)) {
+        return;
+    }
     rf_suspects_remove(&swim->suspects, node);
     node->incarnation = dead->incarnation;
     rf_swim_queue_dead(swim, node, dead->from);
@@ -393,7 +426,6 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
     RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     if (!has_left) {
         swim->deaths_count++;
-        node->claim_at_ns = 0; /* verify the next claim to its name at once */
         log_dead(swim, node, dead->from);
     }
     rf_swim_emit_node(swim, RF_SWIM_EVENT_LEAVE, node);

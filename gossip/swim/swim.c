@@ -175,6 +175,7 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
         .out = out,
         .leave_deadline_ns = UINT64_MAX,
         .catch_up_at_ns = UINT64_MAX,
+        .claims_at_ns = UINT64_MAX,
         .reverse_syncs_left = RF_SWIM_REVERSE_SYNCS_MAX,
         .last_input_ns = now_ns,
         .recent_senders = {.last = {{.at_ns =
@@ -209,9 +210,7 @@ void rf_swim_free(struct rf_swim *swim)
     rf_probe_schedule_fini(&swim->schedule);
     rf_suspects_fini(&swim->suspects);
     free(swim->relays);
-    for (size_t i = 0; i < swim->claims_count; i++) {
-        free(swim->claims[i]);
-    }
+    rf_swim_claims_fini(swim);
     free(swim);
 }
 
@@ -234,10 +233,10 @@ static bool is_named(struct rf_swim *swim, struct rf_slice node)
 }
 
 /* Sequence numbers are unique, so at most one of these matches. */
-static void on_ack(struct rf_swim *swim, const struct rf_ack *ack)
+static void on_ack(struct rf_swim *swim, uint64_t now_ns, const struct rf_ack *ack)
 {
     if (!rf_swim_probe_acked(swim, ack) && !rf_swim_relay_acked(swim, ack->seq_no)) {
-        rf_swim_claims_acked(swim, ack->seq_no);
+        rf_swim_claims_acked(swim, now_ns, ack->seq_no);
         rf_swim_isolation_acked(swim, ack->seq_no);
         rf_swim_leave_ack_received(swim, ack->seq_no);
     }
@@ -265,7 +264,7 @@ static void handle(struct rf_swim *swim, uint64_t now_ns, const struct rf_addres
         break;
     case RF_MESSAGE_ACK:
         swim->stats.acks_received++;
-        on_ack(swim, &message->ack);
+        on_ack(swim, now_ns, &message->ack);
         break;
     case RF_MESSAGE_NACK:
         swim->stats.nacks_received++;
@@ -384,11 +383,6 @@ struct rf_random *rf_swim_random(struct rf_swim *swim)
 uint64_t rf_swim_pinged_by_name_ns(const struct rf_swim *swim)
 {
     return swim->pinged_by_name_ns;
-}
-
-uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim)
-{
-    return swim->rival_gone_ns;
 }
 
 uint64_t rf_swim_isolated_ns(const struct rf_swim *swim)

@@ -52,6 +52,10 @@ struct rf_swim_config {
     /* Last incarnation used under this name, or 0. The node starts above it, so that peers that
      * hold it dead accept it at once. */
     uint32_t incarnation;
+    /* Returns the incarnation in which a node of that name left or failed, also after its purge,
+     * or 0 if none did. Only a registry asks. NULL: nothing is remembered. */
+    uint32_t (*departed_incarnation)(const void *context, struct rf_slice name);
+    const void *departed_context;
     /* Timing and fan-out; rf_swim_config_init fills in a profile. */
     uint64_t tcp_timeout_ns;
     uint64_t probe_interval_ns;
@@ -228,8 +232,20 @@ uint32_t rf_swim_joins_count(const struct rf_swim *swim, uint64_t join_id);
 /* Handles the first message of an incoming stream. Returns false for a ping to another name. */
 bool rf_swim_on_stream(struct rf_swim *swim, const struct rf_stream_message *message);
 
-/* Appends a complete push/pull message with all nodes. Errors: -ENOBUFS. */
-RF_NODISCARD int rf_swim_state_encode(const struct rf_swim *swim, bool join,
+/* What a push/pull of this node contains. */
+enum rf_swim_state_kind {
+    RF_STATE_PERIODIC,
+    RF_STATE_JOIN,       /* the same, but marked as a join or its reply */
+    RF_STATE_REGISTRIES, /* a join's reply with only registries, this node and disputed names */
+};
+
+/* Call before encoding the reply to an incoming push/pull. Opens the claims of a joining node, and
+ * returns the kind of the reply. */
+enum rf_swim_state_kind rf_swim_prepare_reply(struct rf_swim *swim, uint64_t now_ns,
+                                              const struct rf_stream_message *request);
+
+/* Appends a complete push/pull message. Errors: -ENOBUFS. */
+RF_NODISCARD int rf_swim_state_encode(const struct rf_swim *swim, enum rf_swim_state_kind kind,
                                       struct rf_slice user_state, struct rf_packer *packer);
 
 /*
@@ -295,8 +311,6 @@ struct rf_random *rf_swim_random(struct rf_swim *swim);
 
 /* When this node was last pinged by name; 0: never. */
 uint64_t rf_swim_pinged_by_name_ns(const struct rf_swim *swim);
-/* When a rival for our name was last found to be gone; 0: never. */
-uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim);
 /* When this registry became isolated; 0: it is not. */
 uint64_t rf_swim_isolated_ns(const struct rf_swim *swim);
 

@@ -21,7 +21,7 @@ static uint64_t due_ns(const struct rf_swim *swim)
     deadline_ns = rf_earlier(deadline_ns, rf_swim_sync_deadline_ns(swim));
     deadline_ns = rf_earlier(deadline_ns, swim->catch_up_at_ns);
     deadline_ns = rf_earlier(deadline_ns, rf_swim_suspicions_deadline_ns(swim));
-    deadline_ns = rf_earlier(deadline_ns, rf_swim_claims_deadline_ns(swim));
+    deadline_ns = rf_earlier(deadline_ns, swim->claims_at_ns);
     return rf_earlier(deadline_ns, rf_swim_gossip_deadline_ns(swim));
 }
 

@@ -16,6 +16,8 @@
 #include "gossip/table/names.h"
 #include "gossip/table/suspicion.h"
 
+struct rf_swim_claim; /* private to gossip/swim/claim.c */
+
 struct rf_node {
     struct rf_name_link link; /* must be first */
     size_t list_index;
@@ -28,8 +30,9 @@ struct rf_node {
     uint32_t incarnation;
     enum rf_node_state_type state;
     uint64_t state_change_ns;
+    uint64_t returned_ns;           /* when a claim last revived it at its address; 0: never */
     struct rf_suspicion *suspicion; /* non-NULL only while suspect */
-    uint64_t claim_at_ns;           /* earliest time to verify another claim to its name */
+    struct rf_swim_claim *claims;   /* the claims to its name, newest first; borrowed */
     uint64_t conflict_ns;           /* last input that reported its name at a second address */
     uint64_t notified_ns;           /* last input that sent it a direct notification */
     char name[];

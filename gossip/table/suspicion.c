@@ -75,6 +75,12 @@ bool rf_suspicion_confirm(struct rf_suspicion *suspicion, uint64_t accuser_hash)
     return true;
 }
 
+void rf_suspicion_limit(struct rf_suspicion *suspicion, uint64_t deadline_ns)
+{
+    suspicion->params.k = suspicion->confirmations;
+    set_deadline(suspicion, rf_earlier(suspicion->deadline_ns, deadline_ns));
+}
+
 void rf_suspicion_shift(struct rf_suspicion *suspicion, uint64_t pause_ns, uint64_t floor_ns)
 {
     suspicion->floor_ns = suspicion->floor_ns == 0 ? floor_ns : suspicion->floor_ns + pause_ns;

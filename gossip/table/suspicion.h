@@ -44,6 +44,9 @@ void rf_suspicion_start(struct rf_suspicion *suspicion, const struct rf_suspicio
  * duplicate, or if k confirmations were already counted. */
 bool rf_suspicion_confirm(struct rf_suspicion *suspicion, uint64_t accuser_hash);
 
+/* Ends the suspicion at `deadline_ns` at the latest. It takes no further confirmations. */
+void rf_suspicion_limit(struct rf_suspicion *suspicion, uint64_t deadline_ns);
+
 /* Returns true if that node is one of the counted accusers. */
 bool rf_suspicion_has_accuser(const struct rf_suspicion *suspicion, uint64_t accuser_hash);
 

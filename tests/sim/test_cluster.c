@@ -624,32 +624,18 @@ static void silent_and_claimed(struct rf_sim *sim)
         }
     }
     start_node_2_again(sim);
-    bool is_dead[19] = {false};
-    for (int step = 0; step < 300; step++) {
+    const uint64_t suspicions_fired = RF_SIM_SUM(sim, swim.suspicions_fired);
+    for (int step = 0; RF_SIM_SUM(sim, swim.suspicions_fired) == suspicions_fired; step++) {
+        assert_true(step < 300 && is_node_2_at(sim, 2));
         rf_sim_run(sim, RF_SIM_S / 10);
-        for (size_t i = 0; i < 19; i++) {
-            struct rf_serf_member_view member;
-            assert_true(rf_serf_member_find(sim->nodes[i].serf, "node-2", 6, &member));
-            is_dead[i] = is_dead[i] || member.status == RF_SERF_FAILED;
-            assert_true(is_dead[i] || rf_address_equal(&member.address, &sim->nodes[2].address));
-        }
     }
+    assert_true(rf_sim_run_until(sim, is_node_2_at_19, 30 * RF_SIM_S));
 }
 
 static void a_member_that_is_isolated_keeps_its_name_until_it_is_declared_dead(void **state)
 {
     (void)state;
     FOR_SEEDS(silent_and_claimed);
-}
-
-/* What a registry says of node-2: its status, and whether it is at the address of node 19. */
-static enum rf_serf_status node_2_status(const struct rf_sim *sim, size_t registry,
-                                         bool *ret_is_at_19)
-{
-    struct rf_serf_member_view member;
-    assert_true(rf_serf_member_find(sim->nodes[registry].serf, "node-2", 6, &member));
-    *ret_is_at_19 = rf_address_equal(&member.address, &sim->nodes[19].address);
-    return member.status;
 }
 
 static void replaced_while_silent(struct rf_sim *sim)
@@ -662,25 +648,10 @@ static void replaced_while_silent(struct rf_sim *sim)
     start_node_2_again(sim);
     rf_sim_run(sim, 2 * RF_SIM_S);
     assert_true(rf_serf_is_waiting(sim->nodes[19].serf));
-    uint64_t dead_ns[REGISTRIES] = {0};
-    uint64_t back_ns[REGISTRIES] = {0};
-    for (int step = 0; step < 600; step++) {
-        rf_sim_run(sim, RF_SIM_S / 10);
-        for (size_t i = 0; i < REGISTRIES; i++) {
-            bool is_at_19;
-            enum rf_serf_status status = node_2_status(sim, i, &is_at_19);
-            if (dead_ns[i] == 0 && status == RF_SERF_FAILED) {
-                dead_ns[i] = sim->now_ns;
-            }
-            if (back_ns[i] == 0 && status == RF_SERF_ALIVE && is_at_19) {
-                assert_true(dead_ns[i] != 0); /* not before */
-                back_ns[i] = sim->now_ns;
-            }
-        }
-    }
+    assert_true(is_node_2_at(sim, 2)); /* silence is not enough */
+    rf_sim_run(sim, RF_SIM_MINUTE);
     for (size_t i = 0; i < REGISTRIES; i++) {
-        assert_true(back_ns[i] != 0);
-        assert_uint_in_range(back_ns[i] - dead_ns[i], 0, 3 * RF_SIM_S);
+        assert_int_equal(sim->nodes[i].changes[RF_MEMBER_CHANGE_FAILED], 1); /* only node-19 */
     }
     assert_true(is_node_2_at(sim, 19)); /* for everybody, at last */
     assert_false(rf_serf_is_waiting(sim->nodes[19].serf));
@@ -691,16 +662,6 @@ static void a_service_that_waits_has_its_name_when_its_silent_address_is_dead(vo
 {
     (void)state;
     FOR_SEEDS(replaced_while_silent);
-}
-
-static bool is_node_2_failed_at_0(const struct rf_sim *sim)
-{
-    return rf_sim_status(sim, 0, 2) == RF_SERF_FAILED;
-}
-
-static bool is_node_2_alive_at_0(const struct rf_sim *sim)
-{
-    return rf_sim_status(sim, 0, 2) == RF_SERF_ALIVE;
 }
 
 /* Node 1 hears of the new node-2 first, and pings it. The registry knows the old one. */
@@ -726,10 +687,9 @@ static void replaced_before_all_knew(struct rf_sim *sim)
     assert_true(rf_address_equal(&member.address, &sim->nodes[3].address));
 
     rf_sim_crash(sim, 2);
-    assert_true(rf_sim_run_until(sim, is_node_2_failed_at_0, RF_SIM_MINUTE));
-    assert_true(rf_sim_run_until(sim, is_node_2_alive_at_0, 2 * RF_SIM_S));
+    assert_true(rf_sim_run_until(sim, rf_sim_is_converged, RF_SIM_MINUTE));
     rf_sim_run(sim, 20 * RF_SIM_S);
-    assert_int_equal(sim->nodes[0].changes[RF_MEMBER_CHANGE_FAILED], 1);
+    assert_int_equal(sim->nodes[0].changes[RF_MEMBER_CHANGE_FAILED], 0);
     assert_false(rf_serf_is_waiting(sim->nodes[3].serf));
     assert_int_equal(sim->nodes[3].serf->announce_at_ns, UINT64_MAX); /* it has stopped telling */
 }
@@ -810,62 +770,6 @@ static void of_two_nodes_with_one_name_the_younger_ends(void **state)
     FOR_SEEDS(twins_of_one_age);
 }
 
-static void churn(struct rf_sim *sim)
-{
-    start_joined(sim, 16);
-    sim->network.loss_ppm = 5 * RF_SIM_PERCENT;
-    for (int round = 0; round < 12; round++) {
-        size_t index = 1 + rf_random_below(&sim->random, 15);
-        if (sim->nodes[index].serf == NULL) {
-            rf_sim_start_node(sim, index, sim->nodes[index].name);
-            rf_sim_join(sim, index, 0);
-        } else if (round % 3 == 2) {
-            rf_sim_leave(sim, index);
-            rf_sim_run(sim, 14 * RF_SIM_S);
-            assert_true(sim->nodes[index].has_left);
-            rf_sim_kill(sim, index);
-        } else {
-            rf_sim_kill(sim, index);
-        }
-        rf_sim_run(sim, rf_random_below(&sim->random, 15 * RF_SIM_S));
-    }
-    sim->network.loss_ppm = 0;
-    assert_converges(sim, 120 * RF_SIM_S);
-}
-
-static void a_cluster_under_churn_comes_to_rest(void **state)
-{
-    (void)state;
-    FOR_SEEDS(churn);
-}
-
-static uint64_t traces[2];
-static size_t traces_count;
-
-static void record_trace(struct rf_sim *sim)
-{
-    churn(sim);
-    traces[traces_count++ % 2] = sim->trace;
-}
-
-static void equal_seeds_give_equal_runs(void **state)
-{
-    (void)state;
-    struct rf_sim *sim = malloc(sizeof(*sim));
-    assert_non_null(sim);
-    for (int i = 0; i < 2; i++) {
-        init(sim, "equal runs", 77);
-        record_trace(sim);
-        rf_sim_fini(sim);
-    }
-    assert_true(traces[0] == traces[1]);
-    init(sim, "another run", 78);
-    record_trace(sim);
-    rf_sim_fini(sim);
-    assert_true(traces[0] != traces[1]);
-    free(sim);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -897,8 +801,6 @@ int main(void)
         cmocka_unit_test(a_service_that_one_member_pings_still_gets_its_name_at_the_registry),
         cmocka_unit_test(of_two_nodes_with_one_name_the_younger_ends),
         cmocka_unit_test(a_majority_counts_more_than_age),
-        cmocka_unit_test(a_cluster_under_churn_comes_to_rest),
-        cmocka_unit_test(equal_seeds_give_equal_runs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -80,6 +80,8 @@ static inline void rf_swim_check(const struct rf_swim *swim)
     }
     RF_ASSERT(exchanges_count == swim->exchanges_count);
     RF_ASSERT(swim->relays_count <= RF_SWIM_RELAYS_MAX);
+    RF_ASSERT(swim->claims_count <= RF_SWIM_CLAIMS_MAX);
+    RF_ASSERT(swim->claims_count == 0 || swim->claims_at_ns != UINT64_MAX);
 }
 
 static inline void rf_serf_members_check(const struct rf_serf *serf)

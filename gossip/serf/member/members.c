@@ -242,9 +242,16 @@ void rf_serf_on_update(struct rf_serf *serf, const struct rf_node *node)
 void rf_serf_on_leave(struct rf_serf *serf, struct rf_slice name)
 {
     struct rf_member_entry *member = rf_serf_member(serf, name);
-    if (member != NULL && member->status == RF_SERF_LEAVING) {
+    if (member == NULL) {
+        return;
+    }
+    const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), name);
+    if (node != NULL) {
+        member->last_incarnation = node->incarnation;
+    }
+    if (member->status == RF_SERF_LEAVING) {
         rf_serf_member_change(serf, member, RF_SERF_LEFT, RF_MEMBER_CHANGE_LEAVE);
-    } else if (member != NULL && member->status == RF_SERF_ALIVE) {
+    } else if (member->status == RF_SERF_ALIVE) {
         rf_serf_member_change(serf, member, RF_SERF_FAILED, RF_MEMBER_CHANGE_FAILED);
     }
 }

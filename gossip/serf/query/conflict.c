@@ -2,9 +2,10 @@
  *
  * conflict.c - resolves a conflict over this node's name.
  *
- * As in Serf, the other members vote first, and a majority of the live members decides. Without a
- * majority the older node keeps the name. That happens when the two nodes are alone, and for a
- * newcomer, to which regfast nodes do not respond because its address is not a member's.
+ * As in Serf, the other members vote first, and a majority of the live members decides. The loser
+ * exits only after its rival has answered a ping, because the rival may be its own previous run.
+ * Without a majority the older node keeps the name. That happens when the two nodes are alone, and
+ * for a newcomer, to which regfast nodes do not respond because its address is not a member's.
  *
  * One node sends its age in a TCP ping and the other replies with its own, so both compare the same
  * two numbers. The node with the greater address asks at once, the other only if it is not asked in
@@ -26,6 +27,11 @@ enum {
     TIMEOUT_MULT = 3,       /* probe timeouts that the rival has to respond */
     AGE_QUERY_DELAY = 2,    /* probe intervals after the vote, for the smaller address */
 };
+
+static bool is_majority(const struct rf_name_conflict *conflict, uint32_t votes)
+{
+    return 2 * votes > conflict->eligible_voters_count;
+}
 
 /* ---- comparing ages ---- */
 
@@ -103,8 +109,13 @@ void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const stru
         return;
     }
     conflict->ping_id = 0;
-    if (ack == NULL || serf->leave_step != RF_LEAVE_NOT || !conflict->is_undecided) {
-        return; /* no reply: keep the name */
+    if (serf->leave_step != RF_LEAVE_NOT || !conflict->is_undecided) {
+        return;
+    }
+    if (ack == NULL) {
+        rf_output_notice(&serf->out, RF_NOTICE_NAME_KEPT, rf_swim_self(serf->swim)->link.name, NULL,
+                         NULL);
+        return;
     }
     uint64_t other_ms = 0;
     struct rf_unpacker unpacker = rf_unpacker(ack->payload);
@@ -114,16 +125,13 @@ void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const stru
     bool ends = has_age ? is_younger(serf, conflict->sent_age_ms, other_ms) : is_newcomer;
     if (conflict->sent_age_ms == 0 || ends) {
         conflict->is_undecided = false;
-        name_lost(serf, "an older node has this name");
+        name_lost(serf, is_majority(conflict, conflict->votes_for_others)
+                            ? "most members voted for another node with this name"
+                            : "an older node has this name");
     }
 }
 
 /* ---- the vote ---- */
-
-static bool is_majority(const struct rf_name_conflict *conflict, uint32_t votes)
-{
-    return 2 * votes > conflict->eligible_voters_count;
-}
 
 /* Members that share an address have one vote, cast by the first live one. */
 static bool has_vote(const struct rf_serf *serf, const struct rf_node *node)
@@ -284,18 +292,15 @@ void rf_serf_conflict_tick(struct rf_serf *serf)
     vote_end(conflict);
     conflict->eligible_voters_count =
         votes_count(serf); /* a newcomer may have learned of more members */
-    uint64_t seen_ns = rf_swim_rival_gone_ns(serf->swim); /* not in Serf; see gossip/swim/claim.c */
     if (is_majority(conflict, conflict->votes_for_us)) {
         if (conflict->is_younger) { /* we replied as the younger before the votes were in */
             ping_rival(serf, UINT64_MAX);
         }
         return;
     }
-    if (seen_ns != 0 && seen_ns + serf->config.swim.probe_interval_ns >= conflict->start_ns) {
-        rf_output_notice(&serf->out, RF_NOTICE_NAME_KEPT, rf_swim_self(serf->swim)->link.name, NULL,
-                         NULL);
-    } else if (is_majority(conflict, conflict->votes_for_others)) {
-        name_lost(serf, "most members voted for another node with this name");
+    if (is_majority(conflict, conflict->votes_for_others)) {
+        conflict->is_undecided = true; /* Serf members also vote for a process that has ended */
+        ping_rival(serf, 0);
     } else {
         compare_ages(serf);
     }

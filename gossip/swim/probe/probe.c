@@ -82,15 +82,9 @@ static void probe_indirect(struct rf_swim *swim, uint64_t now_ns, struct rf_swim
     probe->is_indirect = true;
     for (size_t i = 0; i < helpers_count; i++) {
         bool nack = helpers[i]->vsn[RF_VSN_PMAX] >= 4;
-        struct rf_message message = {.type = RF_MESSAGE_INDIRECT_PING,
-                                     .indirect_ping = {.seq_no = probe->seq_no,
-                                                       .target = probe->node->address,
-                                                       .node = probe->node->link.name,
-                                                       .nack = nack,
-                                                       .source = swim->config.address,
-                                                       .source_node = swim->self->link.name}};
         probe->nacks_expected += nack;
-        rf_swim_send(swim, rf_node_destination(helpers[i]), &message);
+        rf_swim_ping_indirect(swim, helpers[i], &probe->node->address, probe->node->link.name,
+                              probe->seq_no, nack);
     }
 }
 

@@ -79,8 +79,13 @@ void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
     struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = ping->seq_no}};
     rf_swim_answer(swim, from, &ping->source, &ack);
     rf_swim_wildcard_pinged(swim, from, ping->source_node);
-    if (ping->node.size > 0) {
-        swim->pinged_by_name_ns = now_ns;
+    if (ping->node.size == 0) {
+        return;
+    }
+    swim->pinged_by_name_ns = now_ns;
+    /* A Serf member that has restarted at a new address would find its old one in our state. */
+    const struct rf_node *namesake = rf_node_table_find(&swim->nodes, ping->source_node);
+    if (namesake == NULL || !rf_node_is_live(namesake)) {
         rf_swim_reverse_sync(swim, now_ns, from);
     }
 }

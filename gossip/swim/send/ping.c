@@ -60,3 +60,17 @@ void rf_swim_ping_direct(struct rf_swim *swim, const struct rf_address *address,
                               .ping = rf_swim_make_ping(swim, seq_no, name)};
     rf_swim_send_direct(swim, address, &ping);
 }
+
+void rf_swim_ping_indirect(struct rf_swim *swim, const struct rf_node *helper,
+                           const struct rf_address *address, struct rf_slice name, uint32_t seq_no,
+                           bool wants_nack)
+{
+    const struct rf_message message = {.type = RF_MESSAGE_INDIRECT_PING,
+                                       .indirect_ping = {.seq_no = seq_no,
+                                                         .target = *address,
+                                                         .node = name,
+                                                         .nack = wants_nack,
+                                                         .source = swim->config.address,
+                                                         .source_node = swim->self->link.name}};
+    rf_swim_send(swim, rf_node_destination(helper), &message);
+}

@@ -737,13 +737,30 @@ static void one_vote_of_two_takes_no_name_away(void **state)
     assert_int_equal(names_lost(), 0);
 }
 
-static void a_majority_takes_the_name_away(void **state)
+/* Loses the vote, and ends the ping to the rival with `code`. Returns the names that were lost. */
+static size_t names_lost_to_a_majority(int code)
 {
-    (void)state;
     conflict_among_two();
     hear_vote("a", "x");
     hear_vote("b", "x");
-    assert_int_equal(names_lost(), 1);
+    assert_int_equal(names_lost(), 0);
+    assert_int_not_equal(serf->conflict.ping_id, 0);
+    const struct rf_stream_message ack = {.type = RF_MESSAGE_ACK};
+    rf_serf_exchange_done(serf, now_ns, serf->conflict.ping_id, code, NULL,
+                          code == 0 ? &ack : NULL);
+    return drain(RF_OUTPUT_NAME_LOST);
+}
+
+static void a_majority_takes_the_name_away(void **state)
+{
+    (void)state;
+    assert_int_equal(names_lost_to_a_majority(0), 1);
+}
+
+static void a_majority_for_a_process_that_has_ended_takes_no_name_away(void **state)
+{
+    (void)state;
+    assert_int_equal(names_lost_to_a_majority(-ETIMEDOUT), 0);
 }
 
 static void only_living_members_vote_and_one_for_each_address(void **state)
@@ -802,7 +819,7 @@ static void push_pulls_carry_old_departed_members_in_turn(void **state)
     for (int turn = 0; turn < TURNS; turn++) {
         uint8_t *bytes;
         size_t size;
-        assert_int_equal(rf_serf_make_push_pull(serf, false, &bytes, &size), 0);
+        assert_int_equal(rf_serf_make_push_pull(serf, RF_STATE_PERIODIC, &bytes, &size), 0);
         assert_true(size < 4096);
         for (int i = 0; i < COUNT; i++) {
             (void)snprintf(name, sizeof(name), "gone-%04d", i);
@@ -1126,6 +1143,7 @@ int main(void)
         CASE(silence_takes_no_name_away),
         CASE(one_vote_of_two_takes_no_name_away),
         CASE(a_majority_takes_the_name_away),
+        CASE(a_majority_for_a_process_that_has_ended_takes_no_name_away),
         CASE(only_living_members_vote_and_one_for_each_address),
         CASE(a_push_pull_does_not_outrun_a_leave_that_is_on_its_way),
         CASE(a_force_leave_that_timed_out_does_not_end_the_next),

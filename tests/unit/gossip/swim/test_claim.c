@@ -1,232 +1,174 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_claim.c - a known name that is claimed from another address moves only if nobody is
- * left where it was.
+ * test_claim.c - a known name goes to a claimant only if that answers, and the holder is gone.
+ *
+ * The name is "a", its holder is at 'a', and the claimant at 'z'.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <errno.h>
-#include <string.h>
 
-#include "gossip/swim/private.h"
-#include "tests/support/gossip_check.h"
+#include "tests/support/swim_trace.h"
 
-#define MS UINT64_C(1000000)
+#define REGISTRY_TAGS "\377\201\245group\256registry-group"
 
-enum { LOCATION = 'a', CLAIMANT = 'z' };
-
-static struct rf_swim *swim;
-static struct rf_records out; /* outputs for the driver */
-static uint64_t now_ns;
-static const struct rf_address anywhere = {.ip = {10, 0, 0, 250}, .ip_size = 4, .port = 1};
-
-/* The last output of each kind since the last claim. */
-static uint64_t stream_to_old_address;
-static uint64_t stream_to_claimant;
-static uint32_t packet_seq_no; /* of the ping to the old address; 0: none was sent */
-static size_t events;          /* joins, updates and leaves */
-
-static struct rf_address address_of(char c)
-{
-    return (struct rf_address){.ip = {10, 0, 0, (uint8_t)c}, .ip_size = 4, .port = 7946};
-}
-
-static int setup(void **state)
-{
-    (void)state;
-    struct rf_swim_config config;
-    rf_swim_config_init(&config, RF_GOSSIP_LAN);
-    config.name = "me";
-    config.address = address_of('m');
-    now_ns = 1000 * MS;
-    assert_int_equal(rf_swim_new(&config, &out, 5, now_ns, &swim, NULL), 0);
-    rf_records_clear(&swim->events);
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    (void)state;
-    rf_swim_free(swim);
-    rf_records_fini(&out);
-    return 0;
-}
-
-static void take_outputs(void)
-{
-    struct rf_swim_event event;
-    while (rf_swim_next(swim, &event)) {
-        events += event.type == RF_SWIM_EVENT_JOIN || event.type == RF_SWIM_EVENT_UPDATE ||
-                  event.type == RF_SWIM_EVENT_LEAVE;
-    }
-    struct rf_output output;
-    while (rf_output_next(&out, &output)) {
-        struct rf_message message;
-        if (output.type == RF_OUTPUT_EXCHANGE && output.address.ip[3] == LOCATION) {
-            stream_to_old_address = output.exchange_id;
-        } else if (output.type == RF_OUTPUT_EXCHANGE && output.address.ip[3] == CLAIMANT) {
-            stream_to_claimant = output.exchange_id;
-        } else if (output.type == RF_OUTPUT_PACKET &&
-                   rf_message_decode(rf_slice(output.bytes, output.bytes_size), &message) == 0 &&
-                   message.type == RF_MESSAGE_PING) {
-            assert_int_equal(output.address.ip[3], LOCATION); /* not to an unknown peer */
-            packet_seq_no = message.ping.seq_no;
-        }
-    }
-    rf_records_clear(&out);
-    rf_swim_check(swim);
-}
-
-static void receive(const struct rf_message *message)
-{
-    uint8_t bytes[2048];
-    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    assert_true(rf_message_encode(message, &packer) > 0);
-    rf_swim_receive(swim, now_ns, &anywhere, rf_packer_slice(&packer));
-    take_outputs();
-}
-
-static void hear_tags(const char *name, char where, uint32_t incarnation, const char *tags)
-{
-    struct rf_message message = {.type = RF_MESSAGE_ALIVE,
-                                 .alive = {.incarnation = incarnation,
-                                           .node = rf_slice_text(name),
-                                           .address = address_of(where),
-                                           .meta = rf_slice_text(tags)}};
-    memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
-    receive(&message);
-}
-
-static void hear_alive(const char *name, char where, uint32_t incarnation)
-{
-    stream_to_old_address = stream_to_claimant = 0;
-    packet_seq_no = 0;
-    events = 0;
-    hear_tags(name, where, incarnation, "tags");
-}
-
-static void hear_dead(const char *name, uint32_t incarnation)
-{
-    const struct rf_message message = {
-        .type = RF_MESSAGE_DEAD, .dead = {incarnation, rf_slice_text(name), rf_slice_text("b")}};
-    receive(&message);
-}
-
-static void stream_ends(uint64_t exchange_id, int code)
-{
-    struct rf_swim_exchange exchange;
-    rf_swim_claims_tcp_done(swim, now_ns, exchange_id, code);
-    (void)rf_swim_exchange_take(swim, exchange_id, &exchange);
-    take_outputs();
-}
-
-/* The claims alone: no probe of ours is to be in the way. */
-static void wait_ms(uint64_t ms)
+/* Runs only the claims, so that no probe is in the way. */
+static const char *wait_ms(uint64_t ms)
 {
     now_ns += ms * MS;
     swim->last_input_ns = now_ns;
     rf_swim_claims_tick(swim, now_ns);
-    take_outputs();
+    return outputs();
 }
 
-static uint8_t location_of(const char *name)
+static const char *hear_at(const char *name, const char *where, uint32_t incarnation,
+                           const char *tags)
 {
-    return rf_node_table_find(&swim->nodes, rf_slice_text(name))->address.ip[3];
+    struct rf_message message = alive(name, incarnation);
+    message.alive.address = address_of(where);
+    message.alive.meta = rf_slice_text(tags);
+    return receive(&message);
+}
+
+static const char *hear_claim(uint32_t incarnation)
+{
+    return hear_at("a", "z", incarnation, "tags");
+}
+
+/* Ends the TCP ping to that address; 0: with an ack. */
+static const char *stream_ends(const char *where, int code)
+{
+    for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX; i++) {
+        const struct rf_swim_exchange exchange = swim->exchanges[i];
+        if (exchange.purpose == RF_EXCHANGE_PING && exchange.address.ip[3] == where[0]) {
+            rf_swim_claims_tcp_done(swim, now_ns, exchange.id, code);
+            return wait_ms(0);
+        }
+    }
+    fail_msg("no stream to %s", where);
+    return NULL;
+}
+
+static const char *hear_ack(uint32_t seq_no)
+{
+    return receive(&(struct rf_message){.type = RF_MESSAGE_ACK, .ack = {.seq_no = seq_no}});
+}
+
+/* The latest checks have drawn two sequence numbers. */
+static const char *holder_acks(void)
+{
+    return hear_ack(swim->seq_no - 1);
+}
+
+static const char *claimant_acks(void)
+{
+    return hear_ack(swim->seq_no);
+}
+
+static char location(void)
+{
+    return (char)node("a")->address.ip[3];
+}
+
+static void become_registry(void)
+{
+    assert_int_equal(rf_swim_update(swim, now_ns, rf_slice_text(REGISTRY_TAGS)), 0);
+    (void)outputs();
 }
 
 static void claim_begins(void)
 {
-    hear_alive("a", LOCATION, 5);
-    hear_alive("a", CLAIMANT, 1);
-    assert_int_not_equal(stream_to_old_address, 0);
-    assert_int_not_equal(stream_to_claimant, 0);
-    assert_int_not_equal(packet_seq_no, 0);
+    hear_alive("a", 5);
+    assert_string_equal(hear_claim(1), "conflict:a ping>a");
+    assert_string_equal(wait_ms(0), "tcp-ping>z");
 }
 
-static void a_name_moves_when_its_address_refuses_and_who_claims_it_answers(void **state)
+static void claimant_answers(void)
 {
-    (void)state;
     claim_begins();
-    stream_ends(stream_to_old_address, -ECONNREFUSED);
-    stream_ends(stream_to_claimant, 0);
-    assert_int_equal(location_of("a"), LOCATION); /* an ack may be on its way */
-    assert_int_equal(rf_swim_claims_deadline_ns(swim), now_ns + 500 * MS);
-    wait_ms(500);
-    assert_int_equal(location_of("a"), CLAIMANT);
-    assert_int_equal(events, 1); /* an update: its address is another one */
-    assert_int_equal(swim->stats.address_changes, 1);
-    assert_int_equal(swim->exchanges_count, 0);
-    assert_int_equal(rf_swim_claims_deadline_ns(swim), UINT64_MAX);
+    assert_string_equal(stream_ends("z", 0), "tcp-ping>a");
 }
 
-static void a_name_of_a_dead_node_moves_and_joins(void **state)
+static void claim_is_held(void)
+{
+    claimant_answers();
+    assert_string_equal(wait_ms(500), "");
+    assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
+}
+
+static void assert_no_claim_remains(void)
+{
+    wait_ms(1500);
+    wait_ms(1500);
+    assert_int_equal(swim->claims_count, 0);
+    assert_int_equal(swim->exchanges_count, 0);
+    assert_int_equal(swim->claims_at_ns, UINT64_MAX);
+}
+
+/* ---- a live holder ---- */
+
+static void a_name_moves_when_its_address_refuses_and_the_claimant_answers(void **state)
 {
     (void)state;
-    hear_alive("a", LOCATION, 5);
-    hear_dead("a", 5);
-    hear_alive("a", CLAIMANT, 1);
-    stream_ends(stream_to_old_address, -ECONNREFUSED);
-    wait_ms(700);
-    assert_int_equal(events, 0);
-    stream_ends(stream_to_claimant, 0); /* late, not too late */
-    assert_int_equal(events, 1);
-    assert_int_equal(location_of("a"), CLAIMANT);
+    claimant_answers();
+    stream_ends("a", -ECONNREFUSED);
+    assert_int_equal(location(), 'a'); /* an ack may be on its way */
+    assert_int_equal(swim->claims_at_ns, now_ns + 500 * MS);
+    assert_string_equal(wait_ms(500), "update:a alive>z");
+    assert_int_equal(location(), 'z');
+    assert_int_equal(swim->stats.address_changes, 1);
+    assert_no_claim_remains();
 }
 
 static void a_name_moves_with_the_newest_message_of_its_claimant(void **state)
 {
     (void)state;
-    claim_begins();
-    stream_ends(stream_to_old_address, -ECONNREFUSED);
-    stream_ends(stream_to_claimant, 0);
-    hear_tags("a", CLAIMANT, 7, "newest");
-    hear_tags("a", CLAIMANT, 6, "reordered");
-    hear_tags("a", 'y', 8, "another claimant");
-    hear_alive("b", LOCATION, 1);
-    hear_tags("b", CLAIMANT, 9, "another name");
+    claimant_answers();
+    stream_ends("a", -ECONNREFUSED);
+    hear_at("a", "z", 7, "newest");
+    hear_at("a", "z", 6, "reordered");
+    hear_at("a", "y", 8, "another claimant");
+    hear_alive("b", 1);
+    hear_at("b", "z", 9, "another name");
     wait_ms(500);
-    const struct rf_node *node = rf_node_table_find(&swim->nodes, rf_slice_text("a"));
-    assert_int_equal(location_of("a"), CLAIMANT);
-    assert_int_equal(node->incarnation, 7);
-    assert_true(rf_slice_equal(rf_slice(node->meta, node->meta_size), rf_slice_text("newest")));
+    assert_int_equal(location(), 'z');
+    assert_int_equal(node("a")->incarnation, 7);
+    assert_true(rf_slice_equal_text(rf_slice(node("a")->meta, node("a")->meta_size), "newest"));
 }
 
 static void a_late_report_of_the_old_process_does_not_kill_the_new_one(void **state)
 {
     (void)state;
-    claim_begins();
-    stream_ends(stream_to_old_address, -ECONNREFUSED);
-    stream_ends(stream_to_claimant, 0);
-    hear_dead("a", 5);
-    hear_alive("a", CLAIMANT, 6); /* after a death, this opens a second claim */
+    claimant_answers();
+    stream_ends("a", -ECONNREFUSED);
     wait_ms(500);
-    assert_int_equal(location_of("a"), CLAIMANT);
-    hear_dead("a", 5);
-    assert_int_equal(rf_node_table_find(&swim->nodes, rf_slice_text("a"))->state, RF_NODE_ALIVE);
+    assert_int_equal(node("a")->incarnation, 6);
+    assert_string_equal(hear_dead("a", 5, "b"), "");
+    assert_string_equal(hear_dead("a", 5, "a"), "");
+}
+
+static void an_untrusted_incarnation_is_not_passed_on_to_the_claimant(void **state)
+{
+    (void)state;
+    hear_alive("a", RF_SWIM_INCARNATION_TRUSTED - 1);
+    hear_dead("a", RF_SWIM_INCARNATION_TRUSTED - 1, "b");
+    hear_claim(1);
+    assert_string_equal(claimant_acks(), "join:a");
+    assert_int_equal(node("a")->incarnation, 1);
 }
 
 static void a_name_stays_when_its_address_answers_in_any_way(void **state)
 {
     (void)state;
-    claim_begins(); /* by UDP, though a firewall refuses TCP */
-    struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = packet_seq_no}};
-    stream_ends(stream_to_old_address, -ECONNREFUSED);
-    receive(&ack);
-    stream_ends(stream_to_claimant, 0);
-    wait_ms(2000);
-    assert_int_equal(location_of("a"), LOCATION);
+    claimant_answers(); /* by UDP, though a firewall refuses TCP */
+    stream_ends("a", -ECONNREFUSED);
+    holder_acks();
+    assert_no_claim_remains();
+    assert_int_equal(location(), 'a');
 
-    hear_alive("a", CLAIMANT, 1); /* by TCP, and who claims it too */
-    stream_ends(stream_to_claimant, 0);
-    stream_ends(stream_to_old_address, 0);
-    wait_ms(2000);
-    assert_int_equal(location_of("a"), LOCATION);
-    assert_int_equal(swim->exchanges_count, 0);
+    claimant_answers();
+    stream_ends("a", 0);
+    assert_string_equal(hear_dead("a", 5, "b"), "leave:a");
+    assert_no_claim_remains();
+    assert_int_equal(location(), 'a');
 }
 
 static void a_name_stays_when_its_address_is_silent_or_unreachable(void **state)
@@ -235,120 +177,401 @@ static void a_name_stays_when_its_address_is_silent_or_unreachable(void **state)
     static const int codes[] = {-ETIMEDOUT, -EHOSTUNREACH, -ENETUNREACH, -ECONNRESET, -EMFILE};
     claim_begins();
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
-        stream_ends(stream_to_claimant, 0);
-        stream_ends(stream_to_old_address, codes[i]);
-        wait_ms(2000);
-        assert_int_equal(location_of("a"), LOCATION);
-        hear_alive("a", CLAIMANT, 1);
+        stream_ends("z", 0);
+        stream_ends("a", codes[i]);
+        wait_ms(500);
+        assert_string_equal(wait_ms(1000), "ping>a tcp-ping>z");
     }
-    stream_ends(stream_to_claimant, 0); /* nothing about the old address */
-    wait_ms(2000);
-    assert_int_equal(location_of("a"), LOCATION);
+    assert_int_equal(location(), 'a');
     assert_int_equal(swim->stats.address_changes, 0);
 }
 
-static void a_name_stays_when_who_claims_it_does_not_answer_to_it(void **state)
+static void a_name_stays_when_the_claimant_does_not_answer_to_it(void **state)
 {
     (void)state;
     claim_begins();
-    stream_ends(stream_to_old_address, -ECONNREFUSED);
-    stream_ends(stream_to_claimant, -ECONNRESET); /* so nodes of another name do */
-    wait_ms(2000);
-    assert_int_equal(location_of("a"), LOCATION);
+    stream_ends("z", -ECONNRESET); /* as a node of another name does */
+    assert_string_equal(hear_dead("a", 5, "b"), "leave:a");
+    assert_no_claim_remains();
+    assert_int_equal(location(), 'a');
 }
 
-static void a_name_is_looked_at_once_in_an_interval_and_few_at_a_time(void **state)
+static void a_held_claim_takes_the_place_of_the_death(void **state)
+{
+    (void)state;
+    claim_is_held();
+    assert_string_equal(hear_dead("a", 6, "b"), "update:a alive>z");
+    assert_int_equal(node("a")->state, RF_NODE_ALIVE);
+    assert_int_equal(node("a")->incarnation, 7);
+    assert_int_equal(location(), 'z');
+}
+
+static void a_held_claim_survives_two_lost_pings(void **state)
+{
+    (void)state;
+    claim_is_held();
+    wait_ms(1000);
+    wait_ms(1500);
+    wait_ms(1500);
+    hear_dead("a", 5, "b");
+    assert_int_equal(location(), 'z');
+}
+
+static void a_held_claim_ends_with_its_claimant(void **state)
+{
+    (void)state;
+    claim_is_held();
+    wait_ms(1000);
+    wait_ms(1500);
+    assert_string_equal(wait_ms(1500), "ping>a tcp-ping>z");
+    wait_ms(1500);
+    assert_no_claim_remains();
+
+    claim_is_held();
+    wait_ms(1000);
+    stream_ends("z", -ECONNREFUSED);
+    assert_string_equal(hear_dead("a", 5, "b"), "leave:a");
+}
+
+static void a_second_claimant_does_not_take_the_name_from_the_first(void **state)
+{
+    (void)state;
+    claimant_answers();
+    stream_ends("a", -ECONNREFUSED);
+    hear_at("a", "y", 1, "tags");
+    wait_ms(0);
+    stream_ends("y", 0);
+    stream_ends("a", -ECONNREFUSED);
+    wait_ms(500);
+    assert_int_equal(swim->stats.address_changes, 1);
+    assert_string_equal(hear_dead("a", 6, "b"), "leave:a"); /* the other must answer again */
+}
+
+static void a_leave_passes_the_name_only_to_a_newer_claim(void **state)
+{
+    (void)state;
+    claim_is_held();
+    assert_string_equal(hear_dead("a", 5, "a"), "leave:a"); /* it may be the claimant's own */
+    assert_no_claim_remains();
+
+    hear_alive("a", 6);
+    hear_claim(7);
+    hear_dead("a", 6, "a");
+    assert_string_equal(wait_ms(0), "ping>z tcp-ping>z");
+    assert_string_equal(claimant_acks(), "join:a");
+}
+
+static void a_registry_passes_claims_and_decisions_on_to_the_others(void **state)
+{
+    (void)state;
+    become_registry();
+    hear_registry("r");
+    claim_begins();
+    drain_queue();
+    assert_string_equal(stream_ends("z", 0), "alive>r tcp-ping>a indirectPing>r");
+    assert_string_equal(hear_dead("a", 5, "r"), "update:a dead>r alive>z alive>r");
+}
+
+/* ---- limits and pauses ---- */
+
+static void a_rejected_claim_is_checked_once_in_an_interval(void **state)
 {
     (void)state;
     claim_begins();
-    stream_ends(stream_to_old_address, 0);
-    hear_alive("a", CLAIMANT, 1);
-    assert_int_equal(stream_to_old_address, 0);
-    wait_ms(1000);
-    hear_alive("a", CLAIMANT, 1);
-    assert_int_not_equal(stream_to_old_address, 0);
-    for (int i = 0; i < RF_SWIM_CLAIMS_MAX; i++) {
-        const char name[] = {(char)('b' + i % 16), (char)('a' + i / 16), '\0'};
-        hear_alive(name, name[0], 1);
-        struct rf_message message = {
-            .type = RF_MESSAGE_ALIVE,
-            .alive = {.incarnation = 2, .node = rf_slice_text(name), .address = address_of('y')}};
-        memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
-        uint8_t bytes[512];
-        struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-        assert_true(rf_message_encode(&message, &packer) > 0);
-        rf_swim_receive(swim, now_ns, &anywhere, rf_packer_slice(&packer));
-        rf_records_clear(&out);
-        rf_records_clear(&swim->events);
+    holder_acks();
+    hear_claim(1);
+    assert_string_equal(wait_ms(999), "");
+    assert_string_equal(wait_ms(1), "ping>a tcp-ping>z");
+}
+
+/* Claims `count` names, whose holders are at 'a' and whose claimants are at 'z'. */
+static void claim_many(int count)
+{
+    for (int i = 0; i < count; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof(name), "a%d", i);
+        hear_alive(name, 1);
+        hear_at(name, "z", 1, "tags");
     }
+    wait_ms(0);
+}
+
+static void claims_and_their_streams_are_bounded(void **state)
+{
+    (void)state;
+    claim_many(RF_SWIM_CLAIMS_MAX + 1);
     assert_int_equal(swim->stats.name_checks_dropped, 1);
     assert_int_equal(swim->exchanges_count, RF_SWIM_CLAIM_STREAMS_MAX);
-    const uint64_t checks = swim->stats.name_checks;
-    rf_swim_claims_acked(swim, swim->seq_no); /* the next in the queue takes its streams */
-    assert_int_equal(swim->stats.name_checks, checks + 1);
-    rf_records_clear(&out);
-    wait_ms(1500);
-    assert_int_equal(swim->exchanges_count, 0);
+    assert_string_equal(stream_ends("z", -ECONNREFUSED), "tcp-ping>z");
+}
+
+static void silent_holders_do_not_delay_the_claimants_of_a_burst(void **state)
+{
+    (void)state;
+    enum { COUNT = 300 };
+    claim_many(COUNT);
+    for (int i = 0; i < COUNT; i++) {
+        stream_ends("z", 0);
+    }
+    assert_string_equal(hear_dead("a299", 1, "b"), "update:a299 alive>z");
 }
 
 static void our_own_lateness_is_no_silence(void **state)
 {
     (void)state;
-    claim_begins();
-    stream_ends(stream_to_old_address, -ECONNREFUSED);
-    stream_ends(stream_to_claimant, 0);
-    rf_swim_claims_shift(swim, 3000 * MS);
-    wait_ms(3000);
-    assert_int_equal(location_of("a"), LOCATION); /* the ack may wait in our socket */
+    claimant_answers();
+    stream_ends("a", -ECONNREFUSED);
+    rf_swim_claims_shift(swim, 800 * MS);
+    wait_ms(800);
+    assert_int_equal(location(), 'a'); /* the ack may wait in our socket */
     wait_ms(500);
-    assert_int_equal(location_of("a"), CLAIMANT);
+    assert_int_equal(location(), 'z');
 }
 
-static void our_name_at_an_address_that_refuses_is_ours_and_outbid(void **state)
+static void an_answer_from_before_a_long_pause_does_not_count(void **state)
 {
     (void)state;
-    hear_alive("me", CLAIMANT, 7); /* our own life before */
-    assert_int_not_equal(stream_to_claimant, 0);
-    assert_int_equal(packet_seq_no, 0);
-    assert_int_equal(swim->incarnation, 1);
-    stream_ends(stream_to_claimant, -ECONNREFUSED);
-    assert_int_equal(swim->incarnation, 8);
-    assert_int_equal(swim->rival_gone_ns, now_ns);
-    assert_int_equal(swim->stats.refutations, 0); /* nobody accused us */
-    wait_ms(1000);
-    swim->rival_gone_ns = 0;
-    hear_alive("me", CLAIMANT, 20);
-    stream_ends(stream_to_claimant, 0); /* somebody has it: the vote decides */
-    wait_ms(2000);
-    assert_int_equal(swim->incarnation, 8);
-    assert_int_equal(swim->rival_gone_ns, 0);
+    claim_is_held();
+    rf_swim_claims_shift(swim, 60000 * MS);
+    assert_string_equal(hear_dead("a", 5, "b"), "leave:a");
+    assert_string_equal(wait_ms(60000), "ping>z tcp-ping>z");
 }
+
+/* ---- no holder ---- */
+
+static void the_name_of_a_dead_node_goes_to_a_claimant_that_answers(void **state)
+{
+    (void)state;
+    hear_alive("a", 5);
+    hear_alive("b", 1);
+    hear_dead("a", 5, "b");
+    drain_queue();
+    assert_string_equal(hear_claim(1), "conflict:a ping>z");
+    assert_string_equal(wait_ms(0), "tcp-ping>z indirectPing>b");
+    wait_ms(1400);
+    assert_string_equal(stream_ends("z", 0), "join:a alive>z");
+    assert_int_equal(location(), 'z');
+}
+
+static uint32_t a_departed_in_5(const void *context, struct rf_slice name)
+{
+    (void)context;
+    return rf_slice_equal_text(name, "a") ? 5 : 0;
+}
+
+static void a_registry_lists_a_purged_name_only_after_an_answer(void **state)
+{
+    (void)state;
+    swim->config.departed_incarnation = a_departed_in_5;
+    become_registry();
+    now_ns += 60000 * MS;
+    swim->config.pause_threshold_ns = 0;
+    for (uint32_t incarnation = 4; incarnation <= 6; incarnation++) {
+        assert_string_equal(hear_alive("a", incarnation), "ping>a");
+        rf_swim_purge(swim, now_ns); /* the claim keeps its node */
+        wait_ms(0);
+        assert_no_claim_remains();
+        rf_swim_purge(swim, now_ns);
+        assert_null(node("a"));
+    }
+    hear_alive("a", 1);
+    assert_string_equal(claimant_acks(), "join:a alive>a");
+    assert_int_equal(node("a")->incarnation, 6);
+    assert_string_equal(hear_alive("b", 1), "join:b");
+}
+
+static void a_member_trusts_the_news_of_a_purged_name(void **state)
+{
+    (void)state;
+    swim->config.departed_incarnation = a_departed_in_5;
+    assert_string_equal(hear_alive("a", 1), "join:a");
+}
+
+static void a_node_that_has_just_left_must_refute_that(void **state)
+{
+    (void)state;
+    become_registry();
+    hear_alive("a", 5);
+    hear_dead("a", 5, "a");
+    assert_string_equal(hear_alive("a", 5), "dead>a");
+    assert_string_equal(hear_alive("a", 6), "ping>a");
+    assert_string_equal(claimant_acks(), "join:a");
+}
+
+static void a_registry_takes_a_handover_at_once_but_not_an_older_process(void **state)
+{
+    (void)state;
+    become_registry();
+    hear_alive("a", 5);
+    hear_dead("a", 5, "a");
+    assert_string_equal(hear_at("a", "y", 4, "tags"), "ping>y");
+    assert_string_equal(hear_claim(6), "join:a");
+}
+
+static void a_registry_doubts_the_reports_of_a_node_that_was_away(void **state)
+{
+    (void)state;
+    become_registry();
+    hear_alive("a", 1);
+    hear_alive("b", 1);
+    hear_alive("c", 1);
+    hear_dead("b", 1, "c");
+    assert_string_equal(hear_dead("a", 1, "b"), "suspect>a");
+    assert_int_equal(node("a")->suspicion->deadline_ns, now_ns + 2000 * MS);
+    hear_alive("a", 2);
+    hear_alive("b", 2);
+    claimant_acks();
+    wait_ms(9000);
+    assert_string_equal(hear_dead("a", 2, "b"), "suspect>a");
+    wait_ms(1000);
+    assert_string_equal(hear_dead("a", 2, "b"), "leave:a");
+}
+
+/* ---- joins ---- */
+
+/* Handles a push/pull from the claimant, which also lists `other` unless that is NULL. Returns the
+ * nodes of the reply in the order of the alphabet, with a question mark after a suspect. */
+static const char *reply_to_claimant(bool is_join, const char *other)
+{
+    uint8_t bytes[4096];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    struct rf_push_node_state entry = state_of("a", 1, RF_NODE_ALIVE);
+    entry.address = address_of("z");
+    assert_true(rf_push_node_state_encode(&entry, &packer) > 0);
+    if (other != NULL) {
+        entry = state_of(other, 1, RF_NODE_ALIVE);
+        assert_true(rf_push_node_state_encode(&entry, &packer) > 0);
+    }
+    const struct rf_stream_message request = {
+        .type = RF_MESSAGE_PUSH_PULL,
+        .push_pull = {.header = {.nodes_count = other != NULL ? 2 : 1, .join = is_join},
+                      .nodes = rf_packer_slice(&packer)}};
+    const enum rf_swim_state_kind kind = rf_swim_prepare_reply(swim, now_ns, &request);
+    (void)outputs();
+
+    packer = rf_packer(bytes, sizeof(bytes));
+    assert_true(rf_swim_state_encode(swim, kind, rf_slice(NULL, 0), &packer) > 0);
+    static const struct rf_envelope plain;
+    struct rf_stream_parser parser;
+    rf_stream_parser_init(&parser, &plain, RF_STREAM_REPLY_PUSH_PULL);
+    assert_int_equal(rf_stream_parser_feed(&parser, bytes, packer.size), 1);
+    trace[0] = '\0';
+    for (int letter = 'a'; letter <= 'z'; letter++) {
+        struct rf_unpacker nodes = rf_unpacker(rf_stream_parser_message(&parser)->push_pull.nodes);
+        while (rf_stream_next_node(&nodes, &entry, NULL)) {
+            if (entry.name.data[0] == letter) {
+                (void)snprintf(trace + strlen(trace), 3, "%c%s", letter,
+                               entry.state == RF_NODE_SUSPECT ? "?" : "");
+            }
+        }
+    }
+    rf_stream_parser_fini(&parser);
+    return trace;
+}
+
+static void a_joining_claimant_sees_the_holder_as_suspect_and_no_other_member(void **state)
+{
+    (void)state;
+    hear_alive("a", 5);
+    hear_alive("b", 1);
+    hear_registry("r");
+    assert_string_equal(reply_to_claimant(false, NULL), "abmr");
+    assert_string_equal(reply_to_claimant(true, NULL), "a?mr");
+    assert_string_equal(reply_to_claimant(true, "r"), "a?mr");  /* at its second seed */
+    assert_string_equal(reply_to_claimant(true, "b"), "a?bmr"); /* it is no newcomer */
+    assert_string_equal(reply_to_claimant(false, "r"), "a?bmr");
+    assert_int_equal(node("a")->state, RF_NODE_ALIVE);
+}
+
+static void a_joining_registry_sees_all_members(void **state)
+{
+    (void)state;
+    hear_registry("a");
+    hear_alive("b", 1);
+    assert_string_equal(reply_to_claimant(true, NULL), "a?bm");
+}
+
+static void a_joining_claimant_is_told_if_the_holder_answers(void **state)
+{
+    (void)state;
+    hear_alive("a", 5);
+    (void)reply_to_claimant(true, NULL);
+    assert_string_equal(holder_acks(), "pushPull:a");
+    assert_string_equal(reply_to_claimant(false, NULL), "am");
+}
+
+static void the_ping_of_a_claimant_starts_no_push_pull(void **state)
+{
+    (void)state;
+    hear_alive("a", 5);
+    swim->reverse_syncs_left = 1;
+    struct rf_message ping = {
+        .type = RF_MESSAGE_PING,
+        .ping = {.seq_no = 1, .node = rf_slice_text("me"), .source_node = rf_slice_text("a")}};
+    assert_string_equal(receive(&ping), "ack>\372");
+    ping.ping.source_node = rf_slice_text("stranger");
+    assert_string_equal(receive(&ping), "pushPull: ack>\372");
+}
+
+/* ---- our own name ---- */
 
 static void we_exceed_the_newest_incarnation_of_our_previous_run(void **state)
 {
     (void)state;
-    hear_alive("me", CLAIMANT, 7);
-    hear_tags("me", CLAIMANT, 9, "tags"); /* from a seed that knows more */
-    stream_ends(stream_to_claimant, -ECONNREFUSED);
+    assert_string_equal(hear_at("me", "z", 7, "tags"), "conflict:me");
+    assert_int_equal(swim->incarnation, 8);
+    hear_at("me", "z", 9, "tags"); /* from a seed that knows more */
+    hear_at("me", "z", 7, "tags");
     assert_int_equal(swim->incarnation, 10);
+    assert_int_equal(swim->stats.refutations, 0); /* nobody accused us */
+}
+
+static void a_suspect_with_our_name_at_another_address_is_a_conflict(void **state)
+{
+    (void)state;
+    struct rf_push_node_state holder = state_of("me", 4, RF_NODE_SUSPECT);
+    holder.address = address_of("z");
+    assert_int_equal(merge(&holder, 1), 0);
+    assert_string_equal(outputs(), "conflict:me");
+    assert_int_equal(swim->incarnation, 5);
+    now_ns++;
+    assert_int_equal(merge(&holder, 1), 0);
+    assert_string_equal(outputs(), ""); /* it is old news now */
 }
 
 int main(void)
 {
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        CASE(a_name_moves_when_its_address_refuses_and_who_claims_it_answers),
-        CASE(a_name_of_a_dead_node_moves_and_joins),
+        CASE(a_name_moves_when_its_address_refuses_and_the_claimant_answers),
         CASE(a_name_moves_with_the_newest_message_of_its_claimant),
         CASE(a_late_report_of_the_old_process_does_not_kill_the_new_one),
+        CASE(an_untrusted_incarnation_is_not_passed_on_to_the_claimant),
         CASE(a_name_stays_when_its_address_answers_in_any_way),
         CASE(a_name_stays_when_its_address_is_silent_or_unreachable),
-        CASE(a_name_stays_when_who_claims_it_does_not_answer_to_it),
-        CASE(a_name_is_looked_at_once_in_an_interval_and_few_at_a_time),
+        CASE(a_name_stays_when_the_claimant_does_not_answer_to_it),
+        CASE(a_held_claim_takes_the_place_of_the_death),
+        CASE(a_held_claim_survives_two_lost_pings),
+        CASE(a_held_claim_ends_with_its_claimant),
+        CASE(a_second_claimant_does_not_take_the_name_from_the_first),
+        CASE(a_leave_passes_the_name_only_to_a_newer_claim),
+        CASE(a_registry_passes_claims_and_decisions_on_to_the_others),
+        CASE(a_rejected_claim_is_checked_once_in_an_interval),
+        CASE(claims_and_their_streams_are_bounded),
+        CASE(silent_holders_do_not_delay_the_claimants_of_a_burst),
         CASE(our_own_lateness_is_no_silence),
-        CASE(our_name_at_an_address_that_refuses_is_ours_and_outbid),
+        CASE(an_answer_from_before_a_long_pause_does_not_count),
+        CASE(the_name_of_a_dead_node_goes_to_a_claimant_that_answers),
+        CASE(a_registry_lists_a_purged_name_only_after_an_answer),
+        CASE(a_member_trusts_the_news_of_a_purged_name),
+        CASE(a_node_that_has_just_left_must_refute_that),
+        CASE(a_registry_takes_a_handover_at_once_but_not_an_older_process),
+        CASE(a_registry_doubts_the_reports_of_a_node_that_was_away),
+        CASE(a_joining_claimant_sees_the_holder_as_suspect_and_no_other_member),
+        CASE(a_joining_registry_sees_all_members),
+        CASE(a_joining_claimant_is_told_if_the_holder_answers),
+        CASE(the_ping_of_a_claimant_starts_no_push_pull),
         CASE(we_exceed_the_newest_incarnation_of_our_previous_run),
+        CASE(a_suspect_with_our_name_at_another_address_is_a_conflict),
     };
-#undef CASE
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

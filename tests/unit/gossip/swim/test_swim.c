@@ -50,11 +50,9 @@ static void alive_from_another_address_is_a_conflict_unless_the_node_left(void *
     struct rf_message moved = alive("a", 9);
     moved.alive.address = address_of("z");
     /* it is looked at as well: test_claim.c */
-    assert_string_equal(receive(&moved), "conflict:a tcp-ping>a tcp-ping>z ping>a");
+    assert_string_equal(receive(&moved), "conflict:a ping>a");
     assert_string_equal(hear_dead("a", 1, "b"), "leave:a");
-    now_ns++; /* one conflict for each input is told; a death allows one look out of turn */
-    assert_string_equal(receive(&moved), "conflict:a tcp-ping>a tcp-ping>z ping>a");
-    now_ns++;
+    now_ns++;                                           /* one conflict for each input is told */
     assert_string_equal(receive(&moved), "conflict:a"); /* dead, and not for long */
     assert_int_equal(node("a")->incarnation, 1);
     hear_alive("a", 2);
@@ -308,32 +306,6 @@ static void merge_takes_death_for_a_suspicion_and_learns_no_dead(void **state)
     assert_null(node("e"));
     assert_null(node("f"));
     assert_null(node("g"));
-    assert_int_equal(swim->incarnation, 5);
-}
-
-static void registries_are_told_when_we_refute_a_merged_state(void **state)
-{
-    (void)state;
-    hear_alive("a", 1);
-    hear_registry("r");
-    const struct rf_push_node_state previous_run = state_of("me", 4, RF_NODE_DEAD);
-    assert_int_equal(merge(&previous_run, 1), 0);
-    assert_string_equal(outputs(), "alive>r");
-    assert_int_equal(merge(&previous_run, 1), 0);
-    assert_string_equal(outputs(), "");
-}
-
-static void registries_are_told_when_our_previous_address_refuses(void **state)
-{
-    (void)state;
-    hear_alive("a", 1);
-    hear_registry("r");
-    struct rf_push_node_state previous_run = state_of("me", 4, RF_NODE_ALIVE);
-    previous_run.address = address_of("z");
-    assert_int_equal(merge(&previous_run, 1), 0);
-    assert_string_equal(outputs(), "conflict:me tcp-ping>z");
-    rf_swim_claims_tcp_done(swim, now_ns, swim->exchange_id, -ECONNREFUSED);
-    assert_string_equal(outputs(), "alive>r");
     assert_int_equal(swim->incarnation, 5);
 }
 
@@ -725,8 +697,6 @@ int main(void)
         CASE(dead_from_the_node_itself_is_left),
         CASE(dead_nodes_are_removed_after_a_while),
         CASE(merge_takes_death_for_a_suspicion_and_learns_no_dead),
-        CASE(registries_are_told_when_we_refute_a_merged_state),
-        CASE(registries_are_told_when_our_previous_address_refuses),
         CASE(a_node_driven_to_out_of_range_incarnations_is_heard_when_it_is_called),
         CASE(a_node_at_the_end_of_its_incarnations_lives_as_long_as_it_answers),
         CASE(merge_is_refused_entirely_if_one_node_speaks_another_version),
