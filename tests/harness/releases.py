@@ -10,7 +10,7 @@ import pytest
 from .cluster import TOP
 from .process import run
 
-COMMITS = {"0.1.0": "1a24b119", "0.2.0": "a0b6a8fe", "0.5.0": "af769567"}
+COMMITS = {"0.1.0": "1a24b119", "0.2.0": "a0b6a8fe", "0.5.0": "af769567", "0.6.0": "8a26f9e0"}
 
 
 def release_tree(version, *targets):

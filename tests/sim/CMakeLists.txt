@@ -15,6 +15,15 @@ target_link_libraries(test_sim_cluster PRIVATE rf_sim rf_cmocka)
 add_test(NAME sim.cluster COMMAND test_sim_cluster)
 set_tests_properties(sim.cluster PROPERTIES TIMEOUT 900 LABELS sim)
 
+# RF_SIM_SEEDS=<n> runs that many random histories.
+add_executable(test_sim_churn test_churn.c)
+set_target_properties(test_sim_churn PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+target_link_libraries(test_sim_churn PRIVATE rf_sim rf_cmocka)
+add_test(NAME sim.churn COMMAND test_sim_churn)
+set_tests_properties(sim.churn PROPERTIES TIMEOUT 900 LABELS sim)
+add_test(NAME sim.churn_1000_seeds COMMAND test_sim_churn)
+set_tests_properties(sim.churn_1000_seeds PROPERTIES TIMEOUT 3600 LABELS sim ENVIRONMENT RF_SIM_SEEDS=1000)
+
 add_executable(regsim regsim.c)
 set_target_properties(regsim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(regsim PRIVATE rf_sim)

@@ -56,6 +56,9 @@ static void on_member(struct rf_sim *sim, uint32_t index, const struct rf_output
     struct rf_sim_node *node = &sim->nodes[index];
     node->changes[output->change]++;
     rf_sim_check_name(sim, index, rf_slice(output->name, output->name_size));
+    if (node->is_registry) {
+        rf_sim_check_report(sim, node, output);
+    }
     if (sim->on_member != NULL) {
         sim->on_member(sim, index, output, sim->on_member_context);
     }
@@ -82,6 +85,9 @@ static void on_output(struct rf_sim *sim, uint32_t index, const struct rf_output
     case RF_OUTPUT_JOIN_RESULT:
         node->joins_done += output->code == 0;
         node->joins_failed += output->code != 0;
+        if (output->code == 0) {
+            rf_sim_process_joined(sim, node);
+        }
         break;
     case RF_OUTPUT_LEFT:
         node->has_left = true;
@@ -155,6 +161,7 @@ void rf_sim_fini(struct rf_sim *sim)
         rf_serf_free(sim->nodes[i].serf);
         backlog_clear(sim, &sim->nodes[i]);
         free(sim->nodes[i].beliefs);
+        rf_sim_processes_fini(sim, &sim->nodes[i]);
     }
     rf_sim_events_fini(sim);
     rf_keyring_free(sim->envelope.keyring);
@@ -185,12 +192,11 @@ void rf_sim_use_codec(struct rf_sim *sim, bool is_encrypted)
 
 /* ---- nodes ---- */
 
-static size_t default_meta(const struct rf_sim_node *node, bool is_registry,
-                           uint8_t meta[RF_META_SIZE_MAX])
+static size_t default_meta(const struct rf_sim_node *node, uint8_t meta[RF_META_SIZE_MAX])
 {
     char addr[32];
     (void)snprintf(addr, sizeof(addr), "10.0.%u.%u:80", node->address.ip[2], node->address.ip[3]);
-    const char *group = is_registry ? "registry-group" : "web";
+    const char *group = node->is_registry ? "registry-group" : "web";
     struct rf_tag tags[] = {{rf_slice_text("group"), rf_slice_text(group)},
                             {rf_slice_text("addr"), rf_slice_text(addr)},
                             {rf_slice_text("replicas"), rf_slice_text("10")}};
@@ -209,8 +215,8 @@ void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name)
     config.swim.name = name;
     config.swim.address = node->address;
     config.swim.meta = meta;
-    const bool is_registry = index < sim->registries_count;
-    config.swim.meta_size = default_meta(node, is_registry, meta);
+    node->is_registry = rf_sim_index(sim, name, strlen(name)) < sim->registries_count;
+    config.swim.meta_size = default_meta(node, meta);
     config.swim.wall_ns = WALL_START_NS + sim->now_ns - sim->clock_error_ns +
                           rf_random_below(&sim->random, 2 * sim->clock_error_ns + 1);
     struct rf_error err = {0};
@@ -223,7 +229,7 @@ void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name)
     if (name != node->name) {
         (void)snprintf(node->name, sizeof(node->name), "%s", name);
     }
-    if (is_registry) {
+    if (node->is_registry) {
         rf_serf_set_isolation(node->serf, rf_sim_local_ns(sim, node),
                               (struct rf_gossip_isolation){.holds_failures = true});
     }
@@ -231,6 +237,7 @@ void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name)
     node->has_left = false;
     node->is_host_down = false;
     rf_sim_beliefs_reset(node);
+    rf_sim_process_start(node);
     settle(sim, (uint32_t)index);
 }
 
@@ -275,6 +282,7 @@ void rf_sim_kill(struct rf_sim *sim, size_t index)
     node->busy_until_ns = 0;
     node->held_until_ns = 0;
     backlog_clear(sim, node);
+    rf_sim_process_end(sim, node);
     schedule(sim, (uint32_t)index);
 }
 

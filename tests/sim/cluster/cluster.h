@@ -7,8 +7,9 @@
  * out across a cut. Nodes can be paused, slowed, killed and restarted. Equal seeds give equal
  * traces.
  *
- * After every event the affected node's invariants are checked (check.c). A violation aborts
- * through RF_ASSERT; rf_sim_init prints the seed.
+ * After every event the affected node's invariants are checked (check.c), and each report of a
+ * registry is compared with the processes that run (processes.c). A violation aborts through
+ * RF_ASSERT; rf_sim_init prints the seed.
  */
 #ifndef RF_TESTS_SIM_CLUSTER_CLUSTER_H
 #define RF_TESTS_SIM_CLUSTER_CLUSTER_H
@@ -61,6 +62,9 @@ struct rf_sim_traffic {
 struct rf_sim_belief; /* private to check.c */
 struct rf_sim_event;
 struct rf_sim_packet;
+struct rf_sim_process; /* these three are private to processes.c */
+struct rf_sim_removal;
+struct rf_sim_report;
 
 struct rf_sim_node {
     struct rf_serf *serf; /* NULL: not running */
@@ -77,6 +81,9 @@ struct rf_sim_node {
     uint32_t in_loss_ppm; /* inbound loss, in addition to that of the links */
     uint32_t out_loss_ppm;
     uint64_t service_ns; /* processing time per input: a slow process */
+    /* Set by the scenario while the node is paused or cut off, and until it has caught up. */
+    bool is_away;
+    bool is_starting; /* likewise, for a registry that the others do not know at its address yet */
 
     /* private */
     uint64_t held_until_ns; /* see rf_sim_hold */
@@ -96,6 +103,10 @@ struct rf_sim_node {
     uint32_t transmit_limit;  /* the highest so far */
     size_t nodes_seen;        /* likewise */
     size_t table_count;       /* after the last event; a decrease means that nodes were purged */
+    bool is_registry;
+    struct rf_sim_process *process; /* the latest at this address */
+    struct rf_sim_report *reports;  /* of a registry, by the number in the name */
+    struct rf_sim_removal *removal; /* a registry's latest */
 };
 
 struct rf_sim;
@@ -116,9 +127,11 @@ struct rf_sim {
     uint64_t events;              /* handled */
     struct rf_sim_link network;   /* default for all links */
     struct rf_serf_config config; /* for nodes started from now on, except name, address and meta */
-    size_t registries_count;      /* the first nodes are registries */
+    size_t registries_count;      /* the names with a lower number are registries */
     uint64_t clock_error_ns;      /* maximum wall clock error, in either direction */
     bool checks_beliefs;          /* off: saves 8 bytes for each pair of nodes */
+    /* No registry may miss a process that has joined longer ago than this; 0: not checked. */
+    uint64_t claim_bound_ns;
     rf_sim_member_function *on_member; /* NULL: none */
     void *on_member_context;
 
@@ -241,7 +254,7 @@ size_t rf_sim_seen_as(const struct rf_sim *sim, size_t subject, enum rf_serf_sta
 /* Returns the index of "node-<index>", or RF_SIM_NODES_MAX. */
 size_t rf_sim_index(const struct rf_sim *sim, const char *name, size_t name_size);
 
-/* Counts the pairs (a, b) where a is running and is wrong about whether b is alive. */
+/* Counts the pairs (a, b) where a is running and is wrong about whether, or where, b is alive. */
 size_t rf_sim_disagreements(const struct rf_sim *sim);
 bool rf_sim_is_converged(const struct rf_sim *sim); /* no disagreement */
 /* The agreement that gossip alone achieves. It misses a node with probability e^-(transmit limit):

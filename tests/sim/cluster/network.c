@@ -124,8 +124,7 @@ static bool is_lost(struct rf_sim *sim, const struct rf_sim_link *link, size_t f
            rf_sim_happens(sim, sim->nodes[to].in_loss_ppm);
 }
 
-/* Returns the node at an address, or nodes_count. */
-static size_t node_at(const struct rf_sim *sim, const struct rf_address *address)
+size_t rf_sim_node_at(const struct rf_sim *sim, const struct rf_address *address)
 {
     size_t index = (size_t)address->ip[2] * 256 + address->ip[3];
     bool is_ours = address->ip_size == 4 && index < sim->nodes_count &&
@@ -195,7 +194,7 @@ void rf_sim_send_packet(struct rf_sim *sim, uint32_t from, const struct rf_outpu
     struct rf_sim_traffic *traffic = &sim->nodes[from].traffic;
     traffic->packets++;
     traffic->packet_bytes += size;
-    size_t to = node_at(sim, &output->address);
+    size_t to = rf_sim_node_at(sim, &output->address);
     if (to == sim->nodes_count) {
         return;
     }
@@ -297,7 +296,7 @@ void rf_sim_open_exchange(struct rf_sim *sim, uint32_t from, const struct rf_out
     node->traffic.streams++;
     node->traffic.stream_bytes += packet->size;
 
-    size_t to = node_at(sim, &output->address);
+    size_t to = rf_sim_node_at(sim, &output->address);
     const struct rf_sim_link *link = to < sim->nodes_count ? link_of(sim, from, to) : NULL;
     if (link != NULL && link->is_refusing) {
         fail_exchange(sim, sim->now_ns + latency_ns(sim, link), from, packet, -ECONNREFUSED);

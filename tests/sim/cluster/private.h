@@ -63,6 +63,8 @@ void rf_sim_open_exchange(struct rf_sim *sim, uint32_t from, const struct rf_out
 void rf_sim_send_reply(struct rf_sim *sim, uint32_t from, const struct rf_sim_packet *request,
                        int code, const uint8_t *bytes, size_t size);
 void rf_sim_links_grow(struct rf_sim *sim, size_t capacity); /* before nodes_capacity changes */
+/* Returns the node at an address, or nodes_count. */
+size_t rf_sim_node_at(const struct rf_sim *sim, const struct rf_address *address);
 
 /* check.c */
 void rf_sim_beliefs_reset(struct rf_sim_node *node);
@@ -71,6 +73,14 @@ bool rf_sim_subject(struct rf_slice bytes, struct rf_slice *ret_name);
 void rf_sim_check_name(struct rf_sim *sim, uint32_t index, struct rf_slice name);
 void rf_sim_check_all(struct rf_sim *sim, uint32_t index); /* every entry of its table */
 void rf_sim_check_node(struct rf_sim *sim, uint32_t index);
+
+/* processes.c */
+void rf_sim_process_start(struct rf_sim_node *node);
+void rf_sim_process_joined(const struct rf_sim *sim, struct rf_sim_node *node);
+void rf_sim_process_end(const struct rf_sim *sim, struct rf_sim_node *node);
+void rf_sim_processes_fini(const struct rf_sim *sim, struct rf_sim_node *node);
+void rf_sim_check_report(struct rf_sim *sim, struct rf_sim_node *registry,
+                         const struct rf_output *output);
 
 static inline uint64_t rf_sim_local_ns(const struct rf_sim *sim, const struct rf_sim_node *node)
 {

@@ -58,8 +58,9 @@ static size_t disagreements_at(const struct rf_sim *sim, size_t observer, size_t
         if (member->status != RF_SERF_ALIVE) {
             continue;
         }
-        size_t subject = rf_sim_index(sim, member->name, member->link.name.size);
-        bool is_up = subject < sim->nodes_count && sim->nodes[subject].serf != NULL;
+        size_t subject = rf_sim_node_at(sim, &member->address);
+        bool is_up = subject < sim->nodes_count && sim->nodes[subject].serf != NULL &&
+                     strcmp(sim->nodes[subject].name, member->name) == 0;
         right += is_up;
         wrong += !is_up;
     }
