@@ -19,8 +19,12 @@ static void describe(const struct local_feed *feed, uint32_t number, char id[ID_
 {
     (void)snprintf(id, ID_SIZE, "web-%u.example", number);
     (void)snprintf(addr, ID_SIZE, "10.0.%u.%u:8080", number / 256, number % 256);
-    *ret_member = (struct rf_member){
-        .id = id, .group = group, .addr = addr, .weight = feed->replicas, .state = RF_MEMBER_ALIVE};
+    *ret_member = (struct rf_member){.id = id,
+                                     .group = group,
+                                     .addr = addr,
+                                     .weight = feed->replicas,
+                                     .has_weight = true,
+                                     .state = RF_MEMBER_ALIVE};
 }
 
 static int begin_page(struct local_feed *feed, bool is_snapshot, struct rf_wire_list *list)

@@ -49,6 +49,7 @@ static void put_known(struct rf_member_table *table, struct input *input)
         .group = group,
         .addr = addr,
         .weight = next_byte(input) % REPLICAS_MAX + 1U,
+        .has_weight = true,
         .state = (enum rf_member_state)(next_byte(input) % 5),
     };
     if (member.state > RF_MEMBER_FAILED) {
@@ -169,8 +170,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     while (input.at < input.end) {
         step(table, &input, held);
     }
-    const struct rf_member last = {
-        .id = "last", .group = "last", .addr = "h:1", .weight = 1, .state = RF_MEMBER_FAILED};
+    const struct rf_member last = {.id = "last",
+                                   .group = "last",
+                                   .addr = "h:1",
+                                   .weight = 1,
+                                   .has_weight = true,
+                                   .state = RF_MEMBER_FAILED};
     const int put_code = rf_member_table_put(table, &last, NULL);
     RF_ASSERT(put_code >= 0);
     struct rf_catalog *catalog = commit(table);

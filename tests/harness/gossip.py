@@ -44,7 +44,7 @@ def announce(registry, members, **tags):
             "Name": name,
             "Addr": socket.inet_aton(host),
             "Port": port,
-            "Meta": b"\xff" + pack({"group": group, "addr": addr, "replicas": "100", **tags}),
+            "Meta": b"\xff" + pack({"group": group, "addr": addr, "replicas": "100", "weight": "1", **tags}),
             "Incarnation": 1,
             "State": 0,
             "Vsn": bytes([1, 5, 2, 2, 5, 4]),

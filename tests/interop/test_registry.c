@@ -180,8 +180,8 @@ static struct agent service_start(const char *name, const char *addr_tag,
 {
     char join[96];
     snprintf(join, sizeof(join), "-join=%s", registry->bind);
-    return agent_start(
-        name, ARGUMENTS("-tag", "group=web", "-tag", addr_tag, "-tag", "replicas=10000", join));
+    return agent_start(name, ARGUMENTS("-tag", "group=web", "-tag", addr_tag, "-tag",
+                                       "replicas=10000", "-tag", "weight=10000", join));
 }
 
 static struct regfast_registration *library_service_start(const char *id, const char *registries)
@@ -262,7 +262,7 @@ SCENARIO(tags_that_make_no_sense_are_left_out_and_take_no_others_down)
         assert_soon(matches(&registry, "web", "k", "good", "10.0.0.2:80"));
     }
     char tag[512]; /* with the others about all that an agent may carry */
-    snprintf(tag, sizeof(tag), "big=%0420d", 0);
+    snprintf(tag, sizeof(tag), "big=%0407d", 0);
     free(agent_run(&good, ARGUMENTS("tags", "-set", tag)));
     assert_soon(agent_sees_tag(&good, "good", "big", tag + 4));
     assert_true(matches(&registry, "web", "k", "good", "10.0.0.2:80"));

@@ -309,6 +309,7 @@ static void change_one(struct rf_member_table *table, struct rf_random *random, 
         .group = group_names[group_index],
         .addr = addr,
         .weight = replicas,
+        .has_weight = true,
         .state = state <= RF_MEMBER_FAILED ? (enum rf_member_state)state : RF_MEMBER_ALIVE,
     };
     expect_success(rf_member_table_put(table, &member, &err), &err);

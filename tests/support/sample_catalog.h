@@ -23,8 +23,12 @@ static inline void sample_put(struct rf_member_table *table, const char *group, 
                               const char *addr, uint32_t replicas, enum rf_member_state state)
 {
     struct rf_error err;
-    const struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .weight = replicas, .state = state};
+    const struct rf_member member = {.id = id,
+                                     .group = group,
+                                     .addr = addr,
+                                     .weight = replicas,
+                                     .has_weight = true,
+                                     .state = state};
     if (rf_member_table_put(table, &member, &err) < 0) {
         fprintf(stderr, "sample: %s\n", err.text);
         abort();

@@ -33,8 +33,12 @@ static inline void served_put(struct served *served, const char *group, const ch
                               const char *addr, uint32_t replicas, enum rf_member_state state)
 {
     struct rf_error err;
-    struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .weight = replicas, .state = state};
+    struct rf_member member = {.id = id,
+                               .group = group,
+                               .addr = addr,
+                               .weight = replicas,
+                               .has_weight = true,
+                               .state = state};
     served_check(rf_member_table_put(served->table, &member, &err), &err);
 }
 

@@ -197,6 +197,7 @@ class Site:
                     "check": "tcp",
                     "hold": self.rounds % 3 == 1,
                     "placement": placement,
+                    **({"weight": 1000} if placement == "crc32" else {}),
                     "hash_key": f"host-{self.rounds}:80",
                     "sequence": 1,
                     "meta": {"zone": self.random.choice("ab")},

@@ -62,6 +62,7 @@ static void publish(const char *id, uint32_t weight, int next_weight, enum rf_me
                                .group = "cache",
                                .addr = "10.0.0.1:80",
                                .weight = weight,
+                               .has_weight = true,
                                .state = state,
                                .since_ms = ++since_ms};
     assert_int_equal(rf_meta_add_next_weight(NULL, next_weight, meta, &member.meta, NULL), 0);

@@ -11,7 +11,7 @@
 
 #include "core/base/assert.h"
 
-enum { TEXT_SIZE = 16, TAGS_COUNT = 3 };
+enum { TEXT_SIZE = 16, TAGS_COUNT = 4 };
 
 struct fake_member {
     char name[TEXT_SIZE];
@@ -84,6 +84,7 @@ static void push_to(struct rf_gossip *gossip, const char *group, const char *rep
         member->tags[0] = (struct rf_gossip_tag){"group", group};
         member->tags[1] = (struct rf_gossip_tag){"addr", member->addr};
         member->tags[2] = (struct rf_gossip_tag){"replicas", replicas};
+        member->tags[3] = (struct rf_gossip_tag){"weight", "1"}; /* so that v2 uses `replicas` */
         fake->items[i] = (struct rf_gossip_member){
             .name = member->name, .state = state, .tags = member->tags, .tags_count = TAGS_COUNT};
     }

@@ -54,8 +54,12 @@ static int tear_down(void **state)
 
 static void put(const char *id, const char *addr, uint32_t replicas, enum rf_member_state state)
 {
-    const struct rf_member member = {
-        .id = id, .group = "web", .addr = addr, .weight = replicas, .state = state};
+    const struct rf_member member = {.id = id,
+                                     .group = "web",
+                                     .addr = addr,
+                                     .weight = replicas,
+                                     .has_weight = true,
+                                     .state = state};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 

@@ -34,7 +34,8 @@ static struct regfast_reader *reader;
 static void describe(int number, char id[16], struct rf_member *ret_member)
 {
     (void)snprintf(id, 16, "m%d", number);
-    *ret_member = (struct rf_member){.id = id, .group = "web", .addr = "h:1", .weight = 5};
+    *ret_member = (struct rf_member){
+        .id = id, .group = "web", .addr = "h:1", .weight = 5, .has_weight = true};
 }
 
 /* The snapshot, in two pages. */

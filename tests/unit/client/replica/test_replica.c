@@ -93,8 +93,12 @@ static void put(struct server *server, int number, uint32_t replicas, enum rf_me
     replicas = state == RF_MEMBER_DRAINING ? 0 : replicas;
     (void)snprintf(addr, sizeof(addr), "10.0.0.%d:80%s", number,
                    number % 5 == 0 ? ".and.so.on.and.so.on.and.so.on" : "");
-    const struct rf_member member = {
-        .id = id, .group = "web", .addr = addr, .weight = replicas, .state = state};
+    const struct rf_member member = {.id = id,
+                                     .group = "web",
+                                     .addr = addr,
+                                     .weight = replicas,
+                                     .has_weight = true,
+                                     .state = state};
     assert_true(rf_member_table_put(server->table, &member, NULL) >= 0);
 }
 
@@ -532,8 +536,12 @@ static void group_that_does_not_gossip_may_be_gone_at_another_registry(void **st
 {
     (void)state;
     for (int source = RF_MEMBER_LEASE; source < RF_MEMBER_SOURCES_COUNT; source++) {
-        const struct rf_member member = {
-            .id = "m1", .group = "web", .addr = "a:1", .weight = 1, .source = source};
+        const struct rf_member member = {.id = "m1",
+                                         .group = "web",
+                                         .addr = "a:1",
+                                         .weight = 1,
+                                         .has_weight = true,
+                                         .source = source};
         assert_true(rf_member_table_put(servers[0].table, &member, NULL) >= 0);
         commit(&servers[0]);
         connect_to(&servers[0]);
@@ -653,8 +661,12 @@ static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **s
         for (int i = 0; i < MANY; i++) {
             char id[16];
             (void)snprintf(id, sizeof(id), "m%d", round * MANY + i);
-            const struct rf_member member = {
-                .id = id, .group = "web", .addr = "h:1", .weight = 1, .state = RF_MEMBER_ALIVE};
+            const struct rf_member member = {.id = id,
+                                             .group = "web",
+                                             .addr = "h:1",
+                                             .weight = 1,
+                                             .has_weight = true,
+                                             .state = RF_MEMBER_ALIVE};
             assert_int_equal(rf_member_table_put(servers[round].table, &member, NULL), 1);
         }
         commit(&servers[round]);

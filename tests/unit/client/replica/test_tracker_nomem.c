@@ -88,6 +88,7 @@ static void put_since(unsigned number, uint32_t weight, uint64_t since_ms)
                                      .group = "web",
                                      .addr = addr,
                                      .weight = weight,
+                                     .has_weight = true,
                                      .since_ms = since_ms,
                                      .state = weight > 0 ? RF_MEMBER_ALIVE : RF_MEMBER_LEFT};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);

@@ -41,8 +41,12 @@ static void put(size_t number, size_t zone, uint32_t weight, const char *addr)
 {
     char id[24];
     (void)snprintf(id, sizeof(id), "m%zu", number);
-    const struct rf_member member = {
-        .id = id, .group = "web", .addr = addr, .weight = weight, .meta = metas[zone]};
+    const struct rf_member member = {.id = id,
+                                     .group = "web",
+                                     .addr = addr,
+                                     .weight = weight,
+                                     .has_weight = true,
+                                     .meta = metas[zone]};
     const int code = weight == 0 ? rf_member_table_remove(table, "web", id)
                                  : rf_member_table_put(table, &member, NULL);
     assert_true(code >= 0);

@@ -21,8 +21,12 @@
 static int put(const char *group, const char *id, const char *addr, uint32_t replicas,
                enum rf_member_state state)
 {
-    const struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .weight = replicas, .state = state};
+    const struct rf_member member = {.id = id,
+                                     .group = group,
+                                     .addr = addr,
+                                     .weight = replicas,
+                                     .has_weight = true,
+                                     .state = state};
     return rf_member_table_put(table, &member, NULL);
 }
 

@@ -80,6 +80,7 @@ static void change_something(struct rf_member_table *changed, struct rf_random *
         .group = rf_random_below(random, 8) == 0 ? "db" : "web",
         .addr = "10.0.0.1:80",
         .weight = 1 + (uint32_t)rf_random_below(random, 3),
+        .has_weight = true,
         .state = (enum rf_member_state)rf_random_below(random, 4),
     };
     assert_true(rf_member_table_put(changed, &member, NULL) >= 0);
@@ -131,8 +132,12 @@ static void what_has_changed_brings_any_earlier_view_up_to_date(void **state)
 
 static void put(const char *id)
 {
-    const struct rf_member member = {
-        .id = id, .group = "web", .addr = "10.0.0.1:80", .weight = 1, .state = RF_MEMBER_ALIVE};
+    const struct rf_member member = {.id = id,
+                                     .group = "web",
+                                     .addr = "10.0.0.1:80",
+                                     .weight = 1,
+                                     .has_weight = true,
+                                     .state = RF_MEMBER_ALIVE};
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 

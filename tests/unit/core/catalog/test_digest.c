@@ -14,7 +14,8 @@
 static struct rf_member member_of(const char *group, const char *id, const char *addr,
                                   uint32_t replicas)
 {
-    return (struct rf_member){.id = id, .group = group, .addr = addr, .weight = replicas};
+    return (struct rf_member){
+        .id = id, .group = group, .addr = addr, .weight = replicas, .has_weight = true};
 }
 
 /* The table of docs/reference/binary-protocol.md. */

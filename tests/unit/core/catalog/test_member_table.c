@@ -50,6 +50,7 @@ static struct rf_member member_of(const struct model_member *member)
                               .group = group_names[member->group],
                               .addr = member->addr,
                               .weight = member->replicas,
+                              .has_weight = true,
                               .state = member->state};
 }
 
@@ -261,6 +262,7 @@ static void put_number(struct rf_member_table *table, uint32_t number, const cha
                                      .group = group_names[number % GROUPS_COUNT],
                                      .addr = addr,
                                      .weight = number % 17 + 1,
+                                     .has_weight = true,
                                      .state = RF_MEMBER_ALIVE};
     (void)snprintf(id, sizeof(id), "%u", number);
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
@@ -330,8 +332,12 @@ static void any_order_of_arrival_gives_equal_digests_and_answers(void **state)
 static int put(struct rf_member_table *table, const char *group, const char *id, uint32_t replicas,
                enum rf_member_state state, struct rf_error *err)
 {
-    const struct rf_member member = {
-        .id = id, .group = group, .addr = "h:1", .weight = replicas, .state = state};
+    const struct rf_member member = {.id = id,
+                                     .group = group,
+                                     .addr = "h:1",
+                                     .weight = replicas,
+                                     .has_weight = true,
+                                     .state = state};
     const int code = rf_member_table_check_put(table, &member, err);
     if (code < 0) {
         return code;
@@ -414,7 +420,8 @@ static void a_v2_group_is_limited_by_its_layers_and_not_by_the_budget(void **sta
     assert_non_null(strstr(err.text, "'x': group 'web' would have 100001 layers, allowed 100000"));
     assert_int_equal(put(table, "web", "x", 10000, RF_MEMBER_ALIVE, NULL), 1);
     /* Other sources are not refused. The heaviest member is left out, despite its small id. */
-    const struct rf_member heaviest = {.id = "!", .group = "web", .addr = "h:1", .weight = 65535};
+    const struct rf_member heaviest = {
+        .id = "!", .group = "web", .addr = "h:1", .weight = 65535, .has_weight = true};
     assert_int_equal(rf_member_table_put(table, &heaviest, NULL), 1);
     struct rf_catalog *catalog = NULL;
     assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);

@@ -26,8 +26,12 @@ static void put_again(struct rf_member_table *table, const char *group, uint32_t
 {
     char id[16];
     (void)snprintf(id, sizeof(id), "%u", id_number);
-    const struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .weight = replicas, .state = RF_MEMBER_ALIVE};
+    const struct rf_member member = {.id = id,
+                                     .group = group,
+                                     .addr = addr,
+                                     .weight = replicas,
+                                     .has_weight = true,
+                                     .state = RF_MEMBER_ALIVE};
     const size_t count = rf_member_table_members_count(table);
     int code = rf_member_table_put(table, &member, NULL);
     check_code(code);
@@ -117,8 +121,12 @@ static void any_allocation_may_fail_and_the_change_is_only_later(void **state)
 static void put_alive(struct rf_member_table *table, const char *group, const char *id,
                       const char *addr)
 {
-    const struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .weight = 10, .state = RF_MEMBER_ALIVE};
+    const struct rf_member member = {.id = id,
+                                     .group = group,
+                                     .addr = addr,
+                                     .weight = 10,
+                                     .has_weight = true,
+                                     .state = RF_MEMBER_ALIVE};
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 

@@ -35,6 +35,7 @@ static bool commit(struct rf_member_table *table, const char *word, char ring[ME
             .group = "web",
             .addr = "10.0.0.1:80",
             .weight = word[i] == 'd' ? 0 : 10,
+            .has_weight = true,
             .state = word[i] == 'd' ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE,
             .is_unhealthy = failure != NULL,
             .failure = failure != NULL ? (enum rf_failure)(failure - failures) : RF_FAILURE_ERROR,

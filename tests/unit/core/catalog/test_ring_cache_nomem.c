@@ -53,7 +53,8 @@ static int tear_down(void **state)
 
 static void put(const char *group, const char *id, uint32_t replicas)
 {
-    const struct rf_member member = {.id = id, .group = group, .addr = "h:1", .weight = replicas};
+    const struct rf_member member = {
+        .id = id, .group = group, .addr = "h:1", .weight = replicas, .has_weight = true};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 
@@ -434,6 +435,7 @@ static void change(struct rf_random *random, size_t g)
         .group = names[g],
         .addr = ids[rf_random_below(random, IDS)],
         .weight = 20 + (uint32_t)rf_random_below(random, 3) * 20,
+        .has_weight = true,
         .state = what == 1 ? RF_MEMBER_FAILED : RF_MEMBER_ALIVE,
         .is_unhealthy = what == 2,
         .source = what == 3 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP,
@@ -640,8 +642,12 @@ static void a_full_budget_keeps_the_v2_tables_that_save_most(void **state)
     }
     assert_int_equal(catalog->ring_built_ns, built_ns);
     assert_int_equal(serve(100000, 80000, 2000000), 5);
-    const struct rf_member needs_table = {
-        .id = "a", .group = "go", .addr = "h:1", .weight = 40000, .placement = "crc32"};
+    const struct rf_member needs_table = {.id = "a",
+                                          .group = "go",
+                                          .addr = "h:1",
+                                          .weight = 40000,
+                                          .has_weight = true,
+                                          .placement = "crc32"};
     assert_int_equal(rf_member_table_put(table, &needs_table, NULL), 1);
     settle();
     look_up("go");
@@ -1139,8 +1145,12 @@ static void a_needed_ring_is_built_beside_a_v2_table_if_both_fit(void **state)
     (void)state;
     for (uint32_t weight = 30000; weight <= 60000; weight *= 2) {
         start_v2();
-        const struct rf_member needs_table = {
-            .id = "a", .group = "go", .addr = "h:1", .weight = weight, .placement = "crc32"};
+        const struct rf_member needs_table = {.id = "a",
+                                              .group = "go",
+                                              .addr = "h:1",
+                                              .weight = weight,
+                                              .has_weight = true,
+                                              .placement = "crc32"};
         assert_int_equal(rf_member_table_put(table, &needs_table, NULL), 1);
         count_lookups(group_of(names[0]), 100000);
         (void)update();

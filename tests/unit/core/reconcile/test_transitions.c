@@ -69,6 +69,7 @@ static struct rf_member member_of(const char *group, enum rf_member_reason reaso
                                .group = group,
                                .addr = "h:1",
                                .weight = 1,
+                               .has_weight = true,
                                .reason = reason,
                                .source = RF_MEMBER_LEASE,
                                .is_unhealthy = reason == RF_REASON_CHECK_FAILED};

@@ -74,6 +74,7 @@ static void put(const char *group, unsigned number, enum rf_member_state state)
     snprintf(addr, sizeof(addr), "h%0*u:80", (int)below(150), number);
     struct rf_member member = {.id = id, .group = group, .addr = addr, .state = state};
     member.weight = 1 + below(5);
+    member.has_weight = true;
     member.meta = metas[below(3)];
     member.since_ms = below(1000000);
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);

@@ -288,6 +288,7 @@ static void one_member_is_returned_with_its_details(void **state)
                                      .group = "db",
                                      .addr = "h:1",
                                      .weight = 1,
+                                     .has_weight = true,
                                      .is_unhealthy = true,
                                      .meta = "a.b=\"\nzone=\n",
                                      .output = "refused",

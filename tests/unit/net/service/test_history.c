@@ -44,7 +44,8 @@ static int tear_down(void **state)
 
 static void put(const char *group, const char *id, const char *addr, uint32_t weight)
 {
-    const struct rf_member member = {.id = id, .group = group, .addr = addr, .weight = weight};
+    const struct rf_member member = {
+        .id = id, .group = group, .addr = addr, .weight = weight, .has_weight = true};
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 
@@ -115,6 +116,7 @@ static void each_kind_of_change_is_found(void **state)
                                       .group = "web",
                                       .addr = "h:1",
                                       .weight = 1,
+                                      .has_weight = true,
                                       .state = RF_MEMBER_FAILED,
                                       .reason = RF_REASON_CRASHED};
     assert_int_equal(rf_member_table_put(table, &crashed, NULL), 1);

@@ -122,8 +122,12 @@ static void change_group(unsigned number, bool is_there, const char *addr)
     char name[32];
     (void)snprintf(id, sizeof(id), "member-%u", number);
     (void)snprintf(name, sizeof(name), "group-%u", number);
-    const struct rf_member member = {
-        .id = id, .group = name, .addr = addr, .weight = 1, .state = RF_MEMBER_ALIVE};
+    const struct rf_member member = {.id = id,
+                                     .group = name,
+                                     .addr = addr,
+                                     .weight = 1,
+                                     .has_weight = true,
+                                     .state = RF_MEMBER_ALIVE};
     int code = is_there ? rf_member_table_put(table, &member, NULL)
                         : rf_member_table_remove(table, name, id);
     assert_int_equal(code, 1);

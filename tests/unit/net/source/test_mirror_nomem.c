@@ -445,8 +445,12 @@ static void a_put_does_not_wait_for_a_deferred_group(void **state)
     rf_member_table_cache_rings(reconciler->table,
                                 &(struct rf_ring_cache_config){
                                     .size_max = 1 << 20, .large_points = 1 << 20, .wake_fd = -1});
-    struct rf_member member = {
-        .id = "a", .group = "go", .addr = "h:1", .weight = 100, .placement = "crc32"};
+    struct rf_member member = {.id = "a",
+                               .group = "go",
+                               .addr = "h:1",
+                               .weight = 100,
+                               .has_weight = true,
+                               .placement = "crc32"};
     const struct rf_source_group group = {
         .name = "go", .is_claimed = true, .members = &member, .count = 1};
     assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);

@@ -418,6 +418,7 @@ static void only_changed_addresses_are_parsed_again(void **state)
                                .group = "web",
                                .addr = "[2001:db8::f0:a]:80",
                                .weight = 1,
+                               .has_weight = true,
                                .state = RF_MEMBER_ALIVE};
     add("web", "not an address");
     add_many("web", 20);

@@ -80,8 +80,12 @@ static void put(int number, uint32_t replicas, enum rf_member_state state)
 {
     char id[ID_SIZE + 1];
     id_of(number, id);
-    const struct rf_member member = {
-        .id = id, .group = "web", .addr = "10.0.0.1:80", .weight = replicas, .state = state};
+    const struct rf_member member = {.id = id,
+                                     .group = "web",
+                                     .addr = "10.0.0.1:80",
+                                     .weight = replicas,
+                                     .has_weight = true,
+                                     .state = state};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 

@@ -30,8 +30,12 @@ static int set_up(void **state)
         (void)snprintf(id, sizeof(id), "m%d", i % MEMBERS);
         (void)snprintf(group, sizeof(group), "g%d", i / MEMBERS);
         const char *meta = i % MEMBERS == 50 ? "zone=small\n" : "zone=large\n";
-        const struct rf_member member = {
-            .id = id, .group = group, .addr = "h:1", .weight = 10, .meta = meta};
+        const struct rf_member member = {.id = id,
+                                         .group = group,
+                                         .addr = "h:1",
+                                         .weight = 10,
+                                         .has_weight = true,
+                                         .meta = meta};
         assert_true(rf_member_table_put(table, &member, NULL) >= 0);
     }
     return rf_member_table_commit(table, &catalog, NULL);

@@ -105,6 +105,7 @@ static void put(const char *id, uint32_t weight, const char *placement)
                                      .addr = "h:1",
                                      .placement = placement,
                                      .weight = weight,
+                                     .has_weight = true,
                                      .state = weight > 0 ? RF_MEMBER_ALIVE : RF_MEMBER_LEFT,
                                      .ttl_s = 30};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
@@ -286,7 +287,8 @@ static void the_queue_is_bounded_while_the_file_waits(void **state)
     char meta[200] = "key=";
     memset(meta + 4, 'x', sizeof(meta) - 6);
     meta[sizeof(meta) - 2] = '\n';
-    struct rf_member member = {.id = "a", .group = "web", .addr = "h:1", .meta = meta, .weight = 9};
+    struct rf_member member = {
+        .id = "a", .group = "web", .addr = "h:1", .meta = meta, .weight = 9, .has_weight = true};
     atomic_store(&writer.snapshot.is_enabled, false); /* the thread takes nothing, as if stuck */
     for (bool has_overflowed = false; !has_overflowed;) {
         member.instance++;
