@@ -103,13 +103,11 @@ struct rf_gossip_config {
     /* On a name conflict, wait until the name is free instead of shutting down with
      * RF_GOSSIP_EVENT_NAME_LOST. A waiting node is not a member; peers keep the other node. */
     bool waits_for_name;
-    /* Validate the tag `replicas` against the cluster (table/weight_stats.h). The node fetches a
-     * member list before it joins. If its weight is not allowed, it shuts down without announcing
-     * itself, and sets `refusal` in its status. Before it leaves, it sets its weight to 0. */
+    /* Validate the tag `replicas` against the cluster, and add it where it is missing and needed
+     * (table/weight_stats.h). The node fetches a member list before it joins. If its weight is not
+     * allowed, it shuts down without announcing itself, and sets `refusal` in its status. Before it
+     * leaves, it sets its weight to 0. */
     bool checks_weight;
-    /* With `checks_weight`: `replicas` is a default that the member list may change to 10000. A
-     * weight set by rf_gossip_set_tags is never changed. */
-    bool chooses_weight;
     /* With `checks_weight`: join with replicas=0, unless the cluster has a Go registry. */
     bool starts_draining;
     bool starts_unhealthy; /* with RF_FAILURE_NEVER_PASSED; see rf_gossip_set_health */

@@ -12,9 +12,6 @@ import (
 	"regfast/internal/lifecycle"
 )
 
-// migratedWeight is the default weight in a group that has come from the Go registry.
-const migratedWeight = 10000
-
 func (s *Service) lifecycleOptions() lifecycle.Options {
 	options := lifecycle.Options{
 		Weight:         cmp.Or(s.Weight, lifecycle.Default),
@@ -89,25 +86,23 @@ func (r *Registration) reportUnreadable(err error) {
 	})
 }
 
+// defaultWeight returns the weight that the registries give a leased member that states none, in v2 and crc32.
+func (s *Snapshot) defaultWeight() int {
+	isInEtcd := len(s.Members) > 0 && s.Members[0].Source == "etcd"
+	if s.Placement == "crc32" && !isInEtcd {
+		return 10000
+	}
+	return lifecycle.UsualWeight
+}
+
 // describeGroup summarizes a copy of the group for the lifecycle.
 func (r *Registration) describeGroup(s *Snapshot) lifecycle.Group {
-	g := lifecycle.Group{HasCopy: true, Registry: s.instance, DefaultWeight: lifecycle.UsualWeight}
-	active := 0
-	migrated := 0
+	g := lifecycle.Group{HasCopy: true, Registry: s.instance, DefaultWeight: s.defaultWeight()}
 	for _, m := range s.Members {
 		g.Add(lifecycle.Member{
 			HasOwnID: m.ID == r.service.ID, IsSelf: r.isSelf(m), IsHealthy: m.Healthy,
 			InRing: m.InRing, IsDrained: m.Reason == "drained", NextWeight: m.NextWeight,
 		})
-		if m.ID != r.service.ID && m.isActive() {
-			active++
-			if m.Weight == migratedWeight {
-				migrated++
-			}
-		}
-	}
-	if 2*migrated > active {
-		g.DefaultWeight = migratedWeight
 	}
 	return g
 }

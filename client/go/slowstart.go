@@ -69,20 +69,13 @@ func serves(m *Member) bool { return m.InRing && m.Healthy }
 // recordInitialOwners notes the other owners, which count as established from then on.
 func (p *slowStart) recordInitialOwners(group *Snapshot) (lifecycle.Peers, error) {
 	first := map[string]*Member{}
-	migrated := 0
 	for _, m := range group.Members {
 		if serves(m) && m.ID != p.service.ID {
 			first[m.ID] = m
-			if m.Weight == migratedWeight {
-				migrated++
-			}
 		}
 	}
 	if len(first) == 0 {
 		return lifecycle.PeersNew, nil
-	}
-	if p.service.Weight == 0 && 2*migrated > len(first) {
-		return lifecycle.PeersMigrated, nil
 	}
 	if err := p.service.checkSlowStart(group.Placement); err != nil {
 		return lifecycle.PeersDenied, err
@@ -168,6 +161,7 @@ func (p *slowStart) read() time.Duration {
 		// A larger group is read less often, which bounds the traffic.
 		pause += time.Duration(len(group.Members)) * time.Millisecond
 		read.Members = len(group.Members)
+		read.DefaultWeight = group.defaultWeight()
 		if self := group.Member(p.service.ID); self != nil {
 			isListedUnhealthy = !self.Healthy
 			read.IsDrained = self.Reason == "drained"

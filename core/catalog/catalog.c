@@ -132,27 +132,12 @@ static void release_group(const void *item)
 
 static const struct rf_tree_owner group_owner = {retain_group, release_group};
 
-bool rf_group_has_go_weights(const struct rf_group *group, const char *id)
+uint32_t rf_group_default_weight(const struct rf_group *group)
 {
-    if (group == NULL || group->go_weight_count == 0) {
-        return false;
+    if (group == NULL || group->members_count == 0) {
+        return RF_REPLICAS_DEFAULT;
     }
-    size_t count = group->state_counts[RF_MEMBER_ALIVE] + group->state_counts[RF_MEMBER_LEAVING];
-    size_t go_count = group->go_weight_count;
-    const struct rf_member *own = rf_group_member(group, rf_slice_text(id));
-    if (own != NULL && rf_member_state_is_active(own->state)) {
-        count--;
-        go_count -= own->weight == RF_REPLICAS_GO;
-    }
-    return 2 * go_count > count;
-}
-
-uint32_t rf_group_default_weight(const struct rf_group *group, const char *id)
-{
-    if (group != NULL && !rf_placement_is_by_id(group->spec.placement)) {
-        return 1;
-    }
-    return rf_group_has_go_weights(group, id) ? RF_REPLICAS_GO : RF_REPLICAS_DEFAULT;
+    return rf_default_weight(group->spec.placement, rf_group_member_at(group, 0)->source);
 }
 
 const struct rf_group *rf_group_without(const struct rf_group *group, struct rf_slice id)

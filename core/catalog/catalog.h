@@ -177,7 +177,6 @@ struct rf_group {
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
     size_t unhealthy_count;                        /* running members that have `is_unhealthy` */
     size_t kept_count;                             /* members that have `is_kept` */
-    size_t go_weight_count;    /* active members with the weight RF_REPLICAS_GO */
     size_t next_weights_count; /* members for which rf_member_next_weight gives a weight */
     size_t loads_count;        /* members, in any state, whose `load` is not 0 */
 
@@ -435,15 +434,8 @@ static inline bool rf_group_has_delta_since(const struct rf_group *group, uint64
     return version >= group->since && version <= group->version;
 }
 
-/*
- * The weight of a member that gives none: 1 in the placements of other programs; RF_REPLICAS_GO if
- * most active members other than `id` have that weight, because the default would give it only a
- * tenth as many keys as each of them; otherwise RF_REPLICAS_DEFAULT. `group` may be NULL.
- */
-uint32_t rf_group_default_weight(const struct rf_group *group, const char *id);
-
-/* Whether most active members other than `id` have the weight RF_REPLICAS_GO. NULL is allowed. */
-bool rf_group_has_go_weights(const struct rf_group *group, const char *id);
+/* rf_default_weight for a new member of the group, which may be NULL. */
+uint32_t rf_group_default_weight(const struct rf_group *group);
 
 /* ---- rings ---- */
 

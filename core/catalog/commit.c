@@ -110,9 +110,6 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     group->kept_count += member->is_kept ? sign : 0;
     block->leases_count += member->source == RF_MEMBER_LEASE ? sign : 0;
     block->in_panic_count += member->in_panic ? sign : 0;
-    if (rf_member_state_is_active(member->state) && member->weight == RF_REPLICAS_GO) {
-        group->go_weight_count += sign;
-    }
     if (rf_member_state_is_running(member->state)) {
         group->unhealthy_count += member->is_unhealthy ? sign : 0;
         waits->counts[rf_freshness_wait_s(member->ttl_s)] += (uint32_t)sign;

@@ -31,7 +31,7 @@ static uint8_t *put_u(uint8_t *at, uint64_t value, size_t size)
     return at;
 }
 
-uint64_t rf_digest_exceptions(const struct rf_member *member)
+static uint64_t digest_exceptions(const struct rf_member *member)
 {
     if (!rf_member_has_exceptions(member)) {
         return 0;
@@ -68,7 +68,7 @@ uint64_t rf_digest_member(const struct rf_member *member)
     if (rf_meta_zone(member->meta, zone)[0] != '\0') {
         at = put_text(at, zone);
     }
-    return XXH3_64bits(bytes, (size_t)(at - bytes)) + rf_digest_exceptions(member);
+    return XXH3_64bits(bytes, (size_t)(at - bytes)) + digest_exceptions(member);
 }
 
 static uint64_t seal(const char *placement, uint64_t sum)

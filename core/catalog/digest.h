@@ -15,9 +15,6 @@
 /* The digest of a member as a catalog lists it. State, health and load are not included. */
 uint64_t rf_digest_member(const struct rf_member *member);
 
-/* What its disabled points and pins add to that digest. */
-uint64_t rf_digest_exceptions(const struct rf_member *member);
-
 /* The digest of a group, from the listed name of its placement, and the sum modulo 2^64 of the
  * digests of its members in the ring. */
 uint64_t rf_digest_group(const char *placement, uint64_t members_digest_sum);

@@ -212,6 +212,7 @@ struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *t
     }
     const struct rf_totals *totals = &found->totals;
     return (struct rf_member_table_sums){
+        .placement = totals->spec.placement,
         .digest = rf_totals_digest(totals),
         .members_count = totals->members_count,
         .in_ring_count = totals->in_ring_count,

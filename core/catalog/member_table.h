@@ -129,6 +129,7 @@ bool rf_member_table_is_pending(const struct rf_member_table *table, const char 
 
 /* The totals that the next commit will give a group if none is left out; zeros without members. */
 struct rf_member_table_sums {
+    enum rf_placement placement;
     uint64_t digest; /* as in struct rf_group */
     size_t members_count;
     size_t in_ring_count;

@@ -6,18 +6,28 @@
 #include "core/base/assert.h"
 #include "core/catalog/digest.h"
 
+static uint32_t weight_in(enum rf_placement placement, const struct rf_member *member)
+{
+    if (member->weight == 0) { /* 0 means draining in every placement */
+        return 0;
+    }
+    const bool uses_replicas =
+        placement == RF_PLACEMENT_CRC32 || (placement == RF_PLACEMENT_V2 && member->has_weight);
+    if (uses_replicas && member->replicas_tag > 0) {
+        return member->replicas_tag;
+    }
+    return member->has_weight ? member->weight : rf_default_weight(placement, member->source);
+}
+
 struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_member member)
 {
-    uint32_t weight;
+    member.weight = weight_in(spec.placement, &member);
     if (rf_placement_is_by_id(spec.placement)) {
         member.hash_key = NULL;
-        weight = member.replicas_tag > 0 ? member.replicas_tag : member.weight;
     } else {
         member.hash_key = member.hash_key != NULL ? member.hash_key : member.addr;
-        weight = member.has_weight ? member.weight : 1;
         member.has_weight = true;
     }
-    member.weight = member.weight > 0 ? weight : 0; /* 0 means draining in every placement */
     if (spec.placement != RF_PLACEMENT_V2) {
         member.disabled_points = member.pins = NULL;
     }
@@ -139,7 +149,7 @@ uint32_t rf_member_points(enum rf_placement placement, const struct rf_member *m
     }
     const struct rf_placement_spec spec = {.placement = placement};
     const struct rf_weighted_member alone = {.id = member->id,
-                                             .weight = rf_member_resolve(spec, *member).weight};
+                                             .weight = weight_in(placement, member)};
     uint32_t count = 0;
     const int code = rf_placement_spec_count_points(spec, &alone, 1, &count, NULL);
     RF_ASSERT(code == 0);
@@ -166,8 +176,8 @@ static void count_member(struct rf_totals *totals, const struct rf_member *membe
         for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
             totals->points[i] += sign * rf_member_points((enum rf_placement)i, member);
         }
-        totals->digest_by_id += sign * digest_under(RF_PLACEMENT_CRC32, member);
-        totals->exceptions_digest += sign * rf_digest_exceptions(member);
+        totals->digest_in_v2 += sign * digest_under(RF_PLACEMENT_V2, member);
+        totals->digest_in_crc32 += sign * digest_under(RF_PLACEMENT_CRC32, member);
         totals->exceptions_count += rf_member_has_exceptions(member) ? sign : 0;
         totals->digest_by_hash_key += sign * digest_under(RF_PLACEMENT_NGINX, member);
     }
@@ -192,11 +202,12 @@ bool rf_totals_replace(struct rf_totals *totals, const struct rf_member *before,
 
 uint64_t rf_totals_digest(const struct rf_totals *totals)
 {
-    if (totals->spec.placement == RF_PLACEMENT_V2 && totals->exceptions_count > 0) {
-        return rf_digest_group(RF_V2_EXCEPTIONS_NAME,
-                               totals->digest_by_id + totals->exceptions_digest);
+    if (totals->spec.placement == RF_PLACEMENT_V2) {
+        return rf_digest_group(totals->exceptions_count > 0 ? RF_V2_EXCEPTIONS_NAME
+                                                            : RF_PLACEMENT_SPEC_TEXT(totals->spec),
+                               totals->digest_in_v2);
     }
-    const bool is_by_id = rf_placement_is_by_id(totals->spec.placement);
+    const bool is_crc32 = totals->spec.placement == RF_PLACEMENT_CRC32;
     return rf_digest_group(RF_PLACEMENT_SPEC_TEXT(totals->spec),
-                           is_by_id ? totals->digest_by_id : totals->digest_by_hash_key);
+                           is_crc32 ? totals->digest_in_crc32 : totals->digest_by_hash_key);
 }

@@ -30,10 +30,10 @@ struct rf_totals {
     size_t unhealthy_counts[RF_FAILURES_COUNT];
     size_t in_panic_counts[RF_FAILURES_COUNT];
     uint64_t points[RF_PLACEMENTS_COUNT];
-    uint64_t digest_by_id;
+    uint64_t digest_in_v2;
+    uint64_t digest_in_crc32;
     uint64_t digest_by_hash_key;
-    size_t exceptions_count;    /* members in the ring that would have exceptions in v2 */
-    uint64_t exceptions_digest; /* what these add to `digest_by_id` */
+    size_t exceptions_count; /* members in the ring that would have exceptions in v2 */
 };
 
 /* Resolves a member's tags for `spec`, as described at rf_group.members. Borrows its strings. */

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/value/member.h"
 
 /* The first point at or after a key owns it, except in HAProxy's placements. */
 enum rf_placement {
@@ -66,6 +67,16 @@ RF_NODISCARD int rf_placement_parse(const char *name, enum rf_placement *ret_pla
 static inline bool rf_placement_is_by_id(enum rf_placement placement)
 {
     return placement == RF_PLACEMENT_V2 || placement == RF_PLACEMENT_CRC32;
+}
+
+/* The weight of a member that states none. In crc32 it is that of the Go registry's library, except
+ * for the members of external sources, which never share a group with that library's members. */
+static inline uint32_t rf_default_weight(enum rf_placement placement, enum rf_member_source source)
+{
+    if (placement == RF_PLACEMENT_CRC32 && !rf_source_is_external(source)) {
+        return RF_REPLICAS_GO;
+    }
+    return rf_placement_is_by_id(placement) ? RF_REPLICAS_DEFAULT : 1;
 }
 
 /* True for HAProxy's placements, which differ only in the positions of their points. */

@@ -109,7 +109,7 @@ static void log_low_weight(struct rf_reconciler *reconciler, const struct rf_gro
                "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
                RF_QUOTED(member->id), RF_QUOTED(group->name), group->spec_text, member->weight,
                is_by_id ? "this weight is a number of points, too few for a fair share: the "
-                          "default is 1000, and 2000 gets twice the keys"
+                          "default in v2 is 1000, and 2000 gets twice the keys"
                         : "it has no keys: give it a hash key or address that no other member "
                           "has, and a weight nearer to theirs");
     }

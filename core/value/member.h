@@ -26,8 +26,7 @@
 #define RF_PLACEMENT_TAG "default-placement"
 /* A registry that speaks the peer protocol advertises its version in this tag. */
 #define RF_PEER_TAG "peer-version"
-#define RF_REPLICAS_DEFAULT_TEXT "1000" /* RF_REPLICAS_DEFAULT as a tag */
-#define RF_REPLICAS_GO_TEXT "10000"     /* RF_REPLICAS_GO as a tag */
+#define RF_REPLICAS_GO_TEXT "10000" /* RF_REPLICAS_GO as a tag */
 /* An unhealthy member has the tag check=failed, and one whose program has crashed under
  * `regfast run` has check=exited. Other values are ignored. */
 #define RF_CHECK_TAG "check"
@@ -39,7 +38,7 @@
 enum {
     RF_NAME_SIZE_MAX = 255,     /* bytes of an id, group or address: one length byte on the wire */
     RF_REPLICAS_MAX = 65535,    /* the largest weight of a member: two bytes on the wire */
-    RF_REPLICAS_DEFAULT = 1000, /* if the tag is absent */
+    RF_REPLICAS_DEFAULT = 1000, /* the usual default; see rf_default_weight */
     RF_REPLICAS_GO = 10000,     /* what the Go registry and its services advertise */
     RF_OUTPUT_SIZE_MAX = 255,   /* bytes of a check's output */
     RF_LEASE_TTL_S_MAX = 3600,
@@ -160,20 +159,17 @@ struct rf_member {
      * the marks, which may be 0. */
     uint32_t weight;
 
-    /* A second weight, which the placements v2 and crc32 use instead of `weight`. 0: they use
-     * `weight` too. It is the number of points in crc32; for v2, see rf_v2_points_count. A member
-     * that gossips a valid tag "weight" gets its tag "replicas" here, or RF_REPLICAS_DEFAULT
-     * without that tag. A member that is imported from the etcd keys of a framework gets its
-     * weight, scaled so that the framework's default becomes RF_REPLICAS_DEFAULT. A weight mark
-     * resets the field to 0. */
+    /* A second weight for v2 and crc32, or 0 for none. With `has_weight`, both use it instead of
+     * `weight`. Without, only crc32 does. It is the gossip tag "replicas", or RF_REPLICAS_DEFAULT
+     * for a member that has only the tag "weight". A member that is imported from the etcd keys of
+     * a framework gets its weight, scaled so that the framework's default becomes
+     * RF_REPLICAS_DEFAULT. A weight mark resets the field to 0. */
     uint32_t replicas_tag;
 
     enum rf_failure failure; /* how the check fails; meaningful only with `is_unhealthy` */
 
-    /* Whether `weight` was given as a relative weight. If false, `weight` still has a value: a
-     * default, or the gossip tag "replicas". v2 and crc32 ignore this flag, and the other
-     * placements use the weight 1 if it is false. In a request for a lease, false lets the registry
-     * choose `weight`. */
+    /* Whether the member states its weight. If false, rf_member_resolve chooses the weight, and
+     * `weight` says only whether the member is draining. */
     bool has_weight;
 
     /* Its health check fails or has not passed yet, according to the member itself, the registries'

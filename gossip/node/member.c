@@ -151,6 +151,8 @@ static int announce_health(struct rf_gossip *gossip, uint64_t now_ns, struct rf_
     return code;
 }
 
+static const struct rf_gossip_tag go_weight = {"replicas", RF_REPLICAS_GO_TEXT};
+
 static struct rf_weight_stats count_members(const struct rf_serf *serf, struct rf_slice tags)
 {
     struct rf_weight_stats weights = rf_weight_stats(tags);
@@ -165,12 +167,6 @@ static struct rf_weight_stats count_members(const struct rf_serf *serf, struct r
     return weights;
 }
 
-static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct rf_error *err)
-{
-    const struct rf_weight_stats weights = count_members(serf, tags);
-    return rf_weight_stats_check(&weights, err);
-}
-
 void rf_driver_give_up_keys(struct rf_gossip *gossip, uint64_t now_ns)
 {
     if (!gossip->checks_weight || rf_serf_has_successor(gossip->serf)) {
@@ -181,7 +177,7 @@ void rf_driver_give_up_keys(struct rf_gossip *gossip, uint64_t now_ns)
         rf_driver_tags_with(rf_slice(gossip->advertise.meta, gossip->advertise.meta_size),
                             (struct rf_gossip_tag){"replicas", "0"}, bytes, NULL);
     const struct rf_slice tags = rf_slice(bytes, size < 0 ? 0 : (size_t)size);
-    if (size >= 0 && check_weight(gossip->serf, tags, NULL) == 0) {
+    if (size >= 0 && count_members(gossip->serf, tags).go_registry.size == 0) {
         const bool has_weight = rf_tags_value(tags, "weight").size > 0;
         const struct rf_gossip_tag weight = {"weight", has_weight ? "0" : ""};
         (void)announce_with(gossip, now_ns, tags, weight, NULL); /* the leave moves them anyway */
@@ -204,18 +200,26 @@ struct tags_argument {
 static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, struct rf_error *err)
 {
     const struct tags_argument *given = argument;
-    const struct rf_slice tags = rf_slice(given->bytes, given->size);
+    struct rf_slice tags = rf_slice(given->bytes, given->size);
     if (!gossip->is_open || gossip->is_leaving) {
         return fail_gone(gossip, err);
     }
-    int code = gossip->checks_weight ? check_weight(gossip->serf, tags, err) : 0;
-    if (code == 0) {
-        code = gossip->health.is_unhealthy || gossip->health.has_exited
-                   ? announce_health(gossip, now_ns, tags, &gossip->health, err)
-                   : announce(gossip, now_ns, tags, err);
+    uint8_t bytes[RF_META_SIZE_MAX];
+    const struct rf_weight_stats weights =
+        gossip->checks_weight ? count_members(gossip->serf, tags) : (struct rf_weight_stats){0};
+    int code = rf_weight_stats_check(&weights, err);
+    if (rf_weight_stats_wants_go_weight(&weights)) {
+        code = rf_driver_tags_with(tags, go_weight, bytes, err);
+        tags = rf_slice(bytes, code < 0 ? 0 : (size_t)code);
     }
+    if (code < 0) {
+        return code;
+    }
+    code = gossip->health.is_unhealthy || gossip->health.has_exited
+               ? announce_health(gossip, now_ns, tags, &gossip->health, err)
+               : announce(gossip, now_ns, tags, err);
     if (code == 0) {
-        gossip->chooses_weight = gossip->starts_draining = false;
+        gossip->starts_draining = false;
     }
     return code;
 }
@@ -289,17 +293,6 @@ int rf_gossip_set_health(struct rf_gossip *gossip, const struct rf_gossip_health
     return rf_driver_call(gossip, set_health, &argument, sizeof(argument), err);
 }
 
-static int take_go_weight(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
-                          struct rf_error *err)
-{
-    const struct rf_gossip_tag weight = {"replicas", RF_REPLICAS_GO_TEXT};
-    int code = announce_with(gossip, now_ns, tags, weight, err);
-    if (code == 0) {
-        gossip->chooses_weight = false;
-    }
-    return code;
-}
-
 /* Returns true if the list names another node. A hidden node's list is empty, and a seed may be
  * this node. */
 static bool count_list(const struct rf_gossip *gossip, struct rf_slice list,
@@ -329,8 +322,8 @@ int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
     if (!count_list(gossip, message->push_pull.nodes, &weights)) {
         return 0;
     }
-    int code = gossip->chooses_weight && rf_weight_stats_wants_go_weight(&weights)
-                   ? take_go_weight(gossip, now_ns, tags, err)
+    int code = rf_weight_stats_wants_go_weight(&weights)
+                   ? announce_with(gossip, now_ns, tags, go_weight, err)
                    : rf_weight_stats_check(&weights, err);
     if (code == 0 && gossip->starts_draining && weights.go_registry.size == 0) {
         code = announce_with(gossip, now_ns,

@@ -165,7 +165,6 @@ struct rf_gossip {
     /* This node's state. */
     struct rf_error weight_refusal; /* why the join rejected our weight; code 0: it did not */
     struct rf_gossip_health health; /* the service's health, as the tags publish it */
-    bool chooses_weight;  /* the weight is a default, which the first member list may make 10000 */
     bool starts_draining; /* the node joins with weight 0, unless the cluster has a Go registry */
     /* The sockets are bound to loopback, and move to all addresses once a member on another host is
      * seen. It is cleared after that. */

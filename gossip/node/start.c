@@ -237,7 +237,6 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->checks_weight = config->checks_weight;
     gossip->locks_keys = config->locks_keys;
     atomic_init(&gossip->encryption_wanted, config->encryption);
-    gossip->chooses_weight = config->chooses_weight;
     gossip->starts_draining = config->starts_draining;
     gossip->widens_bind = config->widens_bind;
     gossip->on_state = config->on_state;

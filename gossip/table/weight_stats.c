@@ -10,34 +10,35 @@
 
 struct rf_weight_stats rf_weight_stats(struct rf_slice meta)
 {
-    return (struct rf_weight_stats){.group = rf_tags_value(meta, "group"),
+    return (struct rf_weight_stats){.placement = rf_tags_value(meta, "placement"),
                                     .replicas = rf_tags_value(meta, "replicas")};
 }
 
 void rf_weight_stats_add(struct rf_weight_stats *weights, struct rf_slice name,
                          struct rf_slice meta)
 {
-    const struct rf_slice group = rf_tags_value(meta, "group");
-    const struct rf_slice replicas = rf_tags_value(meta, "replicas");
-    const bool has_go_weight = rf_slice_equal_text(replicas, RF_REPLICAS_GO_TEXT);
-    if (has_go_weight && rf_slice_equal_text(group, RF_REGISTRY_GROUP) &&
-        rf_tags_value(meta, RF_PLACEMENT_TAG).size == 0) {
-        weights->go_registry = name;
+    if (!rf_slice_equal_text(rf_tags_value(meta, "group"), RF_REGISTRY_GROUP)) {
+        return;
     }
-    if (rf_slice_equal(group, weights->group) && !rf_slice_equal_text(replicas, "0")) {
-        weights->members_count++;
-        weights->go_weights_count += has_go_weight;
+    const struct rf_slice placement = rf_tags_value(meta, RF_PLACEMENT_TAG);
+    weights->is_crc32_default |= rf_slice_equal_text(placement, "crc32");
+    if (placement.size == 0 &&
+        rf_slice_equal_text(rf_tags_value(meta, "replicas"), RF_REPLICAS_GO_TEXT)) {
+        weights->go_registry = name;
     }
 }
 
 bool rf_weight_stats_wants_go_weight(const struct rf_weight_stats *weights)
 {
-    return weights->go_registry.size > 0 || 2 * weights->go_weights_count > weights->members_count;
+    const bool is_crc32 = weights->placement.size > 0
+                              ? rf_slice_equal_text(weights->placement, "crc32")
+                              : weights->is_crc32_default;
+    return weights->replicas.size == 0 && (weights->go_registry.size > 0 || is_crc32);
 }
 
 int rf_weight_stats_check(const struct rf_weight_stats *weights, struct rf_error *err)
 {
-    if (weights->go_registry.size == 0 ||
+    if (weights->go_registry.size == 0 || weights->replicas.size == 0 ||
         rf_slice_equal_text(weights->replicas, RF_REPLICAS_GO_TEXT)) {
         return 0;
     }

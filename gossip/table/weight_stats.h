@@ -17,11 +17,10 @@
 
 /* Borrows all names and tags that are passed in. */
 struct rf_weight_stats {
-    struct rf_slice group;       /* of the local service */
     struct rf_slice replicas;    /* of the local service */
+    struct rf_slice placement;   /* of the local service */
     struct rf_slice go_registry; /* name of a Go registry; empty if there is none */
-    size_t members_count;        /* in the group, excluding draining members */
-    size_t go_weights_count;     /* those that advertise 10000 */
+    bool is_crc32_default;       /* a registry has the default placement crc32 */
 };
 
 /* Returns empty statistics for a service with these tags. */
@@ -31,11 +30,11 @@ struct rf_weight_stats rf_weight_stats(struct rf_slice meta);
 void rf_weight_stats_add(struct rf_weight_stats *weights, struct rf_slice name,
                          struct rf_slice meta);
 
-/* Returns true if a service without an explicit weight should use 10000: the cluster has a Go
- * registry, or most members of the group use that weight. */
+/* Returns true if the service lacks the tag `replicas`, and should send 10000: a Go registry is in
+ * the cluster, or could return to it because the service votes for crc32. */
 bool rf_weight_stats_wants_go_weight(const struct rf_weight_stats *weights);
 
-/* Errors: -EPERM the cluster has a Go registry, and the service's weight is not 10000. */
+/* Errors: -EPERM the cluster has a Go registry, and the service gives a weight other than 10000. */
 RF_NODISCARD int rf_weight_stats_check(const struct rf_weight_stats *weights, struct rf_error *err);
 
 #endif

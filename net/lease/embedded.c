@@ -4,16 +4,6 @@
 #include "core/lease/quota.h"
 #include "core/value/record.h"
 
-/* Adjusts the default weight, and then calls `admit` in net/reconcile/writes.c. */
-static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_error *err)
-{
-    const struct rf_lease_order *order = context;
-    if (!lease->member.has_weight && rf_group_has_go_weights(order->group, lease->member.id)) {
-        lease->member.weight = RF_REPLICAS_GO;
-    }
-    return order->admit(order->context, lease, is_new, err);
-}
-
 static int execute(struct rf_leases *leases, struct rf_lease_order order)
 {
     const struct rf_lease_request *request = &order.request;
@@ -26,8 +16,8 @@ static int execute(struct rf_leases *leases, struct rf_lease_order order)
             return RF_ELIMIT;
         }
     }
-    const int code = rf_leases_write(leases, request, admit, &order, &write->lease_result,
-                                     &write->version, &write->result);
+    const int code = rf_leases_write(leases, request, order.admit, order.context,
+                                     &write->lease_result, &write->version, &write->result);
     if (code != 0 || !is_put || !request->is_held || order.is_reduced) {
         return code;
     }

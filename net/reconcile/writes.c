@@ -85,6 +85,17 @@ static bool belongs_to_gossip(const struct rf_lease_writes *writes, const struct
     return member != NULL && member->source == RF_MEMBER_GOSSIP;
 }
 
+static struct rf_placement_spec vote_of(const struct rf_lease_writes *writes,
+                                        const struct rf_lease *lease)
+{
+    struct rf_placement_spec vote = {0};
+    if (lease->member.placement == NULL ||
+        rf_placement_spec_parse(lease->member.placement, &vote, NULL) < 0) {
+        return published(writes)->default_spec;
+    }
+    return vote;
+}
+
 static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_error *err)
 {
     const struct rf_lease_writes *writes = context;
@@ -99,8 +110,16 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
                             "member %s; register by gossip until the last one is replaced",
                             RF_QUOTED(lease->member.id));
     }
+    const enum rf_member_source source = rf_lease_backend(writes->shared)->source;
+    if (!lease->member.has_weight) {
+        /* This release resolves the weight anew, but a registry of 0.6 uses the stored number. */
+        const struct rf_member_table_sums sums =
+            rf_member_table_sums(writes->reconciler->table, lease->member.group);
+        lease->member.weight = rf_default_weight(
+            sums.in_ring_count > 0 ? sums.placement : vote_of(writes, lease).placement, source);
+    }
     struct rf_member member = lease->member;
-    member.source = rf_lease_backend(writes->shared)->source;
+    member.source = source;
     /* Check the limits as if the member were healthy. An unhealthy member can enter the ring later,
      * when it recovers or in panic mode, and the limits are not checked again then. */
     member.is_unhealthy = false;
@@ -208,14 +227,12 @@ static bool may_write(const struct rf_token *token, enum rf_lease_op op, const c
     return token != NULL && rf_patterns_match(token->patterns[grant], rf_slice_text(group));
 }
 
-static uint32_t count_points_in(struct rf_placement_spec spec, const struct rf_group *group,
+static uint32_t count_points_in(struct rf_placement_spec spec, enum rf_member_source source,
                                 const struct rf_lease *lease)
 {
     struct rf_weighted_member member = {.id = lease->member.id, .weight = lease->member.weight};
     if (!lease->member.has_weight) {
-        member.weight = !rf_placement_is_by_id(spec.placement)             ? 1
-                        : rf_group_has_go_weights(group, lease->member.id) ? RF_REPLICAS_GO
-                                                                           : RF_REPLICAS_DEFAULT;
+        member.weight = rf_default_weight(spec.placement, source);
     }
     /* A member may announce in its metadata the weight that it will have next. The ring for that
      * weight takes memory too, so the larger of the two weights counts. */
@@ -235,14 +252,10 @@ static uint32_t count_points_in(struct rf_placement_spec spec, const struct rf_g
  * the larger count is returned. */
 static uint32_t count_points(const struct rf_lease_writes *writes, const struct rf_lease *lease)
 {
-    struct rf_placement_spec vote = {0};
-    if (lease->member.placement == NULL ||
-        rf_placement_spec_parse(lease->member.placement, &vote, NULL) < 0) {
-        vote = published(writes)->default_spec;
-    }
+    const enum rf_member_source source = rf_lease_backend(writes->shared)->source;
     const struct rf_group *group = find_group(writes, lease->member.group);
-    const uint32_t voted = count_points_in(vote, group, lease);
-    const uint32_t present = group != NULL ? count_points_in(group->spec, group, lease) : 0;
+    const uint32_t voted = count_points_in(vote_of(writes, lease), source, lease);
+    const uint32_t present = group != NULL ? count_points_in(group->spec, source, lease) : 0;
     return voted > present ? voted : present;
 }
 

@@ -31,26 +31,28 @@ static struct rf_gossip_source *self_of(const struct rf_source *source)
     return RF_CONTAINER(source, struct rf_gossip_source, source);
 }
 
-/* The Go registry knows only `replicas`, which v2 and crc32 use. `weight` is for the others. */
+/* Only the tag `weight` states a weight, because the Go registry's library always sends `replicas`.
+ * A registry counts as stating the weight 1, so that it keeps its `replicas` in v2. Otherwise the
+ * catalogs of two releases would differ in the group of the registries. */
 static void read_weight(const struct rf_gossip_member *node, struct rf_member *member,
                         struct rf_tag_notes *notes)
 {
     const char *replicas = rf_gossip_member_tag(node, "replicas");
     const char *weight = rf_gossip_member_tag(node, "weight");
     member->weight = RF_REPLICAS_DEFAULT;
-    if (replicas != NULL && !rf_member_parse_number(replicas, &member->weight)) {
+    if (replicas != NULL && !rf_member_parse_number(replicas, &member->replicas_tag)) {
         notes->invalid_replicas = replicas;
-    }
-    if (weight == NULL || member->weight == 0) {
+    } else if (replicas != NULL && member->replicas_tag == 0) {
+        member->weight = 0;
         return;
     }
-    uint32_t number;
-    member->has_weight = rf_member_parse_number(weight, &number) && number > 0;
-    if (member->has_weight) {
-        member->replicas_tag = member->weight;
-        member->weight = number;
-    } else {
+    uint32_t number = 1;
+    if (weight != NULL && (!rf_member_parse_number(weight, &number) || number == 0)) {
         notes->invalid_weight = weight;
+    } else if (weight != NULL || rf_text_is_equal(member->group, RF_REGISTRY_GROUP)) {
+        member->has_weight = true;
+        member->weight = number;
+        member->replicas_tag = replicas != NULL ? member->replicas_tag : RF_REPLICAS_DEFAULT;
     }
 }
 
@@ -83,7 +85,8 @@ struct rf_member rf_gossip_source_member(const struct rf_gossip_member *node,
         (struct rf_tag_notes){.default_placement = rf_gossip_member_tag(node, RF_PLACEMENT_TAG)};
     read_weight(node, &member, ret_notes);
     member.is_go_registry = rf_text_is_equal(member.group, RF_REGISTRY_GROUP) &&
-                            ret_notes->default_placement == NULL && member.weight == RF_REPLICAS_GO;
+                            ret_notes->default_placement == NULL &&
+                            member.replicas_tag == RF_REPLICAS_GO;
     return member;
 }
 

@@ -93,12 +93,13 @@ SCENARIO(a_registered_service_is_a_member_with_its_tags_until_it_leaves)
     node_kill(&registry);
 }
 
-SCENARIO(absent_replicas_are_told_as_the_default)
+SCENARIO(a_member_without_a_weight_omits_replicas)
 {
     struct node registry = node_start_at("registry", NULL);
     struct regfast_register_options options = options_for(registry.address);
     struct regfast_registration *registration = registered(&options);
-    assert_soon(node_sees_tag(&registry, "web-1", "replicas", "1000"));
+    assert_soon(node_sees_tag(&registry, "web-1", "group", "web"));
+    assert_true(node_sees_tag(&registry, "web-1", "replicas", NULL));
     regfast_registration_free(registration);
     node_kill(&registry);
 }
@@ -189,7 +190,8 @@ SCENARIO(who_drains_has_no_weight_for_a_while_and_then_leaves)
     struct regfast_register_options options = options_for(registry.address);
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
-    assert_soon(node_sees_tag(&registry, "web-1", "replicas", "1000"));
+    assert_soon(node_sees_tag(&registry, "web-1", "group", "web"));
+    assert_true(node_sees_tag(&registry, "web-1", "replicas", NULL));
     const uint64_t begin_ms = now_ms();
     assert_int_equal(regfast_drain_and_leave(registration, 1000, 15000, NULL, 0), 0);
     assert_true(now_ms() >= begin_ms + 1000);
@@ -619,32 +621,44 @@ SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
     node_kill(&go);
 }
 
-SCENARIO(a_new_member_takes_10000_if_most_of_its_group_have_it)
+static struct node registry_with_default(const char *placement)
 {
-    struct node first = weighted_node("first", "web", "10000", NULL);
-    struct node draining = weighted_node("draining", "web", "0", first.address);
-    struct node unknown_peer = weighted_node("stranger", "db", "10000", first.address);
-    assert_soon(node_members_count(&first) == 3);
-    struct regfast_registration *all[4];
-    all[0] = joined(&first, "follows", 0);
-    all[1] = joined(&first, "light-1", 7);
-    all[2] = joined(&first, "light-2", 7);
-    all[3] = joined(&first, "at-a-tie", 0);
-    assert_true(node_sees_tag(&first, "follows", "replicas", "10000"));
-    assert_true(node_sees_tag(&first, "follows", "weight", NULL));
-    assert_true(node_sees_tag(&first, "light-1", "replicas", "7"));
-    assert_true(node_sees_tag(&first, "at-a-tie", "replicas", "1000"));
-    for (size_t i = 0; i < 4; i++) {
-        regfast_registration_free(all[i]);
+    const struct rf_gossip_tag tags[] = {
+        {"group", RF_REGISTRY_GROUP}, {"replicas", "10000"}, {RF_PLACEMENT_TAG, placement}};
+    struct rf_gossip_config *config = node_config(placement);
+    config->profile = RF_GOSSIP_LAN;
+    config->tags = tags;
+    config->tags_count = 3;
+    return node_start(config);
+}
+
+SCENARIO(a_member_without_a_weight_sends_10000_only_if_it_votes_for_crc32)
+{
+    static const struct {
+        const char *registry, *own, *replicas;
+    } cases[] = {{"v2", NULL, NULL},
+                 {"v2", "crc32", "10000"},
+                 {"crc32", NULL, "10000"},
+                 {"crc32", "v2", NULL}};
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct node registry = registry_with_default(cases[i].registry);
+        struct node heavy = weighted_node("heavy", "web", "10000", registry.address);
+        assert_soon(node_members_count(&registry) == 2);
+        struct regfast_register_options options = options_for(registry.address);
+        options.placement = cases[i].own;
+        struct regfast_registration *registration = registered(&options);
+        assert_eventually(node_sees_tag(&registry, "web-1", "group", "web"));
+        assert_true(node_sees_tag(&registry, "web-1", "replicas", cases[i].replicas));
+        assert_true(node_sees_tag(&registry, "web-1", "weight", NULL));
+        regfast_registration_free(registration);
+        node_kill(&heavy);
+        node_kill(&registry);
     }
-    node_kill(&unknown_peer);
-    node_kill(&draining);
-    node_kill(&first);
 }
 
 SCENARIO(health_and_weight_do_not_change_each_other)
 {
-    struct node first = weighted_node("first", "web", "10000", NULL);
+    struct node first = registry_with_default("crc32");
     struct regfast_register_options options = options_for(first.address);
     options.starts_unhealthy = 1;
     struct regfast_registration *registration = registered(&options);
@@ -668,7 +682,7 @@ SCENARIO(health_and_weight_do_not_change_each_other)
 SCENARIO(a_running_member_keeps_its_weight_when_a_go_registry_comes)
 {
     struct node registry = node_start_at("registry", NULL);
-    struct regfast_registration *registration = joined(&registry, "web-1", 0);
+    struct regfast_registration *registration = joined(&registry, "web-1", 1000);
     struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", registry.address);
     assert_eventually(regfast_set_weight(registration, 1000, NULL, 0) == -EPERM);
     assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), 0);
@@ -892,7 +906,7 @@ int main(int argc, char **argv)
     regfast_program = argv[2];
     const struct CMUnitTest tests[] = {
         scenario_test(a_registered_service_is_a_member_with_its_tags_until_it_leaves),
-        scenario_test(absent_replicas_are_told_as_the_default),
+        scenario_test(a_member_without_a_weight_omits_replicas),
         scenario_test(a_registration_outlives_registries_that_are_down),
         scenario_test(a_weight_that_changes_is_told_to_all_and_to_those_that_come_later),
         scenario_test(who_has_no_weight_for_a_while_can_take_it_back),
@@ -911,7 +925,7 @@ int main(int argc, char **argv)
             a_service_whose_old_location_is_silent_waits_for_its_id_and_has_it_when_that_is_dead),
         scenario_test(a_weight_stays_10000_until_the_go_registry_has_gone),
         scenario_test(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first),
-        scenario_test(a_new_member_takes_10000_if_most_of_its_group_have_it),
+        scenario_test(a_member_without_a_weight_sends_10000_only_if_it_votes_for_crc32),
         scenario_test(a_running_member_keeps_its_weight_when_a_go_registry_comes),
         scenario_test(health_and_weight_do_not_change_each_other),
         scenario_test(a_registry_may_be_given_by_either_of_its_addresses),

@@ -420,8 +420,8 @@ Options take one dash or two, before or after the command. *--* ends the options
 	as in -drain 10m -idle 2s.
 
 *-weight* N
-	Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go registry (which allows no other) or
-	most members have 10000; 1 for placements other than v2 and crc32.
+	Relative share of the keys, 1 to 65535. Default: 1000 in the placement v2, 10000 in crc32 (1000 with leases in etcd),
+	and 1 in the others.
 
 *-slow-start* DURATION
 	Join a running group with a tenth of the weight, and raise it in steps over this time. Default: 0, the full weight at

@@ -149,9 +149,8 @@ static const struct rf_option table[] = {
      RF_OPTION_DURATION, .min = 1000, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
      .number32 = &rf_cli_values.idle_ms},
     {"weight", "N",
-     "Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go "
-     "registry (which allows no other) or most members have 10000; 1 for placements other than v2 "
-     "and crc32.",
+     "Relative share of the keys, 1 to 65535. Default: 1000 in the placement v2, 10000 in crc32 "
+     "(1000 with leases in etcd), and 1 in the others.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_REGISTER, .list = &rf_cli_values.weight},
     {"slow-start", "DURATION",
      "Join a running group with a tenth of the weight, and raise it in steps over this time. "

@@ -259,7 +259,6 @@ static int registration_new(const struct regfast_register_options *options,
     registration->process = getpid();
     registration->on_state = options->on_state;
     registration->on_state_context = options->on_state_context;
-    registration->default_replicas = RF_REPLICAS_DEFAULT_TEXT;
     *ret_registration = registration;
     registration->state_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (registration->state_fd < 0) {

@@ -65,6 +65,7 @@ static int tags_set(struct regfast_registration *registration,
 enum {
     HEAD_SIZE = 4,
     CHECK_SIZE = 13,
+    REPLICAS_SIZE = 14,
     WEIGHT_TAGS_SIZE = 14,
     NEXT_WEIGHT_SIZE = 18,
     HOST_SIZE = 49
@@ -99,10 +100,7 @@ static size_t add_slow_start_tag(struct regfast_registration *registration, size
     return size <= RF_GOSSIP_META_SIZE_MAX ? count + 1 : count;
 }
 
-/*
- * Fills registration->tags and returns their number. A default weight goes into `replicas` only, so
- * that it does not become an nginx weight.
- */
+/* Fills registration->tags and returns their number. */
 static size_t list_tags(struct regfast_registration *registration)
 {
     const char *weight = registration->weight;
@@ -113,11 +111,8 @@ static size_t list_tags(struct regfast_registration *registration)
             registration->tags[count++] = (struct rf_gossip_tag){field->tag, value};
         }
     }
-    const char *replicas = weight[0] != '\0' ? weight : registration->default_replicas;
-    if (replicas[0] != '\0') {
-        registration->tags[count++] = (struct rf_gossip_tag){"replicas", replicas};
-    }
     if (weight[0] != '\0') {
+        registration->tags[count++] = (struct rf_gossip_tag){"replicas", weight};
         registration->tags[count++] = (struct rf_gossip_tag){"weight", weight};
     }
     const struct rf_meta_strings *meta = &registration->meta;
@@ -139,7 +134,8 @@ static int meta_tags_set(struct regfast_registration *registration,
     }
     const size_t own_count = list_tags(registration);
     const size_t used = tags_size(registration->tags, own_count) + HEAD_SIZE + CHECK_SIZE +
-                        WEIGHT_TAGS_SIZE + (registration->handover != NULL ? NEXT_WEIGHT_SIZE : 0) +
+                        (options->weight == 0 ? REPLICAS_SIZE : 0) + WEIGHT_TAGS_SIZE +
+                        (registration->handover != NULL ? NEXT_WEIGHT_SIZE : 0) +
                         (registration->addr[0] == ':' ? HOST_SIZE : 0);
     rf_meta_split(meta, &registration->meta);
     for (size_t i = 0; i < registration->meta.count; i++) {
@@ -198,7 +194,6 @@ static int configure(struct regfast_registration *registration,
         .finds_server = true,
         .waits_for_name = true,
         .checks_weight = true,
-        .chooses_weight = options->weight == 0,
         .starts_draining = registration->handover != NULL || options->slow_start_ms > 0,
         .starts_unhealthy = options->starts_unhealthy != 0,
         .on_state_context = registration,
@@ -308,29 +303,18 @@ static void report_state(void *context, struct rf_lifecycle *life)
     }
 }
 
-static int send_tags(struct regfast_registration *registration, const char *default_replicas,
-                     struct rf_error *err)
-{
-    registration->default_replicas = default_replicas;
-    return rf_gossip_set_tags(registration->gossip, registration->tags, list_tags(registration),
-                              err);
-}
-
 /* It also withdraws the next weight. */
 static int send_weight(struct regfast_registration *registration, const struct rf_lifecycle *life,
                        struct rf_error *err)
 {
     const struct rf_weights weights = life->fields.weights;
     registration->slow_start_percent = weights.slow_start_percent;
+    registration->weight[0] = '\0';
     if (weights.weight != RF_WEIGHT_BY_DEFAULT) {
         snprintf(registration->weight, sizeof(registration->weight), "%d", weights.weight);
-        return send_tags(registration, "", err);
     }
-    registration->weight[0] = '\0';
-    const int code = life->group.default_weight == RF_REPLICAS_GO
-                         ? -EPERM
-                         : send_tags(registration, RF_REPLICAS_DEFAULT_TEXT, err);
-    return code == -EPERM ? send_tags(registration, RF_REPLICAS_GO_TEXT, err) : code;
+    return rf_gossip_set_tags(registration->gossip, registration->tags, list_tags(registration),
+                              err);
 }
 
 static int publish(void *context, const struct rf_lifecycle *life, unsigned parts,

@@ -34,8 +34,7 @@ struct regfast_registration {
     /* Of the tags in rf_member_fields; "": unset. */
     char values[RF_FIELDS_MAX][RF_NAME_SIZE_MAX + 1];
     char weight[RF_WEIGHT_TEXT_SIZE];
-    const char *default_replicas; /* the tag `replicas` while `weight` is unset */
-    uint32_t slow_start_percent;  /* 0: it has its full weight */
+    uint32_t slow_start_percent; /* 0: it has its full weight */
     char slow_start_text[sizeof("4294967295")];
     struct rf_meta_strings meta;
     struct rf_gossip_tag tags[RF_FIELDS_MAX + RF_META_PAIRS_MAX]; /* of the gossip node */

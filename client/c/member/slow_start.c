@@ -107,23 +107,12 @@ static bool has_started_again(const struct rf_slow_start *ramp, const struct reg
 /* Notes the other owners as established. With that result it takes ownership of `list`. */
 static enum rf_read_peers take_first(struct rf_slow_start *ramp, struct regfast_member_list *list)
 {
-    size_t owners_count = 0;
-    size_t go_count = 0;
-    for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = list->members[i];
-        if (serves(member) && strcmp(member->id, ramp->id) != 0) {
-            owners_count++;
-            go_count += member->weight == RF_REPLICAS_GO;
-        }
+    bool has_owner = false;
+    for (size_t i = 0; i < list->count && !has_owner; i++) {
+        has_owner = serves(list->members[i]) && strcmp(list->members[i]->id, ramp->id) != 0;
     }
-    if (owners_count > 0 && check_placement(list->placement, ramp->weight, &ramp->status) < 0) {
+    if (has_owner && check_placement(list->placement, ramp->weight, &ramp->status) < 0) {
         return RF_READ_DENIED;
-    }
-    if (ramp->weight == 0 && 2 * go_count > owners_count) {
-        if (ramp->life->phase == RF_PHASE_READING) {
-            ramp->life->group.default_weight = RF_REPLICAS_GO;
-        }
-        return RF_READ_MIGRATED;
     }
     drop_first(ramp);
     ramp->is_established = calloc(list->count + 1, sizeof(bool));
@@ -253,6 +242,7 @@ static uint64_t read_group(struct rf_slow_start *ramp)
                                                         : classify_error(ramp, code, err.text)};
     const size_t count = code == 0 ? list->count : 0;
     read.members_count = count;
+    read.default_weight = code == 0 ? rf_public_default_weight(list) : 0;
     bool is_failing = false;
     for (size_t i = 0; i < count; i++) {
         const struct regfast_member *member = list->members[i];

@@ -144,10 +144,9 @@ struct regfast_register_options {
  * retries indefinitely. regfast_registration_wait reports whether the member has joined, or why
  * not.
  *
- * The default weight is chosen once, before joining. It is 10000 if the cluster has a Go registry
- * or most running members of the group have 10000, and otherwise 1000. With a placement other than
- * "v2" and "crc32" it is always 1. A Go registry supports only one weight per group, so only 10000
- * is allowed beside it. With another weight the process does not join, and
+ * The default weight is 1000 in the placement "v2", 10000 in "crc32" (1000 if the registries keep
+ * leases in etcd), and 1 in the others. A Go registry supports only one weight per group, so a
+ * weight other than 10000 cannot be given beside it: the process does not join, and
  * regfast_registration_wait reports the reason.
  *
  * With `lease`, the thread instead holds a connection to one registry, and fails over to the

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "core/base/text.h"
+#include "core/placement/placement.h"
 #include "core/value/meta.h"
 #include "core/wire/wire.h"
 
@@ -100,6 +101,16 @@ struct rf_member rf_member_from_public(const struct regfast_member *member)
         .reason = (enum rf_member_reason)member->reason,
         .since_ms = member->since_ms,
     };
+}
+
+uint32_t rf_public_default_weight(const struct regfast_member_list *list)
+{
+    struct rf_placement_spec spec;
+    if (rf_placement_listed_parse(list->placement, &spec, NULL) < 0) {
+        return 1;
+    }
+    const unsigned source = list->count > 0 ? list->members[0]->source : RF_MEMBER_LEASE;
+    return rf_default_weight(spec.placement, (enum rf_member_source)source);
 }
 
 struct rf_member rf_member_from_options(const struct regfast_register_options *options)

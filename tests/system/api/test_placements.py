@@ -255,11 +255,11 @@ class TestPlacements:
             return [line.split("\t")[5] for line in self.regfast("groups").splitlines()]
 
         self.registry.service("web", "a", "10.0.0.1:80", "-weight", "10000")
-        self.registry.service("web", "b", "10.0.0.2:80", "-placement", "nginx")  # takes replicas=10000 by itself
+        self.registry.service("web", "b", "10.0.0.2:80", "-placement", "nginx")
         assert placements() == ["v2", "nginx"]
         assert self.registry.get("/v1/groups/web")["members"][1]["weight"] == 1
         self.registry.service("web", "c", "10.0.0.3:80")
         assert placements() == ["v2", "v2"]
-        assert self.registry.get("/v1/groups/web")["members"][1]["weight"] == 10000
+        assert self.registry.get("/v1/groups/web")["members"][1]["weight"] == 1000
         until(lambda: "placement_changed group='web' from=nginx to=v2" in self.registry.log(), "the change is logged")
         assert self.registry.log().count("placement_disputed group='web'") == 1

@@ -88,6 +88,21 @@ def test_keys_move_only_to_a_gossiping_member(registry, placement, weight):
 
 
 @each_method
+@pytest.mark.parametrize("placement, other, default", [("v2", 10000, 1000), ("crc32", 1000, 10000)])
+def test_it_leads_to_the_default_of_the_placement(cluster, method, placement, other, default):
+    def look():
+        seen.append(weights(registry).get("new", 0))
+        return seen[-1] == default
+
+    seen = []
+    registry = cluster.registry(*OPTIONS, "-placement", placement)
+    put(registry, "a", weight=other)
+    start(registry, method, "new", "3s")
+    until(look, "it has its full weight")
+    assert seen == sorted(seen) and {0, default} < set(seen) <= set(range(0, default + 1, default // 10))
+
+
+@each_method
 def test_it_leads_to_the_weight_that_an_operator_has_set(registry, method):
     def look():
         seen.append(weights(registry).get("new", 0))
@@ -160,10 +175,11 @@ def test_a_service_that_restarts_under_register_starts_slowly_again(cluster, reg
     until(lambda: weights(registry).get("new") == 1000)
 
 
-def test_it_is_off_beside_a_go_registry(cluster, registry):
+def test_it_is_off_beside_a_go_registry(cluster):
+    registry = cluster.registry(*OPTIONS, "-placement", "crc32")
     registry.service("web", "a", "a:80")
     start(registry, "gossip", "early", "45s")
-    assert first_weight(registry, "early") < 1000
+    assert first_weight(registry, "early") < 10000
     cluster.serf(
         "go", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000", "-join", registry.gossip
     )

@@ -621,13 +621,21 @@ def test_slow_start_ends_when_half_of_the_others_in_its_zone_are_newer(start, re
 
 
 @pytest.mark.realtime  # a slow start follows the clock
-def test_slow_start_is_skipped_without_other_owners_and_with_the_weights_of_the_go_registry(start, registry):
+def test_slow_start_is_skipped_without_other_owners(start, registry):
     put(registry, "idle", weight=0)
     joined(start(registry), slow_start=3600)
-    for name in "old-1", "old-2":
-        put(registry, name, weight=10000)
-    joined(start(registry), "b", slow_start=3600)
-    assert (weight_of(registry), weight_of(registry, "b")) == (1000, 10000)
+    assert weight_of(registry) == 1000
+
+
+@pytest.mark.realtime  # a slow start follows the clock
+@pytest.mark.both_backends
+@pytest.mark.parametrize("placement", ["v2", "crc32"])
+def test_slow_start_takes_tenths_of_the_default_of_the_placement(start, cluster, placement):
+    registry = cluster.registry(*OPTIONS, "-placement", placement)
+    default = 10000 if placement == "crc32" and not cluster.lease_store else 1000
+    put(registry, "old", weight=10000 if default == 1000 else 1000)
+    joined(start(registry), slow_start=3600)
+    assert weight_of(registry) == default // 10
 
 
 @pytest.mark.realtime  # a slow start follows the clock

@@ -20,7 +20,7 @@ from scenarios import COUNTER_LIBRARIES
 
 KEYS = [f"key-{number}" for number in range(40)]
 # Of the ranges that "member" gives to "peer". Libraries that disagree by one position would leave it missing.
-DIGESTS = {"v2": "dc42c0d6f8feabc3", "crc32": "4a8c6018a7ddadc4"}
+DIGESTS = {"v2": "dc42c0d6f8feabc3", "crc32": "ca0d0fe1ce8968ff"}
 
 
 class Group:

@@ -367,7 +367,15 @@ def weights(registry, name):
 
 
 @pytest.mark.parametrize("lease", (True, False))
-@pytest.mark.parametrize("options, weight", [({}, 1000), ({"weight": 10000}, 10000), ({"placement": "nginx"}, 1)])
+@pytest.mark.parametrize(
+    "options, weight",
+    [
+        ({}, 1000),
+        ({"weight": 10000}, 1000),
+        ({"placement": "crc32", "weight": 1000}, 10000),
+        ({"placement": "nginx"}, 1),
+    ],
+)
 def test_a_joiner_announces_and_takes_the_default_weight_of_its_group(registry, join, lease, options, weight):
     join("a", lease=lease, **options)
     await_owners(registry, "a")
@@ -444,7 +452,7 @@ def test_handover_is_off_beside_a_go_registry(regfast, cluster, registry, join):
     registry.await_state("registry-group", "go", "alive")
     transfers = []
     for name in "ab":
-        join(name, transfers.append, lease=False)
+        join(name, transfers.append, lease=False, placement="crc32")
         until(lambda: weights(registry, name) == (10000, None))
     with pytest.raises(regfast.Error, match="while a Go registry is in the cluster"):
         join.members["a"].set_next_weight(0)

@@ -252,13 +252,13 @@ def test_a_delete_does_not_remove_a_gossiping_member_from_the_saved_ring(cluster
     assert registry.alive("web") == {"g"}
 
 
-def test_a_member_without_a_weight_follows_go_weights_after_a_drain_and_a_restart(cluster):
+def test_a_member_without_a_weight_keeps_the_default_after_a_drain_and_a_restart(cluster):
     def weight_after_put(name):
         assert registry.try_put("web", name, ADDR).status == 200
         return until(lambda: registry.members("web")[name]["weight"], f"{name} has a weight")
 
-    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
-    registry.try_put("web", "go", ADDR, weight=10000)
+    registry = cluster.registry("-allow-leases", "-placement", "crc32", "-data-dir", cluster.dir / "data")
+    registry.try_put("web", "go", ADDR, weight=1000)
     registry.await_alive("go", group="web")
     assert weight_after_put("a") == 10000
     registry.try_put("web", "a", ADDR, weight=0)

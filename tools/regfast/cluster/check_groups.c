@@ -426,10 +426,10 @@ static bool check_weights(const struct scan *scan, const char *group, struct rf_
     const struct rf_weighted_member *heaviest = &members[count - 1];
     const uint32_t median = members[(count - 1) / 2].weight;
     if (rf_placement_is_by_id(spec.placement) && members[0].weight < POINTS_LIKELY_MIN) {
-        report_share(scan, group,
-                     CLI_TEXT("'%s' has the weight %u", members[0].id, members[0].weight),
-                     "A weight is a number of points, and the default is 1000. Register it with a "
-                     "larger -weight.");
+        report_share(
+            scan, group, CLI_TEXT("'%s' has the weight %u", members[0].id, members[0].weight),
+            "A weight is a number of points, and the default in v2 is 1000. Register it with a "
+            "larger -weight.");
         return true;
     }
     if (count > 2 && heaviest->weight >= WEIGHT_FACTOR_MAX * median) {

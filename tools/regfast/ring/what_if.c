@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/c/replica/member_list.h"
 #include "core/base/grow.h"
 #include "core/ring/arcs.h"
 #include "core/value/member.h"
@@ -128,19 +129,6 @@ static int check_present(const struct plan *plan, const char *id)
     return CLI_OK;
 }
 
-/* The weight that regfast register would choose for a new member of this group. */
-static uint32_t default_weight(const struct cli_ring *ring)
-{
-    if (!rf_placement_is_by_id(ring->spec.placement)) {
-        return 1;
-    }
-    size_t count = 0;
-    for (size_t i = 0; i < ring->members_count; i++) {
-        count += ring->in_ring[i]->weight == RF_REPLICAS_GO;
-    }
-    return 2 * count > ring->members_count ? RF_REPLICAS_GO : RF_REPLICAS_DEFAULT;
-}
-
 static int check_absent(const struct plan *plan, struct rf_weighted_member *change)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
@@ -150,9 +138,11 @@ static int check_absent(const struct plan *plan, struct rf_weighted_member *chan
             "group '%s': member '%s' is already in the ring; -weight %s=N changes its weight",
             plan->ring.group, change->id, change->id);
     }
-    if (change->weight == 0) { /* it rejoins with its old weight, unless it was draining */
-        change->weight =
-            member != NULL && member->weight > 0 ? member->weight : default_weight(&plan->ring);
+    if (change->weight == 0 && member != NULL) { /* it rejoins with its old weight */
+        change->weight = member->weight;
+    }
+    if (change->weight == 0) { /* it is new, or was draining */
+        change->weight = rf_public_default_weight(plan->ring.list);
     }
     return CLI_OK;
 }

@@ -96,7 +96,7 @@ void rf_group_snapshot_fill(struct rf_group_snapshot *snapshot, const struct rf_
     const struct rf_view *source = snapshot->source;
     struct rf_group_view *view = &snapshot->view;
     snapshot->group.has_copy = true;
-    snapshot->group.default_weight = rf_group_default_weight(source->group, self->id);
+    snapshot->group.default_weight = rf_group_default_weight(source->group);
     if (source->group == NULL) {
         return;
     }

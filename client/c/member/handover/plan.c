@@ -62,7 +62,7 @@ int rf_handover_plan_make(const struct rf_view *view, const char *id,
         .view = view,
         .group = {.has_copy = true,
                   .registry = view->instance,
-                  .default_weight = rf_group_default_weight(view->group, id)}};
+                  .default_weight = rf_group_default_weight(view->group)}};
     int code = 0;
     if (view->group != NULL) {
         RF_GROUP_EACH(member, view->group) {

@@ -25,7 +25,8 @@ void rf_lifecycle_init(struct rf_lifecycle *life, struct rf_lifecycle_options op
                                   .fields.weights.next_weight = RF_NO_NEXT_WEIGHT,
                                   .target = options.weight,
                                   .wanted.next_weight = RF_NO_NEXT_WEIGHT,
-                                  .ramp.is_on = options.slow_start_ns > 0};
+                                  .ramp.is_on = options.slow_start_ns > 0,
+                                  .ramp.default_weight = RF_REPLICAS_DEFAULT};
     if (options.starts_unhealthy) {
         life->health.is_unhealthy = true;
         life->health.failure = RF_FAILURE_NEVER_PASSED;
@@ -86,7 +87,7 @@ bool rf_lifecycle_needs_reads(const struct rf_lifecycle *life)
 uint32_t rf_lifecycle_step_weight(const struct rf_lifecycle *life)
 {
     const uint32_t full =
-        life->target == RF_WEIGHT_BY_DEFAULT ? RF_REPLICAS_DEFAULT : (uint32_t)life->target;
+        life->target == RF_WEIGHT_BY_DEFAULT ? life->ramp.default_weight : (uint32_t)life->target;
     return (full * life->ramp.step + RAMP_STEPS - 1) / RAMP_STEPS;
 }
 
@@ -123,6 +124,7 @@ void rf_lifecycle_set_read(struct rf_lifecycle *life, struct rf_lifecycle_read r
     ramp->is_read_due = false;
     ramp->idle_since_ns = 0;
     ramp->members_count = read.members_count;
+    ramp->default_weight = read.default_weight > 0 ? read.default_weight : ramp->default_weight;
     ramp->has_read_failed = false;
     ramp->has_read |= read.peers == RF_READ_ESTABLISHED;
     if (life->health.is_unhealthy && ramp->step > 0) {
@@ -131,9 +133,7 @@ void rf_lifecycle_set_read(struct rf_lifecycle *life, struct rf_lifecycle_read r
         take_ramp_step(ramp, 1);
     } else if (read.peers == RF_READ_ESTABLISHED) {
         ramp->step = MAX(ramp->step, 1);
-    } else if (read.peers == RF_READ_MIGRATED && ramp->step == 0) {
-        ramp->is_on = false;
-    } else if (read.peers == RF_READ_NEW || read.peers == RF_READ_MIGRATED) {
+    } else if (read.peers == RF_READ_NEW) {
         ramp->step = RAMP_STEPS;
     } else {
         handle_failed_read(ramp, read.peers);

@@ -132,8 +132,7 @@ struct rf_lifecycle_transfers {
 enum rf_read_peers {
     RF_READ_ESTABLISHED, /* most peers can take the load that this member holds back */
     RF_READ_NEW,         /* the peers cannot take that load, or there are none */
-    RF_READ_MIGRATED,  /* peers have the Go registry's default, which lower weights would change */
-    RF_READ_NOT_FOUND, /* the registry does not know the group */
+    RF_READ_NOT_FOUND,   /* the registry does not know the group */
     RF_READ_UNAVAILABLE, /* no registry has answered */
     RF_READ_DENIED,      /* the read is refused, or the placement allows no slow start */
 };
@@ -143,7 +142,8 @@ struct rf_lifecycle_read {
     enum rf_read_peers peers;
     bool is_drained; /* an operator has drained this member */
     bool is_kept;    /* this member is listed as unhealthy, and panic mode keeps it in the ring */
-    size_t members_count; /* the number of listed members; 0 if the read has failed */
+    size_t members_count;    /* the number of listed members; 0 if the read has failed */
+    uint32_t default_weight; /* of the group's placement; 0 if the read has failed */
 };
 
 /* A field that ends in `since_ns` is the start of a timer, or 0 if that timer is not running. */
@@ -211,6 +211,7 @@ struct rf_lifecycle {
          * the full weight, because a recovery starts the steps again. */
         bool is_on;
 
+        uint32_t default_weight; /* from the last read that has shown the group */
         uint32_t step; /* the weight in tenths of the target, 1..10; 0 before the first read */
         /* The time that the member had served in this step before `step_since_ns`. */
         uint64_t served_ns;

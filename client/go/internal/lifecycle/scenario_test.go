@@ -20,7 +20,7 @@ var (
 	phases   = []string{"reading", "joining", "serving", "announcing", "leaving", "left"}
 	outcomes = []string{"clean", "unconfirmed", "crashed"}
 	failures = []string{"error", "timeout", "never-passed"}
-	peers    = []string{"established", "new", "migrated", "not-found", "unavailable", "denied"}
+	peers    = []string{"established", "new", "not-found", "unavailable", "denied"}
 )
 
 type words []string
@@ -159,7 +159,7 @@ func (s *scenario) apply(command string, args words) (err error) {
 			HasKeys: args.has("keys"), IsTrying: args.has("trying"), Status: args.value("status", s.transfers.Status), Problem: args.value("problem", ""),
 		}
 	case "read":
-		read := Read{Peers(slices.Index(peers, args[0])), args.has("drained"), args.has("kept"), 0}
+		read := Read{Peers(slices.Index(peers, args[0])), args.has("drained"), args.has("kept"), 0, number(args.value("default", "0"))}
 		if args.has("large") {
 			read.Members = 1000
 		}

@@ -2,7 +2,10 @@
 
 package lifecycle
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	rampSteps = 10
@@ -22,8 +25,6 @@ const (
 	PeersEstablished Peers = iota
 	// PeersNew means that the other members cannot take that load, or that there are none.
 	PeersNew
-	// PeersMigrated means that the others have the Go registry's default weight, which lower weights would change.
-	PeersMigrated
 	// PeersNotFound means that the registry does not know the group.
 	PeersNotFound
 	// PeersUnavailable means that no registry has answered.
@@ -41,11 +42,15 @@ type Read struct {
 	IsKept bool
 	// Members is the number of listed members.
 	Members int
+	// DefaultWeight is that of the group's placement, or 0 if the read has failed.
+	DefaultWeight int
 }
 
 // A ramp raises the weight of a new or recovered member in steps.
 type ramp struct {
 	isOn bool
+	// defaultWeight comes from the last read that has shown the group.
+	defaultWeight int
 	// step is 1 to rampSteps, or 0 before the first read.
 	step int
 	// served is the time that the member had served in this step before stepTimer started.
@@ -82,7 +87,7 @@ func (m *Machine) NeedsReads() bool {
 func (m *Machine) StepWeight() int {
 	full := m.target
 	if full == Default {
-		full = UsualWeight
+		full = cmp.Or(m.ramp.defaultWeight, UsualWeight)
 	}
 	return (full*m.ramp.step + rampSteps - 1) / rampSteps
 }
@@ -95,6 +100,7 @@ func (m *Machine) SetRead(read Read) {
 	r.isReadDue = false
 	r.idleTimer = timer{}
 	r.members = read.Members
+	r.defaultWeight = cmp.Or(read.DefaultWeight, r.defaultWeight)
 	r.isCold = r.isCold && r.isDrained
 	r.hasRead = r.hasRead || read.Peers == PeersEstablished
 	switch {
@@ -104,9 +110,7 @@ func (m *Machine) SetRead(read Read) {
 		r.takeStep(1)
 	case read.Peers == PeersEstablished:
 		r.step = max(r.step, 1)
-	case read.Peers == PeersMigrated && r.step == 0:
-		r.isOn = false
-	case read.Peers == PeersNew || read.Peers == PeersMigrated:
+	case read.Peers == PeersNew:
 		r.step = rampSteps
 	default:
 		r.handleFailedRead(read.Peers)

@@ -12,7 +12,7 @@ const (
 	None = -1
 )
 
-// UsualWeight is the default weight, except in a group that has come from the Go registry.
+// UsualWeight is the default weight, except in the placement crc32.
 const UsualWeight = 1000
 
 // StatusJoining is the status of an exclusive member until it has taken its first weight.

@@ -80,9 +80,6 @@ static void admit(struct rf_etcd_job *job, const struct rf_lease_order *order)
                              : NULL;
     const bool is_new = listed == NULL || listed->source != RF_MEMBER_ETCD ||
                         !rf_member_state_is_running(listed->state);
-    if (!lease->member.has_weight) {
-        lease->member.weight = RF_REPLICAS_DEFAULT;
-    }
     job->refusal.code = order->admit(order->context, lease, is_new, &job->refusal);
 }
 

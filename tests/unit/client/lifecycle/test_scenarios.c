@@ -20,7 +20,7 @@ static const char *const phases[] = {"reading",    "joining", "serving",
                                      "announcing", "leaving", "left"};
 static const char *const outcomes[] = {"clean", "unconfirmed", "crashed"};
 static const char *const failures[] = {"error", "timeout", "never-passed", NULL};
-static const char *const peers[] = {"established", "new",    "migrated", "not-found",
+static const char *const peers[] = {"established", "new",    "not-found",
                                     "unavailable", "denied", NULL};
 
 static struct rf_lifecycle life;
@@ -172,7 +172,8 @@ static void report_event(char **words)
     } else if (is(words, "read")) {
         const struct rf_lifecycle_read read = {(enum rf_read_peers)index_of(peers, words[1]),
                                                has(words, "drained"), has(words, "kept"),
-                                               has(words, "large") ? 1000 : 0};
+                                               has(words, "large") ? 1000 : 0,
+                                               (uint32_t)number(words, "default=", 0)};
         rf_lifecycle_set_read(&life, read);
     } else if (is(words, "pause")) {
         now_ns += duration_ns(words + 1, "", 0);

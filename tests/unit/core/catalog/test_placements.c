@@ -138,8 +138,9 @@ static void assert_ring_as_built(const struct rf_group *group)
     size_t count = 0;
     for (const struct rf_member *m = oracle; m < oracle + IDS; m++) {
         if (m->id != NULL && m->state == RF_MEMBER_ALIVE) {
-            const struct rf_weighted_member by_id = {
-                m->id, NULL, m->replicas_tag > 0 ? m->replicas_tag : m->weight, NULL, NULL};
+            const bool uses_tag = m->has_weight || group->spec.placement == RF_PLACEMENT_CRC32;
+            const struct rf_weighted_member by_id = {m->id, NULL, uses_tag ? m->replicas_tag : 1000,
+                                                     NULL, NULL};
             const struct rf_weighted_member by_hash_key = {
                 m->id, m->hash_key != NULL ? m->hash_key : m->addr, m->has_weight ? m->weight : 1,
                 NULL, NULL};
@@ -188,7 +189,7 @@ static void change(struct rf_random *random, size_t i, const char *spec)
     const uint32_t weight = (uint32_t)rf_random_below(random, 3);
     member->has_weight = replicas > 0 && weight > 0;
     member->weight = member->has_weight ? weight : replicas;
-    member->replicas_tag = member->has_weight ? replicas : 0;
+    member->replicas_tag = replicas;
     member->placement = spec != NULL ? spec : rules[rf_random_below(random, RULES)];
     assert_true(rf_member_table_put(table, member, NULL) >= 0);
 }
@@ -252,6 +253,47 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
     assert_int_equal(rf_member_table_put(table, &b, NULL), 1);
     assert_vote("v2", 1);
     assert_int_equal(put("a", "v9", 0), -EINVAL);
+}
+
+/* A lease that release 0.6 has stored may have either default as its weight. */
+static void a_default_weight_follows_the_vote_and_no_other_member(void **state)
+{
+    (void)state;
+    struct rf_member member = {
+        .id = "a", .group = "web", .addr = "a", .weight = 10000, .source = RF_MEMBER_LEASE};
+    struct rf_member heavy = member;
+    heavy.has_weight = true;
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    static const struct {
+        const char *placement;
+        uint32_t weight;
+    } votes[] = {{"v2", 1000}, {"crc32", 10000}, {"ketama", 1}, {"v2", 1000}};
+    for (size_t i = 0; i < sizeof(votes) / sizeof(votes[0]); i++) {
+        heavy.placement = votes[i].placement;
+        heavy.id = heavy.addr = "b";
+        assert_int_equal(rf_member_table_put(table, &heavy, NULL), 1);
+        heavy.id = heavy.addr = "c";
+        assert_int_equal(rf_member_table_put(table, &heavy, NULL), 1);
+        const struct rf_group *group = commit();
+        assert_int_equal(rf_group_member_at(group, 0)->weight, votes[i].weight);
+        assert_int_equal(rf_group_member_at(group, 1)->weight, 10000);
+        assert_int_equal(rf_group_default_weight(group), votes[i].weight);
+        assert_copy_agrees(group);
+    }
+}
+
+static void members_of_external_sources_have_1000_in_crc32(void **state)
+{
+    (void)state;
+    struct rf_member member = {
+        .id = "a", .group = "web", .addr = "a", .weight = 1000, .placement = "crc32"};
+    for (int source = 0; source < RF_MEMBER_SOURCES_COUNT; source++) {
+        const uint32_t weight = source < RF_FIRST_EXTERNAL_SOURCE ? 10000 : 1000;
+        member.source = (enum rf_member_source)source;
+        assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+        assert_int_equal(rf_group_member_at(commit(), 0)->weight, weight);
+        assert_int_equal(rf_group_default_weight(commit()), weight);
+    }
 }
 
 static void digest_covers_spec_weight_and_hash_key(void **state)
@@ -345,6 +387,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(most_living_members_decide_and_then_the_smaller_name, start,
                                         tear_down),
         cmocka_unit_test_setup_teardown(digest_covers_spec_weight_and_hash_key, start, tear_down),
+        cmocka_unit_test_setup_teardown(a_default_weight_follows_the_vote_and_no_other_member,
+                                        start, tear_down),
+        cmocka_unit_test_setup_teardown(members_of_external_sources_have_1000_in_crc32, start,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(light_member_has_no_slot_until_the_heavy_one_goes, start,
                                         tear_down),
         cmocka_unit_test_setup_teardown(vote_for_a_ring_that_is_too_large_is_refused, start,

@@ -14,7 +14,7 @@
 #include "core/value/record.h"
 #include "net/source/gossip.h"
 
-enum { TRACE_SIZE = 4096, TAGS_MAX = 3 };
+enum { TRACE_SIZE = 4096, TAGS_MAX = 4 };
 
 /* The state, unless the member's health decides whether it is in the ring. */
 static const char *condition_of(const struct rf_member *member)
@@ -102,7 +102,7 @@ static bool apply_nodes(struct fixture *fixture, uint8_t source, enum rf_source_
     return is_complete;
 }
 
-/* A node with the tags that are not NULL. */
+/* A node with the tags that are not NULL. With `replicas`, `apply` also gives it weight=1. */
 struct node {
     const char *name;
     const char *group;
@@ -119,9 +119,9 @@ static void apply_from(struct fixture *fixture, uint8_t source, enum rf_source_e
     assert_non_null(items);
     assert_non_null(tags);
     for (size_t i = 0; i < count; i++) {
-        const char *const names[TAGS_MAX] = {"group", "addr", "replicas"};
-        const char *const node_values[TAGS_MAX] = {nodes[i].group, nodes[i].addr,
-                                                   nodes[i].replicas};
+        const char *const names[TAGS_MAX] = {"group", "addr", "replicas", "weight"};
+        const char *const node_values[TAGS_MAX] = {nodes[i].group, nodes[i].addr, nodes[i].replicas,
+                                                   nodes[i].replicas != NULL ? "1" : NULL};
         items[i] = (struct rf_gossip_member){
             .name = nodes[i].name, .state = nodes[i].state, .tags = tags[i]};
         for (int t = 0; t < TAGS_MAX; t++) {
@@ -200,6 +200,70 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
     }
 }
 
+/* Announces the member "a" with the tags that are not NULL, and returns its listed weight. */
+static uint32_t weight_with(struct fixture *fixture, const char *group, const char *placement,
+                            const char *replicas, const char *weight)
+{
+    struct rf_gossip_tag tags[5] = {{"group", group}, {"addr", "h:1"}, {"placement", placement}};
+    struct rf_gossip_member node = {.name = "a", .tags = tags, .tags_count = 3};
+    if (replicas != NULL) {
+        tags[node.tags_count++] = (struct rf_gossip_tag){"replicas", replicas};
+    }
+    if (weight != NULL) {
+        tags[node.tags_count++] = (struct rf_gossip_tag){"weight", weight};
+    }
+    const struct rf_gossip_members members = {.count = 1, .items = &node};
+    assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
+    (void)member_table_text(fixture);
+    return rf_group_member_at(rf_catalog_group(fixture->catalog, group, strlen(group)), 0)->weight;
+}
+
+static void the_tags_and_the_placement_decide_the_weight(void **state)
+{
+    static const struct {
+        const char *group, *replicas, *weight;
+        uint32_t in_v2, in_crc32, in_nginx;
+    } cases[] = {
+        {"web", NULL, NULL, 1000, 10000, 1},
+        {"web", "1000", NULL, 1000, 1000, 1},
+        {"web", "10000", NULL, 1000, 10000, 1},
+        {"web", "70", NULL, 1000, 70, 1},
+        {"web", "70", "invalid", 1000, 70, 1},
+        {"web", "70", "3", 70, 70, 3},
+        {"web", "10000", "3", 10000, 10000, 3},
+        {"web", NULL, "3", 1000, 1000, 3},
+        {"web", "0", NULL, 0, 0, 0},
+        {"web", "0", "3", 0, 0, 0},
+        {RF_REGISTRY_GROUP, "10000", NULL, 10000, 10000, 1},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const char *group = cases[i].group;
+        const char *replicas = cases[i].replicas;
+        const char *weight = cases[i].weight;
+        assert_int_equal(weight_with(*state, group, "v2", replicas, weight), cases[i].in_v2);
+        assert_int_equal(weight_with(*state, group, "crc32", replicas, weight), cases[i].in_crc32);
+        assert_int_equal(weight_with(*state, group, "nginx", replicas, weight), cases[i].in_nginx);
+    }
+}
+
+static void ignored_replicas_are_logged_once_unless_they_are_a_default(void **state)
+{
+    struct fixture *fixture = *state;
+    (void)weight_with(fixture, "web", "v2", NULL, NULL);
+    (void)weight_with(fixture, "web", "v2", "0", NULL);
+    (void)weight_with(fixture, "web", "v2", "1000", NULL);
+    (void)weight_with(fixture, "web", "v2", "10000", NULL);
+    (void)weight_with(fixture, "web", "v2", "70", "70");
+    (void)weight_with(fixture, "web", "crc32", "70", NULL);
+    (void)weight_with(fixture, "web", "nginx", "70", NULL);
+    assert_string_equal(fixture->log, "");
+    (void)weight_with(fixture, "web", "v2", "70", NULL);
+    (void)weight_with(fixture, "web", "v2", "80", NULL);
+    assert_int_equal(fixture->lines_count, 1);
+    assert_non_null(
+        strstr(fixture->log, "replicas_ignored id='a' group='web' replicas=70 used=1000 "));
+}
+
 /* Announces a member with one more tag, and returns what is logged for the next catalog. */
 static char *notes_after(struct fixture *fixture, struct node node, const char *tag,
                          const char *value)
@@ -229,10 +293,10 @@ static void light_members_and_placements_beside_go_are_logged_once(void **state)
         {{"a", "web", "a:1", "1000", 0}, "x", "", ""},
         {{"b", "web", "b:1", "0", 0}, "x", "", ""},
         {{"b", "web", "b:1", "2", 0},
-         "x",
-         "",
+         "weight",
+         "2",
          "member_light id='b' group='web' placement=v2 weight=2"},
-        {{"c", "web", "c:1", "2", 0}, "x", "", ""},
+        {{"c", "web", "c:1", "2", 0}, "weight", "2", ""},
         {{"d", "one", "d:1", "1", 0}, "placement", "nginx", ""},
         {{"e", "one", "e:1", "1", 0}, "placement", "nginx", ""},
         {{"e", "one", "d:1", "1", 0},
@@ -272,8 +336,9 @@ static void see_checked(struct fixture *fixture, const char *id, char kind)
     const struct rf_gossip_tag tags[] = {{"group", "web"},
                                          {"addr", "h:1"},
                                          {"replicas", strchr("dD", kind) != NULL ? "0" : "5"},
+                                         {"weight", "5"},
                                          {"check", kind < 'a' ? "failed" : "other"}};
-    struct rf_gossip_member node = {.name = id, .tags = tags, .tags_count = 4};
+    struct rf_gossip_member node = {.name = id, .tags = tags, .tags_count = 5};
     node.state = strchr("lL", kind) != NULL ? RF_MEMBER_LEAVING : node.state;
     node.state = strchr("fF", kind) != NULL ? RF_MEMBER_FAILED : node.state;
     const struct rf_gossip_members members = {.count = 1, .items = &node};
@@ -533,7 +598,8 @@ static void a_member_beyond_a_limit_is_listed_as_soon_as_there_is_room(void **st
     assert_null(rf_group_member(commit_web(fixture), rf_slice_text("b")));
     assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 1);
     assert_non_null(strstr(fixture->log, "group_too_large group='web' omitted_count=1 "));
-    const struct rf_member heavy = {.id = "x", .group = "web", .addr = "h:1", .weight = 65535};
+    const struct rf_member heavy = {
+        .id = "x", .group = "web", .addr = "h:1", .weight = 65535, .has_weight = true};
     assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &heavy, NULL), RF_ELIMIT);
     see(fixture, (struct node){"a", "web", "a:1", "65535", RF_MEMBER_LEFT});
     assert_non_null(rf_group_member(commit_web(fixture), rf_slice_text("b")));
@@ -733,6 +799,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_hidden_member_appears_as_soon_as_the_winner_stops_running,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(admission_changes_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_tags_and_the_placement_decide_the_weight, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(ignored_replicas_are_logged_once_unless_they_are_a_default,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(a_source_removes_only_its_own_members, setup, teardown),
         cmocka_unit_test_setup_teardown(the_first_source_wins_a_shared_id_in_either_order, setup,
                                         teardown),

@@ -3,7 +3,6 @@ package regfast.internal.handover;
 
 import java.util.List;
 import java.util.Optional;
-import java.util.function.Predicate;
 import regfast.Member;
 import regfast.Service;
 import regfast.internal.lifecycle.Fields;
@@ -12,9 +11,6 @@ import regfast.internal.ring.GroupSnapshot;
 
 /** Answers what both handovers ask of a snapshot about one instance of a service. */
 public record Listed(Service service, long instance) {
-    /** The default weight in a group that has come from the Go registry. */
-    private static final int MIGRATED_WEIGHT = 10000;
-
     boolean isSelf(Member member) {
         return member.id().equals(service.id()) && member.instance() == instance;
     }
@@ -26,7 +22,7 @@ public record Listed(Service service, long instance) {
                 group.members().stream().filter(m -> !m.id().equals(service.id())).toList();
         return new Group.Copy(
                 group.registryInstance(),
-                defaultWeight(others),
+                Group.defaultWeight(group.placement(), group.members()),
                 withOwnId.filter(this::isSelf).map(Listed::entry).orElse(Group.Entry.UNLISTED),
                 others.stream().map(Listed::entry).toList());
     }
@@ -35,14 +31,5 @@ public record Listed(Service service, long instance) {
         boolean isDrained = member.reason().equals("drained");
         int next = member.nextWeight().orElse(Fields.NONE);
         return new Group.Entry(member.healthy(), member.inRing(), isDrained, next);
-    }
-
-    /** Predicts the registry's choice. */
-    private static int defaultWeight(List<Member> others) {
-        Predicate<Member> isActive =
-                m -> m.state() == Member.State.ALIVE || m.state() == Member.State.LEAVING;
-        List<Member> active = others.stream().filter(isActive).toList();
-        long migrated = active.stream().filter(m -> m.weight() == MIGRATED_WEIGHT).count();
-        return 2 * migrated > active.size() ? MIGRATED_WEIGHT : Group.USUAL_WEIGHT;
     }
 }

@@ -18,9 +18,6 @@ import regfast.Service;
  * others in its zone counts only those, because lookups may stay there.
  */
 final class Peers {
-    /** The default weight in a group that has come from the Go registry. */
-    private static final int MIGRATED_WEIGHT = 10000;
-
     private final Service service;
     private final Map<String, Member> first = new HashMap<>();
     private final Set<String> established = new HashSet<>();
@@ -38,12 +35,6 @@ final class Peers {
 
     boolean isEmpty() {
         return first.isEmpty();
-    }
-
-    /** That default holds only while most members have it, so lower weights would change it. */
-    boolean haveMigratedDefault() {
-        long migrated = first.values().stream().filter(m -> m.weight() == MIGRATED_WEIGHT).count();
-        return service.weight().isEmpty() && 2 * migrated > first.size();
     }
 
     /** A member that the list lacks counts as before: a restarted registry may not know it yet. */

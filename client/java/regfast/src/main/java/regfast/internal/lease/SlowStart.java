@@ -9,6 +9,7 @@ import regfast.Service;
 import regfast.internal.Checks;
 import regfast.internal.Deadline;
 import regfast.internal.Errors;
+import regfast.internal.lifecycle.Group;
 import regfast.internal.lifecycle.Lifecycle;
 import regfast.internal.lifecycle.Read;
 import regfast.internal.lifecycle.Read.Result;
@@ -82,7 +83,8 @@ final class SlowStart implements Runnable {
                         classify(life, group),
                         isDrained,
                         isUnhealthy && self.inRing(),
-                        group.entries().size()));
+                        group.entries().size(),
+                        Group.defaultWeight(group.placement(), group.members())));
         // A larger group is read less often, which bounds the traffic.
         Duration interval = READ_INTERVAL.plusMillis(group.entries().size());
         pause = interval.multipliedBy(isUnhealthy ? UNHEALTHY_READ_FACTOR : 1);
@@ -94,9 +96,6 @@ final class SlowStart implements Runnable {
             Peers found = new Peers(service, group.members());
             if (found.isEmpty()) {
                 return Result.NEW;
-            }
-            if (found.haveMigratedDefault()) {
-                return Result.MIGRATED;
             }
             try {
                 Checks.slowStart(group.placement(), service.weight());
@@ -111,7 +110,8 @@ final class SlowStart implements Runnable {
 
     private void onFailure(Lifecycle life, RegfastException error) {
         Result result = error.code() == Code.NOT_FOUND ? Result.NOT_FOUND : Result.UNAVAILABLE;
-        life.setRead(new Read(Errors.isRefusal(error) ? Result.DENIED : result, false, false, 0));
+        life.setRead(
+                new Read(Errors.isRefusal(error) ? Result.DENIED : result, false, false, 0, 0));
         pause = READ_INTERVAL;
     }
 }

@@ -2,6 +2,7 @@
 package regfast.internal.lifecycle;
 
 import java.util.List;
+import regfast.Member;
 
 /**
  * Summarizes what a member's watch shows.
@@ -12,8 +13,8 @@ import java.util.List;
 public record Group(Copy copy, boolean isUnknown, String obstacle) {
     public static final Group UNREAD = new Group(Copy.NONE, false, null);
 
-    /** The default weight, except in a group that has come from the Go registry. */
-    public static final int USUAL_WEIGHT = 1000;
+    /** The default weight, except in the placement crc32. */
+    static final int USUAL_WEIGHT = 1000;
 
     /** An entry of the group's list. The next weight may be {@link Fields#NONE}. */
     public record Entry(boolean isHealthy, boolean inRing, boolean isDrained, int nextWeight) {
@@ -29,6 +30,12 @@ public record Group(Copy copy, boolean isUnknown, String obstacle) {
      */
     public record Copy(long registry, int defaultWeight, Entry self, List<Entry> others) {
         public static final Copy NONE = new Copy(0, 0, Entry.UNLISTED, List.of());
+    }
+
+    /** Returns the weight of a leased member that states none, in v2 and crc32. */
+    public static int defaultWeight(String placement, List<Member> members) {
+        boolean isInEtcd = !members.isEmpty() && members.get(0).source().equals("etcd");
+        return placement.equals("crc32") && !isInEtcd ? 10000 : USUAL_WEIGHT;
     }
 
     boolean hasCopy() {

@@ -31,6 +31,7 @@ final class Ramp {
     boolean isOn;
     boolean isReadDue;
     private int members;
+    private int defaultWeight = Group.USUAL_WEIGHT;
     private boolean isDrained;
 
     /** From 1 to STEPS, or 0 before the first read. */
@@ -72,6 +73,7 @@ final class Ramp {
         isCold &= isDrained;
         isReadDue = false;
         members = read.members();
+        defaultWeight = read.defaultWeight() > 0 ? read.defaultWeight() : defaultWeight;
         idleTimer.stop();
         hasReadFailed = false;
         hasRead |= result == Result.ESTABLISHED;
@@ -81,9 +83,7 @@ final class Ramp {
             takeStep(1);
         } else if (result == Result.ESTABLISHED) {
             step = Math.max(step, 1);
-        } else if (result == Result.MIGRATED && step == 0) {
-            isOn = false;
-        } else if (result == Result.NEW || result == Result.MIGRATED) {
+        } else if (result == Result.NEW) {
             step = STEPS;
         } else {
             handleFailedRead(result);
@@ -154,7 +154,7 @@ final class Ramp {
     }
 
     int stepWeight() {
-        int full = fullWeight == Fields.DEFAULT ? Group.USUAL_WEIGHT : fullWeight;
+        int full = fullWeight == Fields.DEFAULT ? defaultWeight : fullWeight;
         return (full * step + STEPS - 1) / STEPS;
     }
 

@@ -145,7 +145,8 @@ final class Scenario {
                 result,
                 words.contains("drained"),
                 words.contains("kept"),
-                words.contains("large") ? 1000 : 0);
+                words.contains("large") ? 1000 : 0,
+                number(value(words, "default", "0")));
     }
 
     private static List<String> describe(Lifecycle life) {
