@@ -34,7 +34,7 @@ type Service struct {
 	// unless a TCP server listens at PORT only on another address.
 	Addr string
 
-	// Weight is 1 to MaxWeight. With 0 the registry chooses the group's default, usually 1000.
+	// Weight is 1 to MaxWeight. With 0 the registry chooses the placement's default, usually 1000.
 	Weight int
 
 	// Placement is the member's vote for the algorithm of its group. The registries have the default.

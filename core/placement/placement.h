@@ -61,8 +61,8 @@ RF_NODISCARD int rf_placement_parse(const char *name, enum rf_placement *ret_pla
                                     struct rf_error *err);
 
 /*
- * True if points derive from a member's id and `replicas` tag. False if they derive from its hash
- * key (by default its address) and `weight` tag.
+ * True if points derive from a member's id, and its weight is their number. False if they derive
+ * from its hash key (by default its address) and a relative weight.
  */
 static inline bool rf_placement_is_by_id(enum rf_placement placement)
 {

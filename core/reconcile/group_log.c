@@ -26,11 +26,40 @@ static const char *find_go_registry(const struct rf_catalog *catalog)
     return NULL;
 }
 
+void rf_reconciler_log_ignored_replicas(struct rf_reconciler *reconciler,
+                                        const struct rf_member *member)
+{
+    const uint32_t replicas = member->replicas_tag;
+    if (member->has_weight || replicas == 0 || replicas == RF_REPLICAS_DEFAULT ||
+        replicas == RF_REPLICAS_GO) {
+        return;
+    }
+    if (rf_member_table_sums(reconciler->table, member->group).placement == RF_PLACEMENT_V2 &&
+        rf_reconciler_should_log(reconciler, member->id, "replicas")) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "replicas_ignored id=%s group=%s replicas=%u text=\"in placement v2, this tag "
+               "counts only beside the tag weight: set both to the same value\"",
+               RF_QUOTED(member->id), RF_QUOTED(member->group), replicas);
+    }
+}
+
+/* The members of a catalog are resolved, so this reads the tags from the table. */
+static void log_all_ignored_replicas(struct rf_reconciler *reconciler, const struct rf_group *group)
+{
+    RF_TREE_EACH(struct rf_member, member, group->members) {
+        const struct rf_member *stored =
+            rf_member_table_find(reconciler->table, group->name, member->id);
+        if (stored != NULL) {
+            rf_reconciler_log_ignored_replicas(reconciler, stored);
+        }
+    }
+}
+
 /* Logs that the group's placement has changed, or that its members have begun to request different
  * placements. `before` is NULL for a new group. These lines are not rate-limited, because each is
  * logged only at the moment of the change, and a suppressed line would be lost. */
-static void log_placement_change(const struct rf_reconciler *reconciler,
-                                 const struct rf_group *before, const struct rf_group *group)
+static void log_placement_change(struct rf_reconciler *reconciler, const struct rf_group *before,
+                                 const struct rf_group *group)
 {
     if (group->spec_conflicts_count > 0 && (before == NULL || before->spec_conflicts_count == 0)) {
         rf_log(
@@ -44,6 +73,10 @@ static void log_placement_change(const struct rf_reconciler *reconciler,
         rf_log(&reconciler->log, RF_LOG_INFO,
                "placement_changed group=%s from=%s to=%s text=\"its keys get new owners\"",
                RF_QUOTED(group->name), before->spec_text, group->spec_text);
+    }
+    if (group->spec.placement == RF_PLACEMENT_V2 &&
+        (before == NULL || before->spec.placement != RF_PLACEMENT_V2)) {
+        log_all_ignored_replicas(reconciler, group);
     }
 }
 

@@ -112,6 +112,11 @@ bool rf_reconciler_update_panic(struct rf_reconciler *reconciler);
  * then counts as logged. `id` is a member id or a group name. */
 bool rf_reconciler_should_log(struct rf_reconciler *reconciler, const char *id, const char *reason);
 
+/* Warns once about a stored member whose tag `replicas` has no effect, unless that is a default
+ * which a library sends by itself. */
+void rf_reconciler_log_ignored_replicas(struct rf_reconciler *reconciler,
+                                        const struct rf_member *member);
+
 /* Logs the placement changes and conflicts in the new catalog. If a registry of the legacy
  * Go implementation is in the cluster, warns about the groups whose placement that registry would
  * ignore. Also warns about members that get almost no keys, and about members that are left out

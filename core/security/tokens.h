@@ -24,7 +24,7 @@ enum {
     RF_TOKEN_PATTERNS_MAX = 64,                 /* of one token; a request compares each */
     RF_TOKENS_FILE_SIZE_MAX = 16 * 1024 * 1024, /* about 100 000 tokens */
 
-    /* The quota of a token whose line has none: 1000 members of the default weight. */
+    /* The quota of a token whose line has none: 1000 members of the default weight in v2. */
     RF_QUOTA_MEMBERS_DEFAULT = 1000,
     RF_QUOTA_POINTS_DEFAULT = 1000 * 1000,
 };

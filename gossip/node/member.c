@@ -167,6 +167,20 @@ static struct rf_weight_stats count_members(const struct rf_serf *serf, struct r
     return weights;
 }
 
+void rf_driver_review_weight(struct rf_gossip *gossip, uint64_t now_ns)
+{
+    if (!gossip->checks_weight || !gossip->has_new_registry) {
+        return;
+    }
+    gossip->has_new_registry = false;
+    const struct rf_slice tags = rf_slice(gossip->advertise.meta, gossip->advertise.meta_size);
+    const struct rf_weight_stats weights = count_members(gossip->serf, tags);
+    if (rf_weight_stats_wants_go_weight(&weights)) {
+        (void)announce_with(gossip, now_ns, tags, go_weight,
+                            NULL); /* only a Go registry needs it */
+    }
+}
+
 void rf_driver_give_up_keys(struct rf_gossip *gossip, uint64_t now_ns)
 {
     if (!gossip->checks_weight || rf_serf_has_successor(gossip->serf)) {

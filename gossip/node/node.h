@@ -165,6 +165,8 @@ struct rf_gossip {
     /* This node's state. */
     struct rf_error weight_refusal; /* why the join rejected our weight; code 0: it did not */
     struct rf_gossip_health health; /* the service's health, as the tags publish it */
+    bool
+        has_new_registry; /* one has joined or changed since the tag `replicas` was last reviewed */
     bool starts_draining; /* the node joins with weight 0, unless the cluster has a Go registry */
     /* The sockets are bound to loopback, and move to all addresses once a member on another host is
      * seen. It is cleared after that. */
@@ -261,6 +263,9 @@ enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip);
 RF_NODISCARD int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
                                          const struct rf_stream_message *message,
                                          struct rf_error *err);
+
+/* Adds replicas=10000 to a service's tags if the registries that are listed now call for it. */
+void rf_driver_review_weight(struct rf_gossip *gossip, uint64_t now_ns);
 
 /* Sets a service's weight to 0 before its leave, which takes several rounds of gossip. Does nothing
  * beside a Go registry, or if a successor takes over the keys. */

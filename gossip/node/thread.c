@@ -11,6 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/heap.h"
+#include "gossip/codec/tags.h"
 #include "gossip/node/member_list.h"
 
 enum {
@@ -127,6 +128,10 @@ static void member_changed(struct rf_gossip *gossip, uint64_t now_ns,
     if (output->change == RF_MEMBER_CHANGE_LEAVE || output->change == RF_MEMBER_CHANGE_FAILED ||
         output->change == RF_MEMBER_CHANGE_REAP) {
         rf_joiner_gone(&gossip->joiner, now_ns, &output->address);
+    } else {
+        const struct rf_slice tags = rf_slice(output->bytes, output->bytes_size);
+        gossip->has_new_registry |=
+            rf_slice_equal_text(rf_tags_value(tags, "group"), RF_REGISTRY_GROUP);
     }
     if (!gossip->has_consumer) {
         return;
@@ -618,6 +623,7 @@ static void time_passed(struct rf_gossip *gossip)
     }
     if (gossip->is_open && !gossip->is_leaving) {
         poll_advertise(gossip, now_ns);
+        rf_driver_review_weight(gossip, now_ns);
         rf_joiner_tick(&gossip->joiner, now_ns);
         outputs_do(gossip, now_ns);
     }

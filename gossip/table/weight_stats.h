@@ -31,7 +31,8 @@ void rf_weight_stats_add(struct rf_weight_stats *weights, struct rf_slice name,
                          struct rf_slice meta);
 
 /* Returns true if the service lacks the tag `replicas`, and should send 10000: a Go registry is in
- * the cluster, or could return to it because the service votes for crc32. */
+ * the cluster, or the service's placement, or else the registries' default, is crc32. A rollback to
+ * the Go registry then finds the tag. */
 bool rf_weight_stats_wants_go_weight(const struct rf_weight_stats *weights);
 
 /* Errors: -EPERM the cluster has a Go registry, and the service gives a weight other than 10000. */

@@ -180,6 +180,31 @@ def test_without_the_steps_old_and_new_registries_disagree(cluster, old, placeme
     assert deployment.owners(upgraded) != deployment.owners(other) == deployment.first_owners
 
 
+def test_a_weight_that_is_set_during_a_drain_lasts_through_the_upgrade(cluster, old):
+    options = "-allow-leases", "-placement", "crc32", "-data-dir", cluster.memory_dir()
+    registry = cluster.registry(*options, wrapper=running(old))
+    for name in "ab":
+        registry.put("web", name)
+    for command in ("drain", "web", "b"), ("weight", "web", "a", 1000), ("weight", "web", "b", 1000):
+        run(old.regfast, "-s", registry.addr, *command)
+    registry.stop()
+    registry = registry.again()
+    for name in "ab":
+        registry.put("web", name)
+    registry.regfast("undrain", "web", "b")
+    until_equal(lambda: weights(registry, "web"), {"a": 1000, "b": 1000}, "the weights after the upgrade")
+
+
+def test_both_releases_agree_on_a_lease_whose_group_leaves_another_placement(cluster, old):
+    new = cluster.registry("-allow-leases")
+    other = cluster.registry("-allow-leases", join=new, wrapper=running(old))
+    voter = new.service("web", "voter", ADDR, "-placement", "nginx")
+    new.put("web", "lease", "127.0.0.1:2")
+    voter.stop()
+    for registry in new, other:
+        until_equal(lambda: weights(registry, "web"), {"lease": 1000}, f"the weights at {registry.id}")  # noqa: B023
+
+
 def test_a_raised_quota_admits_all_members_after_the_upgrade(cluster, old):
     def register(names):
         for name in names:

@@ -185,6 +185,17 @@ static bool is_port_free(const char *host, uint16_t port)
     return is_free;
 }
 
+bool fixture_is_listening(uint16_t port)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
+    inet_pton(AF_INET, fixture.host, &address.sin_addr);
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_true(fd >= 0);
+    const bool is_listening = connect(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
+    close(fd);
+    return is_listening;
+}
+
 uint16_t fixture_port(void)
 {
     /* Below the ephemeral range, so that no outgoing connection takes it meanwhile. */

@@ -78,6 +78,8 @@ const char *fixture_host(void);
 uint16_t fixture_port(void);
 /* The same, on all addresses of the host. */
 uint16_t fixture_port_of_all(void);
+/* Whether that TCP port of the test's address accepts connections. */
+bool fixture_is_listening(uint16_t port);
 
 /* A file name in the temporary directory. Lifetime: static, the next 8 calls'. */
 const char *fixture_path(const char *name);

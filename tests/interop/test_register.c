@@ -632,6 +632,19 @@ static struct node registry_with_default(const char *placement)
     return node_start(config);
 }
 
+SCENARIO(a_member_without_a_weight_sends_10000_once_a_go_registry_appears)
+{
+    struct node registry = registry_with_default("v2");
+    struct regfast_registration *registration = joined(&registry, "web-1", 0);
+    assert_eventually(node_sees_tag(&registry, "web-1", "group", "web"));
+    assert_true(node_sees_tag(&registry, "web-1", "replicas", NULL));
+    struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", registry.address);
+    assert_eventually(node_sees_tag(&go, "web-1", "replicas", "10000"));
+    regfast_registration_free(registration);
+    node_kill(&go);
+    node_kill(&registry);
+}
+
 SCENARIO(a_member_without_a_weight_sends_10000_only_if_it_votes_for_crc32)
 {
     static const struct {
@@ -736,6 +749,7 @@ SCENARIO(a_registry_may_be_given_by_either_of_its_addresses)
     assert_joins(addr);
     assert_joins(bind);
     process_kill(registry);
+    assert_soon(!fixture_is_listening(7370)); /* io_uring releases a listener after the exit */
     registry = program_start("usual", addr, bind);
     assert_joins(addr);
     assert_joins(bind);
@@ -925,6 +939,7 @@ int main(int argc, char **argv)
             a_service_whose_old_location_is_silent_waits_for_its_id_and_has_it_when_that_is_dead),
         scenario_test(a_weight_stays_10000_until_the_go_registry_has_gone),
         scenario_test(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first),
+        scenario_test(a_member_without_a_weight_sends_10000_once_a_go_registry_appears),
         scenario_test(a_member_without_a_weight_sends_10000_only_if_it_votes_for_crc32),
         scenario_test(a_running_member_keeps_its_weight_when_a_go_registry_comes),
         scenario_test(health_and_weight_do_not_change_each_other),

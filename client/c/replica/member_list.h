@@ -32,10 +32,10 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
 
 /* These two borrow the strings, and leave out the metadata. */
 struct rf_member rf_member_from_public(const struct regfast_member *member);
+struct rf_member rf_member_from_options(const struct regfast_register_options *options);
 
 /* rf_default_weight for a new member of the listed group. It is 1 in an unknown placement. */
 uint32_t rf_public_default_weight(const struct regfast_member_list *list);
-struct rf_member rf_member_from_options(const struct regfast_register_options *options);
 
 /* The zone in valid metadata, borrowed from it, or "". */
 const char *rf_public_meta_zone(const struct regfast_meta *meta, size_t count);

@@ -68,6 +68,19 @@ def test_the_shares_do_not_depend_on_which_library_starts_first(cluster, placeme
         assert 0.4 < owners(registry, group).count(f"{group}-old") / len(KEYS) < 0.6
 
 
+@pytest.mark.extended
+def test_replicas_are_logged_as_ignored_when_the_group_votes_for_v2(cluster):
+    registry = cluster.registry()
+    tags = "-tag=group=web", f"-tag=addr={ADDR}", "-tag=replicas=500", "-tag=placement=crc32"
+    cluster.serf("agent", *tags, f"-join={registry.gossip}")
+    until_equal(lambda: weights(registry, "web"), {"agent": 500}, "the weights in crc32")
+    assert "replicas_ignored" not in registry.log()
+    for name in "ab":
+        start_ours(registry, "web", name)
+    registry.wait_for("replicas_ignored id='agent' group='web' replicas=500 ")
+    assert weights(registry, "web") == {"agent": 1000, "a": 1000, "b": 1000}
+
+
 @pytest.mark.both_backends
 @pytest.mark.parametrize("placement, other", [("v2", 10000), ("crc32", 500)])
 def test_a_leased_member_and_what_if_use_the_default_of_the_placement(cluster, placement, other):

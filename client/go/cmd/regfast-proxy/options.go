@@ -114,7 +114,7 @@ func (o *options) defineMember(f *flag.FlagSet) {
 	s.Meta = map[string]string{forward.SidecarMetaKey: "sidecar"}
 	f.StringVar(&s.Addr, "addr", "", "`HOST:PORT` at which routers and other sidecars reach this one. An empty host means this host.")
 	f.StringVar(&s.ID, "id", "", "Member `ID`. Default: HOSTNAME-PORT, with the port of -addr.")
-	f.IntVar(&s.Weight, "weight", 0, "Relative share of the keys, 1 to 65535. Default: that of the group, usually 1000.")
+	f.IntVar(&s.Weight, "weight", 0, "Relative share of the keys, 1 to 65535. Default: that of the placement, usually 1000.")
 	f.StringVar(&s.Placement, "placement", "", "`PLACEMENT` of the group: v2 or crc32. Default: that of the registries.")
 	f.Func("meta", "Metadata of the member, as `KEY=VALUE`. May be repeated.", o.addMeta)
 	f.Func("zone", "Short for -meta zone=`NAME`.", func(name string) error { return o.addMeta("zone=" + name) })

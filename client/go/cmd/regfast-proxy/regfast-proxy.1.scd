@@ -150,7 +150,7 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 	Time until the member expires without a renewal, in whole seconds. Default: 30s.
 
 *-weight* _N_
-	Relative share of the keys, 1 to 65535. Default: that of the group, usually 1000.
+	Relative share of the keys, 1 to 65535. Default: that of the placement, usually 1000.
 
 *-zone* _NAME_
 	Short for *-meta* zone=NAME.

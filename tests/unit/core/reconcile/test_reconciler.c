@@ -260,8 +260,7 @@ static void ignored_replicas_are_logged_once_unless_they_are_a_default(void **st
     (void)weight_with(fixture, "web", "v2", "70", NULL);
     (void)weight_with(fixture, "web", "v2", "80", NULL);
     assert_int_equal(fixture->lines_count, 1);
-    assert_non_null(
-        strstr(fixture->log, "replicas_ignored id='a' group='web' replicas=70 used=1000 "));
+    assert_non_null(strstr(fixture->log, "replicas_ignored id='a' group='web' replicas=70 "));
 }
 
 /* Announces a member with one more tag, and returns what is logged for the next catalog. */

@@ -185,7 +185,7 @@ public final class Service {
             this.address = Checks.memberAddress(address);
         }
 
-        /** Sets the weight, from 1 to 65535. The default is that of the group, usually 1000. */
+        /** Sets the weight, from 1 to 65535. The default is that of the placement, usually 1000. */
         public Builder weight(int weight) {
             this.weight = OptionalInt.of(Checks.range("weight", weight, 1, 65535));
             return this;

@@ -51,7 +51,7 @@ record RegfastProperties(
      *     HOSTNAME-PORT.
      * @param address Advertised HOST:PORT, or :PORT. The default has the port of the web server, or
      *     else that of the gRPC server.
-     * @param weight Weight, from 1 to 65535. The default is that of the group.
+     * @param weight Weight, from 1 to 65535. The default is that of the placement.
      * @param metadata Metadata that callers see.
      * @param ttl How long the lease outlives its last renewal, in whole seconds.
      * @param drainDelay How long a stopping application serves after its keys have moved.
