@@ -59,8 +59,11 @@ static bool accept_push_pull(struct rf_serf *serf, const struct rf_address *from
     /* Reply with the state before the merge. The peer merges it, and both end up equal. */
     uint8_t *bytes = NULL;
     size_t size = 0;
-    const enum rf_swim_state_kind kind = rf_swim_prepare_reply(serf->swim, serf->now_ns, message);
-    int code = rf_serf_make_push_pull(serf, kind, &bytes, &size);
+    const bool is_join = message->push_pull.header.join;
+    if (is_join) {
+        rf_swim_open_claims(serf->swim, serf->now_ns, message);
+    }
+    int code = rf_serf_make_push_pull(serf, is_join, &bytes, &size);
     struct rf_error err = {0};
     if (merge(serf, from, true, message, &err) < 0) {
         rf_text_clean(err.text); /* it contains a node name */

@@ -102,7 +102,6 @@ struct rf_name_conflict {
     struct rf_address rival; /* the rival's address */
     uint64_t ltime;          /* the Lamport time of the query that asks for the votes */
     uint32_t id;             /* the id of that query */
-    uint64_t start_ns;       /* when the vote began */
     uint64_t deadline_ns;    /* the end of the vote, or when to ask for the age; UINT64_MAX: none */
     uint32_t eligible_voters_count;
     uint32_t votes_for_us;
@@ -327,8 +326,7 @@ void rf_serf_events_fini(struct rf_serf *serf);
 
 /* member/state.c */
 /* Encodes a push/pull message, which the caller frees. Errors: RF_ELIMIT, -ENOMEM. */
-int rf_serf_make_push_pull(struct rf_serf *serf, enum rf_swim_state_kind kind, uint8_t **ret_bytes,
-                           size_t *ret_size);
+int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes, size_t *ret_size);
 void rf_serf_merge_state(struct rf_serf *serf, struct rf_slice user_state);
 /* Opens the stream of a push/pull, with our state. */
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due);

@@ -136,7 +136,8 @@ static void grant(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *c
     if (claim->alive.incarnation <= node->incarnation &&
         node->incarnation < RF_SWIM_INCARNATION_TRUSTED - 1) {
         message.alive.incarnation = node->incarnation + 1;
-        rf_swim_send_direct(swim, &claim->alive.address, &message); /* so that it exceeds that */
+        /* The claimant's own messages are stale until it has seen this incarnation. */
+        rf_swim_send_direct(swim, &claim->alive.address, &message);
     }
     const bool is_moved = !rf_address_equal(&node->address, &claim->alive.address);
     node->returned_ns = is_moved ? 0 : now_ns;
@@ -153,11 +154,27 @@ static void grant(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *c
     }
 }
 
-static void hold(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+/* The suspicion gets the shortest timeout at once. Confirmations may never come, because nodes that
+ * have joined since, or have moved the name, do not probe the holder. */
+static void suspect_holder(struct rf_swim *swim, uint64_t now_ns, struct rf_node *holder)
 {
-    enter(swim, claim, HELD, now_ns + swim->config.probe_interval_ns);
-    const struct rf_message message = rf_swim_accusation(swim, claim->node);
-    rf_swim_apply_suspicion(swim, now_ns, claim->node, &message.suspect);
+    const struct rf_message message = rf_swim_accusation(swim, holder);
+    rf_swim_apply_suspicion(swim, now_ns, holder, &message.suspect);
+    struct rf_suspicion *suspicion = holder->suspicion;
+    if (suspicion != NULL) {
+        rf_suspicion_limit(suspicion, suspicion->start_ns + suspicion->params.min_ns);
+        rf_suspects_decrease(&swim->suspects, holder);
+    }
+}
+
+static void on_refusal(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+{
+    claim->is_refused = true;
+    if (claim->state == CHECK_HOLDER) {
+        suspect_holder(swim, now_ns, claim->node); /* so that no node lists it to the claimant */
+    } else {
+        claim->has_answered = false;
+    }
 }
 
 static void on_claimant_answer(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
@@ -323,9 +340,10 @@ void rf_swim_claims_tcp_done(struct rf_swim *swim, uint64_t now_ns, uint64_t exc
             continue;
         }
         if (code < 0) { /* until the deadline, an ack may still arrive by UDP */
-            claim->is_refused = code == -ECONNREFUSED;
-            claim->has_answered &= !claim->is_refused || claim->state == CHECK_HOLDER;
             end_ping(swim, claim);
+            if (code == -ECONNREFUSED) {
+                on_refusal(swim, now_ns, claim);
+            }
         } else if (claim->state == CHECK_CLAIMANT) {
             on_claimant_answer(swim, now_ns, claim);
         } else {
@@ -360,7 +378,8 @@ static void on_deadline(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_cl
         if (claim->is_refused) {
             grant(swim, now_ns, claim);
         } else {
-            hold(swim, now_ns, claim);
+            suspect_holder(swim, now_ns, claim->node);
+            enter(swim, claim, HELD, now_ns + swim->config.probe_interval_ns);
         }
         break;
     case HELD:
@@ -388,14 +407,15 @@ static void ask_helpers(struct rf_swim *swim, uint64_t now_ns, const struct rf_n
     }
 }
 
-/* Opens the TCP ping of the current check, if a stream is free. */
+/* Opens the TCP ping of the current check, if a stream is free. The claimant of a held name gets
+ * only that ping, and all others a full probe. */
 static void start_ping(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim,
                        size_t streams_count)
 {
     const struct rf_node *node = claim->node;
     const bool is_holder = claim->state == CHECK_HOLDER;
-    const bool is_rival = !is_holder && rf_node_is_live(node);
-    if (streams_count + (is_rival ? 0 : RESERVED_STREAMS) >= RF_SWIM_CLAIM_STREAMS_MAX) {
+    const bool is_full_probe = is_holder || !rf_node_is_live(node);
+    if (streams_count + (is_full_probe ? RESERVED_STREAMS : 0) >= RF_SWIM_CLAIM_STREAMS_MAX) {
         return;
     }
     const struct rf_address *address =
@@ -407,7 +427,7 @@ static void start_ping(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_cla
         return;
     }
     claim->deadline_ns = end_ns;
-    if (!is_rival) {
+    if (is_full_probe) {
         ask_helpers(swim, now_ns, node, address, seq_no);
     }
 }

@@ -154,28 +154,13 @@ int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address
     return 0;
 }
 
-/* ---- our state ---- */
-
-/*
- * Not in memberlist. Serf members list the previous process of a restarted member as alive for some
- * seconds, and a push/pull with one of them would make a Serf newcomer quit (claim.c). So the
- * newcomer is told only of the registries. Its first periodic push/pull then fetches the rest from
- * one of those, and its second comes after the old process has been declared dead.
- */
-enum rf_swim_state_kind rf_swim_prepare_reply(struct rf_swim *swim, uint64_t now_ns,
-                                              const struct rf_stream_message *request)
+void rf_swim_open_claims(struct rf_swim *swim, uint64_t now_ns,
+                         const struct rf_stream_message *join)
 {
-    if (!request->push_pull.header.join) {
-        return RF_STATE_PERIODIC;
-    }
-    size_t members_count = 0; /* the nodes in the request that are not known as registries */
-    bool has_disputed_member = false;
     struct rf_push_node_state state;
-    struct rf_unpacker nodes = rf_unpacker(request->push_pull.nodes);
+    struct rf_unpacker nodes = rf_unpacker(join->push_pull.nodes);
     while (rf_stream_next_node(&nodes, &state, NULL)) {
         const struct rf_node *node = rf_node_table_find(&swim->nodes, state.name);
-        const bool is_member = node == NULL || !rf_node_is_registry(node);
-        members_count += is_member;
         if (node == NULL || node == swim->self || !rf_node_is_live(node) ||
             state.state != RF_NODE_ALIVE || state.address.ip_size == 0 ||
             rf_address_is_same(&node->address, &state.address)) {
@@ -183,39 +168,24 @@ enum rf_swim_state_kind rf_swim_prepare_reply(struct rf_swim *swim, uint64_t now
         }
         merge_node(swim, now_ns, &state);
         rf_swim_claim_by_join(node, &state.address);
-        has_disputed_member |= is_member;
     }
-    return has_disputed_member && members_count == 1 ? RF_STATE_REGISTRIES : RF_STATE_JOIN;
 }
 
-static bool is_listed(const struct rf_swim *swim, enum rf_swim_state_kind kind,
-                      const struct rf_node *node)
-{
-    return kind != RF_STATE_REGISTRIES || node == swim->self || rf_node_is_disputed(node) ||
-           rf_node_is_registry(node);
-}
-
-int rf_swim_state_encode(const struct rf_swim *swim, enum rf_swim_state_kind kind,
-                         struct rf_slice user_state, struct rf_packer *packer)
+int rf_swim_state_encode(const struct rf_swim *swim, bool join, struct rf_slice user_state,
+                         struct rf_packer *packer)
 {
     size_t start = packer->size;
-    struct rf_push_pull_header header = {.user_state_size = user_state.size,
-                                         .join = kind != RF_STATE_PERIODIC};
-    for (size_t i = 0; i < swim->nodes.count; i++) {
-        header.nodes_count += is_listed(swim, kind, swim->nodes.list[i]);
-    }
+    struct rf_push_pull_header header = {
+        .nodes_count = swim->nodes.count, .user_state_size = user_state.size, .join = join};
     int code = rf_push_pull_header_encode(&header, packer);
     for (size_t i = 0; i < swim->nodes.count && code >= 0; i++) {
         const struct rf_node *node = swim->nodes.list[i];
-        if (!is_listed(swim, kind, node)) {
-            continue;
-        }
+        const bool is_disputed = rf_node_is_disputed(node);
         struct rf_push_node_state state = {.name = node->link.name,
                                            .address = node->address,
                                            .meta = rf_slice(node->meta, node->meta_size),
                                            .incarnation = node->incarnation,
-                                           .state = rf_node_is_disputed(node) ? RF_NODE_SUSPECT
-                                                                              : node->state};
+                                           .state = is_disputed ? RF_NODE_SUSPECT : node->state};
         memcpy(state.vsn, node->vsn, RF_VSN_SIZE);
         code = rf_push_node_state_encode(&state, packer);
     }

@@ -232,20 +232,13 @@ uint32_t rf_swim_joins_count(const struct rf_swim *swim, uint64_t join_id);
 /* Handles the first message of an incoming stream. Returns false for a ping to another name. */
 bool rf_swim_on_stream(struct rf_swim *swim, const struct rf_stream_message *message);
 
-/* What a push/pull of this node contains. */
-enum rf_swim_state_kind {
-    RF_STATE_PERIODIC,
-    RF_STATE_JOIN,       /* the same, but marked as a join or its reply */
-    RF_STATE_REGISTRIES, /* a join's reply with only registries, this node and disputed names */
-};
+/* Call before encoding the reply to a join. Opens the claims that it makes to live names, whose
+ * holders that reply then lists as suspect. */
+void rf_swim_open_claims(struct rf_swim *swim, uint64_t now_ns,
+                         const struct rf_stream_message *join);
 
-/* Call before encoding the reply to an incoming push/pull. Opens the claims of a joining node, and
- * returns the kind of the reply. */
-enum rf_swim_state_kind rf_swim_prepare_reply(struct rf_swim *swim, uint64_t now_ns,
-                                              const struct rf_stream_message *request);
-
-/* Appends a complete push/pull message. Errors: -ENOBUFS. */
-RF_NODISCARD int rf_swim_state_encode(const struct rf_swim *swim, enum rf_swim_state_kind kind,
+/* Appends a complete push/pull message with all nodes. Errors: -ENOBUFS. */
+RF_NODISCARD int rf_swim_state_encode(const struct rf_swim *swim, bool join,
                                       struct rf_slice user_state, struct rf_packer *packer);
 
 /*

@@ -229,9 +229,11 @@ def test_a_registry_does_not_yield_to_its_crashed_run(cluster, old_address):
 
 
 @pytest.mark.full
-def test_quick_restarts_of_serf_members(cluster):
+@pytest.mark.parametrize("bystanders", ["regfast", "0.6.0"])
+def test_quick_restarts_of_serf_members(cluster, bystanders):
     """100 restarts among 20 agents, in bursts of four. The old addresses refuse connections or are silent, in turn."""
     site = Site(cluster, 3)
+    others = site.populate(bystanders, 10)
     names = site.populate("serf", 20)
     time.sleep(5)
     lost = []
@@ -241,9 +243,9 @@ def test_quick_restarts_of_serf_members(cluster):
             site.kill(name, "silent" if number % 2 else "refuses")
             site.start("serf", name)
             for ring in site.watch(3 if number % 4 == 3 else 0.25):
-                assert all(name in ring for name in names if site.members[name].running())
-        for ring in site.watch(35):  # each agent has had its first periodic push/pull
-            assert all(name in ring for name in names if site.members[name].running())
+                assert all(name in ring for name in names + others if site.members[name].running())
+        for ring in site.watch(65):  # each agent has had its first periodic push/pull
+            assert all(name in ring for name in names + others if site.members[name].running())
         for name in names:
             if not site.members[name].running():
                 lost.append(name)

@@ -265,6 +265,32 @@ static void equal_seeds_give_equal_runs(void **state)
     assert_true(run_churn(78) != trace);
 }
 
+/* No node that remains could confirm the registry's suspicions of the old processes. */
+static void a_single_registry_soon_moves_all_names_from_silent_addresses(void **state)
+{
+    (void)state;
+    enum { MEMBERS = 8 };
+    struct rf_sim sim;
+    rf_sim_init(&sim, 1);
+    sim.registries_count = 1;
+    rf_sim_start(&sim, 1 + 2 * MEMBERS);
+    /* A registry without peers does not wait for an isolation check. */
+    rf_serf_set_isolation(sim.nodes[0].serf, sim.now_ns, (struct rf_gossip_isolation){0});
+    for (size_t i = 1; i <= MEMBERS; i++) {
+        rf_sim_kill(&sim, MEMBERS + i);
+    }
+    rf_sim_acquaint(&sim);
+    for (size_t i = 1; i <= MEMBERS; i++) {
+        rf_sim_crash(&sim, i);
+        rf_sim_start_node(&sim, MEMBERS + i, sim.nodes[i].name);
+        rf_sim_join(&sim, MEMBERS + i, 0);
+    }
+    rf_sim_run(&sim, 6 * RF_SIM_S);
+    assert_int_equal(sim.nodes[0].changes[RF_MEMBER_CHANGE_UPDATE], MEMBERS);
+    assert_int_equal(sim.nodes[0].changes[RF_MEMBER_CHANGE_FAILED], 0);
+    rf_sim_fini(&sim);
+}
+
 /* ---- returns after a purge ---- */
 
 static bool do_registries_list_all(const struct rf_sim *sim)
@@ -394,6 +420,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_cluster_under_churn_keeps_its_rings_right_and_comes_to_rest),
         cmocka_unit_test(equal_seeds_give_equal_runs),
+        cmocka_unit_test(a_single_registry_soon_moves_all_names_from_silent_addresses),
         cmocka_unit_test(halves_that_have_purged_each_other_are_listed_again_soon),
         cmocka_unit_test(a_resumed_registry_soon_drops_the_members_that_departed_meanwhile),
         cmocka_unit_test(a_purged_member_without_udp_is_listed_soon_after_its_restart),

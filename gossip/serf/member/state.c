@@ -149,8 +149,7 @@ static struct rf_slice pack_state(const struct rf_serf *serf, struct rf_packer *
 }
 
 /* Each part is encoded twice: once to measure it, then into a buffer of that size. */
-int rf_serf_make_push_pull(struct rf_serf *serf, enum rf_swim_state_kind kind, uint8_t **ret_bytes,
-                           size_t *ret_size)
+int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes, size_t *ret_size)
 {
     struct rf_packer counter = rf_packer_counting();
     pack_events(serf, &counter);
@@ -169,14 +168,14 @@ int rf_serf_make_push_pull(struct rf_serf *serf, enum rf_swim_state_kind kind, u
     const struct rf_slice state = pack_state(serf, &packer);
 
     counter = rf_packer_counting();
-    const int code = rf_swim_state_encode(serf->swim, kind, state, &counter);
+    const int code = rf_swim_state_encode(serf->swim, join, state, &counter);
     RF_ASSERT(code > 0);
     uint8_t *bytes = malloc((size_t)code);
     if (bytes == NULL) {
         goto fail;
     }
     struct rf_packer message = rf_packer(bytes, (size_t)code);
-    int size = rf_swim_state_encode(serf->swim, kind, state, &message);
+    int size = rf_swim_state_encode(serf->swim, join, state, &message);
     RF_ASSERT(size == code);
     free(buffer);
     rotate_old_members(serf);
@@ -390,8 +389,7 @@ void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *du
     }
     uint8_t *bytes = NULL;
     size_t size = 0;
-    if (rf_serf_make_push_pull(serf, due->is_join ? RF_STATE_JOIN : RF_STATE_PERIODIC, &bytes,
-                               &size) < 0) {
+    if (rf_serf_make_push_pull(serf, due->is_join, &bytes, &size) < 0) {
         return; /* the exchange times out, and is reported then */
     }
     put_exchange(serf, due, rf_slice(bytes, size));

@@ -184,7 +184,6 @@ static void vote_start(struct rf_serf *serf, const struct rf_address *other)
         .eligible_voters_count = votes_count(serf),
         .ltime = serf->query_time,
         .id = (uint32_t)rf_random_below(rf_swim_random(serf->swim), 1u << 31),
-        .start_ns = serf->now_ns,
         .deadline_ns = serf->now_ns + timeout_ns,
         .voters = voters};
     struct rf_serf_message message = {.type = RF_SERF_QUERY,

@@ -819,7 +819,7 @@ static void push_pulls_carry_old_departed_members_in_turn(void **state)
     for (int turn = 0; turn < TURNS; turn++) {
         uint8_t *bytes;
         size_t size;
-        assert_int_equal(rf_serf_make_push_pull(serf, RF_STATE_PERIODIC, &bytes, &size), 0);
+        assert_int_equal(rf_serf_make_push_pull(serf, false, &bytes, &size), 0);
         assert_true(size < 4096);
         for (int i = 0; i < COUNT; i++) {
             (void)snprintf(name, sizeof(name), "gone-%04d", i);

@@ -111,6 +111,7 @@ static void a_name_moves_when_its_address_refuses_and_the_claimant_answers(void 
     claimant_answers();
     stream_ends("a", -ECONNREFUSED);
     assert_int_equal(location(), 'a'); /* an ack may be on its way */
+    assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
     assert_int_equal(swim->claims_at_ns, now_ns + 500 * MS);
     assert_string_equal(wait_ms(500), "update:a alive>z");
     assert_int_equal(location(), 'z');
@@ -429,28 +430,26 @@ static void a_registry_doubts_the_reports_of_a_node_that_was_away(void **state)
 
 /* ---- joins ---- */
 
-/* Handles a push/pull from the claimant, which also lists `other` unless that is NULL. Returns the
+/* Handles a push/pull from the claimant. Returns the
  * nodes of the reply in the order of the alphabet, with a question mark after a suspect. */
-static const char *reply_to_claimant(bool is_join, const char *other)
+static const char *reply_to_claimant(bool is_join)
 {
     uint8_t bytes[4096];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_push_node_state entry = state_of("a", 1, RF_NODE_ALIVE);
     entry.address = address_of("z");
     assert_true(rf_push_node_state_encode(&entry, &packer) > 0);
-    if (other != NULL) {
-        entry = state_of(other, 1, RF_NODE_ALIVE);
-        assert_true(rf_push_node_state_encode(&entry, &packer) > 0);
-    }
     const struct rf_stream_message request = {
         .type = RF_MESSAGE_PUSH_PULL,
-        .push_pull = {.header = {.nodes_count = other != NULL ? 2 : 1, .join = is_join},
+        .push_pull = {.header = {.nodes_count = 1, .join = is_join},
                       .nodes = rf_packer_slice(&packer)}};
-    const enum rf_swim_state_kind kind = rf_swim_prepare_reply(swim, now_ns, &request);
+    if (is_join) {
+        rf_swim_open_claims(swim, now_ns, &request);
+    }
     (void)outputs();
 
     packer = rf_packer(bytes, sizeof(bytes));
-    assert_true(rf_swim_state_encode(swim, kind, rf_slice(NULL, 0), &packer) > 0);
+    assert_true(rf_swim_state_encode(swim, is_join, rf_slice(NULL, 0), &packer) > 0);
     static const struct rf_envelope plain;
     struct rf_stream_parser parser;
     rf_stream_parser_init(&parser, &plain, RF_STREAM_REPLY_PUSH_PULL);
@@ -469,35 +468,24 @@ static const char *reply_to_claimant(bool is_join, const char *other)
     return trace;
 }
 
-static void a_joining_claimant_sees_the_holder_as_suspect_and_no_other_member(void **state)
+static void a_joining_claimant_sees_the_holder_as_suspect(void **state)
 {
     (void)state;
     hear_alive("a", 5);
     hear_alive("b", 1);
-    hear_registry("r");
-    assert_string_equal(reply_to_claimant(false, NULL), "abmr");
-    assert_string_equal(reply_to_claimant(true, NULL), "a?mr");
-    assert_string_equal(reply_to_claimant(true, "r"), "a?mr");  /* at its second seed */
-    assert_string_equal(reply_to_claimant(true, "b"), "a?bmr"); /* it is no newcomer */
-    assert_string_equal(reply_to_claimant(false, "r"), "a?bmr");
+    assert_string_equal(reply_to_claimant(false), "abm");
+    assert_string_equal(reply_to_claimant(true), "a?bm");
+    assert_string_equal(reply_to_claimant(false), "a?bm");
     assert_int_equal(node("a")->state, RF_NODE_ALIVE);
-}
-
-static void a_joining_registry_sees_all_members(void **state)
-{
-    (void)state;
-    hear_registry("a");
-    hear_alive("b", 1);
-    assert_string_equal(reply_to_claimant(true, NULL), "a?bm");
 }
 
 static void a_joining_claimant_is_told_if_the_holder_answers(void **state)
 {
     (void)state;
     hear_alive("a", 5);
-    (void)reply_to_claimant(true, NULL);
+    (void)reply_to_claimant(true);
     assert_string_equal(holder_acks(), "pushPull:a");
-    assert_string_equal(reply_to_claimant(false, NULL), "am");
+    assert_string_equal(reply_to_claimant(false), "am");
 }
 
 static void the_ping_of_a_claimant_starts_no_push_pull(void **state)
@@ -566,8 +554,7 @@ int main(void)
         CASE(a_node_that_has_just_left_must_refute_that),
         CASE(a_registry_takes_a_handover_at_once_but_not_an_older_process),
         CASE(a_registry_doubts_the_reports_of_a_node_that_was_away),
-        CASE(a_joining_claimant_sees_the_holder_as_suspect_and_no_other_member),
-        CASE(a_joining_registry_sees_all_members),
+        CASE(a_joining_claimant_sees_the_holder_as_suspect),
         CASE(a_joining_claimant_is_told_if_the_holder_answers),
         CASE(the_ping_of_a_claimant_starts_no_push_pull),
         CASE(we_exceed_the_newest_incarnation_of_our_previous_run),
