@@ -166,11 +166,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     config.address = (struct rf_address){.ip = {10, 0, 0, 0}, .ip_size = 4, .port = 7946};
     config.nodes_max = 12; /* fewer than there are names */
     config.queue_max = 6;
+    const uint64_t seed = take(&input, 2);
+    if (seed % 2 == 1) { /* a registry has rules of its own */
+        static const char tags[] = "\377\201\245group\256registry-group";
+        config.meta = (const uint8_t *)tags;
+        config.meta_size = sizeof(tags) - 1;
+    }
     uint64_t now_ns = 1;
     struct rf_swim *swim = NULL;
     struct rf_records out = {0};
     struct message_rules_view view = {0};
-    int code = rf_swim_new(&config, &out, take(&input, 2), now_ns, &swim, NULL);
+    int code = rf_swim_new(&config, &out, seed, now_ns, &swim, NULL);
     RF_ASSERT(code == 0);
     while (input.size > 0) {
         uint32_t incarnation = swim->incarnation;
