@@ -26,23 +26,6 @@ static const char *find_go_registry(const struct rf_catalog *catalog)
     return NULL;
 }
 
-void rf_reconciler_log_ignored_replicas(struct rf_reconciler *reconciler,
-                                        const struct rf_member *member)
-{
-    const uint32_t replicas = member->replicas_tag;
-    if (member->has_weight || replicas == 0 || replicas == RF_REPLICAS_DEFAULT ||
-        replicas == RF_REPLICAS_GO) {
-        return;
-    }
-    if (rf_member_table_sums(reconciler->table, member->group).placement == RF_PLACEMENT_V2 &&
-        rf_reconciler_should_log(reconciler, member->id, "replicas")) {
-        rf_log(&reconciler->log, RF_LOG_WARN,
-               "replicas_ignored id=%s group=%s replicas=%u text=\"in placement v2, this tag "
-               "counts only beside the tag weight: set both to the same value\"",
-               RF_QUOTED(member->id), RF_QUOTED(member->group), replicas);
-    }
-}
-
 /* The members of a catalog are resolved, so this reads the tags from the table. */
 static void log_all_ignored_replicas(struct rf_reconciler *reconciler, const struct rf_group *group)
 {

@@ -122,6 +122,23 @@ static void log_excess_weight(struct rf_reconciler *reconciler, const struct rf_
     }
 }
 
+void rf_reconciler_log_ignored_replicas(struct rf_reconciler *reconciler,
+                                        const struct rf_member *member)
+{
+    const uint32_t replicas = member->replicas_tag;
+    if (member->has_weight || replicas == 0 || replicas == RF_REPLICAS_DEFAULT ||
+        replicas == RF_REPLICAS_GO) {
+        return;
+    }
+    if (rf_member_table_sums(reconciler->table, member->group).placement == RF_PLACEMENT_V2 &&
+        rf_reconciler_should_log(reconciler, member->id, "replicas")) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "replicas_ignored id=%s group=%s replicas=%u text=\"in placement v2, this tag "
+               "counts only beside the tag weight: set both to the same value\"",
+               RF_QUOTED(member->id), RF_QUOTED(member->group), replicas);
+    }
+}
+
 /* A reported member, after convert() has validated it and prepared it for the member table. */
 struct candidate {
     const struct rf_member *reported;
