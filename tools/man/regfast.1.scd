@@ -283,7 +283,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	CA certificates, such as the ca.pem of regfast secure, or the word system. Turns on TLS. Default: REGFAST\_CA.
 
 *-token-file* FILE
-	File with the token. Default: REGFAST\_TOKEN\_FILE.
+	File with the token. Except for register and run, it can be a pipe, such as /dev/stdin. Default: REGFAST\_TOKEN\_FILE.
 
 *-server-name* NAME
 	Name in the certificate. Default: REGFAST\_SERVER\_NAME, or else the host or registry-group.regfast.

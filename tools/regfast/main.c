@@ -6,9 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "client/c/connection/credentials.h"
 #include "client/c/member/slow_start.h"
+#include "core/security/tokens.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
 #include "tools/common/options.h"
@@ -111,6 +113,41 @@ static int read_lease(void)
     values->registration.lease = values->lease ? &lease : NULL;
     values->registration.gossip = values->lease ? NULL : &values->gossip;
     return values->lease ? check_credentials() : CLI_OK;
+}
+
+/* The library reads a token file again for each connection, which a pipe does not allow. */
+static int read_piped_token(void)
+{
+    static char token[RF_TOKEN_SIZE_MAX + 2]; /* one more byte shows that it is too long */
+    struct regfast_options *connection = &rf_cli_values.connection;
+    const char *path =
+        connection->token_file != NULL ? connection->token_file : getenv("REGFAST_TOKEN_FILE");
+    struct stat status;
+    if (path == NULL || stat(path, &status) < 0 || S_ISREG(status.st_mode) ||
+        S_ISDIR(status.st_mode)) {
+        return CLI_OK;
+    }
+    /* Standard input may be a socket, or another user's pipe. Neither can be opened again. */
+    const bool is_stdin = strcmp(path, "/dev/stdin") == 0;
+    FILE *pipe = is_stdin ? stdin : fopen(path, "re");
+    if (pipe == NULL) {
+        return CLI_OK; /* the library reports that */
+    }
+    const bool has_line = fgets(token, sizeof(token), pipe) != NULL;
+    if (!is_stdin) {
+        (void)fclose(pipe);
+    }
+    if (!has_line) {
+        return rf_cli_fail(-EINVAL, "token file '%s' is empty; kubectl exec needs -i", path);
+    }
+    token[strcspn(token, " \t\r\n")] = '\0';
+    struct rf_error err;
+    if (rf_token_check(rf_slice_text(token), &err) < 0) {
+        return rf_cli_fail(-EINVAL, "token file '%s': %s", path, err.text);
+    }
+    connection->token_file = NULL;
+    connection->token = token;
+    return CLI_OK;
 }
 
 static int read_registries_variable(void)
@@ -223,6 +260,9 @@ static int run_command(const struct cli_command *command, int arguments_count, c
     if ((command->scope & CLI_SCOPE_REGISTER) != 0 &&
         (refuse_key_variable() != CLI_OK || read_lease() != CLI_OK || read_own_weight() != CLI_OK ||
          check_slow_start() != CLI_OK || read_meta() != CLI_OK)) {
+        return CLI_USAGE;
+    }
+    if ((command->scope & CLI_SCOPE_QUERY) != 0 && read_piped_token() != CLI_OK) {
         return CLI_USAGE;
     }
     if ((command->scope & CLI_SCOPE_FILTER) != 0 && read_filter() != CLI_OK) {

@@ -255,8 +255,10 @@ static const struct rf_option table[] = {
      "Default: REGFAST_CA.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .text = &rf_cli_values.connection.ca_file},
-    {"token-file", "FILE", "File with the token. Default: REGFAST_TOKEN_FILE.", RF_OPTION_TEXT,
-     .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
+    {"token-file", "FILE",
+     "File with the token. Except for register and run, it can be a pipe, such as /dev/stdin. "
+     "Default: REGFAST_TOKEN_FILE.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .text = &rf_cli_values.connection.token_file},
     {"server-name", "NAME",
      "Name in the certificate. Default: REGFAST_SERVER_NAME, or else the host or "

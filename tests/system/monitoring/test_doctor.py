@@ -13,7 +13,7 @@ import threading
 import time
 
 import pytest
-from harness import run, shifted_clock, until
+from harness import refuses, run, shifted_clock, until
 from harness.certificates import Certificate
 from harness.doctor import FAST, doctor
 
@@ -506,3 +506,45 @@ def test_no_alarm_under_churn(cluster):
             ended.set()
         for task in tasks:
             task.result()
+
+
+def test_through_a_tunnel_running_registries_are_not_taken_for_crashed(cluster):
+    a, _, c = cluster.registries(3, *FAST, hosts=True)
+    laptop = cluster.host()
+    tunnel = f"{a.ip}:1000"
+    a.host.run(
+        "nft",
+        "add table ip tunnel; add chain ip tunnel in { type nat hook prerouting priority dstnat; }; "
+        f"add rule ip tunnel in tcp dport 1000 redirect to :{a.port}",
+    )
+    laptop.filter("meta l4proto tcp tcp sport != 1000 drop")
+
+    def report():
+        options = "-s", tunnel, "-timeout", "1s", "-wait", "0"
+        return cluster.regfast("doctor", *options, host=laptop, code=None).stdout
+
+    text = until(report)
+    assert text.startswith(f"warning   Nothing was checked: {tunnel} answers, but no registry does at its advertised")
+    assert text.endswith("Critical: 0. Warnings: 1. Registries that answer: 0 of 3. Failure tolerance: unknown.\n")
+    assert "crashed" not in text and "force-leave" not in text
+
+    c.kill()
+    a.await_state("registry-group", c.id, "failed")
+    text = until(report)
+    assert text.startswith("critical  Registry 'registry-3' does not answer") and "Critical: 1. Warnings: 1." in text
+
+
+def test_the_token_can_come_from_a_pipe(cluster):
+    """A registry's container has no token, and no shell to write one."""
+    secure = cluster.secure()
+    registry = cluster.registry(*secure.options)
+    command = cluster.build.regfast, "doctor", "-s", registry.addr, "-ca", secure.ca, *LONG
+    token = secure.token_file().read_text()
+    assert "No problems found" in run(*command, "-token-file", "/dev/stdin", input=token).stdout
+    assert "No problems found" in run(*command, input=token.strip(), env={"REGFAST_TOKEN_FILE": "/dev/stdin"}).stdout
+    substitution = f'"$@" -token-file <(cat {secure.token_file()})'
+    assert "No problems found" in run("bash", "-c", substitution, "bash", *command).stdout
+
+    refuses(2, "token file '/dev/stdin' is empty; kubectl exec needs -i", *command, "-token-file", "/dev/stdin")
+    for text, error in ("a" * 5000, "bytes, allowed 1.."), ("secret!\n", "not a token: byte 7"):
+        assert text[:6] not in refuses(2, error, *command, "-token-file", "/dev/stdin", input=text)

@@ -119,12 +119,39 @@ static void check_client_port(const struct round *round, const struct cli_regist
     }
 }
 
+/* One of the registries has just sent their list, so it is only their advertised addresses that
+ * do not work from here. */
+static bool are_all_silent(const struct cli_cluster *cluster)
+{
+    for (size_t i = 0; i < cluster->count; i++) {
+        if (cluster->registries[i].info != NULL || cluster->registries[i].groups != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void check_silent(const struct round *round, const struct cli_registry *registry)
 {
     const char *problem = CLI_TEXT("does not answer: %s", registry->error);
     const bool is_failed = registry->state == REGFAST_MEMBER_FAILED;
     const bool is_complete = round->answered_count > 0 && round->answered_count >= round->size;
-    if (is_complete && is_failed) {
+    if (!is_failed && are_all_silent(round->cluster)) {
+        rf_cli_findings_add(
+            round->findings,
+            (struct cli_finding){
+                .severity = CLI_WARNING,
+                .check = CLI_CHECK_PORTS,
+                .subject = "",
+                .member = registry->id,
+                .problem = CLI_TEXT("Nothing was checked: %s answers, but no registry does at its "
+                                    "advertised address. '%s' is listed as running, and %s.",
+                                    registry->listed_by, registry->id, problem),
+                .advice = "Behind a tunnel or a load balancer, run regfast doctor in the network "
+                          "of the registries; docs/operations/kubernetes.md has the command for "
+                          "Kubernetes. Otherwise check their -advertise and the firewall.",
+                .command = "regfast members " CLI_REGISTRY_GROUP});
+    } else if (is_complete && is_failed) {
         rf_cli_findings_add(
             round->findings,
             (struct cli_finding){
