@@ -53,8 +53,8 @@ struct rf_freshness {
     bool may_lack_groups;
 
     /* The registry has started recently, so members of any source may not have come back yet. This
-     * lasts 30 s, or less if a peer's warm-up ends earlier. A first start, with a data directory
-     * that has no snapshot, has no warm-up. */
+     * lasts 30 s, or less if a peer's warm-up ends earlier. An empty data directory does not
+     * shorten it, because this registry may replace one whose members still run. */
     bool is_warming_up;
 
     bool has_unpublished; /* memory ran out for a new group, which the catalog therefore lacks */

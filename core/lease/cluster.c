@@ -582,7 +582,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     leases->secret = config->secret;
     leases->hosts.port = config->host_probe_port;
     leases->allows_leases = config->allows_leases;
-    leases->warm_up_left_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;
+    leases->warm_up_left_ns = RF_LEASES_INCOMPLETE_S * RF_S;
     reset_waits(leases);
     rf_lease_update(leases);
     return leases;

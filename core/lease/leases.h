@@ -120,7 +120,6 @@ struct rf_leases_config {
     bool allows_leases;
     uint16_t host_probe_port; /* 0: hosts are not probed; see hosts.h */
     struct rf_secret secret;  /* random; see rf_leases_secret */
-    bool is_first_start;      /* there is a data directory, but it has no registry.snapshot yet */
     uint64_t saved_ms; /* the Unix time at which registry.snapshot was current; 0: none is used */
     struct rf_lease_settings settings;
 };

@@ -419,8 +419,7 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
     (void)pthread_mutex_init(&snapshot->lock, NULL); /* cannot fail without attributes */
     struct rf_leases_config restored = *config;
     struct stat status = {0};
-    restored.is_first_start =
-        dir_fd >= 0 && fstatat(dir_fd, FILE_NAME, &status, 0) < 0 && errno == ENOENT;
+    const bool has_file = dir_fd >= 0 && fstatat(dir_fd, FILE_NAME, &status, 0) == 0;
     int code = dir_fd >= 0 ? rf_log_file_open(&file, &snapshot->file, err) : 0;
     if (code < 0) {
         goto done;
@@ -431,7 +430,7 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
             (uint64_t)status.st_mtim.tv_sec * 1000 + (uint64_t)status.st_mtim.tv_nsec / RF_MS;
         restored.saved_ms = state.saved_ms != 0 ? state.saved_ms : modified_ms;
         restored.settings = state.settings;
-    } else if (dir_fd >= 0 && !restored.is_first_start) {
+    } else if (has_file) {
         /* An incomplete member list would map keys to wrong owners. */
         rf_log(&shared->log, RF_LOG_WARN,
                "ring_snapshot_ignored file=" FILE_NAME

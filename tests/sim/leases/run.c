@@ -184,7 +184,6 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
         .run = registry->run,
         .allows_leases = true,
         .host_probe_port = world->setup->probes_hosts ? 9 : 0,
-        .is_first_start = world->now_ms == 0,
         .settings = registry->has_file ? registry->saved_settings
                                        : (struct rf_lease_settings){.size_estimate = 0},
     };
