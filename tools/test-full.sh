@@ -67,14 +67,15 @@ part_needs[systems]=${part_needs[packages]}
 part_needs[builds]=$ci_needs
 part_needs[analysis]=$ci_needs
 
-# Debian has neither the servers of Kubernetes nor Helm. Without them, their tests are skipped.
+# Debian has neither the servers of Kubernetes, nor CoreDNS, nor Helm. Without them, their tests are skipped.
 install_kubernetes()
 {
     local directory=$PWD/build/kubernetes
     PATH=$PATH:$directory/bin
-    if command -v micromamba >/dev/null && ! command -v kube-apiserver >/dev/null; then
+    if command -v micromamba >/dev/null && [[ ! -x $directory/bin/coredns ]]; then
         say "installing Kubernetes from conda-forge into build/kubernetes"
-        micromamba create -q -y -p "$directory" -c conda-forge kubernetes-{server,client}=1.34.3 kubernetes-helm
+        micromamba create -q -y -p "$directory" -c conda-forge kubernetes-{server,node,client}=1.34.3 kubernetes-helm \
+            coredns=1.8.4
     fi
 }
 

@@ -1,9 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The guide, the chart and the image, in a real Kubernetes of one node.
-
-There is no kube-proxy, so the address of a Service leads nowhere, except that of the API server, which the node has.
-dnsmasq stands in for CoreDNS, and the image web for that of the guide's example.
-"""
+"""The guide, the chart and the image, in a real Kubernetes of three nodes. The image web stands in for that of the guide's example."""
 
 import json
 import os
@@ -18,65 +14,15 @@ import time
 from pathlib import Path
 
 import pytest
-from harness import TOP, need, until
+from harness import TOP, assert_in_time, need
 from harness.go import MODULE, go
+from kubernetes_cluster import Kubernetes, eventually
 
 pytestmark = pytest.mark.packages
 
-NODE_IP, API_IP = "10.200.0.1", "10.202.0.1"
 IMAGE = re.search(r"repository: (\S+)", (TOP / "tools/packaging/chart/values.yaml").read_text())[1]
-SEEDS = "regfast-gossip.default.svc.cluster.local"
-CNI = {
-    "cniVersion": "0.4.0",
-    "name": "pods",
-    "plugins": [
-        {"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.201.0.0/24", "routes": [{"dst": "0.0.0.0/0"}]}}
-    ],
-}
-CONTAINERD = """version = 2
-disabled_plugins = ["io.containerd.internal.v1.opt"]
-[plugins."io.containerd.grpc.v1.cri"]
-sandbox_image = "localhost/pause:latest"
-restrict_oom_score_adj = true
-disable_apparmor = true
-containerd = {snapshotter = "native"}
-cni = {bin_dir = "/usr/lib/cni", conf_dir = "/run/cni"}
-"""
-KUBELET = {
-    "apiVersion": "kubelet.config.k8s.io/v1beta1",
-    "kind": "KubeletConfiguration",
-    "clusterDNS": [NODE_IP],
-    "clusterDomain": "cluster.local",
-    "resolvConf": "/dev/null",
-    "volumePluginDir": "/run/volumes",
-    "failSwapOn": False,
-    "cgroupsPerQOS": False,
-    "enforceNodeAllocatable": [],
-    "makeIPTablesUtilChains": False,
-    # For kubectl exec and port-forward: the API server has no client certificate.
-    "authentication": {"anonymous": {"enabled": True}},
-    "authorization": {"mode": "AlwaysAllow"},
-}
-KERNEL_SETTINGS = (
-    "vm/overcommit_memory",
-    "vm/panic_on_oom",
-    "kernel/panic",
-    "kernel/panic_on_oops",
-    "kernel/keys/root_maxkeys",
-    "kernel/keys/root_maxbytes",
-)
-KUBECTL = "kubectl --kubeconfig=kubeconfig --cache-dir=cache"
-# Serves the addresses that Kubernetes has published for the service regfast-gossip, also under the name of the service regfast.
-SERVE_NAMES = f"""
-dnsmasq --conf-file=/dev/null --pid-file=/run/dnsmasq.pid --no-resolv --no-hosts --local=/#/ --addn-hosts=/run/names
-while sleep 2; do
-    {KUBECTL} get endpointslices -l kubernetes.io/service-name=regfast-gossip -o "jsonpath=$1" >/run/names &&
-        kill -HUP $(cat /run/dnsmasq.pid)
-done"""
-READY_ENDPOINTS = (
-    "{range .items[*].endpoints[?(@.conditions.ready==true)]}"
-    "{.addresses[0]} regfast.default.svc.cluster.local " + SEEDS + " {.hostname}." + SEEDS + "{'\\n'}{end}"
-)
+HEALTHY = "No problems found. Registries that answer: 3 of 3. Failure tolerance: 1."
+NOT_FOUND = 3  # the exit code of regfast
 # The guide has the rest of the container.
 LEASED_POD = """apiVersion: v1
 kind: Pod
@@ -93,180 +39,96 @@ spec:
 """
 
 
-def eventually(condition):
-    until(lambda: condition() or time.sleep(1), seconds=180)
-
-
-class Node:
-    def __init__(self, cluster, sandbox):
-        self.cluster, self.sandbox = cluster, sandbox
-        for ip in (NODE_IP, API_IP):
-            sandbox.run("ip", "address", "add", f"{ip}/32", "dev", "lo")
-        self.start_control_plane()
-        self.start_containerd()
-        self.start_kubelet()
-        cluster.start("sh", "-c", SERVE_NAMES, "sh", READY_ENDPOINTS, name="names", host=sandbox)
-        eventually(lambda: " Ready" in self.kubectl("get nodes"))
-
-    def kubectl(self, words, **options):
-        __tracebackhide__ = True
-        return self.sandbox.run(*f"{KUBECTL} {words}".split(), **options).stdout
-
-    def pods(self, app):
-        return set(self.kubectl(f"get pods -l app={app} -o jsonpath={{.items[*].metadata.name}}").split())
-
-    def await_rollout(self, app, replicas=3):
-        """Returns the pods of a Deployment when its old pods have ended."""
-        self.kubectl(f"rollout status --timeout=5m deployment/{app}")
-        eventually(lambda: len(self.pods(app)) == replicas)
-        return self.pods(app)
-
-    def start(self, words):
-        self.cluster.start(*words.split(), host=self.sandbox)
-
-    def write(self, path, text):
-        self.sandbox.run("install", "-D", "-m", "644", "/dev/stdin", path, input=text)
-
-    def start_control_plane(self):
-        self.sandbox.run("openssl", "genrsa", "-out", "accounts.key", 2048)
-        self.write("tokens", "test-token,admin,admin,system:masters\n")
-        for words in (
-            "set-cluster test --server=https://127.0.0.1:443 --insecure-skip-tls-verify",
-            "set-credentials admin --token=test-token",
-            "set-context test --cluster=test --user=admin",
-            "use-context test",
-        ):
-            self.kubectl(f"config {words}")
-        self.start("etcd --data-dir /run/etcd")
-        self.start(
-            "kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certificates --token-auth-file=tokens "
-            "--secure-port=443 --authorization-mode=RBAC --kubelet-preferred-address-types=InternalIP "
-            f"--advertise-address={NODE_IP} --service-cluster-ip-range=10.202.0.0/24 --service-account-issuer=test "
-            "--service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key"
-        )
-        eventually(lambda: self.kubectl("get --raw /readyz", code=None) == "ok")
-        self.start(
-            "kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --flex-volume-plugin-dir=/run/volumes "
-            "--root-ca-file=certificates/apiserver.crt"
-        )
-        self.start("kube-scheduler --kubeconfig=kubeconfig --leader-elect=false")
-
-    def start_containerd(self):
-        self.write("/run/cni/pods.conflist", json.dumps(CNI))
-        self.write("containerd.toml", CONTAINERD)
-        self.start("containerd --config containerd.toml")
-        self.sandbox.podman(
-            "build", "-t", "pause", "-f", "-", "web", input='FROM web\nENTRYPOINT ["/busybox", "sleep", "1000000"]\n'
-        )
-        eventually(lambda: self.sandbox.run("ctr", "version", code=None).returncode == 0)
-        tagged = f"{IMAGE}:{self.cluster.build.cache['CMAKE_PROJECT_VERSION']}"
-        for image in tagged, "web", "pause":
-            self.import_image(image)
-
-    def import_image(self, image):
-        """Copies an image from Podman to containerd."""
-        self.sandbox.podman("save", "-o", "image.tar", image)
-        self.sandbox.run("ctr", "-n", "k8s.io", "images", "import", "--snapshotter", "native", "image.tar")
-        (self.cluster.dir / "image.tar").unlink()
-
-    def start_kubelet(self):
-        for setting in KERNEL_SETTINGS:  # kubelet would change them for the whole machine: it gets ordinary files
-            self.write(f"/run/{setting}", "0\n")
-            self.sandbox.run("mount", "--bind", f"/run/{setting}", f"/proc/sys/{setting}")
-        (self.cluster.dir / "logs").mkdir()
-        self.sandbox.run("mount", "--bind", "logs", "/var/log")
-        self.write("kubelet.json", json.dumps(KUBELET))
-        self.start(f"kubelet --config=kubelet.json --kubeconfig=kubeconfig --node-ip={NODE_IP}")
-
-
 class Operator:
     """Has the guide and the programs of the archive."""
 
-    def __init__(self, node, archive):
-        self.node, self.archive = node, archive
+    def __init__(self, kubernetes, archive):
+        self.kubernetes, self.archive = kubernetes, archive
         self.guide = (archive / "docs/operations/kubernetes.md").read_text()
+        self.variables = {"REGFAST_CA": "cluster/ca.pem", "REGFAST_TOKEN_FILE": "cluster/shop.token"}
 
-    def shell(self, script):
-        home = self.node.cluster.dir
+    def shell(self, script, **options):
+        home = self.kubernetes.cluster.dir
         variables = {
             "PATH": f"{self.archive}/bin:{os.environ['PATH']}",
             "KUBECONFIG": home / "kubeconfig",
             "HOME": home,
             "IMAGE": IMAGE,
         }
-        return self.node.sandbox.run(
-            "bash", "-ec", f"trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}", env=variables
+        return self.kubernetes.sandbox.run(
+            "bash", "-ec", f"trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}", env=variables, **options
         ).stdout
 
     def guide_blocks(self, language):
         return re.findall(rf"(?s)```{language}\n(.*?)```", self.guide)
 
-    def guide_command(self, text):
+    def guide_command(self, text, **options):
         [command] = [line for line in self.guide.splitlines() if text in line]
-        return self.shell(command)
+        return self.shell(command, **options)
+
+    def install(self, *options):
+        """Follows "Install". The options are added to the command of Helm."""
+        self.shell(self.guide_blocks("sh")[0].replace("--wait", " ".join(options or ["--wait"])))
+
+    def doctor(self):
+        """Returns the last line of the doctor, which runs in a pod."""
+        return self.guide_command("-- regfast doctor", code=None).rstrip().rpartition("\n")[2]
 
     def update_credentials(self):
         for command in "kubectl replace", "rollout restart", "rollout status statefulset/regfast":
             self.guide_command(command)
 
+    def regfast(self):
+        """The start of a command line that reaches the registries through their Service. It needs `variables`."""
+        return self.archive / "bin/regfast", "-s", self.kubernetes.service_ip("regfast")
+
     def ask(self, *arguments, code=None):
-        ip = self.node.kubectl("get pod regfast-0 -o jsonpath={.status.podIP}", code=code)
-        return self.node.sandbox.run(
-            self.archive / "bin/regfast",
-            "-s",
-            ip,
-            *arguments,
-            code=code,
-            env={"REGFAST_CA": "cluster/ca.pem", "REGFAST_TOKEN_FILE": "cluster/shop.token"},
-        )
+        return self.kubernetes.sandbox.run(*self.regfast(), *arguments, code=code, env=self.variables)
 
+    def await_current(self, group):
+        """Waits until every registry is current, and lists three running members."""
 
-@pytest.fixture(autouse=True)
-def programs():
-    need(
-        "etcd",
-        "kube-apiserver",
-        "kube-controller-manager",
-        "kube-scheduler",
-        "kubelet",
-        "kubectl",
-        "helm",
-        "containerd",
-        "dnsmasq",
-    )
-    if not Path("/usr/lib/cni/ptp").exists():
-        pytest.skip("containernetworking-plugins is not installed")
+        def is_current(pod):
+            answer = self.kubernetes.sandbox.run(
+                self.archive / "bin/regfast", "-s", pod.ip, "members", group, code=None, env=self.variables
+            )
+            return answer.stdout.count("\talive\t") == 3 and not answer.stderr
+
+        eventually(lambda: all(pod.is_ready and is_current(pod) for pod in self.kubernetes.pods("regfast")))
 
 
 @pytest.fixture
-def node(cluster, sandbox, archive):
-    node = Node(cluster, sandbox)
-    node.kubectl(
+def kubernetes(request, cluster, sandbox, archive):
+    """It has three nodes, unless the test has another number as its indirect parameter."""
+    kubernetes = Kubernetes(cluster, sandbox, getattr(request, "param", 3))
+    for image in f"{IMAGE}:{cluster.build.cache['CMAKE_PROJECT_VERSION']}", "web":
+        kubernetes.import_image(image)
+    kubernetes.kubectl(
         "label namespace default pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted"
     )
-    return node
+    return kubernetes
 
 
 @pytest.fixture
-def operator(cluster, node, archive, packages):
+def operator(cluster, kubernetes, archive, packages):
     [chart] = packages("*-chart.tgz")
     (cluster.dir / chart.name).symlink_to(chart)
-    return Operator(node, archive)
+    return Operator(kubernetes, archive)
 
 
-def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive, node, operator):
+def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive, kubernetes, operator):
     def await_all_healthy():
-        node.kubectl("rollout status --timeout=5m statefulset/regfast statefulset/cache")
+        kubernetes.kubectl("rollout status --timeout=5m statefulset/regfast statefulset/cache")
         for group in ("registry-group", "cache.default"):
             eventually(lambda: operator.ask("members", group).stdout.count("\talive\thealthy\tyes\t") == 3)
         eventually(lambda: operator.ask("doctor", "-agreement").returncode == 0)
-        assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
+        assert set(kubernetes.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
 
     def owners():
         return operator.ask("match", "cache.default", *(f"key-{number}" for number in range(1000)), code=0).stdout
 
     example, member = operator.guide_blocks("yaml")
-    node.write(
+    kubernetes.sandbox.write(
         "cache.yaml",
         re.sub(
             r"( +)image: .*",
@@ -275,11 +137,12 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
             example,
         ).replace("      containers:", "      terminationGracePeriodSeconds: 1\n      containers:"),
     )
-    assert re.search(r"alice\tcache-1\t10\.201\.0\.\d+:11211\n$", operator.shell("".join(operator.guide_blocks("sh"))))
+    assert re.search(r"alice\tcache-1\t10\.201\.\d\.\d+:11211\n$", operator.shell("".join(operator.guide_blocks("sh"))))
     await_all_healthy()
 
     before = owners()
-    node.write("/var/lib/kubelet/seccomp/regfast.json", (archive / "seccomp.json").read_text())
+    for node in kubernetes.nodes:
+        node.sandbox.write("/var/lib/kubelet/seccomp/regfast.json", (archive / "seccomp.json").read_text())
     operator.shell("regfast secure token cluster web register:web")
     operator.guide_command("kubectl replace")
     operator.guide_command("seccompProfile.type")
@@ -287,13 +150,14 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
     assert json.loads(operator.ask("info", "-json").stdout)["engine"] == "uring"
     assert any(
         "member_left name='regfast-0'" in log.read_text()
-        for log in cluster.dir.glob("logs/pods/default_regfast-2_*/registry/0.log")
+        for log in cluster.dir.glob("node-*/pods/default_regfast-2_*/registry/0.log")
     )
     assert owners() == before
-    operator.guide_command("kubectl exec")
+    operator.guide_command("-- regfast cluster-size")
+    eventually(lambda: operator.doctor() == HEALTHY)
 
-    node.kubectl("create secret generic web --from-file=cluster/ca.pem --from-file=cluster/web.token")
-    node.kubectl(
+    kubernetes.kubectl("create secret generic web --from-file=cluster/ca.pem --from-file=cluster/web.token")
+    kubernetes.kubectl(
         "apply -f -",
         input=LEASED_POD
         + textwrap.indent(member, " " * 6)
@@ -301,20 +165,20 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
     )
     eventually(lambda: "\talive\t" in operator.ask("members", "web").stdout)
 
-    node.kubectl("delete pod regfast-0 regfast-1 regfast-2")
+    kubernetes.kubectl("delete pod regfast-0 regfast-1 regfast-2")
     await_all_healthy()
     assert owners() == before
     eventually(lambda: "\talive\t" in operator.ask("members", "web").stdout)
-    node.kubectl("delete pod web cache-1")
+    kubernetes.kubectl("delete pod web cache-1")
     eventually(lambda: "left" in operator.ask("members", "web").stdout)
     await_all_healthy()
     assert re.findall(r"\tcache-\d", owners()) == re.findall(r"\tcache-\d", before)
 
 
-def start_writes(node, service):
+def start_writes(kubernetes, service):
     """Returns a client that has written each key once, and continues until its standard input is closed."""
-    command = sys.executable, "-B", Path(__file__).with_name("writes.py"), "test-token", service
-    client = node.cluster.start(*command, name="writes", host=node.sandbox, stdin=subprocess.PIPE)
+    command = sys.executable, "-B", Path(__file__).with_name("writes.py"), kubernetes.service_ip(service)
+    client = kubernetes.cluster.start(*command, name="writes", host=kubernetes.sandbox, stdin=subprocess.PIPE)
     client.wait_for("key-999 ", seconds=180)
     return client
 
@@ -330,84 +194,187 @@ def assert_each_write_counts(client):
     print(f"{len(serving_pods(client))} writes, of which none failed or was lost")
 
 
-def deploy_workers(node, operator):
+def deploy_workers(kubernetes, operator):
     """Follows "Run the worker in Kubernetes" in docs/guides/state.md."""
-    go("build", "-o", node.cluster.dir / "worker/worker", "./examples/worker", env={"CGO_ENABLED": 0})
-    node.sandbox.podman(
+    go("build", "-o", kubernetes.cluster.dir / "worker/worker", "./examples/worker", env={"CGO_ENABLED": 0})
+    kubernetes.sandbox.podman(
         "build", "-t", "worker:1", "-f", "-", "worker", input='FROM scratch\nCOPY worker /\nENTRYPOINT ["/worker"]\n'
     )
-    node.import_image("worker:1")
+    kubernetes.import_image("worker:1")
     operator.shell("regfast secure token cluster workers register:workers read:workers")
     operator.update_credentials()
-    node.kubectl(
+    kubernetes.kubectl(
         "create secret generic workers --from-file=cluster/ca.pem --from-file=token=cluster/workers.token "
         "--from-literal=handover-secret=the-secret-of-the-workers"
     )
     manifest = (MODULE / "examples/worker/kubernetes.yaml").read_text()
-    node.kubectl("apply -f -", input=manifest.replace("WORKER_IMAGE", "localhost/worker:1"))
+    kubernetes.kubectl("apply -f -", input=manifest.replace("WORKER_IMAGE", "localhost/worker:1"))
 
 
-def test_a_rollout_of_the_worker_loses_no_write_and_one_with_a_wrong_secret_stalls(node, operator):
+def test_a_rollout_of_the_worker_loses_no_write_and_one_with_a_wrong_secret_stalls(kubernetes, operator):
     def ready_pods():
         return set(
-            node.kubectl(
+            kubernetes.kubectl(
                 "get endpointslices -l kubernetes.io/service-name=workers "
                 "-o jsonpath={.items[*].endpoints[?(@.conditions.ready==true)].targetRef.name}"
             ).split()
         )
 
-    operator.shell(operator.guide_blocks("sh")[0])
-    deploy_workers(node, operator)
-    first = node.await_rollout("workers")
-    client = start_writes(node, "workers")
+    operator.install()
+    deploy_workers(kubernetes, operator)
+    first = kubernetes.await_rollout("workers")
+    client = start_writes(kubernetes, "workers")
 
-    node.kubectl("rollout restart deployment/workers")
-    second = node.await_rollout("workers")
+    kubernetes.kubectl("rollout restart deployment/workers")
+    second = kubernetes.await_rollout("workers")
     assert client.running(), client.log()
     assert not first & second and set(serving_pods(client)) == first | second
 
     writes_before = len(serving_pods(client))
-    node.kubectl("set env deployment/workers HANDOVER_SECRET=not-the-secret-of-the-workers")
+    kubernetes.kubectl("set env deployment/workers HANDOVER_SECRET=not-the-secret-of-the-workers")
     eventually(lambda: "does not accept this member's secret" in operator.ask("members", "workers").stdout)
-    node.kubectl("rollout status --timeout=1m deployment/workers", code=1)  # outlasts every time limit of the handover
-    assert len(node.pods("workers")) == 4 and ready_pods() == second
+    kubernetes.kubectl(
+        "rollout status --timeout=1m deployment/workers", code=1
+    )  # outlasts every time limit of the handover
+    assert len(kubernetes.pod_names("workers")) == 4 and ready_pods() == second
     assert set(serving_pods(client)[writes_before:]) == second
-    assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
+    assert set(kubernetes.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
 
-    node.kubectl("rollout undo deployment/workers")
-    assert node.await_rollout("workers") == second
+    kubernetes.kubectl("rollout undo deployment/workers")
+    assert kubernetes.await_rollout("workers") == second
     assert_each_write_counts(client)
 
 
-def deploy_rooms(node, operator, packages):
+def deploy_rooms(kubernetes, operator, packages):
     """Runs the commands of "Shard an existing server" in the guide, with Podman in place of Docker."""
     section = operator.guide.split("## Shard an existing server")[1].split("\n## ")[0]
     prepare, apply = section.split("```")[1::2]
     [image_file] = packages(f"regfast-proxy-*-{platform.machine()}-image.tar")
-    proxy_image = node.sandbox.podman("load", "-i", image_file).split()[-1]
+    proxy_image = kubernetes.sandbox.podman("load", "-i", image_file).split()[-1]
     rooms_image = "localhost/rooms:1"
     variables = f"PROXY_IMAGE={proxy_image} ROOMS_IMAGE={rooms_image}\n"
-    shutil.copytree(TOP / "client/examples/rooms", node.cluster.dir / "rooms")
-    operator.shell(variables + prepare.replace("docker", shlex.join(node.sandbox.podman_command)))
-    node.import_image(proxy_image)
-    node.import_image(rooms_image)
+    shutil.copytree(TOP / "client/examples/rooms", kubernetes.cluster.dir / "rooms")
+    operator.shell(variables + prepare.replace("docker", shlex.join(kubernetes.sandbox.podman_command)))
+    kubernetes.import_image(proxy_image)
+    kubernetes.import_image(rooms_image)
     operator.update_credentials()
     operator.shell(variables + apply)
 
 
-def test_a_rollout_of_sidecars_and_routers_loses_no_write(node, operator, packages):
+def test_a_rollout_of_sidecars_and_routers_loses_no_write(kubernetes, operator, packages):
     need("go")
-    operator.shell(operator.guide_blocks("sh")[0])
-    deploy_rooms(node, operator, packages)
-    first = node.await_rollout("rooms")
-    first_routers = node.await_rollout("rooms-router", replicas=2)
-    client = start_writes(node, "rooms")
+    operator.install()
+    deploy_rooms(kubernetes, operator, packages)
+    first = kubernetes.await_rollout("rooms")
+    first_routers = kubernetes.await_rollout("rooms-router", replicas=2)
+    client = start_writes(kubernetes, "rooms")
 
-    node.kubectl("rollout restart deployment/rooms deployment/rooms-router")
-    second = node.await_rollout("rooms")
-    second_routers = node.await_rollout("rooms-router", replicas=2)
+    kubernetes.kubectl("rollout restart deployment/rooms deployment/rooms-router")
+    second = kubernetes.await_rollout("rooms")
+    second_routers = kubernetes.await_rollout("rooms-router", replicas=2)
     assert_each_write_counts(client)
     assert not first & second and not first_routers & second_routers
     assert set(serving_pods(client)) == first | second
-    assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
-    eventually(lambda: node.kubectl("get pdb rooms rooms-router -o jsonpath={..disruptionsAllowed}") == "1 1")
+    assert set(kubernetes.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
+    eventually(lambda: kubernetes.kubectl("get pdb rooms rooms-router -o jsonpath={..disruptionsAllowed}") == "1 1")
+
+
+def start_rooms(kubernetes, operator, packages):
+    """Installs the chart and the example, and returns a client that writes."""
+    need("go")
+    operator.install()
+    deploy_rooms(kubernetes, operator, packages)
+    kubernetes.await_rollout("rooms")
+    kubernetes.await_rollout("rooms-router", replicas=2)
+    return start_writes(kubernetes, "rooms")
+
+
+def test_clients_keep_their_members_when_all_registries_are_replaced(cluster, kubernetes, operator, packages):
+    """A router can reach a new registry before any member does. That is a race, so it needs many rounds."""
+    client = start_rooms(kubernetes, operator, packages)
+    options = {"host": kubernetes.sandbox, "env": operator.variables}
+    watch = cluster.start(*operator.regfast(), "watch", "rooms", name="watch", **options)
+    script = 'while sleep 0.1; do "$@" >/dev/null 2>&1; echo $?; done'
+    lookup = *operator.regfast(), "-timeout", "500ms", "match", "rooms", "lobby"
+    lookups = cluster.start("sh", "-c", script, "sh", *lookup, name="lookups", **options)
+    eventually(lambda: watch.output().count("\tnew\t") == 3)
+
+    for _ in range(20):
+        kubernetes.kubectl("delete pod regfast-0 regfast-1 regfast-2")
+        eventually(lambda: len(kubernetes.pods("regfast")) == 3)
+        operator.await_current("rooms")
+        assert client.running(), client.log()
+        assert watch.running() and "\tremoved\t" not in watch.output()
+        assert str(NOT_FOUND) not in lookups.output().split()
+    assert_each_write_counts(client)
+    eventually(lambda: lookups.output().split()[-1] == "0")
+
+
+def visit_all(kubernetes, router):
+    """Counts each key of writes.py once. Returns {key: (pod, count)} of the requests that have succeeded in 3 seconds."""
+    replies = kubernetes.cluster.dir / "replies"
+    shutil.rmtree(replies, ignore_errors=True)
+    options = (
+        "--noproxy * --silent --fail --parallel --parallel-max 50 --max-time 3 --create-dirs -X POST -o replies/key-#1"
+    )
+    url = f"http://{router.ip}:8080/key-[0-999]"
+    kubernetes.sandbox.run("timeout", 4, "curl", *options.split(), url, code=None)
+    words = {path.name: path.read_text().split() for path in replies.glob("*")}
+    return {key: (reply[0], int(reply[1])) for key, reply in words.items() if reply}
+
+
+def await_all_keys(kubernetes, router):
+    def served():
+        replies = visit_all(kubernetes, router)
+        return len(replies) == 1000 and replies
+
+    return eventually(served)
+
+
+def test_after_a_drain_of_each_node_any_node_may_die(kubernetes, operator, packages):
+    need("curl")
+    client = start_rooms(kubernetes, operator, packages)
+    [drain] = re.findall(r"kubectl drain NODE[^`\n]*", operator.guide)
+    for node in kubernetes.nodes:
+        operator.shell(f"{drain}\nkubectl uncordon NODE".replace("NODE", node.name))
+    kubernetes.await_all_ready()
+    assert_each_write_counts(client)
+
+    for node in kubernetes.nodes:
+        assert len({pod.node for pod in kubernetes.pods("regfast")}) == 3
+        router = next(pod for pod in kubernetes.pods("rooms-router") if pod.node != node.name)
+        survivors = {pod.name for pod in kubernetes.pods("rooms") if pod.node != node.name}
+        operator.await_current("rooms")
+        before = await_all_keys(kubernetes, router)
+
+        node.power_off()
+        began = time.monotonic()
+        after = await_all_keys(kubernetes, router)
+        seconds = time.monotonic() - began
+        print(f"without {node.name}, {len(survivors)} members served all keys after {seconds:.0f} s")
+        for key, (pod, count) in before.items():
+            assert pod not in survivors or (after[key][0] == pod and after[key][1] > count), key
+        assert_in_time(seconds, 90)
+        eventually(lambda: operator.doctor().endswith("Registries that answer: 2 of 3. Failure tolerance: 0."))
+
+        node.boot()
+        kubernetes.await_all_ready()
+
+
+@pytest.mark.parametrize("kubernetes", [1], indirect=True)
+def test_one_node_takes_all_registries(operator):
+    operator.install()
+    assert operator.doctor() == HEALTHY
+
+
+def test_two_workers_beside_a_tainted_node_need_the_value_for_shared_nodes(kubernetes, operator):
+    kubernetes.kubectl("taint node node-1 node-role.kubernetes.io/control-plane:NoSchedule")
+    operator.install("--wait=false")
+    symptom = "didn't match pod topology spread constraints"
+    eventually(lambda: symptom in kubernetes.kubectl("describe pods"))
+    assert symptom in operator.guide and symptom in operator.shell("helm get notes regfast")
+
+    operator.guide_command("--set allowSharedNodes=true")
+    kubernetes.kubectl("rollout status --timeout=5m statefulset/regfast")
+    assert {pod.node for pod in kubernetes.pods("regfast")} == {"node-2", "node-3"}
+    eventually(lambda: operator.doctor() == HEALTHY)

@@ -21,6 +21,13 @@ spec:
       terminationGracePeriodSeconds: 90
       automountServiceAccountToken: false
       securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+      topologySpreadConstraints: # Prefer separate nodes, so that a dead node takes less state with it.
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: rooms}
+          matchLabelKeys: [pod-template-hash]
       containers:
         # The sidecar is the image's entry point. It starts the server, and stops it only after the handover.
         - name: rooms
@@ -82,6 +89,13 @@ spec:
       terminationGracePeriodSeconds: 35 # This must exceed the sum of -drain and -grace.
       automountServiceAccountToken: false
       securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+      topologySpreadConstraints: # Prefer separate nodes, so that a router survives a dead node.
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: rooms-router}
+          matchLabelKeys: [pod-template-hash]
       containers:
         - name: router
           image: PROXY_IMAGE

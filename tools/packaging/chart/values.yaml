@@ -10,6 +10,10 @@ image:
 
 replicas: 3
 
+# Makes separate nodes a preference instead of a requirement. Set it if the cluster has fewer usable nodes than
+# registries, and a pod stays Pending. The failure of one node can then take a majority of the registries.
+allowSharedNodes: false
+
 # An existing Secret with the files of DIR/registry from `regfast secure init DIR`.
 secureSecret: regfast-secure
 # The notes of the release show that command with the names of the Service. The longest ends in this domain.
@@ -91,8 +95,9 @@ extraEnvFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# Each replaces the default, which spreads the pods over nodes and over zones.
+# It replaces the default, which prefers separate nodes.
 affinity: {}
+# They replace the default, which requires an even spread over nodes, and prefers one over zones.
 topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []

@@ -18,6 +18,13 @@ spec:
       terminationGracePeriodSeconds: 90 # a stop can take 45 s besides its transfers; raise it for many keys
       automountServiceAccountToken: false
       securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+      topologySpreadConstraints: # prefer separate nodes, so that a dead node takes less state with it
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: workers}
+          matchLabelKeys: [pod-template-hash]
       containers:
         - name: worker
           image: WORKER_IMAGE

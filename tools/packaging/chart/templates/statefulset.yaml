@@ -40,8 +40,16 @@ spec:
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{ toJson . }}
       {{- else }}
-      # Nodes are spread by affinity, because the scheduler ignores all constraints if nodes have no zone.
       topologySpreadConstraints:
+        {{- if not .Values.allowSharedNodes }}
+        # A drained node still counts, so its registry waits for it. Kubernetes would never separate two on one node again.
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels:
+              {{- include "regfast.selector" . | nindent 14 }}
+        {{- end }}
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
@@ -52,6 +60,7 @@ spec:
       {{- with .Values.affinity }}
       affinity: {{ toJson . }}
       {{- else }}
+      # The preference for separate nodes is an affinity, because the scheduler ignores all soft constraints if nodes have no zone.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
