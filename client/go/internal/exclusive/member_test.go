@@ -49,6 +49,7 @@ type member struct {
 	tracked, used Set
 	isAborted     map[*Message]bool
 	lastAnswer    Envelope // This is the last answer that the member has sent.
+	waitReports   int      // This counts the events AwaitsMajority.
 }
 
 func (w *world) start(id string) *member { return w.startAt(id, "") }
@@ -436,6 +437,9 @@ func (m *member) Admit(keys Keys) { m.admitted = keys }
 func (m *member) Track(keys Set)  { m.tracked = keys }
 func (m *member) Log(event Event, peer Member, keys Set) {
 	m.trace(m.addr, event, peer.Addr, numbersOf(keys))
+	if event == AwaitsMajority {
+		m.waitReports++
+	}
 }
 func (m *member) Clock() uint64 { return uint64((m.now + m.skew).Microseconds()) }
 

@@ -33,6 +33,10 @@ type recovery struct {
 	viewCurrentAt time.Duration
 	// steadySince is when this member's points last changed, or when it may last have missed a move of keys.
 	steadySince time.Duration
+	// reportWaitAt is when keys will have waited for a current view for the timeout. It is 0 while none wait.
+	reportWaitAt time.Duration
+	// hasReportedWait says that such a wait has been logged since the view was last current.
+	hasReportedWait bool
 
 	// roundKeys were due when the present round started. The set is empty between rounds.
 	roundKeys Set
@@ -114,6 +118,7 @@ func (m *Machine) restartRecovery() {
 func (m *Machine) recoverMissingKeys() {
 	m.recentlySent = slices.DeleteFunc(m.recentlySent, func(sent sentKeys) bool { return m.now > sent.at+m.timeout })
 	m.checkSteadiness()
+	m.reportWaitForMajority()
 	due := m.updateMissingKeys()
 	// This condition only saves work: between rounds no key is unclaimed, so none could be reset or asked for.
 	if len(m.roundKeys) > 0 {
@@ -145,7 +150,43 @@ func (m *Machine) updateMissingKeys() (due Set) {
 	if len(due) == 0 || !m.view.IsCurrent || m.isLeaving {
 		return nil
 	}
-	return due.minus(m.expectedKeys()).minus(m.arrivingKeys()).minus(m.sendingKeys())
+	return m.withoutMovingKeys(due)
+}
+
+func (m *Machine) withoutMovingKeys(keys Set) Set {
+	return keys.minus(m.expectedKeys()).minus(m.arrivingKeys()).minus(m.sendingKeys())
+}
+
+// reportWaitForMajority logs once in each outage that keys wait. In a current view they would be due by then.
+func (m *Machine) reportWaitForMajority() {
+	if m.view.IsCurrent {
+		m.reportWaitAt = 0
+		m.hasReportedWait = false
+		return
+	}
+	keys := m.keysAwaitingReset()
+	if len(keys) == 0 {
+		m.reportWaitAt = 0
+		return
+	}
+	if m.reportWaitAt == 0 {
+		m.reportWaitAt = m.now + m.timeout
+	}
+	if !m.hasReportedWait && m.isDue(m.reportWaitAt) {
+		m.hasReportedWait = true
+		m.host.Log(AwaitsMajority, Member{}, keys)
+	}
+}
+
+// keysAwaitingReset returns the missing keys that nobody offers, or all keys if the group has yet to be bootstrapped.
+func (m *Machine) keysAwaitingReset() Set {
+	if m.isLeaving {
+		return nil
+	}
+	if m.phase() == phaseStarting && m.view.find(m.options.Self).State == Running {
+		return All
+	}
+	return m.withoutMovingKeys(m.allMissingKeys())
 }
 
 func (m *Machine) startRound(due Set) {

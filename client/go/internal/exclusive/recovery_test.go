@@ -196,6 +196,34 @@ func TestALeavingMemberResetsNoKey(t *testing.T) {
 	f.expectReset(nil)
 }
 
+func TestOnlyKeysThatNeedAResetWaitForAMajority(t *testing.T) {
+	for _, test := range []struct {
+		name                                       string
+		isCurrent, isOffered, isLeaving, isWaiting bool
+	}{
+		{name: "nobody offers them", isWaiting: true},
+		{name: "the view is current", isCurrent: true},
+		{name: "their holder offers them", isOffered: true},
+		{name: "the member is leaving", isLeaving: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			f := newRecoveryFixture(t)
+			f.isCurrent = test.isCurrent
+			f.machine.Follow(f.now, true, test.isLeaving)
+			f.takeOver("low")
+			for number := range uint64(4) {
+				if test.isOffered {
+					f.receive("low", Envelope{Kind: Offer, Number: number + 1, Keys: Keys{Ranges: lowKeys}})
+				}
+				f.runFor(limit / 2)
+			}
+			if f.machine.hasReportedWait != test.isWaiting {
+				t.Errorf("a wait is reported: got %t, want %t", f.machine.hasReportedWait, test.isWaiting)
+			}
+		})
+	}
+}
+
 func TestASilentPeerDelaysTheResetAfterACrashForTheTimeout(t *testing.T) {
 	f := newRecoveryFixture(t)
 	f.crash("low")

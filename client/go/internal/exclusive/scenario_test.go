@@ -5,6 +5,7 @@ package exclusive
 // This file has the scenarios of the simulation.
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -100,6 +101,8 @@ var (
 		"stuck move":        {prepare: crashDuringStuckMove, isSteady: true, lasts: ttl + 4*limit, hasFaults: true, losesNothing: true},
 		"paused holder":     {initialMembers: 3, prepare: pauseHolderAfterOutage, lasts: limit, hasFaults: true, losesNothing: true},
 		"stale view":        {initialMembers: 2, prepare: showCrashInStaleView, mayFailRequests: true},
+		"no majority":       {initialMembers: 3, prepare: crashInTwoOutages, hasFaults: true},
+		"no first member":   {initialMembers: 1, prepare: bootstrapInOutage, lasts: limit, hasFaults: true},
 		"previous round":    {initialMembers: 2, prepare: answerPreviousRound, lasts: 2 * limit, mayFailRequests: true},
 		"forgotten outcome": {initialMembers: 2, prepare: forgetOutcome, hasFaults: true, losesNothing: true},
 		"outdated answer":   {initialMembers: 2, prepare: deliverOutdatedAnswer, mayFailRequests: true},
@@ -603,6 +606,38 @@ func showCrashInStaleView(w *world) {
 	w.runFor(limit / 10)
 	stale.table[victim.ID] = w.tables[0][victim.ID]
 	stale.observe()
+}
+
+// crashInTwoOutages lets a member inherit keys in each of two outages. It must report each wait once.
+func crashInTwoOutages(w *world) {
+	heir := w.members[0]
+	for outage, victim := range w.members[1:] {
+		w.pinAll(victim)
+		w.settle()
+		heir.cutOff(5 * limit)
+		w.runFor(limit * 3 / 2)
+		victim.crash(2 * hop)
+		w.pinAll(heir)
+		w.runFor(limit / 10)
+		heir.table = maps.Clone(w.tables[0])
+		heir.observe()
+		w.runFor(limit * 4 / 5)
+		w.check(heir.waitReports == outage, "a member has reported a wait too early")
+		w.runFor(3 * limit)
+		w.check(heir.waitReports == outage+1, "a member has not reported its wait once")
+		w.settle()
+	}
+}
+
+// bootstrapInOutage cuts off the first member of a group before it has reset the keys.
+func bootstrapInOutage(w *world) {
+	w.members[0].crash(2 * hop)
+	w.runFor(limit / 10)
+	first := w.start(w.ids[1])
+	w.runFor(usualBootstrapDelay / 2)
+	first.cutOff(2 * limit)
+	w.runFor(2 * limit)
+	w.check(first.waitReports == 1, "the first member has not reported its wait once")
 }
 
 // answerPreviousRound pauses a holder with a stuck watch while it is asked for one key. Its answer arrives in the

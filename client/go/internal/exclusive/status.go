@@ -33,6 +33,7 @@ const (
 	Sent              Event = "keys have been handed over"
 	Received          Event = "keys have been received"
 	KeptInDoubt       Event = "a transfer has no outcome, so its entries are kept but not served"
+	AwaitsMajority    Event = "keys wait until this member reaches a current registry, which needs a majority of the registries; run regfast doctor"
 	GroupEnded        Event = "no other member remains in the group, so the state of this member's keys ends with it"
 	LostToPlainMember Event = "keys were dropped for their new owner, because it has no exclusive handover"
 	LostToPlacement   Event = "keys were dropped, because the placement has changed"

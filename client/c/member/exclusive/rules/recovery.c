@@ -76,6 +76,14 @@ void rf_machine_restart_recovery(struct rf_machine *machine)
     }
 }
 
+static const struct rf_set *without_moving_keys(struct rf_machine *machine,
+                                                const struct rf_set *keys)
+{
+    keys = rf_set_minus(keys, rf_machine_expected_keys(machine));
+    keys = rf_set_minus(keys, rf_machine_arriving_keys(machine));
+    return rf_set_minus(keys, rf_machine_sending_keys(machine));
+}
+
 /* Brings the list of missing keys up to date, and returns those that are due. */
 static const struct rf_set *update_missing_keys(struct rf_machine *machine)
 {
@@ -96,9 +104,43 @@ static const struct rf_set *update_missing_keys(struct rf_machine *machine)
     if (due == NULL || !machine->view.is_current || machine->is_leaving) {
         return NULL;
     }
-    due = rf_set_minus(due, rf_machine_expected_keys(machine));
-    due = rf_set_minus(due, rf_machine_arriving_keys(machine));
-    return rf_set_minus(due, rf_machine_sending_keys(machine));
+    return without_moving_keys(machine, due);
+}
+
+/* Returns the missing keys that nobody offers, or all keys if the group has yet to be bootstrapped.
+ */
+static const struct rf_set *keys_awaiting_reset(struct rf_machine *machine)
+{
+    if (machine->is_leaving) {
+        return NULL;
+    }
+    const struct rf_listed *self = rf_group_view_find(&machine->view, &machine->options.self);
+    if (rf_machine_phase(machine) == RF_MACHINE_STARTING && self->state == RF_LISTED_RUNNING) {
+        return rf_set_all(&machine->heap);
+    }
+    return without_moving_keys(machine, all_missing_keys(machine));
+}
+
+/* Logs once in each outage that keys wait. In a current view they would be due by then. */
+static void report_wait_for_majority(struct rf_machine *machine)
+{
+    if (machine->view.is_current) {
+        machine->report_wait_at_ns = 0;
+        machine->has_reported_wait = false;
+        return;
+    }
+    const struct rf_set *keys = keys_awaiting_reset(machine);
+    if (keys == NULL) {
+        machine->report_wait_at_ns = 0;
+        return;
+    }
+    if (machine->report_wait_at_ns == 0) {
+        machine->report_wait_at_ns = machine->now_ns + machine->timeout_ns;
+    }
+    if (!machine->has_reported_wait && rf_machine_is_due(machine, machine->report_wait_at_ns)) {
+        machine->has_reported_wait = true;
+        machine->host->log(machine->context, RF_KEYS_AWAIT_MAJORITY, NULL, keys);
+    }
 }
 
 static bool is_question_outstanding(const struct rf_handover_peer *peer)
@@ -226,6 +268,7 @@ void rf_machine_recover_missing_keys(struct rf_machine *machine)
 {
     forget_sent_keys(machine);
     rf_machine_check_steadiness(machine);
+    report_wait_for_majority(machine);
     const struct rf_set *due = update_missing_keys(machine);
     if (machine->round_keys != NULL) {
         machine->unclaimed_keys = rf_set_intersect(machine->unclaimed_keys, due);

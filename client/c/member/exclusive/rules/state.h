@@ -48,6 +48,7 @@ enum rf_keys_event {
     RF_KEYS_SENT,
     RF_KEYS_RECEIVED,
     RF_KEYS_KEPT_IN_DOUBT,
+    RF_KEYS_AWAIT_MAJORITY,
     RF_KEYS_GROUP_ENDED,
     RF_KEYS_LOST_TO_PLAIN_MEMBER,
     RF_KEYS_LOST_TO_PLACEMENT,
@@ -409,6 +410,10 @@ struct rf_machine {
     uint64_t view_current_at_ns;
     /* This is when the member's points last changed, or when it may last have missed a move. */
     uint64_t steady_since_ns;
+    /* This is when keys will have waited for a current view for the timeout, or 0 if none wait. */
+    uint64_t report_wait_at_ns;
+    /* Such a wait has been logged since the view was last current. */
+    bool has_reported_wait;
     /* These keys were due when the present round started. The set is empty between rounds. */
     const struct rf_set *round_keys;
     /* These keys of the round are still due, and no peer has claimed them. */

@@ -12,6 +12,8 @@ static const char *const events[] = {
     [RF_KEYS_SENT] = "keys have been handed over",
     [RF_KEYS_RECEIVED] = "keys have been received",
     [RF_KEYS_KEPT_IN_DOUBT] = "a transfer has no outcome, so its entries are kept but not served",
+    [RF_KEYS_AWAIT_MAJORITY] = ("keys wait until this member reaches a current registry, which "
+                                "needs a majority of the registries; run regfast doctor"),
     [RF_KEYS_GROUP_ENDED] =
         "no other member remains in the group, so the state of this member's keys ends with it",
     [RF_KEYS_LOST_TO_PLAIN_MEMBER] =

@@ -6,6 +6,9 @@ public enum Event {
     SENT("keys have been handed over"),
     RECEIVED("keys have been received"),
     KEPT_IN_DOUBT("a transfer has no outcome, so its entries are kept but not served"),
+    AWAITS_MAJORITY(
+            "keys wait until this member reaches a current registry, which needs a majority of the"
+                    + " registries; run regfast doctor"),
     GROUP_ENDED(
             "no other member remains in the group, so the state of this member's keys ends with"
                     + " it"),

@@ -9,6 +9,7 @@ import java.util.concurrent.TimeUnit;
 import regfast.Exclusive.Reason;
 import regfast.internal.exclusive.rules.Listing.State;
 import regfast.internal.exclusive.rules.Listing.Version;
+import regfast.internal.exclusive.rules.Machine.Phase;
 
 /**
  * Recovers missing keys: those that this member owns, but that are not authoritative here.
@@ -98,6 +99,12 @@ final class Recovery {
     /** The view was last current at this time, which is 0 if it never was. */
     long viewCurrentAt;
 
+    /** This is when keys will have waited for a current view for the timeout, or 0 if none wait. */
+    private long reportWaitAt;
+
+    /** Says that such a wait has been logged since the view was last current. */
+    private boolean hasReportedWait;
+
     /** These keys were due when the present round started. The set is empty between rounds. */
     private Ranges roundKeys = Ranges.NONE;
 
@@ -162,6 +169,7 @@ final class Recovery {
     void recoverMissingKeys() {
         recentlySent.removeIf(sent -> timers.now > sent.at + timers.timeout);
         machine.steadiness.checkSteadiness();
+        reportWaitForMajority();
         Ranges due = updateMissingKeys();
         if (!roundKeys.isEmpty()) {
             unclaimedKeys = unclaimedKeys.intersect(due);
@@ -191,9 +199,48 @@ final class Recovery {
         if (due.isEmpty() || !machine.view.isCurrent() || machine.leaving.isLeaving) {
             return Ranges.NONE;
         }
-        return due.minus(machine.answering.expectedKeys())
+        return withoutMovingKeys(due);
+    }
+
+    private Ranges withoutMovingKeys(Ranges keys) {
+        return keys.minus(machine.answering.expectedKeys())
                 .minus(machine.receiving.arrivingKeys())
                 .minus(machine.transferring.sendingKeys());
+    }
+
+    /** Logs once in each outage that keys wait. In a current view they would be due by then. */
+    private void reportWaitForMajority() {
+        if (machine.view.isCurrent()) {
+            reportWaitAt = 0;
+            hasReportedWait = false;
+            return;
+        }
+        Ranges keys = keysAwaitingReset();
+        if (keys.isEmpty()) {
+            reportWaitAt = 0;
+            return;
+        }
+        if (reportWaitAt == 0) {
+            reportWaitAt = timers.now + timers.timeout;
+        }
+        if (!hasReportedWait && timers.isDue(reportWaitAt)) {
+            hasReportedWait = true;
+            machine.host.log(Event.AWAITS_MAJORITY, null, keys);
+        }
+    }
+
+    /**
+     * Returns the missing keys that nobody offers, or all keys if the group has yet to be
+     * bootstrapped.
+     */
+    private Ranges keysAwaitingReset() {
+        if (machine.leaving.isLeaving) {
+            return Ranges.NONE;
+        }
+        if (machine.phase() == Phase.STARTING && machine.self().isRunning()) {
+            return Ranges.ALL;
+        }
+        return withoutMovingKeys(allMissingKeys());
     }
 
     private void startRound(Ranges due) {
