@@ -29,6 +29,9 @@ enum {
 #define FIREWALL "nft list ruleset"
 #define RENEW "regfast secure renew cluster"
 #define RENEW_ADVICE "Renew it, and copy cluster/registry/cert.pem to each registry."
+#define KEYS_WAIT                                                                            \
+    ". With the exclusive handover, the keys of failed members wait until their new owners " \
+    "reach a registry that has a majority"
 
 struct round {
     const struct cli_cluster *cluster;
@@ -249,8 +252,8 @@ static void check_majority(const struct round *round, const struct cli_registry 
 {
     const uint64_t heard = rf_cli_info_number(registry, "registries_heard");
     const uint64_t size = rf_cli_info_number(registry, "cluster_size");
-    const char *problem =
-        CLI_TEXT("is %s: it hears %" PRIu64 " of %" PRIu64 " registries", state, heard, size);
+    const char *problem = CLI_TEXT("is %s: it hears %" PRIu64 " of %" PRIu64 " registries%s", state,
+                                   heard, size, lacks_majority(registry) ? KEYS_WAIT : "");
     const bool has_saved_ring = strcmp(state, "unavailable") != 0; /* it may be the last survivor */
     if (is_unjoined(registry) && (round->cluster->count > 1 || !has_saved_ring)) {
         report(
@@ -258,7 +261,8 @@ static void check_majority(const struct round *round, const struct cli_registry 
             "has not joined the cluster: no address in its -registries answers",
             "If those hosts are gone, list running registries there, and restart it. Other "
             "possible causes: they are stopped, a name or port is wrong, the gossip key or -label "
-            "differs, or the gossip port is blocked. Its log has the error for each address.",
+            "differs, or the gossip port is blocked. Its log has the error for each "
+            "address" KEYS_WAIT ".",
             "journalctl -u regfast -p warning | grep join_failed");
     } else if (2 * heard > size) {
         report(round, registry, CLI_WARNING, CLI_CHECK_MAJORITY, problem,
