@@ -56,6 +56,10 @@ func (a *attempt) send(base http.RoundTripper, request *http.Request, body io.Re
 		routed.Host = request.URL.Host
 	}
 	routed.URL.Host = a.Addr
+	if routed.Header == nil {
+		routed.Header = http.Header{}
+	}
+	routed.Header.Set(MemberHeader, MemberName(a.watch.replica.group, a.ID))
 	routed.Body = body
 	if hasBody(request) && request.GetBody == nil {
 		a.body = &streamedBody{ReadCloser: body, attempt: a}

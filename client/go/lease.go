@@ -422,6 +422,7 @@ func (r *Registration) recordFailure(err error, isRefusedByAll bool) {
 func (r *Registration) leave() error {
 	c := r.client
 	defer c.mu.update(func() { delete(c.registrations, r) })
+	defer openRegistrations.Delete(r)
 	r.report(r.life.Close)
 	op := uint8(opDeregister)
 	if r.outcome() == lifecycle.Crashed {

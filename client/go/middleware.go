@@ -74,6 +74,9 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // A request that has reached next may finish, even if its key moves. It counts for [Registration.Served].
 // If it has a key, its response never has that header, so that nobody repeats it.
 //
+// A request that fails [Registration.CheckName] is refused in the same way, even without a key. The middleware
+// removes [MemberHeader] from all other requests, so that next cannot pass it on to another service.
+//
 // With [Exclusive] it admits requests as [Registration.AcquireContext] does, but cancels a GET, HEAD or OPTIONS request
 // after a tenth of the HandoverTimeout. Such a request is a stream if it asks for an upgrade to a protocol other than HTTP/2
 // and TLS, or is a GET that is answered with text/event-stream. If a handler goes on after its cancellation, its reads and
@@ -92,6 +95,11 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 	// The watch starts ahead of the requests, which report any error.
 	_, _ = member.Watch()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := member.CheckName(r.Header[MemberHeader]); err != nil {
+			writeMisdirected(w, err.Error())
+			return
+		}
+		delete(r.Header, MemberHeader)
 		if member.exclusive != nil && r.Method == http.MethodPost && r.URL.EscapedPath() == handoverPath {
 			member.exclusive.serveHTTP(w, r)
 			return
@@ -114,12 +122,16 @@ func writeRefusal(w http.ResponseWriter, err error) {
 	case errors.Is(err, errKeyTooLong):
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	case isNotOwner(err):
-		w.Header().Set(misdirectedHeader, "1")
-		w.Header().Set("Cache-Control", "no-store")
-		http.Error(w, "regfast: this member does not own the key; retry at its owner", http.StatusMisdirectedRequest)
+		writeMisdirected(w, "regfast: this member does not own the key; retry at its owner")
 	default:
 		http.Error(w, "regfast: this member cannot find the owner of the key; see its log", http.StatusServiceUnavailable)
 	}
+}
+
+func writeMisdirected(w http.ResponseWriter, text string) {
+	w.Header().Set(misdirectedHeader, "1")
+	w.Header().Set("Cache-Control", "no-store")
+	http.Error(w, text, http.StatusMisdirectedRequest)
 }
 
 // serveKey calls next if the request is admitted.

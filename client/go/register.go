@@ -189,6 +189,8 @@ type Registration struct {
 	instance uint64
 	started  time.Time
 	log      *slog.Logger
+	// name is the member's MemberName.
+	name string
 	// ctx ends with the registration.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -268,6 +270,7 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	r := &Registration{
 		client:       c,
 		service:      s,
+		name:         MemberName(s.Group, s.ID),
 		instance:     newInstance(),
 		log:          c.options.Logger.With("group", s.Group, "id", s.ID),
 		weightLock:   make(chan struct{}, 1),
@@ -289,6 +292,7 @@ func (c *Client) Register(s Service) (*Registration, error) {
 		}
 	}
 	c.registrations[r] = true
+	openRegistrations.Store(r, nil)
 	r.ctx, r.cancel = context.WithCancel(c.ctx)
 	r.close = sync.OnceValue(r.leave)
 	r.stepTimer = time.AfterFunc(lifecycle.Never, r.step)

@@ -44,8 +44,9 @@ func MatchOptionsFromContext(ctx context.Context) MatchOptions {
 }
 
 // A Transport is an [http.RoundTripper] that sends each request for the host GROUP, as in
-// "http://web/cart", to the owner of its key. The Host header stays the same. Requests for other
-// hosts, as after a redirect, go to [http.DefaultTransport]. Do not change its fields after first use.
+// "http://web/cart", to the owner of its key. The Host header stays the same, and [MemberHeader] names
+// the chosen member. Requests for other hosts, as after a redirect, go to [http.DefaultTransport]. Do not
+// change its fields after first use.
 //
 // A request that is still waiting for a connection when its key moves goes to the new owner.
 //

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/balancer/base"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/status"
 
@@ -44,6 +45,8 @@ type backend struct {
 	member *regfast.Member
 	conn   balancer.SubConn
 	state  atomic.Pointer[balancer.SubConnState]
+	// header names the member in each call.
+	header metadata.MD
 }
 
 // serves reports whether m is the same process. A new one must not inherit the old one's backoff.
@@ -98,7 +101,7 @@ func (b *ownerBalancer) addBackends(old map[string]*backend) error {
 
 // add creates an idle backend for a member.
 func (b *ownerBalancer) add(m *regfast.Member) (err error) {
-	be := &backend{member: m}
+	be := &backend{member: m, header: metadata.Pairs(regfast.MemberHeader, regfast.MemberName(b.snapshot.Group, m.ID))}
 	be.state.Store(&balancer.SubConnState{ConnectivityState: connectivity.Idle})
 	listener := func(state balancer.SubConnState) {
 		// After a failure, calls fail at once until a connection has succeeded.
@@ -206,7 +209,7 @@ func (p *picker) Pick(info balancer.PickInfo) (result balancer.PickResult, err e
 	state := be.state.Load()
 	switch state.ConnectivityState {
 	case connectivity.Ready:
-		return balancer.PickResult{SubConn: be.conn}, nil
+		return balancer.PickResult{SubConn: be.conn, Metadata: be.header}, nil
 	case connectivity.TransientFailure:
 		return result, fmt.Errorf("regfast: the owner %q is unreachable: %v", owner.ID, state.ConnectionError)
 	case connectivity.Idle:

@@ -50,8 +50,9 @@ func checkOwner(ctx context.Context, member *regfast.Registration, key string, a
 	return nil
 }
 
-// UnaryServerInterceptor refuses calls with UNAVAILABLE if the member does not own their key.
-// Other calls count for [regfast.Registration.Served]. The token needs the grant read.
+// UnaryServerInterceptor refuses calls with UNAVAILABLE if the member does not own their key, or if they fail
+// [regfast.Registration.CheckName]. Other calls count for [regfast.Registration.Served], and their handlers do not
+// see [regfast.MemberHeader]. The token needs the grant read.
 //
 // Put it before any interceptor that sets headers, or the client will not retry. While the registries
 // are unreachable, it goes by the last copy of the group. A handler that must stop then checks the
@@ -64,6 +65,10 @@ func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options
 	_, _ = member.Watch()
 	accept := acceptOf(member, options)
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		ctx, err := checkName(ctx, member)
+		if err != nil {
+			return nil, err
+		}
 		key, ok := keyOf(ctx, request)
 		if !ok {
 			return handler(ctx, request)
@@ -92,6 +97,11 @@ func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc, option
 		if info != nil && info.FullMethod == handoverMethod {
 			return handler(server, stream)
 		}
+		ctx, err := checkName(stream.Context(), member)
+		if err != nil {
+			return err
+		}
+		stream = checkedStream{stream, ctx}
 		if member.IsExclusive() {
 			s := &admittedStream{ServerStream: stream, member: member, keyOf: keyOf}
 			return s.serve(server, handler)

@@ -99,6 +99,7 @@ def test_keys_are_counted_at_their_owner_and_keep_their_counts_when_they_move(cl
     assert {(count(w1, key), count(w2, key)) for key in moved} == {("w2 2", "w2 3")}
     assert {(count(w1, key), count(w2, key)) for key in kept} == {("w1 2", "w1 3")}
     assert get(w1, probe, **{"Worker-Hop": "w2"}) == REFUSAL
+    assert get(w1, kept[0], **{"Regfast-Member": "billing/w1"})[0] == 421
 
     w2.stop()
     assert registry.states("workers")["w2"] == "left"

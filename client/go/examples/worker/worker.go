@@ -61,6 +61,7 @@ func (c *counts) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 }
 
 // route sends a visitor's request to the owner of its key. Forwarded requests and transfers are served here.
+// So is a request that names a member, because the middleware must refuse it if it is meant for another group.
 func route(here http.Handler, toOwner http.RoundTripper, ready func() error) http.HandlerFunc {
 	forward := &httputil.ReverseProxy{Transport: toOwner, Rewrite: func(r *httputil.ProxyRequest) {
 		r.Out.URL.Scheme, r.Out.URL.Host = "http", "workers"
@@ -76,7 +77,7 @@ func route(here http.Handler, toOwner http.RoundTripper, ready func() error) htt
 		case r.URL.Path == "/ready" && ready() != nil:
 			http.Error(out, "this worker does not have its keys; see its log", http.StatusServiceUnavailable)
 		case r.URL.Path == "/ready": // the probe of kubernetes.yaml passes
-		case isValid && r.Header.Get("Worker-Hop") == "":
+		case isValid && r.Header.Get("Worker-Hop") == "" && r.Header.Get(regfast.MemberHeader) == "":
 			body, err := io.ReadAll(http.MaxBytesReader(out, r.Body, 1<<20)) // kept to repeat a refused request
 			if err != nil {
 				http.Error(out, "expected a complete body of at most 1 MiB", http.StatusBadRequest)

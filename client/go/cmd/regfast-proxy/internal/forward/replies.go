@@ -46,6 +46,12 @@ func Refuse(w http.ResponseWriter) {
 	Reply(w, http.StatusMisdirectedRequest, "this member does not hold the key; retry at its owner")
 }
 
+// RefuseName is like Refuse, for a request that is meant for another member.
+func RefuseName(w http.ResponseWriter) {
+	w.Header().Set(MisdirectedHeader, "1")
+	Reply(w, http.StatusMisdirectedRequest, "the header "+regfast.MemberHeader+" names another member, which may have had this address")
+}
+
 func replyToError(w http.ResponseWriter, r *http.Request, err error) {
 	switch {
 	case errors.Is(context.Cause(r.Context()), regfast.ErrKeyMoved) || errors.Is(err, regfast.ErrKeyMoved):

@@ -28,6 +28,8 @@ const maxHeaderFields = 100
 type Handler struct {
 	// Abandoned counts the requests that have ended here, but that still occupy the server. They count toward the limit.
 	Abandoned atomic.Int64
+	// MemberName is that of a sidecar, which refuses requests with another name. It is "" in a router.
+	MemberName string
 
 	config       *Config
 	next         http.Handler
@@ -142,6 +144,11 @@ func (h *Handler) passUpload(w *responseWriter, r *http.Request, beginning *body
 }
 
 func (h *Handler) pass(w http.ResponseWriter, r *http.Request, body []byte) {
+	// This precedes the search for the key, which a request for another group may have in another place.
+	if h.isForAnotherMember(r) {
+		forward.RefuseName(w)
+		return
+	}
 	key, err := h.config.Key.Find(r, body)
 	if err != nil {
 		forward.Reply(w, http.StatusBadRequest, err.Error())
@@ -151,6 +158,16 @@ func (h *Handler) pass(w http.ResponseWriter, r *http.Request, body []byte) {
 		r = r.WithContext(regfast.WithKey(r.Context(), key))
 	}
 	h.next.ServeHTTP(w, r)
+}
+
+// isForAnotherMember applies the rule of [regfast.Registration.CheckName], also before the sidecar has registered.
+func (h *Handler) isForAnotherMember(r *http.Request) bool {
+	names := r.Header[regfast.MemberHeader]
+	if h.MemberName == "" || len(names) == 0 {
+		return false
+	}
+	name := names[len(names)-1]
+	return name != "" && name != h.MemberName
 }
 
 // isReservedPath takes a decoded path. It allows for servers that ignore case, resolve dots, take a backslash
@@ -164,13 +181,13 @@ func isReservedPath(path string) bool {
 	return isReserved(path) || isReserved(decoded)
 }
 
-// countFields includes Host, which net/http keeps apart. It leaves out the three fields that a router adds, so
+// countFields includes Host, which net/http keeps apart. It leaves out the fields that a router adds, so
 // that a sidecar accepts what the router has accepted.
 func countFields(header http.Header) int {
 	count := 1
 	for name, values := range header {
 		count += len(values)
-		if slices.Contains(forward.ForwardingHeaders, name) {
+		if name == regfast.MemberHeader || slices.Contains(forward.ForwardingHeaders, name) {
 			count--
 		}
 	}

@@ -45,7 +45,8 @@ func failIfRefused(response *http.Response, watch *regfast.Watch, source *keys.S
 		member = owner.ID
 	}
 	telemetry.WarnRarely("a member keeps refusing a request although no key is moving, so it and this router may read different keys; "+
-		"make both take the key from the same place", "member", member, "-key", source.String())
+		"make both take the key from the same place, unless the member has died and another process has its address",
+		"member", member, "-key", source.String())
 	return forward.ErrOwnerRefuses
 }
 

@@ -111,6 +111,7 @@ func (m *member) isMoveUndone(ctx context.Context, key string) bool {
 
 func (s *sidecar) createHandlers(common *frontend.Config, metrics telemetry.Metrics) {
 	s.visitors = frontend.NewHandler(common, metrics, http.HandlerFunc(s.serveVisitor))
+	s.visitors.MemberName = regfast.MemberName(s.Service.Group, s.Service.ID)
 	transport := backend.NewReadTransport(s.Timeout, s.Limits.Spare, &s.visitors.Abandoned)
 	// A dial can outlive its request, so the limit on requests alone would not bound the connections.
 	transport.MaxConnsPerHost = s.Limits.Requests
