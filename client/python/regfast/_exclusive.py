@@ -24,6 +24,7 @@ from ._keys import Keys
 from ._library import error_of, key_of, lib, secret_of, text_of
 from ._load import Meter
 from ._map import Map
+from ._member_name import member_name
 from ._threads import check_callbacks
 from ._work import supervise_task
 
@@ -164,6 +165,7 @@ class Exclusive:
         self._gate = Gate()
         self._map = map
         self._has_middleware = False
+        self._member_name: bytes | None = None  # It is known from the registration on.
         self._task_failures = Failures()
         self._receivers: set[Receiver] = set()
         self._next_traceback_at: dict[str, float] = {}
@@ -331,6 +333,7 @@ class Exclusive:
         if self._client is not None:
             raise ValueError("exclusive: it has been used for a registration; create another one")
         self._client = client
+        self._member_name = member_name(text_of(options.group), text_of(options.id))
         self._watch = client.watch(text_of(options.group))
         self._gate.handover_timeout = options.handover_timeout_ms / 1000 or self._gate.handover_timeout
         options.handover_watch = self._watch._handle

@@ -24,6 +24,7 @@ from ._handover import NEEDS_LOOP, Sender, Transfer
 from ._library import FilePath, Registries, bytes_of, call, error_of, lib, registries_of
 from ._library import secret_of, strings_of, text_of
 from ._load import Meter
+from ._member_name import member_name, open_names
 from ._startup import check_startup
 from ._threads import in_thread, running_loop
 from ._values import Constant
@@ -110,6 +111,7 @@ class Registration:
                 _with_callbacks.add(self)
             if meter is not None:
                 meter.attach(options)
+            open_names[id(self)] = member_name(text_of(options.group), text_of(options.id))
             call("regfast_register", options, ctypes.byref(self._handle))
             self._unfreed_handle = self._handle.value
             if meter is not None:
@@ -326,6 +328,7 @@ class Registration:
     def _free(self) -> None:
         handle = self._unfreed_handle
         self._unfreed_handle = None
+        open_names.pop(id(self), None)
         if self._meter is not None:
             self._meter.stop()
         if self._exclusive is not None and self._process == os.getpid():
