@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 enum { BUCKETS = 4096, COUNTERS_MAX = 1 << 20, KEY_SIZE = 64, WAIT_MS = 20000, DRAIN_MS = 2000 };
+enum { NAME_SIZE = 2 * 3 * REGFAST_NAME_SIZE }; /* for a group and an id, both percent-encoded */
 
 struct counter {
     struct counter *next;
@@ -38,6 +39,7 @@ static size_t counters_count;
 
 static struct regfast_registration *registration;
 static const char *id;
+static char member_name[NAME_SIZE]; /* the value of the header Regfast-Member for this member */
 
 /* ---- the state ---- */
 
@@ -178,15 +180,37 @@ static int open_socket(const char *addr, int is_listener, uint32_t timeout_ms)
     return fd;
 }
 
+/* Appends a group or an id to the member's name. */
+static void append_escaped(const char *part)
+{
+    char *end = member_name + strlen(member_name);
+    for (const unsigned char *at = (const unsigned char *)part; *at != '\0'; at++) {
+        const int is_plain = isalnum(*at) || strchr("-._~", *at) != NULL;
+        end += sprintf(end, is_plain ? "%c" : "%%%02X", *at);
+    }
+}
+
+/* Takes the value of the header Regfast-Member. Another process may have got the address of a
+ * member that is dead but still listed, and must not serve that member's requests. */
+static int names_another_member(char *value)
+{
+    value += strspn(value, " \t");
+    value[strcspn(value, "\r\n")] = '\0';
+    return value[0] != '\0' && strcmp(value, member_name) != 0;
+}
+
 /* Reads the header lines. Returns the size of the body, or -1 if it is chunked. */
-static long read_headers(FILE *stream)
+static long read_headers(FILE *stream, int *is_for_another)
 {
     long size = 0;
-    for (char line[1024]; fgets(line, sizeof(line), stream) != NULL && line[0] != '\r';) {
+    *is_for_another = 0;
+    for (char line[2 * NAME_SIZE]; fgets(line, sizeof(line), stream) != NULL && line[0] != '\r';) {
         if (strncasecmp(line, "Content-Length:", 15) == 0) {
             size = labs(strtol(line + 15, NULL, 10));
         } else if (strncasecmp(line, "Transfer-Encoding:", 18) == 0) {
             size = -1;
+        } else if (strncasecmp(line, "Regfast-Member:", 15) == 0) {
+            *is_for_another = names_another_member(line + 15);
         }
     }
     return size;
@@ -256,7 +280,7 @@ static void send_message(void *context, struct regfast_message *message)
             message->addr);
     const int code = regfast_message_write(message, write_chunk, &fd);
     dprintf(fd, "0\r\n\r\n"); /* after an error, the message lacks its end mark */
-    const long size = read_headers(stream);
+    const long size = read_headers(stream, &(int){0});
     if (size <= 0 || size >= (long)sizeof(message->reply) ||
         fread(message->reply, (size_t)size, 1, stream) != 1) {
         snprintf(message->reply, sizeof(message->reply), "%s",
@@ -343,14 +367,17 @@ static void report_readiness(FILE *stream)
 /* Returns whether the connection can go on. */
 static int serve_request(FILE *stream, const char *method, const char *path)
 {
-    const long size = read_headers(stream);
+    int is_for_another;
+    const long size = read_headers(stream, &is_for_another);
     if (strcmp(path, ".regfast/handover") == 0) {
         return receive_message(stream, size);
     }
     if (!read_body(stream, size, NULL)) {
         return 0;
     }
-    if (strcmp(method, "POST") == 0) {
+    if (is_for_another) {
+        respond(stream, 421, "the header Regfast-Member names another member");
+    } else if (strcmp(method, "POST") == 0) {
         count(stream, path);
     } else if (strcmp(path, "ready") == 0) {
         report_readiness(stream);
@@ -439,6 +466,9 @@ int main(int argc, char **argv)
         regfast_register(&options, &registration, error, sizeof(error)) < 0) {
         errx(1, "%s", error);
     }
+    append_escaped(options.group); /* the registration has checked both lengths */
+    strcat(member_name, "/");
+    append_escaped(id);
     pthread_t thread;
     if (pthread_create(&thread, NULL, accept_all, &listener) != 0) {
         errx(1, "cannot start a thread");
