@@ -60,6 +60,7 @@ class Redirector(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         self.server.paths.append(self.path)
+        self.server.names.append(self.headers.get_all("Regfast-Member"))
         self.send_response(303)
         self.send_header("Location", self.server.target)
         self.send_header("Content-Length", 0)
@@ -213,10 +214,12 @@ def a_gateway_passes_on_what_it_cannot_repeat(scene):
 
 
 @contextlib.contextmanager
-def redirector(scene):
-    """Yields a key of a third member, and the paths that it has been asked for. Its redirects lead to a refusal."""
+def redirector(scene, names=None):
+    """Yields a key of a third member, and the paths that it has been asked for. Its redirects lead to a refusal.
+    The names in its requests are appended to `names`."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Redirector) as server:
         server.paths, server.target = [], f"http://127.0.0.1:{scene.members['a'].port}/echo"
+        server.names = [] if names is None else names
         threading.Thread(target=server.serve_forever, daemon=True).start()
         path, addr = f"/v1/groups/{GROUP}/members/c", f"127.0.0.1:{server.server_port}"
         scene.registry.write("PUT", path, {"addr": addr, "ttl": 3600})
@@ -237,6 +240,36 @@ def a_redirected_request_is_not_repeated(scene):
             scene.call(caller, key)
             assert paths == ["/echo"], caller
         assert scene.refusals() > before  # the RestTemplate has followed its redirects
+
+
+def each_request_names_its_member(scene):
+    """The callers know the group by an alias. Neither the name nor the header Connection of a visitor has an effect."""
+
+    def names_after(caller, key, headers=None):
+        names.clear()
+        application, prefix = scene.callers[caller]
+        application.request("POST", f"{prefix}/echo", key, "hello", headers)
+        return names
+
+    names, expected = [], [[f"{GROUP}/c"]]
+    with redirector(scene, names) as (key, _):
+        for caller in scene.callers:
+            assert until(lambda: names_after(caller, key), f"{caller} knows c") == expected, caller
+            assert until(lambda: names_after(caller, None), f"{caller} chooses c") == expected, caller
+        # The Web MVC gateway is a member too, and so accepts only its own name.
+        (own_id,) = scene.registry.members("edge").keys() - {"other"}
+        for gateway in scene.gateways:
+            headers = {"Regfast-Member": f"edge/{own_id}", "Connection": "Regfast-Member"}
+            assert names_after(gateway, key, headers) == expected, gateway
+
+
+def a_member_refuses_another_name(scene):
+    member = scene.members["a"]
+    for key, name in itertools.product((None, scene.keys["a"][0]), (f"{GROUP}/b", "billing/a")):
+        reply = member.request("POST", "/echo", key, headers={"Regfast-Member": name})
+        assert (reply.status, reply.getheader("Regfast-Misdirected")) == (421, "1")
+    reply = member.request("GET", "/headers", headers={"Regfast-Member": f"{GROUP}/a"})
+    assert reply.status == 200 and "regfast-member" not in reply.text.lower()
 
 
 def a_gateway_blocks_the_endpoint_of_the_handover(scene):
@@ -304,6 +337,8 @@ def test_clients_and_gateways(cluster, boot):
     a_gateway_passes_on_what_it_cannot_repeat(scene)
     discovery_lists_the_ring(scene)
     a_redirected_request_is_not_repeated(scene)
+    each_request_names_its_member(scene)
+    a_member_refuses_another_name(scene)
     a_gateway_blocks_the_endpoint_of_the_handover(scene)
     an_outage_of_the_registries_fails_nothing(scene)
 

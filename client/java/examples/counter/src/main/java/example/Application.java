@@ -74,6 +74,12 @@ public class Application {
         return PID + " " + new String(body.readAllBytes(), UTF_8);
     }
 
+    /** Shows which headers reach the application. */
+    @GetMapping("/headers")
+    Map<String, String> headers(@RequestHeader Map<String, String> headers) {
+        return headers;
+    }
+
     /** Fails the first request with each name. */
     @GetMapping("/flaky/{name}")
     ResponseEntity<String> flaky(@PathVariable String name) {

@@ -25,6 +25,7 @@ import java.util.List;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import regfast.Member;
+import regfast.MemberName;
 
 /**
  * The connection to one process in the ring. Except for {@link #member} and {@link #pick}, its
@@ -32,6 +33,7 @@ import regfast.Member;
  */
 final class Backend {
     private final Member member;
+    private final NameSender nameSender;
     private final Helper helper;
     private final SynchronizationContext context;
     private final Executor resolver;
@@ -41,8 +43,9 @@ final class Backend {
     private volatile ConnectivityState state = IDLE;
     private volatile PickResult result = PickResult.withNoResult();
 
-    Backend(Member member, Helper helper, Executor resolver, Runnable onChange) {
+    Backend(String group, Member member, Helper helper, Executor resolver, Runnable onChange) {
         this.member = member;
+        this.nameSender = new NameSender(MemberName.of(group, member.id()));
         this.helper = helper;
         this.context = helper.getSynchronizationContext();
         this.resolver = resolver;
@@ -151,7 +154,7 @@ final class Backend {
             fail(info.getStatus());
             resolve();
         } else if (next == READY) {
-            change(READY, PickResult.withSubchannel(subchannel));
+            change(READY, PickResult.withSubchannel(subchannel, nameSender));
         } else if (state != TRANSIENT_FAILURE) {
             change(next, PickResult.withNoResult());
         } else if (next == IDLE) {

@@ -82,7 +82,7 @@ final class OwnerBalancer extends LoadBalancer {
             }
             Backend backend = old.get(member.id());
             if (backend == null || !backend.serves(member)) {
-                backend = new Backend(member, helper, group.executor(), this::repick);
+                backend = new Backend(group.name(), member, helper, group.executor(), this::repick);
             }
             backends.put(member.id(), backend);
         }

@@ -8,12 +8,14 @@ import io.grpc.MethodDescriptor;
 import io.grpc.ServerCall;
 import io.grpc.ServerCallHandler;
 import io.grpc.ServerInterceptor;
+import io.grpc.Status;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Semaphore;
 import regfast.Accept;
 import regfast.Admission;
+import regfast.MemberName;
 import regfast.RegfastException;
 import regfast.Registration;
 
@@ -21,6 +23,9 @@ import regfast.Registration;
  * Refuses calls with UNAVAILABLE unless this member should serve their key, so that clients repeat
  * them at the owner. Other calls add the cost 1 to the member's load. While the registries are
  * unreachable, it goes by the last copy of the group. A token needs the grant {@code read}.
+ *
+ * <p>It also refuses a call with another {@link MemberName}, and hides that header from the
+ * handler.
  *
  * <p>The key of a stream is that of its first message that has one. When the member loses that key,
  * the stream ends with UNAVAILABLE, and its handler sees a cancellation.
@@ -47,6 +52,7 @@ public final class OwnershipInterceptor implements ServerInterceptor {
     private static final Context.Key<AdmittedCall<?, ?>> CALL = Context.key("regfast-call");
 
     private final Registration member;
+    private final String ownName;
     private final KeyFunction keyFunction;
     private final Accept[] accept;
     private final Semaphore waiting;
@@ -72,6 +78,7 @@ public final class OwnershipInterceptor implements ServerInterceptor {
                             + " reads");
         }
         this.member = member;
+        this.ownName = MemberName.of(member);
         this.keyFunction = keyFunction;
         this.accept = accept;
         this.waiting = new Semaphore(maxWaiting);
@@ -106,6 +113,14 @@ public final class OwnershipInterceptor implements ServerInterceptor {
         if (HandoverService.METHOD.getFullMethodName().equals(method.getFullMethodName())) {
             return next.startCall(call, headers);
         }
+        if (!MemberName.isAccepted(headers.get(NameSender.HEADER), ownName)) {
+            String text =
+                    "regfast: the header regfast-member names another member, which may have had this address";
+            call.close(Status.UNAVAILABLE.withDescription(text), new Metadata());
+            return new ServerCall.Listener<>() {};
+        }
+        // The handler may pass its headers on to another service.
+        headers.discardAll(NameSender.HEADER);
         boolean isStream = method.getType() != MethodDescriptor.MethodType.UNARY;
         Context.CancellableContext context = Context.current().withCancellation();
         AdmittedCall<Q, R> admitted = new AdmittedCall<>(call, context, isStream, member);

@@ -3,7 +3,6 @@ package regfast.spring;
 
 import java.net.URI;
 import java.util.Map;
-import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.serviceregistry.Registration;
 
 /** This application as Spring Cloud sees it. Its address is a forecast until it has registered. */
@@ -16,13 +15,14 @@ final class CloudRegistration implements Registration {
         this.services = services;
     }
 
-    private ServiceInstance current() {
+    MemberInstance current() {
         String address =
                 member.registration()
                         .map(regfast.Registration::address)
                         .orElseGet(services::expectedAddress);
         String withHost = address.startsWith(":") ? LocalHost.name() + address : address;
-        return new MemberInstance(services.group(), services.id(address), withHost, getMetadata());
+        return new MemberInstance(
+                services.group(), services.group(), services.id(address), withHost, getMetadata());
     }
 
     @Override

@@ -8,9 +8,13 @@ import feign.RequestTemplate;
 import feign.Response;
 import java.net.URI;
 import java.util.Collection;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.TreeMap;
 import java.util.function.UnaryOperator;
+import org.springframework.cloud.client.ServiceInstance;
+import regfast.MemberName;
 
 /**
  * Repeats the keyed requests of OpenFeign. This class is public only because Feign calls it by
@@ -40,6 +44,22 @@ public final class FeignRepeater implements Capability {
                                             name -> first(response.headers(), name)),
                             Response::close);
         };
+    }
+
+    static Request withName(Request request, ServiceInstance instance) {
+        if (!(instance instanceof MemberInstance member)) {
+            return request;
+        }
+        Map<String, Collection<String>> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
+        headers.putAll(request.headers());
+        headers.put(MemberName.HEADER, List.of(member.name()));
+        return Request.create(
+                request.httpMethod(),
+                request.url(),
+                headers,
+                request.body(),
+                request.charset(),
+                request.requestTemplate());
     }
 
     private Optional<KeyedRequest> keyed(Request request) {

@@ -160,10 +160,10 @@ final class Groups implements AutoCloseable {
                 .orElse(false);
     }
 
-    private static List<ServiceInstance> inRing(String serviceId, List<Member> members) {
+    private List<ServiceInstance> inRing(String serviceId, List<Member> members) {
         return members.stream()
                 .filter(Member::inRing)
-                .map(member -> MemberInstance.of(serviceId, member))
+                .map(member -> MemberInstance.of(serviceId, name(serviceId), member))
                 .toList();
     }
 

@@ -5,17 +5,20 @@ import java.net.URI;
 import java.util.Map;
 import org.springframework.cloud.client.ServiceInstance;
 import regfast.Member;
+import regfast.MemberName;
 import regfast.Owner;
 import regfast.Watch;
 
 /** A member as Spring Cloud sees it. */
-record MemberInstance(String serviceId, String id, String address, Map<String, String> metadata)
+record MemberInstance(
+        String serviceId, String group, String id, String address, Map<String, String> metadata)
         implements ServiceInstance {
     /** The metadata whose value {@code true} says that the member serves HTTPS. */
     static final String SECURE = "secure";
 
-    static ServiceInstance of(String serviceId, Member member) {
-        return new MemberInstance(serviceId, member.id(), member.address(), member.metadata());
+    static ServiceInstance of(String serviceId, String group, Member member) {
+        return new MemberInstance(
+                serviceId, group, member.id(), member.address(), member.metadata());
     }
 
     static ServiceInstance of(String serviceId, Watch watch, Owner owner) {
@@ -24,7 +27,14 @@ record MemberInstance(String serviceId, String id, String address, Map<String, S
                         .flatMap(snapshot -> snapshot.member(owner.id()))
                         .map(Member::metadata)
                         .orElse(Map.of());
-        return new MemberInstance(serviceId, owner.id(), owner.address(), metadata);
+        return new MemberInstance(serviceId, watch.group(), owner.id(), owner.address(), metadata);
+    }
+
+    /**
+     * Returns the {@link MemberName}. It has the group, of which the service id may be an alias.
+     */
+    String name() {
+        return MemberName.of(group, id);
     }
 
     @Override

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 package regfast.spring;
 
+import static regfast.spring.RepeatingLoadBalancerClient.CHOSEN;
+import static regfast.spring.RepeatingLoadBalancerClient.dataWith;
+
 import jakarta.servlet.http.HttpServletRequest;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
@@ -13,7 +16,6 @@ import org.springframework.cloud.client.loadbalancer.CompletionContext;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerLifecycle;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerUriTools;
 import org.springframework.cloud.client.loadbalancer.RequestData;
-import org.springframework.cloud.client.loadbalancer.RequestDataContext;
 import org.springframework.cloud.gateway.server.mvc.common.MvcUtils;
 import org.springframework.cloud.gateway.server.mvc.filter.BodyFilterFunctions;
 import org.springframework.cloud.gateway.server.mvc.handler.GatewayServerResponse;
@@ -44,22 +46,23 @@ record MvcGatewayRepeater(ProxyExchange proxy) implements ProxyExchange {
         public void onStartRequest(
                 org.springframework.cloud.client.loadbalancer.Request<Object> request,
                 org.springframework.cloud.client.loadbalancer.Response<ServiceInstance> response) {
-            if (!(request.getContext() instanceof RequestDataContext context)
-                    || !response.hasServer()) {
-                return;
-            }
-            RequestData data = context.getClientRequest();
-            if (data != null
-                    && data.getAttributes() != null
-                    && data.getAttributes().containsKey(MvcUtils.GATEWAY_ATTRIBUTES_ATTR)) {
+            RequestData data = dataWith(MvcUtils.GATEWAY_ATTRIBUTES_ATTR, request);
+            if (data != null && response.hasServer()) {
                 groups.keyed(response.getServer().getServiceId(), data.getHeaders()::getFirst)
                         .ifPresent(keyed -> data.getAttributes().put(ATTRIBUTE, keyed));
             }
         }
 
+        /**
+         * Asks for the chosen instance, because the gateway passes on only a copy without its id.
+         */
         @Override
-        public void onStart(
-                org.springframework.cloud.client.loadbalancer.Request<Object> request) {}
+        public void onStart(org.springframework.cloud.client.loadbalancer.Request<Object> request) {
+            RequestData data = dataWith(MvcUtils.GATEWAY_ATTRIBUTES_ATTR, request);
+            if (data != null) {
+                data.getAttributes().put(CHOSEN, "none");
+            }
+        }
 
         @Override
         public void onComplete(CompletionContext<Object, ServiceInstance, Object> context) {}
@@ -77,14 +80,14 @@ record MvcGatewayRepeater(ProxyExchange proxy) implements ProxyExchange {
         }
         ServerRequest incoming = request.getServerRequest();
         if (!(incoming.attributes().remove(ATTRIBUTE) instanceof KeyedRequest keyed)) {
-            return proxy.exchange(request);
+            return sendOnce(request);
         }
         try {
             HttpServletRequest servlet = incoming.servletRequest();
             long length = servlet.getContentLengthLong();
             boolean isSmall = length >= 0 && length <= KeyedRequest.MAX_BODY_BYTES;
             if (!isSmall && !servlet.getInputStream().isFinished()) {
-                return proxy.exchange(request);
+                return sendOnce(request);
             }
             byte[] body = servlet.getInputStream().readAllBytes();
             return keyed.send(
@@ -100,19 +103,31 @@ record MvcGatewayRepeater(ProxyExchange proxy) implements ProxyExchange {
         }
     }
 
+    private ServerResponse sendOnce(Request request) {
+        ServerRequest incoming = request.getServerRequest();
+        return proxy.exchange(
+                build(request, incoming, incoming.attributes().get(CHOSEN), request.getUri()));
+    }
+
     private Request copy(Request request, KeyedRequest keyed, byte[] body) {
-        URI uri =
-                keyed.member()
-                        .map(
-                                member ->
-                                        LoadBalancerUriTools.reconstructURI(
-                                                member, request.getUri()))
-                        .orElse(request.getUri());
+        ServerRequest incoming = withBody(request.getServerRequest(), body);
+        ServiceInstance member = keyed.member().orElse(null);
+        if (member == null) {
+            return build(request, incoming, incoming.attributes().get(CHOSEN), request.getUri());
+        }
+        return build(
+                request,
+                incoming,
+                member,
+                LoadBalancerUriTools.reconstructURI(member, request.getUri()));
+    }
+
+    private Request build(Request request, ServerRequest incoming, Object chosen, URI uri) {
         RequestBuilder builder =
-                proxy.request(withBody(request.getServerRequest(), body))
+                proxy.request(incoming)
                         .method(request.getMethod())
                         .uri(uri)
-                        .headers(request.getHeaders());
+                        .headers(GatewayHeaders.withName(request.getHeaders(), chosen, uri));
         request.getResponseConsumers().forEach(builder::responseConsumer);
         return builder.build();
     }

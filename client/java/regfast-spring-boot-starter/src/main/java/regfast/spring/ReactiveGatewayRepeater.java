@@ -7,6 +7,7 @@ import static org.springframework.cloud.gateway.support.ServerWebExchangeUtils.G
 import java.net.URI;
 import java.util.Optional;
 import java.util.function.BooleanSupplier;
+import org.springframework.cloud.client.loadbalancer.Response;
 import org.springframework.cloud.gateway.filter.GatewayFilterChain;
 import org.springframework.cloud.gateway.filter.GlobalFilter;
 import org.springframework.cloud.gateway.filter.ReactiveLoadBalancerClientFilter;
@@ -68,6 +69,13 @@ record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
         }
         StreamedBody body = new StreamedBody(exchange.getRequest().getBody());
         return send(keyed.get(), withBody(exchange, Flux.defer(body::read)), chain, body::isIntact);
+    }
+
+    static HttpHeaders withName(HttpHeaders headers, ServerWebExchange exchange) {
+        Response<?> choice =
+                exchange.getAttribute(ServerWebExchangeUtils.GATEWAY_LOADBALANCER_RESPONSE_ATTR);
+        URI target = exchange.getAttribute(GATEWAY_REQUEST_URL_ATTR);
+        return GatewayHeaders.withName(headers, choice == null ? null : choice.getServer(), target);
     }
 
     private static Mono<Void> send(

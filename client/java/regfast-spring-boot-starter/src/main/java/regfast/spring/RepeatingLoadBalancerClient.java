@@ -14,11 +14,34 @@ import org.springframework.http.client.ClientHttpResponse;
 
 /** Repeats the keyed requests of RestClient and RestTemplate, with or without spring-retry. */
 final class RepeatingLoadBalancerClient extends BlockingLoadBalancerClient {
+    /** A request that has this attribute gets the chosen instance as its value. */
+    static final String CHOSEN = MemberInstance.class.getName();
+
     private final Groups groups;
 
     RepeatingLoadBalancerClient(LoadBalancerClientFactory factory, Groups groups) {
         super(factory);
         this.groups = groups;
+    }
+
+    /** Returns null unless the request has the attribute. */
+    static RequestData dataWith(String attribute, Request<?> request) {
+        if (request == null || !(request.getContext() instanceof RequestDataContext context)) {
+            return null;
+        }
+        RequestData data = context.getClientRequest();
+        boolean hasAttributes = data != null && data.getAttributes() != null;
+        return hasAttributes && data.getAttributes().containsKey(attribute) ? data : null;
+    }
+
+    @Override
+    public <T> ServiceInstance choose(String serviceId, Request<T> request) {
+        ServiceInstance instance = super.choose(serviceId, request);
+        RequestData data = dataWith(CHOSEN, request);
+        if (data != null && instance != null) {
+            data.getAttributes().put(CHOSEN, instance);
+        }
+        return instance;
     }
 
     @Override

@@ -106,7 +106,9 @@ final class RingLoadBalancer implements ReactorServiceInstanceLoadBalancer {
             return chosen;
         }
         return MemberInstance.of(
-                serviceId, others.get(ThreadLocalRandom.current().nextInt(others.size())));
+                serviceId,
+                watch.group(),
+                others.get(ThreadLocalRandom.current().nextInt(others.size())));
     }
 
     private Response<ServiceInstance> found(ServiceInstance instance) {

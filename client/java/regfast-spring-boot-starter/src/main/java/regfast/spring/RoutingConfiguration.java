@@ -13,10 +13,14 @@ import org.springframework.cloud.client.ConditionalOnReactiveDiscoveryEnabled;
 import org.springframework.cloud.client.discovery.DiscoveryClient;
 import org.springframework.cloud.client.discovery.ReactiveDiscoveryClient;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerClient;
+import org.springframework.cloud.client.loadbalancer.LoadBalancerRequestTransformer;
+import org.springframework.cloud.client.loadbalancer.reactive.LoadBalancerClientRequestTransformer;
 import org.springframework.cloud.gateway.filter.GlobalFilter;
+import org.springframework.cloud.gateway.filter.headers.HttpHeadersFilter;
 import org.springframework.cloud.gateway.server.mvc.handler.ProxyExchange;
 import org.springframework.cloud.loadbalancer.annotation.LoadBalancerClients;
 import org.springframework.cloud.loadbalancer.support.LoadBalancerClientFactory;
+import org.springframework.cloud.openfeign.loadbalancer.LoadBalancerFeignRequestTransformer;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
@@ -25,6 +29,7 @@ import org.springframework.grpc.client.GrpcChannelBuilderCustomizer;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.reactive.function.client.WebClient;
 import regfast.Client;
+import regfast.MemberName;
 import regfast.grpc.RegfastChannels;
 
 /** The beans of a caller: discovery, the load balancer, and repetition for each kind of client. */
@@ -70,6 +75,16 @@ class RoutingConfiguration {
                 LoadBalancerClientFactory factory, Groups groups) {
             return new RepeatingLoadBalancerClient(factory, groups);
         }
+
+        @Bean
+        LoadBalancerRequestTransformer regfastBlockingMemberName() {
+            return (request, instance) -> {
+                if (instance instanceof MemberInstance member) {
+                    request.getHeaders().set(MemberName.HEADER, member.name());
+                }
+                return request;
+            };
+        }
     }
 
     @Configuration(proxyBeanMethods = false)
@@ -81,6 +96,11 @@ class RoutingConfiguration {
         static WebClientRepeater regfastWebClientRepeater(ObjectProvider<Groups> groups) {
             return new WebClientRepeater(groups);
         }
+
+        @Bean
+        static LoadBalancerClientRequestTransformer regfastReactiveMemberName() {
+            return WebClientRepeater::withName;
+        }
     }
 
     @Configuration(proxyBeanMethods = false)
@@ -89,6 +109,15 @@ class RoutingConfiguration {
         @Bean
         Capability regfastFeignRepeater(Groups groups) {
             return new FeignRepeater(groups);
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(LoadBalancerFeignRequestTransformer.class)
+    static class BalancedFeign {
+        @Bean
+        LoadBalancerFeignRequestTransformer regfastFeignMemberName() {
+            return FeignRepeater::withName;
         }
     }
 
@@ -108,6 +137,12 @@ class RoutingConfiguration {
         @Bean
         GlobalFilter regfastGatewayRepeater(Groups groups) {
             return new ReactiveGatewayRepeater(groups);
+        }
+
+        /** A filter without an order comes last, so no other one removes the name. */
+        @Bean
+        HttpHeadersFilter regfastGatewayMemberName() {
+            return ReactiveGatewayRepeater::withName;
         }
     }
 

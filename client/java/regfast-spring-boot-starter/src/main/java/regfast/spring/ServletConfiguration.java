@@ -2,6 +2,7 @@
 package regfast.spring;
 
 import jakarta.servlet.DispatcherType;
+import jakarta.servlet.Filter;
 import jakarta.servlet.ServletContext;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
@@ -21,7 +22,7 @@ import org.springframework.core.env.Environment;
 @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
 class ServletConfiguration {
     /** Also precedes a filter of the application that has the highest precedence. */
-    private static final class First extends FilterRegistrationBean<TransferFilter>
+    private static final class First<T extends Filter> extends FilterRegistrationBean<T>
             implements PriorityOrdered {}
 
     /** The classes for Tomcat must not be loaded unless this is true. */
@@ -36,8 +37,16 @@ class ServletConfiguration {
     @Bean
     FilterRegistrationBean<TransferFilter> regfastTransferFilter(
             RegfastMember member, Environment environment) {
-        First registration = new First();
+        var registration = new First<TransferFilter>();
         registration.setFilter(new TransferFilter(member, environment));
+        registration.setOrder(Ordered.HIGHEST_PRECEDENCE);
+        return registration;
+    }
+
+    @Bean
+    FilterRegistrationBean<MemberNameFilter> regfastMemberNameFilter(RegfastMember member) {
+        var registration = new First<MemberNameFilter>();
+        registration.setFilter(new MemberNameFilter(member));
         registration.setOrder(Ordered.HIGHEST_PRECEDENCE);
         return registration;
     }

@@ -9,6 +9,7 @@ import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.SmartInstantiationAwareBeanPostProcessor;
+import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.loadbalancer.reactive.LoadBalancedExchangeFilterFunction;
 import org.springframework.util.function.SingletonSupplier;
 import org.springframework.web.reactive.function.client.ClientRequest;
@@ -16,6 +17,7 @@ import org.springframework.web.reactive.function.client.ClientResponse;
 import org.springframework.web.reactive.function.client.ExchangeFilterFunction;
 import org.springframework.web.reactive.function.client.ExchangeFunction;
 import reactor.core.publisher.Mono;
+import regfast.MemberName;
 
 /**
  * Repeats the keyed requests of WebClient, around the balancer's filter. That bean serves builders,
@@ -39,6 +41,15 @@ record WebClientRepeater(ObjectProvider<Groups> groups)
         ProxyFactory factory = proxyFactory(bean.getClass());
         factory.setTarget(bean);
         return factory.getProxy(bean.getClass().getClassLoader());
+    }
+
+    static ClientRequest withName(ClientRequest request, ServiceInstance instance) {
+        if (!(instance instanceof MemberInstance member)) {
+            return request;
+        }
+        return ClientRequest.from(request)
+                .headers(headers -> headers.set(MemberName.HEADER, member.name()))
+                .build();
     }
 
     private ProxyFactory proxyFactory(Class<?> type) {

@@ -14,14 +14,14 @@ import java.net.URI;
 import javax.net.ssl.SSLSession;
 
 /**
- * Shows the response of a handler to its {@link AdmittedRequest}. The JDK's server has no hook for
- * a response's headers. Handlers recognize TLS by the class of the exchange, so each of its two
+ * Shows an exchange to its handler through an {@link ExchangeView}. The JDK's server has no hook
+ * for a response's headers. Handlers recognize TLS by the class of the exchange, so each of its two
  * classes needs a wrapper.
  */
 final class AdmittedExchanges {
     private AdmittedExchanges() {}
 
-    static HttpExchange wrap(HttpExchange exchange, AdmittedRequest request) {
+    static HttpExchange wrap(HttpExchange exchange, ExchangeView request) {
         return exchange instanceof HttpsExchange secure
                 ? new Secure(secure, request)
                 : new Plain(exchange, request);
@@ -29,9 +29,9 @@ final class AdmittedExchanges {
 
     private static final class Plain extends HttpExchange {
         private final HttpExchange exchange;
-        private final AdmittedRequest request;
+        private final ExchangeView request;
 
-        Plain(HttpExchange exchange, AdmittedRequest request) {
+        Plain(HttpExchange exchange, ExchangeView request) {
             this.exchange = exchange;
             this.request = request;
         }
@@ -43,7 +43,7 @@ final class AdmittedExchanges {
 
         @Override
         public Headers getRequestHeaders() {
-            return exchange.getRequestHeaders();
+            return request.requestHeaders();
         }
 
         @Override
@@ -124,9 +124,9 @@ final class AdmittedExchanges {
 
     private static final class Secure extends HttpsExchange {
         private final HttpsExchange exchange;
-        private final AdmittedRequest request;
+        private final ExchangeView request;
 
-        Secure(HttpsExchange exchange, AdmittedRequest request) {
+        Secure(HttpsExchange exchange, ExchangeView request) {
             this.exchange = exchange;
             this.request = request;
         }
@@ -143,7 +143,7 @@ final class AdmittedExchanges {
 
         @Override
         public Headers getRequestHeaders() {
-            return exchange.getRequestHeaders();
+            return request.requestHeaders();
         }
 
         @Override

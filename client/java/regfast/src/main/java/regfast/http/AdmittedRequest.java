@@ -16,12 +16,11 @@ import regfast.internal.Interrupter;
  * Keeps the key of a request to the JDK's server until its handler has returned and its response
  * has ended, on whichever thread. A canceled request never ends like a successful one.
  */
-final class AdmittedRequest {
+final class AdmittedRequest extends ExchangeView {
     private interface Step {
         void run() throws IOException;
     }
 
-    private final HttpExchange exchange;
     private final Admission admission;
 
     // These are guarded by the monitor.
@@ -33,7 +32,7 @@ final class AdmittedRequest {
     private long unsentBytes; // negative in a chunked response
 
     AdmittedRequest(HttpExchange exchange, Admission admission) {
-        this.exchange = exchange;
+        super(exchange);
         this.admission = admission;
     }
 
@@ -46,10 +45,12 @@ final class AdmittedRequest {
         run(() -> handler.handle(AdmittedExchanges.wrap(exchange, this)));
     }
 
+    @Override
     Object attribute(String name) {
         return name.equals(Admission.class.getName()) ? admission : exchange.getAttribute(name);
     }
 
+    @Override
     void sendHeaders(int status, long length) throws IOException {
         Headers headers = exchange.getResponseHeaders();
         String method = exchange.getRequestMethod();
@@ -68,10 +69,12 @@ final class AdmittedRequest {
         }
     }
 
+    @Override
     OutputStream responseBody() {
         return new Body(exchange.getResponseBody());
     }
 
+    @Override
     void close() {
         try {
             runLast(exchange::close);

@@ -8,6 +8,7 @@ import java.util.concurrent.Semaphore;
 import java.util.function.UnaryOperator;
 import regfast.Accept;
 import regfast.Admission;
+import regfast.MemberName;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.Registration;
@@ -20,11 +21,11 @@ import regfast.internal.lease.LeasedRegistration;
  * The rules of an HTTP server that serves only its own keys, for use in any framework's filter.
  * {@link OwnershipHandler} is such a filter.
  *
- * <p>A filter first checks {@link #isTransfer}, before authentication and limits on the size. It
- * passes on a request that any member may serve, such as a health check. For any other request it
- * calls {@link #admit(byte[], String, UnaryOperator)}, and closes the admission when the request
- * has ended. It keeps {@link #MISDIRECTED_HEADER} out of the response to an admitted request, which
- * the client would otherwise repeat.
+ * <p>A filter first checks {@link #acceptsName} and {@link #isTransfer}, before authentication and
+ * limits on the size. It passes on a request that any member may serve, such as a health check. For
+ * any other request it calls {@link #admit(byte[], String, UnaryOperator)}, and closes the
+ * admission when the request has ended. It keeps {@link #MISDIRECTED_HEADER} out of the response to
+ * an admitted request, which the client would otherwise repeat.
  *
  * <p>Let the server keep idle connections longer than its clients do. Otherwise a client may send a
  * POST on a connection that is being closed, and cannot know whether it was executed.
@@ -46,6 +47,7 @@ public final class OwnershipGuard {
     public record Reply(int status, Map<String, String> headers, String body) {}
 
     private final Registration member;
+    private final String ownName;
     private final Semaphore waiting;
     private final Accept[] accept;
 
@@ -68,6 +70,7 @@ public final class OwnershipGuard {
                             + " reads");
         }
         this.member = member;
+        this.ownName = MemberName.of(member);
         this.waiting = new Semaphore(Checks.range("maxWaiting", maxWaiting, 0, Integer.MAX_VALUE));
         this.accept = accept.clone();
         member.watch();
@@ -76,6 +79,16 @@ public final class OwnershipGuard {
     /** Returns the member whose keys it guards. */
     public Registration member() {
         return member;
+    }
+
+    /**
+     * Returns false if a request is meant for another member, and must get {@link #refusalOfName}.
+     * Hide the header from the application, which could pass it on to another service.
+     *
+     * @param name the last value of the header {@link MemberName#HEADER}, or null
+     */
+    public boolean acceptsName(String name) {
+        return MemberName.isAccepted(name, ownName);
     }
 
     /**
@@ -212,16 +225,7 @@ public final class OwnershipGuard {
     public static Reply refusal(RegfastException error) {
         return switch (error.code()) {
             case MISDIRECTED, NOT_FOUND, CLOSED, DELETED ->
-                    new Reply(
-                            421,
-                            Map.of(
-                                    MISDIRECTED_HEADER,
-                                    "1",
-                                    "Cache-Control",
-                                    "no-store",
-                                    "Content-Type",
-                                    TEXT),
-                            "regfast: this member does not own the key; retry at its owner\n");
+                    misdirected("regfast: this member does not own the key; retry at its owner\n");
             case INVALID ->
                     new Reply(
                             400,
@@ -235,5 +239,21 @@ public final class OwnershipGuard {
                             Map.of("Content-Type", TEXT),
                             "regfast: this member cannot find the owner of the key; see its log\n");
         };
+    }
+
+    /**
+     * Returns the response to a request that is meant for another member. Its client repeats it.
+     */
+    public static Reply refusalOfName() {
+        return misdirected(
+                "regfast: the header Regfast-Member names another member, which may have had this"
+                        + " address\n");
+    }
+
+    private static Reply misdirected(String text) {
+        return new Reply(
+                421,
+                Map.of(MISDIRECTED_HEADER, "1", "Cache-Control", "no-store", "Content-Type", TEXT),
+                text);
     }
 }

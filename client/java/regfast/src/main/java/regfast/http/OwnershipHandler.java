@@ -8,11 +8,13 @@ import com.sun.net.httpserver.HttpHandler;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InputStream;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
 import regfast.Admission;
+import regfast.MemberName;
 import regfast.RegfastException;
 import regfast.internal.Interrupter;
 import regfast.internal.exclusive.HttpSender;
@@ -20,7 +22,8 @@ import regfast.internal.exclusive.HttpSender;
 /**
  * Passes a request of the JDK's HTTP server to a handler only if this member should serve its key,
  * and receives the transfers of the exclusive handover. A {@link RoutingClient} repeats a refused
- * request at the owner. On the module path, require {@code jdk.httpserver}.
+ * request at the owner. It also refuses a request with another {@link MemberName}, and hides that
+ * header from the handler. On the module path, require {@code jdk.httpserver}.
  *
  * <pre>{@code
  * server.setExecutor(Executors.newFixedThreadPool(64));
@@ -57,6 +60,10 @@ public final class OwnershipHandler implements HttpHandler {
 
     @Override
     public void handle(HttpExchange exchange) throws IOException {
+        if (isForAnotherMember(exchange)) {
+            refuse(exchange, OwnershipGuard.refusalOfName());
+            return;
+        }
         if (isTransfer(exchange)) {
             receive(exchange);
             return;
@@ -67,7 +74,7 @@ public final class OwnershipHandler implements HttpHandler {
         }
         String key = keyOf.apply(exchange);
         if (key == null) {
-            next.handle(exchange);
+            next.handle(AdmittedExchanges.wrap(exchange, new ExchangeView(exchange)));
             return;
         }
         UnaryOperator<String> header = exchange.getRequestHeaders()::getFirst;
@@ -75,13 +82,23 @@ public final class OwnershipHandler implements HttpHandler {
         try {
             admission = guard.admit(key.getBytes(UTF_8), exchange.getRequestMethod(), header);
         } catch (RegfastException refused) {
-            discardBody(exchange.getRequestBody());
-            try (exchange) {
-                write(exchange, OwnershipGuard.refusal(refused));
-            }
+            refuse(exchange, OwnershipGuard.refusal(refused));
             return;
         }
         new AdmittedRequest(exchange, admission).serve(next);
+    }
+
+    private boolean isForAnotherMember(HttpExchange exchange) {
+        List<String> names = exchange.getRequestHeaders().get(MemberName.HEADER);
+        return names != null && !guard.acceptsName(names.get(names.size() - 1));
+    }
+
+    private static void refuse(HttpExchange exchange, OwnershipGuard.Reply reply)
+            throws IOException {
+        discardBody(exchange.getRequestBody());
+        try (exchange) {
+            write(exchange, reply);
+        }
     }
 
     /** Transfers go on in threads of the client, so that they never keep an offer waiting. */

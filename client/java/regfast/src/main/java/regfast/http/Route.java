@@ -27,7 +27,8 @@ import regfast.internal.watch.GroupWatch;
  * interceptor. {@link RoutingClient} is such an interceptor.
  *
  * <p>Call {@link #choose} before each attempt, and {@link #afterRefusal} or {@link #afterError} to
- * learn whether another one should follow. No method blocks. Call one at a time.
+ * learn whether another one should follow. Put the {@link regfast.MemberName} of the chosen member
+ * into each attempt. No method blocks. Call one at a time.
  */
 public final class Route {
     /** Keeps a request that crashes its member from crashing the whole group. */

@@ -18,6 +18,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
+import regfast.MemberName;
 import regfast.Owner;
 import regfast.RegfastException;
 import regfast.Subscription;
@@ -79,11 +80,13 @@ final class RoutedCall<T> {
         return null;
     }
 
-    private HttpRequest routedTo(String address) {
+    private HttpRequest routedTo(Owner member) {
         URI uri = request.uri();
         String query = uri.getRawQuery() == null ? "" : "?" + uri.getRawQuery();
         HttpRequest.Builder routed = HttpRequest.newBuilder(request, (name, value) -> true);
-        routed.uri(URI.create(uri.getScheme() + "://" + address + uri.getRawPath() + query));
+        routed.uri(
+                URI.create(uri.getScheme() + "://" + member.address() + uri.getRawPath() + query));
+        routed.setHeader(MemberName.HEADER, MemberName.of(watch.group(), member.id()));
         if (request.timeout().isPresent()) {
             Duration left = request.timeout().get().minusNanos(System.nanoTime() - startedAt);
             if (left.isNegative() || left.isZero()) {
@@ -107,7 +110,7 @@ final class RoutedCall<T> {
         private volatile boolean hasResponse;
 
         void send(Owner member) {
-            HttpRequest routed = routedTo(member.address());
+            HttpRequest routed = routedTo(member);
             watching = watch.onFailure(member.id(), member.address(), failure::complete);
             CompletableFuture<HttpResponse<T>> sent;
             try {

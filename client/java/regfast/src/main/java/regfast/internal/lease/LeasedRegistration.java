@@ -6,9 +6,11 @@ import static java.lang.System.Logger.Level.WARNING;
 import java.io.InputStream;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
@@ -18,6 +20,7 @@ import regfast.Client;
 import regfast.HandoverStats;
 import regfast.KeyTask;
 import regfast.Member;
+import regfast.MemberName;
 import regfast.Ownership;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
@@ -51,6 +54,9 @@ public final class LeasedRegistration implements Registration {
     private interface Step {
         void run() throws InterruptedException;
     }
+
+    /** The open registrations of all clients in this process, each with its {@link MemberName}. */
+    private static final Map<LeasedRegistration, String> OPEN = new ConcurrentHashMap<>();
 
     private final Client client;
     private final Watches watches;
@@ -118,7 +124,14 @@ public final class LeasedRegistration implements Registration {
             tasks.add(threads.submit(slowStart));
         }
         tasks.add(threads.submit(address::awaitServer));
+        OPEN.put(this, MemberName.of(this));
+        var unused = closed.thenRun(() -> OPEN.remove(this));
         renewer.start(load::inherit);
+    }
+
+    /** Returns whether an open registration of this process has this {@link MemberName}. */
+    public static boolean isOpen(String name) {
+        return OPEN.containsValue(name);
     }
 
     private void startExclusive() {
