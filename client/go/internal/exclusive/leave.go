@@ -15,6 +15,9 @@ type leaving struct {
 	hasLeft   bool
 	// lastProgressAt is when a peer last took a key, or when leaving began.
 	lastProgressAt time.Duration
+	// failingSince is the time of the last progress before transfers began to fail. It is 0 again when a peer takes an entry.
+	failingSince   time.Duration
+	lastFailureAt  time.Duration
 	ringEmptySince time.Duration
 	// fallbackReceiver gets all keys, whatever the ring says. It is nil while the keys go to their owners.
 	fallbackReceiver *peer
@@ -96,8 +99,24 @@ func (m *Machine) chooseFallbackReceiver() {
 	}
 }
 
+// noteFailedTransfer ignores a failure that a fallback receiver may avoid, until such a receiver has been tried.
+func (m *Machine) noteFailedTransfer(cause Cause) {
+	mayFallbackHelp := cause != PackFails && m.fallbackChosenAt == 0
+	if !m.isLeaving || mayFallbackHelp {
+		return
+	}
+	if m.failingSince == 0 {
+		m.failingSince = m.lastProgressAt
+	}
+	m.lastFailureAt = m.now
+}
+
+// hasGivenUp also bounds the time of failures, because the halving of failed batches keeps yielding ranges
+// without entries, which a peer takes.
 func (m *Machine) hasGivenUp() bool {
-	return m.isLeaving && m.isDue(m.lastProgressAt+giveUpTimeouts*m.timeout)
+	limit := giveUpTimeouts * m.timeout
+	keepsFailing := m.failingSince != 0 && m.lastFailureAt >= m.failingSince+limit
+	return m.isLeaving && (keepsFailing || m.isDue(m.lastProgressAt+limit))
 }
 
 // isLastMember reports whether the group ends with this member, because all others are leaving too.

@@ -392,6 +392,7 @@ func (m *Machine) resumeAfterPause(pause time.Duration) {
 		m.noteAbsence()
 	}
 	m.lastProgressAt = m.now
+	m.failingSince = 0
 	for _, p := range m.peers {
 		p.lastSeenAt = m.now
 		p.out.silentSince = m.now

@@ -46,7 +46,11 @@ func (m *member) Send(message *Message) {
 		if m.hasNetworkFault() {
 			s.duration += drainDelay * 3 / 2
 		}
-		m.after(m.delay(), m.watcher, s.pack)
+		packTime := m.delay()
+		if s.hasBadPackKey() {
+			packTime += m.packFailureTime
+		}
+		m.after(packTime, m.watcher, s.pack)
 	}
 	if len(message.AskedKeys) > 0 {
 		m.questionCount++
@@ -74,6 +78,10 @@ func (m *member) Send(message *Message) {
 	}
 }
 
+func (s *stream) hasBadPackKey() bool {
+	return s.sender.badPackKey != noKey && s.Ranges.Contains(positionOf(s.sender.badPackKey))
+}
+
 func (s *stream) pack() {
 	m := s.sender
 	result := PackResult{HasFailed: s.sender.hasNetworkFault()}
@@ -94,7 +102,7 @@ func (s *stream) pack() {
 		}
 	}
 	result.Entries += int64(len(s.unreadablePositions()))
-	if m.badPackKey != noKey && s.Ranges.Contains(positionOf(m.badPackKey)) {
+	if s.hasBadPackKey() {
 		result.HasFailed = true
 	}
 	s.isPacked = true

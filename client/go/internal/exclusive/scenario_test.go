@@ -83,6 +83,8 @@ var (
 		"failures":        {initialMembers: 1, prepare: failTooManyKeys, hasFaults: true, losesNothing: true, isCostly: true},
 		"lone placement":  {initialMembers: 1, events: []string{"placement"}, count: 2, gap: limit / 5},
 		"unpackable":      {prepare: failToPack, lasts: 8 * limit, mayFailRequests: true},
+		"hanging pack":    {initialMembers: 2, prepare: leaveWithHangingPack, hasFaults: true},
+		"hang among four": {prepare: leaveWithHangingPack, hasFaults: true},
 		"holder leaves":   {prepare: leaveDuringRound, lasts: 2 * limit},
 		"quick restart":   {prepare: restartUnnoticed, lasts: limit, hasFaults: true},
 		"paused leaver":   {prepare: pauseLeaver, mayFailRequests: true},
@@ -350,6 +352,40 @@ func endGroup(w *world) {
 func failToPack(w *world) {
 	w.badPackKey = w.IntN(keyCount)
 	w.mark("drain "+w.holding(w.badPackKey)[0].ID, "on")
+}
+
+// leaveWithHangingPack stops a member that fails slowly to pack one key. The halving of its failed batches
+// yields many ranges without entries, which must not keep it from giving up.
+func leaveWithHangingPack(w *world) {
+	w.badPackKey = w.IntN(keyCount)
+	w.packFailureTime = []time.Duration{limit / 2, 10 * limit}[w.seed/2%2] // The longer one outlasts its message.
+	leaver := w.holding(w.badPackKey)[0]
+	leaver.leave()
+	lastKeyAt, lastEntryAt := w.now, w.now
+	var wasStored [keyCount]bool
+	var lastEntries [keyCount]*write
+	w.runUntil(func() bool {
+		if leaver.isDead {
+			return true
+		}
+		for key, entry := range lastEntries {
+			if !wasStored[key] || leaver.stores(key) {
+				continue
+			}
+			lastKeyAt = w.now
+			if entry != nil && !entry.isDeletion {
+				lastEntryAt = w.now
+			}
+		}
+		for key := range keyCount {
+			wasStored[key] = leaver.stores(key)
+		}
+		lastEntries = leaver.entries
+		// One attempt may precede the first failure that counts, and the last attempt runs to its end.
+		return w.now > lastKeyAt+giveUpTimeouts*limit+2*min(w.packFailureTime, limit)+limit/2
+	})
+	w.check(leaver.isDead, "a member keeps leaving although no entry moves")
+	w.check(w.now >= lastEntryAt+giveUpTimeouts*limit-time.Second, "a member has given up too early")
 }
 
 // useTooManyKeys checks that a member gives up only the labels of the reset that has too many used keys.

@@ -327,6 +327,9 @@ func (m *Machine) finishTransfer(p *peer, taken Set) {
 		out.lastFailure = ""
 		out.stuckSince = m.now
 		m.lastProgressAt = m.now
+		if t.entryCount > 0 || m.options.IsStateless {
+			m.failingSince = 0
+		}
 		m.stats.Sent++
 		m.host.Log(Sent, p.Member, taken)
 	}
@@ -335,6 +338,7 @@ func (m *Machine) finishTransfer(p *peer, taken Set) {
 		return
 	}
 	out.lastFailure = t.whyNotTaken()
+	m.noteFailedTransfer(out.lastFailure)
 	if len(taken) == 0 && t.mayHaveTooManyFailedKeys() {
 		// The keys count as untried, so that the sound ones follow at once in smaller batches.
 		out.limitsEntries = true

@@ -145,7 +145,8 @@ type world struct {
 	transferTime, questionDelay time.Duration
 	badKey, hugeKey, busyKey    int
 	badPackKey                  int
-	hasMap                      bool // The members can tell writes from reads.
+	packFailureTime             time.Duration // Packing hangs for this time before it fails for badPackKey.
+	hasMap                      bool          // The members can tell writes from reads.
 	questionCount               int
 	// Each key is followed by this many further entries, which no member can install.
 	unreadablePerKey uint64

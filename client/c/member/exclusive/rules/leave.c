@@ -109,11 +109,29 @@ void rf_machine_choose_fallback_receiver(struct rf_machine *machine)
     }
 }
 
+/* A failure that a fallback receiver may avoid is ignored until one has been tried. */
+void rf_machine_note_failed_transfer(struct rf_machine *machine, enum rf_cause cause)
+{
+    const bool may_fallback_help =
+        cause != RF_CAUSE_PACK_FAILS && machine->fallback_chosen_at_ns == 0;
+    if (!machine->is_leaving || may_fallback_help) {
+        return;
+    }
+    if (machine->failing_since_ns == 0) {
+        machine->failing_since_ns = machine->last_progress_at_ns;
+    }
+    machine->last_failure_at_ns = machine->now_ns;
+}
+
+/* The time of failures is bounded too, because the halving of failed batches keeps yielding ranges
+ * without entries, which a peer takes. */
 bool rf_machine_has_given_up(struct rf_machine *machine)
 {
-    const uint64_t end_ns =
-        machine->last_progress_at_ns + RF_GIVE_UP_TIMEOUTS * machine->timeout_ns;
-    return machine->is_leaving && rf_machine_is_due(machine, end_ns);
+    const uint64_t limit_ns = RF_GIVE_UP_TIMEOUTS * machine->timeout_ns;
+    const bool keeps_failing = machine->failing_since_ns != 0 &&
+                               machine->last_failure_at_ns >= machine->failing_since_ns + limit_ns;
+    return machine->is_leaving &&
+           (keeps_failing || rf_machine_is_due(machine, machine->last_progress_at_ns + limit_ns));
 }
 
 static bool is_old_member(const struct rf_handover_peer *peer)

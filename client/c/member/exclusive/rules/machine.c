@@ -40,6 +40,7 @@ static void resume_after_pause(struct rf_machine *machine, uint64_t pause_ns)
         rf_machine_note_absence(machine);
     }
     machine->last_progress_at_ns = machine->now_ns;
+    machine->failing_since_ns = 0;
     RF_PEERS_EACH(peer, machine) {
         peer->last_seen_at_ns = machine->now_ns;
         peer->out.silent_since_ns = machine->now_ns;

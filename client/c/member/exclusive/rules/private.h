@@ -214,6 +214,7 @@ void rf_machine_handle_sample(struct rf_machine *machine, struct rf_handover_pee
 bool rf_machine_is_standby_for(const struct rf_machine *machine,
                                const struct rf_handover_peer *peer);
 void rf_machine_choose_fallback_receiver(struct rf_machine *machine);
+void rf_machine_note_failed_transfer(struct rf_machine *machine, enum rf_cause cause);
 bool rf_machine_has_given_up(struct rf_machine *machine);
 /* Returns whether the group ends with this member, because all others are leaving too. */
 bool rf_machine_is_last_member(const struct rf_machine *machine);

@@ -448,6 +448,10 @@ struct rf_machine {
     bool has_left;
     /* This is when a peer last took a key, or when leaving began. */
     uint64_t last_progress_at_ns;
+    /* This is the time of the last progress before transfers began to fail. It is 0 again when a
+     * peer takes an entry. */
+    uint64_t failing_since_ns;
+    uint64_t last_failure_at_ns;
     uint64_t ring_empty_since_ns;
     /* This peer gets all keys, whatever the ring says. It is NULL while they go to their owners. */
     struct rf_handover_peer *fallback_receiver;

@@ -317,6 +317,9 @@ static void finish_transfer(struct rf_machine *machine, struct rf_handover_peer 
         out->failure_count = 0;
         out->last_failure = RF_CAUSE_NONE;
         machine->last_progress_at_ns = machine->now_ns;
+        if (transfer.entry_count > 0 || machine->options.is_stateless) {
+            machine->failing_since_ns = 0;
+        }
         out->stuck_since_ns = machine->now_ns;
         machine->stats.sent++;
         machine->host->log(machine->context, RF_KEYS_SENT, &peer->member, taken);
@@ -326,6 +329,7 @@ static void finish_transfer(struct rf_machine *machine, struct rf_handover_peer 
         return;
     }
     out->last_failure = why_not_taken(&transfer);
+    rf_machine_note_failed_transfer(machine, out->last_failure);
     if (taken == NULL && may_have_too_many_failed_keys(&transfer)) {
         /* The keys count as untried, so that the sound ones follow at once in smaller batches. */
         out->limits_entries = true;

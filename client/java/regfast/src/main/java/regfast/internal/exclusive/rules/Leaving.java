@@ -6,6 +6,7 @@ import java.util.Comparator;
 import java.util.List;
 import regfast.internal.exclusive.rules.Listing.State;
 import regfast.internal.exclusive.rules.Listing.Version;
+import regfast.internal.exclusive.rules.Problem.Cause;
 
 /**
  * Decides when a member may leave. If the owners do not take its keys, it gives them all to a
@@ -21,6 +22,14 @@ final class Leaving {
 
     /** A peer last took a key, or leaving began, at this time. */
     long lastProgressAt;
+
+    /**
+     * This is the time of the last progress before transfers began to fail. It is 0 again when a
+     * peer takes an entry.
+     */
+    long failingSince;
+
+    private long lastFailureAt;
 
     /**
      * This peer gets all keys, whatever the ring says. It is null while they go to their owners.
@@ -112,9 +121,26 @@ final class Leaving {
         }
     }
 
+    /** Ignores a failure that a fallback receiver may avoid, until one has been tried. */
+    void noteFailedTransfer(Cause cause) {
+        boolean mayFallbackHelp = cause != Cause.PACK_FAILS && fallbackChosenAt == 0;
+        if (!isLeaving || mayFallbackHelp) {
+            return;
+        }
+        if (failingSince == 0) {
+            failingSince = lastProgressAt;
+        }
+        lastFailureAt = timers.now;
+    }
+
+    /**
+     * Also bounds the time of failures, because the halving of failed batches keeps yielding ranges
+     * without entries, which a peer takes.
+     */
     boolean hasGivenUp() {
-        return isLeaving
-                && timers.isDue(lastProgressAt + Machine.GIVE_UP_TIMEOUTS * timers.timeout);
+        long limit = Machine.GIVE_UP_TIMEOUTS * timers.timeout;
+        boolean keepsFailing = failingSince != 0 && lastFailureAt >= failingSince + limit;
+        return isLeaving && (keepsFailing || timers.isDue(lastProgressAt + limit));
     }
 
     /** Returns whether the group ends with this member, because all others are leaving too. */

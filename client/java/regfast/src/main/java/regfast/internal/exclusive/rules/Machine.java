@@ -424,6 +424,7 @@ public final class Machine {
             remainingKeys.noteAbsence();
         }
         leaving.lastProgressAt = timers.now;
+        leaving.failingSince = 0;
         for (Peer peer : peers) {
             peer.lastSeenAt = timers.now;
             peer.out.silentSince = timers.now;

@@ -343,6 +343,9 @@ final class Transferring {
             out.lastFailure = null;
             out.stuckSince = timers.now;
             machine.leaving.lastProgressAt = timers.now;
+            if (transfer.entryCount > 0 || machine.options.isStateless()) {
+                machine.leaving.failingSince = 0;
+            }
             machine.status.sent++;
             machine.host.log(Event.SENT, peer, taken);
         }
@@ -351,6 +354,7 @@ final class Transferring {
             return;
         }
         out.lastFailure = transfer.whyNotTaken();
+        machine.leaving.noteFailedTransfer(out.lastFailure);
         if (taken.isEmpty() && transfer.mayHaveTooManyFailedKeys()) {
             // The keys count as untried, so that the sound ones follow at once in smaller batches.
             out.limitsEntries = true;
