@@ -93,12 +93,62 @@ static bool is_counted_before(const struct rf_joiner *joiner, const struct rf_se
     return rf_seed_nodes_has(&seed->nodes, index, id);
 }
 
+/* The seed's name after its first label, with the dot. It is empty if the name has one label. */
+static const char *domain_of(const struct rf_seed *seed)
+{
+    return seed->host_port.host + strcspn(seed->host_port.host, ".");
+}
+
+static bool has_own_label(const struct rf_joiner *joiner, const struct rf_seed *seed)
+{
+    const char *host = seed->host_port.host;
+    return rf_slice_equal_text(rf_slice(host, strcspn(host, ".")), joiner->own_name);
+}
+
+/* Whether another seed has the same domain, as the names of a StatefulSet's pods do. */
+static bool has_sibling(const struct rf_joiner *joiner, const struct rf_seed *seed)
+{
+    for (size_t i = 0; i < joiner->seeds_count; i++) {
+        const struct rf_seed *other = &joiner->seeds[i];
+        if (other != seed && strcmp(domain_of(other), domain_of(seed)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the seed that stands for this node by its name alone, or NULL; see seed_count.h. */
+static const struct rf_seed *find_own_seed(const struct rf_joiner *joiner)
+{
+    const struct rf_seed *found = NULL;
+    for (size_t i = 0; i < joiner->seeds_count; i++) {
+        const struct rf_seed *seed = &joiner->seeds[i];
+        if (rf_seed_nodes_has(&seed->nodes, seed->nodes.targets_count, 0)) {
+            return NULL; /* this node may be behind that seed */
+        }
+        if (!has_own_label(joiner, seed)) {
+            continue;
+        }
+        if (found != NULL) {
+            return NULL;
+        }
+        found = seed;
+    }
+    if (found == NULL || found->nodes.size > 1 || found->host_port.port != joiner->own[0].port) {
+        return NULL;
+    }
+    return has_sibling(joiner, found) ? found : NULL;
+}
+
 static void recount(struct rf_joiner *joiner)
 {
+    const struct rf_seed *own = find_own_seed(joiner);
     size_t count = 0;
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         const struct rf_seed *seed = &joiner->seeds[i];
-        count += rf_seed_nodes_unknown_count(&seed->nodes);
+        if (seed != own || seed->nodes.is_unresolved) {
+            count += rf_seed_nodes_unknown_count(&seed->nodes);
+        }
         for (size_t j = 0; j < seed->nodes.targets_count; j++) {
             count += seed->nodes.targets[j].registry_id != 0 && !is_counted_before(joiner, seed, j);
         }

@@ -5,6 +5,11 @@
  * Each address of a seed counts as a registry until it is known to lead elsewhere: to this node, to
  * a node that is no regfast registry, or to a registry that is already counted. What is known about
  * an address is kept when its node dies, and when the name no longer resolves to it.
+ *
+ * A DNS cache may deny a new node's own name for a while, or return its predecessor's address. So
+ * the joiner also knows its own seed by the name: the first label is this node's name, the port is
+ * its gossip port, and another seed has the same domain. A name without such a sibling may stand
+ * for the whole cluster. The rule does not apply if any other seed may be this node.
  */
 #ifndef RF_GOSSIP_NODE_SEED_COUNT_H
 #define RF_GOSSIP_NODE_SEED_COUNT_H

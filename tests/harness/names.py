@@ -7,12 +7,21 @@ import struct
 import threading
 
 NAME = "registry.test"
-HEADER_SIZE, TYPE_A, SERVER_FAILURE = 12, 1, 2
+HEADER_SIZE, TYPE_A, SERVER_FAILURE, NO_SUCH_NAME = 12, 1, 2, 3
+
+
+def name_of(question):
+    labels = []
+    while size := question[0]:
+        labels.append(question[1 : 1 + size].decode())
+        question = question[1 + size :]
+    return ".".join(labels)
 
 
 class NameServer:
     """Resolves every name to `answer`, which is an IPv4 address, a list of them, "silence" or "failure".
 
+    `answer` may also be a dictionary with such a value for each name. Other names then do not exist.
     `ports` has the source port of each query for an IPv4 address.
     """
 
@@ -36,9 +45,11 @@ class NameServer:
         wants_ipv4 = question[-3] == TYPE_A
         if wants_ipv4:
             self.ports.append(peer[1])
+        if isinstance(answer, dict):
+            answer = answer.get(name_of(question))
         if answer == "silence":
             return
-        code = SERVER_FAILURE if answer == "failure" else 0
+        code = NO_SUCH_NAME if answer is None else SERVER_FAILURE if answer == "failure" else 0
         records = []
         if wants_ipv4 and code == 0:
             ips = answer if isinstance(answer, list) else [answer]

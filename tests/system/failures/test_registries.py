@@ -8,7 +8,8 @@ import time
 from pathlib import Path
 
 import pytest
-from harness import assert_in_time, until
+from harness import assert_in_time, until, until_equal
+from harness.names import name_servers
 from leasing import KEY, TTL, await_current, during, each_verdict, listen, measure, put, renew, ring, start, state
 
 GO_REGISTRY = ("-tag", "group=registry-group", "-tag", "addr=127.0.0.1:9", "-tag", "replicas=10000")
@@ -223,6 +224,50 @@ def test_a_name_with_several_addresses_counts_each(cluster, port):
     third = start_on(hosts[2])
     until(lambda: [registry.info()["registries_connected"] for registry in (first, second, third)] == [3] * 3)
     until(lambda: size(first) == size(second) == size(third) == 3)
+
+
+def start_named(cluster, host, name, seeds, addresses):
+    """Starts a registry whose DNS knows only `addresses`. Returns when the lookup of each seed has ended."""
+    name_servers(cluster, host, addresses)
+    options = "-allow-leases", "-workers", 1, "-bind", f"{host.ip}:7370", "-registries", seeds
+    registry = cluster.registry(*options, name=name, host=host)
+    until(lambda: size(registry) < 8, "no name is pending")  # such a name counts as eight registries
+    return registry
+
+
+@pytest.mark.parametrize("own_name", ["denied", "outdated"])
+def test_its_own_name_does_not_count_while_a_dns_cache_hides_it(cluster, own_name):
+    """The third registry joins the others, although they cannot resolve its name either."""
+    hosts = [cluster.host() for _ in range(3)]
+    names = [f"regfast-{number}.gossip.test" for number in range(3)]
+    registries = []
+    for number, host in enumerate(hosts):
+        addresses = {name: earlier.ip for name, earlier in zip(names, hosts[:number])}
+        if own_name == "outdated":
+            addresses[names[number]] = cluster.host().ip
+        registries.append(start_named(cluster, host, f"regfast-{number}", ",".join(names), addresses))
+        until(lambda: all(registry.info()["registries_connected"] == len(registries) for registry in registries))
+        until_equal(lambda: {size(registry) for registry in registries}, {3})
+        until_equal(lambda: put(registries[0], "a"), 200 if number else 202)
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        "a.test",  # it may stand for all registries
+        "a.test,b.example",
+        "a.test,a.example,b.test",
+        "a.test:7371,b.test:7371",
+        "ab.test,b.test",
+        "a.test,b.test,self.test",
+    ],
+)
+def test_a_name_that_may_be_another_registry_counts_although_it_is_denied(cluster, seeds):
+    host = cluster.host()
+    registry = start_named(cluster, host, "a", seeds, {"self.test": host.ip})
+    others = [seed for seed in seeds.split(",") if seed != "self.test"]
+    until(lambda: registry.log().count("join_failed") == len(others), "all have failed")
+    until_equal(lambda: size(registry), 1 + len(others))
 
 
 def test_a_reused_address_opens_no_peer_stream(cluster):
