@@ -74,6 +74,13 @@ def test_hosts_are_probed_only_with_a_port(plane):
     assert "- -host-probe-port=9\n" in helm(plane, "template", CHART, "--set", "hostProbePort=9").stdout
 
 
+def test_a_single_registry_has_no_seed(plane):
+    """It would be unready for as long as a DNS cache hides its own name."""
+    assert "-registries" not in helm(plane, "template", CHART, "--set", "replicas=1").stdout
+    seeds = "- -registries=regfast-0.regfast-gossip,regfast-1.regfast-gossip\n"
+    assert seeds in helm(plane, "template", "regfast", CHART, "--set", "replicas=2").stdout
+
+
 def test_the_values_of_common_charts_reach_the_objects(cluster, plane):
     """https://github.com/goharbor/harbor-helm/issues/874"""
     values = {
