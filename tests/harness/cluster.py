@@ -313,12 +313,13 @@ class Cluster:
     def _gossip_port(self, host):
         return f"{host and host.ip or self.ip}:0"
 
-    def registry_command(self, *options, name="a", host=None, free_ports=True):
+    def registry_command(self, *options, name="a", host=None, free_ports=True, warm=False):
         """The command line of Cluster.registry, for a registry that is not expected to start as usual."""
         ports = (
             ("-addr", f"{host and host.ip or '127.0.0.1'}:0", "-bind", self._gossip_port(host)) if free_ports else ()
         )
-        return [self.build.registry, *override(("-id", name, *ports, "-io", self.engine), options)]
+        program = self.build.dir / "tests/warm_registry" if warm else self.build.registry
+        return [program, *override(("-id", name, *ports, "-io", self.engine), options)]
 
     def registry(
         self,
@@ -329,6 +330,7 @@ class Cluster:
         wrapper=(),
         free_ports=True,
         awaits_etcd=True,
+        warm=False,
         **process_options,
     ):
         """Starts a registry on free ports, and waits until it serves.
@@ -336,6 +338,7 @@ class Cluster:
         `options` override the defaults. `name` is its id: registry-1, registry-2 and so on. `join` is a Registry to use
         as seed. `wrapper` is a command that executes the registry. Without `free_ports` it has its default addresses.
         With a `lease_store` and `awaits_etcd`, it also waits until the registry has read etcd.
+        With `warm`, it skips the 30 s in which a new registry denies no group; `again` does not repeat that.
         """
         name = name or f"registry-{len(self._registries) + 1}"
         options = override((*QUICK_STOP, *(("-registries", join.gossip) if join else ())), options)
@@ -347,7 +350,7 @@ class Cluster:
             options = override(("-etcd", store.urls, "-etcd-prefix", prefix), options)
         registry = self.start(
             *wrapper,
-            *self.registry_command(*options, name=name, host=host, free_ports=free_ports),
+            *self.registry_command(*options, name=name, host=host, free_ports=free_ports, warm=warm),
             name="registry",
             host=host,
             kind=Registry,

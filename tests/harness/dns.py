@@ -9,9 +9,9 @@ from .process import need, run, until
 class Dns:
     """A registry with DNS."""
 
-    def __init__(self, cluster, *options, host="127.0.0.1"):
+    def __init__(self, cluster, *options, host="127.0.0.1", warm=False):
         need("dig")
-        self.registry = cluster.registry("-workers", "1", "-dns", f"{host}:0", *options)
+        self.registry = cluster.registry("-workers", "1", "-dns", f"{host}:0", *options, warm=warm)
         self.port, self.connections_max = map(
             int, self.registry.wait_for(r"dns addr=\S+:(\d+) connections_max=(\d+)\n").groups()
         )

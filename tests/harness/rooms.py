@@ -44,7 +44,7 @@ class Site:
             self.secure.add("proxy", "read:rooms")
         options = self.secure.options if secure else ("-allow-leases",)
         self.registries = []
-        for i in range(3):  # with new data directories they do not wait for members of an earlier run
+        for i in range(3):
             self.registries.append(
                 cluster.registry(
                     "-workers",
@@ -54,6 +54,7 @@ class Site:
                     *options,
                     join=self.registries[0] if i else None,
                     host=cluster.host(),
+                    warm=True,
                 )
             )
         for registry in self.registries:

@@ -68,7 +68,7 @@ class TestLargeBlocksThatChangeThreads:
 
     def start(self, cluster, *options, name="a", **settings):
         options = "-workers", 2, "-data-dir", cluster.dir / name, *options
-        registry = cluster.registry(*options, name=name, env=debian_13_allocator(), **settings)
+        registry = cluster.registry(*options, name=name, env=debian_13_allocator(), warm=True, **settings)
         assert "trixie/libmimalloc.so.3" in Path(f"/proc/{registry.pid}/maps").read_text()
         return registry
 
@@ -172,7 +172,7 @@ class TestTheLimitOfAContainer:
             limits = "-max-ring-memory", f"{self.RING_MIB}MiB", "-max-buffer-memory", f"{self.BUFFER_MIB}MiB"
             options = *limits, "-workers", self.WORKERS, "-data-dir", cluster.dir / name, *options
             env = debian_13_allocator() if allocator == "debian_13" else None
-            return cluster.registry(*options, name=name, env=env, **settings)
+            return cluster.registry(*options, name=name, env=env, warm=True, **settings)
 
         return start
 

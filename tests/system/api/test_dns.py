@@ -6,6 +6,7 @@ import re
 import signal
 import socket
 import struct
+import time
 
 import pytest
 from harness import TOP, need, until, until_equal
@@ -40,7 +41,7 @@ def has_ipv6():
 
 @pytest.fixture(scope="module")
 def dns(module_cluster):
-    dns = Dns(module_cluster, "-data-dir", module_cluster.dir / "data")  # a first start, so it denies groups at once
+    dns = Dns(module_cluster, warm=True)
     dns.registry.service("web", "web 1/ä", "10.0.0.1:81", "-weight", "1000")
     dns.registry.service("web", "web-2", "[2001:db8::2]:82", "-weight", "2000")
     for letter in "abc":  # too much for 512 bytes
@@ -191,7 +192,7 @@ def start_haproxy(cluster, dns, transport):
 
 @pytest.mark.full
 def test_haproxy_follows_a_group(cluster):
-    dns = Dns(cluster, "-data-dir", cluster.dir / "data")
+    dns = Dns(cluster, warm=True)
     proxies = [start_haproxy(cluster, dns, transport) for transport in ("tcp@", "")]
 
     def expect(weights):
@@ -239,7 +240,7 @@ def test_haproxy_keeps_its_servers_when_the_only_registry_restarts(cluster):
 @pytest.mark.realtime
 @pytest.mark.parametrize("options", [(), ("-allow-leases",)], ids=["gossip", "leases"])
 def test_a_registry_that_may_have_restarted_does_not_say_that_a_group_is_gone(cluster, options):
-    dns = Dns(cluster, *options)
+    dns = Dns(cluster, *options, "-data-dir", cluster.dir / "empty")
     for question in "web.regfast", "key.web.regfast", "_web._tcp.regfast SRV":
         assert re.search("(?s)SERVFAIL.*started less than 30 s ago", dns.dig(question))
     for query_string, status in ("", 503), ("?group=web", 503), ("?group=registry-group", 200):
@@ -247,8 +248,17 @@ def test_a_registry_that_may_have_restarted_does_not_say_that_a_group_is_gone(cl
     assert dns.short("registry-group.regfast") == ["127.0.0.1"]
 
 
+@pytest.mark.full
+def test_a_new_registry_denies_a_group_after_30_seconds(cluster):
+    began = time.monotonic()
+    dns = Dns(cluster, "-allow-leases", "-data-dir", cluster.dir / "empty")
+    until(lambda: "NXDOMAIN" in dns.dig("web.regfast"), "the group is denied")
+    assert time.monotonic() - began >= 30
+    assert [dns.registry.request("GET", path).status for path in ("/v1/groups/web", "/v1/sd/prometheus")] == [404, 200]
+
+
 def test_a_registry_beside_one_that_knows_all_groups_denies_one(cluster):
-    second = Dns(cluster, "-registries", Dns(cluster, "-data-dir", cluster.dir / "data").registry.gossip)
+    second = Dns(cluster, "-registries", Dns(cluster, warm=True).registry.gossip)
     until(lambda: "NXDOMAIN" in second.dig("web.regfast"), "the group is denied")
     assert second.registry.request("GET", "/v1/sd/prometheus").status == 200
 

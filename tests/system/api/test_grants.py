@@ -31,8 +31,8 @@ def start(cluster, *options, tokens=TOKENS):
     for name, grants in tokens.items():
         secure.add(name, *grants)
     registry = cluster.registry(
-        *secure.options, "-data-dir", cluster.memory_dir(f"{secure.dir.name}-data"), *options
-    )  # lists all targets at once
+        *secure.options, "-data-dir", cluster.memory_dir(f"{secure.dir.name}-data"), *options, warm=True
+    )
     for group in GROUPS:
         for member in "m", "m2":
             body = {"addr": "10.7.7.7:77" if group in HIDDEN else "10.0.0.1:80", "ttl": 3600}

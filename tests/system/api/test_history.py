@@ -78,7 +78,8 @@ def test_reasons_stay_readable_in_80_columns(cluster, registry):
     assert re.search(r" b +no +check_failed: no response within", lines[2])
 
 
-def test_mistakes_are_named(registry):
+def test_mistakes_are_named(cluster):
+    registry = cluster.registry("-allow-leases", warm=True)
     assert put(registry, "a") == 200
     assert "did you mean 'web'?" in registry.regfast("history", "wep", code=3).stderr
     assert "has no member 'b'" in registry.regfast("history", "web", "b", code=3).stderr

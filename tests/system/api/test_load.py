@@ -26,7 +26,7 @@ def put(registry, member, zone=None, group="web"):
 
 @pytest.fixture
 def registry(cluster):
-    registry = cluster.registry(*OPTIONS, "-data-dir", cluster.dir / "data")
+    registry = cluster.registry(*OPTIONS, "-data-dir", cluster.dir / "data", warm=True)
     for member in NAMES:
         put(registry, member)
     return registry

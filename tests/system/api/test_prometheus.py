@@ -110,7 +110,7 @@ class Prometheus:
 
 
 def test_discovery_and_scrapes(cluster):
-    first = cluster.registry("-data-dir", cluster.dir / "data")  # a first start, so it lists all groups at once
+    first = cluster.registry("-data-dir", cluster.dir / "data", warm=True)
     second = cluster.registry(join=first)
     service = first.service(ODD_GROUP, "web-1", "10.0.0.1:80", "-weight", "7")
     both = ["registry-1", "registry-2"]

@@ -45,6 +45,7 @@ class Site:
             cluster.dir / "data",
             *options,
             host=self.host,
+            warm=True,
         )
         self.registry.await_alive(self.registry.id)
 

@@ -161,7 +161,7 @@ def curl(registry, target, *arguments):
 
 @pytest.fixture(scope="module")
 def registry(module_cluster):
-    registry = module_cluster.registry("-data-dir", module_cluster.memory_dir())
+    registry = module_cluster.registry("-data-dir", module_cluster.memory_dir(), warm=True)
     for i in (1, 2):
         registry.service("web", f"web-{i}", f"10.0.0.{i}:80")
     registry.service("idle", "idle-1", "10.0.0.9:80", "-drain", "600s").popen.terminate()

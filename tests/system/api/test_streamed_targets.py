@@ -35,7 +35,8 @@ def start(cluster, count=1):
     registries = []
     for number in range(count):
         options = "-workers", 1, "-stall-timeout", "300s", "-data-dir", cluster.dir / f"data-{number}"
-        registries.append(cluster.registry(*secure.options, *options, join=registries[0] if registries else None))
+        first = registries[0] if registries else None
+        registries.append(cluster.registry(*secure.options, *options, join=first, warm=True))
     registries[0].await_alive(*(registry.id for registry in registries))
     register(registries[0], MEMBERS)
     until(lambda: is_listed(registries[0], MEMBERS), "all members are listed")

@@ -226,7 +226,7 @@ def test_a_lookup_that_waited_during_a_pause_is_marked_stale(cluster, engine):
 
 def test_a_restart_serves_the_last_ring_as_stale_and_holds_no_lease(cluster):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
-    assert registry.request("GET", "/v1/groups/web").status == 404  # a first start lacks nothing
+    assert registry.request("GET", "/v1/groups/web").status == 503  # it may replace a registry that had members
     for name, weight in ("a", 1), ("b", 3), ("c", 0):
         registry.try_put("web", name, addr=f"10.0.0.5:8{weight}", weight=weight, placement="ketama", meta={"k": name})
     before = registry.get("/v1/groups/web")

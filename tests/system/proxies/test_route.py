@@ -174,7 +174,7 @@ def route_like_envoy(registry, settings, headers, *options):
 
 @pytest.fixture(scope="module")
 def registry(module_cluster):
-    registry = module_cluster.registry("-allow-leases", "-data-dir", module_cluster.dir / "data")
+    registry = module_cluster.registry("-allow-leases", "-data-dir", module_cluster.dir / "data", warm=True)
     for i in range(50):  # with so many, a wrong key hardly has the same owner and successor
         registry.put("rooms", f"m{i}", f"10.0.0.{i}:80", weight=20)
     registry.put("idle", "a", "[2001:db8::1]:80", weight=0)
