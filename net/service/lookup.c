@@ -9,7 +9,7 @@
 #define STARTING "this registry is starting"
 #define STARTED_RECENTLY                                                                           \
     "this registry does not know the group, but it started less than 30 s ago and leases may not " \
-    "have been renewed yet; retry"
+    "have been renewed yet; check the group's name, or retry"
 #define AWAITS_HOLD                                                                           \
     "this registry does not know the group, but it is waiting for members whose leases have " \
     "expired; retry on another registry"

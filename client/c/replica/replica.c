@@ -612,7 +612,9 @@ static void mark_stale(struct rf_replica *replica)
     replica->is_accepted = false;
     (void)pthread_mutex_lock(&replica->mutex);
     (void)snprintf(replica->refusal, sizeof(replica->refusal),
-                   "%s: this registry is not synchronized with the cluster", replica->server);
+                   "%s: this registry is not synchronized with the cluster, or it started less "
+                   "than 30 s ago and does not know the group",
+                   replica->server);
     (void)pthread_mutex_unlock(&replica->mutex);
 }
 
