@@ -362,6 +362,37 @@ void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease_req
     update_trust(leases);
 }
 
+void rf_lease_detect_replacement(struct rf_leases *leases, const struct rf_lease_member *member,
+                                 const struct rf_lease_request *request)
+{
+    /* A registry that has no majority yet may still learn that its peers are older. */
+    if (leases->has_snapshot || leases->warm_up_left_ns == 0 ||
+        leases->majority_ns <= WAIT_MIN_NS) {
+        return;
+    }
+    const bool is_first = leases->returned_ns == 0 || member->group->members_count == 1;
+    /* The registries share the warm-up of the oldest one, so it shows the age of the cluster. */
+    const uint64_t age_ms = (RF_LEASES_INCOMPLETE_S * RF_S - leases->warm_up_left_ns) / RF_MS;
+    const uint64_t started_ms = leases->time.wall_us / 1000 - age_ms;
+    if (!is_first || !rf_lease_was_registered_before(request, started_ms)) {
+        return;
+    }
+    /* A shorter time would make the registry unready, and so keep the other members away. */
+    leases->majority_ns = WAIT_MIN_NS;
+    leases->visitors.renewing_ns = MIN(leases->visitors.renewing_ns, WAIT_MIN_NS);
+    leases->resumable_waits = 0;
+    leases->returned_ns = leases->time.now_ns;
+    update_trust(leases);
+}
+
+void rf_lease_adopt_majority(struct rf_leases *leases, uint64_t peer_ns)
+{
+    if (leases->returned_ns != 0) { /* the peer may not have seen that member yet */
+        peer_ns = MIN(peer_ns, WAIT_MIN_NS + leases->time.now_ns - leases->returned_ns);
+    }
+    leases->majority_ns = MAX(leases->majority_ns, peer_ns);
+}
+
 /* What rf_leases_confirmation will return at `time_ns`, if no more messages arrive. */
 static struct rf_lease_confirmation confirmation_at(const struct rf_leases *leases,
                                                     uint64_t version, uint64_t time_ns)

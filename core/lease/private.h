@@ -474,6 +474,7 @@ struct rf_leases {
     uint64_t started_ns;
     /* This registry was current at once, because it started alone and without saved members. */
     bool has_skipped_wait;
+    uint64_t returned_ns; /* when rf_lease_detect_replacement last restarted the waits; 0: never */
 
     /* This registry has joined the cluster, and more than half of the cluster size is heard. */
     bool has_majority;
@@ -683,6 +684,15 @@ void rf_lease_update(struct rf_leases *leases);
  * tell a restart from its first start, until a member of the previous run returns. The others may
  * then be on their way too, so each group is stale until its wait has passed since the start. */
 void rf_lease_detect_restart(struct rf_leases *leases, const struct rf_lease_request *request);
+
+/* Call it before a PUT or a peer's record gives an unlisted member a lease. If that member is older
+ * than the cluster, all registries have been replaced, and the other members may have had no way to
+ * reach them so far. So the waits start over with the first such member of each group. */
+void rf_lease_detect_replacement(struct rf_leases *leases, const struct rf_lease_member *member,
+                                 const struct rf_lease_request *request);
+
+/* Adopts the time for which a peer has heard a majority, if it is longer than this registry's. */
+void rf_lease_adopt_majority(struct rf_leases *leases, uint64_t peer_ns);
 
 /* ---- hosts.c ---- */
 

@@ -459,7 +459,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     if (status->is_caught_up && peer->is_connected && leases->has_majority) {
         peer->is_caught_up = true;
         const uint64_t majority_ns = rf_earlier(status->majority_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
-        leases->majority_ns = majority_ns > leases->majority_ns ? majority_ns : leases->majority_ns;
+        rf_lease_adopt_majority(leases, majority_ns);
         if (majority_ns >= RF_WAIT_S_MIN * RF_S) {
             leases->warm_up_left_ns =
                 rf_earlier(leases->warm_up_left_ns, status->incomplete_ms * RF_MS);
@@ -546,6 +546,9 @@ static int receive_records(struct rf_leases *leases, struct rf_lease_table *tabl
                 ? leases->time.now_ns + rf_earlier(record->remaining_ms, REMAINING_MS_MAX) * RF_MS
                 : 0;
         struct rf_lease_member *member = rf_lease_member_get(leases, record->group, record->id);
+        if (member != NULL && member->listed == NULL && value->kind == RF_RECORD_LEASE) {
+            rf_lease_detect_replacement(leases, member, &decoded.request);
+        }
         if (member == NULL || rf_lease_record_put(leases, table, member, value, record->version,
                                                   deadline_ns) == NULL) {
             return rf_error_set(err, -ENOMEM, "out of memory for a peer's lease");

@@ -131,6 +131,7 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
     const struct rf_lease *stated = &request->lease;
     if (member->listed == NULL) {
         rf_lease_detect_restart(leases, request);
+        rf_lease_detect_replacement(leases, member, request);
     }
     struct rf_lease_facts facts = facts_of(leases, member, stated);
     struct rf_lease kept;

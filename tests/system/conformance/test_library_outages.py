@@ -373,6 +373,32 @@ def test_no_key_moves_while_leased_members_return_to_a_registry_without_data(sta
     assert_keeps_its_ring(driver, ["a", "b"])
 
 
+@pytest.mark.realtime  # the last member must return within its TTL
+def test_no_key_moves_while_leased_members_return_to_new_registries_with_empty_directories(start, cluster, registry):
+    """The copy comes first. The first registry starts by itself, and the copy follows another one."""
+    relay = Relay(cluster, registry)
+    members = [joined(start(relay), name, ttl=8) for name in "ab"]
+    driver = tracking(start(relay))
+    first = cluster.registry(*OPTIONS, "-data-dir", cluster.dir / "first")
+    second = cluster.registry(*OPTIONS, "-data-dir", cluster.dir / "second", join=first)
+    until(lambda: second.request("GET", "/readyz?require=current").status == 200, "the second registry is current")
+    time.sleep(3)  # the shortest wait
+
+    def assert_ring_stays():
+        time.sleep(1)
+        assert ring(driver) == ["a", "b"]
+
+    with members[1].paused():
+        with members[0].paused():
+            relay.registry = second
+            relay.disconnect()
+            until(lambda: second.metric("watches_open") > 0, "the copy follows the second registry")
+            assert_ring_stays()
+        await_member(second, "a", state="alive")
+        assert_ring_stays()
+    assert_keeps_its_ring(driver, ["a", "b"])
+
+
 @pytest.mark.realtime  # the members must not suspect each other
 def test_no_key_moves_while_gossiping_members_return_to_a_registry_without_data(start, cluster):
     registry = cluster.registry()

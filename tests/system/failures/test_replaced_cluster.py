@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: MIT
+"""All registries are replaced by new ones with empty data directories, as pods are. No member stops."""
+
+import contextlib
+import http.server
+import tempfile
+import threading
+
+import pytest
+from harness import until
+from harness.proxy import Proxies, build_proxy
+from leasing import during, state
+
+pytestmark = [pytest.mark.realtime, pytest.mark.unsanitized]  # the last member must return within its TTL
+
+TTL = 8
+NAMES = "a", "b", "c"
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+def serve(cluster):
+    server = cluster.enter(http.server.ThreadingHTTPServer((cluster.ip, 0), Handler))
+    threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+    cluster.defer(server.shutdown)
+    return f"{cluster.ip}:{server.server_port}"
+
+
+def start_registries(cluster, count, names_all):
+    """Unless each `names_all`, the first one starts by itself, and the others join it."""
+    gossips = [f"{cluster.ip}:{7370 + number}" for number in range(count)]
+    registries = []
+    for number, gossip in enumerate(gossips):
+        addresses = "-addr", f"{cluster.ip}:{9800 + number}", "-bind", gossip
+        seeds = "-registries", ",".join(gossips if names_all else gossips[:1])
+        options = "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", tempfile.mkdtemp(dir=cluster.dir)
+        registries.append(cluster.registry(*addresses, *seeds, *options, name=f"regfast-{number}"))
+    until(lambda: all(state(registry, "registry-group") == "current" for registry in registries), "all are current")
+    return registries
+
+
+@pytest.mark.parametrize(
+    "count, names_all, delay",
+    [
+        pytest.param(3, True, 2, id="together"),
+        pytest.param(3, False, 4, id="one-after-another"),
+        pytest.param(3, True, TTL, id="late-members", marks=pytest.mark.full),
+        pytest.param(1, True, TTL + 1, id="single", marks=pytest.mark.full),
+    ],
+)
+def test_routers_and_watches_keep_their_members(cluster, tmp_path_factory, count, names_all, delay):
+    """The router and the watch come first. Another group returns next, and one member after `delay` seconds."""
+    program = build_proxy(tmp_path_factory.getbasetemp())
+    registries = start_registries(cluster, count, names_all=False)
+    first, *others = (
+        cluster.leased_service(registries, "rooms", name, serve(cluster), "-ttl", f"{TTL}s") for name in NAMES
+    )
+    bystander = cluster.leased_service(registries, "other", "it", "127.0.0.1:1", "-ttl", f"{TTL}s")
+    bystander.wait_for("joined group")
+    for registry in registries:
+        registry.await_alive(*NAMES, group="rooms")
+    router = Proxies(cluster, program, registries).router().await_ready()
+    watch = cluster.start(cluster.build.regfast, "-s", registries[-1].addr, "watch", "rooms")
+    until(lambda: watch.output().count("\tpresent\t") == len(NAMES), "the watch has all members")
+
+    def assert_all_is_kept():
+        assert [router.request("GET", f"/?room={key}")[0] for key in range(5)] == [200] * 5
+        assert "\tremoved\t" not in watch.output()
+
+    def assert_all_is_kept_for(seconds):
+        for _ in during(seconds):
+            assert_all_is_kept()
+
+    with contextlib.ExitStack() as late:
+        for member in others:
+            late.enter_context(member.paused())
+        with first.paused():
+            with bystander.paused():
+                for registry in registries:
+                    registry.kill()
+                registries = start_registries(cluster, count, names_all)
+                until(lambda: sum(each.metric("watches_open") for each in registries) >= 2, "the copies are back")
+            assert_all_is_kept_for(delay)
+        until(lambda: all(each.alive("rooms") == {"a"} for each in registries), "the first member is back")
+        assert [state(registry, "rooms") for registry in registries] == ["stale"] * count
+        assert_all_is_kept_for(1)
+    until(lambda: assert_all_is_kept() or all(state(each, "rooms") == "current" for each in registries))
+    assert all(registry.alive("rooms") == set(NAMES) for registry in registries)
+    assert_all_is_kept_for(0.5)
