@@ -46,6 +46,7 @@ def new_group(cluster, commands):
                     tempfile.mkdtemp(dir=cluster.dir),
                     join=started[0] if started else None,
                     host=cluster.host() if has_hosts else None,
+                    warm=True,
                 )
             )
         for registry in started:

@@ -39,7 +39,7 @@ class Group:
     def __init__(self, cluster):
         self.cluster = cluster
         self.registry = cluster.registry(
-            "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.dir / "registry"
+            "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.dir / "registry", warm=True
         )
         self.addrs = {name: f"{cluster.ip}:{cluster.reserve_port()}" for name in "abc"}
         self.directory = cluster.dir / "shared"

@@ -37,7 +37,9 @@ def program(request, tmp_path_factory):
 
 @pytest.fixture
 def group(cluster, program):
-    registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.memory_dir())
+    registry = cluster.registry(
+        "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.memory_dir(), warm=True
+    )
     return Proxies(cluster, program, [registry], "-drain", "200ms")
 
 

@@ -34,7 +34,9 @@ REDIAL_S = 5
 @pytest.fixture
 def group(cluster, tmp_path_factory):
     program = build_proxy(tmp_path_factory.getbasetemp())
-    registry = cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.memory_dir())
+    registry = cluster.registry(
+        "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.memory_dir(), warm=True
+    )
     return Proxies(cluster, program, [registry])
 
 
