@@ -36,7 +36,7 @@ enum {
     RF_SWIM_MORE_PROBES_MAX = 128,  /* besides the regular probe; each lasts about a second */
     RF_SWIM_TRANSMITS_MIN = 12,     /* for broadcasts that nothing waits for: send/packets.c */
     RF_SWIM_REVERSE_SYNCS_MAX = 3,  /* push/pulls with unknown peers that ping us: send/reply.c */
-    RF_SWIM_CLAIMS_MAX = 4096,      /* claims in any state; each takes about 700 bytes */
+    RF_SWIM_CLAIMS_MAX = 4096,      /* claims in any state; this bounds them to about 3 MB */
     RF_SWIM_CLAIM_STREAMS_MAX = 24, /* streams in flight to verify claims; one per claim */
     RF_SWIM_OLD_ADDRESSES_MAX = 4,  /* former addresses of this node that are remembered */
     RF_SWIM_ISOLATION_TARGETS_MAX = 16, /* nodes pinged in one isolation check: isolation.c */

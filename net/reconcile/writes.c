@@ -112,8 +112,8 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
     }
     const enum rf_member_source source = rf_lease_backend(writes->shared)->source;
     if (!lease->member.has_weight) {
-        /* This release resolves the weight anew. A registry of 0.6 uses the stored number in v2 and
-         * crc32, also if the group only votes for one of those later. */
+        /* This release ignores the stored weight of such a member. A registry of 0.6 uses it in v2
+         * and crc32, also if the group only votes for one of those later. */
         const struct rf_member_table_sums sums =
             rf_member_table_sums(writes->reconciler->table, lease->member.group);
         const enum rf_placement placement =

@@ -83,7 +83,8 @@ struct rf_sim_node {
     uint64_t service_ns; /* processing time per input: a slow process */
     /* Set by the scenario while the node is paused or cut off, and until it has caught up. */
     bool is_away;
-    bool is_starting; /* likewise, for a registry that the others do not know at its address yet */
+    /* Set by the scenario while the others do not know this registry at its address yet. */
+    bool is_starting;
 
     /* private */
     uint64_t held_until_ns; /* see rf_sim_hold */

@@ -497,7 +497,7 @@ static void the_ping_of_a_claimant_starts_no_push_pull(void **state)
         .type = RF_MESSAGE_PING,
         .ping = {.seq_no = 1, .node = rf_slice_text("me"), .source_node = rf_slice_text("a")}};
     assert_string_equal(receive(&ping), "ack>\372");
-    ping.ping.source_node = rf_slice_text("stranger");
+    ping.ping.source_node = rf_slice_text("unknown");
     assert_string_equal(receive(&ping), "pushPull: ack>\372");
 }
 
