@@ -13,7 +13,8 @@
  *   CHECK_CLAIMANT  The claimant is pinged by name. Without an answer the claim is closed. With an
  *                   answer it is granted if there is no holder, and else goes to CHECK_HOLDER.
  *   CHECK_HOLDER    The holder is pinged by UDP, TCP and helpers. The claim is granted if its host
- *                   refuses the connection and no ack arrives. After silence it goes to HELD.
+ *                   refuses the connection and no ack arrives. A refusal makes it suspect at once.
+ *                   After silence the claim goes to HELD.
  *   HELD            The holder is suspect, as after a failed probe, and may refute that. The checks
  *                   are repeated after a probe interval.
  *   CLOSED          The claim is granted or rejected. It is freed, or is checked again if its
