@@ -22,6 +22,7 @@ pytestmark = pytest.mark.packages
 
 IMAGE = re.search(r"repository: (\S+)", (TOP / "tools/packaging/chart/values.yaml").read_text())[1]
 HEALTHY = "No problems found. Registries that answer: 3 of 3. Failure tolerance: 1."
+PENDING_SYMPTOM = "didn't match pod topology spread constraints"
 NOT_FOUND = 3  # the exit code of regfast
 # The guide has the rest of the container.
 LEASED_POD = """apiVersion: v1
@@ -155,6 +156,11 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
     assert owners() == before
     operator.guide_command("-- regfast cluster-size")
     eventually(lambda: operator.doctor() == HEALTHY)
+
+    tunnel = "kubectl port-forward service/regfast 9801:9800 >tunnel & until [ -s tunnel ]; do sleep 1; done\n"
+    command = "regfast -s localhost:9801 -ca cluster/ca.pem -token-file cluster/shop.token doctor"
+    findings = operator.shell(tunnel + command, code=None)
+    assert "Nothing was checked" in findings and "Critical: 0." in findings
 
     kubernetes.kubectl("create secret generic web --from-file=cluster/ca.pem --from-file=cluster/web.token")
     kubernetes.kubectl(
@@ -361,18 +367,47 @@ def test_after_a_drain_of_each_node_any_node_may_die(kubernetes, operator, packa
         kubernetes.await_all_ready()
 
 
+def test_the_runbook_restores_the_majority_after_two_nodes_have_died(kubernetes, operator, packages):
+    need("curl")
+    assert_each_write_counts(start_rooms(kubernetes, operator, packages))
+    router = kubernetes.pods("rooms-router")[0]
+    [member] = [pod for pod in kubernetes.pods("rooms") if pod.node == router.node]
+    dead_nodes = [node for node in kubernetes.nodes if node.name != router.node]
+    for node in dead_nodes:
+        node.power_off()
+    eventually(lambda: "keys wait until this member reaches" in kubernetes.kubectl(f"logs {member.name}"))
+
+    runbook = (operator.archive / "docs/operations/runbook.md").read_text()
+    [taint] = re.findall(r"(?m)^kubectl taint .*NoExecute$", runbook)
+    [delete] = re.findall(r"kubectl delete node NODE", runbook)
+    for node in dead_nodes:
+        operator.shell(taint.replace("NODE", node.name))
+    eventually(lambda: PENDING_SYMPTOM in kubernetes.kubectl("describe pods -l app.kubernetes.io/name=regfast"))
+    for node in dead_nodes:
+        operator.shell(delete.replace("NODE", node.name))
+    await_all_keys(kubernetes, router)
+
+
 @pytest.mark.parametrize("kubernetes", [1], indirect=True)
 def test_one_node_takes_all_registries(operator):
     operator.install()
     assert operator.doctor() == HEALTHY
 
 
+@pytest.mark.parametrize("kubernetes", [1], indirect=True)
+def test_a_single_registry_needs_no_dns_and_a_scaled_pod_forms_no_second_cluster(kubernetes, operator):
+    kubernetes.kubectl("-n kube-system delete daemonset/dns --cascade=foreground")
+    operator.install("--wait", "--set replicas=1")
+    kubernetes.kubectl("scale statefulset/regfast --replicas=2")
+    eventually(lambda: "join_failed" in kubernetes.kubectl("logs regfast-1", code=None))
+    kubernetes.kubectl("wait --for=condition=Ready --timeout=15s pod/regfast-1", code=1)
+
+
 def test_two_workers_beside_a_tainted_node_need_the_value_for_shared_nodes(kubernetes, operator):
     kubernetes.kubectl("taint node node-1 node-role.kubernetes.io/control-plane:NoSchedule")
     operator.install("--wait=false")
-    symptom = "didn't match pod topology spread constraints"
-    eventually(lambda: symptom in kubernetes.kubectl("describe pods"))
-    assert symptom in operator.guide and symptom in operator.shell("helm get notes regfast")
+    eventually(lambda: PENDING_SYMPTOM in kubernetes.kubectl("describe pods"))
+    assert PENDING_SYMPTOM in operator.guide and PENDING_SYMPTOM in operator.shell("helm get notes regfast")
 
     operator.guide_command("--set allowSharedNodes=true")
     kubernetes.kubectl("rollout status --timeout=5m statefulset/regfast")

@@ -74,11 +74,17 @@ def test_hosts_are_probed_only_with_a_port(plane):
     assert "- -host-probe-port=9\n" in helm(plane, "template", CHART, "--set", "hostProbePort=9").stdout
 
 
-def test_a_single_registry_has_no_seed(plane):
-    """It would be unready for as long as a DNS cache hides its own name."""
-    assert "-registries" not in helm(plane, "template", CHART, "--set", "replicas=1").stdout
-    seeds = "- -registries=regfast-0.regfast-gossip,regfast-1.regfast-gossip\n"
-    assert seeds in helm(plane, "template", "regfast", CHART, "--set", "replicas=2").stdout
+def test_the_seed_of_a_single_registry_needs_no_dns(plane):
+    for replicas, seeds in (1, "regfast-0"), (2, "regfast-0.regfast-gossip,regfast-1.regfast-gossip"):
+        manifests = helm(plane, "template", "regfast", CHART, "--set", f"replicas={replicas}").stdout
+        assert f"- -registries={seeds}\n" in manifests
+
+
+def test_separate_nodes_are_required_unless_a_value_allows_shared_ones(plane):
+    """The value is absent after an upgrade from 0.6.0 with --reuse-values."""
+    for value, is_required in ("false", True), ("null", True), ("true", False):
+        manifests = helm(plane, "template", CHART, "--set", f"allowSharedNodes={value}").stdout
+        assert ("whenUnsatisfiable: DoNotSchedule" in manifests) == is_required
 
 
 def test_the_values_of_common_charts_reach_the_objects(cluster, plane):

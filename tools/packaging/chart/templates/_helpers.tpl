@@ -51,8 +51,13 @@ namespace: {{ (first .).Release.Namespace | quote }}
 {{- .Values.kubernetes.namespaces | default (list .Release.Namespace) | join "," -}}
 {{- end }}
 
-{{/* Each pod by its name, because the registry counts the cluster size from this list. */}}
+{{/*
+Each pod by its name, because the registry counts the cluster size from this list. A single pod finds its bare name in
+its hosts file, while a DNS cache may hide the longer one. Without any seed, pods from kubectl scale would be separate clusters.
+*/}}
 {{- define "regfast.registries" -}}
 {{- $name := include "regfast.name" . -}}
+{{- if eq (int .Values.replicas) 1 }}{{ $name }}-0{{ else -}}
 {{- range $i := until (int .Values.replicas) }}{{ if $i }},{{ end }}{{ $name }}-{{ $i }}.{{ $name }}-gossip{{ end -}}
+{{- end -}}
 {{- end }}

@@ -77,9 +77,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - -id=$(POD_NAME)
-            {{- if gt (int .Values.replicas) 1 }}
             - -registries={{ include "regfast.registries" . }}
-            {{- end }}
             - -advertise=[$(POD_IP)]:9800
             - -bind-advertise=[$(POD_IP)]:7370
             - -secure-dir=/run/secrets/regfast
