@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from harness import TOP, assert_in_time, need
 from harness.go import MODULE, go
-from kubernetes_cluster import Kubernetes, eventually
+from kubernetes_cluster import PODS, Kubernetes, eventually
 
 pytestmark = pytest.mark.packages
 
@@ -74,6 +74,16 @@ class Operator:
     def doctor(self):
         """Returns the last line of the doctor, which runs in a pod."""
         return self.guide_command("-- regfast doctor", code=None).rstrip().rpartition("\n")[2]
+
+    def doctor_through_tunnel(self):
+        """Returns the output of the doctor on a machine that has no route to the pods."""
+        return self.shell(
+            f"""ip rule add to {PODS} unreachable
+            kubectl port-forward service/regfast 9801:9800 >tunnel &
+            until [ -s tunnel ]; do sleep 1; done
+            regfast -s localhost:9801 doctor -ca cluster/ca.pem -token-file cluster/shop.token || true
+            ip rule delete to {PODS} unreachable"""
+        )
 
     def update_credentials(self):
         for command in "kubectl replace", "rollout restart", "rollout status statefulset/regfast":
@@ -156,10 +166,7 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
     assert owners() == before
     operator.guide_command("-- regfast cluster-size")
     eventually(lambda: operator.doctor() == HEALTHY)
-
-    tunnel = "kubectl port-forward service/regfast 9801:9800 >tunnel & until [ -s tunnel ]; do sleep 1; done\n"
-    command = "regfast -s localhost:9801 -ca cluster/ca.pem -token-file cluster/shop.token doctor"
-    findings = operator.shell(tunnel + command, code=None)
+    findings = operator.doctor_through_tunnel()
     assert "Nothing was checked" in findings and "Critical: 0." in findings
 
     kubernetes.kubectl("create secret generic web --from-file=cluster/ca.pem --from-file=cluster/web.token")
@@ -303,7 +310,7 @@ def test_clients_keep_their_members_when_all_registries_are_replaced(cluster, ku
     script = 'while sleep 0.1; do "$@" >/dev/null 2>&1; echo $?; done'
     lookup = *operator.regfast(), "-timeout", "500ms", "match", "rooms", "lobby"
     lookups = cluster.start("sh", "-c", script, "sh", *lookup, name="lookups", **options)
-    eventually(lambda: watch.output().count("\tnew\t") == 3)
+    eventually(lambda: watch.output().count("\tpresent\t") == 3)
 
     for _ in range(20):
         kubernetes.kubectl("delete pod regfast-0 regfast-1 regfast-2")
