@@ -62,6 +62,7 @@ struct rf_freshness {
     /* This registry may lack members that are kept listed elsewhere although their leases have
      * expired (a "hold"). Either a peer has a hold and this registry has started, paused or lost
      * its majority, or a group in etcd is held and this registry does not know its earlier members.
+     * It is also set for 3 s when the first member of a group has returned to a replaced cluster.
      * While the flag is set, an unknown group may exist, and groups that have rf_group.has_leases
      * and no external source are stale. */
     bool awaits_hold;

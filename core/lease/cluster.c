@@ -370,13 +370,13 @@ void rf_lease_detect_replacement(struct rf_leases *leases, const struct rf_lease
         leases->majority_ns <= WAIT_MIN_NS) {
         return;
     }
-    const bool is_first = leases->returned_ns == 0 || member->group->members_count == 1;
     /* The registries share the warm-up of the oldest one, so it shows the age of the cluster. */
     const uint64_t age_ms = (RF_LEASES_INCOMPLETE_S * RF_S - leases->warm_up_left_ns) / RF_MS;
     const uint64_t started_ms = leases->time.wall_us / 1000 - age_ms;
-    if (!is_first || !rf_lease_was_registered_before(request, started_ms)) {
+    if (member->group->has_returned || !rf_lease_was_registered_before(request, started_ms)) {
         return;
     }
+    member->group->has_returned = true;
     /* A shorter time would make the registry unready, and so keep the other members away. */
     leases->majority_ns = WAIT_MIN_NS;
     leases->visitors.renewing_ns = MIN(leases->visitors.renewing_ns, WAIT_MIN_NS);
@@ -512,6 +512,12 @@ static uint8_t round_wait(const struct rf_leases *leases, uint64_t elapsed_ns)
     return (uint8_t)wait_s;
 }
 
+/* The timers restart at 3 s for a returning member, which leaves a short TTL no wait at all. */
+static bool has_member_just_returned(const struct rf_leases *leases)
+{
+    return leases->returned_ns != 0 && leases->time.now_ns - leases->returned_ns < WAIT_MIN_NS;
+}
+
 static uint32_t count_differing(const struct rf_leases *leases)
 {
     uint32_t count = 0;
@@ -540,7 +546,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
                                   !leases->was_alone && leases->connected_count == 1,
                 .may_lack_groups = leases->allows_leases && leases->warm_up_left_ns > 0,
                 .is_warming_up = leases->warm_up_left_ns > 0,
-                .awaits_hold = leases->holds.awaits_peer,
+                .awaits_hold = leases->holds.awaits_peer || has_member_just_returned(leases),
             },
         .has_majority = leases->has_majority,
         .majority_s = (uint32_t)(leases->majority_ns / RF_S),

@@ -285,6 +285,7 @@ struct rf_lease_group {
     uint32_t ttl_s;                    /* the longest TTL seen in the group; 0: none */
     struct rf_lease_lateness lateness; /* counts its running leased members */
     struct rf_list_link held;          /* in rf_lease_holds.groups while the group has a hold */
+    bool has_returned; /* rf_lease_detect_replacement has restarted the waits for it */
 
     /* The time left in the hold. It counts down only while the group is not silent. */
     uint64_t hold_left_ns;

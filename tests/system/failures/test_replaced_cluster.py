@@ -5,6 +5,7 @@ import contextlib
 import http.server
 import tempfile
 import threading
+import time
 
 import pytest
 from harness import until
@@ -95,3 +96,20 @@ def test_routers_and_watches_keep_their_members(cluster, tmp_path_factory, count
     until(lambda: assert_all_is_kept() or all(state(each, "rooms") == "current" for each in registries))
     assert all(registry.alive("rooms") == set(NAMES) for registry in registries)
     assert_all_is_kept_for(0.5)
+
+
+@pytest.mark.parametrize("ttl, has_new_member", [(3, False), (6, True)], ids=["short-ttl", "new-member-first"])
+def test_the_first_member_that_returns_does_not_make_its_group_current(cluster, ttl, has_new_member):
+    old = {"instance": int(time.time() * 1000) - 60_000, "sequence": 10, "ttl": ttl}
+    [registry] = start_registries(cluster, 1, names_all=True)
+    registry.put("other", "it", **old)
+    for _ in during(ttl + 0.5):
+        registry.put("other", "it", **old)
+    if has_new_member:
+        registry.put("rooms", "new", ttl=ttl)
+    assert state(registry, "other") == "current"
+
+    registry.put("rooms", "a", **old)
+    assert state(registry, "rooms") == "stale"
+    assert state(registry, "registry-group") == "current"
+    until(lambda: registry.put("rooms", "a", **old) and state(registry, "rooms") == "current")
