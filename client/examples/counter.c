@@ -199,12 +199,25 @@ static int names_another_member(char *value)
     return value[0] != '\0' && strcmp(value, member_name) != 0;
 }
 
+/* Skips the rest of a line that is too long, which must not pass for another header. */
+static int read_line(FILE *stream, char *line, int size)
+{
+    if (fgets(line, size, stream) == NULL) {
+        return 0;
+    }
+    int last = strchr(line, '\n') != NULL ? '\n' : 0;
+    while (last != '\n' && last != EOF) {
+        last = getc(stream);
+    }
+    return 1;
+}
+
 /* Reads the header lines. Returns the size of the body, or -1 if it is chunked. */
 static long read_headers(FILE *stream, int *is_for_another)
 {
     long size = 0;
     *is_for_another = 0;
-    for (char line[2 * NAME_SIZE]; fgets(line, sizeof(line), stream) != NULL && line[0] != '\r';) {
+    for (char line[2 * NAME_SIZE]; read_line(stream, line, sizeof(line)) && line[0] != '\r';) {
         if (strncasecmp(line, "Content-Length:", 15) == 0) {
             size = labs(strtol(line + 15, NULL, 10));
         } else if (strncasecmp(line, "Transfer-Encoding:", 18) == 0) {
@@ -392,7 +405,7 @@ static void *serve(void *stream)
     char line[256];
     char method[8];
     char path[sizeof(line)];
-    while (fgets(line, sizeof(line), stream) != NULL) {
+    while (read_line(stream, line, sizeof(line))) {
         if (sscanf(line, "%7s /%255s", method, path) != 2 || !serve_request(stream, method, path)) {
             break;
         }

@@ -151,6 +151,9 @@ def test_the_counter_in_c_agrees_with_the_vectors(cluster, build):
         until(lambda: not is_closed(port), "the member listens")
         for value, status in (name, 404), ("", 404), (name + "x", 421), (name[:-1], 421), (VECTORS[-1][2], 421):
             assert request(port, "GET", "/other", None, {HEADER: value})[0] == status, value
+        assert request(port, "GET", "/other", None, {"A": "x" * 5000, HEADER: "other/a"})[0] == 421
+        for size in range(3050, 3080):  # the text begins where the example's buffer for a line ends
+            assert request(port, "GET", "/other", None, {"A": "x" * size + f"{HEADER}: other/a"})[0] == 404
         member.kill()
 
 
