@@ -38,8 +38,12 @@ func TestMiddlewareChecksTheName(t *testing.T) {
 	check := func(want, key string, names ...string) {
 		t.Helper()
 		request, reply := httptest.NewRequest("POST", "/", nil), httptest.NewRecorder()
-		request.Header = http.Header{"Key": {key}, regfast.MemberHeader: names}
+		header := http.Header{"Key": {key}, regfast.MemberHeader: names}
+		request.Header = header
 		handler.ServeHTTP(reply, request)
+		if len(header) != 2 {
+			t.Error("the middleware has changed the caller's map")
+		}
 		wantPrefix(t, fmt.Sprint(reply.Code, reply.Header()["Regfast-Misdirected"], reply.Body), want)
 	}
 	const served, refused = "200 [] served []", "421 [1] regfast: misdirected"

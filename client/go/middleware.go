@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -99,7 +100,11 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			writeMisdirected(w, err.Error())
 			return
 		}
-		delete(r.Header, MemberHeader)
+		if _, isNamed := r.Header[MemberHeader]; isNamed {
+			// An outer handler may be reading the map, as behind http.TimeoutHandler.
+			r.Header = maps.Clone(r.Header)
+			delete(r.Header, MemberHeader)
+		}
 		if member.exclusive != nil && r.Method == http.MethodPost && r.URL.EscapedPath() == handoverPath {
 			member.exclusive.serveHTTP(w, r)
 			return
