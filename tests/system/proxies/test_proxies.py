@@ -44,6 +44,7 @@ ROUTING_HEADERS = (
     "Regfast-Next",
     "Regfast-Zone",
     "Regfast-Is-Owner",
+    "Regfast-Member",
     "Forwarded",
     "X-Real-IP",
     "X-Forwarded-For",

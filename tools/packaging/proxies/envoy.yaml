@@ -19,7 +19,7 @@ static_resources:
               "@type": type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation
               mutations:
               - remove_on_match:
-                  key_matcher: {safe_regex: {regex: "regfast-(id|addr|next|zone|is-owner)|forwarded|x-forwarded-.*|x-real-ip|x-envoy-.*"}}
+                  key_matcher: {safe_regex: {regex: "regfast-(id|addr|next|zone|is-owner|member)|forwarded|x-forwarded-.*|x-real-ip|x-envoy-.*"}}
               - append: {header: {key: x-forwarded-host, value: "%REQ(:authority)%"}}
           route_config:
             response_headers_to_remove: [regfast-misdirected]

@@ -72,7 +72,7 @@ http:
     routing-headers: # Traefik itself replaces X-Forwarded-* and X-Real-IP
       headers:
         customRequestHeaders: {Forwarded: "", Regfast-Id: "", Regfast-Addr: "", Regfast-Next: "",
-                               Regfast-Zone: "", Regfast-Is-Owner: "", Regfast-Again: ""}
+                               Regfast-Zone: "", Regfast-Is-Owner: "", Regfast-Member: "", Regfast-Again: ""}
     continue-without-owner:
       errors: {status: ["502-504"], statusRewrites: {"502-504": 200}, service: noop@internal}
     mark-again:
