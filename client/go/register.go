@@ -486,8 +486,8 @@ func (r *Registration) whyClosed() error {
 // the DrainDelay, and calls Close. Keep serving until it returns. If ctx ends, it skips to Close.
 // It also waits after a lost lease, because clients' copies may still list the member.
 //
-// With [Exclusive] it also waits until the member has handed over all keys. It gives up when no member
-// has taken a key for three times the HandoverTimeout. It fails with [ErrStateLost] if keys were lost, unless
+// With [Exclusive] it also waits until the member has handed over all keys. It gives up when transfers
+// have stalled or kept failing for three times the HandoverTimeout. It fails with [ErrStateLost] if keys were lost, unless
 // the whole group has ended. In both cases, [Map.Remaining] then yields the values that nobody has taken.
 func (r *Registration) Shutdown(ctx context.Context) error {
 	r.beginToLeave()

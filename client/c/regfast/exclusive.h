@@ -15,10 +15,10 @@
  * To turn it on, register by lease with the options `exclusive` and `handover_watch`. The time
  * limit is `handover_timeout_ms`. The group's placement must be "v2" or "crc32". Listen before you
  * register. Read and change a key's state only between regfast_acquire and regfast_release. Leave
- * with regfast_drain_and_leave, which goes on for as long as keys are being taken. It gives up when
- * none has been taken for three times the limit, and its transfers have ended. After regfast_leave,
- * the keys are reset as after a crash. Both fail with REGFAST_ESTATELOST if they have lost state,
- * unless the group ends with this member.
+ * with regfast_drain_and_leave, which goes on for as long as entries are being taken. It gives up
+ * when transfers have stalled or kept failing for three times the limit, and have ended. After
+ * regfast_leave, the keys are reset as after a crash. Both fail with REGFAST_ESTATELOST if they
+ * have lost state, unless the group ends with this member.
  *
  * If memory runs out, the handover and the calls that concern it wait for memory. Meanwhile the
  * member keeps its lease and its keys, and regfast_acquire still admits requests for them. After

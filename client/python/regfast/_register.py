@@ -290,8 +290,8 @@ class Registration:
         Raises UnavailableError if some members may not have been notified within `timeout`
         seconds. The registration has ended in any case.
 
-        An exclusive member hands over for as long as its keys are being taken, which `timeout` does
-        not limit. It gives up when none has been taken for three times `handover_timeout`, or at once
+        An exclusive member hands over for as long as its values are being taken, which `timeout` does
+        not limit. It gives up when transfers have stalled or kept failing for three times `handover_timeout`, or at once
         if `drain` and `timeout` are 0. It raises StateLostError if it has lost state, unless the
         group ends with this member. In both cases, Map.remaining then yields the values that nobody has taken.
         """

@@ -208,9 +208,9 @@ public interface Registration extends AutoCloseable {
      * may still list the member.
      *
      * <p>With the {@link Exclusive} handover it also waits until all keys have been handed over. It
-     * gives up when no member has taken a key for three times the handover timeout. It fails with
-     * {@code STATE_LOST} if keys were lost, also by {@link #leaveNow}, unless the whole group has
-     * ended.
+     * gives up when transfers have stalled or kept failing for three times the handover timeout. It
+     * fails with {@code STATE_LOST} if keys were lost, also by {@link #leaveNow}, unless the whole
+     * group has ended.
      */
     CompletableFuture<Void> shutdown();
 
