@@ -77,7 +77,8 @@ static struct history histories[] = {
             "20 wipe 012; 25 state 012 stale; 25 lacks 012 1; 30 state 012 current; 49 lacks 012 1; "
             "51 lacks 012 0"),
     HISTORY("a start beside a current peer does not wait", 3, 3,
-            "1 lacks 012 0; 20 wipe 0; 20.6 state 0 current; 20.6 lacks 0 0; 20.6 lists 0 abc"),
+            "1 lacks 012 1; 31 lacks 012 0; 40 wipe 0; 40.6 state 0 current; 40.6 lacks 0 0; "
+            "40.6 lists 0 abc"),
     HISTORY("all registries wait after a partition", 3, 2,
             "20 cut 0 12ab; 20 cut 1 2ab; 20 cut 2 ab; 40 heal; 45 state 012 stale; 50 state 012 current"),
     HISTORY("a short split ends without a wait, also if it is repeated", 3, 2,
