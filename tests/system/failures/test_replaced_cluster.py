@@ -112,4 +112,9 @@ def test_the_first_member_that_returns_does_not_make_its_group_current(cluster, 
     registry.put("rooms", "a", **old)
     assert state(registry, "rooms") == "stale"
     assert state(registry, "registry-group") == "current"
-    until(lambda: registry.put("rooms", "a", **old) and state(registry, "rooms") == "current")
+
+    def is_current_after_renewal():
+        registry.put("rooms", "a", **old)
+        return state(registry, "rooms") == "current"
+
+    until(is_current_after_renewal)
