@@ -391,6 +391,7 @@ def test_no_key_moves_while_leased_members_return_to_new_registries_with_empty_d
     with members[1].paused():
         with members[0].paused():
             relay.registry = second
+            registry.kill()  # It would report the members as crashed when their connections close.
             relay.disconnect()
             until(lambda: second.metric("watches_open") > 0, "the copy follows the second registry")
             assert_ring_stays()

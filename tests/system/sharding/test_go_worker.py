@@ -160,14 +160,12 @@ def test_it_passes_its_probe_with_the_arguments_and_variables_of_the_manifest(cl
 def test_workers_that_disagree_forward_once(cluster, start):
     """Each has a registry that names only the other one."""
     registries = [cluster.registry("-allow-leases") for _ in range(2)]
-    workers = [start(name, registry) for name, registry in zip(("w1", "w2"), registries)]
-    for registry, name, other in zip(registries, ("w1", "w2"), reversed(workers)):
-        assert (
-            registry.request("PUT", "/v1/groups/workers/members/other", {"addr": other.addr, "ttl": 600}).status == 200
-        )
+    workers = {name: start(name, registry) for name, registry in zip(("w1", "w2"), registries)}
+    for registry, name, other in zip(registries, workers, reversed(workers)):
+        registry.put("workers", other, workers[other].addr, ttl=600)
         assert registry.request("PUT", f"/v1/groups/workers/members/{name}/drain").status == 200
-        registry.await_alive("other", group="workers")
-    until(lambda: get(workers[0], "alice") == (503, REFUSAL[1]), "the second worker refuses")
+        registry.await_alive(other, group="workers")
+    until(lambda: get(workers["w1"], "alice") == (503, REFUSAL[1]), "the second worker refuses")
 
 
 @pytest.mark.realtime  # the pause must end before the lease in etcd does
