@@ -182,6 +182,8 @@ static void *follow_watch(void *context)
             rf_exclusive_wake(exclusive);
         } else if (code != -ETIMEDOUT) {
             rf_clock_sleep(WATCH_WAIT_MS * RF_MS); /* It may not have waited. */
+        } else if (status.updates == 0) {
+            rf_exclusive_wake(exclusive); /* The answer that the group is unknown is no update. */
         }
     }
     return NULL;
