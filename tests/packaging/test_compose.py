@@ -17,6 +17,15 @@ REGISTER = """import json, urllib.request as http
 url, member = "http://registry:9800/v1/groups/web/members/web-1", {"addr": "web-1:8080", "ttl": 600}
 http.build_opener(http.ProxyHandler({})).open(http.Request(url, json.dumps(member).encode(), method="PUT"))"""
 
+# With netavark 1.4, a bridge takes the lowest MAC address of its ports. When that changes, running containers keep the old
+# one in their ARP caches, and cannot reach their DNS server. Later versions fix the address, as this wrapper does.
+NETAVARK = """#!/bin/sh
+/usr/lib/podman/netavark "$@" || exit
+for bridge in $(ip -brief link show type bridge | cut -d ' ' -f 1); do
+    ip link set "$bridge" address 02:00:00:00:00:01
+done
+"""
+
 
 @pytest.fixture
 def services():
@@ -55,7 +64,9 @@ def shell(cluster, build, sandbox, image, tmp_path):
     config.write_text(
         '[containers]\nlog_driver = "k8s-file"\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n'
         f'[network]\nnetwork_backend = "netavark"\nnetwork_config_dir = "{tmp_path}/networks"\n'
+        f'[engine]\nhelper_binaries_dir = ["{tmp_path}/helpers", "/usr/lib/podman"]\n'
     )
+    sandbox.run("install", "-D", "/dev/stdin", tmp_path / "helpers/netavark", input=NETAVARK)
     env = {"CONTAINERS_CONF": config}
     # Each container is a full copy of the image, and deleting five of them can take a disk over a minute.
     sandbox.run("mount", "--mkdir", "-t", "tmpfs", "none", tmp_path / "podman")
@@ -93,10 +104,11 @@ def test_the_counts_survive_stops_and_restarts(shell, sandbox):
     shell.follow(count, seconds=0)  # A repeated command would hide a lost count.
 
     assert count_all() == [1] * 60
+    # A stop of all members just after a restart of the registry marks the counts as in doubt, so `down` comes first.
     commands = (
         "start counter-3",
-        "restart --timeout 60",  # Without this option, Podman kills the containers at once.
         "down && docker compose up -d",
+        "restart --timeout 60",  # Without this option, Podman kills the containers at once.
         "restart registry",
         "up -d --force-recreate registry",
         "up -d --force-recreate counter-1",
