@@ -77,7 +77,7 @@ static int find_issuer(rf_certificates *chain, X509 *certificate)
     return found;
 }
 
-bool rf_chain_needs(rf_certificates *chain, int index)
+bool rf_chain_is_on_path(rf_certificates *chain, int index)
 {
     int at = 0;
     /* The path of a self-signed certificate is a loop, so the number of steps is limited. */
@@ -85,6 +85,15 @@ bool rf_chain_needs(rf_certificates *chain, int index)
         at = find_issuer(chain, sk_X509_value(chain, at));
     }
     return at == index;
+}
+
+bool rf_chain_is_required(rf_certificates *chain, int index)
+{
+    if (index == 0) {
+        return true;
+    }
+    return index == find_issuer(chain, sk_X509_value(chain, 0)) &&
+           X509_self_signed(sk_X509_value(chain, index), 0) != 1;
 }
 
 /* A chain that is cut after its first certificate is valid PEM. Only the old chain reveals that. */
@@ -124,7 +133,7 @@ static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
         return rf_error_set(err, -EINVAL, "it has expired or is not valid yet; check the clock");
     }
     for (int i = 1; files->checks_issuers && i < sk_X509_num(chain); i++) {
-        if (has_expired(sk_X509_value(chain, i)) && rf_chain_needs(chain, i)) {
+        if (has_expired(sk_X509_value(chain, i)) && rf_chain_is_required(chain, i)) {
             return rf_error_set(err, -EINVAL,
                                 "certificate %d of the chain has expired; replace or remove it",
                                 i + 1);

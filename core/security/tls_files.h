@@ -23,7 +23,11 @@ EVP_PKEY *rf_pem_key(struct rf_slice pem, const X509 *certificate, struct rf_err
 
 /* Whether the certificate at `index` is the chain's first (leaf) certificate, or on the leaf's path
  * of issuers. Clients ignore the others, such as a former CA. */
-bool rf_chain_needs(rf_certificates *chain, int index);
+bool rf_chain_is_on_path(rf_certificates *chain, int index);
+
+/* Whether it is the leaf, or the intermediate certificate that has issued the leaf. A client may
+ * have a root of its own in place of any other certificate on the path. */
+bool rf_chain_is_required(rf_certificates *chain, int index);
 
 enum rf_tls_file { RF_TLS_CA, RF_TLS_CERT, RF_TLS_KEY, RF_TLS_FILES_COUNT };
 
@@ -31,7 +35,7 @@ enum rf_tls_file { RF_TLS_CA, RF_TLS_CERT, RF_TLS_KEY, RF_TLS_FILES_COUNT };
 struct rf_tls_files {
     const char *user; /* what the files are for, such as "etcd"; only for the log */
     const char *paths[RF_TLS_FILES_COUNT]; /* NULL: not used; a certificate needs a key */
-    bool checks_issuers; /* also refuse a chain in which a needed issuer has expired */
+    bool checks_issuers; /* also refuse a chain in which a required issuer has expired */
     const struct rf_log *log;
 
     /* Called for a valid change, before `contents` is updated. It can still refuse the change with

@@ -155,6 +155,7 @@ static void describe_security(struct rf_info_source *info, const struct rf_secur
         tls != NULL ? rf_tls_context_validity(tls) : (struct rf_tls_validity){0};
     atomic_store(&info->certificate_overdue_s, validity.overdue_s);
     atomic_store(&info->certificate_end_s, validity.end_s);
+    atomic_store(&info->required_end_s, validity.required_end_s);
     atomic_store(&info->requires_tls, tls != NULL && security->requires_tls);
     atomic_store(&info->tokens_digest, tokens != NULL ? rf_tokens_digest(tokens) : 0);
 }

@@ -41,6 +41,7 @@ struct rf_info_source {
     _Atomic(uint64_t) connections_max;      /* the limit for all workers together */
     _Atomic(int64_t) certificate_end_s;     /* when the certificate expires, Unix time; 0: no TLS */
     _Atomic(int64_t) certificate_overdue_s; /* when its renewal is overdue; see rf_tls_validity */
+    _Atomic(int64_t) required_end_s;        /* when every client refuses it; see rf_tls_validity */
     _Atomic(uint64_t) tokens_digest;        /* a hash of the tokens file; 0: there is none */
 
     /* The workers that serve the client port. */

@@ -275,7 +275,7 @@ static bool has_started_expired(const struct rf_info_source *info)
     const int64_t uptime_ns = (int64_t)(rf_clock_ns() - info->started_ns);
     const int64_t started_ns =
         MIN((int64_t)info->started_wall_ns, (int64_t)rf_clock_wall_ns() - uptime_ns);
-    return atomic_load(&info->certificate_end_s) <= started_ns / (int64_t)RF_S;
+    return atomic_load(&info->required_end_s) <= started_ns / (int64_t)RF_S;
 }
 
 const char *rf_service_unready_reason(const struct rf_service_context *context)

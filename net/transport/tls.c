@@ -96,12 +96,19 @@ static void create_bio_method(void)
 
 struct rf_tls_validity rf_tls_validity_of(int64_t begin_s, int64_t end_s)
 {
-    return (struct rf_tls_validity){begin_s, end_s,
-                                    end_s - MIN((end_s - begin_s) / 5, OVERDUE_S_MAX)};
+    return (struct rf_tls_validity){.begin_s = begin_s,
+                                    .end_s = end_s,
+                                    .overdue_s = end_s - MIN((end_s - begin_s) / 5, OVERDUE_S_MAX),
+                                    .required_end_s = end_s};
 }
 
-static bool narrow_validity(struct rf_tls_validity *validity, const X509 *certificate)
+/* Returns false if the dates of the certificate at `index` are invalid. */
+static bool narrow_validity(struct rf_tls_validity *validity, rf_certificates *chain, int index)
 {
+    if (!rf_chain_is_on_path(chain, index)) {
+        return true;
+    }
+    const X509 *certificate = sk_X509_value(chain, index);
     struct tm begin;
     struct tm end;
     if (ASN1_TIME_to_tm(X509_get0_notBefore(certificate), &begin) != 1 ||
@@ -112,6 +119,9 @@ static bool narrow_validity(struct rf_tls_validity *validity, const X509 *certif
     validity->begin_s = MAX(validity->begin_s, own.begin_s);
     validity->end_s = MIN(validity->end_s, own.end_s);
     validity->overdue_s = MIN(validity->overdue_s, own.overdue_s);
+    if (rf_chain_is_required(chain, index)) {
+        validity->required_end_s = MIN(validity->required_end_s, own.end_s);
+    }
     return true;
 }
 
@@ -121,7 +131,7 @@ static int use_chain(struct rf_tls_context *context, struct rf_slice pem, struct
     int code = chain != NULL ? 0 : -EINVAL;
     for (int i = 0; code == 0 && i < sk_X509_num(chain); i++) {
         X509 *certificate = sk_X509_value(chain, i);
-        if ((rf_chain_needs(chain, i) && !narrow_validity(&context->validity, certificate)) ||
+        if (!narrow_validity(&context->validity, chain, i) ||
             (i == 0 ? SSL_CTX_use_certificate(context->ssl, certificate)
                     : SSL_CTX_add1_chain_cert(context->ssl, certificate)) != 1) {
             code = rf_error_set(err, -EINVAL, "certificate %d cannot be used: %s", i + 1,
@@ -201,7 +211,7 @@ int rf_tls_context_new(const struct rf_tls_config *config, struct rf_tls_context
     struct rf_tls_context *context = rf_alloc(sizeof(*context));
     ERR_clear_error();
     *context = (struct rf_tls_context){.ssl = SSL_CTX_new(TLS_server_method()),
-                                       .validity = {INT64_MIN, INT64_MAX, INT64_MAX}};
+                                       .validity = {INT64_MIN, INT64_MAX, INT64_MAX, INT64_MAX}};
     int code = context->ssl != NULL
                    ? configure(context->ssl, err)
                    : rf_error_set(err, -EINVAL, "cannot set up TLS: %s", reason_of(take_error()));

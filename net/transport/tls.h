@@ -26,6 +26,10 @@ struct rf_tls_validity {
     int64_t begin_s;
     int64_t end_s;
     int64_t overdue_s; /* from then on, the renewal of one of them is overdue */
+
+    /* From then on, every client refuses the chain (rf_chain_is_required). From `end_s` on, that
+     * depends on the roots that the client has. */
+    int64_t required_end_s;
 };
 
 /* The validity of one certificate. Its renewal is overdue in the last fifth, and for at most 30

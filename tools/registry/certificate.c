@@ -21,14 +21,16 @@ void rf_certificate_warn(struct rf_certificate_warnings *warnings, struct rf_tls
     char text[RF_TIME_TEXT_SIZE];
     if (now_s > validity.end_s) {
         rf_log(log, RF_LOG_ERROR,
-               "certificate_expired not_after=%s text=\"clients refuse this registry: " REMEDY "\"",
-               format(validity.end_s, text));
+               "certificate_expired not_after=%s text=\"clients %s this registry: " REMEDY "\"",
+               format(validity.end_s, text),
+               now_s > validity.required_end_s ? "refuse" : "may refuse");
         warnings->next_s = now_s + HOUR_S;
     } else if (now_s < validity.begin_s) {
-        rf_log(log, RF_LOG_ERROR,
-               "certificate_not_yet_valid not_before=%s text=\"clients refuse this registry until "
-               "then: check the clocks of this host and of the issuer\"",
-               format(validity.begin_s, text));
+        rf_log(
+            log, RF_LOG_ERROR,
+            "certificate_not_yet_valid not_before=%s text=\"clients may refuse this registry until "
+            "then: check the clocks of this host and of the issuer\"",
+            format(validity.begin_s, text));
         warnings->next_s = now_s + HOUR_S;
     } else if (now_s >= validity.overdue_s) {
         rf_log(log, RF_LOG_WARN, "certificate_expires not_after=%s text=\"" REMEDY "\"",

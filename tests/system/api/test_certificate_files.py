@@ -61,7 +61,7 @@ def test_unusable_files_change_nothing_and_are_reported(cluster):
         ({"key": old.files["key"]}, "the key does not match"),
         (expired.files, "it has expired or is not valid yet"),
         (early.files, "it has expired or is not valid yet"),
-        (chain(cluster, "root"), "certificate 3 of the chain has expired"),
+        (chain(cluster, "intermediate"), "certificate 2 of the chain has expired"),
     ]
     volumes = [Volume(cluster, **old.files | {"cert": old.pem + middle.pem}) for _ in cases]
     registries = [cluster.registry(*FAST, *volume.options, "-plaintext", "allow") for volume in volumes]
@@ -186,7 +186,7 @@ def chain(cluster, expired=None):
     return issuer.files | {"cert": "".join(pems)}
 
 
-@pytest.mark.parametrize("expired", ["leaf", "intermediate", "root"])
+@pytest.mark.parametrize("expired", ["leaf", "intermediate"])
 def test_a_registry_that_starts_with_an_expired_chain_is_ready_once_it_has_a_valid_one(cluster, expired):
     volume = Volume(cluster, **chain(cluster, expired))
     registry = cluster.registry(*FAST, *volume.options)
@@ -198,6 +198,29 @@ def test_a_registry_that_starts_with_an_expired_chain_is_ready_once_it_has_a_val
     assert readiness(registry) == EXPIRED
     volume.swap(**chain(cluster))
     until_equal(lambda: readiness(registry), "ready")
+
+
+@pytest.mark.parametrize("expired", ["cross-signature", "root", "root of the leaf"])
+def test_an_expired_issuer_that_a_client_may_have_replaced_only_causes_warnings(cluster, expired):
+    """The clients have the valid certificate of the root. The file has an expired one with the same name and key."""
+    root = Certificate(cluster, "root", age_hours=72)
+    former = Certificate(cluster, "former", days=1, age_hours=48)
+    signer = ("-CA", former.cert, "-CAkey", former.key) if expired == "cross-signature" else ("-signkey", root.key)
+    issuers = run("openssl", "x509", "-in", root.cert, *signer, "-days", 1, env=shifted_clock("-48h")).stdout
+    issuer = root
+    if expired != "root of the leaf":
+        issuer = Certificate(cluster, "intermediate", root)
+        issuers = issuer.pem + issuers
+    first, renewed = (Certificate(cluster, "leaf", issuer, host="127.0.0.1") for _ in range(2))
+    volume = Volume(cluster, **first.files | {"cert": first.pem + issuers})
+    run(*check_config(cluster, *volume.options))
+    registry = cluster.registry(*FAST, *volume.options)
+    until_equal(lambda: readiness(registry), "ready")
+    cluster.regfast("-s", registry.addr, "-ca", root.cert, "groups")
+    registry.wait_for("certificate_expired .*clients may refuse this registry")
+    volume.swap(**renewed.files | {"cert": renewed.pem + issuers})
+    until(lambda: renewed.is_served_by(registry))
+    assert readiness(registry) == "ready" and "reloaded tls=on" in registry.reload()
 
 
 def test_an_expired_certificate_that_clients_do_not_need_is_ignored(cluster):
