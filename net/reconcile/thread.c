@@ -753,6 +753,7 @@ int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
         thread->reconciler.sources[i].source = sources[i];
         thread->inputs[thread->inputs_count++] = (struct input){.source = sources[i]};
     }
+    rf_log_file_wake(thread->history_file);
     return rf_loop_start(&thread->loop, "reconciler", run, thread, err);
 }
 

@@ -111,6 +111,8 @@ struct rf_mirror {
      * save the first confirmation even if no group has changed. */
     bool is_list_saved;
 
+    bool is_encoded; /* encode() has run, which it does only after the first tick() */
+
     /* Only the reconciler thread uses the fields up to the next blank line. */
     struct rf_group_event event;
     const char **changed; /* for `event` */
@@ -613,8 +615,8 @@ static void tick(struct rf_source *source)
 {
     struct rf_mirror *mirror = mirror_of(source);
     (void)pthread_mutex_lock(&mirror->lock);
-    const bool is_unsaved =
-        first_of(mirror, UNSAVED) != NULL || mirror->confirmed.is_set != mirror->is_list_saved;
+    const bool is_unsaved = !mirror->is_encoded || first_of(mirror, UNSAVED) != NULL ||
+                            mirror->confirmed.is_set != mirror->is_list_saved;
     (void)pthread_mutex_unlock(&mirror->lock);
     if (is_unsaved) {
         rf_log_file_wake(mirror->file);
@@ -682,6 +684,7 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
         }
     }
     *version = 1;
+    mirror->is_encoded = true;
     const struct confirmation confirmed = mirror->confirmed;
     mirror->is_list_saved = confirmed.is_set;
     head.scope_hash = mirror->scope_hash;

@@ -369,6 +369,13 @@ static void *run(void *context)
 {
     struct rf_log_file *file = context;
     (void)pthread_setname_np(pthread_self(), "rf-store"); /* cosmetic */
+    /* A start that fails is repeated every second, and must not replace the file each time. */
+    while (!atomic_load(&file->is_woken) && !atomic_load(&file->is_closing)) {
+        (void)poll(&(struct pollfd){.fd = file->wake_fd, .events = POLLIN}, 1, -1);
+    }
+    if (!atomic_load(&file->is_woken)) {
+        return NULL;
+    }
     for (;;) {
         eventfd_t count;
         (void)eventfd_read(file->wake_fd, &count); /* it need not be readable */

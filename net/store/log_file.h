@@ -5,8 +5,8 @@
  *     "RFLG" | version u8 | { size u32 | CRC-32 of the message u32 | message }...
  *
  * Numbers are little-endian. A thread of its own writes the file, so a slow disk delays nothing
- * else. It appends what has changed, and replaces the file atomically at the start, after a
- * failure, and when the file has tripled.
+ * else. It appends what has changed, and replaces the file atomically with its first write, after
+ * a failure, and when the file has tripled.
  */
 #ifndef RF_NET_STORE_LOG_FILE_H
 #define RF_NET_STORE_LOG_FILE_H
@@ -80,7 +80,8 @@ void rf_log_file_fail(struct rf_log_output *out, int code);
  */
 void rf_log_file_stream(struct rf_log_output *out);
 
-/* Tells the thread that there are changes. Does not block. Accepts NULL. Threads: any. */
+/* Tells the thread that there are changes. Nothing is written before the first call, not even by
+ * rf_log_file_close. Does not block. Accepts NULL. Threads: any. */
 void rf_log_file_wake(struct rf_log_file *file);
 
 /* Sets `failing`, and warns, if the present write has waited 10 s for the disk. Accepts NULL.

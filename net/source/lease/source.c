@@ -494,6 +494,7 @@ int rf_lease_source_start(struct rf_lease_source *source, struct rf_gossip_sourc
                           struct rf_error *err)
 {
     source->gossip = gossip;
+    rf_log_file_wake(source->marks.file);
     const uint16_t port = source->config.host_probe_port;
     int code = rf_checks_start(&source->checks, &source->shared, err);
     if (code == 0 && port != 0) {

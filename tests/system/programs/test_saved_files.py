@@ -58,6 +58,23 @@ def test_an_unreadable_file_stops_the_start(cluster, data, start, saved, name):
     assert count_marks(registry) == 2 and registry.alive("web") == {"a"} and not kept(data)
 
 
+@pytest.mark.parametrize("option", ["-addr", "-bind", "-dns"])
+def test_a_start_that_cannot_listen_writes_no_file(cluster, data, saved, option):
+    """The unit repeats such a start every second."""
+
+    def versions():
+        return {name: (data / name).stat().st_mtime_ns for name in [*FILES, "etcd.log"]}
+
+    options = "-allow-leases", "-data-dir", data, "-etcd", "http://127.0.0.1:1"
+    registry = cluster.registry(*FAST, *options, name="a")
+    until((data / "etcd.log").exists)
+    registry.stop()
+    before = versions()
+    command = cluster.registry_command(*options, option, "192.0.2.1:9800")
+    assert "192.0.2.1" in run(*command, code=1).stderr
+    assert versions() == before
+
+
 @pytest.mark.parametrize("name", FILES)
 def test_a_damaged_file_is_kept_and_reported_until_it_is_deleted(data, start, saved, name):
     damaged = bytearray((data / name).read_bytes())

@@ -43,7 +43,9 @@ static void open_mirror(int index, const char *scope, int fd)
                                             .data_dir_fd = fd};
     rf_mirror_free(mirrors[index]);
     assert_int_equal(rf_mirror_new(&config, &mirrors[index], NULL), 0);
-    reconciler->sources[index].source = rf_mirror_source(mirrors[index]);
+    struct rf_source *source = rf_mirror_source(mirrors[index]);
+    reconciler->sources[index].source = source;
+    source->tick(source); /* as in the reconciler's first round */
 }
 
 static void clear_table(void)

@@ -73,6 +73,7 @@ static void open_and_close(int dir_fd, struct subject *subject)
         .context = subject};
     struct rf_log_file *file = NULL;
     assert_int_equal(rf_log_file_open(&config, &file, NULL), 0);
+    rf_log_file_wake(file);
     rf_log_file_close(file);
 }
 
@@ -163,6 +164,7 @@ static void a_small_file_that_has_failed_is_retried_soon(void **state)
         .context = &subject};
     struct rf_log_file *file = NULL;
     assert_int_equal(rf_log_file_open(&config, &file, NULL), 0);
+    rf_log_file_wake(file);
     /* At the pace of an idle file, five attempts would take 40 s. */
     const uint64_t deadline_ns = rf_clock_ns() + 30 * RF_S;
     for (int attempts = 0; attempts < 5;) {
@@ -219,6 +221,7 @@ static void open_large(void)
     assert_int_equal(rf_history_file_open(large.dir_fd, large.history, &log, &large.subject.failing,
                                           &large.file, NULL),
                      0);
+    rf_log_file_wake(large.file);
     struct rf_history_span span;
     assert_true(
         rf_history_follow(large.history, &(uint64_t){0}, count_change, &large.count, &span));
