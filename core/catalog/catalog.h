@@ -13,7 +13,8 @@
  * In a registry, rings are "cached": a table is built when readers request it, and is evicted to
  * stay within a memory budget. A background "job" builds a large one. If a round of the writer has
  * no time left to update a group's table, the group is "deferred": its changes wait for a later
- * round. It is "overdue" once it has waited too long, or if memory ran out for a change.
+ * round. It is "overdue" once a change has waited too long for a round or for its job's turn, or if
+ * memory ran out for a change.
  *
  * A client's replica (client/c/replica/view.h) has a catalog with at most one group. Its versions
  * are its own, its `freshness` is always current, and the group's `fencing_token` and `source` are
@@ -110,8 +111,9 @@ struct rf_group {
 
     bool has_kept; /* `kept_count` is not 0; this copy saves lookups a cache line */
 
-    /* Lookups miss a change of the group, because memory ran out, or because the group has been
-     * deferred for too long or while its state would improve. The group then counts as stale. */
+    /* Lookups miss a change of the group, because memory ran out, because the change has waited too
+     * long behind other rings, or because it was deferred while the group's state would improve.
+     * The group then counts as stale. */
     bool is_overdue;
 
     bool has_leases; /* a member, in any state, has the source RF_MEMBER_LEASE */

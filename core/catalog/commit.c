@@ -486,6 +486,11 @@ bool rf_member_table_postpone_failed(struct rf_member_table *table)
             rf_groups_remove(table, RF_GROUPS_DIRTY, group);
         }
     }
+    RF_LIST_EACH(task, &table->tasks, struct rf_ring_task, link) {
+        if (!mark_if_overdue(table, task->group)) {
+            return false;
+        }
+    }
     return mark_overdue(table, RF_GROUPS_COMMIT_FAILED) &&
            mark_overdue(table, RF_GROUPS_RING_FAILED);
 }

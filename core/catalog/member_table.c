@@ -145,6 +145,12 @@ bool rf_member_table_is_pending(const struct rf_member_table *table, const char 
     return listed != NULL && rf_group_member(listed, rf_slice_text(id)) != NULL;
 }
 
+bool rf_member_table_has_failed_ring(const struct rf_member_table *table, const char *name)
+{
+    const struct rf_member_table_group *group = rf_member_table_find_group(table, name);
+    return group != NULL && rf_groups_have(table, RF_GROUPS_RING_FAILED, group);
+}
+
 static struct rf_list *list_of(const struct rf_member_table_entry *entry)
 {
     return rf_member_state_is_running(entry->record->state) ? &entry->group->running

@@ -127,6 +127,9 @@ const struct rf_member *rf_member_table_find(const struct rf_member_table *table
 bool rf_member_table_is_pending(const struct rf_member_table *table, const char *group,
                                 const char *id);
 
+/* Whether memory has run out for the group's new ring, so that lookups use an older version. */
+bool rf_member_table_has_failed_ring(const struct rf_member_table *table, const char *name);
+
 /* The totals that the next commit will give a group if none is left out; zeros without members. */
 struct rf_member_table_sums {
     enum rf_placement placement;
@@ -184,10 +187,11 @@ RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
                                         struct rf_catalog **ret_catalog, struct rf_error *err);
 
 /*
- * Sets `is_overdue` in the groups whose commit or new ring has failed for lack of memory. Commits
- * then skip their pending changes until they change again, or until rf_member_table_retry_failed.
+ * Sets `is_overdue` in the groups whose job is late, and in those whose commit or new ring has
+ * failed for lack of memory. Commits skip the pending changes of a failed group until it changes
+ * again, or until rf_member_table_retry_failed.
  * After either call, commit if rf_member_table_has_changes. Returns false if out of memory.
- * Cost: O(such groups).
+ * Cost: O(failed groups + queued jobs).
  */
 RF_NODISCARD bool rf_member_table_postpone_failed(struct rf_member_table *table);
 void rf_member_table_retry_failed(struct rf_member_table *table);
@@ -227,10 +231,12 @@ void rf_member_table_step(struct rf_member_table *table, const char *name);
  * both keep the old version, and later rounds take such groups in the order of their changes. A v2
  * group is never deferred, but is scanned until its table has caught up.
  *
- * A group that has been deferred for RF_DEFERRAL_OVERDUE_MS, by the `now_ns` of the rounds, has
- * `is_overdue` until its changes are committed.
+ * A group has `is_overdue` once its change has waited RF_OVERDUE_MS behind the rings of other
+ * groups, by the `now_ns` of the rounds. That is the time for which it is deferred, plus the time
+ * for which its job is then queued behind other builds. It stays overdue until its changes are
+ * committed, and that job has ended.
  */
-enum { RF_DEFERRAL_OVERDUE_MS = 5000 };
+enum { RF_OVERDUE_MS = 5000 };
 void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max, uint64_t now_ns);
 
 /* Whether the last commit has deferred a group. If so, begin a round and commit again at once. */
@@ -267,14 +273,14 @@ bool rf_member_table_is_lagging(const struct rf_member_table *table);
  *   code = rf_ring_job_end(table, job, now_ns, err);
  *
  * Jobs also make the large patches of v2 tables. They wait in one queue, and take turns. Up to
- * RF_RING_JOBS_MAX of different kinds run together, so that lookups do not wait for a v2 table or
- * shares. rf_ring_job_take returns NULL if no job can start.
+ * RF_RING_JOBS_MAX of different kinds run together, so that lookups do not wait for a v2 table,
+ * shares or rf_group_without. rf_ring_job_take returns NULL if no job can start.
  * rf_ring_job_end frees `job`; commit its result.
  * Errors: -ENOMEM; the job is due again.
  */
 struct rf_ring_job;
 
-enum { RF_RING_JOBS_MAX = 4 };
+enum { RF_RING_JOBS_MAX = 5 };
 
 struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns);
 void rf_ring_job_run(struct rf_ring_job *job);

@@ -56,6 +56,7 @@ struct rf_ring_task {
 enum rf_ring_priority {
     RF_RING_URGENT,   /* rf_group_without in v2: lookups wait for it, and it builds no table */
     RF_RING_NORMAL,   /* a ring of another placement: lookups wait for it */
+    RF_RING_WITHOUT,  /* rf_group_without in another placement: it builds a ring too */
     RF_RING_PATCH,    /* a large patch of a v2 table: lookups scan meanwhile */
     RF_RING_OPTIONAL, /* a new v2 table, or shares: these can take seconds */
     RF_RING_PRIORITIES_COUNT,
@@ -111,6 +112,10 @@ struct rf_member_table_group {
     /* While the group is deferred, a round that starts at or after this time marks it overdue. */
     uint64_t overdue_at_ns;
 
+    /* While lookups use an older version: how long the group's change has waited behind the rings
+     * of other groups, first deferred and then in the queue of jobs. Otherwise it is 0. */
+    uint64_t job_wait_ns;
+
     /* The newest version of the group from which lookups could get an answer. A job's result must
      * not take them back to an older one. */
     uint64_t answered_version;
@@ -147,8 +152,9 @@ struct rf_member_table {
     /* A job waits for room in the ring budget, so new small rings must not take that room. */
     bool job_awaits_room;
 
-    size_t lagging_count;     /* groups whose lookups use a `previous` version */
-    uint64_t drop_idle_at_ns; /* when idle v2 tables and outdated shares are next dropped */
+    uint64_t waits_counted_ns; /* each group's `job_wait_ns` is counted up to this time */
+    size_t lagging_count;      /* groups whose lookups use a `previous` version */
+    uint64_t drop_idle_at_ns;  /* when idle v2 tables and outdated shares are next dropped */
 
     /* ---- the current round: see rf_member_table_begin_round ---- */
     uint64_t round_work;     /* spent on builds and patches, in points of a build */

@@ -36,6 +36,10 @@ void rf_ring_cache_queue_task(struct rf_member_table *table, struct rf_member_ta
 /* Sets `needs_build`, and queues the group's `build_task`. */
 void rf_ring_cache_need_build(struct rf_member_table *table, struct rf_member_table_group *group);
 
+/* If a build has been running since the last call, adds that time to `job_wait_ns` of the groups
+ * that are queued behind it. Call it in each round, and before a job begins or ends. */
+void rf_ring_cache_count_waits(struct rf_member_table *table, uint64_t now_ns);
+
 /* ---- ring_cache.c ---- */
 
 /* Whether this round may begin another build or patch. */

@@ -38,6 +38,7 @@ void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_ma
     table->round_work_max = work_max;
     table->round_start_ns = now_ns;
     table->needs_new_version |= table->has_deferred;
+    rf_ring_cache_count_waits(table, now_ns);
 }
 
 bool rf_member_table_has_deferred(const struct rf_member_table *table)
@@ -52,8 +53,12 @@ bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_g
     }
     const bool is_deferred =
         !rf_ring_cache_has_budget(table) && rf_ring_cache_ring_block(group->current) != NULL;
+    const uint64_t overdue_at_ns = table->round_start_ns + RF_OVERDUE_MS * RF_MS;
     if (!group->use->is_deferred) {
-        group->overdue_at_ns = table->round_start_ns + RF_DEFERRAL_OVERDUE_MS * RF_MS;
+        group->overdue_at_ns = overdue_at_ns;
+    } else if (!is_deferred) { /* if the change needs a job, its wait continues */
+        const uint64_t deferred_ns = overdue_at_ns - group->overdue_at_ns;
+        group->job_wait_ns = MAX(group->job_wait_ns, deferred_ns);
     }
     group->use->is_deferred = is_deferred;
     table->has_deferred |= is_deferred;

@@ -42,7 +42,7 @@ static enum rf_ring_priority priority_of(const struct rf_ring_task *task)
 {
     const struct rf_group_block *block = task->group->current;
     if (!rf_block_is_v2(block)) {
-        return RF_RING_NORMAL;
+        return is_build(task) ? RF_RING_NORMAL : RF_RING_WITHOUT;
     }
     if (!is_build(task)) {
         return RF_RING_URGENT;
@@ -58,7 +58,7 @@ static uint64_t new_table_size(const struct rf_ring_task *task)
     if (block == NULL) { /* the group has lost its members, so the task is no longer due */
         return 0;
     }
-    if (priority_of(task) == RF_RING_NORMAL) {
+    if (!rf_block_is_v2(block)) {
         return rf_group_ring_size_bound(block->points_count, block->group.in_ring_count);
     }
     if (priority_of(task) == RF_RING_OPTIONAL && group->wants_table) {
@@ -69,26 +69,28 @@ static uint64_t new_table_size(const struct rf_ring_task *task)
 }
 
 /* Whether a task has to wait for the end of a running job. */
-static bool conflicts(const struct rf_member_table *table, const struct rf_ring_task *task,
-                      const struct rf_ring_job *job)
+static bool conflicts(const struct rf_ring_task *task, const struct rf_ring_job *job)
 {
     const bool is_same_task =
         job->source->use == task->group->use && is_build(task) == (job->without == NULL);
-    if (is_same_task || job->priority == priority_of(task)) {
-        return true;
-    }
-    /* Two tables are built together only if both fit beside the cached ones. */
-    const uint64_t size = new_table_size(task);
-    return size > 0 && job->table_size > 0 &&
-           table->catalog->rings_size + job->table_size + size > table->catalog->rings_size_max;
+    return is_same_task || job->priority == priority_of(task);
 }
 
 static bool must_wait(const struct rf_member_table *table, const struct rf_ring_task *task)
 {
+    uint64_t building_size = 0;
     for (size_t i = 0; i < RF_RING_PRIORITIES_COUNT; i++) {
-        if (table->jobs[i] != NULL && conflicts(table, task, table->jobs[i])) {
+        const struct rf_ring_job *job = table->jobs[i];
+        if (job != NULL && conflicts(task, job)) {
             return true;
         }
+        building_size += job != NULL ? job->table_size : 0;
+    }
+    /* Several tables are built together only if all fit beside the cached ones. */
+    const uint64_t size = new_table_size(task);
+    if (size > 0 && building_size > 0 &&
+        table->catalog->rings_size + building_size + size > table->catalog->rings_size_max) {
+        return true;
     }
     /* rf_without_new reads the table's entries, which must be those of the current version. */
     return !is_build(task) && task->group->use->is_deferred;
@@ -178,6 +180,7 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
             table->job_awaits_room = true; /* later tasks wait too, or they could take that room */
             return NULL;
         }
+        rf_ring_cache_count_waits(table, now_ns);
         struct rf_ring_job **running = &table->jobs[priority_of(task)];
         *running = job_new(table, task, excluded);
         if (*running == NULL && is_build(task)) {
@@ -214,6 +217,7 @@ static void use_ring(struct rf_member_table *table, struct rf_member_table_group
     rf_group_block_set_ring(job->source, job->ring, NULL);
     job->ring = NULL;
     group->needs_build = false;
+    group->job_wait_ns = 0;
     rf_groups_remove(table, RF_GROUPS_RING_FAILED, group);
     if (old == NULL && job->base == NULL) {
         rf_ring_cache_mark_built(table, group->use, now_ns);
@@ -267,6 +271,7 @@ int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint
                     struct rf_error *err)
 {
     RF_ASSERT(table->jobs[job->priority] == job);
+    rf_ring_cache_count_waits(table, now_ns);
     table->jobs[job->priority] = NULL;
     struct rf_ring_use *use = job->source->use;
     if (job->without == NULL) {

@@ -2,6 +2,7 @@
  *
  * ring_state.c - what a group has in the ring cache, and the totals and lists that follow from it.
  */
+#include "core/base/clock.h"
 #include "core/catalog/tables/private.h"
 
 struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block)
@@ -73,6 +74,25 @@ void rf_ring_cache_fail(struct rf_member_table *table, struct rf_member_table_gr
     }
 }
 
+void rf_ring_cache_count_waits(struct rf_member_table *table, uint64_t now_ns)
+{
+    if (now_ns <= table->waits_counted_ns) {
+        return;
+    }
+    const uint64_t elapsed_ns = now_ns - table->waits_counted_ns;
+    table->waits_counted_ns = now_ns;
+    if (table->jobs[RF_RING_NORMAL] == NULL) {
+        return;
+    }
+    RF_LIST_EACH(task, &table->tasks, struct rf_ring_task, link) {
+        struct rf_member_table_group *group = task->group;
+        const bool is_queued = task == &group->build_task && group->use->building == NULL;
+        if (is_queued && is_lagging(group->current)) {
+            group->job_wait_ns += elapsed_ns;
+        }
+    }
+}
+
 bool rf_ring_cache_is_overdue(const struct rf_member_table *table,
                               const struct rf_member_table_group *group)
 {
@@ -80,7 +100,8 @@ bool rf_ring_cache_is_overdue(const struct rf_member_table *table,
         table->round_start_ns >= group->overdue_at_ns) {
         return true;
     }
-    return rf_groups_have(table, RF_GROUPS_COMMIT_FAILED, group) ||
+    return group->job_wait_ns >= RF_OVERDUE_MS * RF_MS ||
+           rf_groups_have(table, RF_GROUPS_COMMIT_FAILED, group) ||
            rf_groups_have(table, RF_GROUPS_RING_FAILED, group);
 }
 
@@ -94,6 +115,7 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
     table->lagging_count += is_lagging(block);
     if (!is_lagging(block)) {
         rf_groups_remove(table, RF_GROUPS_RING_FAILED, group);
+        group->job_wait_ns = 0;
     }
     if (block != NULL) {
         block->group.is_overdue = rf_ring_cache_is_overdue(table, group);

@@ -315,6 +315,8 @@ static void the_rings_of_a_single_group_keep_the_budget(void **state)
     request_without("web", "a");
     (void)update();
     struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    rf_group_request(group_of("web"));
+    (void)update();
     look_up("web");
     finish(job);
     settle();
@@ -835,6 +837,118 @@ static void only_a_group_that_is_deferred_for_five_seconds_is_stale(void **state
     }
 }
 
+/* Three groups with large tables. Each second member of the same weight needs a job. */
+static void start_with_large_rings(void)
+{
+    start(1 << 20, 1000);
+    for (size_t g = 0; g < 3; g++) {
+        put(names[g], "first", 1000);
+        settle();
+        look_up(names[g]);
+    }
+}
+
+static void publish_after(uint64_t wait_ms)
+{
+    now_ns += wait_ms * RF_MS;
+    commit_round();
+    assert_true(rf_member_table_postpone_failed(table));
+    rf_catalog_free(commit_and_hold());
+}
+
+/* Runs the next job for this long, and begins no round meanwhile. */
+static void run_job_for(uint64_t duration_ms)
+{
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    rf_ring_job_run(job);
+    now_ns += duration_ms * RF_MS;
+    assert_int_equal(rf_ring_job_end(table, job, now_ns, NULL), 0);
+    publish_after(0);
+}
+
+static void only_a_group_whose_job_is_queued_for_five_seconds_is_stale(void **state)
+{
+    (void)state;
+    for (uint64_t wait_ms = 4999; wait_ms <= 5000; wait_ms++) {
+        const enum rf_cluster_state late = wait_ms == 5000 ? RF_CLUSTER_STALE : RF_CLUSTER_CURRENT;
+        start_with_large_rings();
+        put_in_all("second", 1000);
+        publish_after(0);
+        run_job_for(3000);
+        put(names[2], "third", 1000); /* a further change does not restart the wait */
+        publish_after(0);
+        run_job_for(wait_ms - 3000);
+        assert_int_equal(state_of(names[2]), late);
+        assert_int_equal(catalog->overdue_count, wait_ms == 5000);
+
+        struct rf_ring_job *own = rf_ring_job_take(table, now_ns);
+        put(names[2], "fourth", 3000); /* it needs another job, and has not waited yet */
+        publish_after(60000);
+        assert_int_equal(state_of(names[2]), late);
+        finish(own);
+        publish_after(0);
+        assert_int_equal(rf_group_for_lookups(group_of(names[2]))->members_count, 3);
+        assert_int_equal(catalog->overdue_count, 0);
+        (void)tear_down(NULL);
+    }
+}
+
+static void a_group_that_awaits_its_first_ring_is_not_stale(void **state)
+{
+    (void)state;
+    start_with_large_rings();
+    put(names[0], "second", 1000);
+    put("unused", "first", 1000);
+    publish_after(0);
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    rf_group_request(group_of("unused"));
+    (void)update();
+    publish_after(60000);
+    assert_int_equal(catalog->overdue_count, 0);
+    finish(job);
+}
+
+static void a_deferral_and_the_wait_for_a_job_add_up(void **state)
+{
+    (void)state;
+    for (uint64_t deferred_ms = 2000; deferred_ms <= 5000; deferred_ms += 3000) {
+        start_with_large_rings();
+        round_work = 1;
+        put(names[0], "patched", 1);
+        put(names[1], "second", 1000);
+        put(names[2], "second", 1000);
+        publish_after(0);
+        assert_true(rf_group_is_deferred(group_of(names[2])));
+        round_work = 0;
+        publish_after(deferred_ms);
+        assert_false(rf_group_is_deferred(group_of(names[2])));
+        assert_int_equal(catalog->overdue_count, deferred_ms == 5000 ? 2 : 0);
+        run_job_for(3000);
+        assert_int_equal(state_of(names[1]), RF_CLUSTER_CURRENT);
+        assert_int_equal(state_of(names[2]), RF_CLUSTER_STALE);
+        run_job_for(1);
+        assert_int_equal(catalog->overdue_count, 0);
+        (void)tear_down(NULL);
+    }
+}
+
+static void rings_without_a_member_delay_no_change_and_make_no_group_stale(void **state)
+{
+    (void)state;
+    start_with_large_rings();
+    request_without(names[0], "first");
+    request_without(names[1], "first");
+    (void)update();
+    struct rf_ring_job *without = rf_ring_job_take(table, now_ns);
+    assert_null(rf_ring_job_take(table, now_ns));
+    put(names[0], "second", 1000);
+    publish_after(0);
+    run_job_for(60000);
+    assert_false(rf_member_table_is_lagging(table));
+    assert_int_equal(catalog->overdue_count, 0);
+    finish(without);
+}
+
 static void an_overdue_group_catches_up_while_all_keep_changing(void **state)
 {
     (void)state;
@@ -1212,6 +1326,12 @@ int main(void)
         cmocka_unit_test_teardown(a_round_defers_whole_groups_beyond_its_budget, tear_down),
         cmocka_unit_test_teardown(groups_that_always_change_take_turns, tear_down),
         cmocka_unit_test(only_a_group_that_is_deferred_for_five_seconds_is_stale),
+        cmocka_unit_test_teardown(only_a_group_whose_job_is_queued_for_five_seconds_is_stale,
+                                  tear_down),
+        cmocka_unit_test_teardown(a_group_that_awaits_its_first_ring_is_not_stale, tear_down),
+        cmocka_unit_test_teardown(a_deferral_and_the_wait_for_a_job_add_up, tear_down),
+        cmocka_unit_test_teardown(rings_without_a_member_delay_no_change_and_make_no_group_stale,
+                                  tear_down),
         cmocka_unit_test_teardown(an_overdue_group_catches_up_while_all_keep_changing, tear_down),
         cmocka_unit_test(a_failure_to_mark_a_group_is_reported_and_retried),
         cmocka_unit_test(a_deferred_group_does_not_become_current_with_its_registry),
