@@ -135,8 +135,8 @@ static bool has_peers(const struct rf_lease_writes *writes)
     return rf_leases_status(writes->shared->leases).size > 1;
 }
 
-/* Returns whether lookups miss the write because its group is overdue. They miss no renewal of a
- * listed member. */
+/* Returns whether the write fails because its group is overdue. A renewal succeeds even if it
+ * changes the member, or its client would take the lease for lost. */
 static bool is_overdue(const struct rf_lease_writes *writes, const struct rf_pending_write *write)
 {
     const struct rf_lease_request *request = &write->request;
@@ -147,17 +147,20 @@ static bool is_overdue(const struct rf_lease_writes *writes, const struct rf_pen
     if (rf_lease_op_is_mark(request->op)) {
         return true;
     }
-    /* The first renewal at a registry changes its leases, but not the listed member. */
-    const struct rf_member *member = &request->lease.member;
-    const bool is_behind =
-        rf_group_for_lookups(group) != group ||
-        rf_member_table_is_pending(writes->reconciler->table, member->group, member->id);
-    if (write->lease_result.is_changed && is_behind) {
-        return true;
-    }
     /* The write may repeat one that has failed in this way. */
-    const bool is_listed = find_running(writes, &request->lease) != NULL;
-    return request->op == RF_LEASE_DELETE ? is_listed : !is_listed;
+    const bool is_shown = find_running(writes, &request->lease) != NULL;
+    return request->op == RF_LEASE_DELETE ? is_shown : !is_shown && !write->is_renewal;
+}
+
+/* Returns whether a PUT is for a member that is listed, even if lookups wait for a job to show it.
+ * If memory has run out for the group's ring, they may never show it, so only lookups count. */
+static bool is_renewal(const struct rf_lease_writes *writes, const struct rf_member *put)
+{
+    const struct rf_group *group = find_group(writes, put->group);
+    const struct rf_member *listed =
+        group == NULL ? NULL : rf_group_member(group, rf_slice_text(put->id));
+    return listed != NULL && rf_member_state_is_running(listed->state) &&
+           !rf_member_table_has_failed_ring(writes->reconciler->table, put->group);
 }
 
 /* Returns whether the write, or an earlier one that it may repeat, waits for a later round. A
@@ -566,6 +569,7 @@ static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order 
         refuse_load_fields(writes, order);
         warn_of_new_address(writes, &order->request);
         order->write->reweighted_instance = find_reweighted(writes, &order->request);
+        order->write->is_renewal = is_renewal(writes, &lease->member);
     }
     return backend->submit(backend, order);
 }

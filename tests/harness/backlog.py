@@ -126,3 +126,32 @@ class Backlog:
             send(self._first, [register(group, "second", self.WEIGHT) for group in self.GROUPS])
             until(lambda: "second" in self._first.members(self.GROUPS[1]), "the backlog has begun")
             yield
+
+
+class JobQueue:
+    """As Backlog, but the groups are large, so their rings are built by jobs, and the reconciler is idle."""
+
+    GROUPS = tuple(f"large-{number}" for number in range(20))
+    WEIGHT = 60000  # five such members make a ring large, and a sixth is too many for a patch
+
+    def __init__(self, cluster):
+        self._faults = HostFaults(cluster)
+        self.env = self._faults.env
+
+    def prepare(self, registries, *own_groups):
+        """Gives all groups the members 0 to 5, and builds their tables."""
+        self._first, groups = registries[0], [*self.GROUPS, *own_groups]
+        write(self._first, [register(group, str(number), self.WEIGHT) for group in groups for number in range(6)])
+        for registry in registries:
+            registry.await_alive(*"012345", group=groups[-1])
+            build_tables(registry, groups)
+
+    def slow(self, table_ms):
+        return self._faults.inject(SLOW_TABLE, table_ms, "rf-ring-build")
+
+    @contextlib.contextmanager
+    def waiting(self):
+        """In the block, a further job waits for about a minute."""
+        with self.slow(3000):
+            write(self._first, [deregister(group, "5") for group in self.GROUPS])
+            yield

@@ -121,6 +121,7 @@ struct rf_pending_write {
     };
     uint64_t marks_version; /* for a mark: the version of the marks that must be saved on disk */
     uint64_t executed_ns;   /* when the wait for the peers, or for the next probe, began */
+    bool is_renewal;        /* for a PUT: its member was listed when it was executed */
     struct rf_ring_wait ring_wait; /* the wait until lookups show the change (rf_catalog_shows) */
     struct rf_list_link link;      /* in a list of the thread that has the write */
 

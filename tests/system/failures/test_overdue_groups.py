@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A busy registry stays ready, and only a group whose change waits for five seconds is stale."""
 
+import contextlib
 import json
 import time
 from pathlib import Path
@@ -9,6 +10,7 @@ import pytest
 from harness import assert_in_time, until, until_equal
 from harness.backlog import (
     Backlog,
+    JobQueue,
     build_tables,
     deregister,
     during,
@@ -43,6 +45,16 @@ def start(cluster, count, *options, has_hosts=False, env=None):
         registry.await_alive(*(other.id for other in registries))
         until(lambda registry=registry: is_ready(registry))
     return registries
+
+
+def threads_named(registry, name):
+    """Their directories in /proc."""
+    found = []
+    for task in Path(f"/proc/{registry.pid}/task").iterdir():
+        with contextlib.suppress(OSError):  # the thread has ended
+            if (task / "comm").read_text() == f"{name}\n":
+                found.append(task)
+    return found
 
 
 def owners(registry, group):
@@ -80,6 +92,76 @@ def test_only_the_late_group_is_stale(cluster, backlog):
     assert set(owners(registry, "late")) == {"a"}
     until_equal(lambda: registry.metric("overdue_groups"), 0)
     assert "group_overdue" in registry.log() and "publication_stalled" not in registry.log()
+
+
+def renew_in_turn(registries, group, member, weight):
+    """Returns the statuses. Each renewal reports a new load, and skips the sequence numbers that went elsewhere."""
+    fields = {"weight": weight, "placement": "crc32", "instance": 1}
+    return {
+        registry.try_put(group, member, "10.0.0.1:80", sequence=number, load=100 * number, **fields).status
+        for number, registry in enumerate(registries * 2, start=2)
+    }
+
+
+@pytest.mark.extended
+def test_a_new_load_fails_no_renewal_in_a_group_that_is_late_everywhere(cluster, backlog):
+    registries = start(cluster, 3, "-allow-leases", env=backlog.env)
+    backlog.prepare(registries)
+    write(registries[0], [register("late", "a", 10), register("late", "b", 10)])
+    for registry in registries:
+        build_tables(registry, ["late"])
+        until_equal(lambda registry=registry: state_of(registry, "late"), "current")
+    with backlog.waiting():
+        for registry in registries:
+            until(lambda registry=registry: "second" in registry.members(Backlog.GROUPS[1]))
+        send(registries[0], [deregister("late", "b")])
+        until_equal(lambda: {state_of(registry, "late") for registry in registries}, {"stale"})
+        assert renew_in_turn(registries, "late", "a", 10) <= {200, 202}
+        assert {state_of(registry, "late") for registry in registries} == {"stale"}
+
+
+@pytest.mark.parametrize("registries_count", [1, pytest.param(3, marks=pytest.mark.extended)])
+def test_a_group_whose_job_waits_behind_other_rings_is_stale_but_renews_its_leases(cluster, registries_count):
+    jobs = JobQueue(cluster)
+    first, *_ = registries = start(cluster, registries_count, "-allow-leases", env=jobs.env)
+    jobs.prepare(registries, "unchanged", "late")
+    until_equal(lambda: {state_of(registry, "late") for registry in registries}, {"current"})
+    before = owners(first, "late")
+    with jobs.waiting():
+        write(first, [deregister("late", before[0]), register("late", "joined", 10)])
+        for registry in registries:
+            until_equal(lambda registry=registry: state_of(registry, "late"), "stale")
+            assert registry.request("GET", "/v1/match/late/key-0").getheader("regfast-stale")
+            assert owners(registry, "late") == before and route(registry, "late") == 503
+            assert is_ready(registry) and route(registry, "unchanged") == 200
+        assert "of its groups" in problems(first)["publication"]
+        staying = next(owner for owner in before if owner != before[0])
+        assert renew_in_turn(registries, "late", staying, jobs.WEIGHT) <= {200, 202}
+        assert renew_in_turn(registries, "late", "joined", 10) <= {200, 202}  # lookups lack it
+        assert first.try_put("late", "new", weight=10, placement="crc32").status == 503
+    for registry in registries:
+        until_equal(lambda registry=registry: state_of(registry, "late"), "current")
+        assert before[0] not in owners(registry, "late")
+        until_equal(lambda registry=registry: registry.metric("overdue_groups"), 0)
+
+
+@pytest.mark.extended
+def test_neither_its_own_build_nor_next_rings_make_a_group_stale(cluster):
+    jobs = JobQueue(cluster)
+    (registry,) = start(cluster, 1, "-allow-leases", env=jobs.env)
+    jobs.prepare([registry], "web")
+    groups = ["web", *jobs.GROUPS]
+    write(registry, [register(group, "growing", 10, meta="next-weight=20\n") for group in groups])
+    until_equal(lambda: state_of(registry, "web"), "current")
+    leaving = owners(registry, "web")[0]
+    with jobs.slow(7000):
+        for group in groups:
+            client = cluster.enter(registry.connect())
+            client.sendall(f"GET /v1/match/{group}/key?next_owner=true HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        until(lambda: threads_named(registry, "rf-ring-build"), "a next ring is being built")
+        write(registry, [deregister("web", leaving)])
+        until(lambda: leaving not in owners(registry, "web"))
+    assert "group_overdue" not in registry.log()
 
 
 @pytest.mark.realtime
@@ -229,8 +311,7 @@ def test_a_lost_rack_does_not_make_the_registry_unready(cluster):
 
 
 def reconciler_cpu_seconds(registry):
-    tasks = Path(f"/proc/{registry.pid}/task").iterdir()
-    task = next(task for task in tasks if (task / "comm").read_text() == "rf-reconciler\n")
+    task = threads_named(registry, "rf-reconciler")[0]
     return int((task / "schedstat").read_text().split()[0]) / 1e9
 
 
