@@ -26,9 +26,11 @@ class Prometheus:
     It listens at `addr`.
 
     With `discovers`, it also reads the list of all targets from each address, in a job with that name, but scrapes none
-    of them. It then scrapes itself, so that its metrics about discovery can be queried."""
+    of them. It then scrapes itself, so that its metrics about discovery can be queried.
 
-    def __init__(self, cluster, targets, secure=None, seconds=1, host=None, discovers=False):
+    `jobs_text` replaces all those jobs. It is the value of scrape_configs, as indented YAML."""
+
+    def __init__(self, cluster, targets, secure=None, seconds=1, host=None, discovers=False, jobs_text=None):
         need("prometheus")
         self._host, self._port = host, 9090 if host else cluster.reserve_port()
         self.addr = f"127.0.0.1:{self._port}"
@@ -46,13 +48,9 @@ class Prometheus:
                 jobs.append({"job_name": addr, "http_sd_configs": [source], "relabel_configs": [{"action": "drop"}]})
         config = cluster.dir / "prometheus.yml"
         config.write_text(
-            json.dumps(
-                {
-                    "global": {"scrape_interval": f"{seconds}s", "evaluation_interval": f"{seconds}s"},
-                    "rule_files": [str(MONITORING / "alerts.yml")],
-                    "scrape_configs": jobs,
-                }
-            )
+            f"global: {{scrape_interval: {seconds}s, evaluation_interval: {seconds}s}}\n"
+            f"rule_files: {json.dumps([str(MONITORING / 'alerts.yml')])}\n"
+            f"scrape_configs:\n{jobs_text or '  ' + json.dumps(jobs)}\n"
         )
         cluster.start(
             "prometheus",

@@ -62,6 +62,7 @@ def test_lint_and_validation(plane):
             "apply --dry-run=server --validate=strict --warnings-as-errors -f -",
             input=helm(plane, "template", name, CHART, "-n", namespace, "--set", values).stdout,
         )
+    assert "honorLabels: true" in helm(plane, "template", CHART, "--set", "podMonitor.enabled=true").stdout
     for values, text in (
         ("replica=5", "replica"),
         ("kubernetes.allNamespaces=true,kubernetes.namespaces={a}", "exclude each other"),

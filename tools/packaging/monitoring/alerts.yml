@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 # Prometheus alert rules for regfast. Each cluster is one job, whose name starts with "regfast".
+# The job needs honor_labels: true. Otherwise a target label such as "group" replaces ours, and silences alerts.
 # After a change: promtool test rules alerts_test.yml
 
 groups:

@@ -10,6 +10,7 @@ spec:
       {{- include "regfast.selector" . | nindent 6 }}
   podMetricsEndpoints:
     - port: clients
+      honorLabels: true
       scheme: https
       tlsConfig:
         serverName: registry-group.regfast
