@@ -420,6 +420,20 @@ bool rf_catalog_has_metrics_for(const struct rf_catalog *catalog, const char *na
            strcmp(name, rf_catalog_group_at(catalog, RF_METRICS_GROUPS_MAX - 1)->name) <= 0;
 }
 
+bool rf_group_is_down(const struct rf_group *group)
+{
+    if (group->in_ring_count > 0) {
+        return false;
+    }
+    RF_GROUP_EACH(member, group) {
+        if (member->state != RF_MEMBER_LEFT &&
+            (member->state != RF_MEMBER_DRAINING || member->reason != RF_REASON_STOPPED)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void free_published(struct rf_published *published)
 {
     rf_catalog_free((struct rf_catalog *)published);

@@ -384,11 +384,9 @@ static inline uint64_t rf_group_wire_version(const struct rf_group *group)
     return rf_wire_version(group->version, group->fencing_token);
 }
 
-/* Whether no member owns keys, although not all of them have stopped as planned. */
-static inline bool rf_group_is_down(const struct rf_group *group)
-{
-    return group->in_ring_count == 0 && group->members_count > group->state_counts[RF_MEMBER_LEFT];
-}
+/* Whether no member owns keys, although not all of them have stopped, or are stopping, as planned.
+ * Cost: O(members) if none owns keys. */
+bool rf_group_is_down(const struct rf_group *group);
 
 /* Casts a published value to its catalog. */
 static inline const struct rf_catalog *rf_catalog_of(const struct rf_published *published)

@@ -18,14 +18,14 @@
 
 enum {
     RF_METRICS_GROUPS_MAX = 1000, /* the first by name have series of their own */
-    RF_EXITS_KEPT_S = 3600,       /* after a group's last exit or its removal */
+    RF_EXITS_KEPT_S = 3600,       /* after a group's last exit, its loss or its removal */
 };
 
 struct rf_group_exits {
     char group[RF_NAME_SIZE_MAX + 1];
     uint64_t counts[RF_MEMBER_REASONS_COUNT];
     uint64_t changed_ns; /* rf_clock_ns */
-    bool is_lost;        /* the group was removed, and its last members had failed */
+    bool is_lost;        /* all members have gone, and the last one not by a planned stop */
 };
 
 /* Immutable once a catalog refers to it. Threads: only the catalog's writer changes `refs`. */
@@ -47,6 +47,12 @@ static inline bool rf_reason_is_exit(enum rf_member_reason reason)
 static inline bool rf_group_exits_are_recent(const struct rf_group_exits *exits, uint64_t now_ns)
 {
     return now_ns < exits->changed_ns + RF_EXITS_KEPT_S * RF_S;
+}
+
+/* Whether the group is still reported as lost. Accepts NULL. */
+static inline bool rf_group_exits_show_loss(const struct rf_group_exits *exits, uint64_t now_ns)
+{
+    return exits != NULL && exits->is_lost && rf_group_exits_are_recent(exits, now_ns);
 }
 
 /* The index of the first group whose name is not less than `group`, 0..count. */

@@ -72,8 +72,8 @@
       "Unix time at which the oldest drain of a running member began. Absent if none is "          \
       "draining.")                                                                                 \
     X(GAUGE, regfast_group_down, "group",                                                          \
-      "1 if no member of a group owns keys, unless all have stopped as planned. A group whose "    \
-      "last leases have ended in failure stays at 1 for an hour after it is removed.")             \
+      "1 if no member of a group owns keys, unless all have stopped as planned. A group that has " \
+      "lost all its members without a planned stop stays at 1 for an hour.")                       \
     X(GAUGE, regfast_group_largest_share_ratio, "group",                                           \
       "Largest fraction of a group's key space that one member owns, while shares are known.")     \
     X(COUNTER, regfast_member_exits_total, "group,reason",                                         \

@@ -230,15 +230,19 @@ static void derive_reason(const struct rf_member *before, struct rf_member *memb
     const bool is_replacement = before != NULL && (member->reason == RF_REASON_REPLACED ||
                                                    before->source != member->source ||
                                                    strcmp(before->addr, member->addr) != 0);
+    const bool is_stated = member->state == RF_MEMBER_DRAINING && rf_reason_is_exit(member->reason);
     if (before != NULL && !is_replacement && before->state == member->state &&
-        before->is_unhealthy == member->is_unhealthy) {
+        before->is_unhealthy == member->is_unhealthy &&
+        (!is_stated || before->reason == member->reason)) {
         member->reason = before->reason;
         member->since_ms = before->since_ms;
         return;
     }
-    member->reason = reason_of(member, is_replacement,
-                               before != NULL && before->is_unhealthy &&
-                                   rf_member_state_is_running(before->state));
+    if (!is_stated) {
+        member->reason = reason_of(member, is_replacement,
+                                   before != NULL && before->is_unhealthy &&
+                                       rf_member_state_is_running(before->state));
+    }
     member->since_ms = rf_clock_wall_ns() / RF_MS;
 }
 

@@ -83,7 +83,7 @@ enum rf_source_event_kind {
  * If a member's `since_ms` is 0, the reconciler derives `since_ms` and `reason` by comparing the
  * member with its previous version. Even then, the source may set `reason` to RF_REASON_REPLACED,
  * to report that a new process has taken over the id. The source must report each replacement only
- * once, because each report resets `since_ms`.
+ * once, because each report resets `since_ms`. It may also give the `reason` of a draining member.
  */
 struct rf_source_event {
     enum rf_source_event_kind kind;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/balance/load.h"
 #include "core/base/alloc.h"
@@ -141,33 +142,88 @@ static void record_member(struct rf_transitions *self, const struct rf_member *b
     }
 }
 
-/* Sets `is_lost` if a removed group still had a failed member, so that the metrics report the group
- * as down. Failed gossip members do not count. They stay listed for a day unless an operator
- * removes them, so their removal does not indicate a recent failure. */
-static void record_removal(struct rf_transitions *self, const struct rf_group *group)
+/* ---- lost groups ---- */
+
+/* Whether the group is missing, or lists only members that have left. */
+static bool is_vacant(const struct rf_group *group)
 {
-    bool is_lost = false;
-    RF_GROUP_EACH(member, group) {
-        is_lost |= member->state == RF_MEMBER_FAILED && member->source != RF_MEMBER_GOSSIP;
-    }
-    struct rf_group_exits *entry =
-        is_lost || rf_exits_find(self->exits, group->name) != NULL ? edit(self, group->name) : NULL;
-    if (entry != NULL) {
-        entry->is_lost = is_lost;
+    return group == NULL || group->members_count == group->state_counts[RF_MEMBER_LEFT];
+}
+
+/* Whether a member that has gone may have failed. `member` is its last version in a catalog. */
+static bool may_have_failed(const struct rf_member *member)
+{
+    switch (member->source) {
+    case RF_MEMBER_GOSSIP:
+        /* A failed one stays listed for a day, unless an operator removes it. */
+        return false;
+    case RF_MEMBER_ETCD:
+        /* A key without an instance is a service's own, and etcd does not tell whether it was
+         * deleted or has expired. A kept lease has vanished without a tombstone. */
+        return member->instance == 0 || member->is_kept || member->state == RF_MEMBER_FAILED;
+    case RF_MEMBER_ETCD_IMPORT:
+        return true;
+    case RF_MEMBER_KUBERNETES:
+        /* A pod that vanishes while it is ready was scaled away, or its Service was deleted. */
+        return member->in_panic ||
+               (member->state == RF_MEMBER_DRAINING && member->reason == RF_REASON_CHECK_FAILED);
+    default:
+        return member->state == RF_MEMBER_FAILED;
     }
 }
 
+/* For a group that has just become vacant: whether a member may have failed, and no other one has
+ * stopped as planned after that. */
+static bool is_loss(const struct rf_group_diff *group)
+{
+    bool has_failure = false;
+    uint64_t failed_ms = 0;
+    uint64_t stopped_ms = 0;
+    RF_GROUP_EACH(before, group->before) {
+        const struct rf_member *after =
+            group->after != NULL ? rf_group_member(group->after, rf_slice_text(before->id)) : NULL;
+        const struct rf_member *last =
+            after != NULL && after->source == before->source ? after : before;
+        const uint64_t gone_ms =
+            rf_member_state_is_running(last->state) ? UINT64_MAX : last->since_ms;
+        if (may_have_failed(last)) {
+            has_failure = true;
+            failed_ms = MAX(failed_ms, gone_ms);
+        } else if (last->state == RF_MEMBER_LEFT) {
+            stopped_ms = MAX(stopped_ms, gone_ms);
+        }
+    }
+    return has_failure && failed_ms >= stopped_ms;
+}
+
+/* Maintains `is_lost`, by which a vacant group is still reported as down. */
+static void record_loss(struct rf_transitions *self, const struct rf_group_diff *group)
+{
+    const char *name = (group->after != NULL ? group->after : group->before)->name;
+    const struct rf_group_exits *known = rf_exits_find(self->exits, name);
+    const bool was_lost = known != NULL && known->is_lost;
+    if (!is_vacant(group->after)) {
+        if (was_lost) {
+            edit(self, name)->is_lost = false;
+        }
+    } else if (!is_vacant(group->before) && is_loss(group)) {
+        struct rf_group_exits *entry = edit(self, name);
+        if (entry != NULL) {
+            entry->is_lost = true;
+        }
+    } else if (group->after == NULL && known != NULL && !was_lost) {
+        (void)edit(self, name); /* its counts are exported for RF_EXITS_KEPT_S from now */
+    }
+}
+
+/* ---- catalogs ---- */
+
 static void record_group(struct rf_transitions *self, const struct rf_group_diff *group)
 {
-    const struct rf_group *before = group->before;
-    const struct rf_group *after = group->after;
-    if (after == NULL) {
-        RF_ASSERT(before != NULL);
-        record_removal(self, before);
+    RF_ASSERT(group->before != NULL || group->after != NULL);
+    record_loss(self, group);
+    if (group->after == NULL) {
         return;
-    }
-    if (before == NULL && rf_exits_find(self->exits, after->name) != NULL) {
-        edit(self, after->name)->is_lost = false;
     }
     for (size_t i = 0; i < group->members_count; i++) {
         if (group->members[i].after != NULL) {

@@ -25,7 +25,8 @@ void rf_transitions_free(struct rf_transitions *transitions); /* accepts NULL */
  * Counts and logs the exits in a diff. Call it once for each catalog, before publishing it. Returns
  * a reference to the counters, for the catalog's `exits`. If they cannot be copied for lack of
  * memory, the new counts appear in a later catalog.
- * Cost: O(changed members), plus a copy of the counts if a member has exited.
+ * Cost: O(changed members), plus a copy of the counts if a member has exited, and a pass over each
+ * group whose last member has gone.
  */
 struct rf_exits *rf_transitions_record(struct rf_transitions *transitions,
                                        const struct rf_catalog_diff *diff, uint64_t now_ns);

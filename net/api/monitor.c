@@ -402,7 +402,9 @@ static void encode_outages(struct rf_writer *out, const struct rf_catalog *catal
     write_family(out, RF_METRIC_regfast_group_down);
     for (size_t i = 0; i < exported_count(catalog) && !out->has_failed; i++) {
         const struct rf_group *group = rf_catalog_group_at(catalog, i);
-        write_down(out, group->name, rf_group_is_down(group));
+        entry = rf_exits_find(catalog->exits, group->name);
+        write_down(out, group->name,
+                   rf_group_is_down(group) || rf_group_exits_show_loss(entry, rf_clock_ns()));
     }
     for (size_t i = 0; !out->has_failed && (entry = next_former(catalog, &i)) != NULL;) {
         if (entry->is_lost) {
@@ -448,8 +450,8 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
     encode_outages(out, view->catalog);
 }
 
-/* A hash of what changes without a new version: the exported groups' rings, and how many former
- * groups are still exported. */
+/* A hash of what changes without a new version: the exported groups' rings, and how many groups
+ * have recent exits. */
 static uint64_t variant_of_groups(const struct rf_body_view *view)
 {
     uint64_t versions[RF_METRICS_GROUPS_MAX] = {0};
@@ -457,11 +459,13 @@ static uint64_t variant_of_groups(const struct rf_body_view *view)
         const struct rf_group *group = rf_group_for_shares(rf_catalog_group_at(view->catalog, i));
         versions[i] = rf_ring_has_shares(group->ring) ? group->version : 0;
     }
-    uint64_t former_count = 0;
-    for (size_t i = 0; next_former(view->catalog, &i) != NULL;) {
-        former_count++;
+    const struct rf_exits *exits = view->catalog->exits;
+    const uint64_t now_ns = rf_clock_ns();
+    uint64_t recent_count = 0;
+    for (size_t i = 0; exits != NULL && i < exits->count; i++) {
+        recent_count += rf_group_exits_are_recent(&exits->groups[i], now_ns);
     }
-    return XXH3_64bits_withSeed(versions, sizeof(versions), former_count);
+    return XXH3_64bits_withSeed(versions, sizeof(versions), recent_count);
 }
 
 /* Asks for the ring of each exported group only once, since their budget may not hold them all.

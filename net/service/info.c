@@ -190,13 +190,13 @@ static void add_latency(struct rows *rows, const struct rf_info_source *source)
     add_u64(rows, "latency_max_ns", rf_histogram_max_ns(&sum));
 }
 
-/* The groups that were removed after their last members had failed: no list has them any more. */
+/* The groups that have lost all their members. No member list shows that. */
 static void add_lost_groups(struct rows *rows, const struct rf_exits *exits, uint64_t now_ns)
 {
     size_t count = 0;
     for (size_t i = 0; exits != NULL && i < exits->count; i++) {
         const struct rf_group_exits *entry = &exits->groups[i];
-        if (entry->is_lost && rf_group_exits_are_recent(entry, now_ns) && count++ == 0) {
+        if (rf_group_exits_show_loss(entry, now_ns) && count++ == 0) {
             add_text(rows, "first_lost_group", entry->group);
         }
     }

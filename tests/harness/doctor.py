@@ -2,6 +2,7 @@
 """Runs `regfast doctor`, and checks the form of its report."""
 
 import json
+import re
 
 from .process import run
 
@@ -31,3 +32,14 @@ def doctor(registry, *options, **run_options):
 def problems(registry):
     """{check: problem} of the findings of one round."""
     return {finding["check"]: finding["problem"] for finding in all_findings(registry) or []}
+
+
+def down_groups(registry):
+    """The groups whose regfast_group_down is 1."""
+    return set(re.findall(r'(?m)^regfast_group_down{group="(.*)"} 1$', registry.metrics()))
+
+
+def failures_count(registry):
+    """The exits that RegfastMemberCrashed counts, in all groups."""
+    pattern = r'(?m)^regfast_member_exits_total{.*reason="(?:crashed|expired)"} (\d+)$'
+    return sum(map(int, re.findall(pattern, registry.metrics())))

@@ -100,7 +100,7 @@ static void write_sources(struct rf_writer *out, const struct rf_service_context
     rf_write(out, "]");
 }
 
-/* The groups that were removed after their last members had failed. */
+/* The groups that have lost all their members without a planned stop. */
 static void write_lost_groups(struct rf_writer *out, const struct rf_service_context *context)
 {
     enum { LOST_GROUPS_MAX = 20 };
@@ -109,7 +109,7 @@ static void write_lost_groups(struct rf_writer *out, const struct rf_service_con
     for (size_t i = 0, count = 0; exits != NULL && i < exits->count && count < LOST_GROUPS_MAX;
          i++) {
         const struct rf_group_exits *entry = &exits->groups[i];
-        if (entry->is_lost && rf_group_exits_are_recent(entry, context->now_ns)) {
+        if (rf_group_exits_show_loss(entry, context->now_ns)) {
             rf_write_json(out, count++ > 0 ? "," : "", entry->group);
         }
     }

@@ -27,8 +27,9 @@ struct rf_kubernetes_group {
     struct rf_map pods;
     struct rf_list changed_pods; /* since the last put */
     size_t ready_count;
-    bool is_put;    /* at least once */
-    bool had_ready; /* at the last put */
+    enum rf_member_reason last_exit; /* why a pod has last ceased to be ready: see exit_of */
+    bool is_put;                     /* at least once */
+    bool had_ready;                  /* at the last put */
     char name[];
 };
 
@@ -287,10 +288,13 @@ static bool was_ready(const struct rf_group_state *before, const struct rf_endpo
 }
 
 /* While the group has no ready pod, those that terminate but still serve keep their keys, as they
- * keep their traffic with kube-proxy (KEP-1669). */
-static struct rf_member describe(const struct rf_endpoint *endpoint, bool has_ready,
+ * keep their traffic with kube-proxy (KEP-1669). Those that no longer serve get the reason for
+ * which the last ready pod went. That tells scaling to zero from the eviction of failed pods. */
+static struct rf_member describe(const struct rf_kubernetes_group *group,
+                                 const struct rf_endpoint *endpoint,
                                  const struct rf_group_state *before)
 {
+    const bool has_ready = group->ready_count > 0;
     /* When the last pod has ended, its slice loses its ports, and so is held. */
     const bool is_drained = endpoint->is_terminating &&
                             (has_ready || !endpoint->is_serving || endpoint->slice->is_held);
@@ -302,6 +306,7 @@ static struct rf_member describe(const struct rf_endpoint *endpoint, bool has_re
         .addr = endpoint->addr,
         .meta = endpoint->meta,
         .state = weight == 0 ? RF_MEMBER_DRAINING : state,
+        .reason = is_drained && !has_ready ? group->last_exit : RF_REASON_REGISTERED,
         /* A pod that shuts down as planned is no failure. */
         .is_unhealthy =
             !endpoint->is_serving && !endpoint->is_terminating && !endpoint->slice->keeps_unready,
@@ -347,13 +352,27 @@ static const struct rf_endpoint *find_winner(const struct rf_kubernetes_pod *pod
     return winner;
 }
 
+/* Why a pod is no longer ready. `winner` is NULL if it has gone. That counts as planned, because
+ * the slices need not show a pod that terminates quickly. */
+static enum rf_member_reason exit_of(const struct rf_endpoint *winner)
+{
+    if (winner == NULL || winner->is_terminating) {
+        return RF_REASON_STOPPED;
+    }
+    return winner->is_serving ? RF_REASON_DRAINING : RF_REASON_CHECK_FAILED;
+}
+
 static void review_pod(struct rf_kubernetes_group *group, struct rf_kubernetes_pod *pod)
 {
     const struct rf_endpoint *winner = find_winner(pod);
+    const bool is_counted = pod->is_ready;
     group->ready_count -= pod->is_ready;
     pod->is_ready = winner != NULL && winner->is_serving && !winner->is_terminating &&
                     winner->slice->weight > 0;
     group->ready_count += pod->is_ready;
+    if (is_counted && !pod->is_ready) {
+        group->last_exit = exit_of(winner);
+    }
     struct rf_endpoint *next = RF_LIST_FIRST(&pod->endpoints, struct rf_endpoint, link);
     for (struct rf_endpoint *endpoint; (endpoint = next) != NULL;) {
         next = RF_LIST_NEXT(endpoint, struct rf_endpoint, link);
@@ -375,7 +394,7 @@ static bool report_changes(struct rf_kubernetes_context *context,
     RF_LIST_EACH(pod, &group->changed_pods, struct rf_kubernetes_pod, in_changed) {
         const struct rf_endpoint *winner = find_winner(pod);
         if (winner != NULL) {
-            const struct rf_member member = describe(winner, group->ready_count > 0, before);
+            const struct rf_member member = describe(group, winner, before);
             rf_group_builder_put(&report, &member);
         } else {
             rf_group_builder_remove(&report, pod->key.name);

@@ -7,7 +7,7 @@
  * held until RF_KUBERNETES_HOLD_MS after the group's last such change. All else applies at once.
  *
  * Apart from that hold, a group depends only on the current slices, so all registries agree.
- * The exception is a group in which no pod serves: see was_ready in groups.c.
+ * The exception is a group in which no pod serves: see was_ready and exit_of in groups.c.
  */
 #ifndef RF_NET_SOURCE_KUBERNETES_GROUPS_H
 #define RF_NET_SOURCE_KUBERNETES_GROUPS_H

@@ -179,9 +179,11 @@ static bool is_long_drained(const struct regfast_member *member)
            member->since_ms / 1000 + DRAIN_S_MAX < rf_clock_wall_ns() / RF_S;
 }
 
-static bool has_not_left(const struct regfast_member *member)
+/* As in rf_group_is_down. */
+static bool has_not_stopped(const struct regfast_member *member)
 {
-    return member->state != REGFAST_MEMBER_LEFT;
+    return member->state != REGFAST_MEMBER_LEFT &&
+           (member->state != REGFAST_MEMBER_DRAINING || member->reason != REGFAST_REASON_STOPPED);
 }
 
 /* Reports the members that `matches` selects. `finding.problem` says what they are. */
@@ -194,7 +196,7 @@ static void report_members(const struct scan *scan, const char *group,
     size_t total = 0;
     for (size_t i = 0; i < list->count; i++) {
         count += matches(list->members[i]);
-        total += has_not_left(list->members[i]);
+        total += has_not_stopped(list->members[i]);
     }
     const char *what = finding.problem;
     /* An outage of the group lasts even if its members keep changing, as in a crash loop. */
@@ -226,22 +228,23 @@ static void check_members(const struct scan *scan, const char *group,
                           const struct regfast_member_list *list)
 {
     bool has_ring = false;
-    bool have_all_left = true;
+    bool have_all_stopped = true;
     for (size_t i = 0; i < list->count; i++) {
         has_ring |= list->members[i]->in_ring != 0;
-        have_all_left &= !has_not_left(list->members[i]);
+        have_all_stopped &= !has_not_stopped(list->members[i]);
     }
-    if (have_all_left) {
-        report(scan, group,
-               (struct cli_finding){.severity = CLI_NOTICE,
-                                    .check = CLI_CHECK_EMPTY,
-                                    .problem = "is empty: all its members have stopped as planned",
-                                    .advice = "If clients still need it, start a member."});
+    if (have_all_stopped) {
+        report(
+            scan, group,
+            (struct cli_finding){.severity = CLI_NOTICE,
+                                 .check = CLI_CHECK_EMPTY,
+                                 .problem = "is empty: all its members have left, or are leaving",
+                                 .advice = "If clients still need it, start a member."});
         return;
     }
     if (!has_ring) {
         report_members(
-            scan, group, list, has_not_left,
+            scan, group, list, has_not_stopped,
             (struct cli_finding){.severity = CLI_CRITICAL,
                                  .check = CLI_CHECK_GROUP_DOWN,
                                  .problem = "is down, and its lookups fail. Members without keys",
@@ -637,11 +640,11 @@ static void check_lost_groups(const struct scan *scan)
                     .severity = CLI_CRITICAL,
                     .check = CLI_CHECK_GROUP_DOWN,
                     .problem = CLI_TEXT(
-                        "is down: its last leases ended in failure, and it was removed%s",
-                        count > 1 ? CLI_TEXT(". So were %" PRIu64 " other groups", count - 1) : ""),
-                    .advice = "The history tells which members they were, and whether they "
-                              "crashed, or their token was revoked. Start them again, or give them "
-                              "a new token. If the group is retired, this ends within an hour.",
+                        "is down: it has lost all its members, and no planned stop is known%s",
+                        count > 1 ? CLI_TEXT(". So have %" PRIu64 " other groups", count - 1) : ""),
+                    .advice = "The history tells which members they were. Start them again, or "
+                              "find out why they cannot register, such as a revoked token. If the "
+                              "group is retired, this ends within an hour.",
                     .command =
                         CLI_TEXT("regfast history %s%s", dashes_for(group, ""), CLI_WORD(group))});
         }

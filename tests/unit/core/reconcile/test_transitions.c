@@ -164,6 +164,43 @@ static void a_group_is_lost_from_its_removal_after_a_failure_until_it_returns(vo
     assert_int_equal(count_of(fixture, "web", RF_REASON_EXPIRED), 2);
 }
 
+/* A gossip member that has left keeps its group listed for a day. */
+static void a_loss_lasts_an_hour_although_the_group_stays_listed(void **state)
+{
+    struct fixture *fixture = *state;
+    struct rf_member former = member_of("web", RF_REASON_STOPPED);
+    former.id = "former";
+    former.source = RF_MEMBER_GOSSIP;
+    put(fixture, former);
+    see(fixture, "web", RF_REASON_REGISTERED);
+    see(fixture, "web", RF_REASON_EXPIRED);
+    remove_group(fixture, "web");
+    assert_int_equal(fixture->catalog->groups_count, 1);
+    assert_true(
+        rf_group_exits_show_loss(rf_exits_find(fixture->catalog->exits, "web"), fixture->now_ns));
+    fixture->now_ns += RF_EXITS_KEPT_S * RF_S;
+    (void)rf_member_table_remove(fixture->table, "web", "former");
+    commit(fixture);
+    assert_false(
+        rf_group_exits_show_loss(rf_exits_find(fixture->catalog->exits, "web"), fixture->now_ns));
+}
+
+static void only_the_latest_imported_groups_are_remembered_as_lost(void **state)
+{
+    struct fixture *fixture = *state;
+    char group[16];
+    for (int i = 0; i < RF_METRICS_GROUPS_MAX + 10; i++) {
+        (void)snprintf(group, sizeof(group), "g%d", i);
+        struct rf_member member = member_of(group, RF_REASON_REGISTERED);
+        member.source = RF_MEMBER_ETCD_IMPORT;
+        put(fixture, member);
+        remove_group(fixture, group);
+    }
+    assert_int_equal(fixture->catalog->exits->count, RF_METRICS_GROUPS_MAX);
+    assert_null(rf_exits_find(fixture->catalog->exits, "g0"));
+    assert_true(rf_exits_find(fixture->catalog->exits, group)->is_lost);
+}
+
 static void groups_that_come_and_go_displace_only_one_another(void **state)
 {
     struct fixture *fixture = *state;
@@ -223,6 +260,8 @@ int main(void)
         TEST(each_exit_counts_once_and_only_failures_warn),
         TEST(a_member_that_was_not_in_service_does_not_exit),
         TEST(a_group_is_lost_from_its_removal_after_a_failure_until_it_returns),
+        TEST(a_loss_lasts_an_hour_although_the_group_stays_listed),
+        TEST(only_the_latest_imported_groups_are_remembered_as_lost),
         TEST(groups_that_come_and_go_displace_only_one_another),
         TEST(groups_without_series_count_together),
         TEST(a_deployment_hides_no_crash_from_the_log),
