@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/balancer"
 	"google.golang.org/grpc/balancer/base"
@@ -20,6 +22,10 @@ import (
 	"regfast"
 )
 
+// spareInterval is the lifetime of a spare connection. Within it, gRPC's default backoff allows at most five
+// attempts, with pauses of at most 4.9 seconds, and Linux repeats an unanswered SYN after at most 4 seconds.
+const spareInterval = 10 * time.Second
+
 func init() { balancer.Register(balancerBuilder{}) }
 
 type balancerBuilder struct{}
@@ -27,26 +33,59 @@ type balancerBuilder struct{}
 func (balancerBuilder) Name() string { return Name }
 
 func (balancerBuilder) Build(cc balancer.ClientConn, options balancer.BuildOptions) balancer.Balancer {
-	return &ownerBalancer{cc: cc, options: options}
+	ctx, cancel := context.WithCancel(context.Background())
+	b := &ownerBalancer{cc: cc, options: options, cancel: cancel}
+	go func() {
+		for {
+			select {
+			case <-time.After(spareInterval):
+				b.renewSpares()
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return b
 }
 
 // An ownerBalancer has a backend for each member in the ring. The ring never depends on which of them
 // are connected: a call waits for its owner or fails, but does not go to another member.
-//
-// gRPC calls its methods and the listeners of its backends one at a time.
 type ownerBalancer struct {
 	cc      balancer.ClientConn
 	options balancer.BuildOptions
+	cancel  context.CancelFunc
+	// mu guards picker, and all changes to the backends.
+	mu sync.Mutex
 	picker
 }
 
 // A backend is the connection to one member.
 type backend struct {
 	member *regfast.Member
-	conn   balancer.SubConn
-	state  atomic.Pointer[balancer.SubConnState]
+	state  atomic.Pointer[backendState]
+	// spare is a second connection while the first one is not established. It may be nil.
+	spare balancer.SubConn
 	// header names the member in each call.
 	header metadata.MD
+}
+
+// A backendState is what a picker reads in one step.
+type backendState struct {
+	balancer.SubConnState
+	conn balancer.SubConn
+}
+
+func (b *backend) closeSpare() {
+	if b.spare != nil {
+		b.spare.Shutdown()
+		b.spare = nil
+	}
+}
+
+// shutdown lets the calls in progress finish.
+func (b *backend) shutdown() {
+	b.closeSpare()
+	b.state.Load().conn.Shutdown()
 }
 
 // serves reports whether m is the same process. A new one must not inherit the old one's backoff.
@@ -63,6 +102,8 @@ func (b *ownerBalancer) UpdateClientConnState(state balancer.ClientConnState) er
 		b.ResolverError(errors.New("regfast: this policy needs the target regfast:///GROUP and WithResolver"))
 		return balancer.ErrBadResolverState
 	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	old := b.backends
 	b.picker = picker{g, cmp.Or(g.watch.Snapshot(), g.lastCopy), map[string]*backend{}}
 	if err := b.addBackends(old); err != nil {
@@ -71,8 +112,7 @@ func (b *ownerBalancer) UpdateClientConnState(state balancer.ClientConnState) er
 	b.publish()
 	for id, be := range old {
 		if b.backends[id] != be {
-			// Shutdown lets the calls in progress finish.
-			be.conn.Shutdown()
+			be.shutdown()
 		}
 	}
 	return nil
@@ -100,27 +140,67 @@ func (b *ownerBalancer) addBackends(old map[string]*backend) error {
 }
 
 // add creates an idle backend for a member.
-func (b *ownerBalancer) add(m *regfast.Member) (err error) {
+func (b *ownerBalancer) add(m *regfast.Member) error {
 	be := &backend{member: m, header: metadata.Pairs(regfast.MemberHeader, regfast.MemberName(b.snapshot.Group, m.ID))}
-	be.state.Store(&balancer.SubConnState{ConnectivityState: connectivity.Idle})
-	listener := func(state balancer.SubConnState) {
-		// After a failure, calls fail at once until a connection has succeeded.
-		hasFailed := be.state.Load().ConnectivityState == connectivity.TransientFailure
-		if hasFailed && state.ConnectivityState == connectivity.Idle {
-			be.conn.Connect()
-		} else if !hasFailed || state.ConnectivityState != connectivity.Connecting {
-			be.state.Store(&state)
-			b.publish()
+	conn, err := b.newConn(be)
+	if err != nil {
+		return err
+	}
+	be.state.Store(&backendState{balancer.SubConnState{ConnectivityState: connectivity.Idle}, conn})
+	b.backends[m.ID] = be
+	return nil
+}
+
+// newConn creates an idle connection to a backend's member. It fails only if the channel is closing.
+func (b *ownerBalancer) newConn(be *backend) (conn balancer.SubConn, err error) {
+	listener := func(state balancer.SubConnState) { b.onState(be, conn, state) }
+	//lint:ignore SA1019 The replacement, an attribute of the address, needs credentials that know it.
+	options := balancer.NewSubConnOptions{StateListener: listener, CredsBundle: newBundle(b.options, b.watch, be.member)}
+	//lint:ignore SA1019 Only the use of several addresses is deprecated.
+	return b.cc.NewSubConn([]resolver.Address{{Addr: be.member.Addr}}, options)
+}
+
+// onState follows both connections of a backend, and keeps the one that is established first.
+func (b *ownerBalancer) onState(be *backend, source balancer.SubConn, state balancer.SubConnState) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	conn := be.state.Load().conn
+	if source != conn && source != be.spare {
+		return
+	}
+	if state.ConnectivityState == connectivity.Ready {
+		if source == be.spare {
+			conn, be.spare = be.spare, conn
+		}
+		be.closeSpare()
+	}
+	// After a failure, calls fail at once until a connection has succeeded.
+	hasFailed := be.state.Load().ConnectivityState == connectivity.TransientFailure
+	if hasFailed && state.ConnectivityState == connectivity.Idle {
+		source.Connect()
+	} else if !hasFailed || state.ConnectivityState != connectivity.Connecting {
+		be.state.Store(&backendState{state, conn})
+		b.publish()
+	}
+}
+
+// renewSpares gives a new spare connection to each backend that is trying to connect. This caps gRPC's backoff,
+// which grows to two minutes although no other member may take the calls. The first connection stays, so that
+// a slow handshake can finish.
+func (b *ownerBalancer) renewSpares() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, be := range b.backends {
+		be.closeSpare()
+		state := be.state.Load().ConnectivityState
+		if state != connectivity.Connecting && state != connectivity.TransientFailure {
+			continue
+		}
+		if spare, err := b.newConn(be); err == nil {
+			be.spare = spare
+			spare.Connect()
 		}
 	}
-	//lint:ignore SA1019 The replacement, an attribute of the address, needs credentials that know it.
-	options := balancer.NewSubConnOptions{StateListener: listener, CredsBundle: newBundle(b.options, b.watch, m)}
-	//lint:ignore SA1019 Only the use of several addresses is deprecated.
-	be.conn, err = b.cc.NewSubConn([]resolver.Address{{Addr: m.Addr}}, options)
-	if err == nil {
-		b.backends[m.ID] = be
-	}
-	return err
 }
 
 // publish reports the best state among the backends, and makes waiting calls pick again.
@@ -137,7 +217,7 @@ func (b *ownerBalancer) publish() {
 	state := states.CurrentState()
 	if state == connectivity.Idle {
 		// One connection lets the channel become ready without a call.
-		idle.conn.Connect()
+		idle.state.Load().conn.Connect()
 	}
 	if b.snapshot == nil && b.watch.Err() == nil {
 		state = connectivity.Connecting
@@ -154,8 +234,11 @@ func (*ownerBalancer) UpdateSubConnState(balancer.SubConn, balancer.SubConnState
 func (*ownerBalancer) ExitIdle() {}
 
 func (b *ownerBalancer) Close() {
+	b.cancel()
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for _, be := range b.backends {
-		be.conn.Shutdown()
+		be.shutdown()
 	}
 }
 
@@ -209,11 +292,11 @@ func (p *picker) Pick(info balancer.PickInfo) (result balancer.PickResult, err e
 	state := be.state.Load()
 	switch state.ConnectivityState {
 	case connectivity.Ready:
-		return balancer.PickResult{SubConn: be.conn, Metadata: be.header}, nil
+		return balancer.PickResult{SubConn: state.conn, Metadata: be.header}, nil
 	case connectivity.TransientFailure:
 		return result, fmt.Errorf("regfast: the owner %q is unreachable: %v", owner.ID, state.ConnectionError)
 	case connectivity.Idle:
-		be.conn.Connect()
+		state.conn.Connect()
 	}
 	return result, balancer.ErrNoSubConnAvailable
 }

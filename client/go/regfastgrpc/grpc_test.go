@@ -8,12 +8,12 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
@@ -168,14 +168,22 @@ func TestRefusedCallIsRetriedAtTheNewOwner(t *testing.T) {
 func TestRestartedOwnerIsReachedWithoutBackoff(t *testing.T) {
 	ctx, client := begin(t), Start(t, 1).Client()
 	a := serve(t, client, regfast.Service{ID: "a"})
-	conn := dial(t, client, grpc.WithConnectParams(grpc.ConnectParams{
-		Backoff: backoff.Config{BaseDelay: time.Hour, MaxDelay: time.Hour}, MinConnectTimeout: Timeout}))
+	var gate sync.RWMutex
+	conn := dial(t, client, oneAttempt, withDialer(func(context.Context, int64) error {
+		gate.RLock()
+		defer gate.RUnlock()
+		return nil
+	}))
 	conn.Connect()
 	Until(t, "the channel is ready", func() bool { return conn.GetState() == connectivity.Ready })
 	a.server.Stop()
 	_, err := call(ctx, conn, "key")
 	wantStatus(t, err, codes.Unavailable, `"a" is unreachable`)
+	gate.Lock()
 	serve(t, client, regfast.Service{ID: "a", Addr: a.Addr()})
+	// A spare connection would reach the member too, but later, and the channel would stay failed until then.
+	Until(t, "the channel has forgotten the failure", func() bool { return conn.GetState() == connectivity.Connecting })
+	gate.Unlock()
 	Must(call(ctx, conn, "key", grpc.WaitForReady(true)))
 }
 

@@ -9,7 +9,9 @@ import textwrap
 
 import pytest
 from harness import TOP, need, run, until
+from harness.drivers import Driver
 from harness.go import MODULE, MODULE_PATH, go, go_test
+from harness.outage import both_outages, check_recovery, keys_by_owner
 
 pytestmark = pytest.mark.unsanitized  # once is enough
 
@@ -101,6 +103,28 @@ def test_the_benchmarks_run(build):
 @pytest.mark.realtime
 def test_grpc_replaces_a_silent_connection(build):
     go_test("-run=SilentConnection", ".", "-slow", cwd=GRPC, env={"RF_BUILD_DIR": build.dir})
+
+
+@pytest.mark.full
+@pytest.mark.realtime
+def test_grpc_stops_dialing(build):
+    go_test("-race", "-parallel=8", "-run=AttemptsEnd", ".", "-slow", cwd=GRPC, env={"RF_BUILD_DIR": build.dir})
+
+
+@pytest.mark.full
+@pytest.mark.realtime
+@both_outages
+def test_grpc_recovers_from_a_long_outage(cluster, tmp_path, action):
+    program = tmp_path / "channel"
+    go("build", "-race", "-o", program, "./internal/testprog/channel", cwd=GRPC)
+    registry = cluster.registry("-allow-leases", host=cluster.host())
+    here, there = cluster.host(), cluster.host()
+    caller, servers = (cluster.start(program, registry.addr, host=host, kind=Driver) for host in (here, there))
+    addrs = {name: servers.ask("serve", there.ip) for name in "abcdef"}
+    for name, addr in addrs.items():
+        registry.put("web", name, addr)
+    keys = keys_by_owner(registry, "web", addrs)
+    check_recovery(here, there, action, addrs, lambda name: caller.ask("call", keys[name]) == addrs[name])
 
 
 def test_the_core_module_asks_for_go_1_25():
