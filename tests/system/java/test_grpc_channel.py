@@ -2,12 +2,14 @@
 """The gRPC channels of the Java library, with real members and registries."""
 
 import shutil
+import socket
 
 import pytest
-from harness import until
+from harness import TIMEOUT_S, until
 from harness.certificates import Certificate
 from harness.drivers import Driver
 from harness.java import JVM, ROOT, java_program, maven
+from harness.outage import both_outages, check_recovery, keys_by_owner
 
 KEYS = [f"key-{number}" for number in range(30)]
 ANY_PORT = "127.0.0.1:0"
@@ -46,6 +48,12 @@ def serve(driver, registry, *names, group="web", addr=ANY_PORT, placement="v2"):
 def reaches_owners(driver, registry, group="web"):
     for key in KEYS:
         driver.reaches(owner(registry, key, group), "call", "text", key)
+
+
+def await_end(connection):
+    connection.settimeout(TIMEOUT_S)
+    while connection.recv(4096):
+        pass
 
 
 def check_routing_and_retries(driver, registry):
@@ -119,6 +127,54 @@ def test_tls_a_foreign_placement_and_no_registry(cluster, start, registry):
     assert driver.ask("call", "once", "k").startswith("UNAVAILABLE: regfast: ")
     registry.again()
     assert driver.ask("next", "waiting") in ("a", "b")
+
+
+def test_an_unanswered_attempt_is_overtaken_and_ended(cluster, start, registry):
+    """gRPC would wait for the first connection's handshake without a time limit."""
+    driver, port = start(registry), cluster.reserve_port()
+    registry.put("web", "a", f"127.0.0.1:{port}")
+    driver.do("dial", "regfast:///web", "plain")
+    with socket.create_server(("127.0.0.1", port)) as listener:
+        listener.settimeout(TIMEOUT_S)
+        driver.do("begin", "waiting", "wait", "k")
+        silent = cluster.enter(listener.accept()[0])
+    serve(driver, registry, "a", group="other", addr=f"127.0.0.1:{port}")  # the record in "web" stays the same
+    assert driver.ask("next", "waiting") == "a"
+    await_end(silent)
+    assert driver.ask("call", "once", "k") == "a"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("end", ["member", "channel"])
+def test_attempts_end_with_the_member_or_the_channel(cluster, start, registry, end):
+    driver, listener = start(registry), cluster.enter(socket.create_server(("127.0.0.1", 0)))
+    listener.settimeout(TIMEOUT_S)
+    service = cluster.leased_service([registry], "web", "a", f"127.0.0.1:{listener.getsockname()[1]}")
+    driver.do("dial", "regfast:///web", "plain")
+    driver.reaches("CONNECTING", "state")
+    attempts = [cluster.enter(listener.accept()[0]) for _ in range(2)]
+    if end == "member":
+        service.stop()
+    else:
+        driver.do("hang-up")
+    for attempt in attempts:
+        await_end(attempt)
+    listener.settimeout(11)  # longer than the lifetime of a spare connection
+    with pytest.raises(TimeoutError):
+        listener.accept()
+
+
+@pytest.mark.full
+@pytest.mark.realtime
+@both_outages
+def test_recovery_from_a_long_outage(cluster, start, action):
+    registry = cluster.registry("-allow-leases", host=cluster.host())
+    here, there = cluster.host(), cluster.host()
+    caller = start(registry, host=here)
+    serve(start(registry, host=there), registry, *"abcdef", addr=f"{there.ip}:0")
+    keys = keys_by_owner(registry, "web", "abcdef")
+    caller.do("dial", "regfast:///web", "plain")
+    check_recovery(here, there, action, keys, lambda name: caller.ask("call", "once", keys[name]) == name)
 
 
 @pytest.mark.full

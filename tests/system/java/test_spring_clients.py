@@ -10,8 +10,10 @@ import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 import spring
 from harness import run, until
+from harness.outage import both_outages, check_recovery, keys_by_owner
 
 pytestmark = spring.MARKS
 
@@ -363,6 +365,33 @@ def test_a_named_grpc_channel(cluster, boot):
             lambda: {caller.request("POST", f"/carts/{key}").text for key in keys} == {str(member.pid)},
             f"{name} answers",
         )
+
+
+@pytest.mark.realtime
+@spring.both_boots
+@both_outages
+def test_grpc_recovers_from_a_long_outage(cluster, boot, action):
+    spring.built(cluster.build)
+    registry = cluster.registry("-allow-leases", host=cluster.host())
+    here, there = cluster.host(), cluster.host()
+    settings = {"regfast.registries": registry.addr}
+    members = {
+        name: spring.start(cluster, boot, "grpc-service", settings | {"regfast.member.id": name}, host=there)
+        for name in "ab"
+    }
+    caller = spring.start(cluster, boot, "grpc-caller", settings, host=here).ready()
+    for name, member in members.items():
+        spring.await_member(registry, "orders", name, member)
+    keys = keys_by_owner(registry, "orders", members)
+
+    def reaches(name):
+        with contextlib.closing(caller.connect()) as connection:
+            connection.sock = registry.host.socket()  # the client's host must open only gRPC's connections
+            connection.sock.settimeout(connection.timeout)
+            connection.sock.connect((here.ip, caller.port))
+            return spring.request(connection, "POST", f"/carts/{keys[name]}").text == str(members[name].pid)
+
+    check_recovery(here, there, action, members, reaches)
 
 
 @spring.both_boots

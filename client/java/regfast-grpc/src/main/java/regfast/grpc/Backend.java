@@ -40,6 +40,7 @@ final class Backend {
     private final Runnable onChange;
 
     private Subchannel subchannel; // null until the address has been resolved
+    private Subchannel spare; // a second one while the first is not ready; may be null
     private volatile ConnectivityState state = IDLE;
     private volatile PickResult result = PickResult.withNoResult();
 
@@ -82,9 +83,30 @@ final class Backend {
         }
     }
 
+    /**
+     * Starts a new spare subchannel if this backend is trying to connect. This caps gRPC's backoff,
+     * which grows to two minutes although no other member may take the calls. The first subchannel
+     * stays, so that a slow handshake can finish.
+     */
+    void renewSpare() {
+        closeSpare();
+        if (subchannel != null && (state == CONNECTING || state == TRANSIENT_FAILURE)) {
+            spare = newSubchannel(subchannel.getAddresses());
+            spare.requestConnection();
+        }
+    }
+
+    private void closeSpare() {
+        if (spare != null) {
+            spare.shutdown();
+            spare = null;
+        }
+    }
+
     /** Its calls may finish. */
     void shutdown() {
         state = SHUTDOWN;
+        closeSpare();
         if (subchannel != null) {
             subchannel.shutdown();
         }
@@ -123,14 +145,19 @@ final class Backend {
             return;
         }
         if (subchannel == null) {
-            subchannel =
-                    helper.createSubchannel(
-                            CreateSubchannelArgs.newBuilder().setAddresses(addresses).build());
-            subchannel.start(this::onState);
+            subchannel = newSubchannel(addresses);
         } else {
             subchannel.updateAddresses(List.of(addresses));
         }
         subchannel.requestConnection();
+    }
+
+    private Subchannel newSubchannel(EquivalentAddressGroup addresses) {
+        Subchannel created =
+                helper.createSubchannel(
+                        CreateSubchannelArgs.newBuilder().setAddresses(addresses).build());
+        created.start(info -> onState(created, info));
+        return created;
     }
 
     private void onUnresolved(Exception error) {
@@ -145,21 +172,30 @@ final class Backend {
         context.schedule(this::resolve, 1, TimeUnit.SECONDS, helper.getScheduledExecutorService());
     }
 
-    private void onState(ConnectivityStateInfo info) {
+    /** Follows both subchannels, and keeps the one that is ready first. */
+    private void onState(Subchannel source, ConnectivityStateInfo info) {
         ConnectivityState next = info.getState();
         if (state == SHUTDOWN || next == SHUTDOWN) {
+            return;
+        }
+        if (!source.equals(subchannel) && !source.equals(spare)) {
             return;
         }
         if (next == TRANSIENT_FAILURE) {
             fail(info.getStatus());
             resolve();
         } else if (next == READY) {
+            if (source.equals(spare)) {
+                spare = subchannel;
+                subchannel = source;
+            }
+            closeSpare();
             change(READY, PickResult.withSubchannel(subchannel, nameSender));
         } else if (state != TRANSIENT_FAILURE) {
             change(next, PickResult.withNoResult());
         } else if (next == IDLE) {
             // After a failure, calls fail at once until a connection has succeeded.
-            subchannel.requestConnection();
+            source.requestConnection();
         }
     }
 

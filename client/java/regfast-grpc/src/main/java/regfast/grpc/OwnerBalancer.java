@@ -10,6 +10,7 @@ import io.grpc.ConnectivityState;
 import io.grpc.LoadBalancer;
 import io.grpc.LoadBalancerProvider;
 import io.grpc.Status;
+import io.grpc.SynchronizationContext.ScheduledHandle;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -26,7 +27,15 @@ import regfast.Watch;
  * All methods but the two that repick run in the channel's synchronization context.
  */
 final class OwnerBalancer extends LoadBalancer {
+    /**
+     * The lifetime of a spare subchannel. Within it, gRPC pauses for at most 4.9 seconds between
+     * attempts, and Linux repeats an unanswered SYN after at most 4 seconds. gRPC delays a shutdown
+     * by 5 seconds, so each spare makes up to six attempts.
+     */
+    private static final long SPARE_SECONDS = 10;
+
     private final Helper helper;
+    private final ScheduledHandle spareTimer;
     private final AtomicBoolean isRepickPending = new AtomicBoolean();
 
     private GroupResolver.Group group;
@@ -36,6 +45,14 @@ final class OwnerBalancer extends LoadBalancer {
 
     private OwnerBalancer(Helper helper) {
         this.helper = helper;
+        this.spareTimer =
+                helper.getSynchronizationContext()
+                        .scheduleWithFixedDelay(
+                                () -> backends.values().forEach(Backend::renewSpare),
+                                SPARE_SECONDS,
+                                SPARE_SECONDS,
+                                TimeUnit.SECONDS,
+                                helper.getScheduledExecutorService());
     }
 
     @Override
@@ -144,6 +161,7 @@ final class OwnerBalancer extends LoadBalancer {
 
     @Override
     public void shutdown() {
+        spareTimer.cancel();
         backends.values().forEach(Backend::shutdown);
         if (watch != null) {
             watch.close();
