@@ -95,6 +95,16 @@ func listens(ip netip.Addr, port uint16) bool {
 	return true
 }
 
+// sourceToward returns the source address of the route to a peer, or the zero value. It sends no packets.
+func sourceToward(peer netip.Addr) netip.Addr {
+	route, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(peer, 9)))
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer route.Close()
+	return ipOf(route.LocalAddr().(*net.UDPAddr).IP)
+}
+
 // ownAddresses returns the public addresses of this host: the sources of the routes to the peers and of
 // the default routes, and then those of the interfaces, with IPv4 first. It sends no packets.
 func ownAddresses(peers ...netip.Addr) (own []netip.Addr) {
@@ -104,10 +114,7 @@ func ownAddresses(peers ...netip.Addr) (own []netip.Addr) {
 		}
 	}
 	for _, peer := range slices.Concat(peers, remotes) {
-		if route, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(peer, 9))); err == nil {
-			add(ipOf(route.LocalAddr().(*net.UDPAddr).IP))
-			route.Close()
-		}
+		add(sourceToward(peer))
 	}
 	for _, ip := range interfaceAddresses() {
 		add(ip)

@@ -122,6 +122,11 @@ func (r *registries) arrange(targets []target, previous *conn) []target {
 	if !r.inOrder {
 		rand.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
 	}
+	return putLast(targets, previous)
+}
+
+// putLast moves the registry of the previous connection, which may be nil, to the end of the targets.
+func putLast(targets []target, previous *conn) []target {
 	if previous != nil {
 		if i := slices.Index(targets, previous.target); i >= 0 {
 			targets = append(slices.Delete(targets, i, i+1), previous.target)
@@ -258,7 +263,7 @@ func (s *search[T]) run(ctx context.Context) outcome[T] {
 				tried[o.addr] = true
 			}
 			if o.resolved != nil {
-				queue = append(s.client.registries.arrange(o.resolved, s.previous), queue...)
+				queue = append(putLast(o.resolved, s.previous), queue...)
 			} else {
 				s.countRefusal(&o)
 				best = s.keepBetter(best, &o)

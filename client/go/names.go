@@ -3,9 +3,11 @@
 package regfast
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
@@ -98,7 +100,27 @@ func (c *Client) forgetUnusedNames() {
 	})
 }
 
-// resolve returns a target for each address of a host name, or nil if t has an IP address. ctx has a deadline.
+// shufflePreferred returns the addresses in the preferred network in random order, and then the others. The former
+// have the same source address as the first one that has a route. A member advertises its source address, so chance
+// must not choose among networks.
+func shufflePreferred(ips []net.IPAddr) []net.IPAddr {
+	var preferred netip.Addr
+	var shuffled, fallbacks []net.IPAddr
+	for _, ip := range ips {
+		// Without its zone, an IPv6 link-local address has no route. A member could not advertise that source.
+		source := sourceToward(ipOf(ip.IP))
+		preferred = cmp.Or(preferred, source)
+		if source.IsValid() && source == preferred {
+			shuffled = slices.Insert(shuffled, rand.IntN(len(shuffled)+1), ip)
+		} else {
+			fallbacks = append(fallbacks, ip)
+		}
+	}
+	return append(shuffled, fallbacks...)
+}
+
+// resolve returns a target for each address of a host name, in the order in which to try them. It returns nil if t
+// has an IP address. ctx has a deadline.
 func (c *Client) resolve(ctx context.Context, t target) ([]target, error) {
 	if _, err := netip.ParseAddrPort(t.addr); err == nil {
 		return nil, nil
@@ -107,8 +129,12 @@ func (c *Client) resolve(ctx context.Context, t target) ([]target, error) {
 	host, port, _ := net.SplitHostPort(t.addr)
 	deadline, _ := ctx.Deadline()
 	ips, err := c.lookUpName(host).wait(ctx, min(maxNameWait, time.Until(deadline)/4))
+	ips = ips[:min(len(ips), maxGiven)]
+	if !c.registries.inOrder {
+		ips = shufflePreferred(ips)
+	}
 	var targets []target
-	for _, ip := range ips[:min(len(ips), maxGiven)] {
+	for _, ip := range ips {
 		t.addr = net.JoinHostPort(ip.String(), port)
 		targets = append(targets, t)
 	}

@@ -25,14 +25,16 @@ static bool is_usable(const struct rf_address *address)
            !rf_address_is_wildcard(address);
 }
 
-/* The source address that the kernel would use to reach `peer`. */
-static bool find_by_route(const struct rf_address *peer, struct rf_address *ret_address)
+struct rf_address rf_source_toward(const struct rf_address *peer)
 {
+    struct rf_address to = *peer;
+    to.port = PORT_ANY;
     struct sockaddr_storage sockaddr;
-    socklen_t size = rf_address_to_sockaddr(peer, &sockaddr);
+    socklen_t size = rf_address_to_sockaddr(&to, &sockaddr);
+    struct rf_address source = {0};
     int fd = socket(sockaddr.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
-        return false;
+        return source;
     }
     if (sockaddr.ss_family == AF_INET6) {
         /* Prefer a stable address: temporary ones (RFC 8981) expire. Failure is harmless. */
@@ -44,10 +46,17 @@ static bool find_by_route(const struct rf_address *peer, struct rf_address *ret_
     is_found = is_found && getsockname(fd, (struct sockaddr *)&sockaddr, &size) == 0;
     close(fd);
     if (is_found) {
-        rf_address_from_sockaddr((const struct sockaddr *)&sockaddr, ret_address);
-        ret_address->port = 0;
+        rf_address_from_sockaddr((const struct sockaddr *)&sockaddr, &source);
+        source.port = 0;
     }
-    return is_found && is_usable(ret_address);
+    return source;
+}
+
+/* Finds the source address toward `peer`. Returns whether another host can use it. */
+static bool find_by_route(const struct rf_address *peer, struct rf_address *ret_address)
+{
+    *ret_address = rf_source_toward(peer);
+    return is_usable(ret_address);
 }
 
 /* Appends the addresses that are not in the list yet, up to `count_max`. Returns the new count. */
@@ -108,8 +117,7 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
                                   struct rf_address *ret_address)
 {
     if (peer != NULL && peer->ip_size > 0) {
-        struct rf_address to = rf_address_unmapped(peer);
-        to.port = PORT_ANY;
+        const struct rf_address to = rf_address_unmapped(peer);
         if ((to.ip_size == 4 || !ipv4_only) && find_by_route(&to, ret_address)) {
             return RF_OWN_ROUTE;
         }
@@ -127,11 +135,10 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
 
 bool rf_address_is_remote(const struct rf_address *address)
 {
-    struct rf_address to = rf_address_unmapped(address);
+    const struct rf_address to = rf_address_unmapped(address);
     if (rf_address_is_loopback(&to) || rf_address_is_wildcard(&to)) {
         return false;
     }
-    to.port = PORT_ANY;
     struct rf_address source;
     if (!find_by_route(&to, &source)) {
         return true;

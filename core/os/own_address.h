@@ -34,6 +34,12 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
 enum { RF_OWN_ADDRESSES_MAX = 16 };
 size_t rf_own_addresses(struct rf_address ret_addresses[RF_OWN_ADDRESSES_MAX]);
 
+/*
+ * Returns the source address, with port 0, that the kernel would use to reach `peer`. It is empty
+ * if there is no route, or if no socket can be opened. Sends no packets.
+ */
+struct rf_address rf_source_toward(const struct rf_address *peer);
+
 /* Whether an address, whatever its port, belongs to another host. */
 bool rf_address_is_remote(const struct rf_address *address);
 

@@ -5,6 +5,7 @@
 
 #include "core/base/random.h"
 #include "core/base/thread.h"
+#include "core/os/own_address.h"
 
 void rf_name_end_lookup(struct rf_name *name)
 {
@@ -12,23 +13,44 @@ void rf_name_end_lookup(struct rf_name *name)
     name->lookup = NULL;
 }
 
+/* The source address toward the first address that has a route, or an empty address. */
+static struct rf_address preferred_source(const struct rf_name *name)
+{
+    struct rf_address source = {0};
+    for (int i = 0; i < name->addresses_count && source.ip_size == 0; i++) {
+        source = rf_source_toward(&name->addresses[i]);
+    }
+    return source;
+}
+
 void rf_name_shuffle(struct rf_name *name)
 {
-    if (name->shuffle_seed == 0) {
+    if (name->shuffle_seed == 0 || name->addresses_count < 2) {
         return;
     }
+    const struct rf_address preferred = preferred_source(name);
     struct rf_random random = {name->shuffle_seed};
     struct rf_address *places[RF_LOOKUP_ADDRESSES_MAX];
-    size_t count = 0;
+    struct rf_address fallbacks[RF_LOOKUP_ADDRESSES_MAX];
+    size_t shuffled_count = 0;
+    size_t fallbacks_count = 0;
     for (int i = 0; i < name->addresses_count; i++) {
         const struct rf_address address = name->addresses[i];
-        if (address.ip_size != name->addresses[0].ip_size) {
+        if (address.ip_size != preferred.ip_size) {
             continue;
         }
-        places[count++] = &name->addresses[i];
-        struct rf_address *other = places[rf_random_below(&random, count)];
-        name->addresses[i] = *other;
+        places[shuffled_count + fallbacks_count] = &name->addresses[i];
+        const struct rf_address source = rf_source_toward(&address);
+        if (!rf_address_equal(&source, &preferred)) {
+            fallbacks[fallbacks_count++] = address;
+            continue;
+        }
+        struct rf_address *other = places[rf_random_below(&random, shuffled_count + 1)];
+        *places[shuffled_count++] = *other;
         *other = address;
+    }
+    for (size_t i = 0; i < fallbacks_count; i++) {
+        *places[shuffled_count + i] = fallbacks[i];
     }
 }
 

@@ -41,9 +41,11 @@ RF_NODISCARD int rf_name_refresh(struct rf_name *name, const struct rf_host_port
 RF_NODISCARD int rf_name_poll(struct rf_name *name, uint64_t now_ns, struct rf_error *err);
 
 /*
- * Shuffles the addresses of the first one's family among their places, as each lookup does. The
- * resolver has put the family first that most likely works. The same answer always gets the same
- * order, so that a dial can resume where the last one stopped.
+ * Shuffles the addresses in the preferred network, as each lookup does, and puts them before the
+ * others of their family. They are those with the same source address as the first one that has a
+ * route. A member advertises its source address, so chance must not choose among networks.
+ *
+ * The same answer always gets the same order, so that a dial can resume where the last one stopped.
  */
 void rf_name_shuffle(struct rf_name *name);
 

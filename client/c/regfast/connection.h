@@ -13,7 +13,8 @@ struct regfast_options {
     uint32_t call_timeout_ms;    /* timeout of a call, including connecting and retries; 0: 3000 */
     uint32_t background;   /* 1: run the client in a background thread, and make it thread-safe */
     uint32_t in_order;     /* 1: try the registries in the given order, and the addresses of a name
-                              in the resolver's; 0: both in random order, which spreads the load */
+                              in the resolver's; 0: both in random order, which spreads the load.
+                              Addresses outside the resolver's preferred network stay last. */
     uint32_t no_discovery; /* 1: use only the given registries; 0: learn the others from them */
     /* While a group is watched, the client sends two heartbeats in this time, and leaves a registry
      * that takes longer to answer one. A copy stays current for twice this time. 0: 2000 */

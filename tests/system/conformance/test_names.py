@@ -164,8 +164,8 @@ def registry_of_a_new_client(by_name, **env):
     return owner
 
 
-def test_clients_spread_over_the_addresses_of_a_name(behind_one_name, by_name):
-    unused = {registry.id for registry in behind_one_name}
+def assert_clients_spread(registries, by_name):
+    unused = {registry.id for registry in registries}
     for _ in range(30):
         unused.discard(registry_of_a_new_client(by_name, RF_RANDOM_ORDER="1"))
         if not unused:
@@ -173,8 +173,48 @@ def test_clients_spread_over_the_addresses_of_a_name(behind_one_name, by_name):
     pytest.fail(f"no client has used {unused}")
 
 
+def test_clients_spread_over_the_addresses_of_a_name(behind_one_name, by_name):
+    assert_clients_spread(behind_one_name, by_name)
+
+
 @pytest.mark.extended
 def test_clients_in_random_order_find_the_one_address_that_works(behind_one_name, by_name):
     down, up = behind_one_name
     down.stop()
     assert {registry_of_a_new_client(by_name, RF_RANDOM_ORDER="1") for _ in range(6)} == {up.id}
+
+
+@pytest.mark.parametrize("first_is_down", [False, pytest.param(True, marks=pytest.mark.extended)])
+def test_a_member_advertises_its_address_in_the_preferred_network(cluster, host, by_name, first_is_down):
+    """The name has an address without a route, two in the network of eth0, and between those one for each bridge."""
+    second, bridges = "10.77.9.9", [f"172.{number}.0.1" for number in range(17, 22)]  # C uses eight addresses
+    host.run("ip", "-batch", "-", input="".join(f"addr add {ip}/16 dev eth0\n" for ip in [second, *bridges]))
+    host.run("ip", "route", "add", "unreachable", "192.0.2.1")
+    name_servers(cluster, host, ["192.0.2.1", host.ip, *bridges, second])
+    registry = cluster.registry(*OPTIONS, host=host, free_ports=False)
+    registry.ip = "127.0.0.1"
+    if first_is_down:
+        host.filter(f"ip daddr {host.ip} tcp dport 9800 reject with tcp reset")
+    for name in "abc":
+        driver = by_name(9800, RF_RANDOM_ORDER="1")
+        driver.do("register", name, ":8081", 600, 0, 0)
+        driver.reaches("joined", "state")
+        assert registry.members("web")[name]["addr"] == f"{host.ip}:8081"
+
+
+@pytest.mark.extended
+def test_clients_spread_over_ipv6_if_ipv4_has_no_route(cluster, host, by_name):
+    """Java lists IPv4 first, whatever the routes are."""
+    hosts = cluster.dir / "hosts"
+    hosts.write_text("".join(f"{ip} {NAME}\n" for ip in ("192.0.2.1", "fd00::2", "fd00::3")))
+    host.run("mount", "--bind", hosts, "/etc/hosts")
+    host.run("ip", "-batch", "-", input="route add unreachable 192.0.2.1\naddr add fd00::1/64 dev eth0 nodad\n")
+    registries = []
+    for ip in "fd00::2", "fd00::3":
+        other = cluster.host()
+        other.run("ip", "addr", "add", f"{ip}/64", "dev", "eth0", "nodad")
+        registry = cluster.registry(*OPTIONS, host=other, free_ports=False)
+        registry.ip = "127.0.0.1"
+        registry.put("web", registry.id)
+        registries.append(registry)
+    assert_clients_spread(registries, by_name)

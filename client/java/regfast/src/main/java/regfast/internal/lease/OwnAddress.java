@@ -22,6 +22,7 @@ import regfast.internal.Durations;
 import regfast.internal.HostPort;
 import regfast.internal.net.Connection;
 import regfast.internal.net.Registries;
+import regfast.internal.net.Routes;
 
 /**
  * Completes the address of a member that has given only its port, by the rules of "An address
@@ -202,21 +203,13 @@ final class OwnAddress {
      */
     private static List<InetAddress> ownAddresses(List<InetAddress> peers) {
         Stream<InetAddress> routed =
-                Stream.concat(peers.stream(), REMOTES.stream()).flatMap(OwnAddress::sourceToward);
+                Stream.concat(peers.stream(), REMOTES.stream())
+                        .flatMap(peer -> Routes.sourceToward(peer).stream());
         return Stream.concat(routed, assignedAddresses().stream())
                 .filter(OwnAddress::isPublic)
                 .distinct()
                 .limit(MAX_ADDRESSES)
                 .toList();
-    }
-
-    private static Stream<InetAddress> sourceToward(InetAddress peer) {
-        try (DatagramSocket route = new DatagramSocket()) {
-            route.connect(new InetSocketAddress(peer, 9));
-            return Stream.of(route.getLocalAddress());
-        } catch (IOException | IllegalArgumentException noRoute) {
-            return Stream.empty();
-        }
     }
 
     private static List<InetAddress> assignedAddresses() {

@@ -61,8 +61,9 @@ public final class Cluster {
                                 .map(known -> known.address().host())
                                 .toList());
         HostName name = names.computeIfAbsent(target.address().host(), HostName::new);
-        return name.resolve(deadline).stream()
-                .limit(Registries.MAX_GIVEN)
+        List<InetAddress> ips =
+                name.resolve(deadline).stream().limit(Registries.MAX_GIVEN).toList();
+        return registries.arrangeAddresses(ips).stream()
                 .map(ip -> target.at(HostPort.of(ip, target.address().port())))
                 .toList();
     }

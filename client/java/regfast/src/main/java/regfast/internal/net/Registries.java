@@ -98,12 +98,22 @@ public final class Registries {
         return targets;
     }
 
-    /** Puts the registry of the previous connection last. That connection may be null. */
-    List<Target> arrange(List<Target> targets, Connection previous) {
+    /** Returns the addresses of a host name in the order in which to try them. */
+    List<InetAddress> arrangeAddresses(List<InetAddress> ips) {
+        return inOrder ? ips : Routes.shufflePreferred(ips);
+    }
+
+    private List<Target> arrange(List<Target> targets, Connection previous) {
         List<Target> arranged = new ArrayList<>(targets);
         if (!inOrder) {
             Collections.shuffle(arranged);
         }
+        return putLast(arranged, previous);
+    }
+
+    /** Puts the registry of the previous connection last. That connection may be null. */
+    static List<Target> putLast(List<Target> targets, Connection previous) {
+        List<Target> arranged = new ArrayList<>(targets);
         if (previous != null && arranged.remove(previous.target())) {
             arranged.add(previous.target());
         }

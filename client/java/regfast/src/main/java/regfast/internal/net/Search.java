@@ -223,7 +223,7 @@ public final class Search<T> {
     /** Puts the addresses of a host name first, where the name was, so that the order is kept. */
     private void onResolved(List<Target> addresses) {
         running--;
-        queue.addAll(0, cluster.registries().arrange(addresses, previous));
+        queue.addAll(0, Registries.putLast(addresses, previous));
     }
 
     /** Keeps the better of this outcome and the best one, or in a tie the earlier one. */
