@@ -28,6 +28,7 @@ struct rf_http_request {
     size_t received_size;
     int status; /* of the current response; 0 before its status line */
     bool is_grpc;
+    bool has_tls;
     struct rf_grpc_health grpc;
     char verdict[RF_GRPC_HEALTH_TEXT_SIZE];
 };
@@ -155,8 +156,10 @@ struct rf_http_request *rf_http_request_new(const struct rf_check_target *target
     if (request == NULL) {
         return NULL;
     }
-    *request = (struct rf_http_request){
-        .multi = rf_curl.multi_init(), .fd = fd, .is_grpc = target->kind == RF_CHECK_GRPC};
+    *request = (struct rf_http_request){.multi = rf_curl.multi_init(),
+                                        .fd = fd,
+                                        .is_grpc = target->kind == RF_CHECK_GRPC,
+                                        .has_tls = target->has_tls};
     if (request->multi == NULL || !configure(request, target)) {
         rf_http_request_free(request);
         return NULL;
@@ -176,11 +179,17 @@ static const char *describe(CURLcode code)
     case CURLE_WEIRD_SERVER_REPLY:
     case CURLE_WRITE_ERROR: /* rejected by read_header */
         return "the response is not HTTP";
-    case CURLE_SSL_CONNECT_ERROR:
-        return "the TLS handshake failed; does the port speak HTTPS?";
     default:
         return rf_curl.easy_strerror(code);
     }
+}
+
+/* In TLS 1.3, a server refuses a client without a certificate after that client has finished its
+ * handshake. libcurl then reports a failure to receive, and only its text mentions the alert. */
+static bool has_handshake_failed(const struct rf_http_request *request, CURLcode code)
+{
+    return code == CURLE_SSL_CONNECT_ERROR ||
+           (request->status == 0 && strstr(request->transfer.error, " alert ") != NULL);
 }
 
 /* See struct rf_http_progress. `end` is the result of the transfer, or NULL while it runs. */
@@ -197,9 +206,15 @@ static const char *judge(struct rf_http_request *request, const CURLcode *end)
     if (end == NULL) {
         return NULL;
     }
-    return request->is_grpc && *end != CURLE_SSL_CONNECT_ERROR
-               ? rf_grpc_health_verdict(&request->grpc, request->verdict)
-               : describe(*end);
+    if (has_handshake_failed(request, *end)) {
+        return "TLS handshake failed: wrong scheme, name or client certificate?";
+    }
+    /* The handshake has worked, so the verdict for gRPC must not suggest TLS. */
+    if (request->is_grpc && request->has_tls && status == 0 && *end != CURLE_WRITE_ERROR) {
+        return describe(CURLE_GOT_NOTHING);
+    }
+    return request->is_grpc ? rf_grpc_health_verdict(&request->grpc, request->verdict)
+                            : describe(*end);
 }
 
 struct rf_http_progress rf_http_request_step(struct rf_http_request *request)

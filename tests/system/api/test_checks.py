@@ -2,16 +2,18 @@
 """Health checks, by `regfast register` and by a registry, against real servers. measure_checks.py has the times."""
 
 import concurrent.futures
+import contextlib
 import http.server
 import json
 import select
 import socket
+import socketserver
 import ssl
 import threading
 import time
 
 import pytest
-from harness import need, run, until
+from harness import need, run, until, until_equal
 
 pytestmark = pytest.mark.both_backends
 
@@ -318,7 +320,47 @@ def test_a_name_that_moves_is_resolved_again(cluster, checker):
 def test_https_to_a_plain_port_names_the_mistake(cluster):
     server = web_server(cluster, "http")
     service = cluster.registry().service("web", "it", server.addr, "-check", f"https://{server.addr}/")
-    service.wait_for("unhealthy after 3 failed checks: the TLS handshake failed; does the port speak HTTPS")
+    service.wait_for("unhealthy after 3 failed checks: TLS handshake failed: wrong scheme")
+
+
+def silent_tls_server(cluster, context):
+    """Returns the port of a server that ends its output after the handshake. It reads on, so that it causes no reset."""
+
+    class Handshake(socketserver.BaseRequestHandler):
+        def handle(self):
+            with context.wrap_socket(self.request, server_side=True, do_handshake_on_connect=False) as connection:
+                with contextlib.suppress(ssl.SSLError):
+                    connection.do_handshake()
+                connection.shutdown(socket.SHUT_WR)
+                while connection.recv(4096):
+                    pass
+
+    server = cluster.enter(Server(("127.0.0.1", 0), Handshake))
+    threading.Thread(target=server.serve_forever, args=[0.05]).start()
+    cluster.defer(server.shutdown)
+    return server.server_port
+
+
+@pytest.mark.embedded_only("the store does not affect a check's reason")
+@pytest.mark.parametrize("scheme", ["https", "grpcs"])
+def test_a_refused_tls_handshake_is_told_from_a_closed_connection(cluster, scheme):
+    pem = certificate(cluster)
+    contexts = {name: ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) for name in ("name", "tls12", "tls13", "closes")}
+    for context in contexts.values():
+        context.load_cert_chain(pem)
+        context.set_alpn_protocols(["h2", "http/1.1"])
+    contexts["name"].sni_callback = lambda *_: ssl.ALERT_DESCRIPTION_UNRECOGNIZED_NAME
+    contexts["tls12"].maximum_version = ssl.TLSVersion.TLSv1_2
+    contexts["tls12"].verify_mode = contexts["tls13"].verify_mode = ssl.CERT_REQUIRED
+    registry = cluster.registry("-allow-leases")
+    for name, context in contexts.items():
+        port = silent_tls_server(cluster, context)
+        start_check(registry, "registry", name, f"127.0.0.1:{port}", f"{scheme}://:{port}/", timeout_ms=10000, fall=1)
+    refused = "TLS handshake failed: wrong scheme, name or client certificate?"
+    until_equal(
+        lambda: {name: member.get("output") for name, member in registry.members("web").items()},
+        dict.fromkeys(contexts, refused) | {"closes": "closed without a response"},
+    )
 
 
 @pytest.mark.embedded_only("no lease is involved")
