@@ -268,21 +268,35 @@ static bool may_be_site(struct rf_slice host)
     return has_dot && has_letter;
 }
 
-static bool is_same_origin(struct rf_slice origin, struct rf_slice host)
+/* Only the web UI may write. It has a token, or its origin is the request's host. */
+static int check_origin(const struct rf_token *token, enum rf_access access, struct rf_slice host,
+                        struct rf_slice origin, struct rf_error *err)
 {
-    return (rf_scan_skip(&origin, "http://") || rf_scan_skip(&origin, "https://")) &&
-           host.size > 0 && rf_slice_equal(origin, host);
+    if (access == RF_ACCESS_OPERATE && token != NULL) {
+        return 0; /* a proxy may have changed Host */
+    }
+    struct rf_slice site = origin;
+    const bool is_site = rf_scan_skip(&site, "http://") || rf_scan_skip(&site, "https://");
+    if (access != RF_ACCESS_OPERATE || !is_site) {
+        return rf_error_set(err, -EACCES,
+                            "writes from web pages are not allowed; do not send the Origin header");
+    }
+    if (host.size == 0 || !rf_slice_equal(site, host)) {
+        return rf_error_set(err, -EACCES,
+                            "Origin %s does not match Host %s; a proxy must pass on the browser's "
+                            "Host header, with its port",
+                            RF_SCAN_QUOTED(origin), RF_SCAN_QUOTED(host));
+    }
+    return 0;
 }
 
 int rf_authorize_page(const struct rf_service_context *context, const struct rf_token *token,
                       enum rf_access access, struct rf_slice host, struct rf_slice origin,
                       struct rf_error *err)
 {
-    /* A proxy may have changed Host. Only the web UI has the token. */
-    if (origin.data != NULL &&
-        (access != RF_ACCESS_OPERATE || (token == NULL && !is_same_origin(origin, host)))) {
-        return rf_error_set(err, -EACCES,
-                            "writes from web pages are not allowed; do not send the Origin header");
+    const int code = origin.data != NULL ? check_origin(token, access, host, origin, err) : 0;
+    if (code < 0) {
+        return code;
     }
     if (context->principal.is_tls || token != NULL || access == RF_ACCESS_HEALTH) {
         return 0;

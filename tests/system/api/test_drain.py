@@ -10,7 +10,8 @@ import subprocess
 import time
 
 import pytest
-from harness import TOP, until
+from harness import TOP, run, until
+from harness.nginx import start_nginx
 from operations import drain, put
 
 pytestmark = pytest.mark.both_backends
@@ -223,6 +224,36 @@ def test_only_the_own_page_may_drain(registry):
     ):
         assert drain(registry, "a", headers=headers)[0] == status
         assert bool(marks(registry)) == (status == 200)
+
+
+def test_a_refused_page_is_told_about_host_only_if_that_can_help(registry):
+    def refusal(path, origin, body):
+        response = registry.request("PUT", f"/v1/groups/web/members/{path}", body, headers={"Origin": origin})
+        assert response.status == 403
+        return json.loads(response.body)["message"]
+
+    assert "must pass on the browser's Host header, with its port" in refusal("a/drain", "https://proxy.test", {})
+    assert "Host" not in refusal("a/drain", "null", {})
+    assert "Host" not in refusal("c", "https://proxy.test", {"addr": "c.test:80"})
+
+
+@pytest.mark.full
+@pytest.mark.embedded_only("the store does not affect the headers")
+def test_the_page_drains_behind_nginx_with_the_directive_of_the_manual(cluster):
+    directive = re.search("`(proxy_set_header .*?)`", (TOP / "docs/operations/members.md").read_text())[1]
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.memory_dir(), "-http-hosts", "proxy.test")
+    assert [put(registry, name) for name in ("a", "b")] == [200, 200]
+    port, upstream = cluster.reserve_port(), f"proxy_pass http://{registry.addr}/;"
+    locations = f"location /plain/ {{ {upstream} }} location /advised/ {{ {upstream} {directive} }}"
+    start_nginx(cluster, f"server {{ listen 127.0.0.1:{port}; {locations} }}")
+
+    def press_drain(location):
+        site = f"http://proxy.test:{port}"
+        curl = "curl", "-s", "--noproxy", "*", "--connect-to", "::127.0.0.1:", "-X", "PUT", "--json", "{}"
+        return run(*curl, "-H", f"Origin: {site}", f"{site}/{location}/v1/groups/web/members/a/drain").stdout
+
+    assert "Host header" in press_drain("plain") and not marks(registry)
+    assert json.loads(press_drain("advised"))["drained"] and marks(registry)
 
 
 def test_without_leases_it_needs_the_admin_socket(cluster):
