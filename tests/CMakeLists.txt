@@ -59,6 +59,9 @@ endif()
 foreach(name test_net_store_log_file test_net_source_lease_snapshot_nomem) # tests/support/failing_disk.h
     target_link_options(${name} PRIVATE LINKER:--wrap=write)
 endforeach()
+if(TARGET test_client_connection_registries)
+    target_link_options(test_client_connection_registries PRIVATE LINKER:--wrap=rf_source_toward)
+endif()
 target_link_options(test_net_store_log_file PRIVATE LINKER:--wrap=calloc LINKER:--wrap=realloc)
 
 # rf_label(LABEL REGEX): adds the label to the matching tests of the calling directory.

@@ -46,8 +46,9 @@ void rf_name_shuffle(struct rf_name *name)
             continue;
         }
         struct rf_address *other = places[rf_random_below(&random, shuffled_count + 1)];
-        *places[shuffled_count++] = *other;
+        *places[shuffled_count] = *other;
         *other = address;
+        shuffled_count++;
     }
     for (size_t i = 0; i < fallbacks_count; i++) {
         *places[shuffled_count + i] = fallbacks[i];

@@ -46,6 +46,14 @@ static void registries_in_order_are_tried_so_and_each_once(void **state)
     }
 }
 
+struct rf_address __wrap_rf_source_toward(const struct rf_address *peer);
+
+/* Each family is one network, also on a host without IPv6. test_names.py has real routes. */
+struct rf_address __wrap_rf_source_toward(const struct rf_address *peer)
+{
+    return (struct rf_address){.ip_size = peer->ip_size};
+}
+
 /* The port of each address is its place in the resolver's answer. */
 static const struct rf_name *resolve(bool in_order, uint64_t seed, const uint8_t *ip_sizes,
                                      int count)
