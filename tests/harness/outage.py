@@ -13,8 +13,8 @@ from .process import assert_in_time, until
 OUTAGE_S, RECOVERY_S = 80, 8
 REFUSE = "meta l4proto tcp reject with tcp reset"
 
-# Attempts to connect either fail at once, or time out.
-both_outages = pytest.mark.parametrize("action", [REFUSE, "drop"], ids=["refused", "dropped"])
+# Attempts to connect either fail at once, or time out. In a silent outage, the old connections are not even reset.
+each_outage = pytest.mark.parametrize("outage", ["refused", "dropped", "silent"])
 
 
 def keys_by_owner(registry, group, names):
@@ -29,7 +29,7 @@ def connection_attempts(host):
     return int(values[names.index("ActiveOpens")])
 
 
-def check_recovery(client_host, member_host, action, names, reaches):
+def check_recovery(client_host, member_host, outage, names, reaches):
     """`reaches(name)` makes the client call a member, and returns whether that member has answered."""
 
     def keep_calling(end):
@@ -40,11 +40,13 @@ def check_recovery(client_host, member_host, action, names, reaches):
     turns = itertools.cycle(names)
     until(lambda: all(map(reaches, names)), "the client reaches all members")
     time.sleep(random.uniform(0, 10))  # or the repair would always coincide with the channel's timer
-    member_host.filter(f"ip saddr {client_host.ip} {REFUSE}")
     start = time.monotonic()
-    until(lambda: not any(map(reaches, names)), "all connections have ended")
-    assert not any(map(reaches, names))  # these calls make the client dial each member
-    member_host.filter(f"ip saddr {client_host.ip} {action}")
+    if outage != "silent":
+        member_host.filter(f"ip saddr {client_host.ip} {REFUSE}")
+        until(lambda: not any(map(reaches, names)), "all connections have ended")
+        assert not any(map(reaches, names))  # these calls make the client dial each member
+    if outage != "refused":
+        member_host.filter(f"ip saddr {client_host.ip} drop")
 
     keep_calling(start + OUTAGE_S / 2)
     middle, earlier_attempts = time.monotonic(), connection_attempts(client_host)

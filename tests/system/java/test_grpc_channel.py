@@ -9,7 +9,7 @@ from harness import TIMEOUT_S, until
 from harness.certificates import Certificate
 from harness.drivers import Driver
 from harness.java import JVM, ROOT, java_program, maven
-from harness.outage import both_outages, check_recovery, keys_by_owner
+from harness.outage import check_recovery, each_outage, keys_by_owner
 
 KEYS = [f"key-{number}" for number in range(30)]
 ANY_PORT = "127.0.0.1:0"
@@ -166,15 +166,15 @@ def test_attempts_end_with_the_member_or_the_channel(cluster, start, registry, e
 
 @pytest.mark.full
 @pytest.mark.realtime
-@both_outages
-def test_recovery_from_a_long_outage(cluster, start, action):
+@each_outage
+def test_recovery_from_a_long_outage(cluster, start, outage):
     registry = cluster.registry("-allow-leases", host=cluster.host())
     here, there = cluster.host(), cluster.host()
     caller = start(registry, host=here)
     serve(start(registry, host=there), registry, *"abcdef", addr=f"{there.ip}:0")
     keys = keys_by_owner(registry, "web", "abcdef")
     caller.do("dial", "regfast:///web", "plain")
-    check_recovery(here, there, action, keys, lambda name: caller.ask("call", "once", keys[name]) == name)
+    check_recovery(here, there, outage, keys, lambda name: caller.ask("call", "brief", keys[name]) == name)
 
 
 @pytest.mark.full

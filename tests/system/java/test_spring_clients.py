@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import spring
 from harness import run, until
-from harness.outage import both_outages, check_recovery, keys_by_owner
+from harness.outage import check_recovery, each_outage, keys_by_owner
 
 pytestmark = spring.MARKS
 
@@ -369,8 +369,8 @@ def test_a_named_grpc_channel(cluster, boot):
 
 @pytest.mark.realtime
 @spring.both_boots
-@both_outages
-def test_grpc_recovers_from_a_long_outage(cluster, boot, action):
+@each_outage
+def test_grpc_recovers_from_a_long_outage(cluster, boot, outage):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases", host=cluster.host())
     here, there = cluster.host(), cluster.host()
@@ -385,13 +385,14 @@ def test_grpc_recovers_from_a_long_outage(cluster, boot, action):
     keys = keys_by_owner(registry, "orders", members)
 
     def reaches(name):
-        with contextlib.closing(caller.connect()) as connection:
+        with contextlib.closing(caller.connect()) as connection, contextlib.suppress(TimeoutError):
             connection.sock = registry.host.socket()  # the client's host must open only gRPC's connections
-            connection.sock.settimeout(connection.timeout)
+            connection.sock.settimeout(1)
             connection.sock.connect((here.ip, caller.port))
             return spring.request(connection, "POST", f"/carts/{keys[name]}").text == str(members[name].pid)
+        return False
 
-    check_recovery(here, there, action, members, reaches)
+    check_recovery(here, there, outage, members, reaches)
 
 
 @spring.both_boots

@@ -11,7 +11,7 @@ import pytest
 from harness import TOP, need, run, until
 from harness.drivers import Driver
 from harness.go import MODULE, MODULE_PATH, go, go_test
-from harness.outage import both_outages, check_recovery, keys_by_owner
+from harness.outage import check_recovery, each_outage, keys_by_owner
 
 pytestmark = pytest.mark.unsanitized  # once is enough
 
@@ -113,8 +113,8 @@ def test_grpc_stops_dialing(build):
 
 @pytest.mark.full
 @pytest.mark.realtime
-@both_outages
-def test_grpc_recovers_from_a_long_outage(cluster, tmp_path, action):
+@each_outage
+def test_grpc_recovers_from_a_long_outage(cluster, tmp_path, outage):
     program = tmp_path / "channel"
     go("build", "-race", "-o", program, "./internal/testprog/channel", cwd=GRPC)
     registry = cluster.registry("-allow-leases", host=cluster.host())
@@ -124,7 +124,7 @@ def test_grpc_recovers_from_a_long_outage(cluster, tmp_path, action):
     for name, addr in addrs.items():
         registry.put("web", name, addr)
     keys = keys_by_owner(registry, "web", addrs)
-    check_recovery(here, there, action, addrs, lambda name: caller.ask("call", keys[name]) == addrs[name])
+    check_recovery(here, there, outage, addrs, lambda name: caller.ask("call", keys[name]) == addrs[name])
 
 
 def test_the_core_module_asks_for_go_1_25():

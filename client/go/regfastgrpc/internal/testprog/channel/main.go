@@ -4,7 +4,7 @@
 // registries. It answers each line of its input with one line:
 //
 //	serve HOST   starts a server, and prints its address
-//	call KEY     makes one attempt, and prints the address that has answered, or the error
+//	call KEY     makes one attempt of at most a second, and prints the address that has answered, or the error
 package main
 
 import (
@@ -15,6 +15,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -43,7 +44,8 @@ func serve(host string) string {
 
 func call(conn *grpc.ClientConn, key string) string {
 	var p peer.Peer
-	ctx := regfast.WithKey(context.Background(), key)
+	ctx, cancel := context.WithTimeout(regfast.WithKey(context.Background(), key), time.Second)
+	defer cancel()
 	if _, err := pb.NewHealthClient(conn).Check(ctx, nil, grpc.Peer(&p)); err != nil {
 		return err.Error()
 	}

@@ -33,20 +33,21 @@ import regfast.MemberName;
  */
 final class Backend {
     private final Member member;
-    private final NameSender nameSender;
+    private final String name;
     private final Helper helper;
     private final SynchronizationContext context;
     private final Executor resolver;
     private final Runnable onChange;
 
     private Subchannel subchannel; // null until the address has been resolved
-    private Subchannel spare; // a second one while the first is not ready; may be null
+    private Subchannel spare; // a second one while the first is not ready, or silent; may be null
+    private SilenceTracer silence; // of the connection in use, while the state is READY
     private volatile ConnectivityState state = IDLE;
     private volatile PickResult result = PickResult.withNoResult();
 
     Backend(String group, Member member, Helper helper, Executor resolver, Runnable onChange) {
         this.member = member;
-        this.nameSender = new NameSender(MemberName.of(group, member.id()));
+        this.name = MemberName.of(group, member.id());
         this.helper = helper;
         this.context = helper.getSynchronizationContext();
         this.resolver = resolver;
@@ -84,13 +85,15 @@ final class Backend {
     }
 
     /**
-     * Starts a new spare subchannel if this backend is trying to connect. This caps gRPC's backoff,
-     * which grows to two minutes although no other member may take the calls. The first subchannel
-     * stays, so that a slow handshake can finish.
+     * Starts a new spare subchannel if this backend is trying to connect, or is silent. This caps
+     * the backoffs of gRPC and TCP, which grow to two minutes although no other member may take the
+     * calls. The first subchannel stays, so that a slow handshake or a slow call can finish.
      */
     void renewSpare() {
         closeSpare();
-        if (subchannel != null && (state == CONNECTING || state == TRANSIENT_FAILURE)) {
+        boolean isConnecting = state == CONNECTING || state == TRANSIENT_FAILURE;
+        boolean isSilent = state == READY && silence.isSilent();
+        if (subchannel != null && (isConnecting || isSilent)) {
             spare = newSubchannel(subchannel.getAddresses());
             spare.requestConnection();
         }
@@ -181,6 +184,9 @@ final class Backend {
         if (!source.equals(subchannel) && !source.equals(spare)) {
             return;
         }
+        if (state == READY && next != READY && source.equals(spare)) {
+            return; // the member may only be slow, so the first subchannel stays in use
+        }
         if (next == TRANSIENT_FAILURE) {
             fail(info.getStatus());
             resolve();
@@ -190,7 +196,8 @@ final class Backend {
                 subchannel = source;
             }
             closeSpare();
-            change(READY, PickResult.withSubchannel(subchannel, nameSender));
+            silence = new SilenceTracer();
+            change(READY, PickResult.withSubchannel(subchannel, new NameSender(name, silence)));
         } else if (state != TRANSIENT_FAILURE) {
             change(next, PickResult.withNoResult());
         } else if (next == IDLE) {

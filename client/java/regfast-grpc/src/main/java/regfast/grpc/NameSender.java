@@ -11,9 +11,11 @@ final class NameSender extends ClientStreamTracer.Factory {
             Metadata.Key.of(MemberName.HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
     private final String name;
+    private final ClientStreamTracer tracer;
 
-    NameSender(String name) {
+    NameSender(String name, ClientStreamTracer tracer) {
         this.name = name;
+        this.tracer = tracer;
     }
 
     @Override
@@ -21,6 +23,6 @@ final class NameSender extends ClientStreamTracer.Factory {
             ClientStreamTracer.StreamInfo info, Metadata headers) {
         headers.discardAll(HEADER);
         headers.put(HEADER, name);
-        return new ClientStreamTracer() {};
+        return tracer;
     }
 }

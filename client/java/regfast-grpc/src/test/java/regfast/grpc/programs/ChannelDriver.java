@@ -143,6 +143,10 @@ public final class ChannelDriver {
                             CallOptions.DEFAULT.withOption(
                                     RegfastChannels.BINARY_KEY, key.getBytes(UTF_8));
                     case "once" -> withKey(key).withOption(RegfastChannels.MAX_ATTEMPTS, 1);
+                    case "brief" ->
+                            withKey(key)
+                                    .withOption(RegfastChannels.MAX_ATTEMPTS, 1)
+                                    .withDeadlineAfter(1, TimeUnit.SECONDS);
                     case "zone" ->
                             withKey(key)
                                     .withOption(
