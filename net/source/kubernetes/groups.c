@@ -277,19 +277,39 @@ static int compare(const struct rf_endpoint *a, const struct rf_endpoint *b)
     return order != 0 ? order : strcmp(a->addr, b->addr);
 }
 
+/* `before` is the group as it was last put or saved, or NULL. Returns NULL if it lacks the pod. */
+static const struct rf_member *find_before(const struct rf_group_state *before,
+                                           const struct rf_endpoint *endpoint)
+{
+    return before != NULL ? rf_tree_find(before->members, rf_slice_text(endpoint->id), NULL) : NULL;
+}
+
 /* Whether this registry has seen the pod ready, which a slice does not say. Only such pods keep
- * their keys in panic mode. `before` is the group as it was last put, or NULL. */
+ * their keys in panic mode. */
 static bool was_ready(const struct rf_group_state *before, const struct rf_endpoint *endpoint)
 {
-    const struct rf_member *member =
-        before != NULL ? rf_tree_find(before->members, rf_slice_text(endpoint->id), NULL) : NULL;
+    const struct rf_member *member = find_before(before, endpoint);
     return member != NULL && member->state == RF_MEMBER_ALIVE &&
            strcmp(member->addr, endpoint->addr) == 0 && member->failure != RF_FAILURE_NEVER_PASSED;
 }
 
+/* The reason of a terminating pod in a group without ready ones. It is that for which the last
+ * ready pod went, and so tells scaling to zero from the eviction of failed pods. If this registry
+ * has not seen that, as after a restart, the pod's previous state decides. */
+static enum rf_member_reason drain_reason(const struct rf_kubernetes_group *group,
+                                          const struct rf_member *previous)
+{
+    if (group->last_exit != RF_REASON_REGISTERED || previous == NULL) {
+        return group->last_exit;
+    }
+    if (previous->state == RF_MEMBER_DRAINING) {
+        return previous->reason;
+    }
+    return previous->is_unhealthy ? RF_REASON_CHECK_FAILED : RF_REASON_STOPPED;
+}
+
 /* While the group has no ready pod, those that terminate but still serve keep their keys, as they
- * keep their traffic with kube-proxy (KEP-1669). Those that no longer serve get the reason for
- * which the last ready pod went. That tells scaling to zero from the eviction of failed pods. */
+ * keep their traffic with kube-proxy (KEP-1669). */
 static struct rf_member describe(const struct rf_kubernetes_group *group,
                                  const struct rf_endpoint *endpoint,
                                  const struct rf_group_state *before)
@@ -306,7 +326,8 @@ static struct rf_member describe(const struct rf_kubernetes_group *group,
         .addr = endpoint->addr,
         .meta = endpoint->meta,
         .state = weight == 0 ? RF_MEMBER_DRAINING : state,
-        .reason = is_drained && !has_ready ? group->last_exit : RF_REASON_REGISTERED,
+        .reason = is_drained && !has_ready ? drain_reason(group, find_before(before, endpoint))
+                                           : RF_REASON_REGISTERED,
         /* A pod that shuts down as planned is no failure. */
         .is_unhealthy =
             !endpoint->is_serving && !endpoint->is_terminating && !endpoint->slice->keeps_unready,

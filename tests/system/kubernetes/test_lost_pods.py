@@ -40,6 +40,26 @@ def test_terminating_pods(cluster, has_failed):
     expect(registry, "web.default", [], DOWN if has_failed else QUIET)
 
 
+def test_a_restart_remembers_why_pods_terminate(cluster):
+    server = ReplayServer(cluster)
+    registry = cluster.registry(*server.options, "-data-dir", cluster.memory_dir())
+    server.await_watches()
+    for group in "stopped", "serving", "failed":
+        server.put(endpoint_slice(group, "a"))
+        expect(registry, f"{group}.default", ["alive"], QUIET)
+    server.put(endpoint_slice("failed", "a", serving=False))
+    expect(registry, "failed.default", ["panic"], PANIC)
+    for group in "stopped", "serving", "failed":
+        server.put(endpoint_slice(group, "a", serving=group == "serving", terminating=True))
+    expect(registry, "failed.default", ["draining"], DOWN)
+    registry.stop()
+    registry = registry.again()
+    registry.wait_for("source_state=current source=kubernetes")
+    server.put(endpoint_slice("serving", "a", serving=False, terminating=True))
+    for group, report in ("serving", QUIET), ("stopped", QUIET), ("failed", DOWN):
+        expect(registry, f"{group}.default", ["draining"], report)
+
+
 @pytest.fixture(scope="module")
 def plane(module_cluster):
     return ControlPlane(module_cluster)
