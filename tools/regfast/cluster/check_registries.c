@@ -28,7 +28,9 @@ enum {
 #define WARNINGS "journalctl -u regfast -p warning -n 20"
 #define FIREWALL "nft list ruleset"
 #define RENEW "regfast secure renew cluster"
-#define RENEW_ADVICE "Renew it, and copy cluster/registry/cert.pem to each registry."
+#define RENEW_ADVICE                                                                            \
+    "Renew it, and copy cluster/registry/cert.pem to each registry. If the date is that of an " \
+    "old issuer, remove that from the file."
 #define KEYS_WAIT                                                                            \
     ". With the exclusive handover, the keys of failed members wait until their new owners " \
     "reach a registry that has a majority"
