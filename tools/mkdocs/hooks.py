@@ -85,7 +85,7 @@ def on_files(files, config):
                 add("go/regfasttest", go_page("regfasttest", "client/go/regfasttest")),
             ]
         },
-        {"Python": add("python", "# The Python API\n\n::: regfast\n\n::: regfast.testing\n")},
+        {"Python": add("python", "# The Python API\n\n::: regfast\n\n::: regfast.saving\n\n::: regfast.testing\n")},
         {"C": [add(f"c/{name}", text) for name, text in c_pages().items()]},
     ]
     files.append(File.generated(config, "api/style.css", abs_src_path=str(Path(__file__).with_name("style.css"))))
