@@ -10,7 +10,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import Any
 
 from .._exclusive import Exclusive
-from .._library import FilePath
+from .._library import FilePath, StateLostError
 from .._register import Registration
 from ._directory import Directory, StartError
 from ._saver import Saver, StartCanceled
@@ -47,7 +47,12 @@ async def register(
     exclusive._check_unused()
     saver = Saver(group, id, Directory(directory), exclusive, should_stop, options)
     async with AsyncExitStack() as stack:
-        registration = None
-        with suppress(StartCanceled):
+        try:
             registration = await saver.start(stack)
+        except StartCanceled:
+            registration = None
+        except StartError:
+            with suppress(StateLostError):  # The library has logged it, and it would hide the remedy.
+                await stack.aclose()
+            raise
         yield registration

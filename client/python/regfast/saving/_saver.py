@@ -291,7 +291,7 @@ class Saver:
 
         keep_trying(attempt)
         message = f"the values in {self._directory.path} are in doubt, because {reason}; {self._directory.remedy()}"
-        logger.error("%s", message)  # An error of leaving would replace the exception.
+        logger.error("%s", message)  # The exception appears only after leaving, which can take long.
         raise StartError(message)
 
     # ---- stopping ----
