@@ -32,7 +32,9 @@ musl-tools        command musl-gcc
 netcat-openbsd    command nc
 nginx             daemon nginx
 nutcracker        daemon nutcracker
+openssh-sftp-server file /usr/lib/openssh/sftp-server
 pdns-recursor     daemon pdns-recursor
+sshfs             command sshfs
 unbound           daemon unbound
 zsh               command zsh
 '

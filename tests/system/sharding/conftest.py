@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Fixtures for the groups of tests/harness/counters.py."""
+"""Fixtures for the groups of tests/harness/counters.py and reminder_group.py."""
 
 import sys
 import tempfile
@@ -9,6 +9,7 @@ from harness import TOP
 from harness.counters import ACTIVE_KEYS, LIMIT, Counters
 from harness.go import MODULE, go
 from harness.java import counters_program
+from reminder_group import Group
 
 
 class Commands(dict):
@@ -55,3 +56,10 @@ def new_group(cluster, commands):
         return Counters(cluster, commands, started, has_hosts=has_hosts, **defaults | options)
 
     return start
+
+
+@pytest.fixture
+def group(cluster, regfast):
+    pytest.importorskip("uvicorn")
+    pytest.importorskip("sortedcontainers")
+    return Group(cluster)
