@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Fixtures for the groups of tests/harness/counters.py and reminder_group.py."""
+"""Fixtures for the groups of tests/harness/counters.py and reminders.py."""
 
 import sys
 import tempfile
@@ -9,7 +9,7 @@ from harness import TOP
 from harness.counters import ACTIVE_KEYS, LIMIT, Counters
 from harness.go import MODULE, go
 from harness.java import counters_program
-from reminder_group import Group
+from harness.reminders import Group
 
 
 class Commands(dict):

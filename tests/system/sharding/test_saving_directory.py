@@ -6,7 +6,7 @@ import time
 
 import pytest
 from harness import need, until
-from reminder_group import LONG_S, VALUES, put, ready, request, served, stop
+from harness.reminders import LONG_S, VALUES, put, ready, request, served, stop
 
 pytestmark = pytest.mark.unsanitized
 

@@ -9,7 +9,7 @@ import zlib
 
 import pytest
 from harness import run
-from reminder_group import FAULTY, NEW, OLD, VALUES, at_owner, put, ready, served, stop, stop_in_turn
+from harness.reminders import FAULTY, NEW, OLD, VALUES, at_owner, put, ready, served, stop, stop_in_turn
 
 pytestmark = pytest.mark.unsanitized
 

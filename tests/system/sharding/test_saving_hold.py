@@ -13,7 +13,7 @@ from contextlib import AsyncExitStack, closing
 
 import pytest
 from harness import TIMEOUT_S, run, until
-from reminder_group import OLD, VALUES
+from harness.reminders import OLD, VALUES
 
 pytestmark = pytest.mark.unsanitized
 

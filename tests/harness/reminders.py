@@ -8,13 +8,13 @@ import json
 import os
 import signal
 import sys
-from pathlib import Path
 
-from harness import TIMEOUT_S, TOP, run, until
-from harness.handover import SECRET
+from .cluster import TOP
+from .handover import SECRET
+from .process import TIMEOUT_S, run, until
 
 EXAMPLES = TOP / "client/examples"
-FAULTY = Path(__file__).with_name("faulty_saver.py")
+FAULTY = TOP / "tests/system/sharding/faulty_saver.py"
 LONG_S = 300
 DAY_S = 86400
 OLD, NEW = {"due": None, "version": 1}, {"due": None, "version": 2}
