@@ -13,7 +13,7 @@ pytestmark = pytest.mark.unsanitized
 
 def assert_waits_for(member, ids):
     causes = "they have another directory, or the file system does not share the locks"
-    member.wait_for(f"WARNING.*waiting for the leases of {ids} to expire; if they are running, {causes}")
+    member.wait_for(f"WARNING.*waiting for the leases of {ids} to expire; if those members are running, {causes}")
     assert request(member, "GET", "/") is None
 
 
@@ -52,21 +52,41 @@ def test_a_member_does_not_join_if_locks_are_local(group, mounts):
     b = group.start("b", mounts[1])
     assert_waits_for(b, "a")
     stop(a)
-    b.wait_for("waiting for an operator")
-    stop(b)
+    assert b.wait() == 1 and "may have saved values" in b.log()
     assert served([group.start(name, mounts[0]) for name in "ab"], values) == values
+    assert not (group.directory / "unshared").exists()
 
 
 @pytest.mark.extended
-def test_a_waiting_member_serves_no_key_that_the_other_has_saved(group):
+@pytest.mark.parametrize("is_reboot", [False, True], ids=["waiting", "reboot"])
+def test_a_member_with_another_directory_serves_no_key_that_the_others_have_saved(group, is_reboot):
+    other = group.cluster.dir / "other"
     a = ready(group.start("a"))
     values = put([a], VALUES)
-    b = group.start("b", group.cluster.dir / "other")
+    b = group.start("b", other)
     b.wait_for("waiting for the leases of a")
+    if is_reboot:
+        stop(b)
     stop(a)
-    b.wait_for("WARNING.*waiting for an operator, because a may have saved values")
-    assert request(b, "GET", "/") is None
-    assert served([group.start("a")], values) == values
+    if not is_reboot:
+        assert b.wait() == 1
+    assert f"to start without those values, delete {other}/unshared" in group.refused_start(directory=other)
+    a = ready(group.start("a"))
+    assert served([a], values) == values
+
+    stop(a)
+    (other / "unshared").unlink()
+    assert served([group.start("b", other)], values) == dict.fromkeys(values)
+
+
+@pytest.mark.extended
+def test_a_dead_member_with_another_directory_only_delays_the_start(group):
+    a = ready(group.start("a", group.cluster.dir / "other"))
+    b = group.start("b")
+    b.wait_for("waiting for the leases of a")
+    a.kill()
+    ready(b)
+    assert not (group.directory / "unshared").exists()
 
 
 @pytest.mark.extended
@@ -145,6 +165,15 @@ def test_a_second_group_refuses_the_directory(group, is_running):
     if not is_running:
         (group.directory / "group").unlink()
         assert served([group.start("a", GROUP="renamed")], values) == values
+
+
+@pytest.mark.extended
+def test_a_group_with_the_same_name_at_other_registries_does_not_join(group):
+    ready(group.start("a"))
+    group.registry = group.cluster.registry("-allow-leases", "-workers", 1, "-busy-poll", 0, warm=True)
+    b = group.start("b")
+    b.wait_for("WARNING.*it belongs to another group or to other registries")
+    assert request(b, "GET", "/") is None
 
 
 def test_a_directory_without_its_parent_is_named(group):

@@ -8,7 +8,7 @@ import sys
 import zlib
 
 import pytest
-from harness import run
+from harness import TOP, run
 from harness.reminders import FAULTY, NEW, OLD, VALUES, at_owner, put, ready, served, stop, stop_in_turn
 
 pytestmark = pytest.mark.unsanitized
@@ -93,7 +93,7 @@ def test_a_damaged_file_blocks_the_start_and_keeps_its_whole_blocks(group, damag
 
 @pytest.mark.parametrize("kind", ["text", "empty", "directory", "link"])
 def test_a_foreign_file_blocks_the_start_and_costs_no_other(group, kind):
-    foreign = group.write("1.map", VALUES).with_name("notes")
+    foreign = group.write("1.map", VALUES).with_name("notes.map")
     make = {
         "text": lambda: foreign.write_text("These are the notes of an operator.\n"),
         "empty": foreign.touch,
@@ -104,6 +104,19 @@ def test_a_foreign_file_blocks_the_start_and_costs_no_other(group, kind):
     group.assert_blocked(f"{foreign} is damaged or incomplete, or is not a file of saved values")
     assert "The next start restores 30 values" in group.command("discard").stdout
     assert [file.name for file in group.directory.glob("saved/*")] == ["1.map"]
+
+
+def test_the_values_of_a_renamed_file_are_in_doubt(group):
+    group.write("1.map", VALUES)
+    group.assert_blocked(f"{group.write('2.map.old', {'old': OLD})} is in doubt")
+    group.command("discard")
+    assert group.saved() == VALUES
+
+
+def test_values_in_doubt_are_reported_before_a_value_that_decode_rejects(group):
+    """The remedy for that value would also discard them."""
+    group.write("1.map", {"bob": {"due": 1e12}})
+    group.assert_blocked(f"{group.write('2.map', VALUES, in_doubt=True)} has values in doubt", BAD_KEY=1)
 
 
 @pytest.mark.parametrize(
@@ -139,6 +152,21 @@ def test_the_error_of_decode_has_a_command_that_drops_only_its_key(group, key):
     assert group.contents() == contents
     run("sh", "-c", re.search("drop the key with `(.*)`", error)[1], env={"PYTHONDONTWRITEBYTECODE": 1})
     assert served([group.start("a", BAD_KEY=1)], VALUES) == VALUES
+
+
+def test_the_guides_server_prints_only_the_reason_of_a_refused_start(group):
+    pytest.importorskip("fastapi")
+    server = re.search(r"(?s)```python\n(from regfast import saving.*?)```", (TOP / "docs/guides/state.md").read_text())
+    program = group.cluster.dir / "server.py"
+    program.write_text(
+        "import sys, fastapi, regfast, uvicorn\n"
+        "member_id, addr, registries, directory = sys.argv[1:]\n"
+        "state = regfast.Exclusive(map=regfast.Map(bytes, bytes))\n"
+        + server[1].replace('"/var/lib/reminders"', "directory")
+        + "Server(uvicorn.Config(fastapi.FastAPI(), host=addr.split(':')[0], port=int(addr.split(':')[1]))).run()\n"
+    )
+    group.write("1.map", VALUES, in_doubt=True)
+    group.assert_blocked("has values in doubt", example=program)
 
 
 # ---- the command ----

@@ -5,6 +5,7 @@ All members of the group must run on one host as the same user, and share a dire
 If its files prevent a start, `python3 -m regfast.saving DIRECTORY list` shows the reasons.
 """
 
+import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import Any
@@ -13,6 +14,7 @@ from .._exclusive import Exclusive
 from .._library import FilePath, StateLostError
 from .._register import Registration
 from ._directory import Directory, StartError
+from ._locks import POLL_S
 from ._saver import Saver, StartCanceled
 
 __all__ = ["StartError", "register"]
@@ -54,5 +56,6 @@ async def register(
         except StartError:
             with suppress(StateLostError):  # The library has logged it, and it would hide the remedy.
                 await stack.aclose()
+            await asyncio.sleep(POLL_S)  # The requests that have waited get their replies before the event loop ends.
             raise
         yield registration

@@ -44,7 +44,7 @@ class Scan:
             self.problems[file] = problem
         elif None in read_blocks(file):
             self.problems[file] = DAMAGED
-        doubts_all = is_running or file.parent != self._directory.saved
+        doubts_all = is_running or self._directory.is_in_doubt(file)
         for number, (key, _, is_in_doubt) in enumerate(read_entries(file)):
             self.places[key].append(Place(file, number, is_in_doubt or doubts_all))
 

@@ -4,6 +4,7 @@
 group              the name of the group
 lock               the file of the locks; they end with their processes, so it is never deleted
 running-ID-RANDOM  an empty file for each process that may have values in its memory
+unshared           an empty file, after a member without values has met others with another directory or other locks
 saved/             a file from each member that had values after leaving
 refused-TIME/      a former saved/, whose values are in doubt because the group was running without them
 restored/          the last saved/ that was restored; it is never read
@@ -32,7 +33,8 @@ QUOTED_ID_SIZE_MAX = 200  # The name of a file has at most 255 bytes.
 
 class StartError(SystemExit, RuntimeError):
     """The member must not start, and the text names the remedy. Unless the application catches this exception, Python
-    prints that text without a traceback, and exits with the status 1."""
+    prints that text without a traceback, and exits with the status 1. Like any SystemExit, it ends the event loop
+    unless the task that has raised it catches it."""
 
 
 class Directory:
@@ -42,6 +44,7 @@ class Directory:
         self.path = Path(path).absolute()
         self.saved = self.path / "saved"
         self.restored = self.path / "restored"
+        self.unshared = self.path / "unshared"
         self._running: Path | None = None
 
     def open_locks(self) -> Locks:
@@ -77,6 +80,13 @@ class Directory:
             record.flush()
             os.fsync(record.fileno())
 
+    def mark_unshared(self) -> None:
+        self.unshared.touch()
+        sync(self.path)
+
+    def unmark_unshared(self) -> None:
+        self.unshared.unlink(missing_ok=True)
+
     def record_process(self, id: str, locks: Locks) -> None:
         """If this process crashes, the record tells the next member that starts."""
         self._running = self.path / f"running-{quote(id, safe='')[:QUOTED_ID_SIZE_MAX]}-{os.urandom(4).hex()}"
@@ -91,7 +101,7 @@ class Directory:
     def forget_crashed_processes(self, locks: Locks) -> list[str]:
         """Returns the ids of their members."""
         ids = set()
-        for record in self.path.glob("running-*"):
+        for record in self.path.glob("running-*-" + "[0-9a-f]" * 8):
             if locks.is_held_by_others(lock_named(record.name)):
                 continue
             with suppress(FileNotFoundError):  # Its process may have just ended in order.
@@ -123,7 +133,12 @@ class Directory:
             return "is in doubt, because the group has run without it"
         if file.suffix == ".unfinished":
             return "is unfinished, so only its whole blocks can be kept"
+        if file.suffix != ".map":
+            return "is in doubt, because no member gives a file such a name"
         return None
+
+    def is_in_doubt(self, file: Path) -> bool:
+        return file.parent != self.saved or file.suffix not in (".map", ".unfinished")
 
     def write(self, file: Path, unfinished: Path, unmarked: Pairs, in_doubt: Pairs) -> None:
         """The file gets its name only when all of it is on the disk."""

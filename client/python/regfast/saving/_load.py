@@ -22,6 +22,7 @@ class SavedValues:
         self._map = map
         self._values: dict[bytes, bytes] = {}
         self._timers: dict[bytes, Timer] = {}
+        self._rejection: StartError | None = None
         self.files = directory.readable_files()
         for file in self.files:
             if problem := directory.problem_of_name(file):
@@ -29,6 +30,8 @@ class SavedValues:
             for block in read_blocks(file):
                 check_stop()
                 self._add(file, block)
+        if self._rejection is not None:  # It comes last, because its remedy also discards the values in doubt.
+            raise self._rejection
         self.count = len(self._values)
         self.is_in_map = False
 
@@ -44,11 +47,12 @@ class SavedValues:
         for key, encoded in zip(block.keys, block.values):
             if key in self._values:
                 raise self._error(file, HAS_REPEATED_KEYS)
+            self._values[key] = encoded
             try:
                 value = self._map._decode(encoded)
             except Exception as error:
-                raise self._decode_error(file, key, error) from error
-            self._values[key] = encoded
+                self._rejection = self._rejection or self._decode_error(file, key, error)
+                continue
             schedule = self._map._schedule(key, value)
             if schedule is not None:
                 self._timers[key] = Timer(schedule, key)

@@ -16,31 +16,21 @@ LIST_DELAY_S = 3  # A current list can miss the changes of this time.
 class Peers:
     """The other members of the group. Those without DIRECTORY_META do not save, and do not count."""
 
-    def __init__(self, client: Client, group: str, id: str, locks: Locks) -> None:
+    def __init__(self, client: Client, group: str, id: str, locks: Locks, *, is_first: bool) -> None:
         self._client = client
         self._group = group
         self._id = id
         self._locks = locks
+        self._is_first = is_first
         self._running: dict[str, Member] = {}
         self._began_at = time.monotonic()
-        self.stopped_without_lock: set[str] = set()  # These may have saved values where this member cannot see them.
+        self.has_one_stopped = False  # A member has left in order since the first list, so it was not dead.
+        self.lacks_this_directory = (
+            False  # The last current list has no member with this directory, not even a dead one.
+        )
 
-    def without_lock(self, is_first: bool) -> list[str]:
-        """Lists the group, and returns the ids of the members that are either dead or do not share the locks.
-        A member is left out if a process with its id uses the directory, as its successor does after a power cut."""
-        self._update()
-        return [
-            id
-            for id, member in sorted(self._running.items())
-            if (is_first or VERSION_META in member.meta or self._has_other_directory(member))
-            and not self._locks.is_held_by_others(lock_named(id))
-        ]
-
-    def _has_other_directory(self, member: Member) -> bool:
-        return member.meta[DIRECTORY_META] != self._locks.directory_id
-
-    def _update(self) -> None:
-        """A list that fails or is not current forgets no member, because a registry may have restarted."""
+    def update(self) -> None:
+        """Lists the group. A list that fails or is not current forgets no member, because a registry may have restarted."""
         try:
             listed = {member.id: member for member in self._client.members(self._group)}
         except NotFoundError:
@@ -48,19 +38,35 @@ class Peers:
         except Error:
             return
         is_current = self._client.last_cluster_state is ClusterState.CURRENT
+        if is_current:
+            self.lacks_this_directory = not any(map(self.has_this_directory, listed.values()))
         for id, previous in self._running.copy().items():
             if id in listed and self._has_stopped(previous, listed[id]):
-                self.stopped_without_lock.add(id)
+                self.has_one_stopped = True
             if id in listed or is_current:
                 del self._running[id]
         for id, member in listed.items():
             if member.is_running and DIRECTORY_META in member.meta and id != self._id:
                 self._running[id] = member
 
+    def without_lock(self) -> list[Member]:
+        """Returns the members that are listed as running, but are either dead or do not share the locks. A member is
+        left out if a process with its id uses the directory, as its successor does after a power cut."""
+        return [member for member in self._running.values() if not self._may_hold_lock(member)]
+
+    def has_this_directory(self, member: Member) -> bool:
+        return member.meta.get(DIRECTORY_META) == self._locks.directory_id
+
+    def _may_hold_lock(self, member: Member) -> bool:
+        if self._locks.is_held_by_others(lock_named(member.id)):
+            return True
+        return not self._is_first and VERSION_META not in member.meta and self.has_this_directory(member)
+
     def _has_stopped(self, previous: Member, member: Member) -> bool:
         if member.state is not MemberState.LEFT:
             return False
-        if self._has_other_directory(previous):
+        if not self.has_this_directory(previous):
             return True
-        # An operator may have deleted a dead member, or the first lists may have shown one that had already ended.
-        return previous.state is MemberState.DRAINING and time.monotonic() > self._began_at + LIST_DELAY_S
+        # A member with this directory may have ended before the first list, which can be outdated. Or an operator has
+        # deleted a dead one, which usually is not draining.
+        return time.monotonic() > self._began_at + LIST_DELAY_S and previous.state is MemberState.DRAINING

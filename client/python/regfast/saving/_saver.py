@@ -6,8 +6,8 @@ import errno
 import logging
 import os
 import time
-from collections.abc import Callable
-from contextlib import AsyncExitStack, closing, suppress
+from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack, closing, contextmanager, suppress
 from itertools import chain
 from pathlib import Path
 from typing import Any, NoReturn
@@ -18,12 +18,14 @@ from .._guard import T
 from .._library import Error
 from .._register import STILL_JOINING_CODES, Registration, register
 from .._threads import in_thread
+from .._values import Member
 from ._directory import Directory, StartError, make_directory, sync, timestamp
 from ._load import SavedValues
 from ._locks import JOINING, LOCK_WAIT_S, MEMBER, POLL_S, SERVING, lock_named
 from ._peers import DIRECTORY_META, VERSION_META, Peers
 
 CLIENT_OPTIONS = "registries", "discover", "ca_file", "server_name", "token_file", "token"
+DISK_FULL_CODES = errno.ENOSPC, errno.EDQUOT
 WARN_AFTER_S = 3  # Shorter waits are part of an ordinary start.
 logger = logging.getLogger("regfast.saving")
 
@@ -77,11 +79,12 @@ class Saver:
     async def _start(self, stack: AsyncExitStack, client: Client) -> Registration:
         is_first = await self._await_turn(client)
         is_new = not await run(self._directory.check_group, self._group)
-        if is_first and not await run(self._directory.files):
-            await self._await_all_without_lock(client)
         saved = await run(self._load) if is_first else None
+        if saved is not None and saved.count == 0:
+            await self._await_no_members(client)
+            saved = await run(self._load)  # A member that does not share the locks may have saved meanwhile.
         if is_new:
-            await run(self._directory.record_group, self._group)
+            await run(self._record_group)
         await run(self._log_start, saved, is_new)
 
         self._state._will_restore = saved is not None and saved.count > 0
@@ -90,7 +93,7 @@ class Saver:
         if saved is not None and saved.count > 0:
             await self._restore(client, saved)
         else:
-            await run(self._directory.record_process, self._id, self._locks)
+            await run(self._record_process)
 
         # A member that begins to leave from now on sees this one, and hands its values over instead of saving them.
         if is_first:
@@ -101,12 +104,22 @@ class Saver:
         self._locks.release(JOINING)
         return registration
 
+    def _record_group(self) -> None:
+        with unless_disk_is_full(f"the group's name in {self._directory.path}"):
+            self._directory.record_group(self._group)
+
+    def _record_process(self) -> None:
+        with unless_disk_is_full(f"this process in {self._directory.path}"):
+            self._directory.record_process(self._id, self._locks)
+
     def _log_start(self, saved: SavedValues | None, is_new: bool) -> None:
         """`saved` is None for a member that joins a running group."""
         path = self._directory.path
         crashed = self._directory.forget_crashed_processes(self._locks)
         for id in crashed:
-            logger.warning("'%s' has ended without handing over or saving, so any values that it held are lost", id)
+            logger.warning(
+                "'%s' did not stop in order, so any values that it had not handed over or saved are lost", id
+            )
         if saved is None:
             with suppress(FileNotFoundError):  # The command may be moving the files.
                 for file in self._directory.files():
@@ -152,40 +165,71 @@ class Saver:
 
     def _causes(self) -> str:
         return (
-            f"they have another directory, or the file system does not share the locks of {self._directory.path}/lock"
+            f"they have another directory, or the file system does not share the locks of {self._directory.path}/lock, "
+            "so give all members one directory on a local disk"
         )
 
-    async def _wait_for_leases(self, ids: list[str]) -> None:
-        await self._wait_for(f"the leases of {', '.join(ids)} to expire; if they are running, {self._causes()}")
+    def _leases_of(self, members: list[Member]) -> str:
+        ids = ", ".join(sorted(member.id for member in members))
+        return f"the leases of {ids} to expire; if those members are running, {self._causes()}"
 
     async def _await_turn(self, client: Client) -> bool:
         """Returns True if this member is the first, and False if it may join a running group."""
-        peers = Peers(client, self._group, self._id, self._locks)
+        peers = Peers(client, self._group, self._id, self._locks, is_first=False)
         while not self._locks.take(MEMBER):
             if self._locks.is_held_by_others(SERVING):
-                if ids := await run(peers.without_lock, False):
-                    await self._wait_for_leases(ids)
+                if awaited := await run(self._check_running_group, peers):
+                    await self._wait_for(awaited)
                     continue
-                self._locks.share(JOINING)
-                if self._locks.is_held_by_others(SERVING) and self._locks.share(MEMBER):
+                if self._begin_to_join():
                     return False
-                self._locks.release(JOINING)
             await self._wait_for(
                 f"{self._directory.path}/lock",
                 "another process is starting, restoring, stopping or saving; see its log",
             )
         return True
 
-    async def _await_all_without_lock(self, client: Client) -> None:
-        """The lock says that no other member runs. Beside one that does, this member would serve its keys as empty
-        after the next stop of the group. So it would at once, if that member has just stopped."""
-        peers = Peers(client, self._group, self._id, self._locks)
-        while ids := await run(peers.without_lock, True):
-            await self._wait_for_leases(ids)
-        while ids := sorted(peers.stopped_without_lock):
-            await self._wait_for(
-                f"an operator, because {', '.join(ids)} may have saved values that this member cannot see; "
-                f"{self._causes()}; correct that, and restart this member"
+    def _check_running_group(self, peers: Peers) -> str | None:
+        """Returns what this member must wait for, unless the registry's list agrees with the locks."""
+        self._directory.check_group(self._group)
+        peers.update()
+        if members := peers.without_lock():
+            return self._leases_of(members)
+        if peers.lacks_this_directory:
+            return (
+                f"the holder of {self._directory.path}/lock to be listed as a member; unless it is paused, it belongs to "
+                "another group or to other registries, so give each group its own directory"
+            )
+        return None
+
+    def _begin_to_join(self) -> bool:
+        self._locks.share(JOINING)
+        if self._locks.is_held_by_others(SERVING) and self._locks.share(MEMBER):
+            return True
+        self._locks.release(JOINING)
+        return False
+
+    async def _await_no_members(self, client: Client) -> None:
+        """For a first member without values. If another member is running although it lacks the lock, this member will
+        not see the values that it saves, and would serve their keys as empty."""
+        peers = Peers(client, self._group, self._id, self._locks, is_first=True)
+        has_marked = False
+        await run(peers.update)
+        while members := peers.without_lock():
+            # The mark outlasts a reboot, after which this member could start before the others.
+            if not has_marked and not all(map(peers.has_this_directory, members)):
+                await run(self._directory.mark_unshared)
+                has_marked = True
+            await self._wait_for(self._leases_of(members))
+            await run(peers.update)
+        if peers.has_one_stopped:
+            await run(self._directory.mark_unshared)
+        elif has_marked:  # The members were dead.
+            await run(self._directory.unmark_unshared)
+        if await run(self._directory.unshared.exists):
+            raise StartError(
+                f"other members may have saved values that this member cannot see: {self._causes()}; "
+                f"to start without those values, delete {self._directory.unshared}"
             )
 
     async def _register(self, stack: AsyncExitStack) -> Registration:
@@ -233,9 +277,9 @@ class Saver:
             directory_ids = {member.meta.get(DIRECTORY_META) for member in running}
             if self._have_keys_moved() or directory_ids - {self._locks.directory_id}:
                 await run(self._refuse_for_members)
-            others = [member.id for member in running if member.id != self._id]
+            others = [member for member in running if member.id != self._id]
             if others:
-                await self._wait_for_leases(others)
+                await self._wait_for(self._leases_of(others))
             elif running and self._has_keys():
                 return
             else:
@@ -268,7 +312,8 @@ class Saver:
         """One rename retires all files before the first request, so no crash brings back an outdated value."""
         if not self._directory.saved.is_dir() or self._directory.files() != saved.files:
             self._refuse("another process has added or removed files during the start")
-        self._directory.record_process(self._id, self._locks)
+        self._directory.unmark_unshared()
+        self._record_process()
         self._directory.saved.rename(self._directory.restored)
         self._is_restoring = False
         self._state._will_restore = False
@@ -276,7 +321,7 @@ class Saver:
         logger.info("restored %d values", saved.count)
 
     def _refuse_for_members(self) -> NoReturn:
-        self._refuse(f"the group has members that do not share this directory: they do not save, {self._causes()}")
+        self._refuse(f"the group has members that do not share this directory (they do not save, or {self._causes()})")
 
     def _refuse(self, reason: str) -> NoReturn:
         """Marks all files as in doubt, because a later start could not tell that the group has run without them."""
@@ -336,7 +381,7 @@ class Saver:
             sync(self._directory.path)  # This makes NFS forget a name saved/ that another host has renamed.
             self._directory.write(file, file.with_suffix(".unfinished"), unmarked, in_doubt)
         except OSError as error:
-            if error.errno in (errno.ENOSPC, errno.EDQUOT):
+            if error.errno in DISK_FULL_CODES:
                 self._directory.delete_restored()
             raise
 
@@ -344,6 +389,17 @@ class Saver:
 async def run(function: Callable[..., T], *arguments: object) -> T:
     """Runs a step on a thread. Even a canceled call waits for it, so that no step overlaps the next."""
     return await in_thread(lambda _: function(*arguments), must_finish=True)
+
+
+@contextmanager
+def unless_disk_is_full(what: str) -> Iterator[None]:
+    """A record that only helps to notice faults must not keep the group down."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in DISK_FULL_CODES:
+            raise
+        logger.warning("cannot record %s: %s; make room, or the member cannot save its values", what, error)
 
 
 def keep_trying(step: Callable[[], None]) -> None:
