@@ -140,7 +140,7 @@ def run(directory: Directory, locks: Locks, arguments: argparse.Namespace) -> No
     else:
         count = resolve(directory, scan, accepts, arguments.prefer)
     if not is_running:
-        print(f"The next start restores {count} values.")
+        print(f"The next start restores {count} values.", flush=True)
     if accepts and scan.problems:
         print("Warning: accepted values may be outdated, and deleted values may return.", file=sys.stderr)
 

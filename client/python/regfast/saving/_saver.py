@@ -26,7 +26,7 @@ from ._peers import DIRECTORY_META, VERSION_META, Peers
 
 CLIENT_OPTIONS = "registries", "discover", "ca_file", "server_name", "token_file", "token"
 DISK_FULL_CODES = errno.ENOSPC, errno.EDQUOT
-WARN_AFTER_S = 3  # Shorter waits are part of an ordinary start.
+WARN_AFTER_S = 5  # Shorter waits are part of an ordinary start, which takes over 3 s with a new registry.
 logger = logging.getLogger("regfast.saving")
 
 
@@ -138,7 +138,7 @@ class Saver:
     def _warn_of_file(self, file: Path) -> None:
         logger.warning(
             "%s has values in doubt, which block the start after a stop of the group; run `%s`, and then the same "
-            "with `discard`, or with `accept` while all members are stopped",
+            "with `accept` or `discard`; only `accept` needs all members stopped",
             file,
             self._directory.command("list"),
         )
