@@ -75,6 +75,17 @@ def test_the_store_packs_and_drops_the_selections_of_the_vectors(regfast, new_ma
         assert store.size == sum(len(key + entries[key]) for key in entries.keys() - selected)
 
 
+def test_a_sealed_store_packs_only_the_selection(regfast, new_map):
+    entries = {entry["key"].encode(): bytes.fromhex(entry["value"]) for entry in VECTORS["entries"]}
+    for vector in VECTORS["selections"]:
+        selected = {key.encode(): entries[key.encode()] for key in vector["keys"]}
+        for stored in entries, selected:
+            store = new_map()._store
+            store.adopt(dict(stored), {})
+            store.is_sealed = True
+            assert dict(store.pack_sealed(Selection(vector=vector, _placement=vector["placement"]))) == selected
+
+
 def test_a_map_names_its_misuse(regfast, new_map, monkeypatch):
     counts = new_map()
     with pytest.raises(TypeError, match="replaces pack"):

@@ -44,10 +44,11 @@ class SavedValues:
             raise self._error(file, DAMAGED)
         if block.is_in_doubt:
             raise self._error(file, HAS_DOUBTS)
+        count = len(self._values) + len(block.keys)
+        self._values.update(zip(block.keys, block.values))
+        if len(self._values) < count:
+            raise self._error(file, HAS_REPEATED_KEYS)
         for key, encoded in zip(block.keys, block.values):
-            if key in self._values:
-                raise self._error(file, HAS_REPEATED_KEYS)
-            self._values[key] = encoded
             try:
                 value = self._map._decode(encoded)
             except Exception as error:
