@@ -257,7 +257,6 @@ class Saver:
         return SavedValues(self._directory, self._map, self._check_stop)
 
     async def _restore(self, client: Client, saved: SavedValues) -> None:
-        await run(self._directory.delete_restored)
         while True:
             await self._await_all_keys(client)
             is_complete = await run(self._adopt, saved)
@@ -312,6 +311,7 @@ class Saver:
         """One rename retires all files before the first request, so no crash brings back an outdated value."""
         if not self._directory.saved.is_dir() or self._directory.files() != saved.files:
             self._refuse("another process has added or removed files during the start")
+        self._directory.delete_restored()
         self._directory.unmark_unshared()
         self._record_process()
         self._directory.saved.rename(self._directory.restored)
