@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime"
 	"time"
 
 	"regfast"
@@ -28,6 +29,11 @@ import (
 )
 
 const version = "0.6.0"
+
+// With a heap as small as a proxy's, the garbage collector would run every few hundred requests. A ballast of untouched
+// memory spaces its runs out, and lets as much garbage accumulate. A higher GOGC would also multiply the memory of many
+// connections. A sidecar's ballast is smaller, because each server has a sidecar.
+var ballastSizes = map[string]int{"router": 16 << 20, "sidecar": 8 << 20}
 
 const usage = `usage: regfast-proxy router -group GROUP -key SOURCE -listen HOST:PORT
        regfast-proxy sidecar -group GROUP -key SOURCE -addr HOST:PORT -port PORT -- PROGRAM [ARGUMENT]...
@@ -89,6 +95,7 @@ func runProxy(command string, args []string) error {
 	if err != nil {
 		return usageError(fmt.Errorf("%w; see regfast-proxy %s -help", err, command))
 	}
+	defer runtime.KeepAlive(make([]byte, ballastSizes[command]))
 	client, err := regfast.NewClient(o.registries, &o.client)
 	if err != nil {
 		return usageError(err)

@@ -154,10 +154,7 @@ func (x *exchange) run(r *http.Request, trace *httptrace.ClientTrace) {
 
 func (x *exchange) send(ctx context.Context, r *http.Request, trace *httptrace.ClientTrace) (*http.Response, error) {
 	body := r.Body
-	if body != nil && r.GetBody != nil {
-		// The proxy closes its reader when the client departs. The frontend's GetBody never fails.
-		body, _ = r.GetBody()
-	} else if body != nil {
+	if body != nil && r.GetBody == nil {
 		streamed := newHalfClosingBody(x.limitCtx, r)
 		trace.GotConn = func(info httptrace.GotConnInfo) { streamed.conn = info.Conn.(*serverConn) }
 		body = streamed

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -48,11 +49,15 @@ func startWrite(t *testing.T, request string, timeout, handoverTimeout time.Dura
 	rewrite := func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: port.Addr().String()}) }
 	moveCtx, endMoveTime := context.WithCancel(context.Background())
 	x := &testWrite{t: t, endMoveTime: endMoveTime}
-	x.WriteForwarder = NewWriteForwarder(forward.NewReverseProxy(nil, rewrite, nil), timeout, handoverTimeout, 1)
+	inspect := func(*http.Response) error { return nil }
+	x.WriteForwarder = NewWriteForwarder(forward.NewReverseProxy(nil, rewrite, inspect), timeout, handoverTimeout, 1)
 	sidecar := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// The frontend prepares an upload in the same way.
 		http.NewResponseController(w).EnableFullDuplex()
 		w.Header().Set("Connection", "close")
+		if r.URL.Path == "/buffered" {
+			bufferBody(r)
+		}
 		x.Serve(moveCtx, w, r, func() { x.releases.Add(1) })
 	}))
 	t.Cleanup(sidecar.Close)
@@ -66,6 +71,13 @@ func startWrite(t *testing.T, request string, timeout, handoverTimeout time.Dura
 	x.body = rt.Must(http.ReadRequest(bufio.NewReader(x.server))).Body
 	rt.Must(io.CopyN(io.Discard, x.body, 1))
 	return x
+}
+
+// bufferBody does what the frontend does with a body that fits into its buffer.
+func bufferBody(r *http.Request) {
+	body := string(rt.Must(io.ReadAll(r.Body)))
+	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(body)), nil }
+	r.Body = rt.Must(r.GetBody())
 }
 
 func (x *testWrite) expectStatus(status int) *http.Response {
@@ -123,6 +135,20 @@ func TestAWriteKeepsItsKeyUntilTheEndOfItsReply(t *testing.T) {
 			rt.Must(io.ReadAll(x.expectStatus(200).Body))
 		}
 	}
+}
+
+func TestABufferedBodyIsSentWholeAfterItsClientHasGone(t *testing.T) {
+	// The kernel's buffers cannot take that much.
+	const size = 8 << 20
+	head := fmt.Sprintf("POST /buffered HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n", size)
+	x := startWrite(t, head+strings.Repeat("a", size), never, never)
+	x.client.Close()
+	rt.Until(t, "the request is abandoned", func() bool { return x.Abandoned.Load() == 1 })
+	if _, err := io.Copy(io.Discard, x.body); err != nil {
+		t.Errorf("the body has broken off: %v", err)
+	}
+	io.WriteString(x.server, wholeReply)
+	x.expectRelease(0)
 }
 
 func TestAnUnfinishedUploadIsHalfClosed(t *testing.T) {

@@ -6,6 +6,7 @@ package frontend
 // repeat it. Any other body is passed on as it arrives.
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -22,6 +23,11 @@ const (
 	// All buffers together may be as large as bodiesInBudget bodies of the full size.
 	bodiesInBudget  = 64
 	firstBufferSize = 1024
+	// Each step of growth copies the buffer. A visitor can take growthFactor times as much of the budget as it has sent.
+	growthFactor = 4
+	// A body of up to smallBodySize can be sent together with its header. It stays in memory until its request ends,
+	// also after its share of the budget has been released.
+	smallBodySize = 4096
 	// A body that is incomplete after bufferingTime is passed on, unless the key may be in it.
 	bufferingTime = 500 * time.Millisecond
 )
@@ -91,7 +97,7 @@ func (b *bodyBuffer) grow(maxSize int64) error {
 		return nil
 	}
 	oldSize := int64(cap(b.data))
-	newSize := min(max(2*oldSize, firstBufferSize), maxSize)
+	newSize := min(max(growthFactor*oldSize, firstBufferSize), maxSize)
 	isGranted := b.budget.TryAcquire(newSize - oldSize)
 	if !isGranted {
 		return errBuffersFull
@@ -121,8 +127,14 @@ func (b *bodyBuffer) readOnce(body io.Reader, timeout <-chan time.Time) error {
 // makeRepeatable replaces the body of a request with its copy in memory.
 func (b *bodyBuffer) makeRepeatable(r *http.Request) {
 	b.mayRepeat = true
-	r.GetBody = func() (io.ReadCloser, error) { return b.open(), nil }
-	r.Body = b.open()
+	open := b.open
+	if cap(b.data) <= smallBodySize {
+		data := b.data
+		// net/http writes the header separately unless it recognizes the type of the body's reader.
+		open = func() io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }
+	}
+	r.GetBody = func() (io.ReadCloser, error) { return open(), nil }
+	r.Body = open()
 	r.ContentLength = int64(len(b.data))
 	r.TransferEncoding = nil
 }

@@ -4,24 +4,27 @@ package frontend
 
 import (
 	"bufio"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"regfast/cmd/regfast-proxy/internal/forward"
 	"regfast/cmd/regfast-proxy/internal/keys"
 	"regfast/cmd/regfast-proxy/internal/telemetry"
 	rt "regfast/internal/registrytest"
 )
 
-const bufferSize = 4096
+const bufferSize = 2 * smallBodySize
 
 type testProxy struct {
 	*Handler
@@ -42,8 +45,11 @@ func newConfig(source string, maxRequests int) *Config {
 }
 
 func start(t *testing.T, source string, maxRequests int) testProxy {
-	c := newConfig(source, maxRequests)
-	handler := NewHandler(c, telemetry.NewMetrics(), http.HandlerFunc(echo))
+	return startBefore(t, newConfig(source, maxRequests), http.HandlerFunc(echo))
+}
+
+func startBefore(t *testing.T, c *Config, next http.Handler) testProxy {
+	handler := NewHandler(c, telemetry.NewMetrics(), next)
 	server := rt.Must(c.Serve(handler))
 	t.Cleanup(func() { server.Close() })
 	return testProxy{handler, t, server.Addr}
@@ -208,11 +214,34 @@ func TestBodiesShareOneBudget(t *testing.T) {
 
 func TestOpenRepliesKeepNoBuffers(t *testing.T) {
 	p := start(t, "url", 10)
-	for _, size := range []int{10, bufferSize, 2 * bufferSize} {
+	for _, size := range []int{10, smallBodySize, bufferSize, 2 * bufferSize} {
 		body := strings.Repeat("a", size)
 		p.expectText(p.expect(200, p.send(inOneChunk("/stream", body))), body)
 	}
 	p.takeWholeBudget()
+}
+
+func TestASmallBodyIsWrittenTogetherWithItsHeader(t *testing.T) {
+	body := fmt.Sprintf("%*s", 3000, `{"room":"a"}`)
+	for _, request := range []string{withLength("/", body), inOneChunk("/", body)} {
+		server, proxyEnd := net.Pipe()
+		defer server.Close()
+		server.SetDeadline(time.Now().Add(rt.Timeout))
+		transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return proxyEnd, nil }}
+		c := newConfig("json=room", 1)
+		rewrite := func(r *httputil.ProxyRequest) { c.Headers.Rewrite(r, "http", "server") }
+		p := startBefore(t, c, forward.NewReverseProxy(transport, rewrite, func(*http.Response) error { return nil }))
+		client := p.send(request)
+		// A read from a pipe returns the data of at most one write.
+		written := make([]byte, bufferSize)
+		size := rt.Must(server.Read(written))
+		if !strings.HasSuffix(string(written[:size]), "\r\n\r\n"+body) {
+			t.Errorf("the first write has %q", written[:size])
+		}
+		io.WriteString(server, "HTTP/1.1 204 No Content\r\n\r\n")
+		p.expect(204, client)
+		p.takeWholeBudget()
+	}
 }
 
 func TestABodyWithTheKeyMustFitTheBuffer(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"os/signal"
-	"runtime"
 	"syscall"
 
 	"regfast"
@@ -22,15 +21,10 @@ import (
 	"regfast/cmd/regfast-proxy/internal/wait"
 )
 
-// With a heap as small as a router's, the garbage collector would run every few hundred requests. Untouched
-// memory spaces its runs out. A higher GOGC would also multiply the memory of many connections.
-const ballastSize = 16 << 20
-
 // Run serves until a signal stops it.
 func Run(c *frontend.Config, watch *regfast.Watch, metrics telemetry.Metrics, signals process.Signals) error {
 	// Tools send SIGHUP after they have renewed a certificate.
 	signal.Ignore(syscall.SIGHUP)
-	defer runtime.KeepAlive(make([]byte, ballastSize))
 	handler := frontend.NewHandler(c, metrics, newForwarder(c, watch))
 	server, err := c.Serve(handler)
 	if err != nil {

@@ -17,6 +17,8 @@ type admission struct {
 	// ctx ends when the key has to move, or the admission is released.
 	ctx        context.Context
 	isReleased bool
+	// stopFollowing detaches noteStop from ctx. It is nil if the admission was refused.
+	stopFollowing func() bool
 }
 
 // admissions has those of the holds and of the requests that may write, and knows which ones delay a move.
@@ -51,7 +53,7 @@ func (s *admissions) acquire(ctx context.Context, key string) (*admission, error
 		s.release(a)
 		return nil, regfast.ErrMisdirected
 	}
-	context.AfterFunc(a.ctx, func() { s.noteStop(a) })
+	a.stopFollowing = context.AfterFunc(a.ctx, func() { s.noteStop(a) })
 	return a, nil
 }
 
@@ -65,6 +67,10 @@ func (s *admissions) noteStop(a *admission) {
 
 func (s *admissions) release(a *admission) {
 	defer a.inner.Release()
+	if a.stopFollowing != nil {
+		// The release ends ctx, which would start a goroutine for nothing.
+		a.stopFollowing()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.isReleased = true

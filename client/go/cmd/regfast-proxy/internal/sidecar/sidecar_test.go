@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"runtime/metrics"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -73,6 +74,24 @@ func TestAClientThatHasGoneLeavesNoAdmission(t *testing.T) {
 	}
 	if status := s.status(0); status.count != 0 || status.stopped != 0 {
 		t.Errorf("%+v", status)
+	}
+}
+
+func TestAReleaseStartsNoGoroutine(t *testing.T) {
+	const count = 10_000
+	goroutinesCreated := func() uint64 {
+		samples := []metrics.Sample{{Name: "/sched/goroutines-created:goroutines"}}
+		metrics.Read(samples)
+		return samples[0].Value.Uint64()
+	}
+	s := newAdmissions(register(t))
+	before := goroutinesCreated()
+	for range count {
+		s.release(rt.Must(s.acquire(t.Context(), "k")))
+	}
+	// The registration starts a few in the meantime.
+	if created := goroutinesCreated() - before; created >= count {
+		t.Errorf("%d goroutines were started", created)
 	}
 }
 
