@@ -6,14 +6,19 @@ import functools
 import http.client
 import re
 import socket
+import ssl
 import sys
 
+from .certificates import Certificate
 from .cluster import TOP
 from .go import MODULE, go
-from .process import TIMEOUT_S, Process, until
+from .process import TIMEOUT_S, Process, need, until
+from .rooms import NODE_ENV, import_websocket
 
 SOURCE = MODULE / "cmd/regfast-proxy"
-NOTES = sys.executable, "-IS", TOP / "tests/system/sharding/servers/notes.py"
+SERVERS = TOP / "tests/system/sharding/servers"
+NOTES = sys.executable, "-IS", SERVERS / "notes.py"
+SOCKETS = "env", f"NODE_PATH={NODE_ENV['NODE_PATH']}", "node", SERVERS / "sockets.js"
 NEVER_LISTENS = "sh", "-c", 'trap "exit 0" TERM; sleep infinity & wait'
 
 
@@ -120,3 +125,39 @@ class Proxies:
         sidecar = self.sidecar(name, *options, **settings).await_ready()
         self.registry.await_state("rooms", name, "alive")
         return sidecar
+
+
+class Chain:
+    """A router, and sidecars with the server SOCKETS. TLS applies to both hops or to neither."""
+
+    def __init__(self, proxies, has_tls):
+        need("node")
+        self.proxies, self.has_tls = proxies, has_tls
+        self.outer = Certificate(proxies.cluster, "routers", host="127.0.0.1")
+        self._inner = Certificate(proxies.cluster, "sidecars", host="rooms")
+        self._client_context = ssl.create_default_context(cafile=self.outer.cert)
+        self.node_env = NODE_ENV | {"NODE_EXTRA_CA_CERTS": self.outer.cert}
+
+    def _tls_options(self, certificate):
+        return (*certificate.options, "-member-ca", self._inner.cert) if self.has_tls else ()
+
+    def join(self, name, *options):
+        return self.proxies.join(name, *self._tls_options(self._inner), *options, server=SOCKETS)
+
+    def start_router(self, *options):
+        self.router = self.proxies.router(*self._tls_options(self.outer), *options).await_ready()
+
+    def url(self, scheme, room="k"):
+        """`scheme` is that without TLS."""
+        return f"{scheme}{'s' if self.has_tls else ''}://127.0.0.1:{self.router.port}/?room={room}"
+
+    def connect(self):
+        """Returns a connection to the router."""
+        connection = connect(self.router.port)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self.has_tls:
+            connection = self._client_context.wrap_socket(connection, server_hostname="127.0.0.1")
+        return self.proxies.cluster.enter(connection)
+
+    def websocket(self, room="k"):
+        return import_websocket().create_connection(self.url("ws", room), TIMEOUT_S, socket=self.connect())

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Fixtures for the groups of tests/harness/counters.py and reminders.py."""
+"""Fixtures for the groups of tests/harness/counters.py, proxy.py and reminders.py."""
 
 import sys
 import tempfile
@@ -9,6 +9,7 @@ from harness import TOP
 from harness.counters import ACTIVE_KEYS, LIMIT, Counters
 from harness.go import MODULE, go
 from harness.java import counters_program
+from harness.proxy import Proxies, build_proxy
 from harness.reminders import Group
 
 
@@ -63,3 +64,19 @@ def group(cluster, regfast):
     pytest.importorskip("uvicorn")
     pytest.importorskip("sortedcontainers")
     return Group(cluster)
+
+
+@pytest.fixture
+def proxy_program(request, tmp_path_factory):
+    """The first stage of CI saves the time for a build with the race detector."""
+    return build_proxy(
+        tmp_path_factory.getbasetemp(), *(["-race"] if request.node.get_closest_marker("extended") else [])
+    )
+
+
+@pytest.fixture
+def proxies(cluster, proxy_program):
+    registry = cluster.registry(
+        "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.memory_dir(), warm=True
+    )
+    return Proxies(cluster, proxy_program, [registry], "-drain", "200ms")

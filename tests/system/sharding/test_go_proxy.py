@@ -28,19 +28,8 @@ UPGRADE = "Connection: Upgrade\r\nUpgrade: websocket\r\n"
 
 
 @pytest.fixture
-def program(request, tmp_path_factory):
-    """The first stage of CI saves the time for a build with the race detector."""
-    return build_proxy(
-        tmp_path_factory.getbasetemp(), *(["-race"] if request.node.get_closest_marker("extended") else [])
-    )
-
-
-@pytest.fixture
-def group(cluster, program):
-    registry = cluster.registry(
-        "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", cluster.memory_dir(), warm=True
-    )
-    return Proxies(cluster, program, [registry], "-drain", "200ms")
+def group(proxies):
+    return proxies
 
 
 def ask_server(sidecar, method="GET", path="/"):
@@ -589,8 +578,8 @@ def test_a_frozen_sidecar_restarts_its_server_unless_it_carries_state(group, mod
 
 
 @pytest.mark.realtime
-def test_a_sidecar_that_was_cut_off_restarts_its_server(cluster, program):
-    group = Proxies(cluster, program, [cluster.registry("-allow-leases", host=cluster.host())])
+def test_a_sidecar_that_was_cut_off_restarts_its_server(cluster, proxy_program):
+    group = Proxies(cluster, proxy_program, [cluster.registry("-allow-leases", host=cluster.host())])
     first, second = (group.join(name, *MOVE, "-ttl", "6s", server=NOTES, host=cluster.host()) for name in "ab")
     server = ask_server(first)["pid"]
     with cluster.partition(first.host):
@@ -629,8 +618,8 @@ def test_a_stop_without_registries_keeps_the_state_or_fails(group):
 
 
 @pytest.mark.realtime
-def test_a_refused_registration_ends_the_sidecar(cluster, program):
-    assert Proxies(cluster, program, [cluster.registry()]).sidecar("a", server=NOTES).wait() == 125
+def test_a_refused_registration_ends_the_sidecar(cluster, proxy_program):
+    assert Proxies(cluster, proxy_program, [cluster.registry()]).sidecar("a", server=NOTES).wait() == 125
 
 
 # ---- the public port ----
@@ -829,8 +818,8 @@ def test_a_stop_loses_nothing_while_visitors_fill_every_limit(group, limit):
 
 
 @pytest.mark.realtime
-def test_checks_and_hooks_work_while_visitors_have_all_local_ports(cluster, program):
-    group = Proxies(cluster, program, [cluster.registry("-allow-leases", host=cluster.host())])
+def test_checks_and_hooks_work_while_visitors_have_all_local_ports(cluster, proxy_program):
+    group = Proxies(cluster, proxy_program, [cluster.registry("-allow-leases", host=cluster.host())])
     host = cluster.host()
     sidecar = group.join("a", "-check", "http:///health", *CARRY, server=NOTES, host=host)
     append(sidecar, "1")

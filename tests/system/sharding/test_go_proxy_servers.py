@@ -11,17 +11,15 @@ import shutil
 import signal
 import sqlite3
 import time
-from pathlib import Path
 
 import pytest
 from harness import TOP, need, run
 from harness.certificates import Certificate
-from harness.proxy import Proxies, build_proxy
+from harness.proxy import SERVERS, Proxies, build_proxy
 from harness.shell import Shell, commands_of
 
 pytestmark = pytest.mark.unsanitized
 
-SERVERS = Path(__file__).with_name("servers")
 EXAMPLE = TOP / "client/examples/hocuspocus"
 GUIDE = (TOP / "docs/guides/existing-servers.md").read_text()
 NODE = TOP / "build/node"
