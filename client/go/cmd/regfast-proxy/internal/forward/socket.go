@@ -9,7 +9,13 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"time"
 )
+
+// lingerTime delays the report of a failed write, upon which the proxy closes both connections. The peer that has
+// gone may have sent a last message, and the opposite direction needs time to pass all of it on. The end of that
+// direction usually closes the connections sooner.
+const lingerTime = 500 * time.Millisecond
 
 // socketBuffers is ordered by size.
 var socketBuffers = [...]socketPool{{size: 1 << 10}, {size: 8 << 10}, {size: copyBufferSize}}
@@ -59,7 +65,7 @@ func poolFor(messageSize int64) *socketPool {
 }
 
 // relayMessage copies until a read does not fill its buffer, which it takes for the end of a message.
-// It returns the number of bytes that it has written.
+// So a message that fills its buffer exactly is counted together with the next. It returns the number of bytes written.
 func relayMessage(to io.Writer, from io.Reader, pool *socketPool) (size int64, err error) {
 	for {
 		n, err := pool.copyOnce(to, from)
@@ -84,6 +90,7 @@ func (p *socketPool) copyOnce(to io.Writer, from io.Reader) (int, error) {
 	}
 	written, err := to.Write((*buffer)[:n])
 	if err != nil {
+		time.Sleep(lingerTime)
 		return written, err
 	}
 	return written, readErr

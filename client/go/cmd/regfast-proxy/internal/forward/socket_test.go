@@ -5,7 +5,6 @@ package forward
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -13,12 +12,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
-	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	rt "regfast/internal/registrytest"
@@ -99,43 +99,104 @@ func TestARelayPassesOnTheDataBeforeAnError(t *testing.T) {
 	}
 }
 
-// A watchedConn records the size of the buffer of its latest read.
-type watchedConn struct {
+// A peer is the proxy's end of a connection.
+type peer struct {
 	net.Conn
-	bufferSize atomic.Int64
+	// bufferSize is that of the latest read.
+	bufferSize   atomic.Int64
+	isHalfClosed atomic.Bool
 }
 
-func (c *watchedConn) Read(p []byte) (int, error) {
-	c.bufferSize.Store(int64(len(p)))
-	return c.Conn.Read(p)
+func newPeer() (proxyEnd *peer, testEnd net.Conn) {
+	proxyEnd = &peer{}
+	proxyEnd.Conn, testEnd = net.Pipe()
+	return proxyEnd, testEnd
+}
+
+func (p *peer) Read(buffer []byte) (int, error) {
+	p.bufferSize.Store(int64(len(buffer)))
+	return p.Conn.Read(buffer)
+}
+
+func (p *peer) CloseWrite() error {
+	p.isHalfClosed.Store(true)
+	return nil
+}
+
+// A departedPeer has closed its connection, but its last bytes have not been read yet.
+type departedPeer struct {
+	net.Conn
+	unread io.Reader
+}
+
+func (p departedPeer) Read(buffer []byte) (int, error) { return p.unread.Read(buffer) }
+func (departedPeer) Write([]byte) (int, error)         { return 0, syscall.EPIPE }
+func (departedPeer) Close() error                      { return nil }
+
+// An upgrade is the ResponseWriter and the transport of a request that becomes a WebSocket.
+type upgrade struct {
+	http.ResponseWriter
+	client, server net.Conn
+}
+
+var upgradeHeader = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
+
+func (u upgrade) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return u.client, bufio.NewReadWriter(nil, bufio.NewWriter(io.Discard)), nil
+}
+
+func (u upgrade) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Header: upgradeHeader, Body: u.server}, nil
+}
+
+// startWebSocket lets a proxy copy between two connections. It returns when both directions wait.
+func startWebSocket(client, server net.Conn) {
+	u := upgrade{httptest.NewRecorder(), client, server}
+	request := httptest.NewRequest("GET", "/", nil)
+	request.Header = upgradeHeader
+	proxy := NewReverseProxy(u, func(*httputil.ProxyRequest) {}, func(*http.Response) error { return nil })
+	go proxy.ServeHTTP(u, request)
+	synctest.Wait()
 }
 
 // A later version of ReverseProxy could copy in another way, which would silently double the memory of a WebSocket.
-func TestTheProxyUsesTheRelayInBothDirections(t *testing.T) {
-	server, pipeEnd := net.Pipe()
-	defer server.Close()
-	proxyEnd := &watchedConn{Conn: pipeEnd}
-	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return proxyEnd, nil }}
-	rewrite := func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: "server"}) }
-	proxy := httptest.NewServer(NewReverseProxy(transport, rewrite, func(*http.Response) error { return nil }))
-	defer proxy.Close()
-	client := rt.Must(net.Dial("tcp", proxy.Listener.Addr().String()))
-	defer client.Close()
-	client.SetDeadline(time.Now().Add(rt.Timeout))
-	server.SetDeadline(time.Now().Add(rt.Timeout))
+func TestTheProxyWaitsWithSmallBuffersAndPassesAHalfCloseOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		toClient, client := newPeer()
+		toServer, server := newPeer()
+		defer server.Close()
+		startWebSocket(toClient, toServer)
+		for _, conn := range []*peer{toClient, toServer} {
+			if size := conn.bufferSize.Load(); size != int64(socketBuffers[0].size) {
+				t.Errorf("the proxy waits with a buffer of %d bytes", size)
+			}
+		}
+		client.Close()
+		synctest.Wait()
+		if !toServer.isHalfClosed.Load() {
+			t.Error("the server has got no half-close")
+		}
+	})
+}
 
-	const upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
-	io.WriteString(client, "GET / HTTP/1.1\r\nHost: a\r\n"+upgrade)
-	rt.Must(http.ReadRequest(bufio.NewReader(server)))
-	io.WriteString(server, "HTTP/1.1 101 Switching Protocols\r\n"+upgrade)
-	rt.Must(http.ReadResponse(bufio.NewReader(client), nil))
-
-	smallest := socketBuffers[0].size
-	rt.Until(t, "the proxy waits for the server with a small buffer", func() bool { return proxyEnd.bufferSize.Load() == int64(smallest) })
-	message := make([]byte, 4*smallest)
-	rt.Must(client.Write(message))
-	// A read from a pipe returns the data of at most one write.
-	if size := rt.Must(server.Read(message)); size > smallest {
-		t.Errorf("the proxy has waited for the client with a buffer of at least %d bytes", size)
+func TestTheLastMessageOfAPeerSurvivesAFailedWriteToIt(t *testing.T) {
+	for _, isClient := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			message := strings.Repeat("a", 20_000)
+			departed := departedPeer{unread: strings.NewReader(message)}
+			proxyEnd, survivor := net.Pipe()
+			if isClient {
+				startWebSocket(departed, proxyEnd)
+			} else {
+				startWebSocket(proxyEnd, departed)
+			}
+			io.WriteString(survivor, "too late")
+			synctest.Wait()
+			if received := rt.Must(io.ReadAll(survivor)); string(received) != message {
+				t.Errorf("only %d bytes have arrived", len(received))
+			}
+			// The direction with the failed write must end too.
+			time.Sleep(lingerTime)
+		})
 	}
 }
