@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"time"
 
 	"regfast"
@@ -29,11 +30,6 @@ import (
 )
 
 const version = "0.6.0"
-
-// With a heap as small as a proxy's, the garbage collector would run every few hundred requests. A ballast of untouched
-// memory spaces its runs out, and lets as much garbage accumulate. A higher GOGC would also multiply the memory of many
-// connections. A sidecar's ballast is smaller, because each server has a sidecar.
-var ballastSizes = map[string]int{"router": 16 << 20, "sidecar": 8 << 20}
 
 const usage = `usage: regfast-proxy router -group GROUP -key SOURCE -listen HOST:PORT
        regfast-proxy sidecar -group GROUP -key SOURCE -addr HOST:PORT -port PORT -- PROGRAM [ARGUMENT]...
@@ -87,6 +83,20 @@ func run(args []string) error {
 	return usageError(fmt.Errorf("unknown command %q; expected router or sidecar", args[0]))
 }
 
+// ballastSize returns the bytes of untouched memory that space the runs of the garbage collector out. With a heap as
+// small as a proxy's, it would otherwise run every few hundred requests. A higher GOGC would also multiply the memory
+// of many connections.
+func ballastSize(isSidecar bool) int64 {
+	size := int64(16 << 20)
+	if isSidecar {
+		// As much garbage accumulates, and each server has a sidecar.
+		size /= 2
+	}
+	// The ballast counts toward GOMEMLIMIT, near which the collector runs all the time.
+	memoryLimit := debug.SetMemoryLimit(-1)
+	return min(size, memoryLimit/8)
+}
+
 func runProxy(command string, args []string) error {
 	o, err := parseOptions(command, args)
 	if errors.Is(err, flag.ErrHelp) {
@@ -95,7 +105,7 @@ func runProxy(command string, args []string) error {
 	if err != nil {
 		return usageError(fmt.Errorf("%w; see regfast-proxy %s -help", err, command))
 	}
-	defer runtime.KeepAlive(make([]byte, ballastSizes[command]))
+	defer runtime.KeepAlive(make([]byte, ballastSize(o.isSidecar)))
 	client, err := regfast.NewClient(o.registries, &o.client)
 	if err != nil {
 		return usageError(err)
