@@ -154,6 +154,7 @@ func (x *exchange) run(r *http.Request, trace *httptrace.ClientTrace) {
 
 func (x *exchange) send(ctx context.Context, r *http.Request, trace *httptrace.ClientTrace) (*http.Response, error) {
 	body := r.Body
+	// A buffered body outlasts its client as it is; see forward.NewReverseProxy.
 	if body != nil && r.GetBody == nil {
 		streamed := newHalfClosingBody(x.limitCtx, r)
 		trace.GotConn = func(info httptrace.GotConnInfo) { streamed.conn = info.Conn.(*serverConn) }

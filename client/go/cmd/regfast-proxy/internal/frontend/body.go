@@ -23,10 +23,10 @@ const (
 	// All buffers together may be as large as bodiesInBudget bodies of the full size.
 	bodiesInBudget  = 64
 	firstBufferSize = 1024
-	// Each step of growth copies the buffer. A visitor can take growthFactor times as much of the budget as it has sent.
+	// Each step of growth copies the buffer, but a larger factor lets a visitor take more of the budget than it has sent.
 	growthFactor = 4
-	// A body of up to smallBodySize can be sent together with its header. It stays in memory until its request ends,
-	// also after its share of the budget has been released.
+	// smallBodySize is the size of net/http's write buffer, so no larger body can share a write with its header.
+	// A small body stays in memory until its request ends, also after its share of the budget has been released.
 	smallBodySize = 4096
 	// A body that is incomplete after bufferingTime is passed on, unless the key may be in it.
 	bufferingTime = 500 * time.Millisecond

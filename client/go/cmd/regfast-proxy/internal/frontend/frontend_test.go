@@ -13,10 +13,12 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"os"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+	"weak"
 
 	"regfast/cmd/regfast-proxy/internal/forward"
 	"regfast/cmd/regfast-proxy/internal/keys"
@@ -219,6 +221,21 @@ func TestOpenRepliesKeepNoBuffers(t *testing.T) {
 		p.expectText(p.expect(200, p.send(inOneChunk("/stream", body))), body)
 	}
 	p.takeWholeBudget()
+}
+
+func TestOnlyASmallBodyOutlastsItsShareOfTheBudget(t *testing.T) {
+	p := start(t, "json=room", 1)
+	r := httptest.NewRequest("POST", "/", strings.NewReader(strings.Repeat("a", smallBodySize+1)))
+	buffer := &bodyBuffer{budget: p.bodyBudget, limit: bufferSize}
+	rt.Check(buffer.fill(r, &p.config.Key))
+	buffer.makeRepeatable(r)
+	data := weak.Make(&buffer.data[0])
+	buffer.release()
+	rt.Until(t, "the body is freed", func() bool {
+		runtime.GC()
+		return data.Value() == nil
+	})
+	runtime.KeepAlive(r)
 }
 
 func TestASmallBodyIsWrittenTogetherWithItsHeader(t *testing.T) {

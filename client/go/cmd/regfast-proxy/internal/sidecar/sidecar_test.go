@@ -90,7 +90,7 @@ func TestAReleaseStartsNoGoroutine(t *testing.T) {
 		s.release(rt.Must(s.acquire(t.Context(), "k")))
 	}
 	// The registration starts a few in the meantime.
-	if created := goroutinesCreated() - before; created >= count {
+	if created := goroutinesCreated() - before; created > count/2 {
 		t.Errorf("%d goroutines were started", created)
 	}
 }
