@@ -83,13 +83,13 @@ func run(args []string) error {
 	return usageError(fmt.Errorf("unknown command %q; expected router or sidecar", args[0]))
 }
 
-// ballastSize returns the bytes of untouched memory that space the runs of the garbage collector out. With a heap as
+// ballastSize returns the bytes of untouched memory that make the garbage collector run less often. With a heap as
 // small as a proxy's, it would otherwise run every few hundred requests. A higher GOGC would also multiply the memory
 // of many connections.
 func ballastSize(isSidecar bool) int64 {
 	size := int64(16 << 20)
 	if isSidecar {
-		// As much garbage accumulates, and each server has a sidecar.
+		// A ballast allows as much garbage as its own size, and each server has a sidecar.
 		size /= 2
 	}
 	// The ballast counts toward GOMEMLIMIT, near which the collector runs all the time.
