@@ -59,6 +59,9 @@ func (c *readConn) Close() error {
 		return socket.Close()
 	}
 	c.abandoned.Add(1)
+	_ = socket.CloseWrite()
+	// The original is closed first. A read in progress could otherwise return data from which the duplicate has taken a byte.
+	err = socket.Close()
 	go func() {
 		defer c.abandoned.Add(-1)
 		defer duplicate.Close()
@@ -66,6 +69,5 @@ func (c *readConn) Close() error {
 		// The read ends with the server's reply or its close.
 		_, _ = duplicate.Read(make([]byte, 1))
 	}()
-	_ = socket.CloseWrite()
-	return socket.Close()
+	return err
 }

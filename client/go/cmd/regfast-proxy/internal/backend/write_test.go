@@ -213,6 +213,32 @@ func TestATimeoutMayCrossAnInformationalReply(t *testing.T) {
 	})
 }
 
+// The race that this test looks for has occurred in about one of 150 attempts.
+func TestACloseTakesNoByteFromAReadInProgress(t *testing.T) {
+	port := rt.Must(net.Listen("tcp", "127.0.0.1:0"))
+	defer port.Close()
+	transport := NewReadTransport(never, 1, new(atomic.Int64))
+	for range 1000 {
+		conn := rt.Must(transport.DialContext(t.Context(), "tcp", port.Addr().String()))
+		server := rt.Must(port.Accept())
+		io.WriteString(conn, "request")
+		received := make(chan string)
+		go func() {
+			data, _ := io.ReadAll(conn)
+			received <- string(data)
+		}()
+		go func() {
+			defer server.Close()
+			io.ReadAll(server)
+			io.WriteString(server, "reply")
+		}()
+		conn.Close()
+		if text := <-received; !strings.HasPrefix("reply", text) {
+			t.Fatalf("the read has returned %q", text)
+		}
+	}
+}
+
 func TestAClosedReadCountsUntilTheServerAnswersOrTimesOut(t *testing.T) {
 	port := rt.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer port.Close()
