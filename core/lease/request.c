@@ -126,14 +126,14 @@ static int check_mark(const struct rf_mark *mark, struct rf_error *err)
 
 int rf_lease_request_check(const struct rf_lease_request *request, struct rf_error *err)
 {
-    const struct rf_member *member = &request->lease.member;
-    if (check_text("group", member->group == NULL ? "" : member->group, err) < 0) {
+    const char *group = rf_lease_request_group(request);
+    if (check_text("group", group == NULL ? "" : group, err) < 0) {
         return -EINVAL;
     }
-    if (rf_lease_op_is_mark(request->op)) {
-        const struct rf_mark mark = rf_lease_request_mark(request);
-        return check_mark(&mark, err);
+    if (request->op == RF_LEASE_MARK) {
+        return check_mark(&request->mark, err);
     }
+    const struct rf_member *member = &request->lease.member;
     if (check_text("id", member->id == NULL ? "" : member->id, err) < 0 ||
         check_text("addr", member->addr, err) < 0) {
         return -EINVAL;

@@ -214,7 +214,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
                     rf_leases_admit *admit, void *context, struct rf_lease_result *ret_result,
                     uint64_t *ret_version, struct rf_error *err)
 {
-    RF_ASSERT(request->op != RF_LEASE_CLOSED && !rf_lease_op_is_mark(request->op));
+    RF_ASSERT(request->op != RF_LEASE_CLOSED && request->op != RF_LEASE_MARK);
     *ret_result = (struct rf_lease_result){0};
     *ret_version = 0;
     if (leases->own->has_left) {

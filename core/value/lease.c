@@ -33,3 +33,18 @@ const struct rf_field rf_lease_fields[] = {
 };
 
 static_assert(sizeof(rf_lease_fields) / sizeof(rf_lease_fields[0]) <= RF_FIELDS_MAX, "raise it");
+
+size_t rf_lease_request_texts_size(const struct rf_lease_request *request)
+{
+    return request->op == RF_LEASE_MARK ? rf_mark_texts_size(&request->mark)
+                                        : rf_fields_size(rf_lease_fields, &request->lease);
+}
+
+void rf_lease_request_put(struct rf_lease_request *request, char **at)
+{
+    if (request->op == RF_LEASE_MARK) {
+        request->mark = rf_mark_put(at, &request->mark);
+    } else {
+        rf_fields_put(rf_lease_fields, &request->lease, at);
+    }
+}

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * lease.h - a lease, a request to register, renew or deregister it, and the result.
+ * lease.h - a lease, a request that changes a lease or a mark (mark.h), and the result.
  *
  * The APIs create requests, and the lease table executes them. docs/internals/leases.md has the
  * rules.
@@ -34,15 +34,8 @@ enum rf_lease_op {
     /* The client has closed a held connection. This repeats its last PUT, and ends the instance if
      * `addr` refuses a connection. */
     RF_LEASE_CLOSED,
-    /* An operator sets or lifts a mark, for members of any source: see rf_lease_request_mark. */
-    RF_LEASE_MARK,
-    RF_LEASE_UNMARK,
+    RF_LEASE_MARK, /* an operator sets or lifts a mark, for members of any source */
 };
-
-static inline bool rf_lease_op_is_mark(enum rf_lease_op op)
-{
-    return op == RF_LEASE_MARK || op == RF_LEASE_UNMARK;
-}
 
 /* A lease, as a client asks for it and a registry stores it. The strings are borrowed. */
 struct rf_lease {
@@ -73,9 +66,13 @@ extern const struct rf_field rf_lease_fields[];
 
 struct rf_lease_request {
     enum rf_lease_op op;
-    /* RF_LEASE_DELETE uses only the member's `group` and `id`, and optionally its `instance` and
-     * `addr`. */
-    struct rf_lease lease;
+    union {
+        /* For RF_LEASE_PUT, RF_LEASE_DELETE and RF_LEASE_CLOSED. RF_LEASE_DELETE uses only the
+         * member's `group` and `id`, and optionally its `instance` and `addr`. */
+        struct rf_lease lease;
+        /* For RF_LEASE_MARK: the mark to set, or with `is_lifted` to lift. `since_ms` is 0. */
+        struct rf_mark mark;
+    };
     /* Orders the writes of an instance: the client increments it for each attempt, including
      * renewals and retries. 0: not given, and the registries' clocks order the writes. It is no
      * part of the lease, because writes with different numbers share one stored lease. */
@@ -90,24 +87,16 @@ struct rf_lease_request {
 
     /* With `is_held`: the connection counts as held even if no majority has confirmed the PUT. */
     bool holds_unconfirmed;
-
-    enum rf_mark_kind mark_kind; /* for RF_LEASE_MARK and RF_LEASE_UNMARK */
-    uint64_t position;           /* for a pin: the hash of the pinned key */
 };
 
-/* The mark of an RF_LEASE_MARK or RF_LEASE_UNMARK. The request's member carries its strings. */
-static inline struct rf_mark rf_lease_request_mark(const struct rf_lease_request *request)
+static inline const char *rf_lease_request_group(const struct rf_lease_request *request)
 {
-    const struct rf_member *member = &request->lease.member;
-    return (struct rf_mark){.kind = request->mark_kind,
-                            .is_lifted = request->op == RF_LEASE_UNMARK,
-                            .group = member->group,
-                            .id = member->id,
-                            .reason = member->output,
-                            .weight = member->weight,
-                            .position = request->position,
-                            .key = member->hash_key};
+    return request->op == RF_LEASE_MARK ? request->mark.group : request->lease.member.group;
 }
+
+/* For a deep copy of a request, like rf_fields_size and rf_fields_put. */
+size_t rf_lease_request_texts_size(const struct rf_lease_request *request);
+void rf_lease_request_put(struct rf_lease_request *request, char **at);
 
 /*
  * A request ends with 0 or one of these errors:

@@ -89,15 +89,13 @@ enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
  * A member is named by its group and id. Strings are NUL-terminated and, unless another header
  * describes them, have 1..RF_NAME_SIZE_MAX bytes and no control characters.
  *
- * A catalog resolves some fields for the group's placement (rf_group.members). A request for a mark
- * uses `output`, `weight` and `hash_key` for the mark's own values (rf_lease_request_mark).
+ * A catalog resolves some fields for the group's placement (rf_group.members).
  */
 struct rf_member {
     /* What the registrant states. `id`, `group` and `addr` are required. */
 
-    /* The member's name, which is unique within its group. It is empty where the struct stands for
-     * no member: in a mark request that needs none (rf_mark_names_member), and in an external
-     * source's reservation of a group. */
+    /* The member's name, which is unique within its group. It is empty only in an external source's
+     * reservation of a group. */
     const char *id;
 
     /* The name of its group. It is NULL for a gossip node without the tag "group", which is no
@@ -105,8 +103,8 @@ struct rf_member {
     const char *group;
 
     /* It is returned to clients verbatim, and is usually HOST:PORT. It may be NULL where the struct
-     * only names a member, as in a removal or a mark request, and in a gossip member that has not
-     * been validated yet. */
+     * only names a member, as in a removal, and in a gossip member that has not been validated
+     * yet. */
     const char *addr;
 
     /* The string from which its ring points are derived; NULL stands for `addr`. The placements v2

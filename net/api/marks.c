@@ -9,23 +9,22 @@
 
 /* ---- requests ---- */
 
-struct rf_member *rf_api_draft_mark(struct rf_lease_draft *draft, enum rf_lease_op op,
-                                    enum rf_mark_kind kind)
+struct rf_mark *rf_api_draft_mark(struct rf_lease_draft *draft, enum rf_mark_kind kind,
+                                  bool is_lifted)
 {
-    struct rf_member *member = rf_lease_draft_init(draft, op);
-    draft->request.mark_kind = kind;
-    member->id = "";
-    return member;
+    (void)rf_lease_draft_init(draft, RF_LEASE_MARK);
+    draft->request.mark = (struct rf_mark){.id = "", .is_lifted = is_lifted, .kind = kind};
+    return &draft->request.mark;
 }
 
 void rf_api_draft_pin_key(struct rf_lease_draft *draft, struct rf_slice key)
 {
-    draft->request.position =
-        rf_placement_spec_hash(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), key.data, key.size);
+    struct rf_mark *mark = &draft->request.mark;
+    mark->position = rf_placement_spec_hash(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), key.data, key.size);
     const char *text = NULL;
-    if (draft->request.op == RF_LEASE_MARK && key.size > 0 &&
+    if (!mark->is_lifted && key.size > 0 &&
         rf_lease_draft_copy(draft, "key", key, &text, NULL) == 0 && rf_text_is_printable(text)) {
-        draft->request.lease.member.hash_key = text;
+        mark->key = text;
     }
 }
 

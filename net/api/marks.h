@@ -8,9 +8,9 @@
 #include "net/rpc/call.h"
 #include "net/service/write/write.h"
 
-/* Starts a request for a mark, and returns its member. The id is empty. */
-struct rf_member *rf_api_draft_mark(struct rf_lease_draft *draft, enum rf_lease_op op,
-                                    enum rf_mark_kind kind);
+/* Starts a request that sets or lifts a mark, and returns that mark. Its id is empty. */
+struct rf_mark *rf_api_draft_mark(struct rf_lease_draft *draft, enum rf_mark_kind kind,
+                                  bool is_lifted);
 
 /* Sets the position of a pin, and keeps its key if that can be shown as text. */
 void rf_api_draft_pin_key(struct rf_lease_draft *draft, struct rf_slice key);

@@ -18,8 +18,9 @@ struct rf_lease_order {
     /* The client's pending write, or NULL if no client waits for a reply, as with RF_LEASE_CLOSED.
      * The backend sets its results. */
     struct rf_pending_write *write;
-    struct rf_lease_request request; /* its strings are valid only during `submit` */
-    struct rf_quota quota;           /* the quota of the writer's access token */
+    struct rf_lease_request request; /* its strings and `token` are valid only during `submit` */
+    const char *token;               /* the name of the writer's access token, or NULL */
+    struct rf_quota quota;           /* the quota of that token */
     /* The load and the disabled points were removed from `request`. Each renewal must come here,
      * so that they are stored as soon as all registries know them. */
     bool is_reduced;

@@ -148,13 +148,13 @@ int rf_lease_marks_execute(struct rf_lease_marks *marks, const struct rf_catalog
                            struct rf_error *err)
 {
     struct rf_leases *leases = marks->shared->leases;
-    const struct rf_mark mark = rf_lease_request_mark(request);
-    const int code = mark.is_lifted ? check_lift(leases, catalog, &mark, err)
-                                    : check_set(marks, catalog, &mark, request->is_forced, err);
+    const struct rf_mark *mark = &request->mark;
+    const int code = mark->is_lifted ? check_lift(leases, catalog, mark, err)
+                                     : check_set(marks, catalog, mark, request->is_forced, err);
     if (code < 0) {
         return code;
     }
-    return rf_leases_set_mark(leases, &mark, rf_lease_mark_is_listed(catalog, &mark), ret_version,
+    return rf_leases_set_mark(leases, mark, rf_lease_mark_is_listed(catalog, mark), ret_version,
                               err);
 }
 

@@ -35,9 +35,8 @@ RF_NODISCARD int rf_lease_marks_open(struct rf_lease_marks *marks, int dir_fd,
                                      struct rf_error *err);
 
 /*
- * Executes RF_LEASE_MARK or RF_LEASE_UNMARK. `catalog` is the published catalog. To find
- * out whether the other registries have received the change, pass *ret_version to
- * rf_leases_confirmation.
+ * Executes an RF_LEASE_MARK. `catalog` is the published catalog. To find out whether the other
+ * registries have received the change, pass *ret_version to rf_leases_confirmation.
  * Errors: see core/value/lease.h.
  */
 RF_NODISCARD int rf_lease_marks_execute(struct rf_lease_marks *marks,

@@ -140,11 +140,11 @@ static bool has_peers(const struct rf_lease_writes *writes)
 static bool is_overdue(const struct rf_lease_writes *writes, const struct rf_pending_write *write)
 {
     const struct rf_lease_request *request = &write->request;
-    const struct rf_group *group = find_group(writes, request->lease.member.group);
+    const struct rf_group *group = find_group(writes, rf_lease_request_group(request));
     if (group == NULL || !group->is_overdue || write->result.code != 0) {
         return false;
     }
-    if (rf_lease_op_is_mark(request->op)) {
+    if (request->op == RF_LEASE_MARK) {
         return true;
     }
     /* The write may repeat one that has failed in this way. */
@@ -167,19 +167,20 @@ static bool is_renewal(const struct rf_lease_writes *writes, const struct rf_mem
  * renewal does not wait for the changes of other members, which may take longer than its TTL. */
 static bool is_deferred(const struct rf_lease_writes *writes, const struct rf_pending_write *write)
 {
-    const struct rf_member *member = &write->request.lease.member;
-    if (!rf_group_is_deferred(find_group(writes, member->group))) {
+    const char *group = rf_lease_request_group(&write->request);
+    if (!rf_group_is_deferred(find_group(writes, group))) {
         return false;
     }
-    return rf_lease_op_is_mark(write->request.op) ||
-           rf_member_table_is_pending(writes->reconciler->table, member->group, member->id);
+    return write->request.op == RF_LEASE_MARK ||
+           rf_member_table_is_pending(writes->reconciler->table, group,
+                                      write->request.lease.member.id);
 }
 
 /* Returns when a write that is executed stops waiting for the peers and the disk. */
 static uint64_t wait_end_ns(const struct rf_lease_writes *writes,
                             const struct rf_pending_write *write)
 {
-    if (rf_lease_op_is_mark(write->request.op)) {
+    if (write->request.op == RF_LEASE_MARK) {
         return write->executed_ns + (has_peers(writes) ? MARK_WAIT_MS : DISK_WAIT_MS) * RF_MS;
     }
     const bool is_confirmed =
@@ -193,7 +194,7 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
 {
     const struct rf_lease_confirmation confirmation =
         rf_leases_confirmation(writes->shared->leases, write->version);
-    const bool is_mark = rf_lease_op_is_mark(write->request.op);
+    const bool is_mark = write->request.op == RF_LEASE_MARK;
     const bool is_unsaved =
         is_mark && !rf_lease_marks_are_saved(writes->shared->marks, write->marks_version);
     const bool cannot_save =
@@ -230,7 +231,7 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
 
 static bool may_write(const struct rf_token *token, enum rf_lease_op op, const char *group)
 {
-    const enum rf_grant grant = rf_lease_op_is_mark(op) ? RF_GRANT_OPERATE : RF_GRANT_REGISTER;
+    const enum rf_grant grant = op == RF_LEASE_MARK ? RF_GRANT_OPERATE : RF_GRANT_REGISTER;
     return token != NULL && rf_patterns_match(token->patterns[grant], rf_slice_text(group));
 }
 
@@ -272,17 +273,17 @@ static int authorize(const struct rf_lease_writes *writes, struct rf_lease_order
 {
     struct rf_pending_write *write = order->write;
     const bool is_admin = write->client.ip_size == 0;
-    if (writes->tokens == NULL || (is_admin && rf_lease_op_is_mark(order->request.op))) {
+    if (writes->tokens == NULL || (is_admin && order->request.op == RF_LEASE_MARK)) {
         return 0;
     }
     const struct rf_token *token = write->has_token
                                        ? rf_tokens_find(writes->tokens, write->token_hash)
                                        : rf_tokens_anonymous(writes->tokens);
-    if (!may_write(token, order->request.op, order->request.lease.member.group)) {
+    if (!may_write(token, order->request.op, rf_lease_request_group(&order->request))) {
         return rf_error_set(&write->result, token == NULL ? RF_EAUTH : -EACCES,
                             "the token or its grant has just been revoked; ask for a new one");
     }
-    order->request.lease.token = token->name;
+    order->token = token->name;
     order->quota = token->quota;
     return 0;
 }
@@ -323,13 +324,12 @@ static void log_write(struct rf_lease_writes *writes, const struct rf_lease_orde
 {
     const struct rf_pending_write *write = order->write;
     const struct rf_lease_request *request = &write->request;
-    const char *token = order->request.lease.token;
+    const char *token = order->token;
     char from[RF_ADDRESS_TEXT_SIZE];
     if (write->lease_result.is_over_quota) {
         report_over_quota(writes, write);
-    } else if (rf_lease_op_is_mark(request->op) && write->result.code == 0) {
-        const struct rf_mark mark = rf_lease_request_mark(request);
-        log_mark(&writes->shared->log, &mark, token,
+    } else if (request->op == RF_LEASE_MARK && write->result.code == 0) {
+        log_mark(&writes->shared->log, &request->mark, token,
                  write->client.ip_size == 0 ? "admin" : rf_address_format(&write->client, from));
     } else if (write->lease_result.is_changed && token != NULL) {
         rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s addr=%s",
@@ -472,15 +472,15 @@ static bool execute_mark(struct rf_lease_writes *writes, struct rf_lease_order *
     struct rf_pending_write *write = order->write;
     struct rf_lease_backend *backend = rf_lease_backend(writes->shared);
     const bool is_external = rf_source_is_external(backend->source);
-    const struct rf_group *group = find_group(writes, request->lease.member.group);
+    const struct rf_mark *mark = &request->mark;
+    const struct rf_group *group = find_group(writes, mark->group);
     const bool is_in_backend = is_external && group != NULL && group->source == backend->source;
-    const struct rf_mark mark = rf_lease_request_mark(request);
-    if (admit_mark(writes, group, &mark, &write->result) < 0) {
+    if (admit_mark(writes, group, mark, &write->result) < 0) {
         return false;
     }
-    const struct rf_mark *own = rf_leases_find_mark(writes->shared->leases, &mark);
+    const struct rf_mark *own = rf_leases_find_mark(writes->shared->leases, mark);
     int code = RF_ENOTFOUND;
-    if (!is_in_backend || (mark.is_lifted && own != NULL && !own->is_lifted)) {
+    if (!is_in_backend || (mark->is_lifted && own != NULL && !own->is_lifted)) {
         code = rf_lease_marks_execute(writes->shared->marks, published(writes), request,
                                       &write->version, &write->result);
         write->marks_version = rf_leases_marks_version(writes->shared->leases);
@@ -491,7 +491,7 @@ static bool execute_mark(struct rf_lease_writes *writes, struct rf_lease_order *
         if (group == NULL || is_in_backend) {
             return backend->submit(backend, order);
         }
-        if (mark.is_lifted) {
+        if (mark->is_lifted) {
             (void)backend->submit(backend, &(struct rf_lease_order){.request = *request});
         }
     }
@@ -558,6 +558,7 @@ static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order 
 {
     struct rf_lease *lease = &order->request.lease;
     struct rf_lease_backend *backend = rf_lease_backend(writes->shared);
+    lease->token = order->token;
     if (order->request.op == RF_LEASE_PUT) {
         if (rf_claims_admit(&writes->reconciler->claims, lease->member.group, backend->source,
                             &order->write->result) < 0) {
@@ -588,7 +589,7 @@ static bool execute(struct rf_lease_writes *writes, struct rf_pending_write *wri
         writes->wakes_checks = true;
         return true;
     }
-    const bool is_mark = rf_lease_op_is_mark(write->request.op);
+    const bool is_mark = write->request.op == RF_LEASE_MARK;
     if (is_mark ? execute_mark(writes, &order) : execute_lease(writes, &order)) {
         return true;
     }
@@ -603,8 +604,8 @@ static bool process(struct rf_lease_writes *writes, struct rf_pending_write *wri
         return false;
     }
     struct rf_lease_view view;
-    const bool has_changes = rf_lease_op_is_mark(write->request.op) ||
-                             rf_leases_peek_change(writes->shared->leases, &view);
+    const bool has_changes =
+        write->request.op == RF_LEASE_MARK || rf_leases_peek_change(writes->shared->leases, &view);
     const bool is_shown = !has_changes && !is_deferred(writes, write);
     /* Version 0 leaves the peers nothing to acknowledge, as after a refusal. Any other write that
      * is not shown and settled yet waits for rf_lease_writes_review. */
@@ -667,8 +668,8 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
         if (write->ring_wait.version == 0) {
             write->ring_wait.is_committed = !is_deferred(writes, write);
         }
-        const bool is_shown = rf_catalog_shows(published(writes), write->request.lease.member.group,
-                                               &write->ring_wait, now_ns);
+        const bool is_shown = rf_catalog_shows(
+            published(writes), rf_lease_request_group(&write->request), &write->ring_wait, now_ns);
         const uint64_t end_ns = wait_end_ns(writes, write);
         if (is_shown && settle(writes, write, now_ns >= end_ns)) {
             rf_list_append(&writes->done, &write->link);

@@ -27,27 +27,26 @@ static void encode_result(struct rf_rpc *call, const struct rf_lease_request *re
 }
 
 static void run_mark(struct rf_rpc *call, const struct rf_service_context *context,
-                     const Regfast__V1__MarkRequest *message, enum rf_lease_op op)
+                     const Regfast__V1__MarkRequest *message, bool is_lifted)
 {
     enum rf_mark_kind kind;
     if (!rf_api_parse_mark_kind(call, rf_protobuf_bytes(message->kind), &kind)) {
         return;
     }
     struct rf_lease_draft draft;
-    struct rf_member *member = rf_api_draft_mark(&draft, op, kind);
+    struct rf_mark *mark = rf_api_draft_mark(&draft, kind, is_lifted);
     draft.request.is_forced = message->force != 0;
-    member->weight = kind == RF_MARK_WEIGHT && op == RF_LEASE_MARK ? message->weight : 0;
+    mark->weight = kind == RF_MARK_WEIGHT && !is_lifted ? message->weight : 0;
     if (kind == RF_MARK_PIN) {
         rf_api_draft_pin_key(&draft, rf_protobuf_bytes(message->key));
     }
     struct rf_error err = {0};
-    if (rf_lease_draft_copy(&draft, "group", rf_protobuf_bytes(message->group), &member->group,
+    if (rf_lease_draft_copy(&draft, "group", rf_protobuf_bytes(message->group), &mark->group,
                             &err) < 0 ||
-        (rf_mark_names_member(kind, op == RF_LEASE_UNMARK) &&
-         rf_lease_draft_copy(&draft, "id", rf_protobuf_bytes(message->id), &member->id, &err) <
-             0) ||
-        (op == RF_LEASE_MARK && message->reason.len > 0 &&
-         rf_lease_draft_copy(&draft, "reason", rf_protobuf_bytes(message->reason), &member->output,
+        (rf_mark_names_member(kind, is_lifted) &&
+         rf_lease_draft_copy(&draft, "id", rf_protobuf_bytes(message->id), &mark->id, &err) < 0) ||
+        (!is_lifted && message->reason.len > 0 &&
+         rf_lease_draft_copy(&draft, "reason", rf_protobuf_bytes(message->reason), &mark->reason,
                              &err) < 0)) {
         rf_rpc_fail_error(call, &err);
         return;
@@ -58,17 +57,17 @@ static void run_mark(struct rf_rpc *call, const struct rf_service_context *conte
 void rf_grpc_set_mark(struct rf_rpc *call, const struct rf_service_context *context,
                       const void *message)
 {
-    run_mark(call, context, message, RF_LEASE_MARK);
+    run_mark(call, context, message, false);
 }
 
 void rf_grpc_lift_mark(struct rf_rpc *call, const struct rf_service_context *context,
                        const void *message)
 {
-    run_mark(call, context, message, RF_LEASE_UNMARK);
+    run_mark(call, context, message, true);
 }
 
 static void run_drain(struct rf_rpc *call, const struct rf_service_context *context,
-                      const Regfast__V1__DrainRequest *message, enum rf_lease_op op)
+                      const Regfast__V1__DrainRequest *message, bool is_lifted)
 {
     Regfast__V1__MarkRequest request = REGFAST__V1__MARK_REQUEST__INIT;
     request.kind = rf_protobuf_text(rf_mark_kind_names[RF_MARK_DRAIN]);
@@ -76,19 +75,19 @@ static void run_drain(struct rf_rpc *call, const struct rf_service_context *cont
     request.id = message->id;
     request.reason = message->reason;
     request.force = message->force;
-    run_mark(call, context, &request, op);
+    run_mark(call, context, &request, is_lifted);
 }
 
 void rf_grpc_drain(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
-    run_drain(call, context, message, RF_LEASE_MARK);
+    run_drain(call, context, message, false);
 }
 
 void rf_grpc_undrain(struct rf_rpc *call, const struct rf_service_context *context,
                      const void *message)
 {
-    run_drain(call, context, message, RF_LEASE_UNMARK);
+    run_drain(call, context, message, true);
 }
 
 static void add_drain(void *call, const struct rf_mark *drain, const char *state)

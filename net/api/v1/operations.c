@@ -40,16 +40,16 @@ static const struct {
 /* Reads the required field, and removes it from `body`. */
 static int take_required(json_t *body, struct rf_lease_draft *draft, struct rf_error *err)
 {
-    const enum rf_mark_kind kind = draft->request.mark_kind;
-    struct rf_member *member = &draft->request.lease.member;
+    struct rf_mark *mark = &draft->request.mark;
+    const enum rf_mark_kind kind = mark->kind;
     const json_t *value = json_object_get(body, bodies[kind].field);
     const json_int_t number = json_integer_value(value);
     int code = 0;
     if (kind == RF_MARK_WEIGHT && json_is_integer(value) && number >= 0 && number <= UINT32_MAX) {
-        member->weight = (uint32_t)number;
+        mark->weight = (uint32_t)number;
     } else if (kind == RF_MARK_PIN && json_is_string(value)) {
-        code = rf_lease_draft_copy(draft, "id", rf_slice_text(json_string_value(value)),
-                                   &member->id, err);
+        code = rf_lease_draft_copy(draft, "id", rf_slice_text(json_string_value(value)), &mark->id,
+                                   err);
     } else {
         code = rf_error_set(err, -EINVAL, "%s is missing or invalid; expected a body such as %s",
                             bodies[kind].field, bodies[kind].example);
@@ -60,7 +60,7 @@ static int take_required(json_t *body, struct rf_lease_draft *draft, struct rf_e
 
 static int read_mark(json_t *body, struct rf_lease_draft *draft, struct rf_error *err)
 {
-    if (bodies[draft->request.mark_kind].field != NULL && take_required(body, draft, err) < 0) {
+    if (bodies[draft->request.mark.kind].field != NULL && take_required(body, draft, err) < 0) {
         return -EINVAL;
     }
     const char *reason = "";
@@ -76,20 +76,20 @@ static int read_mark(json_t *body, struct rf_lease_draft *draft, struct rf_error
     draft->request.is_forced = force != 0;
     return reason[0] == '\0' ? 0
                              : rf_lease_draft_copy(draft, "reason", rf_slice_text(reason),
-                                                   &draft->request.lease.member.output, err);
+                                                   &draft->request.mark.reason, err);
 }
 
 static int read_path(const struct rf_request *request, struct rf_lease_draft *draft,
                      struct rf_error *err)
 {
-    struct rf_member *member = &draft->request.lease.member;
-    const enum rf_mark_kind kind = draft->request.mark_kind;
-    if (rf_lease_draft_copy(draft, "group", rf_request_param(request, "group"), &member->group,
-                            err) < 0) {
+    struct rf_mark *mark = &draft->request.mark;
+    const enum rf_mark_kind kind = mark->kind;
+    if (rf_lease_draft_copy(draft, "group", rf_request_param(request, "group"), &mark->group, err) <
+        0) {
         return -EINVAL;
     }
     if (kind == RF_MARK_DRAIN || kind == RF_MARK_WEIGHT) {
-        return rf_lease_draft_copy(draft, "id", rf_request_param(request, "id"), &member->id, err);
+        return rf_lease_draft_copy(draft, "id", rf_request_param(request, "id"), &mark->id, err);
     }
     if (kind == RF_MARK_PIN) {
         rf_api_draft_pin_key(draft, rf_request_param(request, "key"));
@@ -115,12 +115,12 @@ static void write_mark_fields(struct rf_writer *out, const struct rf_mark *mark)
 static void encode_result(struct rf_rpc *call, const struct rf_lease_request *request,
                           const struct rf_write_step *step)
 {
-    const struct rf_mark mark = rf_lease_request_mark(request);
+    const struct rf_mark *mark = &request->mark;
     struct rf_writer *out =
         rf_rpc_reply(call, step->code == RF_CODE_OK ? 200 : 202, "application/json");
-    write_mark_fields(out, &mark);
-    rf_write_format(out, ",\"%s\":%s", mark.kind == RF_MARK_DRAIN ? "drained" : "marked",
-                    mark.is_lifted ? "false" : "true");
+    write_mark_fields(out, mark);
+    rf_write_format(out, ",\"%s\":%s", mark->kind == RF_MARK_DRAIN ? "drained" : "marked",
+                    mark->is_lifted ? "false" : "true");
     write_optional(out, ",\"message\":", step->message);
     rf_write(out, "}\n");
 }
@@ -130,7 +130,7 @@ static void change_mark(const struct rf_request *request, enum rf_mark_kind kind
     struct rf_rpc *call = request->call;
     const bool is_lifted = call->request.method == RF_HTTP_DELETE;
     struct rf_lease_draft draft;
-    (void)rf_api_draft_mark(&draft, is_lifted ? RF_LEASE_UNMARK : RF_LEASE_MARK, kind);
+    (void)rf_api_draft_mark(&draft, kind, is_lifted);
     json_t *body = NULL;
     if (!is_lifted && (bodies[kind].field != NULL || rf_writer_size(&call->request.body) > 0) &&
         (body = rf_request_json(request, JSON_REJECT_DUPLICATES, bodies[kind].example)) == NULL) {

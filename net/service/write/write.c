@@ -248,7 +248,7 @@ static int check_target(const struct rf_lease_request *request, struct rf_error 
 
 static enum rf_access access_of(const struct rf_lease_request *request)
 {
-    return rf_lease_op_is_mark(request->op) ? RF_ACCESS_OPERATE : RF_ACCESS_REGISTER;
+    return request->op == RF_LEASE_MARK ? RF_ACCESS_OPERATE : RF_ACCESS_REGISTER;
 }
 
 /* Returns the link to the member's held lease, or else the end of the connection's list. *ret_index
@@ -360,16 +360,23 @@ int rf_service_start_lease(const struct rf_service_context *context,
                            const struct rf_lease_request *request,
                            struct rf_pending_write **ret_pending, struct rf_error *err)
 {
-    const int code = rf_authorize(
-        context, caller->token, access_of(request),
-        rf_slice_text(request->lease.member.group != NULL ? request->lease.member.group : ""), err);
+    const char *group = rf_lease_request_group(request);
+    const int code = rf_authorize(context, caller->token, access_of(request),
+                                  rf_slice_text(group != NULL ? group : ""), err);
     if (code < 0) {
         return code;
+    }
+    if (rf_lease_request_check(request, err) < 0) {
+        return -EINVAL;
+    }
+    if (request->op == RF_LEASE_MARK) {
+        *ret_pending = start(context, caller, request, false, err);
+        return *ret_pending != NULL ? 0 : -ENOMEM;
     }
     struct rf_lease_request lease = *request;
     lease.lease.allows_local = context->info->writes->allows_local || context->principal.is_admin ||
                                rf_address_is_loopback(&context->principal.address);
-    if (rf_lease_request_check(&lease, err) < 0 || check_target(&lease, err) < 0) {
+    if (check_target(&lease, err) < 0) {
         return -EINVAL;
     }
     size_t count;
@@ -401,7 +408,7 @@ int rf_service_reauthorize_lease(const struct rf_service_context *context,
                                  const struct rf_pending_write *pending, struct rf_error *err)
 {
     return rf_authorize(context, token, access_of(&pending->request),
-                        rf_slice_text(pending->request.lease.member.group), err);
+                        rf_slice_text(rf_lease_request_group(&pending->request)), err);
 }
 
 static struct rf_write_step result_of(const struct rf_pending_write *pending)
@@ -444,7 +451,7 @@ struct rf_write_step rf_service_step_lease(const struct rf_service_context *cont
         return waiting(deadline_ns);
     }
     /* A renewal is cancelled when its client crashes, which the held lease must still report. */
-    if (step.code != RF_CODE_CANCELLED && !rf_lease_op_is_mark(pending->request.op)) {
+    if (step.code != RF_CODE_CANCELLED && pending->request.op != RF_LEASE_MARK) {
         step.is_held = update_held(pending, step.code, context->now_ns);
     }
     if (pending->request.op == RF_LEASE_PUT) {

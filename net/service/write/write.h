@@ -91,7 +91,7 @@ bool rf_service_renew_lease(const struct rf_service_context *context,
                             const struct rf_lease_request *request, struct rf_write_step *ret_step);
 
 /*
- * Authorizes, validates, copies and stages a PUT, DELETE, MARK or UNMARK.
+ * Authorizes, validates, copies and stages a PUT, DELETE or MARK.
  * Ownership: the caller ends *ret_pending with rf_service_end_write.
  * Errors:    those of rf_authorize; -EINVAL; -ENOMEM memory is exhausted, or too many writes
  *            are pending; RF_ELIMIT the connection holds too many leases.

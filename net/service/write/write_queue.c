@@ -99,8 +99,7 @@ struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
                                               bool is_renewal)
 {
     struct rf_lease_request copy = request == NULL ? (struct rf_lease_request){0} : *request;
-    const size_t size =
-        sizeof(struct rf_pending_write) + rf_fields_size(rf_lease_fields, &copy.lease);
+    const size_t size = sizeof(struct rf_pending_write) + rf_lease_request_texts_size(&copy);
     const size_t size_max =
         RF_PENDING_WRITES_SIZE_MAX + (is_renewal ? RF_RENEWALS_RESERVE_SIZE : 0);
     const bool is_allowed = atomic_fetch_add(&queue->pending_size, size) + size <= size_max;
@@ -110,7 +109,7 @@ struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
         return NULL;
     }
     char *at = pending->strings;
-    rf_fields_put(rf_lease_fields, &copy.lease, &at);
+    rf_lease_request_put(&copy, &at);
     pending->request = copy;
     pending->is_lease = request != NULL;
     pending->queue = queue;

@@ -43,15 +43,20 @@ enum {
 
 struct rf_etcd_job *rf_etcd_job_new(enum rf_etcd_task task, const struct rf_lease_order *order)
 {
-    struct rf_etcd_job *job =
-        malloc(sizeof(*job) + rf_fields_size(rf_lease_fields, &order->request.lease));
+    struct rf_etcd_job *job = malloc(sizeof(*job) + rf_lease_request_texts_size(&order->request) +
+                                     rf_text_size(order->token));
     if (job == NULL) {
         return NULL;
     }
     *job = (struct rf_etcd_job){
         .task = task, .order = *order, .deadline_ns = rf_clock_ns() + JOB_TIMEOUT_MS * RF_MS};
     char *at = job->texts;
-    rf_fields_put(rf_lease_fields, &job->order.request.lease, &at);
+    struct rf_lease_request *request = &job->order.request;
+    rf_lease_request_put(request, &at);
+    job->order.token = rf_text_put(&at, order->token);
+    job->group = rf_lease_request_group(request);
+    job->id = request->op == RF_LEASE_MARK ? rf_mark_subject(&request->mark, job->subject)
+                                           : request->lease.member.id;
     return job;
 }
 
@@ -166,8 +171,7 @@ static void fail(struct rf_etcd_job *job, const char *reason, const char *remedy
                        remedy);
     if (rf_log_admit(&jobs->failure_log, rf_clock_ns(), 1, WARNING_INTERVAL_S)) {
         rf_log(&jobs->log, RF_LOG_WARN, "etcd_write_failed group=%s id=%s error=\"%s\" text=\"%s\"",
-               RF_QUOTED(job->order.request.lease.member.group),
-               RF_QUOTED(job->order.request.lease.member.id), reason, remedy);
+               RF_QUOTED(job->group), RF_QUOTED(job->id), reason, remedy);
     }
     finish(job);
 }
@@ -356,8 +360,8 @@ static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
 {
     struct rf_etcd_jobs *jobs = job->jobs;
     *plan = (struct rf_etcd_plan){.store = jobs->view->store,
-                                  .group = job->order.request.lease.member.group,
-                                  .id = job->order.request.lease.member.id,
+                                  .group = job->group,
+                                  .id = job->id,
                                   .now_ms = rf_clock_wall_ns() / RF_MS,
                                   .dead_lease = job->dead_lease};
     const struct rf_etcd_hold *hold = jobs->view->find_hold(jobs->view->source, plan->group);
@@ -422,9 +426,8 @@ static uint64_t review(struct rf_etcd_jobs *jobs, enum rf_etcd_job_state state, 
         next = RF_LIST_NEXT(job, struct rf_etcd_job, link);
         const bool is_over =
             now_ns >= job->deadline_ns ||
-            (state == RF_ETCD_JOB_SHOWING
-                 ? view->shows(view->source, job->order.request.lease.member.group, &job->wait)
-                 : rf_etcd_store_revision(view->store) >= job->revision);
+            (state == RF_ETCD_JOB_SHOWING ? view->shows(view->source, job->group, &job->wait)
+                                          : rf_etcd_store_revision(view->store) >= job->revision);
         if (!is_over) {
             next_ns = rf_earlier(next_ns, job->deadline_ns);
         } else if (state == RF_ETCD_JOB_SHOWING) {

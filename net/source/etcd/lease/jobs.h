@@ -48,8 +48,9 @@ enum rf_etcd_job_state {
 struct rf_etcd_job {
     enum rf_etcd_task task;
     /* The write to perform. If `task` is RF_ETCD_TASK_ORDER, this is the client's whole request.
-     * For the other tasks, only `mark_kind` and the member's `group` and `id` are set. */
+     * For the other tasks, the request only names a mark or a member. */
     struct rf_lease_order order;
+    const char *group, *id; /* the name of the key: `id` is a member's id, or a mark's subject */
     /* Why the catalog would not accept the member, or code 0. It applies only if the write adds the
      * member, or changes its weight or placement. */
     struct rf_error refusal;
@@ -96,6 +97,7 @@ struct rf_etcd_job {
      * the store must reach. */
     int64_t revision;
     struct rf_etcd_wait wait;
+    char subject[RF_PIN_DIGITS + 1]; /* storage for `id` */
     char texts[];
 };
 

@@ -216,19 +216,19 @@ static int plan_mark(struct rf_etcd_leases *self, struct rf_etcd_job *job,
                      struct rf_etcd_plan *plan)
 {
     const struct rf_lease_request *request = &job->order.request;
-    const struct rf_mark mark = rf_lease_request_mark(request);
-    const enum rf_etcd_kind kind = rf_etcd_kind_of_mark(mark.kind);
-    const struct rf_etcd_group *group = rf_etcd_store_group(plan->store, mark.group);
+    const struct rf_mark *mark = &request->mark;
+    const enum rf_etcd_kind kind = rf_etcd_kind_of_mark(mark->kind);
+    const struct rf_etcd_group *group = rf_etcd_store_group(plan->store, mark->group);
     rf_etcd_plan_mark(plan, request);
     const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&self->reader));
     int code = 0;
     if (plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == NULL) {
         code = rf_lease_check_new_mark(
-            &mark, rf_lease_mark_is_listed(catalog, &mark), self->table.keys_counts[kind],
+            mark, rf_lease_mark_is_listed(catalog, mark), self->table.keys_counts[kind],
             group != NULL ? rf_tree_count(group->keys.trees[kind]) : 0, &job->outcome);
     }
     if (code == 0 && !request->is_forced && !job->result.is_changed) {
-        code = rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked, plan->store}, &mark,
+        code = rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked, plan->store}, mark,
                                     &job->outcome);
     }
     rf_reader_leave(&self->reader);
@@ -264,7 +264,7 @@ static int plan_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, struct r
     if (job->task == RF_ETCD_TASK_PRESENCE) {
         rf_etcd_plan_keep_alive(plan, RF_ETCD_REGISTRY, PRESENCE_TTL_S);
     } else if (job->task == RF_ETCD_TASK_MARK) {
-        rf_etcd_plan_keep_alive(plan, rf_etcd_kind_of_mark(job->order.request.mark_kind), 0);
+        rf_etcd_plan_keep_alive(plan, rf_etcd_kind_of_mark(job->order.request.mark.kind), 0);
     } else {
         lock(self);
         const struct rf_etcd_record *record =
@@ -288,18 +288,18 @@ static bool has_token(void *wanted, const char *token, const char *group)
 static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
 {
     struct rf_etcd_leases *self = RF_CONTAINER(jobs, struct rf_etcd_leases, jobs);
-    const struct rf_lease *lease = &job->order.request.lease;
     struct rf_pending_write *write = job->order.write;
     lock(self);
-    struct rf_etcd_record *record =
-        rf_etcd_table_find(&self->table, lease->member.group, lease->member.id);
+    struct rf_etcd_record *record = rf_etcd_table_find(&self->table, job->group, job->id);
     if (write != NULL) {
         write->result = job->outcome;
         write->lease_result = job->result;
         write->lease_result.is_confirmed = true;
-        (void)received_sequence(self, &job->order.request, job->result.instance != 0);
+        if (job->result.instance != 0) {
+            (void)received_sequence(self, &job->order.request, true);
+        }
         if (!job->order.conclude(&job->order) && record != NULL) {
-            (void)rf_etcd_record_revoke(&self->table, record, has_token, (char *)lease->token);
+            (void)rf_etcd_record_revoke(&self->table, record, has_token, (char *)job->order.token);
             rf_loop_wake(self->loop);
         }
     } else if (job->task == RF_ETCD_TASK_RECORD) {
@@ -323,10 +323,9 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
 static bool add_job(struct rf_etcd_leases *self, enum rf_etcd_task task,
                     struct rf_lease_request request)
 {
-    const struct rf_member *named = &request.lease.member;
     struct rf_etcd_job *job = rf_etcd_job_new(task, &(struct rf_lease_order){.request = request});
     if (job != NULL) {
-        rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, named->id, named->group));
+        rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, job->id, job->group));
     }
     return job != NULL;
 }
@@ -345,9 +344,8 @@ static void take_submitted(struct rf_etcd_leases *self)
 {
     struct rf_etcd_job *job;
     while ((job = RF_LIST_POP(&self->submitted, struct rf_etcd_job, link)) != NULL) {
-        const struct rf_member *member = &job->order.request.lease.member;
-        const char *id = rf_lease_op_is_mark(job->order.request.op) ? "" : member->id;
-        rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, id, member->group));
+        const char *id = job->order.request.op == RF_LEASE_MARK ? "" : job->id;
+        rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, id, job->group));
     }
 }
 
@@ -381,10 +379,9 @@ static void prolong_mark(struct rf_etcd_leases *self, const struct rf_etcd_keys 
     if (mark.kind == RF_MARK_REBALANCING_OFF
             ? rf_tree_count(keys->trees[RF_ETCD_MEMBER]) > 0
             : rf_etcd_keys_find(keys, RF_ETCD_MEMBER, mark.id) != NULL) {
-        struct rf_lease_request request = naming(entry->group, entry->id);
-        request.mark_kind = mark.kind;
         /* If memory is short, the next attempt is in an hour. */
-        (void)add_job(self, RF_ETCD_TASK_MARK, request);
+        (void)add_job(self, RF_ETCD_TASK_MARK,
+                      (struct rf_lease_request){.op = RF_LEASE_MARK, .mark = mark});
     }
 }
 

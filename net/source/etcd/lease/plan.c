@@ -517,11 +517,10 @@ void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
 
 void rf_etcd_plan_mark(struct rf_etcd_plan *plan, const struct rf_lease_request *request)
 {
-    const struct rf_mark requested = rf_lease_request_mark(request);
-    const enum rf_etcd_kind kind = rf_etcd_kind_of_mark(requested.kind);
-    plan->id = rf_mark_subject(&requested, plan->subject);
+    const struct rf_mark *requested = &request->mark;
+    const enum rf_etcd_kind kind = rf_etcd_kind_of_mark(requested->kind);
     const struct rf_etcd_entry *entry = rf_etcd_plan_read(plan, kind);
-    if (requested.is_lifted) {
+    if (requested->is_lifted) {
         const int64_t lease = plan->steps[kind].lease;
         plan->revocable = rf_etcd_lease_is_ours(lease) ? lease : 0;
         rf_etcd_plan_set(plan, kind, NULL, 0);
@@ -529,7 +528,7 @@ void rf_etcd_plan_mark(struct rf_etcd_plan *plan, const struct rf_lease_request 
     }
     const struct rf_mark old =
         entry != NULL ? rf_etcd_mark_of(entry) : (struct rf_mark){.is_lifted = true};
-    const union rf_etcd_value next = {.mark = rf_mark_update(&old, &requested, plan->now_ms)};
+    const union rf_etcd_value next = {.mark = rf_mark_update(&old, requested, plan->now_ms)};
     if (rf_mark_compare(&old, &next.mark) != 0) {
         rf_etcd_plan_set(plan, kind, &next, grant(plan, RF_ETCD_GRANT_MAIN, MARK_TTL_S));
         /* Two registries must not together drain the last members, or exceed the limit of pins. */

@@ -50,8 +50,7 @@ struct rf_etcd_plan {
      * after the store's revision. */
     bool reads_all_marks;
     enum rf_etcd_kind marks_kind;
-    char subject[RF_PIN_DIGITS + 1];       /* storage for the `id` of a pin's key */
-    uint64_t numbers[RF_ETCD_NUMBERS_MAX]; /* storage for the votes in a step */
+    uint64_t numbers[RF_ETCD_NUMBERS_MAX];                    /* storage for the votes in a step */
     struct rf_etcd_tombstone tombstones[RF_ETCD_NUMBERS_MAX]; /* the same for tombstones */
 
     /* The remaining fields are results of rf_etcd_plan_put. The other rf_etcd_plan_* functions do
@@ -104,7 +103,7 @@ void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_reque
 void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
                        const struct rf_lease *passed);
 
-/* Plans an RF_LEASE_MARK or RF_LEASE_UNMARK. It changes `id` to the mark's subject. */
+/* Plans an RF_LEASE_MARK. The plan's `id` must be the mark's subject. */
 void rf_etcd_plan_mark(struct rf_etcd_plan *plan, const struct rf_lease_request *request);
 
 /* Plans to renew the etcd lease of the key of this kind. That is not possible if the key is
