@@ -128,7 +128,7 @@ def test_go_fetches_both_modules(build, cluster, copy, tmp_path):
     cluster.defer(shutil.rmtree, tmp_path / "modules")
     go("mod", "init", "shop", cwd=project, env=env)
     go("get", f"{MODULE}/regfastgrpc", cwd=project, env=env)
-    assert go("run", ".", cwd=project, env=env).stdout == "web-1 is at 127.0.0.1:8081\n"
+    assert go("run", ".", cwd=project, env=env).stdout == "web-1 is at 127.0.0.1:8081\nmember web-1\n"
 
 
 @pytest.mark.full

@@ -47,7 +47,12 @@ def test_a_tutorial_does_not_repeat_a_post(shell):
 
 
 @pytest.mark.parametrize(
-    "name, end", [("README.md", "## 3. Measure it"), ("docs/getting-started.md", "## Keep state through a restart")]
+    "name, end",
+    [
+        ("README.md", "## 3. Measure it"),
+        ("docs/getting-started.md", "## Keep state through a restart"),
+        ("docs/guides/migration.md", "## From the Go registry"),
+    ],
 )
 def test_the_first_steps_work(shell, name, end):
     need("curl", "python3")

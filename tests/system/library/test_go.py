@@ -161,7 +161,7 @@ def test_the_page_of_recipes_shows_their_files():
 def test_the_pages_show_code_that_is_run():
     files = "example_test.go", "examples/worker/worker.go", "examples/worker/worker_test.go"
     tested = COUNTER + "".join((MODULE / name).read_text() for name in files)
-    for block in blocks(GUIDE, "go")[1:] + blocks(MIGRATION, "go")[2:]:
+    for block in blocks(GUIDE, "go")[1:]:
         for paragraph in block.split("\n\n"):
             assert paragraph in tested or textwrap.indent(paragraph, "\t") in tested, paragraph
 
@@ -170,6 +170,7 @@ def test_the_first_program_of_the_guide(cluster, tmp_path):
     """In a module of its own, with the guide's replace lines."""
     registry = cluster.registry()
     registry.service("web", "web-1", "127.0.0.1:8081")
+    registry.service("web", "web-2", "127.0.0.1:8082")
     project = tmp_path / "shop"
     (project / "third_party").mkdir(parents=True)
     (project / "third_party/regfast").symlink_to(MODULE)
@@ -178,7 +179,7 @@ def test_the_first_program_of_the_guide(cluster, tmp_path):
     outputs = [
         go(*command.split(), cwd=project).stdout for command in re.findall(r"(?m)^\$ go ((?:mod|run) .*)", GUIDE)
     ]
-    assert "".join(outputs) == "web-1 is at 127.0.0.1:8081\n"
+    assert "".join(outputs) == re.search(r"(?s)\$ go run \.\n(.*?)```", GUIDE)[1]
 
 
 @pytest.mark.realtime
