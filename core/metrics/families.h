@@ -91,7 +91,7 @@
       "one no longer hears a majority. Holding is 1 while this registry keeps expired members "    \
       "listed, because nearly all members have stopped renewing.")                                 \
     X(GAUGE, regfast_leases_held, "",                                                              \
-      "Leases that were last renewed at this registry. With -etcd, those of all registries.")      \
+      "Leases that were last renewed at this registry, or all leases if they are in etcd.")        \
     X(GAUGE, regfast_unproven_hosts, "host",                                                       \
       "1 for each host that does not answer probes, so that its members keep their whole TTL. "    \
       "Hosts beyond the first 64 count as (other). Absent without -host-probe-port.")              \

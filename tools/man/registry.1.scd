@@ -176,11 +176,16 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 ## etcd
 
 *-etcd* URL,...
-	Keep members and leases in this etcd cluster, which gives their groups a fencing token. Each URL is http://HOST:PORT or
-	https://HOST:PORT; the default port is 2379. Default: etcd is not used.
+	The etcd servers for -lease-store and -etcd-import. Each URL is http://HOST:PORT or https://HOST:PORT; the default port
+	is 2379.
+
+*-lease-store* STORE
+	Where leases are kept: embedded in the registries, or in etcd, which adds fencing tokens. Use embedded to add
+	\-etcd-import to a cluster that does not use -etcd yet. Changing the store needs a stop of all registries, and loses the
+	leases and their drains, weights and pins. Default: etcd with -etcd, otherwise embedded.
 
 *-etcd-prefix* PREFIX
-	Use the keys under PREFIX/. Must be the same on all registries. Default: regfast.
+	Store members and leases under PREFIX/. Must be the same on all registries. Default: regfast.
 
 *-etcd-import* FORMAT:PREFIX
 	Make groups of the services that a framework registers under PREFIX, without writing there. FORMAT is grpc, go-zero,
@@ -196,7 +201,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Private key of -etcd-cert-file, in PEM format and without a passphrase.
 
 *-etcd-user* NAME
-	Authenticate to etcd as this user, who needs readwrite on the keys under the prefix.
+	Authenticate to etcd as this user.
 
 *-etcd-password-file* FILE
 	Password of -etcd-user. It is read for each authentication.

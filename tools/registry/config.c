@@ -117,12 +117,12 @@ static int check_ports(const struct rf_registry_config *config, struct rf_error 
 
 static int check_host_probes(const struct rf_registry_config *config, struct rf_error *err)
 {
-    if (config->host_probe_port == 0 || config->etcd.urls == NULL) {
+    if (config->host_probe_port == 0 || !config->etcd.is_store) {
         return 0;
     }
     return rf_error_set(err, -EINVAL,
                         "option -host-probe-port %u: with -etcd the leases are in etcd, where "
-                        "probes cannot end them; remove one of the two options",
+                        "probes cannot end them; remove the option, or use -lease-store embedded",
                         config->host_probe_port);
 }
 
@@ -292,6 +292,9 @@ static const char *derived_default(const struct rf_registry_config *config,
     }
     if (option->text == &rf_registry_values->busy_poll) {
         return config->busy_poll;
+    }
+    if (option->text == &rf_registry_values->etcd.lease_store) {
+        return config->etcd.is_store ? "etcd" : "embedded";
     }
     return option->text == &rf_registry_values->admin ? config->admin : NULL;
 }

@@ -23,6 +23,7 @@ static const char *const log_level_choices[] = {[RF_LOG_ERROR] = "error",
 
 static const char *const plaintext_choices[] = {"refuse", "allow", NULL};
 static const char *const family_choices[] = {"ipv4", "ipv6", NULL};
+static const char *const lease_store_choices[] = {"embedded", "etcd", NULL};
 
 /* Sections of -help-all. -help shows only the first. */
 enum {
@@ -276,19 +277,27 @@ static const struct rf_option table[] = {
      .flag = &values.allow_local_checks},
     {.name = "etcd",
      .value_name = "URL,...",
-     .help = "Keep members and leases in this etcd cluster, which gives their groups a fencing "
-             "token. Each "
-             "URL is http://HOST:PORT or https://HOST:PORT; the default port is 2379. Default: "
-             "etcd is not used.",
+     .help = "The etcd servers for -lease-store and -etcd-import. Each URL is http://HOST:PORT or "
+             "https://HOST:PORT; the default port is 2379.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_ETCD,
      .text = &values.etcd.urls},
+    {.name = "lease-store",
+     .value_name = "STORE",
+     .help = "Where leases are kept: embedded in the registries, or in etcd, which adds fencing "
+             "tokens. Use embedded to add -etcd-import to a cluster that does not use -etcd yet. "
+             "Changing the store needs a stop of all registries, and loses the leases and their "
+             "drains, weights and pins. Default: etcd with -etcd, otherwise embedded.",
+     .type = RF_OPTION_CHOICE,
+     .scope = HELP_ETCD,
+     .choices = lease_store_choices,
+     .text = &values.etcd.lease_store},
     {.name = "etcd-prefix",
      .value_name = "PREFIX",
-     .help = "Use the keys under PREFIX/. Must be the same on all registries.",
+     .help = "Store members and leases under PREFIX/. Must be the same on all registries.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_ETCD,
-     .default_value = "regfast",
+     .default_value = RF_ETCD_PREFIX_DEFAULT,
      .text = &values.etcd.prefix},
     {.name = "etcd-import",
      .value_name = "FORMAT:PREFIX",
@@ -318,7 +327,7 @@ static const struct rf_option table[] = {
      .text = &values.etcd.key_file},
     {.name = "etcd-user",
      .value_name = "NAME",
-     .help = "Authenticate to etcd as this user, who needs readwrite on the keys under the prefix.",
+     .help = "Authenticate to etcd as this user.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_ETCD,
      .text = &values.etcd.user},

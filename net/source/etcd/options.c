@@ -85,7 +85,7 @@ static bool starts_with(struct rf_slice key, const char *prefix)
 
 static bool is_ours(const struct rf_etcd_options *options, struct rf_slice key)
 {
-    return starts_with(key, options->prefix) &&
+    return options->is_store && starts_with(key, options->prefix) &&
            starts_with(rf_slice_after(key, strlen(options->prefix)), "/");
 }
 
@@ -159,6 +159,33 @@ static int check_combination(const struct rf_etcd_options *options, struct rf_er
     return 0;
 }
 
+static int choose_store(struct rf_etcd_options *options, struct rf_error *err)
+{
+    if (options->lease_store == NULL) {
+        options->is_store = options->urls != NULL;
+        return 0;
+    }
+    options->is_store = strcmp(options->lease_store, "etcd") == 0;
+    if (options->is_store && options->urls == NULL) {
+        return rf_error_set(err, -EINVAL, "option -lease-store etcd needs -etcd with etcd's URLs");
+    }
+    if (options->is_store || options->urls == NULL) {
+        return 0;
+    }
+    if (options->imports_text == NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "option -lease-store embedded: -etcd is then used only for imports; "
+                            "add -etcd-import, or remove -etcd");
+    }
+    if (strcmp(options->prefix, RF_ETCD_PREFIX_DEFAULT) != 0) {
+        return rf_error_set(err, -EINVAL,
+                            "option -etcd-prefix %s has no effect with -lease-store embedded; "
+                            "remove it, and name the keys to read in -etcd-import",
+                            RF_QUOTED(options->prefix));
+    }
+    return 0;
+}
+
 int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err)
 {
     int code = options->urls != NULL ? parse_urls(options, err) : 0;
@@ -166,6 +193,10 @@ int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err)
         return rf_error_prefix(err, -EINVAL, "option -etcd");
     }
     code = check_prefix(options->prefix, err);
+    if (code < 0) {
+        return code;
+    }
+    code = choose_store(options, err);
     if (code < 0) {
         return code;
     }
@@ -203,7 +234,9 @@ const char *rf_etcd_options_remedy(const struct rf_etcd_options *options, int co
     case RF_EAUTH:
         return "check -etcd-user and -etcd-password-file";
     case RF_EDENIED:
-        return "grant the user readwrite on the keys under -etcd-prefix, and read on imported keys";
+        return options->is_store ? "grant the user readwrite on the keys under -etcd-prefix, and "
+                                   "read on imported keys"
+                                 : "grant the user read on imported keys";
     case -ENOSPC:
         return "see etcdctl alarm list; compact and defragment etcd, and disarm the alarm";
     case RF_ELIMIT:

@@ -340,7 +340,7 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
 static unsigned count_fds(const void *untyped)
 {
     const struct rf_etcd_options *options = untyped;
-    return options->urls != NULL ? FDS_MAX : 0;
+    return options->is_store ? FDS_MAX : 0;
 }
 
 static int open_source(const struct rf_driver_config *config, struct rf_external *ret,

@@ -532,7 +532,7 @@ def test_writes_with_the_least_permissions_and_an_auth_token_that_expires(cluste
 
 
 def test_a_cluster_in_which_only_some_registries_have_etcd(cluster, store):
-    """The steps of docs/guides/etcd.md#move-existing-leases-to-etcd."""
+    """The steps of docs/guides/etcd.md#change-the-store."""
     old = cluster.registry(*WRITE)
     new = store.registry(join=old)
     for name in "a", "b":

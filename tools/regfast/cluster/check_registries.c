@@ -725,8 +725,8 @@ static void check_settings(const struct round *round)
         {"tokens_digest", "tokens files; their SHA-256 begins with", CLI_WARNING, CLI_CHECK_TOKENS,
          "Copy the current file to every registry. As root on each host:", RELOAD},
         {"sources", "sources of members", CLI_CRITICAL, CLI_CHECK_SOURCES,
-         "Give all the same -etcd, -etcd-import and -kubernetes, and restart those that you "
-         "change.",
+         "Give all the same -etcd, -lease-store, -etcd-import and -kubernetes, and restart those "
+         "that you change.",
          RESTART},
         {"program_version", "versions", CLI_WARNING, CLI_CHECK_VERSIONS,
          "Finish the upgrade, one registry at a time. As root on each host that is behind:",
