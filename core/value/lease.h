@@ -53,7 +53,8 @@ struct rf_lease {
      * connection. The TTL still applies. */
     uint32_t close_grace_s;
 
-    /* The registry that gets the write sets these, never the client. */
+    /* The registry that gets the write sets these, never the client. `is_numbered` and
+     * `awaits_check` are set only when the lease is stored. */
     uint32_t points;   /* the ring points that count against the quota of `token` */
     const char *token; /* the name of the writer's token; NULL without tokens */
     bool allows_local; /* registries may check and probe `addr` even if rf_address_is_local */
@@ -67,23 +68,35 @@ extern const struct rf_field rf_lease_fields[];
 struct rf_lease_request {
     enum rf_lease_op op;
     union {
-        /* For RF_LEASE_PUT, RF_LEASE_DELETE and RF_LEASE_CLOSED. RF_LEASE_DELETE uses only the
-         * member's `group` and `id`, and optionally its `instance` and `addr`. */
+        /* For RF_LEASE_PUT, RF_LEASE_DELETE and RF_LEASE_CLOSED. RF_LEASE_DELETE uses only `token`
+         * and the member's `group`, `id`, `instance` and `addr`. Without `instance`, it deletes
+         * only the leases without `is_numbered`: those at `addr`, or all if that is NULL. */
         struct rf_lease lease;
-        /* For RF_LEASE_MARK: the mark to set, or with `is_lifted` to lift. `since_ms` is 0. */
+        /* For RF_LEASE_MARK: the mark to set, or with `is_lifted` to lift. `since_ms` is ignored.
+         */
         struct rf_mark mark;
     };
-    /* Orders the writes of an instance: the client increments it for each attempt, including
-     * renewals and retries. 0: not given, and the registries' clocks order the writes. It is no
-     * part of the lease, because writes with different numbers share one stored lease. */
+    /* Orders the PUTs of an instance, and requires `instance`. The client starts at 1, and
+     * increments it for each attempt, including renewals and retries. Any number but 1 also says
+     * that the instance may have registered before. RF_LEASE_CLOSED, and a PUT that only releases a
+     * held connection, repeat that connection's last number.
+     *
+     * 0 means that it is not given: the registries' clocks order the writes, and the host timeout
+     * (hosts.h) is off. After any other number, 0 is outdated. The field is no part of the lease,
+     * because writes with different numbers share one stored lease. */
     uint64_t sequence;
     bool has_crashed; /* for RF_LEASE_DELETE: list the member as failed instead of left */
 
     /* For RF_LEASE_MARK: set the mark even for an unknown member, without a majority, or if it
-     * drains the last member of the ring. */
+     * drains the last member of the ring. The registry also sets the flag when it passes to etcd a
+     * change that its own store has accepted. A lift needs no majority, even without the flag. */
     bool is_forced;
 
-    bool is_held; /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */
+    /* For RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects. It requires `instance`
+     * and `sequence`. A PUT without the flag releases the connection's hold for the member. The
+     * flag stays set in RF_LEASE_CLOSED, and is cleared in a write whose connection now holds it.
+     */
+    bool is_held;
 
     /* With `is_held`: the connection counts as held even if no majority has confirmed the PUT. */
     bool holds_unconfirmed;

@@ -38,7 +38,7 @@ struct rf_mark {
     const char *id;     /* empty if the mark is about the group; may be empty in a lifted pin */
     const char *reason; /* optional */
     uint64_t since_ms;  /* Unix time at which the mark was set */
-    bool is_lifted;     /* only in a list of changes: the mark is gone */
+    bool is_lifted;     /* in a list of changes: the mark is gone; in a request: lift it */
     enum rf_mark_kind kind;
     uint32_t weight;   /* of a weight mark: 1..RF_REPLICAS_MAX */
     uint64_t position; /* of a pin: see pins.h */

@@ -63,7 +63,7 @@ enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 /* Why a member has its state and health. The values are those of the binary protocol. */
 enum RF_ONE_BYTE rf_member_reason {
     RF_REASON_REGISTERED,
-    RF_REASON_REPLACED,     /* it has taken over from another instance, address or source */
+    RF_REASON_REPLACED,     /* it has taken over from another process or source */
     RF_REASON_RECOVERED,    /* its check passes again */
     RF_REASON_DRAINING,     /* its source reports the weight 0; see also rf_member_is_joining */
     RF_REASON_STOPPED,      /* a planned stop */
@@ -89,7 +89,9 @@ enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
  * A member is named by its group and id. Strings are NUL-terminated and, unless another header
  * describes them, have 1..RF_NAME_SIZE_MAX bytes and no control characters.
  *
- * A catalog resolves some fields for the group's placement (rf_group.members).
+ * A catalog resolves some fields for the group's placement (rf_group.members). There, `weight` is
+ * what the placement uses, `has_weight` has no meaning, `placement` is NULL, and `replicas_tag` is
+ * 0.
  */
 struct rf_member {
     /* What the registrant states. `id`, `group` and `addr` are required. */
@@ -102,13 +104,13 @@ struct rf_member {
      * member, and may be NULL where the enclosing list or report names the group. */
     const char *group;
 
-    /* It is returned to clients verbatim, and is usually HOST:PORT. It may be NULL where the struct
-     * only names a member, as in a removal, and in a gossip member that has not been validated
-     * yet. */
+    /* It is returned to clients verbatim, and must be HOST:PORT in a lease. In a request without
+     * `instance`, it also selects the lease (rf_lease_is_named). It may be NULL where the struct
+     * only names a member, as in a removal, and in a gossip member that is not validated yet. */
     const char *addr;
 
     /* The string from which its ring points are derived; NULL stands for `addr`. The placements v2
-     * and crc32 ignore it, and hash `id`. */
+     * and crc32 ignore it, and hash `id`. In a catalog, it is NULL only for those two. */
     const char *hash_key;
 
     /* Its vote for its group's placement, as a text for rf_placement_spec_parse. NULL votes for the
@@ -141,14 +143,17 @@ struct rf_member {
      *
      * If several instances have leases for one id, the greatest is listed and the others are
      * standbys. An instance that has yet to pass its first check ranks below those that are ready,
-     * but it still displaces smaller instances at its own address.
+     * but it still displaces smaller instances at its own address. A displaced instance may need
+     * another PUT to become a standby again (rf_lease_supersedes).
      *
      * The field is 0 without a lease, and may be 0 for a key that another program has written to
-     * etcd. In a request for a lease, 0 lets the registry choose the number. */
+     * etcd. In a PUT, 0 renews the lease that `addr` selects, or else lets the registry choose the
+     * number. */
     uint64_t instance;
 
     /* The lease's whole TTL, not the time that remains. It is 0 without a lease, and for a key in
-     * etcd whose value states no TTL, even if the key has an etcd lease. */
+     * etcd whose value states no TTL, even if the key has an etcd lease. A PUT must have
+     * 1..RF_LEASE_TTL_S_MAX; 0 does not select the default here. */
     uint32_t ttl_s;
 
     /* In a catalog, it is 1..RF_REPLICAS_MAX if the member is active, and 0 if it is draining. A
@@ -158,16 +163,18 @@ struct rf_member {
     uint32_t weight;
 
     /* A second weight for v2 and crc32, or 0 for none. With `has_weight`, both use it instead of
-     * `weight`. Without, only crc32 does. It is the gossip tag "replicas", or RF_REPLICAS_DEFAULT
-     * for a member that has only the tag "weight". A member that is imported from the etcd keys of
-     * a framework gets its weight, scaled so that the framework's default becomes
-     * RF_REPLICAS_DEFAULT. A weight mark resets the field to 0. */
+     * a nonzero `weight`. Without, only crc32 does. It is the gossip tag "replicas", or
+     * RF_REPLICAS_DEFAULT for a member that has only the tag "weight". The tag replicas=0 also sets
+     * `weight` to 0, which drains the member. A member that is imported from the etcd keys of a
+     * framework gets its weight, scaled so that the framework's default becomes
+     * RF_REPLICAS_DEFAULT. A weight mark resets the field to 0. See also `is_go_registry`. */
     uint32_t replicas_tag;
 
     enum rf_failure failure; /* how the check fails; meaningful only with `is_unhealthy` */
 
-    /* Whether the member states its weight. If false, rf_member_resolve chooses the weight, and
-     * `weight` says only whether the member is draining. */
+    /* Whether the member, its source or a mark has fixed the weight. If false, rf_member_resolve
+     * chooses it, and `weight` says only whether the member is draining. A PUT without the flag
+     * never drains: its `weight` is replaced by a default, which only registries of 0.6 use. */
     bool has_weight;
 
     /* Its health check fails or has not passed yet, according to the member itself, the registries'
@@ -178,7 +185,7 @@ struct rf_member {
     bool in_panic; /* unhealthy and active, but kept in the ring by its group's panic mode */
 
     /* The member stays listed as running although the registry cannot confirm that it is alive. Its
-     * group is then stale. The source sets the flag in these cases:
+     * group is then stale. The flag is not sent to clients. The source sets it in these cases:
      * - The member's lease has expired, but an outage may be the cause: the registry has not been
      *   in contact for long enough, or the group has a hold (core/catalog/freshness.h).
      * - The member is a gossip member, without a lease, that was restored from disk, and the
@@ -188,8 +195,9 @@ struct rf_member {
     bool is_kept;
 
     /* The member is a registry of the legacy Go implementation: it gossips in RF_REGISTRY_GROUP
-     * with the weight RF_REPLICAS_GO, and announces no default placement. The flag is not sent to
-     * clients. */
+     * with RF_REPLICAS_GO as its `replicas_tag`, and announces no default placement. Clients do
+     * not get the flag, and do not discover such a registry. The refusal of leases and marks beside
+     * one does not use the flag, but the lack of RF_PEER_TAG. */
     bool is_go_registry;
 
     enum rf_member_state state;
@@ -207,17 +215,23 @@ struct rf_member {
      * drained by an operator. A registry that has missed the registration may give an estimate. If
      * a source reports 0, as gossip and Kubernetes do, the reconciler sets this field and `reason`
      * when it sees the change, so registries differ. The time can decrease: when a drain is lifted,
-     * the source's time applies again. */
+     * the source's time applies again. A member concludes from a later time that it has been out of
+     * the ring, and has lost its keys. */
     uint64_t since_ms;
 
     /* What an operator's marks add to a running member. */
-    const char *pins; /* the key positions pinned to it (pins.h), or NULL; only in v2 */
+
+    /* The key positions pinned to it (pins.h), or NULL. A catalog has them only in v2. A member
+     * with pins and the weight 1 takes no part in rebalancing. */
+    const char *pins;
 
     /* The weight that an operator has set, or 0. It replaces `weight` unless that is 0. During a
      * slow start, `weight` is the present percentage of it. */
     uint32_t marked_weight;
 
-    bool is_rebalancing_off; /* the group has that mark, so `disabled_points` is cleared */
+    /* The group has that mark, so `disabled_points` is cleared. The member learns of it from its
+     * watch, and stops rebalancing. */
+    bool is_rebalancing_off;
 };
 
 /* Flags for rf_field.uses: where generic code handles a field of a member or a lease by name. */
