@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: MIT
-"""The build of release 0.1.0."""
+"""The build of the previous release."""
 
 import pytest
-from harness import Build
-from harness.releases import first_release_tree
+from harness.releases import previous_build
 
 
 @pytest.fixture(scope="session")
-def first():
-    return Build(first_release_tree() / "build/release")
+def previous():
+    return previous_build()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""This build reads what each release has saved."""
+"""This build reads what each release has saved, and the previous release reads what this build saves."""
 
 import json
 import re
@@ -7,15 +7,13 @@ import shutil
 import time
 
 import pytest
-from harness import run, shifted_clock, until
-from saved_state import IMPORT, OPTIONS, group_of
+from harness import Cluster, run, shifted_clock, until
+from saved_state import IMPORT, OPTIONS, group_of, record
 from surface import BASELINE
 
-pytestmark = [
-    pytest.mark.unsanitized,
-    pytest.mark.parametrize("state", sorted(BASELINE.glob("state-*")), ids=lambda path: path.name),
-]
+pytestmark = pytest.mark.unsanitized
 
+RELEASES = sorted(path.name for path in BASELINE.glob("state-*"))
 FILES = (
     "drains.log",
     "etcd.log",
@@ -25,6 +23,23 @@ FILES = (
     "members.snapshot",
     "registry.snapshot",
 )
+
+
+@pytest.fixture(scope="module")
+def state_of_this_build(build, tmp_path_factory):
+    target = tmp_path_factory.mktemp("state")
+    with Cluster(build, "auto", tmp_path_factory.mktemp("cluster")) as cluster:
+        record(cluster, target)
+    return target
+
+
+@pytest.fixture(params=[*RELEASES, pytest.param("downgrade", marks=[pytest.mark.full, pytest.mark.timeout(3600)])])
+def state(request, cluster):
+    """The directory of a saved state. For a downgrade, the cluster runs the previous release."""
+    if request.param in RELEASES:
+        return BASELINE / request.param
+    cluster.build = request.getfixturevalue("previous")
+    return request.getfixturevalue("state_of_this_build")
 
 
 def start(cluster, state, *options):
@@ -95,5 +110,6 @@ def test_the_tokens_file(cluster, state):
     ]
 
 
-def test_the_configuration_file(build, state):
-    run(build.registry, "-config", state / "registry.conf", "-check-config")
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_configuration_file(build, release):
+    run(build.registry, "-config", BASELINE / release / "registry.conf", "-check-config")

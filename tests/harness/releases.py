@@ -2,15 +2,14 @@
 """Earlier releases, from the repository's history. Their sources and builds stay in build/VERSION."""
 
 import fcntl
-import os
-from pathlib import Path
 
 import pytest
 
-from .cluster import TOP
+from .cluster import TOP, Build
 from .process import run
 
-COMMITS = {"0.1.0": "1a24b119", "0.2.0": "a0b6a8fe", "0.5.0": "af769567", "0.6.0": "8a26f9e0"}
+COMMITS = {"0.6.0": "8a26f9e0"}
+PREVIOUS = "0.6.0"
 
 
 def release_tree(version, *targets):
@@ -31,8 +30,7 @@ def release_tree(version, *targets):
     return tree
 
 
-def first_release_tree():
-    """Builds release 0.1.0. RF_FIRST_TREE names a checkout of it with a build/release instead."""
-    if "RF_FIRST_TREE" in os.environ:
-        return Path(os.environ["RF_FIRST_TREE"])
-    return release_tree("0.1.0", "bin/registry", "bin/regfast", "client/libregfast.so", "conformance_driver")
+def previous_build():
+    """Builds the programs and the C library of the previous release."""
+    targets = "bin/registry", "bin/regfast", "client/libregfast.so", "conformance_driver"
+    return Build(release_tree(PREVIOUS, *targets) / "build/release")

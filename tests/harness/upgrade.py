@@ -7,11 +7,11 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from .cluster import Build
 from .drivers import Driver, driver_command
 from .go import go
+from .java import java_program
 from .process import until
-from .releases import first_release_tree
+from .releases import PREVIOUS, previous_build, release_tree
 
 KEYS = [f"key-{number}" for number in range(50)]
 CLOSED = "127.0.0.1:1"  # so a registry takes any connection that it wrongly misses for a crash
@@ -58,19 +58,26 @@ class Registries:
         )
 
 
-def libraries(cluster, first, first_tree, new_libraries):
+def libraries(cluster, previous):
     """The command of each driver, by the id of its member."""
-    go("build", "-o", cluster.dir / "old-go", "./internal/conformance", cwd=first_tree / "client/go")
+    tree = release_tree(PREVIOUS)
+    go("build", "-o", cluster.dir / "old-go", "./internal/testprog/conformance", cwd=tree / "client/go")
     old_python = (
         "env",
-        f"PYTHONPATH={first_tree}/client/python",
-        f"REGFAST_LIBRARY={first.dir}/client/libregfast.so.0",
+        f"PYTHONPATH={tree}/client/python",
+        f"REGFAST_LIBRARY={previous.dir}/client/libregfast.so.0",
         sys.executable,
         "-B",
-        first_tree / "tests/system/conformance/drivers/driver.py",
+        tree / "tests/system/conformance/drivers/driver.py",
     )
-    old = {"old-c": driver_command(first, "c"), "old-python": old_python, "old-go": [cluster.dir / "old-go"]}
-    return old | {f"new-{name}": driver_command(cluster.build, name, race=False) for name in new_libraries}
+    old = {
+        "old-c": driver_command(previous, "c"),
+        "old-python": old_python,
+        "old-go": [cluster.dir / "old-go"],
+        "old-java": java_program("regfast.programs.Driver", root=tree / "client/java"),
+    }
+    new = {f"new-{name}": driver_command(cluster.build, name, race=False) for name in ("c", "python", "go", "java")}
+    return old | new
 
 
 @contextlib.contextmanager
@@ -101,16 +108,14 @@ def load(drivers, owners):
 
 
 @contextlib.contextmanager
-def undisturbed_services(cluster, registries, new_libraries=("c", "python", "go", "java")):
-    """Runs services of 0.1.0 and of this build. During the block, none of their lookups may fail, and none of their keys may move.
+def undisturbed_services(cluster, registries):
+    """Runs services of both releases. During the block, none of their lookups may fail, and none of their keys may move.
 
     It yields a function that waits until each registry lists them all, and a drain. Python needs the fixture `regfast`.
-    `new_libraries` are those of this build, which cannot register at a registry of 0.1.0.
     """
-    secure, first_tree = registries.secure, first_release_tree()
-    first = Build(first_tree / "build/release")
+    secure, previous = registries.secure, previous_build()
     cluster.start(
-        first.regfast,
+        previous.regfast,
         "register",
         "-group",
         "gossiping",
@@ -127,7 +132,7 @@ def undisturbed_services(cluster, registries, new_libraries=("c", "python", "go"
     )
     for name in "command", "drained":
         cluster.start(
-            first.regfast,
+            previous.regfast,
             "register",
             "-group",
             "web",
@@ -141,7 +146,7 @@ def undisturbed_services(cluster, registries, new_libraries=("c", "python", "go"
         )
     drivers = {
         name: cluster.start(*command, registries.addrs, "web", name=name, kind=Driver, env=secure.variables())
-        for name, command in libraries(cluster, first, first_tree, new_libraries).items()
+        for name, command in libraries(cluster, previous).items()
     }
     for name, driver in drivers.items():
         driver.do("register", name, CLOSED, TTL, 0, 0)

@@ -5,7 +5,7 @@ import re
 
 import pytest
 from harness import TOP, need, run
-from harness.releases import release_tree
+from harness.releases import PREVIOUS, release_tree
 
 pytestmark = [pytest.mark.full, pytest.mark.unsanitized]
 SCRIPT = TOP / "bench/scripts/libraries.py"
@@ -16,8 +16,8 @@ SCRIPT = TOP / "bench/scripts/libraries.py"
 )
 def test_each_row_gets_a_ratio(build, library, callers):
     need("redis-server")
-    release_tree("0.2.0")  # skips the test in a tree without history
-    output = run(SCRIPT, library, "--build-dir", build.dir, "--rounds", 1, "--against", "0.2.0", timeout=3000).stdout
+    release_tree(PREVIOUS)  # skips the test in a tree without history
+    output = run(SCRIPT, library, "--build-dir", build.dir, "--rounds", 1, "--against", PREVIOUS, timeout=3000).stdout
     assert re.findall(rf"(?m)^{library}\D+(\d+) .* \d+\.\d\d$", output) == callers.split()
 
 

@@ -10,8 +10,7 @@ import re
 import time
 
 import pytest
-from harness import Build, assert_in_time, run, until
-from harness.releases import release_tree
+from harness import assert_in_time, run, until
 from host_fleet import SILENT, Fleet
 from leasing import await_current, measure, put, register, ring, start
 
@@ -97,14 +96,10 @@ def test_leases_in_etcd_exclude_the_option(cluster):
 
 
 @pytest.mark.realtime
-@pytest.mark.parametrize("release", ["this", pytest.param("0.2.0", marks=(pytest.mark.full, pytest.mark.unsanitized))])
-def test_members_keep_their_ttl_beside_a_registry_that_does_not_probe(cluster, monkeypatch, release):
+def test_members_keep_their_ttl_beside_a_registry_that_does_not_probe(cluster):
     registries = start(cluster, 2)
     cluster.probes_hosts = False
-    with monkeypatch.context() as patch:
-        if release != "this":
-            patch.setattr(cluster, "build", Build(release_tree(release, "registry") / "build/release"))
-        other = cluster.registry("-allow-leases", join=registries[0], host=cluster.host())
+    other = cluster.registry("-allow-leases", join=registries[0], host=cluster.host())
     dead, *_ = hosts = [cluster.host() for _ in range(3)]
     for host in hosts:
         register(cluster, host, registries, host.ip, ttl=12)

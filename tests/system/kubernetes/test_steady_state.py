@@ -8,9 +8,9 @@ With epoll there are two clusters, because leases are either embedded or in etcd
 which everything happens together. `--soak` takes these settings, of which the last two apply only to that site:
 
     seconds=3600  Ten minutes suffice for all checks but the one for growth. Before a release, use 7200.
-    previous=1    Runs the registries of release 0.5.0, which must fail on readiness and on memory.
-    table_ms=0    Does not delay tables. That release then fails on memory, but stays ready if it gets enough CPU time.
-    mimalloc3=0   Uses the system's allocator. That release then fails on readiness, but its memory stays below the sum.
+    previous=1    Runs the registries of an earlier commit, which must fail on readiness and on memory.
+    table_ms=0    Does not delay tables. That commit then fails on memory, but stays ready if it gets enough CPU time.
+    mimalloc3=0   Uses the system's allocator. That commit then fails on readiness, but its memory stays below the sum.
 """
 
 import collections
@@ -585,7 +585,7 @@ def test_resources_level_off(cluster, regfast, settings):
     soak = settings(seconds=3600, previous=0, table_ms=80, mimalloc3=1)
     if soak.previous:
         cluster.build = copy.copy(cluster.build)
-        cluster.build.registry = release_tree("0.5.0", "bin/registry") / "build/release/bin/registry"
+        cluster.build.registry = release_tree("af769567", "bin/registry") / "build/release/bin/registry"
     drivers = {library: driver_command(cluster.build, library, race=False) for library in ("c", "python", "go")}
     plane = ControlPlane(cluster)
     plane.start_kubelet()

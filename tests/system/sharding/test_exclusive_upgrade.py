@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The upgrade from the previous release, the downgrade to it, and a member of 0.2.0 that joins by mistake."""
+"""The upgrade from the previous release, and the downgrade to it."""
 
 import collections
 import contextlib
@@ -10,7 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Build, run, until
+from harness import run, until
 from harness.counters import (
     ACTIVE_KEYS,
     GROUP,
@@ -19,19 +19,16 @@ from harness.counters import (
     Counters,
     assert_each_write_counts,
     language_id,
-    stats,
     status,
 )
 from harness.go import go
 from harness.handover import INFINITE, Message, Peer, send
 from harness.java import counters_program
 from harness.proxy import NOTES, Proxies, build_proxy
-from harness.releases import release_tree
+from harness.releases import PREVIOUS, previous_build, release_tree
 from harness.upgrade import Registries, undisturbed_services
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
-
-PREVIOUS = "0.5.0"
 
 
 def old_command(language, directory):
@@ -92,7 +89,7 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
 
 
 def test_a_rolling_restart_adds_and_removes_the_saving_module(new_group, commands, tmp_path):
-    """The members of the previous release do not have the directory, as in docs/operations/upgrade-applications.md."""
+    """The members of the previous release do not have the directory."""
     directory = tmp_path / "counts"
     old = {"python": old_command("python", tmp_path)}
     new = {"python": ["sh", "-c", f'exec "$@" {directory}', "sh", *commands["python"]]}
@@ -137,26 +134,6 @@ def test_the_greatest_number_of_labels_moves_between_the_releases(new_group, com
         counters.stop(holder)
         await_ready(successor)
         holder = successor
-    assert_each_write_counts(counters.finish())
-
-
-@pytest.mark.parametrize("language", LANGUAGES, ids=language_id)
-def test_a_member_of_0_2_gets_no_state(new_group, commands, tmp_path, language):
-    program = tmp_path / "old-counter"
-    go("build", "-o", program, "./internal/counters", cwd=release_tree("0.2.0") / "client/go/regfastgrpc")
-    counters = new_group(languages=[language], ACTIVE_KEYS=0)
-    members = counters.start_under_load(2)
-    counters.commands = {"old": [program]}
-    (old,) = counters.start("old", language="old")
-
-    def diagnosis():
-        return " ".join(counters.registries[0].regfast("doctor", code=None).stdout.split())
-
-    until(lambda: "old runs regfast 0.2" in diagnosis(), "doctor names the old member")
-    old.wait_for(r"reset \S+ timeout")
-    old.terminate()
-    assert stats(old)["Received"] == 0
-    counters.await_rest(*members)
     assert_each_write_counts(counters.finish())
 
 
@@ -262,7 +239,7 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
     def owners_at(registry):
         return [registry.get(f"/v1/match/{GROUP}/{key}")["id"] for key in ACTIVE_KEYS]
 
-    old_build = Build(release_tree(PREVIOUS, "bin/registry", "bin/regfast") / "build/release")
+    old_build = previous_build()
     old = {language: old_command(language, tmp_path) for language in LANGUAGES}
     old_proxy = tmp_path / "old-proxy"
     go("build", "-o", old_proxy, cwd=release_tree(PREVIOUS) / "client/go/cmd/regfast-proxy")
