@@ -48,7 +48,7 @@ func convertMembers(members []*Member) []exclusive.Member {
 		if isExclusive && m.Meta[versionKey] != "" {
 			converted[i].Version = exclusive.Version2
 		} else if isExclusive {
-			converted[i].Version = exclusive.Version1
+			converted[i].Version = exclusive.UnknownVersion
 		}
 		switch m.State {
 		case "left":

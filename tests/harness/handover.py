@@ -13,19 +13,19 @@ from contextlib import closing
 from .process import TIMEOUT_S, until
 
 GROUP, SECRET, PATH = "counters", "a secret of the tests", "/.regfast/handover"
-KINDS, PLACEMENTS = ("", "offer", "transfer", "copy", "answer", "sample"), ("v2", "crc32")
+KINDS, PLACEMENTS = ("", "offer", "transfer", "reserved", "answer", "sample"), ("v2", "crc32")
 STATUSES = {"ok": 200, "retry": 503, "gone": 410, "denied": 403, "invalid": 400}
 ALL = [(0, 2**64 - 1)]
 LONG_LIMIT = "300s"  # of a handover: longer than any wait of a test
 END_MARK, OVERSIZED_MARK, INFINITE = 0xFFFFFFFF, 0xFFFFFFFE, 2**64 - 1
 MAGIC, FRAME_SIZE = b"RFH2", 65536
 FLAGS = ("leaving", "ended", "fallback", "sample", "accepted", "standby")
-# The fields of an envelope's body in version 2, and the layout of the elements of those that are lists.
+# The fields of an envelope's body, and the layout of the elements of those that are lists.
 BODIES = {
     "offer": ("transfer", "ranges", "asked"),
     "answer": ("transfer", "arriving", "coverage", "ranges", "claimed", "awaited"),
-    "transfer": ("copy", "labels"),
-    "copy": ("ranges",),
+    "transfer": ("reserved", "labels"),
+    "reserved": ("ranges",),
     "sample": ("ranges",),
 }
 LISTS = {"ranges": "<QQ", "asked": "<QQ", "claimed": "<QQ", "awaited": "<QQ", "labels": "<QQQQB"}
@@ -64,13 +64,11 @@ class Message:
     number: int
     ranges: list = ()
     entries: list = ()  # pairs of a key and a value; None and a position mark an oversized entry
-    copy: int = 0
-    bitmap: bytes = b""
+    reserved: int = 0
     placement: str = "v2"
     group: str = GROUP
-    version: int = 2  # With 1, a test plays a member of regfast 0.2.
+    version: int = 2
     suffix: bytes = b""  # further bytes of the envelope
-    # Only version 2 has these.
     addr: str = ""
     nonce: int = 0
     echo: int = 0
@@ -83,9 +81,6 @@ class Message:
     asked: list = ()
     claimed: list = ()
     awaited: list = ()
-
-    def body_fields(self):
-        return BODIES[self.kind] if self.version == 2 else ("copy", "ranges")
 
     def encode_field(self, field):
         value = getattr(self, field)
@@ -102,15 +97,13 @@ class Message:
             for member, instance in (self.sender, self.receiver)
         )
         header += struct.pack("<Q", self.number)
-        body = b"".join(map(self.encode_field, self.body_fields())) + self.bitmap + self.suffix
+        body = b"".join(map(self.encode_field, BODIES[self.kind])) + self.suffix
         entries = b"".join(
             struct.pack("<IIQ", OVERSIZED_MARK, 8, value)
             if key is None
             else struct.pack("<II", len(key), len(value)) + key + value
             for key, value in self.entries
         ) + struct.pack("<II", END_MARK, len(self.entries))
-        if self.version == 1:
-            return sized(header + body) + hmac.digest(secret.encode(), header + body, "sha256") + entries
         flags = sum(1 << FLAGS.index(flag) for flag in self.flags)
         header += sized(self.addr.encode(), "B") + struct.pack("<QQQB", self.nonce, self.echo, self.time, flags)
         rest = sized(body) + entries
@@ -135,17 +128,16 @@ class Message:
             group=group,
             version=version,
         )
-        if version == 2:
-            message.addr, message.nonce, message.echo, message.time, flags = envelope.name(), *envelope.take("<QQQB")
-            message.flags = {flag for bit, flag in enumerate(FLAGS) if flags >> bit & 1}
-        for field in message.body_fields():
+        message.addr, message.nonce, message.echo, message.time, flags = envelope.name(), *envelope.take("<QQQB")
+        message.flags = {flag for bit, flag in enumerate(FLAGS) if flags >> bit & 1}
+        for field in BODIES[message.kind]:
             value = (
                 [envelope.take(LISTS[field]) for _ in range(*envelope.take("<I"))]
                 if field in LISTS
                 else envelope.take("<Q")[0]
             )
             setattr(message, field, value)
-        message.bitmap, message.suffix = envelope.read(8192 if message.copy else 0), envelope.read()
+        message.suffix = envelope.read()
         while (sizes := stream.take("<II"))[0] != END_MARK:
             message.entries.append(
                 (None, *stream.take("<Q")) if sizes[0] == OVERSIZED_MARK else stream.take("%ds%ds" % sizes)
@@ -157,12 +149,6 @@ class Message:
 def authenticate(data, secret):
     """Returns the envelope, and what follows it."""
     stream, frames = Input(data), []
-    if not data.startswith(MAGIC):
-        envelope, proof = stream.sized(), *stream.take("32s")
-        assert envelope[0] == 1 and proof == hmac.digest(secret.encode(), envelope, "sha256"), (
-            "the message has a wrong version or proof"
-        )
-        return Input(envelope), stream
     stream.seek(len(MAGIC))
     while not frames or stream.tell() < len(data):
         frames.append(stream.sized())
@@ -212,8 +198,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Peer:
     """Collects `messages`, and answers each kind with the word in `replies`. Its instance is 1."""
 
-    def __init__(self, cluster, registry, name="peer", version=2):
-        self.version = version
+    def __init__(self, cluster, registry, name="peer", states_version=True):
+        self.states_version = states_version
         self.registry, self.name, self.messages, self.sequence = registry, name, [], 0
         self.replies = dict.fromkeys(KINDS, "ok")
         server = http.server.ThreadingHTTPServer((cluster.ip, 0), Handler)
@@ -242,7 +228,7 @@ class Peer:
         """Registers or changes its lease. A `status` of None is not exclusive."""
         self.sequence += 1
         meta = {"exclusive-handover": status} if status else {}
-        if status and self.version == 2:
+        if status and self.states_version:
             meta["exclusive-version"] = "2"
         self.connection = self.registry.hold(
             GROUP, self.name, addr=self.addr, sequence=self.sequence, meta=meta, **fields

@@ -155,9 +155,8 @@ def group(cluster, program):
     return Group(cluster, program).found()
 
 
-@pytest.mark.parametrize("name", ["messages.json", "messages-2.json"])
-def test_the_codec_of_these_tests_gives_the_vectors(name):
-    for vector in json.loads((TOP / "tests/vectors/handover" / name).read_text()):
+def test_the_codec_of_these_tests_gives_the_vectors():
+    for vector in json.loads((TOP / "tests/vectors/handover/messages-2.json").read_text()):
         message = Message.decode(bytes.fromhex(vector["message"]), vector["secret"])
         assert (message.kind, message.number, message.receiver[0]) == (
             vector["kind"],
@@ -243,9 +242,13 @@ def test_a_message_needs_the_secret_and_its_receiver(group):
         ({"group": "other"}, "invalid"),
         ({"number": 0}, "invalid"),
         ({"version": 1}, "invalid"),
+        ({"version": 3}, "invalid"),
+        ({"kind": "reserved"}, "invalid"),
+        ({"kind": "transfer", "reserved": 1}, "invalid"),
         ({"ranges": [(0, 5), (6, 9)]}, "invalid"),
     ]:
         assert send(group.addr, dataclasses.replace(offer, **fields).encode()) == reply, fields
+    assert send(group.addr, b"RFH3" + offer.encode()[4:]) == "invalid"
     assert [send(group.addr, data) for data in (offer.encode()[:-8], offer.encode())] == ["retry", "ok"]
     assert send(group.addr, group.message("transfer", 1, ALL).encode("another secret of enough bytes")) == "denied"
     # A member that has just started stops the keys that it is offered, until the offer is withdrawn.
@@ -292,33 +295,18 @@ def test_a_member_that_is_not_exclusive_gets_and_sends_nothing(group):
     assert not group.peer.messages
 
 
-def test_the_keys_for_a_member_of_0_2_wait_at_their_holder(cluster, group):
-    old = Peer(cluster, group.registry, "old", version=1)
-    old.register()
+def test_the_keys_for_a_member_with_an_unknown_version_wait_at_their_holder(cluster, group):
+    other = Peer(cluster, group.registry, "other", states_version=False)
+    other.register()
     group.await_problem("version")
-    assert "old runs regfast 0.2" in " ".join(group.registry.regfast("doctor", code=None).stdout.split())
-    for kind in "offer", "transfer", "copy":
-        message = Message(kind, ("old", 1), ("member", group.listing()["instance"]), 1, ALL, version=1)
+    assert "other states no version" in " ".join(group.registry.regfast("doctor", code=None).stdout.split())
+    for kind in "offer", "transfer":
+        message = Message(kind, ("other", 1), ("member", group.listing()["instance"]), 1, ALL, version=1)
         assert send(group.addr, message.encode()) == "invalid"
-    old.crash()
+    other.crash()
     group.await_status("0")
     assert [group.add(key) for key in KEYS] == [2] * len(KEYS)
-    assert not old.messages
-
-
-def test_a_first_copy_of_0_3_is_refused_and_so_is_a_transfer_that_relies_on_one(group):
-    ranges, (key, *_) = group.give()
-    nonce = group.ask(1).nonce
-    assert group.send("copy", 2, ranges, (key, 5), echo=nonce) == "gone"
-    group.peer.register(weight=0)
-    group.offer(ranges)
-    assert group.send("copy", 10_000, ranges, (key, 5), echo=nonce) == "gone"
-    fields = {"labels": labels(ranges), "echo": nonce}
-    assert group.send("transfer", 10_001, (), copy=10_000, bitmap=bytes(8192), **fields) == "gone"
-    outcome = group.ask(10_002, ranges, transfer=10_001, flags={"ended"})
-    assert (outcome.transfer, outcome.ranges) == (10_001, [])
-    assert group.send("transfer", 10_003, (), (key, 5), **fields) == "ok"
-    assert group.add(key) == 6
+    assert not other.messages
 
 
 @pytest.mark.extended

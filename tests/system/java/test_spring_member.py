@@ -209,7 +209,7 @@ def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_ser
         connection.sendall(b"POST /.regfast/handover HTTP/1.1\r\nHost: web\r\nContent-Length: 100\r\n\r\n" + start)
         return connection
 
-    assert begin(b"\x10\0\0\0").makefile("rb").read().endswith(b"invalid")  # version 1
+    assert begin(b"\x10\0\0\0").makefile("rb").read().endswith(b"invalid")  # it does not begin with RFH2
     connections = [begin(b"RFH2") for _ in range(20)]
     until(lambda: len(select.select(connections, [], [], 0)[0]) == 4, "all but 16 messages are evicted")
     assert member.request("POST", "/count", "key").status == 200

@@ -23,7 +23,7 @@ SPARE_MIB, SPARE_THREADS = (
 )  # for the fixed budget of unproven messages, and for garbage that is not collected yet
 # Each message ends before its proof.
 BEGINNINGS = {
-    "version_1": struct.pack("<IB", 1 << 20, 1) + bytes(48_000),
+    "other_bytes": struct.pack("<IB", 1 << 20, 1) + bytes(48_000),
     "version_2": b"RFH2" + struct.pack("<I", 2048) + bytes(2000),
 }
 

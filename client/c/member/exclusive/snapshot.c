@@ -87,7 +87,7 @@ static void convert_member(const struct rf_member *member, struct rf_listed *lis
     listed->points_digest = points_digest(member);
     if (status.data != NULL) {
         listed->version =
-            rf_meta_has_handover_version(member->meta) ? RF_HANDOVER_V2 : RF_HANDOVER_V1;
+            rf_meta_has_handover_version(member->meta) ? RF_HANDOVER_V2 : RF_HANDOVER_UNKNOWN;
     }
 }
 

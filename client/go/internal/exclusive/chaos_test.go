@@ -85,7 +85,7 @@ func (m *member) falsifyView(view *View) {
 	case 3:
 		listed.IsHealthy = !listed.IsHealthy
 	case 4:
-		listed.Version = pick(m.world, NoHandover, Version1)
+		listed.Version = pick(m.world, NoHandover, UnknownVersion)
 	case 5:
 		view.Members = slices.Delete(view.Members, index, index+1)
 		view.OwnAddr = ""

@@ -21,7 +21,7 @@ type Kind uint8
 const (
 	Offer Kind = iota + 1
 	Transfer
-	FirstCopy // Only members of regfast 0.3 send first copies, which this library refuses.
+	reservedKind // No member sends this kind.
 	Answer
 	Sample
 )
@@ -76,8 +76,6 @@ type Envelope struct {
 	// The next fields belong to a transfer.
 
 	Labels Labels
-	// FirstCopyNumber names the first copy on which the transfer relies. This library always sends 0.
-	FirstCopyNumber uint64
 }
 
 // flags returns the flags in the order of their bits.
@@ -151,7 +149,7 @@ func (e *Envelope) encode() (header, body encoder) {
 		body.u64(e.TransferNumber, e.ArrivingNumber, e.CoverageMillis)
 		body.sets(e.Ranges, e.ClaimedKeys, e.AwaitedKeys)
 	case Transfer:
-		body.u64(e.FirstCopyNumber)
+		body.u64(0) // This field is reserved.
 		body.labels(e.Labels)
 	default:
 		body.sets(e.Ranges)
@@ -247,7 +245,7 @@ func (d *decoder) header() *Envelope {
 	d.flags(e.flags()...)
 
 	d.require(version == Version2)
-	d.require(e.Kind >= Offer && e.Kind <= Sample)
+	d.require(e.Kind >= Offer && e.Kind <= Sample && e.Kind != reservedKind)
 	d.require(e.Placement <= CRC32)
 	d.require(e.Number > 0)
 	d.require(e.Timestamp <= maxTimestamp)
@@ -268,7 +266,7 @@ func (d *decoder) body(e *Envelope) {
 		e.ClaimedKeys = d.set()
 		e.AwaitedKeys = d.set()
 	case Transfer:
-		e.FirstCopyNumber = d.u64()
+		d.require(d.u64() == 0) // This field is reserved.
 		e.Labels = d.labels()
 		e.Ranges = e.Labels.keys()
 	default:

@@ -100,11 +100,11 @@ func (m *Machine) otherOwners(version Version) (owners []*peer) {
 
 // continueTrial asks the owners for a sample in turn. The member also passes if they have no entries to try.
 func (m *Machine) continueTrial() {
-	// A member of Version1 cannot hand its keys over, so this member would reset them.
+	// A member with an unknown version cannot hand its keys over, so this member would reset them.
 	for _, p := range m.peers {
-		if p.Version == Version1 && p.mayHaveKeys() && p.Addr != m.ownAddr() {
+		if p.Version == UnknownVersion && p.mayHaveKeys() && p.Addr != m.ownAddr() {
 			m.sampleSource = nil
-			m.trialProblem = Problem{OldVersion, p.ID}
+			m.trialProblem = Problem{Incompatible, p.ID}
 			return
 		}
 	}

@@ -121,9 +121,9 @@ func (m *Machine) hasGivenUp() bool {
 
 // isLastMember reports whether the group ends with this member, because all others are leaving too.
 func (m *Machine) isLastMember() bool {
-	// Members of Version1 and plain members cannot take the keys, but the group goes on with them.
-	hasOldMember := slices.ContainsFunc(m.peers, func(p *peer) bool { return p.Version == Version1 && p.State == Running })
-	return len(m.fallbackCandidates()) == 0 && len(m.otherOwners(NoHandover)) == 0 && !hasOldMember
+	// Plain members and those with an unknown version cannot take the keys, but the group goes on with them.
+	hasIncompatibleMember := slices.ContainsFunc(m.peers, func(p *peer) bool { return p.Version == UnknownVersion && p.State == Running })
+	return len(m.fallbackCandidates()) == 0 && len(m.otherOwners(NoHandover)) == 0 && !hasIncompatibleMember
 }
 
 // awaitsStandbys reports whether a standby may still make itself known. The list hides one behind each member

@@ -15,15 +15,15 @@ import (
 )
 
 type vector struct {
-	Name, Secret, Kind, Placement, Group, Message                        string
-	SenderID                                                             string `json:"sender_id"`
-	SenderInstance                                                       uint64 `json:"sender_instance"`
-	ReceiverID                                                           string `json:"receiver_id"`
-	ReceiverInstance                                                     uint64 `json:"receiver_instance"`
-	Addr                                                                 string
-	Number, Copy, Nonce, Echo, Time, Flags, Transfer, Arriving, Coverage uint64
-	Ranges, Asked, Claimed, Awaited, Labels, Entries                     [][]string
-	Oversized                                                            []string
+	Name, Secret, Kind, Placement, Group, Message                  string
+	SenderID                                                       string `json:"sender_id"`
+	SenderInstance                                                 uint64 `json:"sender_instance"`
+	ReceiverID                                                     string `json:"receiver_id"`
+	ReceiverInstance                                               uint64 `json:"receiver_instance"`
+	Addr                                                           string
+	Number, Nonce, Echo, Time, Flags, Transfer, Arriving, Coverage uint64
+	Ranges, Asked, Claimed, Awaited, Labels, Entries               [][]string
+	Oversized                                                      []string
 }
 
 func must[T any](value T, err error) T {
@@ -33,8 +33,8 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func readVectors(name string) (vectors []vector) {
-	must(0, json.Unmarshal(must(os.ReadFile("../../../../tests/vectors/handover/"+name)), &vectors))
+func readVectors() (vectors []vector) {
+	must(0, json.Unmarshal(must(os.ReadFile("../../../../tests/vectors/handover/messages-2.json")), &vectors))
 	return vectors
 }
 
@@ -48,11 +48,11 @@ func parseSet(ranges [][]string) (s Set) {
 }
 
 func (v vector) envelope() *Envelope {
-	t := &Envelope{Group: v.Group, Number: v.Number, FirstCopyNumber: v.Copy,
+	t := &Envelope{Group: v.Group, Number: v.Number,
 		Sender: Name{v.SenderID, v.SenderInstance}, Receiver: Name{v.ReceiverID, v.ReceiverInstance},
 		SenderAddr: v.Addr, Nonce: v.Nonce, EchoedNonce: v.Echo, Timestamp: v.Time, TransferNumber: v.Transfer, ArrivingNumber: v.Arriving, CoverageMillis: v.Coverage,
 		AskedKeys: parseSet(v.Asked), ClaimedKeys: parseSet(v.Claimed), AwaitedKeys: parseSet(v.Awaited)}
-	t.Kind = Kind(slices.Index([]string{"", "offer", "transfer", "copy", "answer", "sample"}, v.Kind))
+	t.Kind = Kind(slices.Index([]string{"", "offer", "transfer", "reserved", "answer", "sample"}, v.Kind))
 	t.Placement = Placement(slices.Index([]string{"v2", "crc32"}, v.Placement))
 	for i, r := range parseSet(v.Labels) {
 		t.Labels = append(t.Labels, Span{r, Label{parseNumber(v.Labels[i][2]), parseNumber(v.Labels[i][3]), v.Labels[i][4] == "1"}})
@@ -101,16 +101,15 @@ func decode(message []byte, secrets ...string) (t *Envelope, entries []Entry, er
 }
 
 func TestEncodingOfVectors(t *testing.T) {
-	for _, v := range readVectors("messages-2.json") {
-		isOnlyReceived := v.Copy != 0 // The decoder ignores its bitmap.
-		if !isOnlyReceived && hex.EncodeToString(encode(v.envelope(), v.Secret, v.entries())) != v.Message {
+	for _, v := range readVectors() {
+		if hex.EncodeToString(encode(v.envelope(), v.Secret, v.entries())) != v.Message {
 			t.Errorf("%s is encoded differently", v.Name)
 		}
 	}
 }
 
 func TestDecodingOfVectors(t *testing.T) {
-	for _, v := range readVectors("messages-2.json") {
+	for _, v := range readVectors() {
 		message := must(hex.DecodeString(v.Message))
 		envelope, entries, err := decode(message, "another", v.Secret)
 		if !reflect.DeepEqual(envelope, v.envelope()) || !reflect.DeepEqual(entries, v.entries()) {
@@ -132,17 +131,10 @@ func TestDecodingOfVectors(t *testing.T) {
 	}
 }
 
-func TestVersion1IsRefusedDespiteTheRightSecret(t *testing.T) {
-	for _, v := range readVectors("messages.json") {
-		if _, _, err := decode(must(hex.DecodeString(v.Message)), v.Secret); err != ErrMalformed {
-			t.Errorf("%s: got the error %v", v.Name, err)
-		}
-	}
-}
-
 func TestMalformedEnvelopes(t *testing.T) {
 	for name, change := range map[string]func(*Envelope){
 		"kind":               func(t *Envelope) { t.Kind = 6 },
+		"reserved kind":      func(t *Envelope) { t.Kind = reservedKind },
 		"placement":          func(t *Envelope) { t.Placement = 2 },
 		"number":             func(t *Envelope) { t.Number = 0 },
 		"time":               func(t *Envelope) { t.Timestamp = 1 << 62 },
@@ -161,7 +153,7 @@ func TestMalformedEnvelopes(t *testing.T) {
 
 // FuzzMessage adds valid proofs, so that the input reaches the parsers.
 func FuzzMessage(f *testing.F) {
-	for _, v := range readVectors("messages-2.json") {
+	for _, v := range readVectors() {
 		header, body := v.envelope().encode()
 		f.Add([]byte(header), []byte(body), slices.Concat(appendSizes(nil, 1, 1), []byte("kv"), appendSizes(nil, endMark, 1)))
 	}

@@ -31,7 +31,7 @@ func (m *member) Abort(message *Message) { m.isAborted[message] = true }
 // Send may deliver a message late, twice or in part. Its call may fail although the message arrives.
 func (m *member) Send(message *Message) {
 	m.check(!message.IsAccepted || m.now >= m.machine.receiveAgainAt, "an answer invites a transfer that would be refused")
-	m.check(m.view.find(message.Receiver).Version != Version1, "a message goes to a member of version 1")
+	m.check(m.view.find(message.Receiver).Version != UnknownVersion, "a message goes to a member with an unknown version")
 	s := &stream{Message: message, sender: m, hugeKey: noKey, breaksAt: keyCount + 1}
 	for _, other := range m.members {
 		if other.addr == message.To {
@@ -151,14 +151,7 @@ func (s *stream) arrive() {
 	if m.strikes(10) {
 		m.falsifyEnvelope(&envelope)
 	}
-	isFromCopy := m.hasFirstCopies && envelope.Kind == Transfer && m.IntN(3) == 0
-	if isFromCopy && m.IntN(2) == 0 {
-		envelope.Kind = FirstCopy
-	} else if isFromCopy {
-		envelope.FirstCopyNumber = envelope.Number - 1
-	}
 	a, reply := m.rules.Begin(&envelope)
-	m.check(!isFromCopy || reply != OK, "a first copy is accepted, or a transfer that relies on one")
 	if reply == Invalid {
 		m.rules.Refused()
 	}

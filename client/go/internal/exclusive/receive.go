@@ -137,10 +137,6 @@ func (m *Machine) Begin(now time.Duration, e *Envelope) (*Arrival, Reply) {
 }
 
 func (m *Machine) mayBeginEntries(p *peer, e *Envelope) bool {
-	// A member of regfast 0.3 trusts the reply OK to a first copy, and then sends only the entries that have changed.
-	if e.Kind == FirstCopy || e.FirstCopyNumber != 0 {
-		return false
-	}
 	isFresh := e.EchoedNonce == p.ownNonce && e.Number > p.in.fencedThrough
 	if !isFresh {
 		return false

@@ -22,9 +22,8 @@ type scenario struct {
 	prepare        func(*world)  // This function precedes the events.
 	lasts          time.Duration // This time passes from the last event until all faults are repaired.
 
-	faultPercent        int  // This percentage of the messages is late, repeated or broken, or loses its reply.
-	installErrorPercent int  // This percentage of the entries fails to install.
-	hasFirstCopies      bool // Some transfers arrive as a first copy of regfast 0.3, or rely on one.
+	faultPercent        int // This percentage of the messages is late, repeated or broken, or loses its reply.
+	installErrorPercent int // This percentage of the entries fails to install.
 
 	hasArcForEachMember bool // Otherwise the ring has one arc for each key, and so at most eight members.
 	isChaotic           bool // Inputs are falsified, and no oracle applies. It runs with three times the seeds.
@@ -59,7 +58,6 @@ var (
 		"one":    {events: planned[:3], count: 4, gap: 180 * hop, hasNoProblems: true},
 		"many":   {events: planned, count: 20},
 		"marks":  {events: marks, count: 20, faultPercent: 2, installErrorPercent: 5},
-		"copies": {events: marks, count: 20, faultPercent: 2, hasFirstCopies: true},
 		"ten":    {initialMembers: 10, events: []string{"leave"}, count: 9, gap: hop, faultPercent: 2},
 		"pause":  {events: marks, count: 20, middle: "pause", faultPercent: 1},
 		"outage": {events: marks, count: 20, middle: "outage", faultPercent: 2, mayFailRequests: true},
@@ -68,10 +66,10 @@ var (
 		"storm":   {events: []string{"points", "points", "drain", "pin", "lag", "link"}, count: 80, gap: limit / 10, faultPercent: 20, mayFailRequests: true},
 		"crashes": {events: append([]string{"crash", "join", "drain"}, planned...), count: 40, gap: limit / 10, faultPercent: 4, hasFaults: true},
 		"returns": {events: append([]string{"join", "drain", "points", "points"}, returns...), count: 25, gap: limit / 2, faultPercent: 4, hasFaults: true},
-		"faults":  {events: faults, count: 30, gap: limit / 5, middle: "outage", faultPercent: 10, installErrorPercent: 5, hasFirstCopies: true, hasFaults: true},
+		"faults":  {events: faults, count: 30, gap: limit / 5, middle: "outage", faultPercent: 10, installErrorPercent: 5, hasFaults: true},
 
 		"placement":   {events: marks, count: 20, middle: "placement", faultPercent: 2, hasFaults: true},
-		"chaos":       {events: chaos, count: 40, gap: limit / 3, faultPercent: 5, installErrorPercent: 5, hasFirstCopies: true, hasFaults: true, isChaotic: true},
+		"chaos":       {events: chaos, count: 40, gap: limit / 3, faultPercent: 5, installErrorPercent: 5, hasFaults: true, isChaotic: true},
 		"small chaos": {initialMembers: 1, events: chaos, count: 20, gap: limit, middle: "outage", faultPercent: 5, hasFaults: true, isChaotic: true},
 
 		"tour":            {initialMembers: 2, prepare: joinLeaveAndCrash, hasFaults: true},
@@ -125,7 +123,7 @@ var (
 		"stuck":      {prepare: stuckKeys, lasts: 5 * limit, downtime: limit / 2, mayFailRequests: true},
 		"canary":     {events: []string{"canary"}, count: 3, lasts: 2 * limit, downtime: hop},
 		"blocked":    {prepare: blockReceiver, lasts: 6 * limit, downtime: 7 * limit / 2, mayFailRequests: true},
-		"old member": {prepare: listOldMember, mayFailRequests: true},
+		"no version": {prepare: listIncompatibleMember, mayFailRequests: true},
 		"forgotten":  {initialMembers: 2, prepare: leaveWithoutListedPeers, lasts: limit},
 		"reborn":     {initialMembers: 1, prepare: restartAtTheSameAddress, lasts: 2 * limit, hasFaults: true},
 		"frozen":     {initialMembers: 1, prepare: freezeReceiver, lasts: 6 * limit, hasFaults: true, losesNothing: true},
@@ -198,18 +196,18 @@ func freezeReceiver(w *world) {
 	poll()
 }
 
-// listOldMember gives all keys to a member of regfast 0.2 for a while. Meanwhile one member leaves, and another
-// one tries to join.
-func listOldMember(w *world) {
-	old := w.listSilentMember(w.ids[len(w.ids)-1], Version1, 3*limit)
-	w.pinAll(old)
+// listIncompatibleMember gives all keys to a member with an unknown version for a while. Meanwhile one member
+// leaves, and another one tries to join.
+func listIncompatibleMember(w *world) {
+	other := w.listSilentMember(w.ids[len(w.ids)-1], UnknownVersion, 3*limit)
+	w.pinAll(other)
 	w.after(limit/5, nil, func() {
 		w.holding(0)[0].leave()
 		joiner := w.start(w.ids[len(w.ids)-2])
 		w.after(2*limit, nil, func() {
-			problem := Problem{OldVersion, old.ID}
-			w.check(w.holding(0)[0].machine.Problem() == problem, "a holder does not report the old member")
-			w.check(joiner.machine.Problem() == problem && !joiner.isServing(), "a member has joined beside the old one")
+			problem := Problem{Incompatible, other.ID}
+			w.check(w.holding(0)[0].machine.Problem() == problem, "a holder does not report the incompatible member")
+			w.check(joiner.machine.Problem() == problem && !joiner.isServing(), "a member has joined beside the incompatible one")
 		})
 	})
 }

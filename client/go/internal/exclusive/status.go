@@ -59,7 +59,7 @@ const (
 	Oversized    Cause = "oversized: an entry for PEER exceeds 16 MiB; undo the move or pin its key to this member, and split the value"
 	KeysAreBusy  Cause = "busy: keys for PEER wait for requests that do not end; end those, or undo the move"
 	Blocked      Cause = "blocked: the application's install, drop, reset or conflict function hangs or keeps failing; see this member's log"
-	OldVersion   Cause = "version: PEER runs regfast 0.2, which cannot exchange keys with this release; stop it, or upgrade it through 0.3"
+	Incompatible Cause = "version: PEER states no version of the handover protocol, so no keys move to or from it; stop it, or upgrade its library"
 )
 
 // A Problem keeps keys from moving, or the member from joining. The zero value is none.
@@ -225,8 +225,8 @@ func (m *Machine) whyStuck(p *peer) Cause {
 		return m.whySilent(p)
 	case m.now < out.stuckSince+m.silenceTimeout:
 		return ""
-	case p.Version == Version1:
-		return OldVersion
+	case p.Version == UnknownVersion:
+		return Incompatible
 	case out.lastFailure != "":
 		return out.lastFailure
 	case out.transfer != nil || out.isDraining:

@@ -147,7 +147,7 @@ func (m *Machine) assignKeys() {
 }
 
 // assignToOwner drops the keys for a plain member, which serves them without waiting for their entries.
-// The keys for a member of Version1 stay pending, because that member gets no offers.
+// The keys for a member with an unknown version stay pending, because that member gets no offers.
 func (m *Machine) assignToOwner(p *peer, keys Set) {
 	if p.Version == NoHandover {
 		m.reportLoss(keys, LostToPlainMember, p.Member)

@@ -36,10 +36,10 @@ const (
 // A Version says which exclusive handover a member has. A plain member has none.
 type Version uint8
 
-// Members of regfast 0.2 have Version1, which this library does not speak, so their keys wait.
+// A member whose metadata states no version has UnknownVersion. It gets no messages, so its keys wait.
 const (
 	NoHandover Version = iota
-	Version1
+	UnknownVersion
 	Version2
 )
 

@@ -387,7 +387,7 @@ func (w *world) runEvent(kind string) {
 		}
 		w.mark("placement", placement)
 	case kind == "silent":
-		w.listSilentMember(id, pick(w, NoHandover, Version1), w.between(0, 4*limit))
+		w.listSilentMember(id, pick(w, NoHandover, UnknownVersion), w.between(0, 4*limit))
 	case kind == "bad key":
 		*pick(w, &w.badKey, &w.hugeKey, &w.badPackKey) = pick(w, noKey, w.IntN(keyCount))
 	case kind == "outage":

@@ -12,7 +12,7 @@
 #include "client/c/regfast.h"
 #include "core/base/assert.h"
 
-enum { VECTORS_COUNT = 8, TRANSFER_VECTOR = 4 };
+enum { VECTORS_COUNT = 6, TRANSFER_VECTOR = 4 };
 
 static json_t *vectors;
 
@@ -93,7 +93,7 @@ static void assert_exchange_fields(const struct rf_handover_envelope *envelope,
 
 static void assert_envelope(const struct rf_handover_envelope *envelope, const json_t *vector)
 {
-    static const char *const kinds[] = {"", "offer", "transfer", "copy", "answer", "sample"};
+    static const char *const kinds[] = {"", "offer", "transfer", "reserved", "answer", "sample"};
     assert_string_equal(kinds[envelope->kind], text_of(vector, "kind"));
     assert_string_equal(rf_placement_name(envelope->keys.placement), text_of(vector, "placement"));
     assert_string_equal(envelope->group, text_of(vector, "group"));
@@ -102,7 +102,6 @@ static void assert_envelope(const struct rf_handover_envelope *envelope, const j
     assert_string_equal(envelope->receiver.id, text_of(vector, "receiver_id"));
     assert_int_equal(envelope->receiver.instance, number_of(vector, "receiver_instance"));
     assert_int_equal(envelope->number, number_of(vector, "number"));
-    assert_int_equal(envelope->first_copy_number, number_of(vector, "copy"));
     if (envelope->labels == NULL) {
         assert_set(envelope->keys.ranges, vector, "ranges");
     }
@@ -192,10 +191,7 @@ static void the_vectors_are_parsed_in_any_pieces_and_encoded(void **state)
         for (size_t piece_size = 1; piece_size < 20000; piece_size = piece_size * 3 / 2 + 1) {
             struct rf_parser parser = {.secrets = {text_of(vector, "secret")}};
             assert_int_equal(parse(&parser, message, piece_size, vector), RF_PARSED_END);
-            /* Only regfast 0.3 sends the bitmap of a transfer that relies on a first copy. */
-            if (parser.envelope.first_copy_number == 0) {
-                assert_encoding(&parser.envelope, vector);
-            }
+            assert_encoding(&parser.envelope, vector);
             rf_parser_fini(&parser);
         }
         OPENSSL_free((void *)message.data);
@@ -223,20 +219,6 @@ static void a_wrong_count_or_a_long_key_is_malformed(void **state)
     assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX, 1), RF_PARSED_END);
     assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX, 2), RF_EMALFORMED);
     assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX + 1, 1), RF_EMALFORMED);
-}
-
-static void version_1_is_refused_despite_the_right_secret(void **state)
-{
-    (void)state;
-    json_t *old_vectors = json_load_file(RF_TESTS_DIR "/vectors/handover/messages.json", 0, NULL);
-    assert_true(json_array_size(old_vectors) > 0);
-    for (size_t i = 0; i < json_array_size(old_vectors); i++) {
-        const json_t *vector = json_array_get(old_vectors, i);
-        const struct rf_slice message = bytes_of(text_of(vector, "message"));
-        assert_int_equal(parse_whole(message, text_of(vector, "secret"), NULL), RF_EMALFORMED);
-        OPENSSL_free((void *)message.data);
-    }
-    json_decref(old_vectors);
 }
 
 static void frames_cover_each_byte_of_the_message(void **state)
@@ -291,7 +273,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_vectors_are_parsed_in_any_pieces_and_encoded),
         cmocka_unit_test(a_wrong_count_or_a_long_key_is_malformed),
-        cmocka_unit_test(version_1_is_refused_despite_the_right_secret),
         cmocka_unit_test(frames_cover_each_byte_of_the_message),
         cmocka_unit_test(a_large_value_spans_frames_and_follows_the_proof),
     };

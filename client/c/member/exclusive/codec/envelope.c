@@ -134,7 +134,7 @@ size_t rf_envelope_encode_body(const struct rf_handover_envelope *envelope, uint
         put_set(&out, envelope->claimed_keys);
         put_set(&out, envelope->awaited_keys);
     } else if (envelope->kind == RF_MESSAGE_TRANSFER) {
-        put_number(&out, envelope->first_copy_number, 8);
+        put_number(&out, 0, 8); /* This field is reserved. */
         put_labels(&out, envelope->labels);
     } else {
         put_set(&out, envelope->keys.ranges);
@@ -256,6 +256,7 @@ bool rf_envelope_decode_header(struct rf_handover_envelope *envelope, struct rf_
 
     require(&in, version == RF_HANDOVER_V2);
     require(&in, envelope->kind >= RF_MESSAGE_OFFER && envelope->kind <= RF_MESSAGE_SAMPLE);
+    require(&in, envelope->kind != RF_MESSAGE_RESERVED);
     require(&in, placement <= 1);
     require(&in, envelope->number > 0);
     require(&in, envelope->timestamp <= TIMESTAMP_MAX);
@@ -278,7 +279,7 @@ bool rf_envelope_decode_body(struct rf_handover_envelope *envelope, struct rf_sl
         envelope->claimed_keys = take_set(&in);
         envelope->awaited_keys = take_set(&in);
     } else if (envelope->kind == RF_MESSAGE_TRANSFER) {
-        envelope->first_copy_number = take_number(&in, 8);
+        require(&in, take_number(&in, 8) == 0); /* This field is reserved. */
         envelope->labels = take_labels(&in);
         envelope->keys.ranges = rf_labels_keys(envelope->labels);
     } else {

@@ -13,7 +13,7 @@
 enum rf_message_kind {
     RF_MESSAGE_OFFER = 1,
     RF_MESSAGE_TRANSFER,
-    RF_MESSAGE_FIRST_COPY, /* Only regfast 0.3 sends first copies, which this library refuses. */
+    RF_MESSAGE_RESERVED, /* No member sends this kind. */
     RF_MESSAGE_ANSWER,
     RF_MESSAGE_SAMPLE,
 };
@@ -65,8 +65,6 @@ struct rf_handover_envelope {
     /* ---- in a transfer ---- */
 
     const struct rf_labels *labels;
-    /* The transfer relies on this first copy. This library always sends 0. */
-    uint64_t first_copy_number;
 };
 
 static inline bool rf_envelope_has_entries(const struct rf_handover_envelope *envelope)

@@ -104,12 +104,12 @@ static void ask_for_sample(struct rf_machine *machine, size_t sources_count)
     machine->sample_deadline_ns = machine->now_ns + machine->silence_timeout_ns;
 }
 
-/* A member of version 1 cannot hand its keys over, so a member that joined would reset them. */
-static const struct rf_handover_peer *find_old_member(const struct rf_machine *machine)
+/* A member with an unknown version cannot hand its keys over, so a joiner would reset them. */
+static const struct rf_handover_peer *find_incompatible(const struct rf_machine *machine)
 {
     RF_PEERS_EACH(peer, machine) {
-        const bool is_old = peer->member.version == RF_HANDOVER_V1;
-        if (is_old && rf_handover_peer_may_have_keys(peer) &&
+        const bool is_incompatible = peer->member.version == RF_HANDOVER_UNKNOWN;
+        if (is_incompatible && rf_handover_peer_may_have_keys(peer) &&
             rf_machine_is_elsewhere(machine, peer)) {
             return peer;
         }
@@ -126,10 +126,10 @@ static void end_trial(struct rf_machine *machine)
 /* Asks the owners for a sample in turn. The member also passes if they have no entries to try. */
 static void continue_trial(struct rf_machine *machine)
 {
-    const struct rf_handover_peer *old_member = find_old_member(machine);
-    if (old_member != NULL) {
+    const struct rf_handover_peer *incompatible = find_incompatible(machine);
+    if (incompatible != NULL) {
         machine->sample_source = NULL;
-        machine->trial_problem = rf_problem_with(RF_CAUSE_OLD_VERSION, old_member);
+        machine->trial_problem = rf_problem_with(RF_CAUSE_INCOMPATIBLE, incompatible);
         return;
     }
     size_t sources_count = 0;

@@ -134,17 +134,17 @@ bool rf_machine_has_given_up(struct rf_machine *machine)
            (keeps_failing || rf_machine_is_due(machine, machine->last_progress_at_ns + limit_ns));
 }
 
-static bool is_old_member(const struct rf_handover_peer *peer)
+static bool is_incompatible_member(const struct rf_handover_peer *peer)
 {
-    return peer->member.version == RF_HANDOVER_V1 && rf_handover_peer_is_running(peer);
+    return peer->member.version == RF_HANDOVER_UNKNOWN && rf_handover_peer_is_running(peer);
 }
 
 bool rf_machine_is_last_member(const struct rf_machine *machine)
 {
-    /* Plain and old members cannot take the keys, but the group goes on with them. */
+    /* Plain and incompatible members cannot take the keys, but the group goes on with them. */
     return next_fallback_candidate(machine, NULL) == NULL &&
            rf_machine_find_other_owner(machine, RF_NO_HANDOVER) == NULL &&
-           !rf_machine_has_peer(machine, is_old_member);
+           !rf_machine_has_peer(machine, is_incompatible_member);
 }
 
 /* Returns whether a standby may still make itself known. The list hides one behind each member with

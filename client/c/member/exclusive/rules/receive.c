@@ -150,11 +150,6 @@ static struct rf_arrival *begin_sample(struct rf_machine *machine, struct rf_han
 static bool may_begin_entries(const struct rf_machine *machine, const struct rf_handover_peer *peer,
                               const struct rf_handover_envelope *envelope)
 {
-    /* A member of regfast 0.3 trusts the reply "ok" to a first copy, and then sends only the
-     * entries that have changed. */
-    if (envelope->kind == RF_MESSAGE_FIRST_COPY || envelope->first_copy_number != 0) {
-        return false;
-    }
     const bool is_fresh =
         envelope->echoed_nonce == peer->own_nonce && envelope->number > peer->in.fenced_through;
     if (!is_fresh) {

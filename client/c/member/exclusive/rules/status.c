@@ -57,9 +57,9 @@ static const char *const causes[] = {
         "busy: keys for PEER wait for requests that do not end; end those, or undo the move",
     [RF_CAUSE_BLOCKED] = ("blocked: the application's install, drop, reset or conflict function "
                           "hangs or keeps failing; see this member's log"),
-    [RF_CAUSE_OLD_VERSION] =
-        ("version: PEER runs regfast 0.2, which cannot exchange keys with this release; "
-         "stop it, or upgrade it through 0.3"),
+    [RF_CAUSE_INCOMPATIBLE] =
+        ("version: PEER states no version of the handover protocol, so no keys move to or from it; "
+         "stop it, or upgrade its library"),
     [RF_CAUSE_LOST] = "lost: ",
 };
 
@@ -129,8 +129,8 @@ static enum rf_cause why_stuck(const struct rf_machine *machine,
     if (machine->now_ns < out->stuck_since_ns + machine->silence_timeout_ns) {
         return RF_CAUSE_NONE;
     }
-    if (peer->member.version == RF_HANDOVER_V1) {
-        return RF_CAUSE_OLD_VERSION;
+    if (peer->member.version == RF_HANDOVER_UNKNOWN) {
+        return RF_CAUSE_INCOMPATIBLE;
     }
     if (out->last_failure != RF_CAUSE_NONE) {
         return out->last_failure;

@@ -60,7 +60,7 @@ static void supervise_transfer(struct rf_machine *machine, struct rf_handover_pe
 }
 
 /* Drops the keys for a plain member, which serves them without waiting for their entries. The keys
- * for a member of version 1 stay pending, because that member gets no offers. */
+ * for a member with an unknown version stay pending, because that member gets no offers. */
 static void assign_to_owner(struct rf_machine *machine, struct rf_handover_peer *peer,
                             const struct rf_set *keys)
 {

@@ -24,8 +24,8 @@ static inline bool rf_process_equal(const struct rf_process *a, const struct rf_
 /* RF_UNLISTED includes an instance whose id another one has taken. */
 enum rf_listed_state { RF_UNLISTED, RF_LISTED_RUNNING, RF_LISTED_LEFT, RF_LISTED_FAILED };
 
-/* Members of regfast 0.2 have version 1, which this library does not speak, so their keys wait. */
-enum rf_handover_version { RF_NO_HANDOVER, RF_HANDOVER_V1, RF_HANDOVER_V2 };
+/* A member whose metadata states no version gets no messages, so its keys wait. */
+enum rf_handover_version { RF_NO_HANDOVER, RF_HANDOVER_UNKNOWN, RF_HANDOVER_V2 };
 
 /* This is a process as a watch lists it. */
 struct rf_listed {

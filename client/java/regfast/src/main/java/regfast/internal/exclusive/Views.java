@@ -72,8 +72,8 @@ final class Views {
                     default -> Listing.State.RUNNING;
                 };
         String status = member.metadata().get(Metadata.STATUS_KEY);
-        boolean isOld = member.metadata().getOrDefault(Metadata.VERSION_KEY, "").isEmpty();
-        Version version = isOld ? Version.V1 : Version.V2;
+        boolean isUnknown = member.metadata().getOrDefault(Metadata.VERSION_KEY, "").isEmpty();
+        Version version = isUnknown ? Version.UNKNOWN : Version.V2;
         return new Listing(
                 new Name(member.id(), member.instance()),
                 member.address(),

@@ -10,8 +10,8 @@ public final class Envelope {
     public enum Kind {
         OFFER,
         TRANSFER,
-        /** Only members of regfast 0.3 send first copies, which this library refuses. */
-        FIRST_COPY,
+        /** No member sends this kind. */
+        RESERVED,
         ANSWER,
         SAMPLE;
 
@@ -93,9 +93,6 @@ public final class Envelope {
     // The next fields belong to a transfer.
 
     Labels labels = Labels.NONE;
-
-    /** Names the first copy on which the transfer relies. This library always sends 0. */
-    long firstCopyNumber;
 
     Envelope(Kind kind, long number, Ranges ranges) {
         this.kind = kind;

@@ -47,7 +47,7 @@ final class EnvelopeCodec {
                     .u64(envelope.coverageMillis);
             putRanges(out, envelope.ranges, envelope.claimedKeys, envelope.awaitedKeys);
         } else if (envelope.kind == Kind.TRANSFER) {
-            out.u64(envelope.firstCopyNumber);
+            out.u64(0); // This field is reserved.
             putLabels(out, envelope.labels);
         } else {
             putRanges(out, envelope.ranges);
@@ -89,6 +89,7 @@ final class EnvelopeCodec {
         int version = in.get();
         require(version == VERSION);
         Kind kind = element(Envelope.KINDS, in.get() - 1);
+        require(kind != Kind.RESERVED);
         Envelope envelope = new Envelope(kind, 0, Ranges.NONE);
         envelope.placement = element(Envelope.PLACEMENTS, in.get());
         envelope.group = getText(in);
@@ -118,7 +119,7 @@ final class EnvelopeCodec {
             envelope.claimedKeys = getRanges(in);
             envelope.awaitedKeys = getRanges(in);
         } else if (envelope.kind == Kind.TRANSFER) {
-            envelope.firstCopyNumber = in.getLong();
+            require(in.getLong() == 0); // This field is reserved.
             envelope.labels = getLabels(in);
             envelope.ranges = envelope.labels.keys();
         } else {

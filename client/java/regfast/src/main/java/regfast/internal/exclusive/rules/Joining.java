@@ -127,11 +127,11 @@ final class Joining {
 
     /** Asks the owners for a sample in turn. The member also passes if they have no entries. */
     private void continueTrial() {
-        // A member of version 1 cannot hand its keys over, so this member would reset them.
+        // A member with an unknown version cannot hand its keys over, so this one would reset them.
         for (Peer peer : machine.peers) {
-            if (peer.version == Version.V1 && peer.mayHaveKeys() && hasOtherAddress(peer)) {
+            if (peer.version == Version.UNKNOWN && peer.mayHaveKeys() && hasOtherAddress(peer)) {
                 sampleSource = null;
-                trialProblem = Problem.of(Cause.OLD_VERSION, peer.name.id());
+                trialProblem = Problem.of(Cause.INCOMPATIBLE, peer.name.id());
                 return;
             }
         }

@@ -145,11 +145,11 @@ final class Leaving {
 
     /** Returns whether the group ends with this member, because all others are leaving too. */
     boolean isLastMember() {
-        // Members of version 1 and plain members cannot take the keys, but the group goes on.
-        boolean hasOldMember =
-                machine.hasPeer(peer -> peer.version == Version.V1 && peer.isRunning());
+        // Plain and incompatible members cannot take the keys, but the group goes on.
+        boolean hasIncompatibleMember =
+                machine.hasPeer(peer -> peer.version == Version.UNKNOWN && peer.isRunning());
         boolean hasPlainOwner = !machine.joining.otherOwners(Version.NONE).isEmpty();
-        return fallbackCandidates().isEmpty() && !hasPlainOwner && !hasOldMember;
+        return fallbackCandidates().isEmpty() && !hasPlainOwner && !hasIncompatibleMember;
     }
 
     /**

@@ -29,12 +29,12 @@ public record Listing(
     }
 
     /**
-     * The version of a member's exclusive handover. Members of regfast 0.2 have V1, which this
-     * library does not speak, so their keys wait.
+     * The version of a member's exclusive handover. It is unknown if the metadata states none. Such
+     * a member gets no messages, so its keys wait.
      */
     public enum Version {
         NONE,
-        V1,
+        UNKNOWN,
         V2
     }
 

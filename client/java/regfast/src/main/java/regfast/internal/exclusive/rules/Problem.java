@@ -62,9 +62,9 @@ public record Problem(Cause cause, String text) {
         BLOCKED(
                 "blocked: the application's install, drop, reset or conflict function hangs or"
                         + " keeps failing; see this member's log"),
-        OLD_VERSION(
-                "version: PEER runs regfast 0.2, which cannot exchange keys with this release;"
-                        + " stop it, or upgrade it through 0.3");
+        INCOMPATIBLE(
+                "version: PEER states no version of the handover protocol, so no keys move to or"
+                        + " from it; stop it, or upgrade its library");
 
         private final String text;
 

@@ -76,11 +76,6 @@ final class Receiving {
     }
 
     private boolean mayBeginEntries(Peer peer, Envelope envelope) {
-        // A member of regfast 0.3 trusts the reply OK to a first copy, and then sends only the
-        // entries that have changed.
-        if (envelope.kind == Kind.FIRST_COPY || envelope.firstCopyNumber != 0) {
-            return false;
-        }
         boolean isFresh =
                 envelope.echoedNonce == peer.ownNonce
                         && isBelow(peer.in.fencedThrough, envelope.number);

@@ -207,8 +207,8 @@ public final class Status {
         if (timers.now < out.stuckSince + timers.silenceTimeout) {
             return null;
         }
-        if (peer.version == Version.V1) {
-            return Cause.OLD_VERSION;
+        if (peer.version == Version.UNKNOWN) {
+            return Cause.INCOMPATIBLE;
         }
         if (out.lastFailure != null) {
             return out.lastFailure;

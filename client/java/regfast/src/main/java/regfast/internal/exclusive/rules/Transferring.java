@@ -176,7 +176,7 @@ final class Transferring {
 
     /**
      * Drops the keys for a plain member, which serves them without waiting for their entries. The
-     * keys for a member of version 1 stay pending, because that member gets no offers.
+     * keys for a member with an unknown version stay pending, because that member gets no offers.
      */
     private void assignToOwner(Peer peer, Ranges keys) {
         if (peer.version == Version.NONE) {

@@ -37,11 +37,8 @@ class MessageTest {
     private static final HexFormat HEX = HexFormat.of();
 
     static Stream<JsonObject> vectors() throws IOException {
-        return read("messages-2.json");
-    }
-
-    private static Stream<JsonObject> read(String name) throws IOException {
-        Path path = Path.of(System.getProperty("regfast.root"), "tests/vectors/handover", name);
+        Path root = Path.of(System.getProperty("regfast.root"));
+        Path path = root.resolve("tests/vectors/handover/messages-2.json");
         return JsonParser.parseString(Files.readString(path)).getAsJsonArray().asList().stream()
                 .map(JsonElement::getAsJsonObject);
     }
@@ -88,8 +85,7 @@ class MessageTest {
     }
 
     private static Envelope envelope(JsonObject vector) {
-        String kindName = text(vector, "kind").toUpperCase(Locale.ROOT);
-        Kind kind = kindName.equals("COPY") ? Kind.FIRST_COPY : Kind.valueOf(kindName);
+        Kind kind = Kind.valueOf(text(vector, "kind").toUpperCase(Locale.ROOT));
         Ranges ranges = ranges(vector, "ranges").union(ranges(vector, "labels"));
         Envelope envelope = new Envelope(kind, number(vector, "number"), ranges);
         envelope.placement = Placement.of(text(vector, "placement"));
@@ -99,7 +95,6 @@ class MessageTest {
                 new Name(text(vector, "receiver_id"), number(vector, "receiver_instance"));
         envelope.senderAddress = vector.has("addr") ? text(vector, "addr") : "";
         envelope.flags = (int) number(vector, "flags");
-        envelope.firstCopyNumber = number(vector, "copy");
         envelope.nonce = number(vector, "nonce");
         envelope.echoedNonce = number(vector, "echo");
         envelope.timestamp = number(vector, "time");
@@ -128,9 +123,6 @@ class MessageTest {
     @Test
     void writesTheVectors() throws IOException {
         for (JsonObject vector : vectors().toList()) {
-            if (number(vector, "copy") != 0) {
-                continue; // Only regfast 0.3 writes the bitmap of such a transfer.
-            }
             ByteArrayOutputStream out = new ByteArrayOutputStream();
             MessageWriter writer = new MessageWriter(out, envelope(vector), text(vector, "secret"));
             for (JsonElement entry : list(vector, "entries")) {
@@ -170,14 +162,6 @@ class MessageTest {
             byte[] changed = message.clone();
             changed[size] ^= 1;
             assertThrows(IOException.class, () -> TestMessages.open(changed, secret).skipEntries());
-        }
-    }
-
-    @Test
-    void refusesVersion1DespiteTheRightSecret() throws IOException {
-        for (JsonObject vector : read("messages.json").toList()) {
-            byte[] message = HEX.parseHex(text(vector, "message"));
-            assertEquals(Reply.INVALID, refusalOf(message, text(vector, "secret")));
         }
     }
 
