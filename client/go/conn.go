@@ -176,7 +176,7 @@ func (cn *conn) read(stream io.Reader) error {
 			return cmp.Or(err, errMalformed)
 		}
 		if f.op == opWatch && f.status == statusStale && len(f.payload) == 0 {
-			// A registry sends this empty page for old clients that cannot compute a ring with exceptions.
+			// A registry of 0.6 sends this empty page before a group's first exception.
 			continue
 		}
 		arrived = append(arrived, delivery{frame: f})

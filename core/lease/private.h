@@ -88,8 +88,7 @@ struct rf_lease_value {
     uint64_t sequence; /* in a lease: the client's sequence number in the PUT that stored it */
 
     /* In a lease: the greatest numbered instance at its address that was known at its last PUT,
-     * including its own. The lease is displaced if a greater one appears. It is 0 in a lease that
-     * release 0.1.0 has written or relayed. */
+     * including its own. The lease is displaced if a greater one appears. 0: none is known. */
     uint64_t known_instance;
 
     /* In a tombstone or an ended lease: when (as a Unix time) and why the member departed. */

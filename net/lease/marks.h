@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * marks.h - executes the requests that set and lift an operator's marks (core/value/mark.h), and
- * saves the marks. Their file has the name "drains.log" from release 0.1.0, which reads its drains.
+ * saves the marks. The file "drains.log" has the marks of all kinds.
  *
  * Threads: the reconciler thread, with the lock of struct rf_lease_shared held, unless noted
  * otherwise.

@@ -42,15 +42,9 @@ int rf_lease_check_features(const struct rf_lease_shared *shared, const char *fe
 {
     if (shared->has_go_registry) {
         return rf_error_set(err, -EISCONN,
-                            "%s needs release 0.2 on every registry, but a Go registry is alive; "
+                            "%s needs regfast on every registry, but a Go registry is alive; "
                             "replace it first",
                             feature);
-    }
-    if (shared->older_registry[0] != '\0') {
-        return rf_error_set(err, -EISCONN,
-                            "%s needs release 0.2 on every registry, but %s is older; upgrade it, "
-                            "or use regfast force-leave if it is gone",
-                            feature, RF_QUOTED(shared->older_registry));
     }
     return 0;
 }

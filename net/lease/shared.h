@@ -63,8 +63,7 @@ struct rf_lease_shared {
     struct rf_probes *probes;
     struct rf_lease_marks *marks;
     bool has_go_registry;
-    char older_registry[RF_NAME_SIZE_MAX + 1]; /* the name of one of release 0.1, or empty */
-    struct rf_publisher *catalogs;             /* borrowed */
+    struct rf_publisher *catalogs; /* borrowed */
     struct rf_log log;
     /* One event loop for each enum rf_lease_thread. The reconciler thread has its own loop
      * (net/reconcile/thread.c), and uses only the `wake_fd` of the entry RF_THREAD_RECONCILER. */
@@ -91,7 +90,7 @@ void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_n
  * `lease_holds`. */
 void rf_lease_report_holds(struct rf_lease_shared *shared, size_t count);
 
-/* Checks that every registry knows weight marks, pins and rebalancing. An older one would ignore
+/* Checks that every registry knows weight marks, pins and rebalancing. A Go registry would ignore
  * them, and name other owners. `feature` begins the error's text. The caller holds the lock.
  * Errors: -EISCONN. */
 RF_NODISCARD int rf_lease_check_features(const struct rf_lease_shared *shared, const char *feature,

@@ -534,7 +534,7 @@ static uint64_t find_reweighted(const struct rf_lease_writes *writes,
     return is_so ? listed->instance : 0;
 }
 
-/* An older registry would compute other owners. The lease itself must not fail for that. */
+/* A Go registry would compute other owners. The lease itself must not fail for that. */
 static void refuse_load_fields(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
     struct rf_member *member = &order->request.lease.member;

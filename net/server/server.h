@@ -97,7 +97,7 @@ struct rf_server_config {
     const char *advertise;  /* "HOST:PORT" that the registry advertises */
 
     /* What INFO, /metrics and the web UI report. NULL counts as an empty string. */
-    const char *version; /* the program's version, such as "0.1.0" */
+    const char *version; /* the program's version, such as "0.6.0" */
     const char *node_id; /* the name of this registry */
 
     /* Counters of the rest of the program, for INFO and /metrics: at most RF_INFO_OTHERS_MAX in

@@ -11,9 +11,6 @@
 #include "core/base/text.h"
 #include "core/value/record.h"
 
-/* The first version of the peer protocol that has weight marks, pins and rebalancing. */
-enum { PEER_VERSION_MARKS = 3 };
-
 /* Events lack a node's previous values, so they are kept here. */
 struct known_node {
     struct rf_map_key key;
@@ -22,7 +19,6 @@ struct known_node {
     struct rf_address address;
     enum rf_node_kind kind;
     enum rf_member_state state;
-    uint32_t peer_version; /* of a registry; 0 if its tag is no number */
     char group[];
 };
 
@@ -131,7 +127,6 @@ static void classify(struct rf_gossip_source *self, const struct rf_gossip_membe
         known->kind = RF_NODE_GO_REGISTRY;
     } else {
         known->kind = RF_NODE_REGISTRY;
-        (void)rf_member_parse_number(rf_gossip_member_tag(node, RF_PEER_TAG), &known->peer_version);
         rf_list_append(&self->registries, &known->in_registries);
         self->summary.registries_version++;
     }
@@ -159,16 +154,6 @@ void rf_gossip_source_registries(const struct rf_gossip_source *source,
     ret_registries->count = 0;
     list_registries(source, true, ret_registries);
     list_registries(source, false, ret_registries);
-}
-
-const char *rf_gossip_source_older_registry(const struct rf_gossip_source *source)
-{
-    RF_LIST_EACH(known, &source->registries, struct known_node, in_registries) {
-        if (known->peer_version < PEER_VERSION_MARKS && known->state != RF_MEMBER_LEFT) {
-            return known->key.name;
-        }
-    }
-    return NULL;
 }
 
 /* Records a node that has a group, and notes a replacement in its member. Returns 0 or -ENOMEM. */

@@ -69,10 +69,6 @@ struct rf_source *rf_gossip_source_attach(struct rf_gossip_source *source,
 void rf_gossip_source_registries(const struct rf_gossip_source *source,
                                  struct rf_gossip_registries *ret_registries);
 
-/* The name of a registry of release 0.1, or NULL. A failed one counts,
- * because it may still serve clients. Lifetime: until the next event. Threads: the reconciler's. */
-const char *rf_gossip_source_older_registry(const struct rf_gossip_source *source);
-
 /* Call after the reconciler thread has stopped. Accepts a zeroed struct. */
 void rf_gossip_source_fini(struct rf_gossip_source *source);
 

@@ -58,14 +58,6 @@ static void encode_mark(const struct rf_tree_diff *diff, bool is_difference,
     put(&entry, is_difference, out);
 }
 
-/* The marks are sorted by kind, and drains come first. */
-static bool has_only_drains(const struct rf_tree *marks)
-{
-    const size_t count = rf_tree_count(marks);
-    const struct rf_mark_item *last = count > 0 ? rf_tree_at(marks, count - 1) : NULL;
-    return last == NULL || last->mark.kind == RF_MARK_DRAIN;
-}
-
 void rf_group_encode(const char *name, const struct rf_group_state *before,
                      const struct rf_group_state *after, uint64_t highest_token,
                      struct rf_log_output *out)
@@ -83,8 +75,7 @@ void rf_group_encode(const char *name, const struct rf_group_state *before,
     RfGroups__Group saved = RF_GROUPS__GROUP__INIT;
     saved.name = rf_to_field(name);
     saved.is_claimed = after->is_claimed;
-    *(has_only_drains(after->marks) ? &saved.fencing_token : &saved.marked_fencing_token) =
-        after->fencing_token;
+    saved.fencing_token = after->fencing_token;
     saved.can_expire = after->can_expire;
     saved.highest_token = highest_token;
     RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;

@@ -59,7 +59,6 @@ struct entry {
     /* The latest version. If it is empty, the entry is freed as soon as it is in no queue. */
     struct rf_group_state group;
     struct base in_catalog, in_file;
-    bool has_saved_difference; /* since the whole group was last saved */
     uint64_t highest_token;
     /* The number of the last listing (rf_mirror_begin_list) that included this group.
      * rf_mirror_end_list removes the groups that have an older number. */
@@ -225,12 +224,6 @@ static bool apply(struct rf_mirror *mirror, struct entry *entry,
         enqueue(mirror, UNSAVED, entry, mirror->sequence);
     }
     return true;
-}
-
-static void save_whole(struct rf_mirror *mirror, struct entry *entry)
-{
-    entry->in_file.is_valid = false;
-    enqueue(mirror, UNSAVED, entry, UINT64_MAX);
 }
 
 /* ---- the source's thread ---- */
@@ -659,7 +652,6 @@ static void encode_entry(struct rf_mirror *mirror, struct entry *entry, struct r
     struct base before = advance(&entry->in_file, entry);
     const uint64_t highest_token = entry->highest_token;
     const bool is_difference = before.is_valid && !rf_group_state_is_empty(&entry->group);
-    entry->has_saved_difference = is_difference;
     enqueue(mirror, SAVING, entry, UINT64_MAX);
     dequeue(mirror, UNSAVED, entry);
     (void)pthread_mutex_unlock(&mirror->lock);
@@ -680,7 +672,8 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
     (void)pthread_mutex_lock(&mirror->lock);
     if (*version == 0) {
         RF_MAP_EACH(entry, &mirror->entries, struct entry) {
-            save_whole(mirror, entry);
+            entry->in_file.is_valid = false;
+            enqueue(mirror, UNSAVED, entry, UINT64_MAX);
         }
     }
     *version = 1;
@@ -758,20 +751,6 @@ static int open_file(struct rf_mirror *mirror, struct rf_error *err)
     return code;
 }
 
-/* Release 0.1.0 ignores the differences in the file. So the last write replaces the groups that
- * have any, for a downgrade. */
-static void close_file(struct rf_mirror *mirror)
-{
-    (void)pthread_mutex_lock(&mirror->lock);
-    RF_MAP_EACH(entry, &mirror->entries, struct entry) {
-        if (entry->has_saved_difference || entry->sequences[UNSAVED] != 0) {
-            save_whole(mirror, entry);
-        }
-    }
-    (void)pthread_mutex_unlock(&mirror->lock);
-    rf_log_file_close(mirror->file);
-}
-
 /* ---- start and end ---- */
 
 int rf_mirror_new(const struct rf_mirror_config *config, struct rf_mirror **ret_mirror,
@@ -812,7 +791,7 @@ void rf_mirror_free(struct rf_mirror *mirror)
     if (mirror == NULL) {
         return;
     }
-    close_file(mirror);
+    rf_log_file_close(mirror->file);
     rf_group_state_release(&mirror->replaced.group);
     free((void *)mirror->changed);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {

@@ -221,7 +221,7 @@ Compare lookups among a million members with Valkey and memcached, which get a m
 
 Compare the memory and the propagation delay with those of an older release:
 
-	regfast bench scale -peers=false -rows memory,propagation -baseline /opt/regfast-0.1.0/bin/registry
+	regfast bench scale -peers=false -rows memory,propagation -baseline /opt/regfast-0.6.0/bin/registry
 
 # SEE ALSO
 

@@ -174,9 +174,6 @@ In a pipe, lists are tab-separated and have no header.
 	Makes a member the owner of a key whenever it is in the ring, until regfast unpin. No other key moves. The group must
 	have the placement v2, and can have 1000 pins. A pin lasts as a drain does, and needs the same permission.
 
-	Upgrade the libraries that use the group first. One of release 0.1 cannot follow a group that has pins, and its watch
-	turns stale.
-
 	Without KEY, lists the pins. A token without the grant operate sees only the hashes of their keys. Any STATE but active
 	says why a pin has no effect.
 

@@ -308,7 +308,7 @@ static const struct cli_command commands[] = {
                 "describes the counters. A token needs the grant monitor.",
         .example = "$ regfast info\n"
                    "NAME             VALUE\n"
-                   "program_version  0.1.0\n"
+                   "program_version  0.6.0\n"
                    "node             r1",
         .run = rf_cli_info,
         .section = CLI_SECTION_DIAGNOSE,
@@ -388,9 +388,6 @@ static const struct cli_command commands[] = {
         .help = "Makes a member the owner of a key whenever it is in the ring, until regfast\n"
                 "unpin. No other key moves. The group must have the placement v2, and can have\n"
                 "1000 pins. A pin lasts as a drain does, and needs the same permission.\n"
-                "\n"
-                "Upgrade the libraries that use the group first. One of release 0.1 cannot follow\n"
-                "a group that has pins, and its watch turns stale.\n"
                 "\n"
                 "Without KEY, lists the pins. A token without the grant operate sees only the\n"
                 "hashes of their keys. Any STATE but active says why a pin has no effect.",

@@ -121,7 +121,7 @@ static int take_page(struct reader *reader, const struct rf_session_event *event
         return rf_session_read_error(&event->header, event->payload, err);
     }
     if (event->header.status == RF_WIRE_STALE && event->header.payload_size == 0) {
-        return 0; /* it is meant for release 0.1.0 */
+        return 0; /* a registry of 0.6 sends it before a group's first exception */
     }
     struct rf_wire_watch_reply page;
     int code = rf_wire_watch_reply_decode(event->payload, event->header.payload_size, &page, err);

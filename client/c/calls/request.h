@@ -56,7 +56,7 @@ RF_NODISCARD int rf_request_send(const struct rf_request *request, struct rf_cal
 int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,
                   size_t errbuf_size);
 
-/* The smallest `size` of each public struct: that of the first release. These never change. */
+/* The smallest `size` that is accepted for each public struct. These never change. */
 enum {
     RF_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_options, token),
     RF_REGISTER_OPTIONS_SIZE_MIN =

@@ -252,7 +252,7 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     struct regfast_client *client = watch->client;
     struct rf_wire_watch_reply page;
     RF_ASSERT(watch->is_begun);
-    /* An empty stale reply is meant for release 0.1.0, which knows no exceptions. */
+    /* A registry of 0.6 sends an empty stale reply before a group's first exception. */
     if (watch->retry_ns != 0 ||
         (event->header.status == RF_WIRE_STALE && event->header.payload_size == 0)) {
         return 0;

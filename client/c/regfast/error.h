@@ -70,5 +70,5 @@ enum {
  * Lifetime: until the thread's next call. */
 REGFAST_API const char *regfast_strerror(int code);
 
-/* The version of the library at run time, for example "0.1.0". It may be newer than this header. */
+/* The version of the library at run time, for example "0.6.0". It may be newer than this header. */
 REGFAST_API const char *regfast_version(void);

@@ -18,8 +18,7 @@
  * id within a minute keeps the disabled points. For that, regfast_register waits up to 2 s if the
  * watch has no copy yet. `regfast rebalancing` stops and undoes it for a whole group.
  *
- * First upgrade all libraries that watch the group: release 0.1.0 cannot follow a group that has
- * disabled points. The reference page "Load reports and rebalancing" has the rules.
+ * The reference page "Load reports and rebalancing" has the rules.
  */
 
 /*

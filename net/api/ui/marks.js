@@ -22,8 +22,7 @@ const MARKS = {
     path: ({ key }) => ["pins", key],
     field: { label: "Id of the member", read: (id) => ({ id }), initial: ({ id }) => id },
     verbs: ["Pin", "Unpin"],
-    effects: ["Only this key moves. Upgrade the libraries of this group first: the watch of release 0.1 turns stale.",
-      "The key goes back to its ordinary owner."],
+    effects: ["Only this key moves.", "The key goes back to its ordinary owner."],
   },
   rebalancing_off: {
     path: () => ["rebalancing-off"],

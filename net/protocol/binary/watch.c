@@ -19,7 +19,6 @@ struct binary_watch {
     uint32_t request_id;
     uint8_t op;                 /* RF_WIRE_WATCH or RF_WIRE_REGISTRIES */
     enum rf_wire_status status; /* of the last page */
-    bool has_plain_copy;        /* that page was for a group without exceptions */
 };
 
 /* The last single-page update of a group, with the cursor before and after it. */
@@ -126,27 +125,6 @@ static size_t write_registries(struct binary_watch *binary, const struct rf_grou
     return size;
 }
 
-/*
- * A library of release 0.1.0 refuses the pages of a group with exceptions, and would call its copy
- * current until its heartbeats expire. This reply ends that at once. Later libraries skip it.
- */
-static enum rf_protocol_status warn_of_exceptions(struct binary_watch *binary,
-                                                  const struct rf_group *group,
-                                                  const struct rf_service_context *context,
-                                                  uint8_t *out, size_t out_size,
-                                                  struct rf_protocol_result *ret_result)
-{
-    if (out_size < RF_WIRE_HEADER_SIZE) {
-        ret_result->need = RF_WIRE_PAGE_SIZE_MAX;
-        return RF_PROTOCOL_NEED_OUTPUT;
-    }
-    rf_wire_header_store(out, RF_WIRE_WATCH, RF_WIRE_STALE, binary->request_id, 0);
-    ret_result->written = RF_WIRE_HEADER_SIZE;
-    binary->has_plain_copy = false;
-    rf_watch_notified(context->watches, &binary->watch, group, true);
-    return RF_PROTOCOL_NEED_INPUT;
-}
-
 enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
                                          const struct rf_service_context *context, uint8_t *out,
                                          size_t out_size, struct rf_protocol_result *ret_result)
@@ -156,10 +134,6 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
     const struct rf_group *group = rf_watch_group(&binary->watch, context->catalog);
     *ret_result = (struct rf_protocol_result){
         .deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns)};
-    const bool has_exceptions = group != NULL && group->has_exceptions;
-    if (has_exceptions && binary->has_plain_copy) {
-        return warn_of_exceptions(binary, group, context, out, out_size, ret_result);
-    }
     /* The client keeps its copy, so a stream is never ended as unavailable. */
     const enum rf_cluster_state state =
         rf_watched_state(binary->watch.group, context->catalog, group);
@@ -179,7 +153,6 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
         }
         rf_wire_set_status(out, status);
         binary->status = status;
-        binary->has_plain_copy = binary->op == RF_WIRE_WATCH && !has_exceptions;
         rf_counter_add(&context->counters->watch_pages, 1);
         rf_counter_add(&context->counters->watch_bytes, size);
         ret_result->written = size;

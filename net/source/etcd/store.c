@@ -316,8 +316,8 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
     return entry;
 }
 
-/* What a sealed key, or NULL, adds to its group's digest. Release 0.1.0 ignores disabled points, so
- * it must not accept a seal that covers them: it would give other owners the same token. */
+/* What a sealed key, or NULL, adds to its group's digest. Disabled points add 1, because the seals
+ * that are stored in etcd were computed that way. */
 static rf_etcd_digest digest_of(const struct entry *entry)
 {
     if (entry == NULL) {

@@ -36,7 +36,7 @@ struct rf_saved_state {
     struct rf_lease_settings settings;
     struct rf_map batch;   /* read since the last end of a batch; without a record: removed */
     struct rf_map members; /* as of that end */
-    uint64_t saved_ms;     /* of that end; 0: the file is from 0.1.0 */
+    uint64_t saved_ms;     /* of that end */
     bool is_complete;      /* a batch has ended */
 };
 
@@ -120,7 +120,7 @@ static bool load(void *context, const void *message)
     if (entry->removed != NULL) {
         return set_member(&state->batch, entry->removed->group, entry->removed->id, NULL);
     }
-    if (entry->is_end || entry->saved_ms != 0) {
+    if (entry->saved_ms != 0) {
         return end_batch(state, entry->saved_ms);
     }
     return true;
@@ -317,7 +317,6 @@ static void encode_batch(const struct rf_unsaved_list *list, uint64_t saved_vers
     }
     if (out->size > 0) {
         RfPeer__Snapshot end = RF_PEER__SNAPSHOT__INIT;
-        end.is_end = out->is_all;
         end.saved_ms = now_ms;
         rf_log_file_put(out, &end.base);
     }
@@ -425,10 +424,7 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
         goto done;
     }
     if (state.is_complete) {
-        /* The file's own time is too late if a batch was lost, so only 0.1.0's files use it. */
-        const uint64_t modified_ms =
-            (uint64_t)status.st_mtim.tv_sec * 1000 + (uint64_t)status.st_mtim.tv_nsec / RF_MS;
-        restored.saved_ms = state.saved_ms != 0 ? state.saved_ms : modified_ms;
+        restored.saved_ms = state.saved_ms;
         restored.settings = state.settings;
     } else if (has_file) {
         /* An incomplete member list would map keys to wrong owners. */

@@ -69,7 +69,7 @@ void rf_ring_snapshot_add(struct rf_ring_snapshot *snapshot, const struct rf_cat
  */
 void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot);
 
-/* Replaces the file by a single batch, which 0.1.0 can read too, and closes it. Nothing is saved if
+/* Replaces the file, so that it has the time of the stop, and closes it. Nothing is saved if
  * rf_ring_snapshot_save was never called. Waits at most two seconds for the disk. A second call
  * does nothing. */
 void rf_ring_snapshot_close(struct rf_ring_snapshot *snapshot);

@@ -135,9 +135,6 @@ static void follow_gossip(struct rf_lease_source *self, struct rf_leases *leases
         struct rf_gossip_registries registries;
         rf_gossip_source_registries(self->gossip, &registries);
         rf_peer_streams_set_registries(self->streams, &registries);
-        const char *older = rf_gossip_source_older_registry(self->gossip);
-        (void)snprintf(self->shared.older_registry, sizeof(self->shared.older_registry), "%s",
-                       older != NULL ? older : "");
     }
     rf_lease_wake(&self->shared, RF_THREAD_STREAMS);
 }

@@ -227,7 +227,7 @@ def test_a_put_that_replaces_an_instance_for_its_weight_gets_advice(registry):
     assert advice(weight=600) is advice(weight=700, addr="e.test:80") is None
 
 
-def test_they_are_refused_beside_a_registry_of_the_first_release(cluster, registry):
+def test_they_are_refused_beside_a_go_registry(cluster, registry):
     registry.regfast("weight", "web", "b", "5")
     rpc = f"-rpc-addr=127.0.0.1:{cluster.reserve_port()}"
     cluster.serf(
@@ -235,23 +235,22 @@ def test_they_are_refused_beside_a_registry_of_the_first_release(cluster, regist
         rpc,
         "-tag=group=registry-group",
         "-tag=addr=127.0.0.1:1",
-        "-tag=peer-version=2",
         f"-join={registry.gossip}",
     )
     registry.await_state("registry-group", "old", "alive")
     for command in ("weight", "web", "a", "5"), ("pin", "web", "alice", "a"), ("rebalancing", "web", "off"):
         until(
             lambda: (
-                "needs release 0.2 on every registry, but 'old' is older"
+                "needs regfast on every registry, but a Go registry is alive"
                 in registry.regfast(*command, "-force", code=None).stderr
             )
         )
     assert mark(registry, "members/b/weight", method="DELETE")[0] in (200, 202)
     assert weights(registry)["b"] == 1000
-    run("serf", "tags", rpc, "-set", "peer-version=3")  # the upgrade
+    run("serf", "tags", rpc, "-set", "peer-version=3")  # as if regfast had replaced it
     until(
         lambda: mark(registry, "members/a/weight", {"weight": 5, "force": True})[0] in (200, 202),
-        "the other has been upgraded",
+        "the Go registry has been replaced",
     )
 
 

@@ -143,14 +143,14 @@ def test_the_set_outlasts_the_registry_and_is_listed_after_the_member(registry):
     assert registry.get("/v1/groups/web")["placement"] == "v2"
 
 
-def test_beside_a_registry_of_the_first_release_a_lease_is_stored_without_them(cluster, registry):
+def test_beside_a_go_registry_a_lease_is_stored_without_them(cluster, registry):
+    put(registry, "a", addr="h:1")  # only renewals are accepted later
     rpc = f"-rpc-addr=127.0.0.1:{cluster.reserve_port()}"
     cluster.serf(
         "old",
         rpc,
         "-tag=group=registry-group",
         "-tag=addr=127.0.0.1:1",
-        "-tag=peer-version=2",
         f"-join={registry.gossip}",
     )
     registry.await_state("registry-group", "old", "alive")
@@ -166,7 +166,7 @@ def test_beside_a_registry_of_the_first_release_a_lease_is_stored_without_them(c
 
     until(lambda: not fields() and "rebalancing_refused group='web' id='a'" in registry.log(), "the fields are refused")
     assert registry.states("web")["a"] == "alive"
-    run("serf", "tags", rpc, "-set", "peer-version=3")  # the upgrade
+    run("serf", "tags", rpc, "-set", "peer-version=3")  # as if regfast had replaced it
     until(lambda: len(fields()) == 2, "the fields are stored")
 
 

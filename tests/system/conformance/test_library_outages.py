@@ -40,7 +40,7 @@ class Relay(socketserver.ThreadingTCPServer):
     """Forwards the binary protocol to `registry`, and hides the other registries. A test may change its attributes."""
 
     daemon_threads = True
-    is_old = False  # it refuses the flags that release 0.1.0 does not know
+    is_old = False  # it refuses a flag of REGISTER, as an older registry does with a new one
     is_down = False  # it closes new connections
     delay = 0  # of each reply to REGISTER, in seconds
     status = OK  # of the pages of a watch
@@ -317,7 +317,7 @@ def test_a_lease_is_renewed_at_every_registry_while_none_has_a_majority(start, c
     until(lambda: all(len(relay.flags) > 8 for relay in relays), "both get renewals")
 
 
-def test_a_lease_waits_until_a_registry_of_the_first_release_is_upgraded(start, cluster, registry):
+def test_a_lease_waits_until_an_older_registry_is_upgraded(start, cluster, registry):
     relay = Relay(cluster, registry)
     relay.is_old = True
     driver = start(relay)

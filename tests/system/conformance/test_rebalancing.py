@@ -2,9 +2,10 @@
 """What every client library must do with exceptions and load: see docs/reference/rebalancing.md."""
 
 import pytest
-from harness import until
+from harness import run, until
 from harness.placements import exceptions
-from scenarios import CLOSED, OK, OPTIONS, SAMPLE, STALE, WATCH, frame, frames, joined, keys_of, put, tracking, watching
+from harness.releases import previous_build
+from scenarios import CLOSED, OPTIONS, SAMPLE, joined, keys_of, put, tracking, watching
 
 INTERVAL_MS, ONLY_REPORTS, LONG_HOLD_MS, SHORT_HOLD_MS = 100, 0, 3_600_000, 300
 RATE = 20  # a second for each key
@@ -60,18 +61,33 @@ def test_vectors_with_exceptions(start, registry):
             driver.reaches(f"0 {names[0]}={CLOSED}", "local", 1, key.encode())
 
 
-def test_exceptions_move_only_their_keys(start, registry):
+@pytest.mark.parametrize(
+    "release", ["this", pytest.param("previous", marks=[pytest.mark.full, pytest.mark.unsanitized])]
+)
+def test_exceptions_move_only_their_keys(start, cluster, release):
+    """A registry of 0.6 sends an empty reply before the first exception, which the library must skip."""
+
     def await_moves(expected):
         moves = set()
         until(lambda: moves.update(driver.ask("moves").split()) or moves >= expected, "the moves are reported")
         assert moves == expected
 
+    def connections():
+        lines = run("ss", "-Htnp", "dst", registry.addr).stdout.splitlines()
+        return {line.split()[3] for line in lines if f"pid={driver.pid}," in line}
+
+    if release == "previous":
+        cluster.build = previous_build()
+    registry = cluster.registry(*OPTIONS)
     for name in "ab":
         put(registry, name, instance=1)
     driver, plain = tracking(start(registry, env={"RF_HEARTBEAT_MS": 60000})), keys_of(registry, "a")
     pinned = next(key for key in SAMPLE if key.isalpha() and key.hex() in plain)
+    before = connections()
     registry.regfast("pin", "web", pinned.decode(), "b")
     await_moves({f"-{pinned.hex()}"})
+    if release == "previous":
+        assert before & connections(), "the library has reconnected"
     registry.regfast("unpin", "web", pinned.decode())
     await_moves({f"+{pinned.hex()}"})
     put(registry, "b", instance=1, load=600)
@@ -81,20 +97,6 @@ def test_exceptions_move_only_their_keys(start, registry):
     assert 0 < len(given) < len(plain)
     await_moves({f"-{key}" for key in given})
     assert driver.ask("gaps") == "0"
-
-
-def test_a_watch_of_a_plain_group_is_warned_before_its_first_exception(registry):
-    """The warning is for release 0.1.0. The previous test shows that later libraries skip it."""
-    put(registry, "a", instance=1)
-    with registry.connect() as connection, connection.makefile("rb") as stream:
-        connection.sendall(b"\xabRFB\x01\0\0\0" + frame(WATCH, OK, 5, b"\x03web" + bytes(16)))
-        replies = frames(stream)
-        assert b"\x02v2" in next(replies)[3]
-        for digits in "2", "4":
-            put(registry, "a", instance=1, disabled_points=digits)
-            if digits == "2":
-                assert next(replies) == (WATCH, STALE, 5, b"")
-            assert b"v2_exceptions" in next(replies)[3]
 
 
 def test_a_pin_counts_only_in_the_zone_of_its_member(start, registry):

@@ -143,7 +143,6 @@ def test_a_change_appends_only_itself_and_a_renewal_nothing(cluster):
 
 
 def test_a_stop_leaves_one_batch_with_every_member(cluster):
-    """Release 0.1.0 reads only such a file."""
     writer = Writer(cluster)
     for _ in range(30):
         writer.change()
@@ -156,7 +155,7 @@ def test_a_stop_leaves_one_batch_with_every_member(cluster):
     "change",
     [
         lambda data: data[:-1],
-        lambda data: data[:-17],  # the size of the last entry
+        lambda data: data[:-15],  # the size of the last entry
         lambda data: b"",
         lambda data: data[:4] + b"\2" + data[5:],
     ],

@@ -450,8 +450,8 @@ static void check_host_probes(const struct round *round, const struct cli_regist
     if (port == 0 && others_port != 0) {
         report(round, registry, CLI_WARNING, CLI_CHECK_HOST_PROBES,
                "does not probe hosts, so the members of a dead host stay for their whole TTL",
-               CLI_TEXT("All registries must agree that a host is silent. Upgrade this one if it "
-                        "is older than 0.3, and give it -host-probe-port %" PRIu64 ".",
+               CLI_TEXT("All registries must agree that a host is silent. Give this one "
+                        "-host-probe-port %" PRIu64 ".",
                         others_port),
                RESTART);
     }

@@ -41,7 +41,7 @@ unsigned rf_cli_largest_key_percent(const struct regfast_member *member)
     return percent <= 100 ? (unsigned)percent : 0;
 }
 
-/* A library of release 0.2 publishes no state. */
+/* A member that uses none of our libraries can disable points without publishing a state. */
 static const char *state_of(const struct regfast_member *member, bool is_off)
 {
     const char *state = rf_cli_current_meta(member, RF_REBALANCING_STATE_KEY);

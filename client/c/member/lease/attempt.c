@@ -174,9 +174,9 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
     attempt->deadline_ns = UINT64_MAX;
     if (event.header.status == RF_WIRE_MALFORMED) {
         const int code = rf_session_read_error(&event.header, event.payload, err);
-        return rf_error_prefix(
-            err, code,
-            "the request was not understood; upgrade the registry if it is older than 0.2");
+        return rf_error_prefix(err, code,
+                               "the request was not understood; upgrade the registry if it is "
+                               "older than this library");
     }
     if (!rf_wire_is_answer(event.header.status)) {
         return rf_session_read_error(&event.header, event.payload, err);

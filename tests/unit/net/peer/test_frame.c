@@ -107,8 +107,8 @@ static void the_first_frame_is_small_and_a_newer_version_is_accepted(void **stat
                      RF_PEER_PREFACE_SIZE);
 }
 
-/* Version 0.1.0 sends these bytes. They were computed from the description in frame.h. */
-static void a_stream_of_the_first_release_is_read(void **state)
+/* These bytes were computed from the description in frame.h. */
+static void a_stream_with_known_bytes_is_read(void **state)
 {
     (void)state;
     static const uint8_t preface[] = "\xb7RP\x02ssssssssssssssss";
@@ -131,7 +131,7 @@ int main(void)
         cmocka_unit_test(an_encrypted_frame_is_valid_once_at_its_position),
         cmocka_unit_test(different_keys_are_named_as_the_cause),
         cmocka_unit_test(the_first_frame_is_small_and_a_newer_version_is_accepted),
-        cmocka_unit_test(a_stream_of_the_first_release_is_read),
+        cmocka_unit_test(a_stream_with_known_bytes_is_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

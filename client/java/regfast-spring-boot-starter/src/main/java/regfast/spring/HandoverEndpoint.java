@@ -6,7 +6,7 @@ import java.util.regex.Pattern;
 
 /** Recognizes the endpoint of the exclusive handover, which a gateway must not pass on. */
 final class HandoverEndpoint {
-    /** A member may have a context path, and one of 0.2.0 normalizes the path. */
+    /** A member may have a context path, so the segment can be anywhere in the path. */
     private static final Pattern SEGMENT =
             Pattern.compile("/(\\.regfast|regfast\\.v1\\.Handover)[/;]");
 

@@ -59,7 +59,7 @@ public final class Reply {
         return id;
     }
 
-    /** Returns whether this is the empty reply to WATCH that only release 0.1.0 needs. */
+    /** A registry of 0.6 sends this empty reply to WATCH before a group's first exception. */
     public boolean isPlacementNotice() {
         return op == Op.WATCH && status == STALE && payload.length == 0;
     }
@@ -81,7 +81,7 @@ public final class Reply {
         }
         String message = Errors.cleanText(Names.string(payload));
         if (status == MALFORMED) {
-            String remedy = "upgrade the registry if it is older than 0.2";
+            String remedy = "upgrade the registry if it is older than this library";
             String text = "the request was not understood; " + remedy + ": " + message;
             return Optional.of(new ProtocolException(text));
         }
