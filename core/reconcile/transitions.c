@@ -9,11 +9,13 @@
 #include "core/balance/load.h"
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 
 struct rf_transitions {
     struct rf_log log;
     struct rf_log_limit warnings;
+    struct rf_log_limit registrations;
     struct rf_log_limit others;
     struct rf_log_limit moves;
     struct rf_exits *exits;           /* counts the members that went out of service, by group */
@@ -21,6 +23,7 @@ struct rf_transitions {
     bool is_changed;                  /* `exits` has changed since `copy` was made */
     const struct rf_catalog *catalog; /* the new one, during rf_transitions_record */
     uint64_t now_ns;
+    uint64_t started_ms; /* Unix time */
 };
 
 /* ---- counting ---- */
@@ -80,10 +83,10 @@ static void count_exit(struct rf_transitions *self, const struct rf_member *memb
 
 /* ---- logging ---- */
 
-static void log_member(struct rf_transitions *self, enum rf_log_level level, const char *event,
+static void log_member(struct rf_transitions *self, struct rf_log_limit *limit, const char *event,
                        const struct rf_member *member)
 {
-    struct rf_log_limit *limit = level == RF_LOG_WARN ? &self->warnings : &self->others;
+    const enum rf_log_level level = limit == &self->warnings ? RF_LOG_WARN : RF_LOG_INFO;
     if (!rf_log_admit(limit, self->now_ns, RF_TRANSITION_LINES_MAX, 60)) {
         return;
     }
@@ -131,14 +134,22 @@ static void record_member(struct rf_transitions *self, const struct rf_member *b
                           const struct rf_member *after)
 {
     const bool was_running = before != NULL && rf_member_state_is_running(before->state);
+    /* Only a lease has an instance. Its `since_ms` travels with it, so a lease that was restored
+     * from disk, a peer or etcd is older than this process. */
+    if (rf_member_state_is_running(after->state) &&
+        after->instance > (was_running ? before->instance : 0) &&
+        after->since_ms >= self->started_ms) {
+        log_member(self, &self->registrations, "registered", after);
+    }
     if (was_running && is_exit(before, after)) {
         const bool is_check = after->reason == RF_REASON_CHECK_FAILED;
+        const bool is_failure = is_check || after->state == RF_MEMBER_FAILED;
         count_exit(self, after);
-        log_member(self, is_check || after->state == RF_MEMBER_FAILED ? RF_LOG_WARN : RF_LOG_INFO,
+        log_member(self, is_failure ? &self->warnings : &self->others,
                    is_check ? "unhealthy" : rf_member_reason_name(after->reason), after);
     } else if (rf_member_state_is_active(after->state) && !rf_member_awaits_check(after) &&
                after->is_unhealthy != (was_running && fails_check(before))) {
-        log_member(self, RF_LOG_INFO, rf_member_health_name(after->is_unhealthy), after);
+        log_member(self, &self->others, rf_member_health_name(after->is_unhealthy), after);
     }
 }
 
@@ -254,6 +265,7 @@ struct rf_transitions *rf_transitions_new(const struct rf_log *log)
 {
     struct rf_transitions *transitions = rf_alloc(sizeof(*transitions));
     transitions->log = *log;
+    transitions->started_ms = rf_clock_wall_ns() / RF_MS;
     transitions->exits =
         rf_alloc(sizeof(struct rf_exits) + RF_METRICS_GROUPS_MAX * sizeof(struct rf_group_exits));
     return transitions;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * transitions.h - logs and counts "exits", which are members going out of service.
+ * It also logs the registrations of leased members.
  *
  * Exits are found by comparing each catalog with the next, so all sources are treated alike. If
  * another source takes over a member without a gap, that is not an exit.
@@ -11,8 +12,8 @@
 #include "core/base/log.h"
 #include "core/catalog/diff.h"
 
-/* The maximum number of log lines per minute. Warnings and other lines each have this limit, so
- * that the many lines of a deployment cannot suppress the warning about a crash. */
+/* The maximum number of log lines per minute. Warnings, registrations and other lines each have
+ * this limit, so that the many lines of a deployment cannot suppress the warning about a crash. */
 enum { RF_TRANSITION_LINES_MAX = 200 };
 
 struct rf_transitions;

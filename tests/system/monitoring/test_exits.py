@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The log and the metrics of every registry tell why a member went out of service, and in which group."""
+"""The log and the metrics of every registry tell when a member came, and why it went out of service."""
 
 import re
 import resource
@@ -147,3 +147,54 @@ def test_a_rolling_restart_counts_as_no_failure(cluster):
         assert not re.search("member_(crashed|expired|unhealthy) .* group='(leased|gossips|ends)'", log.read_text()), (
             log
         )
+
+
+def registered(registry):
+    return re.findall(r"info member_registered id='([^']+)' group='web' addr='10.0.0.1:80'", registry.log())
+
+
+@pytest.mark.both_backends
+def test_each_registration_is_logged_once_and_a_restored_one_is_not(cluster):
+    first = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    for instance, weight in (1, 1000), (1, 2000), (2, 2000):
+        first.put("web", "old", instance=instance, weight=weight)
+        until(lambda: first.members("web")["old"]["instance"] == instance)
+    assert registered(first) == ["old", "old"]
+
+    first.stop()
+    restarted = first.again()
+    restarted.await_state("web", "old", "alive")
+    restarted.put("web", "old", instance=2, weight=2000)
+    copier = cluster.registry("-allow-leases", join=restarted)
+    copier.await_state("web", "old", "alive")
+    restarted.put("web", "new")
+    for registry in restarted, copier:
+        registry.await_state("web", "new", "alive")
+        registry.wait_for("member_registered id='new'")
+        assert registered(registry) == ["new"]
+
+
+def test_a_member_that_outlives_a_registry_without_files_is_not_logged_again(cluster):
+    first = cluster.registry("-allow-leases")
+    cluster.leased_service([first], "web", "old", "10.0.0.1:80", "-ttl", "3s")
+    first.wait_for("member_registered id='old'")
+    first.kill()
+    restarted = first.again()
+    restarted.await_state("web", "old", "alive")
+    restarted.put("web", "new")
+    restarted.wait_for("member_registered id='new'")
+    assert registered(restarted) == ["new"]
+
+
+def test_a_burst_of_registrations_hides_no_other_line(cluster):
+    registry = cluster.registry("-allow-leases")
+    began = time.monotonic()
+    for number in range(2000):
+        registry.put("web", f"web-{number}", weight=1)
+        if number == 1000:
+            registry.put("web", "web-0", weight=1, ttl=1)
+            registry.request("DELETE", "/v1/groups/web/members/web-1")
+    registry.wait_for("warn member_expired id='web-0'")
+    registry.wait_for("info member_stopped id='web-1'")
+    minutes = (time.monotonic() - began) // 60 + 1
+    assert 200 <= len(registered(registry)) <= 200 * minutes
