@@ -12,7 +12,7 @@
 static const uint32_t lines_max[RF_TOPICS_COUNT] = {
     [RF_TOPIC_MEMBER] = 200,  [RF_TOPIC_KEYS] = 60,      [RF_TOPIC_SUSPECT] = 10,
     [RF_TOPIC_REFUTE] = 10,   [RF_TOPIC_PUSH_PULL] = 10, [RF_TOPIC_PAUSED] = 10,
-    [RF_TOPIC_CONFLICT] = 10,
+    [RF_TOPIC_CONFLICT] = 10, [RF_TOPIC_WILDCARD] = 10,
 };
 
 void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf_log_level level,
@@ -41,7 +41,7 @@ void rf_driver_log_member(struct rf_gossip *gossip, const struct rf_output *outp
 {
     char name[RF_QUOTE_SIZE];
     char address[RF_ADDRESS_TEXT_SIZE];
-    rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_INFO, "member_%s name=%s address=%s status=%s",
+    rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_INFO, "node_%s name=%s address=%s status=%s",
                   change_names[output->change], rf_text_quote(output->name, name),
                   rf_address_format(&output->address, address),
                   rf_serf_status_name((enum rf_serf_status)output->status));
@@ -65,7 +65,7 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
     case RF_NOTICE_OWN_CONFLICT:
         rf_driver_log(gossip, RF_TOPIC_OWN_CONFLICT, RF_LOG_WARN,
                       "own_name_conflict name=%s address=%s text=\"another node claims this node's "
-                      "name: the members will vote\"",
+                      "name: the nodes will vote\"",
                       name, address);
         break;
     case RF_NOTICE_NAME_KEPT:
@@ -75,22 +75,21 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
                       name);
         break;
     case RF_NOTICE_MOVED:
-        rf_driver_log(
-            gossip, RF_TOPIC_MEMBER, RF_LOG_INFO,
-            "member_moved name=%s address=%s text=\"the member has a new address, and the "
-            "old one no longer responds\"",
-            name, address);
+        rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_INFO,
+                      "node_moved name=%s address=%s text=\"the node has a new address, and the "
+                      "old one no longer responds\"",
+                      name, address);
         break;
     case RF_NOTICE_WILDCARD:
-        rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_WARN,
-                      "address_is_wildcard name=%s address=%s text=\"this member advertises a "
+        rf_driver_log(gossip, RF_TOPIC_WILDCARD, RF_LOG_WARN,
+                      "address_is_wildcard name=%s address=%s text=\"this node advertises a "
                       "wildcard address, so its source address is used: set its "
                       "advertised address (serf agent -advertise)\"",
                       name, address);
         break;
     case RF_NOTICE_UDP_BROKEN:
         rf_driver_log(gossip, RF_TOPIC_UDP_BROKEN, RF_LOG_WARN,
-                      "udp_broken name=%s address=%s text=\"this member responds over TCP but not "
+                      "udp_broken name=%s address=%s text=\"this node responds over TCP but not "
                       "UDP: allow both protocols to that port in the firewall\"",
                       name, address);
         break;
@@ -102,13 +101,13 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
         break;
     case RF_NOTICE_SUSPECT:
         rf_driver_log(gossip, RF_TOPIC_SUSPECT, RF_LOG_INFO,
-                      "suspect name=%s address=%s text=\"the member did not respond to a probe, "
+                      "suspect name=%s address=%s text=\"the node did not respond to a probe, "
                       "and fails unless it refutes the suspicion\"",
                       name, address);
         break;
     case RF_NOTICE_DEAD: {
         char by[RF_QUOTE_SIZE];
-        rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_INFO, "member_dead name=%s by=%s", name,
+        rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_DEBUG, "node_dead name=%s by=%s", name,
                       rf_text_quote(text, by));
         break;
     }

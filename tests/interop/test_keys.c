@@ -567,8 +567,8 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
     assert_true(atomic_load(&load.updates) >= 100);
     for (int i = 0; i < NODES; i++) {
         /* The visitor is gone; a node that missed its leave intent sees it as failed. */
-        assert_int_equal(log_count(names[i], "member_failed"),
-                         log_count(names[i], "member_failed name='visitor'"));
+        assert_int_equal(log_count(names[i], "node_failed"),
+                         log_count(names[i], "node_failed name='visitor'"));
         assert_int_equal(node_status(&nodes[i]).alive_count, NODES);
         assert_true(file_has(names[i], keys[ROTATIONS % 3], NULL));
     }
@@ -652,7 +652,7 @@ static void mixed_all_have(const struct mixed *mixed, const char *first, const c
     for (int i = 0; i < 2; i++) {
         assert_true(file_has(mixed->nodes[i].name, first, second));
         assert_int_equal(node_status(&mixed->nodes[i]).alive_count, 5);
-        assert_int_equal(log_count(mixed->nodes[i].name, "member_failed"), 0);
+        assert_int_equal(log_count(mixed->nodes[i].name, "node_failed"), 0);
     }
 }
 

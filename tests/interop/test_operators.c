@@ -342,7 +342,7 @@ SCENARIO(regfast_removes_through_the_admin_socket)
     assert_regfast(admin, 0, "nobody\tremoved\n", ARGUMENTS("force-leave", "-prune", "nobody"));
 
     agent_kill(&agent);
-    assert_within_ms(FAILURE_MS, log_count("registry", "member_failed name='agent'") == 1);
+    assert_within_ms(FAILURE_MS, log_count("registry", "node_failed name='agent'") == 1);
     assert_regfast(admin, 0, "agent\tleft\n", ARGUMENTS("force-leave", "agent"));
     assert_soon(agent_sees(&witness, "agent", "left"));
     assert_regfast(admin, 0, "{\"name\":\"agent\",\"state\":\"removed\"}",

@@ -198,7 +198,7 @@ SCENARIO(who_drains_has_no_weight_for_a_while_and_then_leaves)
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
     assert_true(node_sees_tag(&registry, "web-1", "replicas", "0"));
     assert_true(node_sees_tag(&registry, "web-1", "group", "web"));
-    assert_int_equal(log_count("registry", "member_failed"), 0);
+    assert_int_equal(log_count("registry", "node_failed"), 0);
     assert_int_equal(regfast_drain_and_leave(registration, 1000, 0, NULL, 0), 0); /* it has left */
     regfast_registration_free(registration);
     node_kill(&registry);
@@ -428,7 +428,7 @@ SCENARIO(a_service_that_was_killed_is_registered_again_on_another_port_at_once)
     assert_true(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     sleep_ms(4000); /* the vote about its name takes 3.2 s */
     assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), 0);
-    assert_int_equal(log_count("registry", "member_failed"), 0);
+    assert_int_equal(log_count("registry", "node_failed"), 0);
     regfast_registration_free(registration);
     node_kill(&voter);
     node_kill(&registry);
@@ -585,7 +585,7 @@ SCENARIO(a_weight_stays_10000_until_the_go_registry_has_gone)
     assert_int_equal(regfast_drain_and_leave(drains, 100, 15000, NULL, 0), 0);
     assert_soon(node_sees(&go, "web_1", RF_MEMBER_LEFT));
     assert_true(node_sees_tag(&go, "web_1", "replicas", "10000"));
-    assert_int_equal(log_count("go", "member_update"), 0);
+    assert_int_equal(log_count("go", "node_update"), 0);
 
     node_leave(&go);
     assert_eventually(regfast_set_weight(stays, 5, NULL, 0) == 0);

@@ -350,7 +350,7 @@ SCENARIO(a_weight_is_followed_and_who_drains_gets_no_keys_and_never_looks_failed
     assert_int_equal(*(int *)code, 0);
     for (int i = 0; i < 2; i++) {
         assert_soon(lists(registries[i], "web", "library", REGFAST_MEMBER_LEFT, 0));
-        assert_int_equal(log_count(registries[i]->name, "member_failed"), 0);
+        assert_int_equal(log_count(registries[i]->name, "node_failed"), 0);
     }
     regfast_registration_free(library);
 
@@ -568,7 +568,7 @@ SCENARIO(a_registry_that_was_stopped_declares_nobody_dead)
         sleep_ms(6000); /* longer than a suspicion of the last moments before */
         assert_int_equal(listed_in(&stopped, "web", REGFAST_MEMBER_ALIVE), 3);
     }
-    assert_int_equal(log_count("stopped", "member_failed"), 0);
+    assert_int_equal(log_count("stopped", "node_failed"), 0);
     assert_true(log_count("stopped", "paused text=") >= 2);
     assert_eventually(have_equal_digests(&first, &stopped));
     assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
@@ -613,7 +613,7 @@ SCENARIO(a_service_that_crashes_again_and_again_has_keys_exactly_while_it_runs)
         printf(", keys again %llu ms after it has joined\n",
                (unsigned long long)(now_ms() - joined_ms));
         assert_true(lists(&registry, "web", "crashing", REGFAST_MEMBER_ALIVE, 0));
-        assert_int_equal(log_count("registry", "member_failed name='crashing'"), i);
+        assert_int_equal(log_count("registry", "node_failed name='crashing'"), i);
     }
     process_kill(crashing);
     process_kill(other);

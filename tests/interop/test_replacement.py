@@ -152,7 +152,7 @@ def test_departed_members_do_not_return_with_a_resumed_one(cluster, kind):
     assert {name for ring in site.watch(12) for name in ring} == site.ips.keys()
     for registry in site.registries:
         assert registry.states("web")["left"] == "left"
-        assert registry.log().count("member_joined name='crashed'") == 1
+        assert registry.log().count("node_joined name='crashed'") == 1
 
 
 @pytest.mark.full

@@ -160,7 +160,7 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, archive,
     await_all_healthy()
     assert json.loads(operator.ask("info", "-json").stdout)["engine"] == "uring"
     assert any(
-        "member_left name='regfast-0'" in log.read_text()
+        "node_left name='regfast-0'" in log.read_text()
         for log in cluster.dir.glob("node-*/pods/default_regfast-2_*/registry/0.log")
     )
     assert owners() == before

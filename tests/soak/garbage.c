@@ -169,7 +169,7 @@ static size_t deaths(const struct cluster *cluster)
 {
     size_t count = 0;
     for (int i = 0; i < NODES; i++) {
-        count += log_count(cluster->nodes[i].name, "member_failed");
+        count += log_count(cluster->nodes[i].name, "node_failed");
     }
     for (int i = 0; i < AGENTS; i++) {
         count += log_count(cluster->agents[i].name, "EventMemberFailed");

@@ -140,6 +140,8 @@ class Soak:
                 1,
                 "-busy-poll",
                 0,
+                "-log-level",
+                "debug",  # for node_dead
                 name=node.name,
                 host=node.host,
             )
@@ -333,7 +335,7 @@ class Soak:
         """[(member, observer, time, the longest scheduling delay before it)]"""
         nodes = {node.name: node for node in self.nodes}
         accusations = sorted(
-            event for node in self.of("registry") for event in node.events(r"info member_dead name='(\S+)' by='(\S+)'")
+            event for node in self.of("registry") for event in node.events(r"debug node_dead name='(\S+)' by='(\S+)'")
         )
 
         def is_true(member, when):
@@ -352,7 +354,7 @@ class Soak:
         reported = [
             (member, node.name, when)
             for node in self.of("registry", "agent")
-            for when, member in node.events(r"(?:info member_failed name='|\[INFO\] serf: EventMemberFailed: )(\w+)")
+            for when, member in node.events(r"(?:info node_failed name='|\[INFO\] serf: EventMemberFailed: )(\w+)")
         ]
         print(f"{len(reported)} failures were reported")
         return [

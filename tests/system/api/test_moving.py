@@ -21,7 +21,7 @@ class GoRegistry:
             f"-join={seed.gossip}",
             f"-event-handler=member-join,member-update=cat >>{self.events}",
         )
-        self.gossip = seed.wait_for(r"member_join\w* name='?go_1'? address=(\S+)")[1]
+        self.gossip = seed.wait_for(r"node_joined name='go_1' address=(\S+)")[1]
 
     def heard(self, name):
         """The tags of each announcement of that member."""

@@ -156,4 +156,4 @@ def test_a_running_cluster_is_secured_and_its_certificate_renewed(cluster, clien
             )
     restart_all()
     load.stop()
-    assert not any("member_failed" in log.read_text() for log in cluster.dir.glob("*registry.log"))
+    assert not any("node_failed" in log.read_text() for log in cluster.dir.glob("*registry.log"))

@@ -62,7 +62,7 @@ def test_ipv6_only_member(cluster, port):
     register_with_defaults(cluster, hosts[1], f"[fd00::1]:{port}")
     until(lambda: addrs(registry) == {"a": "[fd00::2]:80"})
     until(lambda: counter(registry, "messages_received", "ack") >= 2, "the member answers probes")
-    assert "member_failed" not in registry.log()
+    assert "node_failed" not in registry.log()
 
 
 @pytest.mark.parametrize("family, ip", [(socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1")])

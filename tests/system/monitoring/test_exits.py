@@ -49,6 +49,18 @@ def test_each_way_out_has_its_own_reason_and_level(cluster):
             until(lambda: f'\nregfast_group_down{{group="{group}"}} {is_down}\n' in registry.metrics())
 
 
+@pytest.mark.parametrize("level, gossip_events", [("info", []), ("debug", ["node_dead"])])
+def test_a_crash_gives_one_line_about_the_node_and_one_about_the_member(cluster, level, gossip_events):
+    registry = cluster.registry("-log-level", level)
+    service = registry.service("web", "web-1", "10.0.0.1:80")
+    registry.await_state("web", "web-1", "alive")
+    service.kill()
+    registry.wait_for("member_crashed")
+    registry.wait_for("node_failed")
+    events = re.findall(r" ((?:node|member)_\w+) (?:name|id)='web-1'", registry.log())
+    assert set(events) - {"node_updated"} == {"node_joined", "node_failed", "member_crashed", *gossip_events}
+
+
 def test_a_drained_member_may_fail_its_check(cluster):
     registry = cluster.registry("-allow-leases")
     flag = cluster.dir / "healthy"

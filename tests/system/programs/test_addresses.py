@@ -184,7 +184,7 @@ def test_a_serf_agent_that_advertises_a_wildcard_is_reached_at_its_source_addres
     time.sleep(8)  # an unreachable member would have failed by then
     assert sees(a, "s", "[fd00::2]:80")
     for registry in (a, c):
-        assert "member_failed name='s'" not in registry.log()
+        assert "node_failed name='s'" not in registry.log()
         assert registry.log().count("address_is_wildcard") == 1
 
 
@@ -194,7 +194,7 @@ def test_an_address_that_comes_after_the_start_is_taken(cluster, hosts):
     assert "address_is_loopback for=gossip address=127.0.0.1:7370" in b.log()
     plug(hosts, A, B)
     until(lambda: see_each_other(a, b), seconds=10)
-    assert " member_failed " not in a.log()
+    assert " node_failed " not in a.log()
 
 
 @pytest.mark.realtime

@@ -368,7 +368,7 @@ def test_an_isolated_registry_keeps_its_answers_and_marks_them_stale(cluster):
     with other.paused(), services[0].paused(), services[1].paused(), services[2].paused():
         registry.wait_for(r"\bisolated text=")
         until(lambda: registry.request("GET", "/v1/match/web/key").getheader("regfast-stale") == "1")
-        assert "member_failed" not in registry.log()
+        assert "node_failed" not in registry.log()
         registry.regfast("ping", code=4)
         assert owners(code=None) == before
     until(lambda: registry.regfast("ping", code=None).returncode == 0)

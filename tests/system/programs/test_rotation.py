@@ -72,7 +72,7 @@ class Lookups:
         self.ended.set()
         self.task.result()
         for log in self.cluster.dir.glob("*.log"):
-            assert not re.search(r"member_failed|_rejected|" + re.escape(OLD), log.read_text()), log
+            assert not re.search(r"node_failed|_rejected|" + re.escape(OLD), log.read_text()), log
 
     @staticmethod
     def answers(registry):
