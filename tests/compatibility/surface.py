@@ -70,13 +70,17 @@ def options_in(command, text):
 
 def options(cluster):
     yield from options_in("registry", run(cluster.build.registry, "-help-all").stdout)
-    for command in re.findall(r"(?m)^  ([a-z][a-z-]*)", cluster.regfast("-help").stdout.split("\nOptions:")[0]):
+    commands, shared = cluster.regfast("-help").stdout.split("\nOptions:")
+    for command in re.findall(r"(?m)^  ([a-z][a-z-]*)", commands):
         if command != "bench":
             text = cluster.regfast(command, "-help").stdout
             yield f"regfast {command}"
             for operation in re.findall(rf"(?:{command}|\|) ([a-z]+)", text.partition("\n\n")[0]):
                 yield f"regfast {command} {operation}"
             yield from options_in(f"regfast {command}", text.partition("\nOptions:\n")[2])
+            # Only the completion tells which of the shared options a command accepts.
+            offered = re.findall(r"(?m)^-(-[a-z-]+)", cluster.regfast("complete", "--", command, "--").stdout)
+            yield from (line for line in options_in(f"regfast {command}", shared) if line.split()[2] in offered)
 
 
 def metrics(cluster):

@@ -17,7 +17,8 @@ static void print_options(const struct cli_program *program, uint32_t scope)
     struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < program->options->count; i++) {
         const struct rf_option *option = &program->options->table[i];
-        if (option->scope != 0 && (option->scope & scope) == 0) {
+        const bool is_shared = option->scope == 0 || (option->scope & CLI_SCOPE_COMMON) != 0;
+        if (((is_shared ? CLI_SCOPE_COMMON : option->scope) & scope) == 0) {
             continue;
         }
         bool has_value = option->value_name != NULL;
@@ -31,7 +32,9 @@ static void print_options(const struct cli_program *program, uint32_t scope)
             rf_table_add(&table, "%s", option->help);
         }
     }
-    printf("\nOptions:\n");
+    if (table.count > 0) {
+        printf("\nOptions:\n");
+    }
     rf_table_print(&table, stdout);
 }
 
@@ -73,6 +76,7 @@ void rf_cli_print_help(const struct cli_program *program, const struct cli_comma
            command->example);
     if (!command->is_pass_through) {
         print_options(program, command->scope);
+        printf("\nregfast -h lists the options that the commands share.\n");
     }
 }
 

@@ -354,16 +354,20 @@ def test_help_of_a_command(say, command):
     assert re.search(f"(?m)^usage: regfast {command}", text)
     assert re.search(rf"(?m)^\$ regfast .*{command}", text), "no example"
     assert not re.search(".{81}", text)
+    assert not re.search("(?m)^  -(registries|token-file|timeout|json|help)", text)
+    assert text.endswith("\n\nregfast -h lists the options that the commands share.\n") or command == "bench"
+    assert "Options:\n\n" not in text
     assert say("help", command) == say(command, "--help") == say("-help", command) == text
 
 
 def test_the_manual_has_every_command_and_option(say):
     manual = (TOP / "tools/man/regfast.1.scd").read_text()
+    commands, shared = say("--help").split("\nOptions:")
     count = 0
-    for command in re.findall("(?m)^  ([a-z-]+)", say("--help").split("\nOptions:")[0]):
+    for command in re.findall("(?m)^  ([a-z-]+)", commands):
         assert re.search(rf"(?m)^(\*[a-z-]+\*\|)*\*{command}\*", manual), f"the manual lacks {command}"
         section = say(command, "--help").partition("\nOptions:")[2].split("\n\n")[0]
-        for option in re.findall("(?m)^  (-[a-z-]+)", section):
+        for option in re.findall("(?m)^  (-[a-z-]+)", section + shared):
             assert f"*{option}*" in manual, f"the manual lacks {option} of {command}"
             count += 1
     assert count > 60

@@ -170,19 +170,19 @@ def test_completion_knows_what_help_says(build, addr):
     def offered(*words):
         return sorted(line.split("\t")[0] for line in output("complete", "--", *words).splitlines())
 
+    def options_in(text):
+        rows = re.findall(r"^  -([a-z-]+)(?:, -([a-z]))?", text.partition("Options:")[2], re.M)
+        return {"--" + name for row in rows for name in row if name}
+
     help_text = output("--help")
     commands = re.findall(r"^  ([a-z][a-z-]*)", help_text.split("Options:")[0], re.M)
     assert len(commands) > 10
     assert offered("") == sorted(commands)
+    shared = options_in(help_text)
+    assert shared <= set(offered("match", "--"))
     for command in commands:
-        options = re.findall(
-            r"(?:^  |, )-([a-z-]+)",
-            "\n".join(
-                re.findall(r"^  -[a-z-]+(?:, -[a-z])?", output(command, "--help").partition("Options:")[2], re.M)
-            ),
-            re.M,
-        )
-        assert offered(command, "--") == sorted("--" + name for name in options), command
+        own = options_in(output(command, "--help"))
+        assert [name for name in offered(command, "--") if name not in shared] == sorted(own), command
         assert offered(command, "-") == offered(command, "--"), command
         assert offered(command, "x", "-je") == [], command
     assert offered("help", "me") == ["members"]
