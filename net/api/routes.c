@@ -125,6 +125,10 @@ static void refuse_path(struct rf_rpc *call, struct rf_slice path)
         rf_rpc_fail_http(
             call, 415, "%s takes application/grpc or application/proto; for JSON see /openapi.json",
             RF_SCAN_QUOTED(path));
+    } else if (rf_scan_skip(&rest, "/health")) {
+        rf_rpc_fail(call, RF_CODE_NOT_FOUND,
+                    "no route %s; use /readyz for readiness, or /livez for liveness",
+                    RF_SCAN_QUOTED(path));
     } else { /* the Go registry's reply */
         call->reply.code = RF_CODE_NOT_FOUND;
         rf_write(rf_rpc_reply(call, 404, "text/plain"), "404 page not found");

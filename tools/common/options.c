@@ -363,8 +363,22 @@ const struct rf_option *rf_options_find(const struct rf_options *options, const 
 
 const struct rf_option *rf_options_suggest(const struct rf_options *options, const char *name)
 {
+    /* The names that Serf, Consul and etcd use. */
+    static const struct {
+        const char *theirs, *ours;
+    } synonyms[] = {
+        {"join", "-registries"},
+        {"retry-join", "-registries"},
+        {"initial-cluster", "-registries"},
+        {"node", "-id"},
+    };
     char wanted[RF_OPTION_NAME_SIZE];
     (void)snprintf(wanted, sizeof(wanted), "%.*s", (int)strcspn(name, "="), name);
+    for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
+        if (strcmp(wanted, synonyms[i].theirs) == 0) {
+            return rf_options_find(options, synonyms[i].ours, &(const char *){NULL});
+        }
+    }
     const char *similar =
         rf_suggest(wanted, options->table, options->count, sizeof(options->table[0]));
     for (size_t i = 0; i < options->count; i++) {

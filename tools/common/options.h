@@ -117,7 +117,7 @@ RF_NODISCARD int rf_options_set(const struct rf_option *option, const char *valu
 const struct rf_option *rf_options_find(const struct rf_options *options, const char *argument,
                                         const char **ret_value);
 
-/* The option whose name is most similar to `name`, or NULL. It may have a parent. */
+/* The option that `name` misspells or is a synonym of, or NULL. It may have a parent. */
 const struct rf_option *rf_options_suggest(const struct rf_options *options, const char *name);
 
 /* "-name", or "-parent name" for a nested option. Returns `ret_name`. */

@@ -135,6 +135,8 @@ CASES = {
     "/members?group=idle": (200, GO_JSON, '{"code":0,"data":{"services":[]},"msg":"success"}'),
     "/members?group=wbe": GO_NO_GROUP,
     "/nothing": GO_NO_PAGE,
+    "/health": error(404, "not_found", "no route '/health'; use /readyz for readiness, or /livez for liveness"),
+    "/healthz": error(404, "not_found", "no route '/healthz'; use /readyz for readiness, or /livez for liveness"),
     '/R/Match --json {"group":"web","key":"bob"}': (200, JSON, GO_TWO),
     "/R/Match --json {}": error(404, "not_found", "group not found"),
     '/R/Match --json {"key":1}': wrong("'key' is not a string; put it in quotes"),
