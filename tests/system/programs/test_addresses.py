@@ -2,6 +2,7 @@
 """Which address the programs advertise if they were given none. Two hosts, each a network namespace."""
 
 import re
+import signal
 import socket
 import sys
 import time
@@ -95,6 +96,21 @@ def test_a_service_stays_on_loopback_as_long_as_the_cluster_does(cluster, hosts)
         b.wait_for(f"'{name}' address={A}:", 90)
         until(lambda: sees(b, name, f"{A}:80"))
     assert "'late' address=127" not in a.log()
+
+
+@pytest.mark.parametrize("ip, warns", [("127.0.0.1", False), ("0.0.0.0", True)])
+@pytest.mark.parametrize("options", [("-lease",), ("-registries", "127.0.0.1:7370")], ids=["lease", "gossip"])
+def test_run_warns_of_a_server_on_loopback_unless_the_cluster_is_there_too(cluster, hosts, options, ip, warns):
+    plug(hosts, A, B)
+    registry = start(cluster, hosts[0], "a", "-allow-leases", "-bind", ip, "-addr", ip)
+    server = sys.executable, "-m", "http.server", "-b", "127.0.0.1", 8081
+    options += "-group", "web", "-id", "web-1", "-port", 8081, "-drain", 0
+    run = cluster.start(cluster.build.regfast, "run", *options, "--", *server, host=hosts[0])
+    until(lambda: sees(registry, "web-1", "127.0.0.1:8081"))
+    run.send_signal(signal.SIGTERM)
+    run.wait()
+    assert ("other hosts cannot reach it" in run.log()) == warns
+    assert "_rejected" not in registry.log()
 
 
 @pytest.mark.parametrize("ip, expected", [("::", "[fd00::1]"), ("127.0.0.1", "127.0.0.1")])

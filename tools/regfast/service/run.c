@@ -179,6 +179,19 @@ static bool is_port_free(struct run *run)
     return taken == NULL;
 }
 
+/* Whether the first registry, which is given as loopback, also listens on the host's address. */
+static bool is_registry_on_network(const struct run *run)
+{
+    const char *registries = run->config.options.registration.registries;
+    char *first = rf_asprintf("%.*s", (int)strcspn(registries, ","), registries);
+    struct cli_port port = {.addresses = {run->config.port.addresses[0]}, .count = 1};
+    const int code = rf_host_port_parse(first, CLI_PORT_DEFAULT, &port.endpoint, NULL);
+    free(first);
+    port.addresses[0].port = port.endpoint.port;
+    return code == 0 && !rf_address_is_loopback(&port.addresses[0]) &&
+           rf_cli_port_probe(&port) != NULL;
+}
+
 /* Also chooses the advertised address. */
 static bool is_port_open(struct run *run)
 {
@@ -192,8 +205,10 @@ static bool is_port_open(struct run *run)
         return false; /* the program started to listen during the first probe */
     }
     run->member.options.addr = rf_address_format(open, run->loopback_addr);
-    rf_cli_log(&run->console, "the program listens only at %s: other hosts cannot reach it",
-               run->loopback_addr);
+    if (is_registry_on_network(run)) {
+        rf_cli_log(&run->console, "the program listens only at %s: other hosts cannot reach it",
+                   run->loopback_addr);
+    }
     return true;
 }
 
