@@ -266,7 +266,7 @@ int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed, size_t k
         const char *what, *list, *lift;
     } texts[RF_MARK_KINDS_COUNT] = {
         [RF_MARK_DRAIN] = {"drained members", "drain", "undrain some"},
-        [RF_MARK_WEIGHT] = {"weight marks", "weight", "unweight some"},
+        [RF_MARK_WEIGHT] = {"weight overrides", "weight", "unweight some"},
         [RF_MARK_PIN] = {"pins", "pin", "unpin some"},
         [RF_MARK_REBALANCING_OFF] = {"groups without rebalancing", "rebalancing", "turn some on"},
     };
@@ -294,7 +294,7 @@ int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed, size_t k
     if (!is_listed && free_count <= RF_MARKS_RESERVED) {
         return rf_error_set(err, RF_ELIMIT,
                             "the cluster has %zu %s, and the last %zu places are reserved for "
-                            "members that have joined; list the marks with regfast %s, and %s",
+                            "members that have joined; list them with regfast %s, and %s",
                             kind_count, texts[mark->kind].what, free_count, texts[mark->kind].list,
                             texts[mark->kind].lift);
     }

@@ -394,7 +394,7 @@ static int receive_marks(struct rf_leases *leases, struct rf_lease_table *peer,
     for (size_t i = 0; i < drains->n_drains; i++) {
         const struct rf_mark_record record = rf_mark_record_decode(drains->drains[i]);
         if (!rf_leases_merge_mark(leases, &record)) {
-            return rf_error_set(err, -ENOMEM, "out of memory for a peer's mark");
+            return rf_error_set(err, -ENOMEM, "out of memory for a peer's drain, weight or pin");
         }
     }
     peer->received_marks_version = drains->version > peer->received_marks_version

@@ -14,7 +14,7 @@
 #define ALLOW_PUT {1U << RF_HTTP_PUT, "PUT", RF_SEE_SCHEMA}
 #define ALLOW_DELETE {1U << RF_HTTP_DELETE, "DELETE", RF_SEE_SCHEMA}
 #define ALLOW_DELETE_BESIDE_PUT {1U << RF_HTTP_DELETE, "PUT, DELETE", "GET /v1/drains lists the drains"}
-#define ALLOW_DELETE_MARK {1U << RF_HTTP_DELETE, "PUT, DELETE", "GET /v1/marks lists the marks"}
+#define ALLOW_DELETE_MARK {1U << RF_HTTP_DELETE, "PUT, DELETE", "GET /v1/marks lists the drains, weights and pins"}
 #define ALLOW_GET_BESIDE_WRITES {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD, \
                                  "GET, HEAD, PUT, DELETE", RF_SEE_SCHEMA}
 /* HAProxy's health checks use OPTIONS by default. */

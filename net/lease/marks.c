@@ -72,7 +72,7 @@ static int fail_unknown(const struct rf_mark *mark, struct rf_error *err)
         [RF_MARK_DRAIN] = {"check the id, or use -force to drain it before it joins",
                            "regfast drain lists the drained members"},
         [RF_MARK_WEIGHT] = {"check the id, or use -force to set its weight before it joins",
-                            "regfast weight lists the weight marks"},
+                            "regfast weight lists the weight overrides"},
         [RF_MARK_PIN] = {"check the id, or use -force to pin the key before it joins"},
     };
     if (mark->kind == RF_MARK_REBALANCING_OFF) {
@@ -125,7 +125,7 @@ static int check_set(const struct rf_lease_marks *marks, const struct rf_catalog
         return rf_error_set(err, -EAGAIN,
                             "this registry hears no majority, so it cannot tell which members "
                             "%s; retry on another registry, or use -force",
-                            mark->kind == RF_MARK_DRAIN ? "would be left" : "and marks exist");
+                            mark->kind == RF_MARK_DRAIN ? "would be left" : "exist");
     }
     return rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked_here, leases}, mark,
                                 err);
@@ -239,7 +239,8 @@ static bool on_loaded(void *context)
         return true;
     }
     rf_log(&marks->shared->log, RF_LOG_WARN,
-           "marks_dropped expired=%zu unknown=%zu text=\"these saved marks are not in force; if "
+           "drains_dropped expired=%zu unknown=%zu text=\"these saved drains, weights or pins are "
+           "not in force; if "
            "the clock is or was wrong, set them again\"",
            expired_count, marks->invalid_count);
     return false;

@@ -442,8 +442,8 @@ static int admit_mark(const struct rf_lease_writes *writes, const struct rf_grou
     }
     if (mark->kind == RF_MARK_PIN && group != NULL && group->spec.placement != RF_PLACEMENT_V2) {
         return rf_error_set(err, -EISCONN,
-                            "group %s has the placement %s, but only v2 has pins; use a weight "
-                            "mark, or change the placement",
+                            "group %s has the placement %s, but only v2 has pins; use regfast "
+                            "weight, or change the placement",
                             RF_QUOTED(mark->group), group->spec_text);
     }
     const struct rf_member_table *table = writes->reconciler->table;

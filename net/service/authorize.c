@@ -171,8 +171,8 @@ static int check_writable(const struct rf_service_context *context, enum rf_acce
     }
     return rf_error_set(
         err, -EACCES, "%s start the registry with -allow-leases, or with -secure-dir and a token",
-        is_mark ? "draining and other marks are disabled on the client port; add -admin "
-                  "DATA_DIR/admin.sock to the command, or"
+        is_mark ? "drains, weights and pins are disabled on the client port; add -admin "
+                  "DIR/admin.sock to the command if the registry has -data-dir DIR, or"
                 : "registration by lease is disabled;");
 }
 

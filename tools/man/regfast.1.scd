@@ -152,23 +152,23 @@ In a pipe, lists are tab-separated and have no header.
 	grant monitor.
 
 *drain* [GROUP ID]
-	Moves the keys of a member to the others, until regfast undrain. The mark outlasts restarts of the member and of the
-	registries, and expires when the member has been absent for 7 days. Without arguments, lists the marks. The keys' state
+	Moves the keys of a member to the others, until regfast undrain. The drain outlasts restarts of the member and of the
+	registries, and expires when the member has been absent for 7 days. Without arguments, lists the drains. The keys' state
 	moves only if the member uses the exclusive handover.
 
 	Needs the admin socket, a token with the grant operate, or registries with -allow-leases and no tokens.
 
 *undrain* GROUP ID
-	Lifts the mark of regfast drain. A member that has set its own weight to 0 stays out of the ring.
+	Undoes regfast drain. A member that has set its own weight to 0 stays out of the ring.
 
 *weight* [GROUP [ID N]]
 	Replaces the weight of a member by N, from 1 to 65535, until regfast unweight. X MEAN in regfast members is load per
 	weight, so a lower weight can raise it. A member that sets its own weight to 0 still leaves the ring, slow start still
-	applies, and so does a drain. The mark lasts as a drain does, and needs the same permission. regfast what-if -weight
-	previews it. Without ID, lists the marks.
+	applies, and so does a drain. The weight lasts as a drain does, and needs the same permission. regfast what-if -weight
+	previews it. Without ID, lists the weights that are set.
 
 *unweight* GROUP ID
-	Lifts the mark of regfast weight.
+	Undoes regfast weight.
 
 *pin* [GROUP [KEY ID]]
 	Makes a member the owner of a key whenever it is in the ring, until regfast unpin. No other key moves. The group must
@@ -178,12 +178,12 @@ In a pipe, lists are tab-separated and have no header.
 	says why a pin has no effect.
 
 *unpin* GROUP KEY
-	Lifts the mark of regfast pin.
+	Undoes regfast pin.
 
 *rebalancing* [GROUP [on|off]]
 	With off, all keys that rebalancing has moved go back to their plain owners at once, and the members move no others.
-	They still report their load. With on, members that have rebalancing among their options start again. The mark lasts as
-	a drain does, and needs the same permission. Without arguments, lists the groups in which it is off.
+	They still report their load. With on, members that have rebalancing among their options start again. The setting lasts
+	as a drain does, and needs the same permission. Without arguments, lists the groups in which it is off.
 
 	With only GROUP, lists its members. COST/MIN is the load that a member reports. X MEAN is that load for each unit of
 	weight, as a multiple of the group's mean. LARGEST KEY is the share of one key, which the member names in its own log.
@@ -213,7 +213,7 @@ In a pipe, lists are tab-separated and have no header.
 	```
 	  read:PATTERN      look up, list and watch
 	  register:PATTERN  register and deregister by lease
-	  operate:PATTERN   set and lift drains, weights, pins and other marks
+	  operate:PATTERN   change drains, weights, pins and rebalancing
 	  monitor           read metrics and status
 	  members=N         quota of registered members; default 1000
 	  points=N          quota of their ring points; default 1000000
@@ -533,10 +533,10 @@ Options take one dash or two, before or after the command. *--* ends the options
 ## Options of weight and pin and rebalancing
 
 *-reason* TEXT
-	Why the mark is set. Lists show it. Up to 255 bytes.
+	Why the change is made. Lists show it. Up to 255 bytes.
 
 *-force*
-	Set the mark even for a member or group that does not exist yet, or at a registry that hears no majority.
+	Make the change even for a member or group that does not exist yet, or at a registry that hears no majority.
 
 ## Options of secure
 

@@ -318,9 +318,9 @@ static const struct cli_command commands[] = {
         .name = "drain",
         .arguments = "[GROUP ID]",
         .summary = "keep a member out of the ring, or list the drained ones",
-        .help = "Moves the keys of a member to the others, until regfast undrain. The mark\n"
+        .help = "Moves the keys of a member to the others, until regfast undrain. The drain\n"
                 "outlasts restarts of the member and of the registries, and expires when the\n"
-                "member has been absent for 7 days. Without arguments, lists the marks.\n"
+                "member has been absent for 7 days. Without arguments, lists the drains.\n"
                 "The keys' state moves only if the member uses the exclusive handover.\n"
                 "\n"
                 "Needs the admin socket, a token with the grant operate, or registries with\n"
@@ -339,7 +339,7 @@ static const struct cli_command commands[] = {
         .name = "undrain",
         .arguments = "GROUP ID",
         .summary = "give a drained member its keys back",
-        .help = "Lifts the mark of regfast drain. A member that has set its own weight to 0\n"
+        .help = "Undoes regfast drain. A member that has set its own weight to 0\n"
                 "stays out of the ring.",
         .example = "$ regfast undrain web web-2\n"
                    "undrained 'web-2' in group 'web'",
@@ -356,8 +356,9 @@ static const struct cli_command commands[] = {
         .help = "Replaces the weight of a member by N, from 1 to 65535, until regfast unweight.\n"
                 "X MEAN in regfast members is load per weight, so a lower weight can raise it.\n"
                 "A member that sets its own weight to 0 still leaves the ring, slow start still\n"
-                "applies, and so does a drain. The mark lasts as a drain does, and needs the same\n"
-                "permission. regfast what-if -weight previews it. Without ID, lists the marks.",
+                "applies, and so does a drain. The weight lasts as a drain does, and needs the\n"
+                "same permission. regfast what-if -weight previews it. Without ID, lists the\n"
+                "weights that are set.",
         .example = "$ regfast weight web web-2 500 -reason 'older host'\n"
                    "set the weight of 'web-2' to 500 in group 'web'\n"
                    "$ regfast weight\n"
@@ -372,7 +373,7 @@ static const struct cli_command commands[] = {
         .name = "unweight",
         .arguments = "GROUP ID",
         .summary = "give a member its own weight back",
-        .help = "Lifts the mark of regfast weight.",
+        .help = "Undoes regfast weight.",
         .example = "$ regfast unweight web web-2\n"
                    "restored the own weight of 'web-2' in group 'web'",
         .run = rf_cli_unweight,
@@ -405,7 +406,7 @@ static const struct cli_command commands[] = {
         .name = "unpin",
         .arguments = "GROUP KEY",
         .summary = "give a pinned key back to its ordinary owner",
-        .help = "Lifts the mark of regfast pin.",
+        .help = "Undoes regfast pin.",
         .example = "$ regfast unpin web acme\n"
                    "unpinned 'acme' in group 'web'",
         .run = rf_cli_unpin,
@@ -420,7 +421,7 @@ static const struct cli_command commands[] = {
         .summary = "show rebalancing in a group, or stop and undo it",
         .help = "With off, all keys that rebalancing has moved go back to their plain owners at\n"
                 "once, and the members move no others. They still report their load. With on,\n"
-                "members that have rebalancing among their options start again. The mark lasts\n"
+                "members that have rebalancing among their options start again. The setting lasts\n"
                 "as a drain does, and needs the same permission. Without arguments, lists the\n"
                 "groups in which it is off.\n"
                 "\n"
@@ -453,7 +454,7 @@ static const struct cli_command commands[] = {
                 "A GRANT is one of these, where a PATTERN is a group, or a prefix and *:\n"
                 "  read:PATTERN      look up, list and watch\n"
                 "  register:PATTERN  register and deregister by lease\n"
-                "  operate:PATTERN   set and lift drains, weights, pins and other marks\n"
+                "  operate:PATTERN   change drains, weights, pins and rebalancing\n"
                 "  monitor           read metrics and status\n"
                 "  members=N         quota of registered members; default 1000\n"
                 "  points=N          quota of their ring points; default 1000000\n"

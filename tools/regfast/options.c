@@ -45,10 +45,11 @@ static const struct rf_option table[] = {
      "Drain even the last member of a ring, a member that has not joined yet, or at a registry "
      "that hears no majority.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_DRAIN, .flag = &rf_cli_values.force},
-    {"reason", "TEXT", "Why the mark is set. Lists show it. Up to 255 bytes.", RF_OPTION_TEXT,
+    {"reason", "TEXT", "Why the change is made. Lists show it. Up to 255 bytes.", RF_OPTION_TEXT,
      .scope = CLI_SCOPE_MARK, .text = &rf_cli_values.reason},
     {"force", NULL,
-     "Set the mark even for a member or group that does not exist yet, or at a registry that hears "
+     "Make the change even for a member or group that does not exist yet, or at a registry that "
+     "hears "
      "no majority.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_MARK, .flag = &rf_cli_values.force},
     {"prune", NULL, "Remove the member immediately, instead of keeping a tombstone for 24 hours.",

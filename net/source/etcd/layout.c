@@ -106,7 +106,8 @@ static int check_subject(const struct rf_etcd_name *name, struct rf_error *err)
     }
     struct rf_mark mark = {.kind = (enum rf_mark_kind)(name->kind - RF_ETCD_DRAIN)};
     if (!rf_mark_set_subject(&mark, name->id)) {
-        return rf_error_set(err, -EINVAL, "not the key of a mark; only registries may write it");
+        return rf_error_set(err, -EINVAL,
+                            "not the key of a drain, weight or pin; only registries may write it");
     }
     return 0;
 }

@@ -262,7 +262,7 @@ def test_without_leases_it_needs_the_admin_socket(cluster):
     for name in "a", "b":
         registry.service("web", name, "10.0.0.1:80")
     assert (
-        "add -admin DATA_DIR/admin.sock to the command"
+        "add -admin DIR/admin.sock to the command if the registry has -data-dir DIR"
         in registry.regfast("drain", "web", "a", code=5, env={"REGFAST_ADMIN": str(admin)}).stderr
     )
     cluster.regfast("drain", "web", "a", "-admin", admin)

@@ -121,7 +121,7 @@ def test_marks_that_seem_expired_are_counted_and_their_file_is_kept(cluster, dat
     faults = HostFaults(cluster)
     with faults.inject(CLOCK, MONTH_S):
         registry = start(env=faults.env)
-        assert count_marks(registry) == 0 and "marks_dropped expired=2 " in registry.log()
+        assert count_marks(registry) == 0 and "drains_dropped expired=2 " in registry.log()
     registry.stop()
     (data / "drains.log.kept.1").rename(data / "drains.log")
     assert count_marks(start()) == 2

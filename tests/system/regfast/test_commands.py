@@ -357,6 +357,7 @@ def test_help_of_a_command(say, command):
     assert not re.search("(?m)^  -(registries|token-file|timeout|json|help)", text)
     assert text.endswith("\n\nregfast -h lists the options that the commands share.\n") or command == "bench"
     assert "Options:\n\n" not in text
+    assert not re.search(r"\bmarks?\b", text), "the glossary lacks this word"
     assert say("help", command) == say(command, "--help") == say("-help", command) == text
 
 

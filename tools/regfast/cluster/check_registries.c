@@ -633,8 +633,8 @@ static void check_files(const struct round *round, const struct cli_registry *re
     if (rf_cli_info_number(registry, "kept_files") != 0) {
         report(round, registry, CLI_WARNING, CLI_CHECK_KEPT_FILES,
                "has kept a file in its -data-dir that was damaged, was of a newer release, or had "
-               "expired marks",
-               "Drains, pins and weight marks may be missing. Set them again, and delete the kept "
+               "expired drains, weights or pins",
+               "Drains, weights and pins may be missing. Set them again, and delete the kept "
                "file.",
                "ls -l /var/lib/regfast/*.kept.*");
     }
