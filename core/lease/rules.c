@@ -286,14 +286,14 @@ int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed, size_t k
     const size_t free_count = RF_MARKS_MAX - kind_count;
     if (group_count >= RF_MARKS_PER_FREE_PLACE * free_count) {
         return rf_error_set(err, RF_ELIMIT,
-                            "group %s has %zu %s, and the last %zu places are reserved for other "
+                            "group %s has %zu %s, and the last %zu slots are reserved for other "
                             "groups; list them with regfast %s, and %s",
                             RF_QUOTED(mark->group), group_count, texts[mark->kind].what, free_count,
                             texts[mark->kind].list, texts[mark->kind].lift);
     }
     if (!is_listed && free_count <= RF_MARKS_RESERVED) {
         return rf_error_set(err, RF_ELIMIT,
-                            "the cluster has %zu %s, and the last %zu places are reserved for "
+                            "the cluster has %zu %s, and the last %zu slots are reserved for "
                             "members that have joined; list them with regfast %s, and %s",
                             kind_count, texts[mark->kind].what, free_count, texts[mark->kind].list,
                             texts[mark->kind].lift);

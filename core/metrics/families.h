@@ -85,10 +85,11 @@
       "group belongs to another source. Malformed counts objects of etcd and Kubernetes, "         \
       "and over_quota the registrations that exceeded the quota of their token.")                  \
     X(GAUGE, regfast_registries, "count",                                                          \
-      "The cluster size, the registries that are heard, and those with a direct peer stream. "     \
+      "The cluster size, the registries that are reachable (heard), and those with a direct peer " \
+      "stream. "                                                                                   \
       "Each includes this registry. Differing are the connected ones whose catalog has not "       \
       "equalled this one for 5 s. The failure tolerance is how many more can fail before this "    \
-      "one no longer hears a majority. Holding is 1 while this registry keeps expired members "    \
+      "one no longer reaches a majority. Holding is 1 while this registry keeps expired members "  \
       "listed, because nearly all members have stopped renewing.")                                 \
     X(GAUGE, regfast_leases_held, "",                                                              \
       "Leases that were last renewed at this registry, or all leases if they are in etcd.")        \
@@ -140,7 +141,7 @@
       "Batches of requests processed by the workers, their waits for I/O by blocking or by busy "  \
       "polling, and receives retried because no shared io_uring buffer was free. Also lookups "    \
       "that sent a hot key away from its owner (key_spread), or whose zone had no member "         \
-      "(zone_fallback), and renewals of held leases that a worker answered by itself (renewal). "  \
+      "(zone_fallback), and lease renewals that a worker answered by itself (renewal). "           \
       "Also seconds in which a worker was short of memory for its clients (memory_shortage), and " \
       "writes that it refused for lack of memory (write_refused).")                                \
     X(COUNTER, regfast_dns_replies_truncated_total, "",                                            \

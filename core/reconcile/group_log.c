@@ -144,7 +144,7 @@ static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group 
                "until the ring fits: use smaller weights%s\"",
                RF_QUOTED(group->name), group->omitted_count,
                rf_group_is_partial(group) ? "it is unavailable here"
-                                          : "its heaviest members are left out",
+                                          : "the members with the largest weights are left out",
                group->spec.placement == RF_PLACEMENT_V2
                    ? ""
                    : ", or raise -max-ring-memory on all registries");

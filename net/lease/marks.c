@@ -122,10 +122,11 @@ static int check_set(const struct rf_lease_marks *marks, const struct rf_catalog
         return 0;
     }
     if (!rf_leases_status(leases).has_majority) {
-        return rf_error_set(err, -EAGAIN,
-                            "this registry hears no majority, so it cannot tell which members "
-                            "%s; retry on another registry, or use -force",
-                            mark->kind == RF_MARK_DRAIN ? "would be left" : "exist");
+        return rf_error_set(
+            err, -EAGAIN,
+            "this registry cannot reach a majority, so it cannot tell which members "
+            "%s; retry on another registry, or use -force",
+            mark->kind == RF_MARK_DRAIN ? "would be left" : "exist");
     }
     return rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked_here, leases}, mark,
                                 err);

@@ -277,9 +277,9 @@ static struct rf_freshness least_fresh(const struct rf_reconciler_thread *thread
 static void set_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness)
 {
     static const char *const texts[] = {
-        [RF_CLUSTER_CURRENT] = "a majority of the registries is heard",
+        [RF_CLUSTER_CURRENT] = "a majority of the registries is reachable",
         [RF_CLUSTER_ALONE] = "no majority: if the others are gone, run regfast cluster-size",
-        [RF_CLUSTER_STALE] = "serving the last ring until a majority or a member is heard",
+        [RF_CLUSTER_STALE] = "serving the last ring until a majority or a member is reached",
         [RF_CLUSTER_UNAVAILABLE] = "no lookups until a registry or a member is reached",
     };
     const enum rf_cluster_state before = rf_freshness_state(thread->freshness, RF_WAIT_S_MIN);

@@ -253,8 +253,8 @@ static void log_gossip(struct rf_worker *worker, const struct rf_connection *con
     char text[RF_ADDRESS_TEXT_SIZE];
     const char *gossip = atomic_load_explicit(&worker->config.info->gossip, memory_order_acquire);
     rf_log(worker->config.log, RF_LOG_INFO,
-           "join_at_client_address from=%s text=\"a node tried to join the cluster at the address "
-           "for clients; if it does not find the gossip address by itself, give it %s\"",
+           "join_at_client_address from=%s text=\"a node tried to join the cluster at the client "
+           "address; if it does not find the gossip address by itself, give it %s\"",
            rf_address_format(&connection->address, text),
            gossip != NULL ? gossip : "that of -bind");
 }

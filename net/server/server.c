@@ -69,7 +69,7 @@ static bool is_uring_missing(int code)
 static void describe_features(struct rf_server *server)
 {
     static const char *const names[] = {"deferred task work", "multishot accept",
-                                        "multishot receive", "quiet sends"};
+                                        "multishot receive", "IOSQE_CQE_SKIP_SUCCESS"};
     size_t size = sizeof(server->engine_reason);
     int used = snprintf(server->engine_reason, size, "io_uring is available");
     const char *separator = ", without ";

@@ -118,7 +118,7 @@ In a pipe, lists are tab-separated and have no header.
 *explain* GROUP KEY
 	Prints the owner of a key, the member that would take over, and their shares of all keys. The result is computed from
 	the member list; the command fails if the registry's answer differs. If a pin or rebalancing has moved the key, it says
-	so, and names the plain owner.
+	so, and names the original owner.
 
 *history* GROUP [ID]
 	Prints the latest changes of a group or of one member, oldest first, as the registry has seen them. It keeps 1000 for
@@ -181,7 +181,7 @@ In a pipe, lists are tab-separated and have no header.
 	Undoes regfast pin.
 
 *rebalancing* [GROUP [on|off]]
-	With off, all keys that rebalancing has moved go back to their plain owners at once, and the members move no others.
+	With off, all keys that rebalancing has moved go back to their original owners at once, and the members move no others.
 	They still report their load. With on, members that have rebalancing among their options start again. The setting lasts
 	as a drain does, and needs the same permission. Without arguments, lists the groups in which it is off.
 
@@ -193,7 +193,8 @@ In a pipe, lists are tab-separated and have no header.
 	  active    it moves keys if its load stays uneven
 	  hold      it waits, because it has recently given or received keys
 	  passive   it may receive keys, but has not turned rebalancing on
-	  excluded  it has no report, or is unhealthy, starting, draining or dedicated
+	  excluded  it has no report, is unhealthy, starting or draining, or has a pin
+	            and the weight 1
 	  off       an operator has turned rebalancing off
 	```
 
@@ -226,7 +227,7 @@ In a pipe, lists are tab-separated and have no header.
 	it also lowers the cluster size. Fails if the member is alive. Uses the admin socket.
 
 *cluster-size* [N]
-	A registry is current while it hears more than half of this number. Set it when registries have died and will not be
+	A registry is current while it reaches more than half of this number. Set it when registries have died and will not be
 	replaced. Uses the admin socket.
 
 *panic-threshold* [PERCENT]
@@ -311,7 +312,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Choose among the members of this zone, or among all if it has none.
 
 *-spread*
-	Let a hot key go to another of its first owners.
+	Let a hot key go to another member of its replica set.
 
 *-cost* N
 	With -spread: the work that each of these requests causes. Default: 1.
@@ -500,7 +501,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Pin a key to a member. May be repeated.
 
 *-unpin* KEY
-	Lift the pin of a key. May be repeated.
+	Remove the pin of a key. May be repeated.
 
 *-key* KEY
 	Show the owner of this key before and after. May be repeated.
@@ -524,7 +525,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Why the member is drained. Lists show it. Up to 255 bytes.
 
 *-force*
-	Drain even the last member of a ring, a member that has not joined yet, or at a registry that hears no majority.
+	Drain even the last member of a ring, a member that has not joined yet, or at a registry that cannot reach a majority.
 
 *-wait* [DURATION]
 	Wait until a member with the exclusive handover holds no keys, and show its progress. Fail after this long; without a
@@ -536,7 +537,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Why the change is made. Lists show it. Up to 255 bytes.
 
 *-force*
-	Make the change even for a member or group that does not exist yet, or at a registry that hears no majority.
+	Make the change even for a member or group that does not exist yet, or at a registry that cannot reach a majority.
 
 ## Options of secure
 

@@ -147,15 +147,15 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	MiB. Default: 1GiB.
 
 *-hot-key-text*
-	Keep the text of frequent keys in memory, and show it in regfast hot, but only on the admin socket. Keys may be secrets,
-	such as login cookies.
+	Keep the text of hot keys in memory, and show it in regfast hot, but only on the admin socket. Keys may be secrets, such
+	as login cookies.
 
 *-allow-leases*
 	Allow registration by lease without tokens. Anyone who can reach -addr can then add, change and remove leased members.
 
 *-allow-local-checks*
-	Let every client have loopback and link-local addresses checked, which shows it the open ports there. Default: only
-	clients on loopback.
+	Let every client request health checks of loopback and link-local addresses, which reveals their open ports. Default:
+	only clients on loopback.
 
 *-http-hosts* NAME,...
 	Host names accepted in the Host header of writes, and of reads if -addr is on loopback. IP addresses, localhost and
@@ -230,8 +230,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 ## Operation
 
 *-host-probe-port* PORT
-	Probe the hosts of leased members at this closed TCP port, such as 9, so that the members of a dead host are out in
-	about 5 s. All registries need it. 0: off. Default: 0.
+	Probe the hosts of leased members at this closed TCP port, such as 9, so that the members of a dead host fail in about 5
+	s. All registries need it. 0: off. Default: 0.
 
 *-cluster-size* N
 	Number of registries from which a majority is counted. It applies to the entire cluster at each start. 0: the saved

@@ -200,7 +200,7 @@ static const struct cli_command commands[] = {
         .help = "Prints the owner of a key, the member that would take over, and their shares\n"
                 "of all keys. The result is computed from the member list; the command\n"
                 "fails if the registry's answer differs. If a pin or rebalancing has moved the\n"
-                "key, it says so, and names the plain owner.",
+                "key, it says so, and names the original owner.",
         .example = "$ regfast explain web alice\n"
                    "alice -> web-1 (alive), next web-3\n"
                    "\n"
@@ -405,7 +405,7 @@ static const struct cli_command commands[] = {
     {
         .name = "unpin",
         .arguments = "GROUP KEY",
-        .summary = "give a pinned key back to its ordinary owner",
+        .summary = "give a pinned key back to its original owner",
         .help = "Undoes regfast pin.",
         .example = "$ regfast unpin web acme\n"
                    "unpinned 'acme' in group 'web'",
@@ -419,11 +419,11 @@ static const struct cli_command commands[] = {
         .name = "rebalancing",
         .arguments = "[GROUP [on|off]]",
         .summary = "show rebalancing in a group, or stop and undo it",
-        .help = "With off, all keys that rebalancing has moved go back to their plain owners at\n"
-                "once, and the members move no others. They still report their load. With on,\n"
-                "members that have rebalancing among their options start again. The setting lasts\n"
-                "as a drain does, and needs the same permission. Without arguments, lists the\n"
-                "groups in which it is off.\n"
+        .help = "With off, all keys that rebalancing has moved go back to their original owners\n"
+                "at once, and the members move no others. They still report their load. With on,\n"
+                "members that have rebalancing among their options start again. The setting\n"
+                "lasts as a drain does, and needs the same permission. Without arguments, lists\n"
+                "the groups in which it is off.\n"
                 "\n"
                 "With only GROUP, lists its members. COST/MIN is the load that a member reports.\n"
                 "X MEAN is that load for each unit of weight, as a multiple of the group's mean.\n"
@@ -432,7 +432,8 @@ static const struct cli_command commands[] = {
                 "  active    it moves keys if its load stays uneven\n"
                 "  hold      it waits, because it has recently given or received keys\n"
                 "  passive   it may receive keys, but has not turned rebalancing on\n"
-                "  excluded  it has no report, or is unhealthy, starting, draining or dedicated\n"
+                "  excluded  it has no report, is unhealthy, starting or draining, or has a pin\n"
+                "            and the weight 1\n"
                 "  off       an operator has turned rebalancing off",
         .example = "$ regfast rebalancing web off\n"
                    "turned rebalancing off in group 'web'",
@@ -489,11 +490,11 @@ static const struct cli_command commands[] = {
         .name = "cluster-size",
         .arguments = "[N]",
         .summary = "show or set the number of registries",
-        .help = "A registry is current while it hears more than half of this number. Set it\n"
+        .help = "A registry is current while it reaches more than half of this number. Set it\n"
                 "when registries have died and will not be replaced. Uses the admin socket.",
         .example = "$ regfast cluster-size 1\n"
-                   "SIZE  HEARD  CONNECTED\n"
-                   "   1      1          1",
+                   "SIZE  REACHABLE  CONNECTED\n"
+                   "   1          1          1",
         .run = rf_cli_cluster_size,
         .arguments_max = 1,
         .section = CLI_SECTION_OPERATE,

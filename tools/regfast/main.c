@@ -243,7 +243,8 @@ static void warn_unless_current(int status)
     (void)rf_cli_fail(
         0, "warning: %s",
         state == REGFAST_CLUSTER_ALONE
-            ? "the registry is alone: it hears no majority of the registries, and may miss members"
+            ? "the registry is alone: it cannot reach a majority of the registries, and may miss "
+              "members"
             : "the answer is stale: if the cluster is new or has just restarted, this passes "
               "within a minute; otherwise regfast doctor tells why");
 }

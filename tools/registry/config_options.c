@@ -258,7 +258,7 @@ static const struct rf_option table[] = {
      .default_value = "1GiB",
      .number = &values.server.buffers_size_max},
     {.name = "hot-key-text",
-     .help = "Keep the text of frequent keys in memory, and show it in regfast hot, but only on "
+     .help = "Keep the text of hot keys in memory, and show it in regfast hot, but only on "
              "the admin socket. Keys may be secrets, such as login cookies.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_CLIENTS,
@@ -270,8 +270,8 @@ static const struct rf_option table[] = {
      .scope = HELP_CLIENTS,
      .flag = &values.allow_leases},
     {.name = "allow-local-checks",
-     .help = "Let every client have loopback and link-local addresses checked, which shows it the "
-             "open ports there. Default: only clients on loopback.",
+     .help = "Let every client request health checks of loopback and link-local addresses, which "
+             "reveals their open ports. Default: only clients on loopback.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_CLIENTS,
      .flag = &values.allow_local_checks},
@@ -340,7 +340,7 @@ static const struct rf_option table[] = {
     {.name = "host-probe-port",
      .value_name = "PORT",
      .help = "Probe the hosts of leased members at this closed TCP port, such as 9, so that the "
-             "members of a dead host are out in about 5 s. All registries need it. 0: off.",
+             "members of a dead host fail in about 5 s. All registries need it. 0: off.",
      .type = RF_OPTION_NUMBER,
      .scope = HELP_OPERATION,
      .max = UINT16_MAX,

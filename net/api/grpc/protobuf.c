@@ -36,7 +36,7 @@ bool rf_protobuf_find(struct rf_rpc *call, struct rf_slice *ret_bytes)
         *ret_bytes = rf_slice(body + RF_GRPC_PREFIX_SIZE, size);
         return true;
     } else if (call->request.is_complete) {
-        refuse(call, "the message is missing or cut");
+        refuse(call, "the message is missing or truncated");
     }
     return false;
 }
@@ -92,7 +92,7 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
         rf_rpc_fail(call, RF_CODE_TOO_LARGE, "the message has too many fields; allowed are %d keys",
                     RF_WIRE_KEYS_MAX);
     } else if (message == NULL) {
-        refuse(call, "the bytes are no protobuf message of this method");
+        refuse(call, "the request is not a valid protobuf message for this method");
     }
     return message;
 }

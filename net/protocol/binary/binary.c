@@ -161,7 +161,7 @@ static enum rf_protocol_status announce_revocation(struct run *run)
     if (rf_authorize(run->context, run->peer->token, RF_ACCESS_LIST, (struct rf_slice){0}, &err) ==
         0) {
         (void)rf_error_set(&err, -EACCES,
-                           "the token has lost a grant that a watch or held lease needs; restore "
+                           "the token has lost a grant that a watch or a lease needs; restore "
                            "it in the tokens file of the registries, and send them SIGHUP");
     }
     if (reply_error(run, &none, rf_code_of_error(err.code), err.text) == NO_SPACE) {

@@ -195,10 +195,11 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
         request == NULL ? context->info->admin : context->info->writes, request, is_renewal);
     if (pending == NULL) {
         rf_counter_add(&context->counters->writes_refused, 1);
-        (void)rf_error_set(err, -ENOMEM,
-                           "pending writes and held connections have reached their limit of %d "
-                           "MiB, or memory is exhausted; retry on another registry",
-                           RF_PENDING_WRITES_SIZE_MAX >> 20);
+        (void)rf_error_set(
+            err, -ENOMEM,
+            "pending writes and connections with leases have reached their limit of %d "
+            "MiB, or memory is exhausted; retry on another registry",
+            RF_PENDING_WRITES_SIZE_MAX >> 20);
         return NULL;
     }
     pending->origin = (struct rf_write_origin){
@@ -240,10 +241,11 @@ static int check_target(const struct rf_lease_request *request, struct rf_error 
         !rf_host_is_local_ip(service.host)) {
         return 0;
     }
-    return rf_error_set(err, -EINVAL,
-                        "addr %s is a loopback or link-local address, which a remote client cannot "
-                        "have checked; use another, or start the registry with -allow-local-checks",
-                        RF_QUOTED(request->lease.member.addr));
+    return rf_error_set(
+        err, -EINVAL,
+        "addr %s is a loopback or link-local address, for which a remote client cannot request "
+        "health checks; use another, or start the registry with -allow-local-checks",
+        RF_QUOTED(request->lease.member.addr));
 }
 
 static enum rf_access access_of(const struct rf_lease_request *request)

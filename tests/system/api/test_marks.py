@@ -270,6 +270,6 @@ def test_marks_for_absent_members_leave_room_for_other_groups(cluster, path, bod
     with concurrent.futures.ThreadPoolExecutor(32) as pool:
         assert {status for status, _ in pool.map(force, range(count))} == {200}
     status, message = force(count)
-    assert status == 429 and "places are reserved for" in message
+    assert status == 429 and "slots are reserved for" in message
     assert force(0)[0] == 200
     assert mark(registry, path.format("a"), body)[0] == 200

@@ -190,7 +190,7 @@ def test_explain_says_why_a_key_is_not_at_its_plain_owner(registry):
     assert explained(KEY)[0] is None
     registry.regfast("pin", "web", KEY, last)
     exception, text = explained(KEY)
-    assert exception == ("pin", first) and f"An operator has pinned the key. Its plain owner is {first}." in text
+    assert exception == ("pin", first) and f"An operator has pinned the key. Its original owner is {first}." in text
     put(registry, last, weight=0)
     exception, text = explained(KEY)
     assert exception is None and f"pinned the key to {last}, which is not in the ring." in text
@@ -198,7 +198,7 @@ def test_explain_says_why_a_key_is_not_at_its_plain_owner(registry):
     key = next(key for key, owner in owners(registry).items() if plain[key] == last != owner)
     exception, text = explained(key)
     assert exception == ("disabled_point", last) and re.search(
-        rf"Its plain owner {last} has disabled the point \d*[13579],", text
+        rf"Its original owner {last} has disabled the point \d*[13579],", text
     )
 
 

@@ -64,7 +64,7 @@ def test_both_sides_of_a_partition_converge_on_the_latest_command(cluster, three
     alone = three[2]
     with cluster.partition(alone.host):
         until(lambda: state(alone, "registry-group") != "current")
-        assert "hears no majority" in alone.regfast("drain", "web", "a", code=4).stderr
+        assert "cannot reach a majority" in alone.regfast("drain", "web", "a", code=4).stderr
         three[0].regfast("drain", "web", "a")
         three[0].regfast("drain", "web", "b")
         for command in ("undrain", "web", "a"), ("drain", "web", "c", "-force"):

@@ -69,7 +69,7 @@ def test_both_sides_of_a_partition_converge_on_the_latest_marks(cluster, three):
     three[0].regfast("pin", "web", "bob", "a")
     with cluster.partition(alone.host):
         until(lambda: state(alone, "registry-group") != "current")
-        assert "hears no majority" in alone.regfast("pin", "web", "alice", "a", code=4).stderr
+        assert "cannot reach a majority" in alone.regfast("pin", "web", "alice", "a", code=4).stderr
         three[0].regfast("pin", "web", "alice", "a")
         for command in (
             ("pin", "web", "alice", "b", "-force"),

@@ -32,7 +32,7 @@ int rf_cli_cluster_size(const struct cli_options *options)
         return rf_cli_print_json(result);
     }
     static const struct rf_column columns[] = {
-        {"SIZE", RF_NUMBER}, {"HEARD", RF_NUMBER}, {"CONNECTED", RF_NUMBER}};
+        {"SIZE", RF_NUMBER}, {"REACHABLE", RF_NUMBER}, {"CONNECTED", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     rf_table_add(&table, "%lld", rf_cli_number(result, "size"));
     rf_table_add(&table, "%lld", rf_cli_number(result, "heard"));
@@ -67,7 +67,7 @@ int rf_cli_panic_threshold(const struct cli_options *options)
     const long long heard = rf_cli_number(result, "heard");
     if (heard < size) {
         (void)rf_cli_fail(0,
-                          "warning: this registry hears %lld of %lld registries; the others may "
+                          "warning: this registry reaches %lld of %lld registries; the others may "
                           "have another threshold until they are reached",
                           heard, size);
     }

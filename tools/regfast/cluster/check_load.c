@@ -137,7 +137,7 @@ static void check_pin(const json_t *pin, struct cli_findings *findings)
     if (strcmp(state, "absent") == 0) {
         finding.problem = rf_cli_text(
             problem,
-            "Group '%s' has a pin to '%s', which is gone, so the key has its ordinary owner.",
+            "Group '%s' has a pin to '%s', which is gone, so the key has its original owner.",
             group, finding.member);
         finding.advice = "Start that member, pin the key to another one, or unpin it.";
     } else if (strcmp(state, "over_limit") == 0) {

@@ -104,23 +104,27 @@ static void check_client_port(const struct round *round, const struct cli_regist
     } else if (strstr(registry->error, "no reply in time") != NULL ||
                strstr(registry->error, "no TLS handshake") != NULL) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
-               "Its port is open, and the others hear it. Possible causes: it is out of file "
+               "Its port is open, and the others reach it by gossip. Possible causes: it is out of "
+               "file "
                "descriptors (accept_paused in its log), it is overloaded, or the network loses "
                "packets.",
                WARNINGS);
     } else if (strstr(registry->error, rf_strerror(-ECONNREFUSED)) != NULL) {
-        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
-               CLI_TEXT("It runs, since the others hear it, but probably does not listen at %s. "
-                        "Compare its -addr with its -advertise.",
-                        registry->addr),
-               "ss -ltn");
+        report(
+            round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
+            CLI_TEXT(
+                "It runs, since the others reach it by gossip, but probably does not listen at %s. "
+                "Compare its -addr with its -advertise.",
+                registry->addr),
+            "ss -ltn");
     } else {
-        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
-               CLI_TEXT("It runs, since the others hear it. Possible causes: its -addr or "
-                        "-advertise is wrong, a firewall or a missing route blocks TCP to %s, or "
-                        "its listen queue is full.",
-                        registry->addr),
-               "ss -ltn; " FIREWALL);
+        report(
+            round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
+            CLI_TEXT("It runs, since the others reach it by gossip. Possible causes: its -addr or "
+                     "-advertise is wrong, a firewall or a missing route blocks TCP to %s, or "
+                     "its listen queue is full.",
+                     registry->addr),
+            "ss -ltn; " FIREWALL);
     }
 }
 
@@ -254,8 +258,8 @@ static void check_majority(const struct round *round, const struct cli_registry 
 {
     const uint64_t heard = rf_cli_info_number(registry, "registries_heard");
     const uint64_t size = rf_cli_info_number(registry, "cluster_size");
-    const char *problem = CLI_TEXT("is %s: it hears %" PRIu64 " of %" PRIu64 " registries%s", state,
-                                   heard, size, lacks_majority(registry) ? KEYS_WAIT : "");
+    const char *problem = CLI_TEXT("is %s: it reaches %" PRIu64 " of %" PRIu64 " registries%s",
+                                   state, heard, size, lacks_majority(registry) ? KEYS_WAIT : "");
     const bool has_saved_ring = strcmp(state, "unavailable") != 0; /* it may be the last survivor */
     if (is_unjoined(registry) && (round->cluster->count > 1 || !has_saved_ring)) {
         report(
@@ -316,7 +320,8 @@ static void check_network(const struct round *round, const struct cli_registry *
         report(round, registry, is_split ? CLI_CRITICAL : CLI_WARNING, CLI_CHECK_PEER_STREAMS,
                CLI_TEXT("has peer streams to %" PRIu64 " of the %" PRIu64 " others that run%s",
                         connected - 1, expected - 1,
-                        is_split ? ", and takes its part for the whole cluster" : ""),
+                        is_split ? ", and mistakes its side of the partition for the whole cluster"
+                                 : ""),
                CLI_TEXT(
                    "Possible causes: TCP is blocked between %s and the gossip ports of the others, "
                    "the MTU is wrong, the gossip keys or -label differ, or they lack one another "

@@ -218,8 +218,8 @@ static int print_owner(const struct cli_options *options, const struct search *s
     }
     if (past->is_in_gap) {
         (void)rf_cli_fail(0,
-                          "warning: %s was down or cut off at that time, so this is its last ring "
-                          "before; name the other registries with -registries",
+                          "warning: %s was down or cut off at that time, so this is the last ring "
+                          "that it had recorded; name the other registries with -registries",
                           past->server);
     }
     if (id == NULL) {

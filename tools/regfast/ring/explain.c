@@ -257,7 +257,7 @@ static void print_exception(const struct explanation *explanation)
 {
     const struct regfast_member *pinned = explanation->pinned;
     if (pinned == owner_at(explanation, 0)) {
-        rf_cli_print("An operator has pinned the key. Its plain owner is %s.\n",
+        rf_cli_print("An operator has pinned the key. Its original owner is %s.\n",
                      explanation->plain_owner->id);
         return;
     }
@@ -270,7 +270,7 @@ static void print_exception(const struct explanation *explanation)
                      explanation->absent_pin);
     }
     if (explanation->plain_owner != owner_at(explanation, 0)) {
-        rf_cli_print("Its plain owner %s has disabled the point %" PRIu32 ", to rebalance.\n",
+        rf_cli_print("Its original owner %s has disabled the point %" PRIu32 ", to rebalance.\n",
                      explanation->plain_owner->id, explanation->plain_number);
     }
 }

@@ -129,7 +129,7 @@ func (o *options) defineServer(f *flag.FlagSet) {
 	c := &o.sidecar
 	f.IntVar(&c.Port, "port", 0, "`PORT` of 127.0.0.1 on which the server listens.")
 	f.StringVar(&c.Mode, "mode", sidecar.ModeDelay, "`MODE` of a handover: move waits until the server has unloaded a key,\ncarry takes its state along, and delay only waits.")
-	f.DurationVar(&c.Delay, "delay", 0, "Least time between the end of a key's last request and its move.\nDefault: 1s with -mode delay, and 100ms with -mode move.")
+	f.DurationVar(&c.Delay, "delay", 0, "Minimum time between the end of a key's last request and its move.\nDefault: 1s with -mode delay, and 100ms with -mode move.")
 	f.StringVar(&c.Check.Target, "check", "tcp", "Health `CHECK`: tcp, a URL (http or https), a shell command, or none.")
 	f.DurationVar(&c.Check.Interval, "check-interval", time.Second, "Interval between health checks. It is halved while a failure is being confirmed.")
 	f.DurationVar(&c.Check.Timeout, "check-timeout", 2500*time.Millisecond, "Time after which a health check counts as failed.")

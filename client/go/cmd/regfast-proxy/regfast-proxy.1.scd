@@ -115,7 +115,7 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 	Time that the member stays listed after a crash, in whole seconds.
 
 *-delay* _DURATION_
-	Least time between the end of a key's last request and its move. Default: 1s with *-mode* delay, and 100ms with
+	Minimum time between the end of a key's last request and its move. Default: 1s with *-mode* delay, and 100ms with
 	*-mode* move.
 
 *-handover-timeout* _DURATION_

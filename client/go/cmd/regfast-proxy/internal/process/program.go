@@ -45,7 +45,7 @@ func Start(args []string, maxSilence time.Duration) (*Program, error) {
 	p.guard, err = startChild(&exec.Cmd{Path: "/proc/self/exe", Args: []string{os.Args[0], GuardCommand}, Stdin: input}, 0)
 	if err != nil {
 		heartbeats.Close()
-		return nil, fmt.Errorf("cannot start the guard process, which needs /proc: %w", err)
+		return nil, fmt.Errorf("cannot start the watchdog process, which needs /proc: %w", err)
 	}
 	p.child, err = startServer(args)
 	if err != nil {
