@@ -37,18 +37,6 @@ void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_n
     }
 }
 
-int rf_lease_check_features(const struct rf_lease_shared *shared, const char *feature,
-                            struct rf_error *err)
-{
-    if (shared->has_go_registry) {
-        return rf_error_set(err, -EISCONN,
-                            "%s needs regfast on every registry, but a Go registry is alive; "
-                            "replace it first",
-                            feature);
-    }
-    return 0;
-}
-
 void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread thread)
 {
     rf_loop_wake(&shared->loops[thread]);

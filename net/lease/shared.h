@@ -90,12 +90,6 @@ void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_n
  * `lease_holds`. */
 void rf_lease_report_holds(struct rf_lease_shared *shared, size_t count);
 
-/* Checks that every registry knows weight marks, pins and rebalancing. A Go registry would ignore
- * them, and name other owners. `feature` begins the error's text. The caller holds the lock.
- * Errors: -EISCONN. */
-RF_NODISCARD int rf_lease_check_features(const struct rf_lease_shared *shared, const char *feature,
-                                         struct rf_error *err);
-
 /* Threads: any. */
 void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread thread);
 

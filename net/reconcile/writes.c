@@ -431,14 +431,13 @@ void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_
 static int admit_mark(const struct rf_lease_writes *writes, const struct rf_group *group,
                       const struct rf_mark *mark, struct rf_error *err)
 {
-    static const char *const features[] = {[RF_MARK_WEIGHT] = "a weight mark",
-                                           [RF_MARK_PIN] = "a pin",
-                                           [RF_MARK_REBALANCING_OFF] = "turning rebalancing off"};
     if (mark->is_lifted || mark->kind == RF_MARK_DRAIN) {
         return 0;
     }
-    if (rf_lease_check_features(writes->shared, features[mark->kind], err) < 0) {
-        return -EISCONN;
+    if (writes->shared->has_go_registry) {
+        return rf_error_set(err, -EISCONN,
+                            "weights, pins and rebalancing need regfast on every registry, but a "
+                            "Go registry is alive; replace it first");
     }
     if (mark->kind == RF_MARK_PIN && group != NULL && group->spec.placement != RF_PLACEMENT_V2) {
         return rf_error_set(err, -EISCONN,
@@ -538,17 +537,19 @@ static uint64_t find_reweighted(const struct rf_lease_writes *writes,
 static void refuse_load_fields(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
     struct rf_member *member = &order->request.lease.member;
-    struct rf_error err;
-    if ((member->load == 0 && member->disabled_points == NULL) ||
-        rf_lease_check_features(writes->shared, "a load report or rebalancing", &err) == 0) {
+    if (!writes->shared->has_go_registry ||
+        (member->load == 0 && member->disabled_points == NULL)) {
         return;
     }
     member->load = 0;
     member->disabled_points = NULL;
     order->is_reduced = true;
     if (rf_log_admit(&writes->load_log, rf_clock_ns(), 1, REFUSAL_INTERVAL_S)) {
-        rf_log(&writes->shared->log, RF_LOG_WARN, "rebalancing_refused group=%s id=%s text=\"%s\"",
-               RF_QUOTED(member->group), RF_QUOTED(member->id), err.text);
+        rf_log(
+            &writes->shared->log, RF_LOG_WARN,
+            "rebalancing_refused group=%s id=%s text=\"load reports and rebalancing need regfast "
+            "on every registry, but a Go registry is alive; replace it first\"",
+            RF_QUOTED(member->group), RF_QUOTED(member->id));
     }
 }
 

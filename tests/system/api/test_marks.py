@@ -241,7 +241,7 @@ def test_they_are_refused_beside_a_go_registry(cluster, registry):
     for command in ("weight", "web", "a", "5"), ("pin", "web", "alice", "a"), ("rebalancing", "web", "off"):
         until(
             lambda: (
-                "needs regfast on every registry, but a Go registry is alive"
+                "need regfast on every registry, but a Go registry is alive"
                 in registry.regfast(*command, "-force", code=None).stderr
             )
         )
