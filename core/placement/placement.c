@@ -361,11 +361,6 @@ int rf_placement_parse(const char *name, enum rf_placement *ret_placement, struc
                             "placement '" RF_V2_EXCEPTIONS_NAME "' cannot be chosen: use v2, which "
                             "has that name while its group has pins or disabled points");
     }
-    if (strcmp(name, "v1") == 0) {
-        return rf_error_set(
-            err, -EINVAL,
-            "placement 'v1' has been removed: use v2, the default, which gives keys other owners");
-    }
     return rf_error_set(err, -EINVAL,
                         "placement %s: allowed are v2, crc32, nginx, ketama, ring_hash, haproxy, "
                         "ketama_plain, uhashring, haproxy_3.0, haproxy_addr, haproxy_addr_port",

@@ -21,7 +21,6 @@ enum record_type {
     RECORD_CLOCKS = 2,
     RECORD_MEMBER = 3,
     RECORD_REMOVE = 4,
-    RECORD_RESERVED_MAX = 6,
 };
 
 static_assert(HEAD_SIZE + MEMBER_HEAD_SIZE + 16 + RF_GOSSIP_NAME_SIZE_MAX + CRC_SIZE ==
@@ -168,7 +167,7 @@ static int read_record(struct rf_snapshot *snapshot, uint8_t type, struct rf_sli
         rf_previous_nodes_remove(&snapshot->previous, payload);
         return 0;
     default:
-        snapshot->is_newer |= type > RECORD_RESERVED_MAX;
+        snapshot->is_newer = true;
         return 0;
     }
 }

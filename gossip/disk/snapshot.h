@@ -14,8 +14,7 @@
  *     3 member  1 alive or 0 failed u8, port u16, ip size (4 or 16) u8, ip, name
  *     4 remove  name
  *
- * Unknown record types are skipped, so that an older release can read a newer file. Types 5
- * and 6 are reserved.
+ * Unknown record types are skipped, so that an older release can read a newer file.
  *
  * Pure: no file, clock or thread. rf_serf_config.restore (serf.h) restores a node from it.
  */

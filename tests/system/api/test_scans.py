@@ -101,11 +101,6 @@ def test_the_largest_group_answers_batches_while_it_changes_and_refuses_more_lay
     assert registry.metric(WAITS) == 0 and used(registry) == 0
 
 
-def test_a_vote_for_v1_is_refused_with_the_remedy(cluster):
-    refusal = lease(start(cluster, placement="v2"), "web", "old", placement="v1")
-    assert refusal.status == 400 and b"placement 'v1' has been removed: use v2" in refusal.body
-
-
 def test_pipelined_lookups_in_many_groups_equal_single_ones(cluster):
     registry = start(cluster, placement="v2")
     write_all(
