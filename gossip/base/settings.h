@@ -98,13 +98,6 @@ struct rf_gossip_settings {
     bool is_set[RF_GOSSIP_SETTINGS_COUNT];
 };
 
-static inline void rf_gossip_set(struct rf_gossip_settings *settings,
-                                 enum rf_gossip_setting setting, uint64_t value)
-{
-    settings->values[setting] = value;
-    settings->is_set[setting] = true;
-}
-
 /* "lan", "wan", "local", NULL. Errors: -EINVAL, the text lists the valid names. */
 extern const char *const rf_gossip_profile_names[RF_GOSSIP_PROFILES_COUNT + 1];
 RF_NODISCARD int rf_gossip_profile_parse(const char *name, enum rf_gossip_profile *ret_profile,

@@ -16,6 +16,13 @@
 #define MS UINT64_C(1000000)
 
 /* memberlist's config.go and serf's config.go. */
+static void override(struct rf_gossip_settings *settings, enum rf_gossip_setting setting,
+                     uint64_t value)
+{
+    settings->values[setting] = value;
+    settings->is_set[setting] = true;
+}
+
 static void profiles_have_the_constants_of_memberlist(void **state)
 {
     (void)state;
@@ -82,11 +89,11 @@ static void every_setting_goes_to_one_place_and_has_a_range(void **state)
             assert_uint_in_range(info->defaults[profile], info->min, info->max);
         }
         if (info->min > 0) {
-            rf_gossip_set(&settings, (enum rf_gossip_setting)i, info->min - 1);
+            override(&settings, (enum rf_gossip_setting)i, info->min - 1);
             assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_LAN, &err), -EINVAL);
             assert_non_null(strstr(err.text, info->option));
         }
-        rf_gossip_set(&settings, (enum rf_gossip_setting)i, info->max + 1);
+        override(&settings, (enum rf_gossip_setting)i, info->max + 1);
         assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_LAN, &err), -EINVAL);
         assert_non_null(strstr(err.text, info->option));
 
@@ -95,7 +102,7 @@ static void every_setting_goes_to_one_place_and_has_a_range(void **state)
         struct rf_serf_config after = {0};
         const struct rf_gossip_settings none = {0};
         assert_int_equal(rf_gossip_settings_apply(&none, RF_GOSSIP_LAN, &before, NULL), 0);
-        rf_gossip_set(&settings, (enum rf_gossip_setting)i, info->defaults[RF_GOSSIP_LAN] + 1);
+        override(&settings, (enum rf_gossip_setting)i, info->defaults[RF_GOSSIP_LAN] + 1);
         assert_int_equal(rf_gossip_settings_apply(&settings, RF_GOSSIP_LAN, &after, NULL), 0);
         size_t first = 0;
         size_t last = 0;
@@ -115,7 +122,7 @@ static void settings_that_do_not_go_together_are_refused(void **state)
     struct rf_gossip_settings settings = {0};
     struct rf_error err = {0};
     struct rf_serf_config config = {.members_max = 77};
-    rf_gossip_set(&settings, RF_SETTING_probe_timeout, 1000);
+    override(&settings, RF_SETTING_probe_timeout, 1000);
     assert_int_equal(rf_gossip_settings_apply(&settings, RF_GOSSIP_LAN, &config, &err), -EINVAL);
     assert_string_equal(err.text,
                         "gossip option probe-timeout=1s must be less than probe-interval=1s");
@@ -124,7 +131,7 @@ static void settings_that_do_not_go_together_are_refused(void **state)
     assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_WAN, &err), 0);
 
     settings = (struct rf_gossip_settings){0};
-    rf_gossip_set(&settings, RF_SETTING_reconnect_timeout, 29999);
+    override(&settings, RF_SETTING_reconnect_timeout, 29999);
     assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_LAN, &err), -EINVAL);
     assert_string_equal(
         err.text,
@@ -147,8 +154,8 @@ static void leaving_is_given_the_time_that_its_settings_say(void **state)
     (void)state;
     struct rf_gossip_settings settings = {0};
     assert_int_equal(rf_gossip_settings_leave_ms(&settings, RF_GOSSIP_LAN), 12000);
-    rf_gossip_set(&settings, RF_SETTING_broadcast_timeout, 60000);
-    rf_gossip_set(&settings, RF_SETTING_leave_propagate, 0);
+    override(&settings, RF_SETTING_broadcast_timeout, 60000);
+    override(&settings, RF_SETTING_leave_propagate, 0);
     assert_int_equal(rf_gossip_settings_leave_ms(&settings, RF_GOSSIP_LAN), 121000);
 }
 
