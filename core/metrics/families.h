@@ -86,11 +86,10 @@
       "and over_quota the registrations that exceeded the quota of their token.")                  \
     X(GAUGE, regfast_registries, "count",                                                          \
       "The cluster size, the registries that are reachable (heard), and those with a direct peer " \
-      "stream. "                                                                                   \
-      "Each includes this registry. Differing are the connected ones whose catalog has not "       \
-      "equalled this one for 5 s. The failure tolerance is how many more can fail before this "    \
-      "one no longer reaches a majority. Holding is 1 while this registry keeps expired members "  \
-      "listed, because nearly all members have stopped renewing.")                                 \
+      "stream. Each includes this registry. Differing are the connected ones whose catalog has "   \
+      "not equalled this one for 5 s. The failure tolerance is how many more can fail before "     \
+      "this one no longer reaches a majority. Holding is 1 while this registry keeps expired "     \
+      "members listed, because nearly all members have stopped renewing.")                         \
     X(GAUGE, regfast_leases_held, "",                                                              \
       "Leases that were last renewed at this registry, or all leases if they are in etcd.")        \
     X(GAUGE, regfast_unproven_hosts, "host",                                                       \

@@ -122,11 +122,10 @@ static int check_set(const struct rf_lease_marks *marks, const struct rf_catalog
         return 0;
     }
     if (!rf_leases_status(leases).has_majority) {
-        return rf_error_set(
-            err, -EAGAIN,
-            "this registry cannot reach a majority, so it cannot tell which members "
-            "%s; retry on another registry, or use -force",
-            mark->kind == RF_MARK_DRAIN ? "would be left" : "exist");
+        return rf_error_set(err, -EAGAIN,
+                            "this registry cannot reach a majority, so it cannot tell which "
+                            "members %s; retry on another registry, or use -force",
+                            mark->kind == RF_MARK_DRAIN ? "would be left" : "exist");
     }
     return rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked_here, leases}, mark,
                                 err);
@@ -241,8 +240,7 @@ static bool on_loaded(void *context)
     }
     rf_log(&marks->shared->log, RF_LOG_WARN,
            "drains_dropped expired=%zu unknown=%zu text=\"these saved drains, weights or pins are "
-           "not in force; if "
-           "the clock is or was wrong, set them again\"",
+           "not in force; if the clock is or was wrong, set them again\"",
            expired_count, marks->invalid_count);
     return false;
 }

@@ -22,12 +22,12 @@ const MARKS = {
     path: ({ key }) => ["pins", key],
     field: { label: "Id of the member", read: (id) => ({ id }), initial: ({ id }) => id },
     verbs: ["Pin", "Unpin"],
-    effects: ["Only this key moves.", "The key goes back to its ordinary owner."],
+    effects: ["Only this key moves.", "The key goes back to its original owner."],
   },
   rebalancing_off: {
     path: () => ["rebalancing-off"],
     verbs: ["Turn rebalancing off", "Turn rebalancing on"],
-    effects: ["All keys that rebalancing has moved go back to their plain owners at once.",
+    effects: ["All keys that rebalancing has moved go back to their original owners at once.",
       "Members that have rebalancing among their options start again."],
   },
 };

@@ -195,11 +195,10 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
         request == NULL ? context->info->admin : context->info->writes, request, is_renewal);
     if (pending == NULL) {
         rf_counter_add(&context->counters->writes_refused, 1);
-        (void)rf_error_set(
-            err, -ENOMEM,
-            "pending writes and connections with leases have reached their limit of %d "
-            "MiB, or memory is exhausted; retry on another registry",
-            RF_PENDING_WRITES_SIZE_MAX >> 20);
+        (void)rf_error_set(err, -ENOMEM,
+                           "pending writes and connections with leases have reached their limit "
+                           "of %d MiB, or memory is exhausted; retry on another registry",
+                           RF_PENDING_WRITES_SIZE_MAX >> 20);
         return NULL;
     }
     pending->origin = (struct rf_write_origin){

@@ -105,26 +105,22 @@ static void check_client_port(const struct round *round, const struct cli_regist
                strstr(registry->error, "no TLS handshake") != NULL) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
                "Its port is open, and the others reach it by gossip. Possible causes: it is out of "
-               "file "
-               "descriptors (accept_paused in its log), it is overloaded, or the network loses "
-               "packets.",
+               "file descriptors (accept_paused in its log), it is overloaded, or the network "
+               "loses packets.",
                WARNINGS);
     } else if (strstr(registry->error, rf_strerror(-ECONNREFUSED)) != NULL) {
-        report(
-            round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
-            CLI_TEXT(
-                "It runs, since the others reach it by gossip, but probably does not listen at %s. "
-                "Compare its -addr with its -advertise.",
-                registry->addr),
-            "ss -ltn");
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
+               CLI_TEXT("It runs, since the others reach it by gossip, but probably does not "
+                        "listen at %s. Compare its -addr with its -advertise.",
+                        registry->addr),
+               "ss -ltn");
     } else {
-        report(
-            round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
-            CLI_TEXT("It runs, since the others reach it by gossip. Possible causes: its -addr or "
-                     "-advertise is wrong, a firewall or a missing route blocks TCP to %s, or "
-                     "its listen queue is full.",
-                     registry->addr),
-            "ss -ltn; " FIREWALL);
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
+               CLI_TEXT("It runs, since the others reach it by gossip. Possible causes: its "
+                        "-addr or -advertise is wrong, a firewall or a missing route blocks TCP "
+                        "to %s, or its listen queue is full.",
+                        registry->addr),
+               "ss -ltn; " FIREWALL);
     }
 }
 
