@@ -122,7 +122,7 @@ static int check_host_probes(const struct rf_registry_config *config, struct rf_
     }
     return rf_error_set(err, -EINVAL,
                         "option -host-probe-port %u: with -etcd the leases are in etcd, where "
-                        "probes cannot end them; remove the option, or use -lease-store embedded",
+                        "probes cannot end them; remove the option, or see -lease-store",
                         config->host_probe_port);
 }
 

@@ -74,7 +74,7 @@ const CHANGES = {
 
 const CLUSTER_STATES = {
   current: ["good", "current", ""],
-  alone: ["warn", "alone", "This registry hears no majority of the registries. You see the members that it hears itself."],
+  alone: ["warn", "alone", "This registry has no majority of the registries. You see only the members that reach it."],
   stale: ["warn", "stale", "This registry is not synchronized with the cluster. Members may be missing, or listed although they are gone."],
   unavailable: ["bad", "unavailable", "This registry has not joined the others yet, and answers no lookups. Open another one."],
 };

@@ -31,7 +31,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} hears no majority of the registries, so its answers may be wrong.'
+          summary: '{{ $labels.instance }} reaches no majority of the registries, so its answers may be wrong.'
           runbook: docs/operations/runbook.md#regfastnomajority
 
       - alert: RegfastSourceAway
@@ -73,7 +73,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} hears a registry only through another one.'
+          summary: '{{ $labels.instance }} reaches a registry only through another one.'
           runbook: docs/operations/runbook.md#regfastpeerstreammissing
 
       - alert: RegfastUdpBlocked
