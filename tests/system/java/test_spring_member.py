@@ -241,7 +241,7 @@ def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
     addr = f"127.0.0.1:{member.port}"
 
     # Only an accepted transfer may take that long, so it needs an offer and the nonce in the answer.
-    peer = Peer(cluster, registry, "b", version=2)
+    peer = Peer(cluster, registry, "b")
     header = {"sender": ("b", 1), "receiver": receiver, "group": "counter", "addr": peer.addr, "version": 2}
     assert send(addr, Message("offer", number=1, ranges=[(0, 0)], flags={"fallback"}, **header).encode()) == "ok"
     answer = peer.await_message("answer")

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.unsanitized
 
 def offer_all(cluster, registry, member):
     """Offers all keys to the member "a". Returns their transfer, which has no entries and loses against any write."""
-    peer = Peer(cluster, registry, version=2)
+    peer = Peer(cluster, registry)
     receiver = ("a", registry.members(GROUP)["a"]["instance"])
     offer = Message("offer", ("peer", 1), receiver, 1, ALL, addr=peer.addr, flags={"fallback"}, version=2)
     assert send_message(member.addr, offer.encode()) == "ok"
@@ -253,7 +253,7 @@ def test_an_aborted_message_does_not_wait_for_its_receiver(cluster, registry, st
     a = start("a", limit=3600, tls=tls).fill(b"1")
     listener = cluster.enter(socket.create_server((cluster.ip, 0)))
     listener.settimeout(TIMEOUT_S)
-    peer = Peer(cluster, registry, version=2)
+    peer = Peer(cluster, registry)
     peer.addr = "%s:%d" % listener.getsockname()
     peer.register()
     with listener.accept()[0] as connection:
@@ -379,7 +379,7 @@ def test_a_request_that_may_write_gets_the_whole_limit_at_a_leaving_member(start
 def test_a_leaving_member_admits_no_request_for_a_busy_key_while_it_tries_another_receiver(cluster, registry, start):
     a = start("a", limit=6).fill(b"1")
     b = start("b", limit=6).await_keys()
-    Peer(cluster, registry, version=2).register(weight=0)  # This fallback receiver never answers.
+    Peer(cluster, registry).register(weight=0)  # This fallback receiver never answers.
     key = min(b.entries)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         with b.state.acquire(key) as permit:
