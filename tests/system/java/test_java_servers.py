@@ -269,7 +269,7 @@ def test_a_token_without_the_grant_to_read_is_reported(cluster):
 def test_the_examples_of_the_guide_compile(tmp_path):
     page = (TOP / "docs/guides/java.md").read_text()
     titles = "Route HTTP requests|Check the owner in a gRPC server|Move state with its keys|Let values expire|Run one task for each key|Test your service"
-    titles += "|Save the map"
+    titles += "|Values that remain"
     sections = re.findall(rf"(?ms)^## (?:{titles})\n(.*?)(?=^## |\Z)", page)
     client, server, state, registration, expiry, timer, saving, test, task, grpc_server = re.findall(
         r"(?ms)^```java\n(.*?)^```", "".join(sections)
