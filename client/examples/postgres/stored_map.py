@@ -96,7 +96,7 @@ class StoredMap:
     async def follow_members(self):
         """Runs until it is canceled. Without it, the map takes any idle time for a pause of the process."""
         while True:
-            self._freshness.observe()
+            self._freshness.observe(time.monotonic())
             await asyncio.sleep(OBSERVE_INTERVAL_S)
 
     def drop(self, keys):
@@ -147,8 +147,8 @@ class StoredMap:
 
     async def _load(self, key):
         """Returns the cached copy if the key cannot have moved since that was loaded."""
-        current_for, stale_for = self._freshness.observe()
         now = time.monotonic()
+        current_for, stale_for = self._freshness.observe(now)
         with self._copies_lock:
             copy = self._copies.get(key)
         if copy is not None and now - copy.loaded_at < min(current_for, MAX_AGE_S):
@@ -224,9 +224,8 @@ class _Freshness:
         self._last_current_at = None
         self._current_since = None  # It is in the future while the list does not count as current.
 
-    def observe(self):
+    def observe(self, now):
         """Returns the seconds for which the list has been current without a break, and those since it last was."""
-        now = time.monotonic()
         is_current = self._watch.status.state == regfast.WatchState.LIVE
         if self._last_current_at is None:
             if not is_current:

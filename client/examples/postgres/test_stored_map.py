@@ -2,6 +2,7 @@
 """These tests need a database. On Debian, "pg_virtualenv python3 test_stored_map.py" starts a temporary one."""
 
 import asyncio
+import itertools
 import secrets
 import time
 import types
@@ -137,6 +138,13 @@ class StoredMapTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await self.map.get(self.key), b"a")
         self.map.drop(regfast.Keys.of(self.key))
         self.assertEqual(await self.map.get(self.key), b"ab")
+
+    async def test_a_copy_is_used_although_the_thread_is_preempted(self):
+        await self.finish([self.first], [b"a"], b"a")
+        await self.other_map.update(self.key, appending(b"b"))
+        readings = itertools.count(time.monotonic(), 10)
+        with mock.patch.object(stored_map, "time", types.SimpleNamespace(monotonic=readings.__next__)):
+            self.assertEqual(await self.map.get(self.key), b"a")
 
     async def test_a_member_does_not_take_a_row_back_after_a_pause(self):
         await self.finish([self.first], [b"a"], b"a")
