@@ -9,6 +9,7 @@ import json
 import random
 import socket
 import struct
+import tempfile
 from time import monotonic as now
 from time import sleep, time
 
@@ -18,6 +19,14 @@ from services import Services
 TTL = 9
 PORT, GOSSIP_PORT = 9800, 7370
 CLOCKS = ("+0", "+30", "-20")  # of the registries, in seconds
+
+# How a process returns after its end. A registry with a new id always has an empty data directory.
+Return = collections.namedtuple("Return", "keeps_id keeps_address")
+RETURNS = {
+    "the same id at a new address": Return(True, False),
+    "a new id at a used address": Return(False, True),
+    "the same id and address": Return(True, True),
+}
 
 View = collections.namedtuple("View", "state members addrs token")  # of those in the ring: {id: instance}, {id: addr}
 Span = collections.namedtuple("Span", "kind begin end")
@@ -49,7 +58,7 @@ def view_of(registry, group, is_gossiping=False):
     members = [
         member
         for member in response.json.get("members", [])
-        if member.get("in_ring") and member["id"].startswith("gossiping") == is_gossiping
+        if member.get("in_ring") and (member.get("source") == "gossip") == is_gossiping
     ]
     return View(
         "unavailable" if response.status == 503 else state,
@@ -59,20 +68,68 @@ def view_of(registry, group, is_gossiping=False):
     )
 
 
-class Faults:
-    """`spans` has the faults that have ended, and `counts` their kinds."""
+class Pods:
+    """Hosts that run one process at a time. Registries and members get one another's former addresses."""
 
-    def __init__(self, cluster, seed, member_hosts_count):
+    def __init__(self, cluster, count):
+        self.cluster, self.hosts = cluster, [cluster.host() for _ in range(count)]
+        self._free = collections.deque(self.hosts)
+        self._outages = {host: cluster.enter(contextlib.ExitStack()) for host in self.hosts}
+
+    def silence(self, host):
+        """The address answers nothing until it has a new process, like that of a deleted pod."""
+        self._outages[host].enter_context(self.cluster.unplugged(host))
+
+    def take(self):
+        """The host that has been free longest."""
+        return self._free.popleft()
+
+    def for_successor(self, host, keeps_address):
+        if not keeps_address:
+            self._free.append(host)
+            host = self.take()
+        self._outages[host].close()
+        return host
+
+
+class Faults:
+    """`spans` has the faults that have ended, and `counts` their kinds. `names` resolve to the registries' addresses."""
+
+    def __init__(self, cluster, seed, member_hosts_count, pods_count=0):
         self.cluster, self.random, self.began = cluster, random.Random(seed), now()
-        self.registry_hosts = [cluster.host() for _ in range(3)]
+        self.pods = Pods(cluster, 3 + pods_count)
+        self.registry_hosts = [self.pods.take() for _ in range(3)]
         self.member_hosts = [cluster.host() for _ in range(member_hosts_count)]
+        self.names = [f"registry-{index}.test" for index in range(3)]
+        self.hosts_file = cluster.dir / "hosts"
+        self.hosts_file.touch()
+        self.update_names()
+        for host in self.pods.hosts + self.member_hosts:
+            host.run("mount", "--bind", self.hosts_file, "/etc/hosts")
+        self.new_ids = (f"r{number}" for number in itertools.count(1))
+        self.ids = [next(self.new_ids) for _ in range(3)]
+        self.data_dirs = [self.new_data_dir() for _ in range(3)]
         self.etcd = cluster.lease_store and cluster.lease_store_of_hosts
         self.secure = cluster.secure()
         self.secure.add("anonymous", "read:*", "register:*", "operate:*")
         self.counts, self.spans, self.full_restarts = collections.Counter(), [], 0
         self.paused = set()  # of registries
+        self.pauses = collections.defaultdict(list)  # {registry: the spans of its pauses}
         with self.span("start"):
             self.registries = [self.start_registry(index, has_data=True) for index in range(3)]
+
+    def update_names(self):
+        """The file keeps its size, so a reader never finds it empty."""
+        with self.hosts_file.open("r+") as file:
+            file.write(f"127.0.0.1 localhost {socket.gethostname()}\n")
+            file.writelines(f"{host.ip:15} {name}\n" for host, name in zip(self.registry_hosts, self.names))
+
+    def new_data_dir(self):
+        return tempfile.mkdtemp(prefix="data-", dir=self.cluster.dir)
+
+    def hosts_of_members(self):
+        """Includes the free pods, because members may get them."""
+        return self.member_hosts + [host for host in self.pods.hosts if host not in self.registry_hosts]
 
     def note(self, text):
         print(f"{now() - self.began:7.2f} {time() % 3600 // 60:02.0f}:{time() % 60:06.3f} {text}", flush=True)
@@ -89,7 +146,7 @@ class Faults:
 
     def start_services(self):
         services = Services(
-            self.cluster, self.member_hosts[:3], self.registries, TTL, self.note, env=self.secure.variables()
+            self.cluster, self.member_hosts[:3], self.names, TTL, self.note, env=self.secure.variables()
         )
         services.await_agreement(self.registries[0])
         return services
@@ -97,7 +154,7 @@ class Faults:
     def start_registry(self, index, has_data):
         host = self.registry_hosts[index]
         self.counts["start with data" if has_data else "start without data"] += 1
-        self.note(f"r{index + 1} starts {'with' if has_data else 'without'} data")
+        self.note(f"{self.ids[index]} starts at {host.ip} {'with' if has_data else 'without'} a data directory")
         return self.cluster.registry(
             *self.secure.options,
             "-plaintext",
@@ -110,22 +167,45 @@ class Faults:
             "-bind",
             f"{host.ip}:{GOSSIP_PORT}",
             "-registries",
-            ",".join(f"{other.ip}:{GOSSIP_PORT}" for other in self.registry_hosts),
-            *(("-data-dir", self.cluster.dir / f"data-{index}") if has_data else ()),
-            name=f"r{index + 1}",
+            ",".join(f"{name}:{GOSSIP_PORT}" for name in self.names),
+            *(("-data-dir", self.data_dirs[index]) if has_data else ()),
+            name=self.ids[index],
             host=host,
             env=shifted_clock(CLOCKS[index]),
             awaits_etcd=False,
         )
 
     def restart(self, kind, indexes, seconds, keeps_data=False):
-        with self.span(kind, [f"r{index + 1}" for index in indexes]):
+        with self.span(kind, [self.ids[index] for index in indexes]):
             for registry in (self.registries[index] for index in indexes):
                 assert registry.running(), registry.log()
                 registry.stop() if kind == "restart" else registry.kill()
             sleep(seconds)
             for index in indexes:
                 self.registries[index] = self.start_registry(index, has_data=self.random.random() < 0.5 or keeps_data)
+            self.full_restarts += len(indexes) == 3 and not self.etcd
+
+    def replace(self, indexes, way, seconds):
+        """Stops or kills registries. They return in a `way` of RETURNS."""
+        keeps_id, keeps_address = RETURNS[way]
+        is_empty = not keeps_id or keeps_address or self.random.random() < 0.5
+        ending = self.random.choice(("stop", "kill", "silent kill"))
+        ids = [self.ids[index] for index in indexes]
+        with self.span("replacement", f"{ids}: {ending}, then {way}, {'empty' if is_empty else 'with data'}"):
+            for registry in (self.registries[index] for index in indexes):
+                assert registry.running(), registry.log()
+                if ending == "silent kill":
+                    self.pods.silence(registry.host)
+                registry.stop() if ending == "stop" else registry.kill()
+            sleep(seconds)
+            for index in indexes:
+                if not keeps_id:
+                    self.ids[index] = next(self.new_ids)
+                if is_empty:
+                    self.data_dirs[index] = self.new_data_dir()
+                self.registry_hosts[index] = self.pods.for_successor(self.registry_hosts[index], keeps_address)
+                self.update_names()
+                self.registries[index] = self.start_registry(index, has_data=True)
             self.full_restarts += len(indexes) == 3 and not self.etcd
 
     def pause(self, indexes, seconds):
@@ -136,12 +216,14 @@ class Faults:
                 pauses.enter_context(registry.paused())
             sleep(seconds)
         self.paused.clear()
+        for registry in registries:
+            self.pauses[registry].append(self.spans[-1])
 
     @contextlib.contextmanager
     def cut(self, kind, sides, other_sides):
         """The registries are on `sides`. Each other host is on one of `other_sides`, where None reaches all sides."""
         side = dict(zip(self.registry_hosts, sides))
-        others = [*self.member_hosts, *(node.host for node in (self.etcd.nodes if self.etcd else ()))]
+        others = [*self.hosts_of_members(), *(node.host for node in (self.etcd.nodes if self.etcd else ()))]
         side |= {host: self.random.choice(other_sides) for host in others}
         directions = set(itertools.permutations(set(sides), 2))
         if kind == "one_way":
@@ -158,5 +240,5 @@ class Faults:
     @contextlib.contextmanager
     def cut_members(self, between=None):
         """No member reaches a registry. The members still reach one another, and so do the registries and etcd."""
-        with self.span("cut_members"), self.cluster.partition(*self.member_hosts, between=between):
+        with self.span("cut_members"), self.cluster.partition(*self.hosts_of_members(), between=between):
             yield

@@ -22,7 +22,7 @@ KEYS = range(60)
 class Services:
     """One service of each language on each host. Python needs the fixture `regfast`."""
 
-    def __init__(self, cluster, hosts, registries, ttl, note, **options):
+    def __init__(self, cluster, hosts, registry_names, ttl, note, **options):
         go("build", "-o", cluster.dir / "counter", "./internal/testprog/counter")
         commands = {
             "c": [cluster.build.dir / "tests/counter"],
@@ -37,7 +37,7 @@ class Services:
             name = f"{language}-{host.ip}"
             self.services[name] = cluster.start(
                 *commands[language],
-                ",".join(registry.addr for registry in registries),
+                ",".join(registry_names),
                 name,
                 f"{host.ip}:{port}",
                 ttl,

@@ -1,20 +1,27 @@
 # SPDX-License-Identifier: MIT
-"""Three registries and 100 members under random faults. An oracle checks the bounds of docs/internals/leases.md.
+"""Three registries and over 100 members under random faults. An oracle checks the bounds of docs/internals/leases.md,
+and those of docs/reference/failures.md for gossiping members.
 
 The registries have tokens and skewed clocks. Further members go through scenarios with checks, drains and successors.
 Gossiping and leased members share a group, unless the leases are in etcd. test_random_outages.py has the mode in which
 only the registries fail.
 
+Registries, gossiping members and sidecars run in pods, and return with other ids or addresses. In a long run, every
+second round replaces registries and freezes nodes. It has no partition, because a partition excuses gossip for a minute.
+
 Each observation has a time before and a time after it, and a verdict uses the one that favors the registry. It also
 discounts the time for which the test itself was stalled. The seed fixes the faults, but not their exact timing.
 
 pytest tests/system/failures/test_random_faults.py -s -k long --soak seconds=1800,seed=7
+
+With previous=1, the registries, `regfast register` and the proxies are those of 0.6.0, which must fail.
 """
 
 import bisect
 import collections
 import concurrent.futures
 import contextlib
+import copy
 import itertools
 import math
 import random
@@ -26,29 +33,51 @@ from time import monotonic as now
 from time import sleep, time
 
 import pytest
-from faults import GOSSIP_PORT, PORT, TTL, Faults, Span, View, request, view_of
-from harness import until
+from faults import GOSSIP_PORT, RETURNS, TTL, Faults, Span, View, request, view_of
+from harness import until, until_equal
+from harness.go import go
+from harness.proxy import build_proxy
+from harness.releases import release_tree
+from sidecars import KEYS, ROUTER_PORTS, Sidecars
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.both_backends]
 
-MEMBERS = {"gossiping": 30, "holding": 10, "renewing": 60}  # `regfast register`, the same with -lease, and plain PUTs
+MEMBERS = {
+    "gossiping": 20,  # `regfast register`
+    "serf": 10,
+    "sidecar": 6,
+    "holding": 10,  # `regfast register -lease`
+    "renewing": 60,  # plain PUTs
+}
+GOSSIPING = "gossiping", "serf"
+IN_PODS = *GOSSIPING, "sidecar"  # the other kinds share their hosts
+FREE_PODS = 6
 OPEN_PORT, CLOSED_PORT = 80, 81  # of a member's address: the crash of a holding member shows only at a closed one
 SHARED_FAULTS = ("drop", "reject", "one_way", "crash", "pause", "restart", "restart_all", "restart_all_apart", "revoke")
+REPLACEMENTS = (*RETURNS, "replace_all", "freeze_registry", "freeze_member")
+PARTITIONS = ("drop", "reject", "one_way", "cut_members")
 SCENARIOS = ("check", "handover", "move", "drain")
 INTRUDER = "10.66.0.1:80"  # the address that a token writes before it is revoked
 MEMBER_FAULTS = [
     *itertools.product(MEMBERS, ("crash", "pause", "delete")),
     ("holding", "replace"),
     ("renewing", "replace"),
+    ("sidecar", "takeover"),
 ]
 BOUNDS = {
     "missing": 3,  # after a 200, at a current registry
     "dead": 2 * TTL + 3,  # after the last renewal, at a registry that is not stale
+    "reviving": TTL + 3,  # the same for an instance that this registry has removed before
     "spreading": 1,  # a lease of one registry is missing at another, in any state, while nothing separates them
     "disagreeing": 1,  # registries that are not stale, about a leased member, while nothing separates them
     "failing over": TTL,  # a holding member is missing at a current registry after the last fault
-    "gossiping": 60,  # after the last fault, until all list exactly the running members
     "frozen": TTL + 3,  # a stopped holding member is listed at a current registry
+    # Gossiping members at current registries, by docs/reference/failures.md:
+    "gossiping": 60,  # after a partition or a pause, until all list exactly the running members
+    "joining": 2 + 10,  # a new process is missing while the registries learn of it, and probe its id's old address
+    "dropped": 3,  # any other running process is missing
+    "departing": 10 + 3,  # an ended process is listed, also if a registry that had forgotten it has learned of it again
+    "resurrected": 0,  # an ended process is listed by a registry that has removed it before
     # Steps of the scenarios, at current registries after the last fault:
     "draining": 3,
     "failing": 10,
@@ -84,11 +113,11 @@ def listen(host, port):
 class Member:
     """One run of a service. The kind "staged" is a renewing member of a scenario, which may give it more `fields`."""
 
-    def __init__(self, world, kind, name, host, port, **fields):
-        self.world, self.kind, self.name, self.host = world, kind, name, host
+    def __init__(self, world, kind, name, host, port, group="leased", **fields):
+        self.world, self.kind, self.name, self.host, self.group = world, kind, name, host, group
         self.addr = f"{host.ip}:{port}"
         self.instance = int(time() * 1000)  # a process chooses its own, which is not smaller
-        self.writes, self.fields, self.process = [], fields, None
+        self.writes, self.fields, self.process, self.task = [], fields, None, None
         self.sequence = itertools.count(1) if kind == "staged" or world.member_random.random() < 0.5 else None
         self.started = now()
         self.paused = []  # of Span
@@ -98,27 +127,49 @@ class Member:
             self.task = world.pool.submit(self.renew, world.member_random.randrange(3))
             world.tasks.append(self.task)
             return
-        port = PORT if kind == "holding" else GOSSIP_PORT
-        seeds = ",".join(f"{host.ip}:{port}" for host in world.member_random.sample(world.registry_hosts, 3))
-        lease = (
-            ("-lease", "-ttl", f"{TTL}s", "-group", "leased")
-            if kind == "holding"
-            else ("-bind", f"{host.ip}:0", "-group", world.gossip_group, "-keyring-file", world.secure.keyring)
-        )
-        self.process = world.cluster.start(
-            world.cluster.build.regfast,
-            "register",
-            *lease,
-            "-id",
-            name,
-            "-addr",
+        self.seeds = world.member_random.sample(world.names, 3)
+        self.process = self.start_process()
+        if kind == "serf":
+            self.task = world.pool.submit(self.supervise)
+            world.tasks.append(self.task)
+
+    def start_process(self):
+        world, bind = self.world, f"{self.host.ip}:{GOSSIP_PORT}"
+        gossip = "-bind", bind, "-keyring-file", world.secure.keyring
+        gossip_seeds = [f"{name}:{GOSSIP_PORT}" for name in self.seeds]
+        if self.kind == "sidecar":
+            return world.sidecars.start(self.group, self.name, self.addr, TTL, self.host)
+        if self.kind == "serf":
+            tags = "-tag", f"group={self.group}", "-tag", f"addr={self.addr}"
+            joins = [f"-retry-join={seed}" for seed in gossip_seeds]
+            return world.cluster.serf(self.name, *gossip, *tags, *joins, "-retry-interval=1s", host=self.host)
+        if self.kind == "gossiping":
+            return world.cluster.service(
+                ",".join(gossip_seeds), self.group, self.name, self.addr, *gossip, host=self.host
+            )
+        return world.cluster.leased_service(
+            self.seeds,
+            self.group,
+            self.name,
             self.addr,
-            "-registries",
-            seeds,
-            name=name,
-            host=host,
-            env=world.secure.variables() if kind == "holding" else None,
+            "-ttl",
+            f"{TTL}s",
+            host=self.host,
+            env=world.secure.variables(),
         )
+
+    def has_lost_its_id(self):
+        """Serf quits if another agent tells it of its id's old process: see docs/reference/failures.md."""
+        return self.kind == "serf" and "minority in name conflict" in self.process.output()
+
+    def supervise(self):
+        while not self.stop.wait(0.5):
+            if not self.process.running():
+                assert self.has_lost_its_id(), self.process.output()
+                self.world.note(f"{self.name} has lost its id, and starts again")
+                self.world.counts["Serf agents that have lost their id"] += 1
+                self.paused.append(Span("restart", now() - 1, now()))
+                self.process = self.start_process()
 
     def send(self, first, method, body=None):
         """Tries the registries until one confirms, within half a TTL. Returns the one to start with next time."""
@@ -156,14 +207,16 @@ class Member:
         self.ended = now()
 
     def end(self, cleanly):
-        if not self.process:
-            self.deletes = cleanly
-            self.stop.set()
+        self.deletes = cleanly
+        self.stop.set()
+        if self.task:
             self.task.result()
+        if not self.process:
             return
-        assert self.process.running(), self.process.log()
+        assert self.process.running() or self.has_lost_its_id(), self.process.log()
         self.ending = now()
-        self.process.send_signal(signal.SIGTERM if cleanly else signal.SIGKILL)
+        stop_signal = signal.SIGINT if self.kind == "serf" else signal.SIGTERM  # Serf does not leave on SIGTERM
+        self.process.send_signal(stop_signal if cleanly else signal.SIGKILL)
         self.process.wait()
         self.ended = now()
 
@@ -300,29 +353,34 @@ class Scenarios:
             for member in changed, replaced, deleted:
                 self.step("returning", member, member.addr, seconds=0)
                 self.steps.append(Step("revoking", member.name, (member.addr, None), revoked, math.inf))
-        world.counts["revoke"] += 1
 
 
 class World(Faults):
     """Causes the faults, and records what happens. A long run has stateful services, and also cuts off all members."""
 
-    def __init__(self, cluster, stalls, seed, is_long):
-        super().__init__(cluster, seed, member_hosts_count=6)
+    def __init__(self, cluster, stalls, seed, is_long, proxy):
+        pods_count = sum(MEMBERS[kind] for kind in IN_PODS) + FREE_PODS
+        super().__init__(cluster, seed, member_hosts_count=6, pods_count=pods_count)
         self.stalls, self.member_random = stalls, random.Random(seed + 1)
         for host in self.member_hosts:
             cluster.enter(listen(host, OPEN_PORT))
         self.bounds = ETCD_BOUNDS if self.etcd else BOUNDS
-        self.faults = SHARED_FAULTS + (("etcd_away",) if self.etcd else ()) + (("cut_members",) if is_long else ())
+        faults = SHARED_FAULTS + (("etcd_away",) if self.etcd else ())
+        self.rounds = [(*faults, "cut_members"), REPLACEMENTS] if is_long else [faults]
         self.gossip_group = "gossiping" if self.etcd else "leased"
         self.scenarios, self.memory = Scenarios(self, seed + 2), []
-        self.samples, self.settled, self.tasks, self.history = [], [], [], []
+        self.samples, self.gossip_samples, self.tasks, self.history = [], [], [], []
+        self.settled = {}  # {time at which gossip has settled: the seconds that it took}
         self.is_calm, self.has_ended = threading.Event(), threading.Event()
-        self.names = itertools.count()
+        self.numbers = itertools.count()
         self.member_faults = itertools.cycle(self.member_random.sample(MEMBER_FAULTS, len(MEMBER_FAULTS)))
         self.pool = cluster.enter(concurrent.futures.ThreadPoolExecutor(200))
         cluster.defer(self.end)
+        self.sidecars = Sidecars(self, proxy, self.member_hosts[0])
         self.idle = {kind: [self.start_member(kind) for _ in range(count)] for kind, count in MEMBERS.items()}
-        self.tasks.append(self.pool.submit(self.sample))
+        self.tasks.append(self.pool.submit(self.sample, self.samples, 0.05, "leased"))
+        self.tasks.append(self.pool.submit(self.sample, self.gossip_samples, 0.2, self.gossip_group, True))
+        self.tasks += [self.pool.submit(self.use_sidecars, group) for group in ROUTER_PORTS]
         self.services = is_long and self.start_services()
 
     def end(self):
@@ -331,16 +389,17 @@ class World(Faults):
         for member in self.history:
             member.stop.set()
 
-    def sample(self):
+    def sample(self, samples, interval, group, is_gossiping=False):
         last = {}
-        while not self.has_ended.wait(0.05):
+        while not self.has_ended.wait(interval):
             before, views = now(), {}
             for registry in list(self.registries):
-                if registry not in self.paused and (view := view_of(registry, "leased")):
+                view = registry not in self.paused and view_of(registry, group, is_gossiping)
+                if view and registry.running():  # otherwise its successor may have answered
                     views[registry] = last[registry] = (
                         last[registry] if last.get(registry) == view else view
                     )  # saves memory
-            self.samples.append(Sample(before, now(), views))
+            samples.append(Sample(before, now(), views))
 
     def note_memory(self):
         sizes = [
@@ -353,42 +412,66 @@ class World(Faults):
 
     # ---- members ----
 
-    def start_member(self, kind, name=None):
-        member = Member(
-            self,
-            kind,
-            name or f"{kind}-{next(self.names)}",
-            self.member_random.choice(self.member_hosts),
-            self.member_random.choice((OPEN_PORT, CLOSED_PORT)),
-        )
+    def start_member(self, kind, name=None, host=None, group=None):
+        number, port = next(self.numbers), OPEN_PORT
+        if kind in IN_PODS:
+            host = host or self.pods.take()
+        else:
+            host = host or self.member_random.choice(self.member_hosts)
+            port = self.member_random.choice((OPEN_PORT, CLOSED_PORT))
+        if kind == "sidecar":
+            group = group or list(ROUTER_PORTS)[number % 2]
+        else:
+            group = self.gossip_group if kind in GOSSIPING else "leased"
+        member = Member(self, kind, name or f"{kind}-{number}", host, port, group)
         self.history.append(member)
         return member
 
-    def disturb_member(self, member, fault, seconds, keeps_name):
+    def start_successor(self, member, way):
+        """A sidecar with a new id also has the other group."""
+        keeps_id, keeps_address = RETURNS[way]
+        host = member.host if keeps_address else None
+        if member.kind in IN_PODS:
+            host = self.pods.for_successor(member.host, keeps_address)
+        group = member.group if keeps_id else next(group for group in ROUTER_PORTS if group != member.group)
+        successor = self.start_member(member.kind, member.name if keeps_id else None, host, group)
+        self.counts[f"a member returns with {way}"] += 1
+        self.note(f"{successor.name} follows {member.name} at {successor.host.ip}")
+        return successor
+
+    def disturb_member(self, member, fault, seconds, way, is_abrupt):
         if fault == "pause":
             member.pause(seconds)
             successor = member
         elif fault == "replace":
             successor = self.start_member(member.kind, member.name)
             self.is_calm.wait(seconds / 4)
-            member.end(cleanly=keeps_name)
+            member.end(cleanly=not is_abrupt)
+        elif fault == "takeover":  # of its address, while it is still listed
+            self.pods.silence(member.host)
+            member.end(cleanly=False)
+            successor = self.start_successor(member, "a new id at a used address")
         else:
+            if fault == "crash" and is_abrupt and member.kind in IN_PODS:
+                self.pods.silence(member.host)
             member.end(cleanly=fault == "delete")
             self.is_calm.wait(seconds / 4)
-            successor = self.start_member(member.kind, member.name if keeps_name else None)
+            successor = self.start_successor(member, way)
         self.is_calm.wait(2)
         self.idle[member.kind].append(successor)
+
+    def take_idle(self, kind, choose):
+        return self.idle[kind].pop(choose.randrange(len(self.idle[kind])))
 
     def disturb_members(self):
         tasks, choose = [], self.member_random
         while not self.is_calm.wait(choose.uniform(0.5, 2)):
             kind, fault = next(self.member_faults)
-            member = self.idle[kind].pop(choose.randrange(len(self.idle[kind])))
+            member = self.take_idle(kind, choose)
             self.counts[f"{fault} of a {kind} member"] += 1
             self.note(f"{fault} {member.name} at {member.host.ip}")
-            tasks.append(
-                self.pool.submit(self.disturb_member, member, fault, choose.uniform(1, 25), choose.random() < 0.4)
-            )
+            details = choose.uniform(1, 25), choose.choice(list(RETURNS)), choose.random() < 0.6
+            tasks.append(self.pool.submit(self.disturb_member, member, fault, *details))
         for task in tasks:
             task.result()
 
@@ -398,12 +481,37 @@ class World(Faults):
         while not self.is_calm.wait(0.2):
             self.services.count_all()
 
+    def use_sidecars(self, group):
+        keys = itertools.cycle(KEYS)
+        while not self.has_ended.wait(0.1):
+            self.sidecars.is_served(group, next(keys))
+
+    def freeze(self, fault, index):
+        """The host stops with its process, so no packet waits for it. The other nodes purge those that depart meanwhile."""
+        seconds = self.random.uniform(65, 80)
+        if fault == "freeze_registry":
+            with self.span("freeze", [self.ids[index]]), self.cluster.unplugged(self.registry_hosts[index]):
+                self.pause([index], seconds)
+            return
+        member = self.take_idle(self.random.choice(GOSSIPING), self.random)
+        self.note(f"freeze {member.name} at {member.host.ip}")
+        with self.cluster.unplugged(member.host):
+            member.pause(seconds)
+        self.note(f"{member.name} resumes")
+        self.idle[member.kind].append(member)
+
     def disturb(self, fault, scale):
         choose = self.random
         sleep(choose.uniform(2, 12))
         index, seconds = choose.randrange(3), choose.uniform(1, 14) * scale
         if fault == "pause":
             self.pause([index], seconds)
+        elif fault in RETURNS:
+            self.replace([index], fault, seconds / 2)
+        elif fault == "replace_all":
+            self.replace(choose.sample(range(3), 3), choose.choice(list(RETURNS)), seconds / 4)
+        elif fault in ("freeze_registry", "freeze_member"):
+            self.freeze(fault, index)
         elif fault == "revoke":
             self.scenarios.revoke()
         elif fault == "etcd_away":
@@ -433,57 +541,70 @@ class World(Faults):
                     )
                 )()
 
-    def settle(self):
-        """Waits until all are current and list the gossiping members. Returns the seconds, and the same test for leases."""
+    def differences(self, group, *kinds):
+        """What keeps each registry from being current, and from listing exactly the running members of these kinds."""
+        for task in self.tasks:
+            if task.done():
+                task.result()  # a member whose thread has failed would only seem to be missing
+        running = {(member.name, member.addr) for kind in kinds for member in self.idle[kind] if member.group == group}
+        if group == "registry-group":
+            running = {(registry.id, registry.addr) for registry in self.registries}
+        is_gossiping = group == "registry-group" or kinds == GOSSIPING
+        views = {
+            registry.id: view_of(registry, group, is_gossiping) or View("silent", {}, {}, None)
+            for registry in self.registries
+        }
+        return {
+            name: (view.state, running ^ view.addrs.items())
+            for name, view in views.items()
+            if view.state != "current" or running != view.addrs.items()
+        }
 
-        def differences(group, *kinds):
-            for task in self.tasks:
-                if task.done():
-                    task.result()  # a member whose thread has failed would only seem to be missing
-            running = {member.name for kind in kinds for member in self.idle[kind]}
-            views = {
-                registry.id: view_of(registry, group, "gossiping" in kinds) or View("silent", {}, {}, None)
-                for registry in self.registries
-            }
-            return {
-                name: (view.state, running ^ set(view.members))
-                for name, view in views.items()
-                if view.state != "current" or running != set(view.members)
-            }
-
+    def settle_gossip(self):
         begin, seconds = now(), 0
-        while (elapsed := self.stalls.since(begin), wrong := differences(self.gossip_group, "gossiping"))[1]:
+        while True:
+            elapsed = self.stalls.since(begin)
+            wrong = self.differences(self.gossip_group, *GOSSIPING) or self.differences("registry-group")
+            if not wrong:
+                break
             seconds = elapsed
-            assert seconds <= BOUNDS["gossiping"], f"views of gossiping members are still wrong: {wrong}"
+            assert seconds <= BOUNDS["gossiping"], f"views of gossiping nodes are still wrong: {wrong}"
             sleep(0.2)
         self.note(f"gossip has settled after {seconds:.1f} s")
-        return seconds, lambda: not differences("leased", "holding", "renewing")
+        self.settled[now()] = seconds
+
+    def settle_leases(self):
+        until_equal(lambda: self.differences("leased", "holding", "renewing"), {}, "wrong views of leased members")
+        for group in {member.group for member in self.idle["sidecar"]}:
+            until_equal(lambda: self.differences(group, "sidecar"), {}, f"wrong views of {group}")
+            until(lambda: all(self.sidecars.is_served(group, key) for key in KEYS), f"{group} serves all keys")
+        if self.services:  # a partition may move their keys, but they must recover from it
+            self.services.await_agreement(self.registries[0])
 
     def run(self, seconds):
-        """Rounds of every fault, each followed by calm. The first is complete, however short the run."""
-        until(self.settle()[1], "all leased members are listed")
-        for number in itertools.count():
+        """Each round is followed by calm. The first round of each kind is complete, however short the run."""
+        self.settle_gossip()
+        self.settle_leases()
+        for number, faults in enumerate(itertools.cycle(self.rounds)):
             self.is_calm.clear()
             self.note_memory()
             tasks = [self.pool.submit(self.scenarios.repeat, getattr(self.scenarios, name)) for name in 2 * SCENARIOS]
             if self.services:
                 tasks.append(self.pool.submit(self.use_services))
             tasks.append(self.pool.submit(self.disturb_members))
-            for fault in self.random.sample(self.faults, len(self.faults)):
-                if number == 0 or now() < self.began + seconds:
-                    self.disturb(fault, scale=1 + number % 2)
+            for fault in self.random.sample(faults, len(faults)):
+                if number < len(self.rounds) or now() < self.began + seconds:
+                    self.disturb(fault, scale=1 + number // len(self.rounds) % 2)
+                    self.counts[f"fault {fault}"] += 1
             self.is_calm.set()
             tasks.pop().result()
-            gossip_seconds, leases_are_right = self.settle()  # from the last fault, while the scenarios end
+            self.settle_gossip()  # from the last fault, while the scenarios end
             for task in tasks:
                 task.result()
-            self.settled.append(gossip_seconds)
-            if self.services:  # a partition may move their keys, but they must recover from it
-                self.services.await_agreement(self.registries[0])
-            if now() >= self.began + seconds - 30:
+            self.settle_leases()
+            if number + 1 >= len(self.rounds) and now() >= self.began + seconds - 30:
                 break
-        sleep(2)
-        until(leases_are_right, "exactly the running leased members are listed")
+        sleep(BOUNDS["departing"])  # a node that was away may still spread old news
         self.note_memory()
         self.end()
         for task in self.tasks:
@@ -496,8 +617,8 @@ class Oracle:
     def __init__(self, world):
         self.world, self.counts = world, world.counts
         self.worst = dict.fromkeys(BOUNDS, (0, ""))
-        self.worst["gossiping"] = max(world.settled), ""
-        self.broken = {}
+        self.worst["gossiping"] = max(world.settled.values()), ""
+        self.broken = dict(enumerate(world.sidecars.misdirected))
         self.times = [sample.before for sample in world.samples]
         self.healed = [self.healed_at(sample) for sample in world.samples]
         self.runs = collections.defaultdict(list)
@@ -508,6 +629,8 @@ class Oracle:
             elif member.kind == "holding":
                 self.check_holding(member)
         self.check_dead()
+        self.check_running_gossipers()
+        self.check_ended_gossipers()
         self.check_agreement()
         self.check_steps()
         self.check_tokens()
@@ -586,7 +709,7 @@ class Oracle:
             # A paused registry reads a request when it resumes, and cannot drop it if the client's close was lost.
             # A renewal that a registry has passed on to etcd can arrive when any fault ends.
             spans = [span for span in self.world.spans if span.begin <= when <= span.end]
-            is_cut = any(span.kind in ("drop", "reject", "one_way") for span in spans)
+            is_cut = any(span.kind in ("drop", "reject", "one_way", "freeze") for span in spans)
             return max([when, *(span.end for span in spans if self.world.etcd or is_cut and span.kind == "pause")])
 
         if member.kind == "holding" or member.ended == math.inf:
@@ -597,16 +720,97 @@ class Oracle:
         )
 
     def check_dead(self):
-        renewed = {member: self.last_renewal(member) for member in self.world.history if member.kind != "gossiping"}
+        renewed = {member: self.last_renewal(member) for member in self.world.history if member.kind not in IN_PODS}
         self.counts["dead leased members"] = sum(when + BOUNDS["dead"] < self.times[-1] for when in renewed.values())
+        last, removed = {}, collections.defaultdict(set)  # for each registry
         for sample, _, registry, view in self.views(0, self.times[-1]):
             self.counts[f"{view.state} samples"] += 1
-            for name, instance in view.members.items() if view.state in ("current", "alone") else ():
+            if view.state not in ("current", "alone"):
+                continue
+            revived = view.members.items() & removed[registry]
+            removed[registry] -= revived
+            removed[registry] |= last.get(registry, view).members.items() - view.members.items()
+            last[registry] = view
+            for name, instance in view.members.items():
                 runs = [member for member in self.runs[name] if member.instance <= instance]
                 # A slow process may choose its number after its successor was started.
                 since = max(renewed[member] for member in runs[-2 if runs[-1].kind == "holding" else -1 :])
                 if since < sample.before:
-                    self.observe("dead", since, sample, f"{name} at {registry.id} ({view.state})")
+                    # A predecessor may return until its lease ends: see the exceptions in docs/internals/leases.md.
+                    has_successor = any(run.started < sample.after for run in self.runs[name][len(runs) :])
+                    bound = "reviving" if (name, instance) in revived and not has_successor else "dead"
+                    self.observe(bound, since, sample, f"{name} at {registry.id} ({view.state})")
+
+    def gossip_views(self):
+        """(sample, registry, set of (id, addr), end of its last partition or pause) of the answers that are current.
+
+        The end is infinite during such a fault. Once gossip has settled after it, the fault no longer counts.
+        """
+        for sample in self.world.gossip_samples:
+            settled = max((when for when in self.world.settled if when < sample.before), default=None)
+            if settled is None:  # the cluster is starting
+                continue
+            spans = [span for span in self.world.spans if settled < span.begin <= sample.after]
+            for registry, view in sample.views.items():
+                if view.state != "current":
+                    continue
+                ends = [
+                    span.end if span.end <= sample.before else math.inf
+                    for span in spans
+                    if span.kind in PARTITIONS or span in self.world.pauses[registry]
+                ]
+                self.counts["gossip samples without a partition"] += not ends
+                yield sample, registry, view.addrs.items(), max(ends, default=-math.inf)
+
+    def observe_latest(self, sample, what, **since):
+        """Several bounds apply, each from its own time. The one that ends last counts."""
+        bound = max(since, key=lambda name: since[name] + self.world.bounds[name])
+        self.observe(bound, since[bound], sample, what)
+
+    def check_running_gossipers(self):
+        members = [member for member in self.world.history if member.kind in GOSSIPING]
+        first = collections.defaultdict(dict)  # for each registry, since when each member has been missing
+        for sample, registry, listed, healed in self.gossip_views():
+            first[registry] = {
+                member: first[registry].get(member, sample.after)
+                for member in members
+                if member.started < sample.before and sample.after < member.ending
+                if (member.name, member.addr) not in listed
+            }
+            for member, since in first[registry].items():
+                resumed = [span.end for span in member.paused if span.begin <= sample.after]
+                reachable = [
+                    span.end
+                    for span in self.world.spans
+                    if span.begin < member.started + BOUNDS["joining"] and member.started < span.end
+                ]
+                self.observe_latest(
+                    sample,
+                    f"{member.name} of {member.addr} at {registry.id}",
+                    gossiping=max([healed, *resumed]),
+                    joining=max([member.started, *reachable]),
+                    dropped=since,
+                )
+
+    def check_ended_gossipers(self):
+        first = collections.defaultdict(dict)  # for each registry, since when each ended process has been listed
+        seen, removed = collections.defaultdict(set), collections.defaultdict(set)
+        for sample, registry, listed, healed in self.gossip_views():
+            members = {
+                next(run for run in reversed(self.runs[name]) if run.addr == addr and run.started < sample.after)
+                for name, addr in listed
+            }
+            first[registry] = {
+                member: first[registry].get(member, sample.after) for member in members if member.ended < sample.before
+            }
+            for member, since in first[registry].items():
+                what = f"{member.name} of {member.addr} at {registry.id}"
+                self.observe_latest(sample, what, gossiping=healed, departing=since)
+                if member in removed[registry]:
+                    self.observe("resurrected", member.ended, sample, what)
+            seen[registry] |= members
+            # By docs/reference/failures.md, a process that has answered a ping just before its end may still join.
+            removed[registry] |= {member for member in seen[registry] - members if member.ended + 2 < sample.before}
 
     def check_agreement(self):
         first = {}  # of each difference, the end of the first sample that has shown it without a break
@@ -628,8 +832,18 @@ class Oracle:
                 self.observe("failing" if is_checked else "disagreeing", max(since, healed), sample, difference)
 
 
-def check(cluster, stalls, settings, is_long=False):
-    world = World(cluster, stalls, settings.seed, is_long)
+def use_previous_release(cluster):
+    """Returns its proxy."""
+    tree = release_tree("0.6.0", "bin/registry", "bin/regfast")
+    cluster.build = copy.copy(cluster.build)
+    cluster.build.registry = tree / "build/release/bin/registry"
+    cluster.build.regfast = tree / "build/release/bin/regfast"
+    go("build", "-o", cluster.dir / "regfast-proxy", cwd=tree / "client/go/cmd/regfast-proxy")
+    return cluster.dir / "regfast-proxy"
+
+
+def check(cluster, stalls, settings, proxy, is_long=False):
+    world = World(cluster, stalls, settings.seed, is_long, proxy)
     world.run(settings.seconds)
     seconds = now() - world.began
     oracle = Oracle(world)
@@ -639,6 +853,7 @@ def check(cluster, stalls, settings, is_long=False):
     print(", ".join(f"{name}: {count}" for name, count in sorted(oracle.counts.items())))
     if world.services:
         print("services:", dict(world.services.outcomes))
+    print("requests to sidecars:", dict(world.sidecars.outcomes))
     print(*world.memory, sep="\n")
     for bound, (worst, what) in oracle.worst.items():
         print(f"{bound:12} {worst:5.2f} s <= {world.bounds[bound]:2} s  {what}")
@@ -653,7 +868,9 @@ def check(cluster, stalls, settings, is_long=False):
         "dead leased members": 10,
         "start with data": 4,
         "start without data": 1,
-        **dict.fromkeys(world.faults, 1),
+        "gossip samples without a partition": settings.seconds if is_long else 0,
+        **{f"fault {fault}": 1 for faults in world.rounds for fault in faults},
+        **{f"a member returns with {way}": 1 for way in RETURNS},
         **{f"scenario {name}": 1 for name in SCENARIOS},
         **{f"{fault} of a {kind} member": 1 for kind, fault in MEMBER_FAULTS},
     }
@@ -663,10 +880,12 @@ def check(cluster, stalls, settings, is_long=False):
 
 
 @pytest.mark.full_with("etcd")
-def test_short(cluster, stalls, settings):
-    check(cluster, stalls, settings(seconds=120, seed=3))
+def test_short(cluster, stalls, settings, tmp_path_factory):
+    check(cluster, stalls, settings(seconds=120, seed=3), build_proxy(tmp_path_factory.getbasetemp()))
 
 
 @pytest.mark.long
-def test_long(cluster, stalls, settings, regfast):
-    check(cluster, stalls, settings(seconds=1800), is_long=True)
+def test_long(cluster, stalls, settings, regfast, tmp_path_factory):
+    values = settings(seconds=1800, previous=0)
+    proxy = use_previous_release(cluster) if values.previous else build_proxy(tmp_path_factory.getbasetemp())
+    check(cluster, stalls, values, proxy, is_long=True)
