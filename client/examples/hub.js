@@ -4,7 +4,7 @@
 //
 //     regfast run -group rooms -id hub-1 -port 8081 -- node hub.js rooms hub-1 8081 http://10.0.0.1:9800 ...
 //
-// A client connects to /?room=NAME, and its messages go to everyone in that room. It needs Node 18 and the package ws.
+// A client connects to /?room=NAME, and its messages go to everyone in that room. It needs Node 26 and the package ws.
 // For a secured cluster, use https:// and set REGFAST_TOKEN_FILE and NODE_EXTRA_CA_CERTS.
 const { readFileSync } = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");

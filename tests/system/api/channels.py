@@ -21,8 +21,7 @@ The Go program also accepts `group` and `keys`. It then matches each key with th
 prints `owners`.
 
 The fixture `clients` compiles the Go program and installs package-lock.json, once per build. To change a version, edit
-package.json and run `npm install --package-lock-only --omit-lockfile-registry-resolved`. Then test with Debian's
-Node 18: connect-node declares a newer one, but works with it.
+package.json and run `npm install --package-lock-only --omit-lockfile-registry-resolved`.
 """
 
 import fcntl

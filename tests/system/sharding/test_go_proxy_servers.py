@@ -36,7 +36,7 @@ def program(cluster, monkeypatch, tmp_path_factory):
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (NODE / "bin/node").exists():  # Debian's is too old
             need("micromamba")
-            run("micromamba", "create", "-q", "-y", "-p", NODE, "-c", "conda-forge", "nodejs=24.16.0", timeout=1800)
+            run("micromamba", "create", "-q", "-y", "-p", NODE, "-c", "conda-forge", "nodejs=26.10.0", timeout=1800)
     for directory in EXAMPLE, SERVERS:
         shutil.copytree(directory, cluster.dir, dirs_exist_ok=True)
     run("npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit", cwd=cluster.dir, timeout=600)
