@@ -134,7 +134,7 @@
         <configuration>
           <java>
             <googleJavaFormat>
-              <version>1.28.0</version>
+              <version>2.0.0</version>
               <style>AOSP</style>
             </googleJavaFormat>
           </java>
@@ -209,7 +209,7 @@
       </build>
     </profile>
     <profile>
-      <!-- Fails on warnings, and adds Error Prone and the format check, in their last versions for JDK 17. -->
+      <!-- Fails on warnings, and adds Error Prone and the format check. -->
       <id>strict</id>
       <build>
         <plugins>
@@ -226,7 +226,7 @@
                 <path>
                   <groupId>com.google.errorprone</groupId>
                   <artifactId>error_prone_core</artifactId>
-                  <version>2.42.0</version>
+                  <version>2.53.0</version>
                 </path>
               </annotationProcessorPaths>
             </configuration>

@@ -24,12 +24,11 @@ public class Application {
     @Bean
     SecurityFilterChain login(HttpSecurity http) throws Exception {
         return http.csrf(csrf -> csrf.disable())
-                .authorizeHttpRequests(
-                        rules ->
-                                rules.requestMatchers("/actuator/health")
-                                        .permitAll()
-                                        .anyRequest()
-                                        .authenticated())
+                .authorizeHttpRequests(rules ->
+                        rules.requestMatchers("/actuator/health")
+                                .permitAll()
+                                .anyRequest()
+                                .authenticated())
                 .httpBasic(Customizer.withDefaults())
                 .build();
     }

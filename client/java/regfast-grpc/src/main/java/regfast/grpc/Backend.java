@@ -119,15 +119,14 @@ final class Backend {
         if (state == SHUTDOWN) {
             return;
         }
-        resolver.execute(
-                () -> {
-                    try {
-                        EquivalentAddressGroup addresses = lookUp(member.address());
-                        context.execute(() -> useAddresses(addresses));
-                    } catch (UnknownHostException | RuntimeException e) {
-                        context.execute(() -> onUnresolved(e));
-                    }
-                });
+        resolver.execute(() -> {
+            try {
+                EquivalentAddressGroup addresses = lookUp(member.address());
+                context.execute(() -> useAddresses(addresses));
+            } catch (UnknownHostException | RuntimeException e) {
+                context.execute(() -> onUnresolved(e));
+            }
+        });
     }
 
     private static EquivalentAddressGroup lookUp(String address) throws UnknownHostException {

@@ -64,12 +64,11 @@ final class HandoverSender implements Exclusive.Sender {
         if (idle.putIfAbsent(target, entry) != null) {
             return false;
         }
-        AFTER_IDLE_TIME.execute(
-                () -> {
-                    if (idle.remove(target, entry)) {
-                        channel.shutdownNow();
-                    }
-                });
+        AFTER_IDLE_TIME.execute(() -> {
+            if (idle.remove(target, entry)) {
+                channel.shutdownNow();
+            }
+        });
         return true;
     }
 }

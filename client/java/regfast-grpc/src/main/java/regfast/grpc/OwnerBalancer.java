@@ -104,23 +104,21 @@ final class OwnerBalancer extends LoadBalancer {
             backends.put(member.id(), backend);
         }
         publish();
-        old.forEach(
-                (id, backend) -> {
-                    if (backends.get(id) != backend) {
-                        backend.shutdown();
-                    }
-                });
+        old.forEach((id, backend) -> {
+            if (backends.get(id) != backend) {
+                backend.shutdown();
+            }
+        });
     }
 
     /** Makes the calls that are waiting pick again. */
     void repick() {
         if (!isRepickPending.getAndSet(true)) {
             helper.getSynchronizationContext()
-                    .execute(
-                            () -> {
-                                isRepickPending.set(false);
-                                publish();
-                            });
+                    .execute(() -> {
+                        isRepickPending.set(false);
+                        publish();
+                    });
         }
     }
 

@@ -131,14 +131,13 @@ final class OwnerPicker extends SubchannelPicker {
         }
         var lookup = new Route.Lookup(snapshot.digest(), choice);
         route.lookup.set(lookup);
-        choice.whenComplete(
-                (found, error) -> {
-                    balancer.repick();
-                    if (error != null) {
-                        balancer.repickAfter(
-                                LOOKUP_PAUSE_NANOS, () -> route.lookup.compareAndSet(lookup, null));
-                    }
-                });
+        choice.whenComplete((found, error) -> {
+            balancer.repick();
+            if (error != null) {
+                balancer.repickAfter(
+                        LOOKUP_PAUSE_NANOS, () -> route.lookup.compareAndSet(lookup, null));
+            }
+        });
         return choice;
     }
 

@@ -17,12 +17,11 @@ final class GatewayHeaders {
      */
     static HttpHeaders withName(HttpHeaders headers, Object chosen, URI target) {
         HttpHeaders copy = new HttpHeaders();
-        headers.forEach(
-                (header, values) -> {
-                    if (!MemberName.HEADER.equalsIgnoreCase(header)) {
-                        copy.addAll(header, values);
-                    }
-                });
+        headers.forEach((header, values) -> {
+            if (!MemberName.HEADER.equalsIgnoreCase(header)) {
+                copy.addAll(header, values);
+            }
+        });
         if (chosen instanceof MemberInstance member
                 && (member.getHost() + ":" + member.getPort()).equals(target.getRawAuthority())) {
             copy.set(MemberName.HEADER, member.name());

@@ -65,12 +65,11 @@ final class Groups implements AutoCloseable {
         this.properties = properties;
         properties
                 .aliases()
-                .forEach(
-                        (alias, group) ->
-                                RegfastProperties.checked(
-                                        "regfast.aliases." + alias,
-                                        group,
-                                        name -> Service.builder(name, "-", ":1")));
+                .forEach((alias, group) ->
+                        RegfastProperties.checked(
+                                "regfast.aliases." + alias,
+                                group,
+                                name -> Service.builder(name, "-", ":1")));
     }
 
     boolean resolves(String serviceId) {
@@ -139,16 +138,14 @@ final class Groups implements AutoCloseable {
             return CompletableFuture.completedFuture(List.of());
         }
         return client.members(name(serviceId))
-                .thenApply(
-                        members -> {
-                            get(serviceId);
-                            return inRing(serviceId, members);
-                        })
-                .exceptionallyCompose(
-                        error ->
-                                isNotFound(error)
-                                        ? CompletableFuture.completedFuture(List.of())
-                                        : CompletableFuture.failedFuture(error));
+                .thenApply(members -> {
+                    get(serviceId);
+                    return inRing(serviceId, members);
+                })
+                .exceptionallyCompose(error ->
+                        isNotFound(error)
+                                ? CompletableFuture.completedFuture(List.of())
+                                : CompletableFuture.failedFuture(error));
     }
 
     private boolean hasFixedInstances(String serviceId) {

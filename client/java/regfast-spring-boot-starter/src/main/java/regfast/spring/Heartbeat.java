@@ -53,10 +53,8 @@ final class Heartbeat implements SmartLifecycle {
             Set<String> catalog = new HashSet<>(groups.serviceIds().get());
             for (Groups.Group group : groups.watched()) {
                 group.ring()
-                        .forEach(
-                                member ->
-                                        catalog.add(
-                                                group.watch().group() + "/" + member.address()));
+                        .forEach(member ->
+                                catalog.add(group.watch().group() + "/" + member.address()));
             }
             beats++;
             if (!catalog.equals(lastCatalog) || beats - value >= REFRESH_BEATS) {

@@ -73,9 +73,8 @@ final class KeyedRequest {
     /** Returns the member for the present attempt, unless the ring is empty. It may block. */
     Optional<ServiceInstance> member() {
         return Optional.ofNullable(
-                chosen.thenApply(
-                                choice ->
-                                        MemberInstance.of(serviceId, group.watch(), choice.owner()))
+                chosen.thenApply(choice ->
+                                MemberInstance.of(serviceId, group.watch(), choice.owner()))
                         .exceptionally(error -> null)
                         .join());
     }
@@ -111,18 +110,16 @@ final class KeyedRequest {
             Predicate<T> isRefusal,
             Function<T, Mono<Void>> discard) {
         Mono<T> routed =
-                Mono.defer(
-                        () -> {
-                            chosen = route.choose();
-                            return attempt;
-                        });
+                Mono.defer(() -> {
+                    chosen = route.choose();
+                    return attempt;
+                });
         // An attempt that is to be repeated completes without a value.
         return routed.onErrorResume(error -> isRepeatable.getAsBoolean(), this::emptyOrError)
-                .flatMap(
-                        response ->
-                                isRefusal.test(response) && isRepeatable.getAsBoolean()
-                                        ? emptyOrRefusal(response, discard)
-                                        : Mono.just(response))
+                .flatMap(response ->
+                        isRefusal.test(response) && isRepeatable.getAsBoolean()
+                                ? emptyOrRefusal(response, discard)
+                                : Mono.just(response))
                 .switchIfEmpty(Mono.defer(() -> send(attempt, isRepeatable, isRefusal, discard)));
     }
 
@@ -148,14 +145,13 @@ final class KeyedRequest {
     }
 
     private CompletableFuture<Boolean> counted(CompletableFuture<Boolean> decision) {
-        return decision.handle(
-                (again, error) -> {
-                    if (error != null || !again) {
-                        return false;
-                    }
-                    group.repeats().increment();
-                    return true;
-                });
+        return decision.handle((again, error) -> {
+            if (error != null || !again) {
+                return false;
+            }
+            group.repeats().increment();
+            return true;
+        });
     }
 
     /** After an interrupt, the caller gets the outcome of the last attempt. */

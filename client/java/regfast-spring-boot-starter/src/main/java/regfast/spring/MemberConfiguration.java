@@ -35,10 +35,8 @@ class MemberConfiguration {
                                 AUTO_REGISTRATION,
                                 "spring.cloud.service-registry.enabled",
                                 Groups.DISCOVERY_ENABLED)
-                        .allMatch(
-                                name ->
-                                        context.getEnvironment()
-                                                .getProperty(name, Boolean.class, true));
+                        .allMatch(name ->
+                                context.getEnvironment().getProperty(name, Boolean.class, true));
     }
 
     @Bean

@@ -54,18 +54,15 @@ record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
             return DataBufferUtils.join(exchange.getRequest().getBody())
                     .map(ReactiveGatewayRepeater::toBytes)
                     .defaultIfEmpty(new byte[0])
-                    .flatMap(
-                            bytes -> {
-                                Flux<DataBuffer> body =
-                                        Flux.defer(
-                                                () ->
-                                                        Flux.just(
-                                                                exchange.getResponse()
-                                                                        .bufferFactory()
-                                                                        .wrap(bytes)));
-                                return send(
-                                        keyed.get(), withBody(exchange, body), chain, () -> true);
-                            });
+                    .flatMap(bytes -> {
+                        Flux<DataBuffer> body =
+                                Flux.defer(() ->
+                                        Flux.just(
+                                                exchange.getResponse()
+                                                        .bufferFactory()
+                                                        .wrap(bytes)));
+                        return send(keyed.get(), withBody(exchange, body), chain, () -> true);
+                    });
         }
         StreamedBody body = new StreamedBody(exchange.getRequest().getBody());
         return send(keyed.get(), withBody(exchange, Flux.defer(body::read)), chain, body::isIntact);
@@ -85,12 +82,11 @@ record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
             BooleanSupplier isRepeatable) {
         URI url = exchange.getRequiredAttribute(GATEWAY_REQUEST_URL_ATTR);
         Mono<ServerHttpResponse> attempt =
-                Mono.defer(
-                        () -> {
-                            exchange.getAttributes().put(GATEWAY_REQUEST_URL_ATTR, url);
-                            ServerWebExchangeUtils.removeAlreadyRouted(exchange);
-                            return chain.filter(exchange).thenReturn(exchange.getResponse());
-                        });
+                Mono.defer(() -> {
+                    exchange.getAttributes().put(GATEWAY_REQUEST_URL_ATTR, url);
+                    ServerWebExchangeUtils.removeAlreadyRouted(exchange);
+                    return chain.filter(exchange).thenReturn(exchange.getResponse());
+                });
         return keyed.send(
                         attempt,
                         isRepeatable,

@@ -77,14 +77,13 @@ record RegfastMetrics(Groups groups, RegfastMember member) implements MeterBinde
                         HandoverStats::tasksFailed,
                         "timer_failed",
                         HandoverStats::timersFailed);
-        events.forEach(
-                (event, count) ->
-                        FunctionCounter.builder(
-                                        "regfast.handover.events",
-                                        member,
-                                        bean -> count.applyAsLong(latest(bean).handoverStats()))
-                                .description("Events of the exclusive handover")
-                                .tags("group", group, "event", event)
-                                .register(registry));
+        events.forEach((event, count) ->
+                FunctionCounter.builder(
+                                "regfast.handover.events",
+                                member,
+                                bean -> count.applyAsLong(latest(bean).handoverStats()))
+                        .description("Events of the exclusive handover")
+                        .tags("group", group, "event", event)
+                        .register(registry));
     }
 }

@@ -67,10 +67,8 @@ final class RingLoadBalancer implements ReactorServiceInstanceLoadBalancer {
     /** Completes without a value unless there is an instance that is no member. */
     private Mono<Response<ServiceInstance>> elsewhere(Request<?> request) {
         return standard.choose(request)
-                .filter(
-                        response ->
-                                response.hasServer()
-                                        && !(response.getServer() instanceof MemberInstance))
+                .filter(response ->
+                        response.hasServer() && !(response.getServer() instanceof MemberInstance))
                 .onErrorComplete(RegfastException.class)
                 .doOnSuccess(response -> isElsewhere = response != null);
     }

@@ -56,13 +56,12 @@ final class AdmittedRequest extends ExchangeView {
         String method = exchange.getRequestMethod();
         // In JDK 17, putAll does not normalize the names.
         headers.keySet().removeIf(OwnershipGuard.MISDIRECTED_HEADER::equalsIgnoreCase);
-        run(
-                () -> {
-                    exchange.sendResponseHeaders(status, length);
-                    unsentBytes = length == 0 ? -1 : length;
-                    hasResponseEnded =
-                            length < 0 || method.equals("HEAD") || status == 204 || status == 304;
-                });
+        run(() -> {
+            exchange.sendResponseHeaders(status, length);
+            unsentBytes = length == 0 ? -1 : length;
+            hasResponseEnded =
+                    length < 0 || method.equals("HEAD") || status == 204 || status == 304;
+        });
         if (OwnershipGuard.isEventStream(method, headers.getFirst("Content-Type"))) {
             admission.markStream();
             admission.onKeyMoved(this::cancel);
@@ -84,11 +83,10 @@ final class AdmittedRequest extends ExchangeView {
     }
 
     private void runLast(Step step) throws IOException {
-        run(
-                () -> {
-                    step.run();
-                    hasResponseEnded = true;
-                });
+        run(() -> {
+            step.run();
+            hasResponseEnded = true;
+        });
     }
 
     /**
@@ -178,14 +176,13 @@ final class AdmittedRequest extends ExchangeView {
 
         @Override
         public void write(byte[] bytes, int offset, int length) throws IOException {
-            run(
-                    () -> {
-                        out.write(bytes, offset, length);
-                        unsentBytes -= length;
-                        if (unsentBytes == 0) {
-                            hasResponseEnded = true;
-                        }
-                    });
+            run(() -> {
+                out.write(bytes, offset, length);
+                unsentBytes -= length;
+                if (unsentBytes == 0) {
+                    hasResponseEnded = true;
+                }
+            });
         }
 
         @Override

@@ -49,11 +49,10 @@ final class FailingBody<T> implements BodySubscriber<T> {
                     }
                 });
         var unused =
-                failure.thenAccept(
-                        error -> {
-                            onError(new IOException(error.getMessage(), error));
-                            source.cancel();
-                        });
+                failure.thenAccept(error -> {
+                    onError(new IOException(error.getMessage(), error));
+                    source.cancel();
+                });
     }
 
     @Override

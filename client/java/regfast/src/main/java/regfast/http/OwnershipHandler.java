@@ -110,14 +110,13 @@ public final class OwnershipHandler implements HttpHandler {
             return;
         }
         var unused =
-                result.thenAccept(
-                        reply -> {
-                            try {
-                                replyAndClose(exchange, reply);
-                            } catch (IOException ignored) {
-                                // The sender repeats a message without a reply.
-                            }
-                        });
+                result.thenAccept(reply -> {
+                    try {
+                        replyAndClose(exchange, reply);
+                    } catch (IOException ignored) {
+                        // The sender repeats a message without a reply.
+                    }
+                });
     }
 
     static void replyAndClose(HttpExchange exchange, OwnershipGuard.Reply reply)

@@ -138,11 +138,10 @@ public final class Route {
                 ((GroupWatch) watch).threads().schedule(delay, () -> isOver.complete(null));
         Subscription changes = watch.onChange(check);
         check.run();
-        return isOver.thenRun(
-                () -> {
-                    timer.cancel(false);
-                    changes.close();
-                });
+        return isOver.thenRun(() -> {
+            timer.cancel(false);
+            changes.close();
+        });
     }
 
     private static void endIf(boolean hasMoved, CompletableFuture<Void> pause) {
@@ -186,10 +185,9 @@ public final class Route {
         }
         return watch.matchAsync(key, MatchOptions.inZone(options.zone()))
                 .thenApply(now -> !now.owner().address().equals(chosen.address()))
-                .exceptionally(
-                        error ->
-                                Errors.is(error.getCause(), Code.NOT_FOUND)
-                                        || Errors.is(error.getCause(), Code.CLOSED));
+                .exceptionally(error ->
+                        Errors.is(error.getCause(), Code.NOT_FOUND)
+                                || Errors.is(error.getCause(), Code.CLOSED));
     }
 
     private static boolean hasLeft(Snapshot snapshot, Owner chosen) {

@@ -39,12 +39,11 @@ public final class Listeners {
 
     /** Is like {@link #when(Supplier)}, for a condition. */
     public CompletableFuture<Void> whenTrue(BooleanSupplier condition) {
-        return await(
-                found -> {
-                    if (condition.getAsBoolean()) {
-                        found.complete(null);
-                    }
-                });
+        return await(found -> {
+            if (condition.getAsBoolean()) {
+                found.complete(null);
+            }
+        });
     }
 
     /**

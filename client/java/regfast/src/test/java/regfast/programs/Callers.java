@@ -26,11 +26,10 @@ public final class Callers {
     }
 
     public static void main(String[] arguments) throws IOException, InterruptedException {
-        Thread.setDefaultUncaughtExceptionHandler(
-                (thread, failure) -> {
-                    failure.printStackTrace();
-                    Runtime.getRuntime().halt(1);
-                });
+        Thread.setDefaultUncaughtExceptionHandler((thread, failure) -> {
+            failure.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        });
         Duration timeout = Duration.ofSeconds(Integer.parseInt(arguments[1]));
         try (Client client =
                 Client.builder(arguments[0]).timeout(timeout).discovery(false).build()) {

@@ -77,10 +77,9 @@ public final class MapScenarios {
                         .placement(placement)
                         .drainDelay(Duration.ofMillis(10));
         Registration member = KeepingMember.register(client, service, Exclusive.builder(map));
-        until(
-                () ->
-                        member.readinessError().isEmpty()
-                                && member.member().filter(regfast.Member::inRing).isPresent());
+        until(() ->
+                member.readinessError().isEmpty()
+                        && member.member().filter(regfast.Member::inRing).isPresent());
         return member;
     }
 
@@ -212,13 +211,11 @@ public final class MapScenarios {
         CompletableFuture<List<Exception>> errors = new CompletableFuture<>();
         Runnable restore = () -> add(counts, "a");
         counts.onConflict((keys, reason) -> {});
-        counts.onReset(
-                (keys, reason) -> {
-                    Exception direct = assertThrows(IllegalStateException.class, restore::run);
-                    Exception indirect =
-                            assertThrows(ExecutionException.class, inBackground(restore)::get);
-                    errors.complete(List.of(direct, indirect));
-                });
+        counts.onReset((keys, reason) -> {
+            Exception direct = assertThrows(IllegalStateException.class, restore::run);
+            Exception indirect = assertThrows(ExecutionException.class, inBackground(restore)::get);
+            errors.complete(List.of(direct, indirect));
+        });
         Service.Builder service =
                 Service.builder("resets", "m6", "127.0.0.1:6")
                         .handoverTimeout(Duration.ofSeconds(2));

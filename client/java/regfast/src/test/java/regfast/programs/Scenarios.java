@@ -265,11 +265,10 @@ public final class Scenarios {
     private void closeInCallback() throws InterruptedException {
         Registration member = join(service("a", 1));
         CountDownLatch closed = new CountDownLatch(1);
-        watch.onChange(
-                () -> {
-                    client.close();
-                    closed.countDown();
-                });
+        watch.onChange(() -> {
+            client.close();
+            closed.countDown();
+        });
         member.setUnhealthy("a change");
         closed.await();
     }

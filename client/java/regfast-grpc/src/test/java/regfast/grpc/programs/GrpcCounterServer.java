@@ -88,19 +88,17 @@ final class GrpcCounterServer implements Counters.Server {
                 ServerServiceDefinition.builder("Counters")
                         .addMethod(
                                 method("Add", MethodType.UNARY),
-                                ServerCalls.asyncUnaryCall(
-                                        (key, reply) -> {
-                                            reply.onNext(store.add(key));
-                                            reply.onCompleted();
-                                        }))
+                                ServerCalls.asyncUnaryCall((key, reply) -> {
+                                    reply.onNext(store.add(key));
+                                    reply.onCompleted();
+                                }))
                         .addMethod(
                                 method("Fail", MethodType.UNARY),
-                                ServerCalls.asyncUnaryCall(
-                                        (key, reply) ->
-                                                reply.onError(
-                                                        Status.UNAVAILABLE
-                                                                .withDescription(store.add(key))
-                                                                .asException())))
+                                ServerCalls.asyncUnaryCall((key, reply) ->
+                                        reply.onError(
+                                                Status.UNAVAILABLE
+                                                        .withDescription(store.add(key))
+                                                        .asException())))
                         .addMethod(
                                 method("Follow", MethodType.SERVER_STREAMING),
                                 ServerCalls.asyncServerStreamingCall(
@@ -123,11 +121,10 @@ final class GrpcCounterServer implements Counters.Server {
     private static void addLater(CounterStore store, String key, StreamObserver<String> reply) {
         OwnershipInterceptor.admission()
                 .orElseThrow()
-                .onKeyMoved(
-                        () -> {
-                            reply.onNext(store.add(key));
-                            reply.onCompleted();
-                        });
+                .onKeyMoved(() -> {
+                    reply.onNext(store.add(key));
+                    reply.onCompleted();
+                });
         System.out.println("began " + key);
     }
 

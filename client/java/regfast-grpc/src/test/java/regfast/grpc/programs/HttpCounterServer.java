@@ -135,11 +135,10 @@ final class HttpCounterServer implements Counters.Server {
             case "later" -> admission.onKeyMoved(() -> count(exchange, store));
             case "background" -> {
                 Admission retained = admission.retain();
-                retained.onKeyMoved(
-                        () -> {
-                            store.add(keyOf(exchange));
-                            retained.close();
-                        });
+                retained.onKeyMoved(() -> {
+                    store.add(keyOf(exchange));
+                    retained.close();
+                });
                 exchange.sendResponseHeaders(202, -1);
             }
             default -> count(exchange, store);

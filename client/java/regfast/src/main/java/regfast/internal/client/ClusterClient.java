@@ -85,14 +85,13 @@ final class ClusterClient implements Client {
     public CompletableFuture<List<Member>> members(String group) {
         Checks.name("group", group);
         CompletableFuture<List<Member>> members = new CompletableFuture<>();
-        threads.submit(
-                () -> {
-                    try {
-                        members.complete(watches.read(group).members());
-                    } catch (InterruptedException | RuntimeException | Error e) {
-                        members.completeExceptionally(isClosed ? Errors.closed("client") : e);
-                    }
-                });
+        threads.submit(() -> {
+            try {
+                members.complete(watches.read(group).members());
+            } catch (InterruptedException | RuntimeException | Error e) {
+                members.completeExceptionally(isClosed ? Errors.closed("client") : e);
+            }
+        });
         return members;
     }
 
@@ -108,13 +107,12 @@ final class ClusterClient implements Client {
         }
         String last = found.isEmpty() ? "" : found.get(found.size() - 1);
         return lookups.send(Query.groups(last))
-                .thenCompose(
-                        page -> {
-                            found.addAll(page.names());
-                            return page.hasMore()
-                                    ? groupsAfter(found)
-                                    : CompletableFuture.completedFuture(List.copyOf(found));
-                        });
+                .thenCompose(page -> {
+                    found.addAll(page.names());
+                    return page.hasMore()
+                            ? groupsAfter(found)
+                            : CompletableFuture.completedFuture(List.copyOf(found));
+                });
     }
 
     @Override

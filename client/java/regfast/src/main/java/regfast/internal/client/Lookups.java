@@ -66,11 +66,10 @@ final class Lookups {
         pending.add(call);
         Future<?> timer = threads.schedule(cluster.timeout(), call::finish);
         var unused =
-                call.result.whenComplete(
-                        (value, error) -> {
-                            pending.remove(call);
-                            timer.cancel(false);
-                        });
+                call.result.whenComplete((value, error) -> {
+                    pending.remove(call);
+                    timer.cancel(false);
+                });
         if (isClosed) {
             call.result.completeExceptionally(Errors.closed("client"));
         }
@@ -121,14 +120,13 @@ final class Lookups {
             Future<?> hedge = threads.schedule(delay, () -> searchInBackground(used, query));
             CompletableFuture<Reply> future = used.request(query.op(), query.request().toBytes());
             var unused =
-                    future.whenComplete(
-                            (reply, error) -> {
-                                hedge.cancel(false);
-                                onOutcome(
-                                        error == null
-                                                ? query.outcome(used, reply)
-                                                : Outcome.failed(used.target(), used, error));
-                            });
+                    future.whenComplete((reply, error) -> {
+                        hedge.cancel(false);
+                        onOutcome(
+                                error == null
+                                        ? query.outcome(used, reply)
+                                        : Outcome.failed(used.target(), used, error));
+                    });
         }
 
         void onOutcome(Outcome<T> outcome) {

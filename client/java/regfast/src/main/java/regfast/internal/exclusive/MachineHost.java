@@ -478,14 +478,13 @@ final class MachineHost implements Host {
 
     private void startTask(Runnable task) {
         threads.callbacks()
-                .execute(
-                        () -> {
-                            try {
-                                task.run();
-                            } finally {
-                                endTask();
-                            }
-                        });
+                .execute(() -> {
+                    try {
+                        task.run();
+                    } finally {
+                        endTask();
+                    }
+                });
         runningTasks++;
     }
 

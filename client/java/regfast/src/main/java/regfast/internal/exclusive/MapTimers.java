@@ -160,16 +160,15 @@ final class MapTimers<V> {
         }
         threads.acquire();
         Semaphore firings = acquireFiring();
-        pool.execute(
-                () -> {
-                    try {
-                        admitAndFire(timer);
-                    } finally {
-                        firings.release();
-                        threads.release();
-                        queue.putBack(timer);
-                    }
-                });
+        pool.execute(() -> {
+            try {
+                admitAndFire(timer);
+            } finally {
+                firings.release();
+                threads.release();
+                queue.putBack(timer);
+            }
+        });
         return true;
     }
 

@@ -51,14 +51,13 @@ public final class Admissions {
     static CompletableFuture<Admission> cancelable(CompletableFuture<Admission> from) {
         CompletableFuture<Admission> to = new CompletableFuture<>();
         var unused =
-                from.whenComplete(
-                        (admission, error) -> {
-                            if (error != null) {
-                                to.completeExceptionally(Errors.unwrap(error));
-                            } else if (!to.complete(admission)) {
-                                admission.close();
-                            }
-                        });
+                from.whenComplete((admission, error) -> {
+                    if (error != null) {
+                        to.completeExceptionally(Errors.unwrap(error));
+                    } else if (!to.complete(admission)) {
+                        admission.close();
+                    }
+                });
         return to;
     }
 }

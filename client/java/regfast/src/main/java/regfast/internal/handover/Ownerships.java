@@ -61,25 +61,21 @@ public final class Ownerships {
             LeasedRegistration member, byte[] key, List<Accept> accept) {
         return member.watch()
                 .matchAsync(key, MatchOptions.NONE)
-                .thenCompose(
-                        choice -> {
-                            Owner owner = choice.owner();
-                            if (owner.id().equals(member.service().id())
-                                    && owner.address().equals(member.address())) {
-                                return completedFuture(Admissions.NONE);
-                            }
-                            String text =
-                                    "the key belongs to '"
-                                            + owner.id()
-                                            + "' at "
-                                            + owner.address()
-                                            + "; retry";
-                            return orAccepted(
-                                    member,
-                                    key,
-                                    accept,
-                                    new RegfastException(Code.MISDIRECTED, text));
-                        });
+                .thenCompose(choice -> {
+                    Owner owner = choice.owner();
+                    if (owner.id().equals(member.service().id())
+                            && owner.address().equals(member.address())) {
+                        return completedFuture(Admissions.NONE);
+                    }
+                    String text =
+                            "the key belongs to '"
+                                    + owner.id()
+                                    + "' at "
+                                    + owner.address()
+                                    + "; retry";
+                    return orAccepted(
+                            member, key, accept, new RegfastException(Code.MISDIRECTED, text));
+                });
     }
 
     /** Passes a refusal on, unless an option covers the key. */
@@ -94,11 +90,10 @@ public final class Ownerships {
         }
         return member.watch()
                 .matchAsync(key, MatchOptions.inZone(self.zone()))
-                .thenCompose(
-                        choice ->
-                                choice.owner().id().equals(self.id())
-                                        ? completedFuture(Admissions.NONE)
-                                        : failedFuture(refusal));
+                .thenCompose(choice ->
+                        choice.owner().id().equals(self.id())
+                                ? completedFuture(Admissions.NONE)
+                                : failedFuture(refusal));
     }
 
     /** Checks its key again after each change of the group. */
@@ -125,11 +120,10 @@ public final class Ownerships {
         private void check() {
             var unused =
                     checkRing(member, key, accept)
-                            .exceptionally(
-                                    refusal -> {
-                                        keyMoved();
-                                        return null;
-                                    });
+                            .exceptionally(refusal -> {
+                                keyMoved();
+                                return null;
+                            });
         }
 
         @Override

@@ -205,14 +205,13 @@ public final class Lease {
      * if the lease ends, or the registries refuse what the member should have.
      */
     public CompletableFuture<Void> when(BooleanSupplier condition) {
-        return listeners.whenTrue(
-                () -> {
-                    if (condition.getAsBoolean()) {
-                        return true;
-                    }
-                    throwIfRefused();
-                    return false;
-                });
+        return listeners.whenTrue(() -> {
+            if (condition.getAsBoolean()) {
+                return true;
+            }
+            throwIfRefused();
+            return false;
+        });
     }
 
     private synchronized void throwIfRefused() {

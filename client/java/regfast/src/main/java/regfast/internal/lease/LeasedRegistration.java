@@ -167,13 +167,12 @@ public final class LeasedRegistration implements Registration {
     @Override
     public Subscription onChange(Runnable listener) {
         AtomicReference<Code> reported = new AtomicReference<>(errorCode());
-        return lease.onChange(
-                () -> {
-                    Code code = errorCode();
-                    if (reported.getAndSet(code) != code) {
-                        listener.run();
-                    }
-                });
+        return lease.onChange(() -> {
+            Code code = errorCode();
+            if (reported.getAndSet(code) != code) {
+                listener.run();
+            }
+        });
     }
 
     private Code errorCode() {
@@ -313,13 +312,12 @@ public final class LeasedRegistration implements Registration {
     }
 
     private void setHealth(Fields.Health health) {
-        lease.report(
-                life -> {
-                    if (slowStart != null && health.isHealthy() != life.isHealthy()) {
-                        slowStart.changeHealth(health.isHealthy());
-                    }
-                    life.setHealth(health);
-                });
+        lease.report(life -> {
+            if (slowStart != null && health.isHealthy() != life.isHealthy()) {
+                slowStart.changeHealth(health.isHealthy());
+            }
+            life.setHealth(health);
+        });
         wakeHandover();
     }
 

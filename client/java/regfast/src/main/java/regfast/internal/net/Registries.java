@@ -46,10 +46,9 @@ public final class Registries {
                 .or(() -> HostPort.parse(text + ":" + DEFAULT_PORT))
                 .filter(address -> !address.host().isEmpty())
                 .map(address -> new Target(address, address.host(), false))
-                .orElseThrow(
-                        () ->
-                                new IllegalArgumentException(
-                                        "registry '" + text + "': expected HOST:PORT"));
+                .orElseThrow(() ->
+                        new IllegalArgumentException(
+                                "registry '" + text + "': expected HOST:PORT"));
     }
 
     public List<Target> given() {

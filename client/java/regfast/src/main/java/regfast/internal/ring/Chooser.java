@@ -57,21 +57,19 @@ public final class Chooser {
         }
         Map<String, List<Member>> byZone = all.members().stream().collect(groupingBy(Member::zone));
         var zones = new HashMap<String, Pool>();
-        byZone.forEach(
-                (zone, members) -> {
-                    if (zone.isEmpty()) {
-                        return; // no lookup can name it
-                    }
-                    Pool pool = old.zones.getOrDefault(zone, new Pool(Ring.EMPTY, new Spreader()));
-                    Ring ring = Ring.of(all.placement(), members, Member::weight, pool.ring);
-                    zones.put(zone, new Pool(ring, pool.spreader));
-                });
-        old.zones.forEach(
-                (zone, pool) -> {
-                    if (!pool.equals(zones.get(zone))) {
-                        pool.ring.dropCache();
-                    }
-                });
+        byZone.forEach((zone, members) -> {
+            if (zone.isEmpty()) {
+                return; // no lookup can name it
+            }
+            Pool pool = old.zones.getOrDefault(zone, new Pool(Ring.EMPTY, new Spreader()));
+            Ring ring = Ring.of(all.placement(), members, Member::weight, pool.ring);
+            zones.put(zone, new Pool(ring, pool.spreader));
+        });
+        old.zones.forEach((zone, pool) -> {
+            if (!pool.equals(zones.get(zone))) {
+                pool.ring.dropCache();
+            }
+        });
         latest = new Pools(new Pool(all, old.all.spreader), zones);
         return latest;
     }

@@ -289,12 +289,11 @@ final class Follower implements Runnable {
         GroupSnapshot snapshot = snapshotOf(source.updates.received());
         membersWaited = Duration.ZERO;
         Deadline expiry = source.confirmed.plus(staleAfter);
-        replica.change(
-                view -> {
-                    // An expired confirmation does not show that this connection is up to date.
-                    Connection proof = expiry.hasPassed() ? view.source() : source.connection;
-                    return new View(snapshot, state, expiry, null, state == CURRENT ? proof : null);
-                });
+        replica.change(view -> {
+            // An expired confirmation does not show that this connection is up to date.
+            Connection proof = expiry.hasPassed() ? view.source() : source.connection;
+            return new View(snapshot, state, expiry, null, state == CURRENT ? proof : null);
+        });
         // This assignment comes last. If the change above runs out of memory, the next call must
         // not take the old snapshot for one of this listing.
         published = source.updates.received();

@@ -100,23 +100,21 @@ class AttachedMapTest extends GateFixture {
         for (String key : List.of("error", "now", "null", "unchanged")) {
             calls.put(key, new CopyOnWriteArrayList<>());
         }
-        startTimers(
-                (key, value) -> {
-                    calls.get(key).add(Instant.now());
-                    return switch (key) {
-                        case "error" -> throw new AssertionError("a bug in a timer");
-                        case "null" -> null;
-                        case "now" -> Optional.of(Instant.now().toString());
-                        default -> Optional.of(value);
-                    };
-                });
+        startTimers((key, value) -> {
+            calls.get(key).add(Instant.now());
+            return switch (key) {
+                case "error" -> throw new AssertionError("a bug in a timer");
+                case "null" -> null;
+                case "now" -> Optional.of(Instant.now().toString());
+                default -> Optional.of(value);
+            };
+        });
         calls.keySet().forEach(key -> put(key, PAST));
-        until(
-                () -> {
-                    // An update that keeps the due time must not shorten the delay.
-                    put("error", PAST);
-                    return calls.values().stream().allMatch(times -> times.size() >= 4);
-                });
+        until(() -> {
+            // An update that keeps the due time must not shorten the delay.
+            put("error", PAST);
+            return calls.values().stream().allMatch(times -> times.size() >= 4);
+        });
         for (List<Instant> times : calls.values()) {
             assertTrue(Duration.between(times.get(2), times.get(3)).toMillis() >= 400);
         }
@@ -128,11 +126,10 @@ class AttachedMapTest extends GateFixture {
     void timersThatHangDelayNoOtherKeyButKeepTheirOwn() throws Exception {
         CompletableFuture<Optional<String>> result = new CompletableFuture<>();
         AtomicLong calls = new AtomicLong();
-        startTimers(
-                (key, value) -> {
-                    calls.incrementAndGet();
-                    return result.join();
-                });
+        startTimers((key, value) -> {
+            calls.incrementAndGet();
+            return result.join();
+        });
         for (int i = 0; i < 40; i++) {
             put("key-" + i, PAST);
         }
@@ -149,11 +146,10 @@ class AttachedMapTest extends GateFixture {
     void anAbandonedTimerReleasesItsKeyAndStoresNothing() throws Exception {
         CompletableFuture<Optional<String>> result = new CompletableFuture<>();
         AtomicLong calls = new AtomicLong();
-        startTimers(
-                (key, value) -> {
-                    calls.incrementAndGet();
-                    return result.join();
-                });
+        startTimers((key, value) -> {
+            calls.incrementAndGet();
+            return result.join();
+        });
         put("kept", PAST);
         put("written", PAST);
         until(() -> calls.get() == 2);
@@ -238,11 +234,10 @@ class AttachedMapTest extends GateFixture {
     @Test
     void aTimerFollowsItsValueAndFiresOnceButNotEarly() throws Exception {
         List<Instant> firings = new CopyOnWriteArrayList<>();
-        startTimers(
-                (key, value) -> {
-                    firings.add(Instant.now());
-                    return Optional.empty();
-                });
+        startTimers((key, value) -> {
+            firings.add(Instant.now());
+            return Optional.empty();
+        });
         // An admitted request can write its stopped key, whose timer cannot fire meanwhile.
         Admission request = gate.enter(bytes("postponed"), Gate.Use.REQUEST);
         gate.admit(NONE, 0);

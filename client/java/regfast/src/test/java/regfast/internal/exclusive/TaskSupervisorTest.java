@@ -20,11 +20,10 @@ class TaskSupervisorTest extends GateFixture {
 
     private Future<Void> supervise(KeyTask task) {
         FutureTask<Void> run =
-                new FutureTask<>(
-                        () -> {
-                            tasks.supervise("key", task);
-                            return null;
-                        });
+                new FutureTask<>(() -> {
+                    tasks.supervise("key", task);
+                    return null;
+                });
         threads.callbacks().execute(run);
         return run;
     }
@@ -33,11 +32,10 @@ class TaskSupervisorTest extends GateFixture {
     void aFailedTaskStartsLaterEachTimeAndReleasesItsKey() throws Exception {
         List<Long> starts = new CopyOnWriteArrayList<>();
         Future<Void> run =
-                supervise(
-                        () -> {
-                            starts.add(System.nanoTime());
-                            throw new AssertionError("a bug in a task");
-                        });
+                supervise(() -> {
+                    starts.add(System.nanoTime());
+                    throw new AssertionError("a bug in a task");
+                });
         until(() -> tasks.failureCount() >= 3);
         gate.admit(NONE, 0);
         until(() -> gate.busy(Ranges.ALL).isEmpty());
@@ -52,15 +50,14 @@ class TaskSupervisorTest extends GateFixture {
             throws Exception {
         CountDownLatch started = new CountDownLatch(1);
         Future<Void> run =
-                supervise(
-                        () -> {
-                            started.countDown();
-                            try {
-                                Thread.sleep(TIMEOUT.toMillis());
-                            } catch (InterruptedException e) {
-                                throw errorOf.apply(e);
-                            }
-                        });
+                supervise(() -> {
+                    started.countDown();
+                    try {
+                        Thread.sleep(TIMEOUT.toMillis());
+                    } catch (InterruptedException e) {
+                        throw errorOf.apply(e);
+                    }
+                });
         until(() -> started.getCount() == 0);
         gate.end(0);
         gate.cancelStopped(0);

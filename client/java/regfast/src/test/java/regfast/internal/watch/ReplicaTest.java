@@ -13,12 +13,11 @@ class ReplicaTest {
     void aNotificationThatHasFailedIsRepeatedOnce() {
         Replica replica = new Replica(new Threads());
         AtomicInteger calls = new AtomicInteger();
-        replica.listeners.addDirect(
-                () -> {
-                    if (calls.incrementAndGet() == 1) {
-                        throw new OutOfMemoryError();
-                    }
-                });
+        replica.listeners.addDirect(() -> {
+            if (calls.incrementAndGet() == 1) {
+                throw new OutOfMemoryError();
+            }
+        });
         assertThrows(OutOfMemoryError.class, () -> replica.change(view -> View.CLOSED));
         replica.change(view -> view);
         replica.change(view -> view);
