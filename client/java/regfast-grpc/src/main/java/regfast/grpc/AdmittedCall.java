@@ -138,6 +138,7 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
         end(handler::onCancel);
     }
 
+    @SuppressWarnings("ReferenceEquality") // Only the exception of this call's abortion is dropped.
     private void deliver(Runnable event) {
         events.lock();
         try {

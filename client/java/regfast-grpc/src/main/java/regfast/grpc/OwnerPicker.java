@@ -101,7 +101,7 @@ final class OwnerPicker extends SubchannelPicker {
         if (backend != null && backend.member().address().equals(owner.address())) {
             return backend;
         }
-        if (watch.snapshot().orElse(null) != snapshot) {
+        if (!snapshot.equals(watch.snapshot().orElse(null))) {
             return null;
         }
         throw new RegfastException(

@@ -43,7 +43,7 @@ final class Heartbeat implements SmartLifecycle {
         CustomizableThreadFactory threads = new CustomizableThreadFactory("regfast-heartbeat-");
         threads.setDaemon(true);
         timer = Executors.newSingleThreadScheduledExecutor(threads);
-        var unused =
+        var _ =
                 timer.scheduleWithFixedDelay(
                         this::beat, INTERVAL_SECONDS, INTERVAL_SECONDS, TimeUnit.SECONDS);
     }

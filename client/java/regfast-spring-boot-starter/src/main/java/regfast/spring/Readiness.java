@@ -69,6 +69,7 @@ final class Readiness {
         }
 
         @Override
+        @SuppressWarnings("ReferenceEquality") // This method implements equals for the proxy.
         public Object invoke(Object proxy, Method method, Object[] arguments) {
             if (ReflectionUtils.isEqualsMethod(method)) {
                 return proxy == arguments[0];

@@ -19,8 +19,7 @@ record RegfastMetrics(Groups groups, RegfastMember member) implements MeterBinde
     public void bindTo(MeterRegistry registry) {
         groups.forEach(group -> bindGroup(registry, group));
         if (member != null) {
-            var unused =
-                    member.started().thenAccept(registration -> bindMember(registry, registration));
+            var _ = member.started().thenAccept(registration -> bindMember(registry, registration));
         }
     }
 

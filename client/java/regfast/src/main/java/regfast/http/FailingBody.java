@@ -48,7 +48,7 @@ final class FailingBody<T> implements BodySubscriber<T> {
                         source.cancel();
                     }
                 });
-        var unused =
+        var _ =
                 failure.thenAccept(error -> {
                     onError(new IOException(error.getMessage(), error));
                     source.cancel();

@@ -168,7 +168,7 @@ public final class OwnershipGuard {
             return acquire(key, false);
         }
         CompletableFuture<Admission> admission = admitAsync(key, header);
-        var unused = admission.thenAccept(Admission::markReadOnly);
+        var _ = admission.thenAccept(Admission::markReadOnly);
         return admission;
     }
 
@@ -179,7 +179,7 @@ public final class OwnershipGuard {
 
     private CompletableFuture<Admission> acquire(byte[] key, boolean isStream) {
         CompletableFuture<Admission> admission = member.acquireAsync(key, isStream, accept);
-        var unused = admission.thenRun(() -> member.served(key, 1));
+        var _ = admission.thenRun(() -> member.served(key, 1));
         return admission;
     }
 

@@ -109,7 +109,7 @@ public final class OwnershipHandler implements HttpHandler {
             replyAndClose(exchange, result.join());
             return;
         }
-        var unused =
+        var _ =
                 result.thenAccept(reply -> {
                     try {
                         replyAndClose(exchange, reply);

@@ -132,7 +132,7 @@ public final class Route {
         CompletableFuture<Void> isOver = new CompletableFuture<>();
         Runnable check =
                 () -> {
-                    var unused = hasMoved().thenAccept(moved -> endIf(moved, isOver));
+                    var _ = hasMoved().thenAccept(moved -> endIf(moved, isOver));
                 };
         Future<?> timer =
                 ((GroupWatch) watch).threads().schedule(delay, () -> isOver.complete(null));

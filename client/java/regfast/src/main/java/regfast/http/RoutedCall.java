@@ -61,7 +61,7 @@ final class RoutedCall<T> {
 
     /** Goes on after a step, unless that fails or the caller has canceled the request. */
     private <V> void then(CompletableFuture<V> step, Consumer<V> next) {
-        var unused =
+        var _ =
                 step.thenAccept(
                                 value -> {
                                     if (!result.isDone()) {
@@ -119,9 +119,9 @@ final class RoutedCall<T> {
                 watching.close();
                 throw e;
             }
-            var unused = failure.thenRun(() -> sent.cancel(true));
-            unused = result.handle((response, error) -> error == null ? null : cancel(sent));
-            unused = sent.handle(this::finish).exceptionally(RoutedCall.this::fail);
+            var _ = failure.thenRun(() -> sent.cancel(true));
+            var _ = result.handle((response, error) -> error == null ? null : cancel(sent));
+            var _ = sent.handle(this::finish).exceptionally(RoutedCall.this::fail);
         }
 
         private Void cancel(CompletableFuture<?> sent) {

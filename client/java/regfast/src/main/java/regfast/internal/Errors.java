@@ -44,8 +44,10 @@ public final class Errors {
     }
 
     public static RegfastException keyTooLong(byte[] key) {
-        String text = "a key of %d bytes cannot be handed over; use at most %d";
-        return new RegfastException(Code.INVALID, text.formatted(key.length, Checks.MAX_KEY_SIZE));
+        return new RegfastException(
+                Code.INVALID,
+                "a key of %d bytes cannot be handed over; use at most %d"
+                        .formatted(key.length, Checks.MAX_KEY_SIZE));
     }
 
     /** Returns the error with which a future has failed, given what a dependent stage sees. */

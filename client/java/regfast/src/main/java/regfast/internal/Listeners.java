@@ -71,7 +71,7 @@ public final class Listeners {
             return found;
         }
         CompletableFuture<T> result = threads.inPool(found);
-        var unused = result.whenComplete((value, error) -> subscription.close());
+        var _ = result.whenComplete((value, error) -> subscription.close());
         return result;
     }
 

@@ -94,7 +94,7 @@ public final class Threads {
     /** Returns a future with the same result, whose dependent stages run in the pool. */
     public <T> CompletableFuture<T> inPool(CompletableFuture<T> source) {
         CompletableFuture<T> result = new CompletableFuture<>();
-        var unused =
+        var _ =
                 source.whenCompleteAsync(
                         (value, error) -> {
                             if (error == null) {
@@ -112,7 +112,7 @@ public final class Threads {
             CompletableFuture<T> future, Duration timeout, Supplier<RegfastException> error) {
         if (!future.isDone()) {
             Future<?> expiry = schedule(timeout, () -> future.completeExceptionally(error.get()));
-            var unused = future.whenComplete((value, failure) -> expiry.cancel(false));
+            var _ = future.whenComplete((value, failure) -> expiry.cancel(false));
         }
         return future;
     }
@@ -141,7 +141,7 @@ public final class Threads {
         } catch (OutOfMemoryError noThread) {
             // The process may be at its limit of threads. The tasks wait until that is over.
             try {
-                var unused =
+                var _ =
                         timer.schedule(
                                 this::startWorker, RETRY_START_MILLIS, TimeUnit.MILLISECONDS);
             } catch (OutOfMemoryError noTimer) {

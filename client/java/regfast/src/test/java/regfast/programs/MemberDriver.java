@@ -152,7 +152,7 @@ public final class MemberDriver {
                     ended.complete(null);
                 };
         member.watch().onChange(listener);
-        var unused = member.setWeight(999);
+        var _ = member.setWeight(999);
         ended.join();
     }
 }

@@ -245,7 +245,7 @@ public final class Scenarios {
                 List.of(member.registered(), watch.ready(), client.groups(), member.setWeight(5));
         Thread main = Thread.currentThread();
         for (CompletableFuture<?> future : futures) {
-            var unused = future.thenRun(() -> blockUnless(main));
+            var _ = future.thenRun(() -> blockUnless(main));
         }
         until(() -> member.member().filter(listed -> listed.weight() == 5).isPresent());
         Member before = member.member().orElseThrow();

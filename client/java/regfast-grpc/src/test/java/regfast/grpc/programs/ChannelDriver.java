@@ -179,7 +179,7 @@ public final class ChannelDriver {
     private void begin(String name, String variant, String key) {
         var results = new LinkedBlockingQueue<String>();
         pending.put(name, results);
-        var unused =
+        var _ =
                 CompletableFuture.runAsync(
                         () -> results.add(call(variant, key)), task -> new Thread(task).start());
     }

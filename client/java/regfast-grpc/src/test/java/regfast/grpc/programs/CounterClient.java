@@ -68,7 +68,7 @@ final class CounterClient {
     }
 
     private void schedule(int number, long delay) {
-        var unused = senders.schedule(() -> add(number), delay, MILLISECONDS);
+        var _ = senders.schedule(() -> add(number), delay, MILLISECONDS);
     }
 
     private void add(int number) {

@@ -120,7 +120,7 @@ public final class Counters {
         Registration member = client.register(service.build());
         server.start(member, store);
         member.setHealthy();
-        var unused =
+        var _ =
                 member.registered()
                         .whenComplete((done, error) -> System.err.println("registered: " + error));
         STOPPING.await();

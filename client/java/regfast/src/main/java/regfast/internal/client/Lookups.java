@@ -65,7 +65,7 @@ final class Lookups {
         Call<T> call = new Call<>(query);
         pending.add(call);
         Future<?> timer = threads.schedule(cluster.timeout(), call::finish);
-        var unused =
+        var _ =
                 call.result.whenComplete((value, error) -> {
                     pending.remove(call);
                     timer.cancel(false);
@@ -119,7 +119,7 @@ final class Lookups {
             Duration delay = Durations.min(Search.HEDGE_DELAY, cluster.timeout().dividedBy(2));
             Future<?> hedge = threads.schedule(delay, () -> searchInBackground(used, query));
             CompletableFuture<Reply> future = used.request(query.op(), query.request().toBytes());
-            var unused =
+            var _ =
                     future.whenComplete((reply, error) -> {
                         hedge.cancel(false);
                         onOutcome(
@@ -141,7 +141,7 @@ final class Lookups {
         }
 
         void retryAfterSearch(Connection used) {
-            var unused = startSearch(used, query).thenRun(this::attempt);
+            var _ = startSearch(used, query).thenRun(this::attempt);
         }
 
         void finish() {
@@ -182,7 +182,7 @@ final class Lookups {
     }
 
     private void searchInBackground(Connection old, Query<?> query) {
-        var unused = startSearch(old, query);
+        var _ = startSearch(old, query);
     }
 
     /** Searches for a better connection than one that is still in use. The future never fails. */

@@ -137,12 +137,12 @@ public final class EncodedMap<V> implements Exclusive.Store {
         }
         Objects.requireNonNull(encoded, "the result of the encoder");
         if (encoded.length > MessageReader.MAX_VALUE_SIZE) {
-            String text =
-                    "the value of %s has %d bytes, and only %d can move; use Exclusive.Store.pack"
-                            + " instead of a map, which allows many entries for a key";
             throw new RegfastException(
                     Code.INVALID,
-                    text.formatted(describe(key), encoded.length, MessageReader.MAX_VALUE_SIZE));
+                    ("the value of %s has %d bytes, and only %d can move; use Exclusive.Store.pack"
+                                    + " instead of a map, which allows many entries for a key")
+                            .formatted(
+                                    describe(key), encoded.length, MessageReader.MAX_VALUE_SIZE));
         }
         return encoded.clone();
     }

@@ -230,7 +230,7 @@ final class Inbox {
         void awaitEnd() {
             try {
                 if (isBody) {
-                    var unused = read();
+                    var _ = read();
                 }
             } catch (IOException ignored) {
                 // The message has been taken, so its reply must not change.

@@ -65,7 +65,7 @@ final class KeyLocks {
     }
 
     private synchronized KeyLock retain(String key) {
-        KeyLock keyLock = locks.computeIfAbsent(key, unused -> new KeyLock());
+        KeyLock keyLock = locks.computeIfAbsent(key, _ -> new KeyLock());
         keyLock.referenceCount++;
         return keyLock;
     }
@@ -79,14 +79,16 @@ final class KeyLocks {
 
     private void acquire(String key, KeyLock lock) {
         if (lock.owner == Thread.currentThread()) {
-            String text = "the key '%s' is written within its own update; return the value instead";
-            throw new IllegalStateException(text.formatted(Errors.cleanText(key)));
+            throw new IllegalStateException(
+                    "the key '%s' is written within its own update; return the value instead"
+                            .formatted(Errors.cleanText(key)));
         }
         boolean isLocked = tryLock(lock, Deadline.after(timeout));
         if (!isLocked) {
-            String text = "other updates of the key '%s' have taken %d ms; keep them short";
             throw new RegfastException(
-                    Code.UNAVAILABLE, text.formatted(Errors.cleanText(key), timeout.toMillis()));
+                    Code.UNAVAILABLE,
+                    "other updates of the key '%s' have taken %d ms; keep them short"
+                            .formatted(Errors.cleanText(key), timeout.toMillis()));
         }
         lock.owner = Thread.currentThread();
     }

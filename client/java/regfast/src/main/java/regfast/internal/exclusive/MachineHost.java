@@ -274,7 +274,7 @@ final class MachineHost implements Host {
     private void stopTimers() {
         boolean wereRunning = map.timers.stop();
         if (wereRunning) {
-            var unused = threads.schedule(timeout, map.timers::abandonCalls);
+            var _ = threads.schedule(timeout, map.timers::abandonCalls);
         }
     }
 
@@ -416,14 +416,14 @@ final class MachineHost implements Host {
     void install(Arrival arrival, MessageReader entry) {
         long position = entry.position();
         if (entry.isOversized()) {
-            update(unused -> arrival.skip(position));
+            update(_ -> arrival.skip(position));
             return;
         }
         synchronized (storeLock) {
-            boolean isWanted = apply(unused -> !isClosed && arrival.wants(position));
+            boolean isWanted = apply(_ -> !isClosed && arrival.wants(position));
             if (isWanted) {
                 boolean isStored = tryToInstall(entry);
-                update(unused -> arrival.installed(now(), position, isStored));
+                update(_ -> arrival.installed(now(), position, isStored));
             }
         }
     }
@@ -549,7 +549,7 @@ final class MachineHost implements Host {
         try {
             reply = Reply.of(delivery.send());
         } catch (Exception | Error e) {
-            boolean isAborted = apply(unused -> !deliveries.containsKey(message));
+            boolean isAborted = apply(_ -> !deliveries.containsKey(message));
             if (message.envelope.kind != Kind.ANSWER && !isAborted) {
                 String details = "to " + message.envelope.receiver.id() + " at " + message.address;
                 warnings.rarely("a message of the exclusive handover has failed", details, e);
@@ -595,7 +595,7 @@ final class MachineHost implements Host {
                     "the store cannot drop or reset keys, or report their conflict",
                     "they are not served meanwhile",
                     e);
-            return await(unused -> isClosed, Deadline.after(CLEANUP_RETRY_DELAY));
+            return await(_ -> isClosed, Deadline.after(CLEANUP_RETRY_DELAY));
         }
         synchronized (this) {
             change(() -> machine.cleared(cleanup));

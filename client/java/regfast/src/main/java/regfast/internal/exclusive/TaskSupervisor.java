@@ -64,7 +64,10 @@ final class TaskSupervisor {
 
     private void reportFailure(String key, Throwable error) {
         failureCount.incrementAndGet();
-        String text = "a task has failed, and will be started again (the key '%s')";
-        log.log(System.Logger.Level.ERROR, text.formatted(Errors.cleanText(key)), error);
+        log.log(
+                System.Logger.Level.ERROR,
+                "a task has failed, and will be started again (the key '%s')"
+                        .formatted(Errors.cleanText(key)),
+                error);
     }
 }

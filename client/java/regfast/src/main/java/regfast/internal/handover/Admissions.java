@@ -42,7 +42,7 @@ public final class Admissions {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             admission.cancel(false);
-            var unused = admission.thenAccept(Admission::close);
+            var _ = admission.thenAccept(Admission::close);
             throw new RegfastException(Code.MISDIRECTED, "the wait for a key was interrupted", e);
         }
     }
@@ -50,7 +50,7 @@ public final class Admissions {
     /** Returns a future with the same outcome. If that is canceled, a late admission is closed. */
     static CompletableFuture<Admission> cancelable(CompletableFuture<Admission> from) {
         CompletableFuture<Admission> to = new CompletableFuture<>();
-        var unused =
+        var _ =
                 from.whenComplete((admission, error) -> {
                     if (error != null) {
                         to.completeExceptionally(Errors.unwrap(error));

@@ -43,7 +43,7 @@ public final class Ownerships {
                 Admissions.cancelable(
                         inPool.exceptionallyCompose(
                                 refusal -> orAccepted(member, key, accept, refusal)));
-        var unused = result.whenComplete((admission, error) -> held.cancel(false));
+        var _ = result.whenComplete((admission, error) -> held.cancel(false));
         return result;
     }
 
@@ -118,7 +118,7 @@ public final class Ownerships {
         }
 
         private void check() {
-            var unused =
+            var _ =
                     checkRing(member, key, accept)
                             .exceptionally(refusal -> {
                                 keyMoved();

@@ -125,7 +125,7 @@ public final class LeasedRegistration implements Registration {
         }
         tasks.add(threads.submit(address::awaitServer));
         OPEN.put(this, MemberName.of(this));
-        var unused = closed.thenRun(() -> OPEN.remove(this));
+        var _ = closed.thenRun(() -> OPEN.remove(this));
         renewer.start(load::inherit);
     }
 

@@ -91,7 +91,7 @@ public final class Connection implements AutoCloseable {
 
     /** Runs an action that does not block when the connection ends, or now if it has ended. */
     public void onEnd(Runnable action) {
-        var unused = end.thenRun(action);
+        var _ = end.thenRun(action);
     }
 
     public void authenticate(String newToken, Deadline deadline)
@@ -108,7 +108,7 @@ public final class Connection implements AutoCloseable {
         CompletableFuture<Reply> reply = new CompletableFuture<>();
         int id = nextId();
         calls.put(id, reply);
-        var unused = reply.whenComplete((result, error) -> calls.remove(id));
+        var _ = reply.whenComplete((result, error) -> calls.remove(id));
         send(op, id, payload);
         if (end.isDone()) {
             reply.completeExceptionally(end.join());

@@ -55,7 +55,7 @@ final class Spreader {
     }
 
     private int chooseCopy(long position, int copies) {
-        HotKey key = hotKeys.computeIfAbsent(position, unused -> new HotKey());
+        HotKey key = hotKeys.computeIfAbsent(position, _ -> new HotKey());
         if (key.owners.length < copies) {
             key.owners = ring.owners(position, Math.min(2 * copies, MAX_COPIES));
         }

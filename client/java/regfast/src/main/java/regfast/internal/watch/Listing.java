@@ -44,7 +44,7 @@ public record Listing(
     /** Has the result of {@link Collections#binarySearch}. */
     static int indexOf(List<Entry> entries, String id) {
         return Collections.binarySearch(
-                entries, null, (entry, unused) -> Names.BYTEWISE.compare(entry.member().id(), id));
+                entries, null, (entry, _) -> Names.BYTEWISE.compare(entry.member().id(), id));
     }
 
     /** Returns the WATCH with which the same registry sends only what has changed since. */

@@ -69,8 +69,6 @@ public record ListedMember(
 
     private static final Pattern WEIGHT = Pattern.compile("0*[0-9]{1,5}");
 
-    /** The first point of a member is never disabled, and the digits do not end with a zero. */
-
     /** Reads a record, without its size. It skips the fields that a later release has appended. */
     public static ListedMember decode(byte[] record) throws ProtocolException {
         Decoder in = new Decoder(record);
