@@ -218,7 +218,7 @@ public final class Exclusive {
     /** Returns a builder with these settings, in which the transport is set as a sender. */
     public Builder toBuilder() {
         return builder(store)
-                .secret(secrets.get(0))
+                .secret(secrets.getFirst())
                 .secondSecret(secrets.size() > 1 ? secrets.get(1) : "")
                 .batches(batches)
                 .sender(sender);

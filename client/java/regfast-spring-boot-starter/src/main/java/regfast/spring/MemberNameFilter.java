@@ -31,8 +31,7 @@ record MemberNameFilter(RegfastMember member) implements Filter {
             return;
         }
         // A standalone application may have been registered from outside, under any name.
-        if (member.isStandalone()
-                || MemberName.isAccepted(names.get(names.size() - 1), ownName())) {
+        if (member.isStandalone() || MemberName.isAccepted(names.getLast(), ownName())) {
             chain.doFilter(new WithoutName(http), response);
             return;
         }

@@ -54,8 +54,7 @@ final class AdmittedRequest extends ExchangeView {
     void sendHeaders(int status, long length) throws IOException {
         Headers headers = exchange.getResponseHeaders();
         String method = exchange.getRequestMethod();
-        // In JDK 17, putAll does not normalize the names.
-        headers.keySet().removeIf(OwnershipGuard.MISDIRECTED_HEADER::equalsIgnoreCase);
+        headers.remove(OwnershipGuard.MISDIRECTED_HEADER);
         run(() -> {
             exchange.sendResponseHeaders(status, length);
             unsentBytes = length == 0 ? -1 : length;

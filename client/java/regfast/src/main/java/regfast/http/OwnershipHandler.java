@@ -90,7 +90,7 @@ public final class OwnershipHandler implements HttpHandler {
 
     private boolean isForAnotherMember(HttpExchange exchange) {
         List<String> names = exchange.getRequestHeaders().get(MemberName.HEADER);
-        return names != null && !guard.acceptsName(names.get(names.size() - 1));
+        return names != null && !guard.acceptsName(names.getLast());
     }
 
     private static void refuse(HttpExchange exchange, OwnershipGuard.Reply reply)

@@ -91,7 +91,7 @@ public final class Errors {
         try {
             return round.run();
         } catch (RuntimeException | Error e) {
-            Thread.sleep(PAUSE_AFTER_ERROR.toMillis());
+            Thread.sleep(PAUSE_AFTER_ERROR);
             log(e);
             return true;
         }

@@ -105,7 +105,7 @@ final class ClusterClient implements Client {
             throw new RegfastException(
                     Code.LIMIT, "over " + MAX_GROUPS + " groups are listed; check the registry");
         }
-        String last = found.isEmpty() ? "" : found.get(found.size() - 1);
+        String last = found.isEmpty() ? "" : found.getLast();
         return lookups.send(Query.groups(last))
                 .thenCompose(page -> {
                     found.addAll(page.names());

@@ -91,7 +91,7 @@ final class Lookups {
             this.query = query;
             this.last =
                     Outcome.failed(
-                            cluster.registries().given().get(0),
+                            cluster.registries().given().getFirst(),
                             null,
                             new SocketTimeoutException());
         }

@@ -43,7 +43,7 @@ final class Delivery {
         interrupter.exit();
         Envelope envelope = message.envelope;
         OutputStream out = new AbortableStream(transport);
-        MessageWriter writer = new MessageWriter(out, envelope, options.secrets().get(0));
+        MessageWriter writer = new MessageWriter(out, envelope, options.secrets().getFirst());
         if (envelope.kind.hasEntries()) {
             boolean mayEnd = host.pack(message, writer);
             if (!mayEnd) {

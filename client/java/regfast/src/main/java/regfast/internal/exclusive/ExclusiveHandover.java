@@ -67,7 +67,7 @@ public final class ExclusiveHandover {
     }
 
     public void start() {
-        if (log.service().exclusive().orElseThrow().secrets().get(0).isEmpty()) {
+        if (log.service().exclusive().orElseThrow().secrets().getFirst().isEmpty()) {
             log.log(
                     WARNING,
                     "the exclusive handover has no secret, so whoever reaches this member can read"

@@ -25,8 +25,8 @@ import regfast.internal.HostPort;
 import regfast.internal.exclusive.rules.Reply;
 
 /**
- * Sends each message as one HTTP/1.1 request on a new connection. The clients of JDK 17 do not fit:
- * HttpClient has threads that cannot be ended, and HttpURLConnection ignores interrupts.
+ * Sends each message as one HTTP/1.1 request on a new connection. The JDK's clients do not fit:
+ * HttpClient has no output stream for a body, and HttpURLConnection ignores interrupts.
  */
 public final class HttpSender implements Exclusive.Sender {
     public static final String PATH = "/.regfast/handover";

@@ -90,7 +90,7 @@ final class WarmTransfer implements Transfer {
                 } finally {
                     slots.release();
                 }
-                Thread.sleep(RETRY_DELAY.toMillis());
+                Thread.sleep(RETRY_DELAY);
             }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();

@@ -104,7 +104,7 @@ public final class LeasedRegistration implements Registration {
 
     private static void checkSecret(Service service, Credentials credentials) {
         boolean lacksSecret =
-                service.exclusive().filter(e -> e.secrets().get(0).isEmpty()).isPresent();
+                service.exclusive().filter(e -> e.secrets().getFirst().isEmpty()).isPresent();
         if (lacksSecret && (credentials.usesTls() || !credentials.token().isEmpty())) {
             throw new IllegalArgumentException(
                     "exclusive: the secret is empty, but the cluster is secured; give all members"

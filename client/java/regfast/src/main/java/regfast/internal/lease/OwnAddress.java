@@ -130,7 +130,7 @@ final class OwnAddress {
         }
         List<InetAddress> own = ownAddresses(peers);
         if (!own.isEmpty() && (isRouted || firstListening(own, registryPort, null) != null)) {
-            preferred = own.get(0);
+            preferred = own.getFirst();
         }
     }
 

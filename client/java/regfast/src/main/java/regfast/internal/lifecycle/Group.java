@@ -34,7 +34,7 @@ public record Group(Copy copy, boolean isUnknown, String obstacle) {
 
     /** Returns the weight of a leased member that states none, in v2 and crc32. */
     public static int defaultWeight(String placement, List<Member> members) {
-        boolean isInEtcd = !members.isEmpty() && members.get(0).source().equals("etcd");
+        boolean isInEtcd = !members.isEmpty() && members.getFirst().source().equals("etcd");
         return placement.equals("crc32") && !isInEtcd ? 10000 : USUAL_WEIGHT;
     }
 

@@ -114,7 +114,7 @@ final class Balancer {
         double load = other.value + loads.stream().mapToDouble(average -> average.value).sum();
         double error = Math.sqrt(squares.value / (2 * SMOOTHING));
         if (report == 0 || !isNear(load, report, 2 * error)) {
-            report = Math.min(Math.max(Math.round(load), 1), MAX_REPORT);
+            report = Math.clamp(Math.round(load), 1, MAX_REPORT);
         }
 
         Optional<View> listed = view.filter(View::isCurrent);

@@ -106,7 +106,7 @@ public final class Search<T> {
      * call.
      */
     public Outcome<T> run(Deadline deadline) throws InterruptedException {
-        Target first = queue.get(0);
+        Target first = queue.getFirst();
         boolean isComplete = false;
         try {
             hedge(deadline);

@@ -126,7 +126,7 @@ public final class MoveTracker implements Tracker {
     }
 
     private void remember(Ring ring) {
-        if (ring == history.get(history.size() - 1)) {
+        if (ring == history.getLast()) {
             return;
         }
         long bytes = history.stream().skip(1).mapToLong(Ring::bytes).sum();

@@ -89,7 +89,7 @@ final class Batches {
     private double fitsInBatch(Size size) {
         int memberCount = machine.view.members().size();
         int labelCount = machine.keys.labels.spans().size();
-        int divisor = Math.min(Math.max(memberCount, MIN_BATCH_DIVISOR), MAX_BATCH_DIVISOR);
+        int divisor = Math.clamp(memberCount, MIN_BATCH_DIVISOR, MAX_BATCH_DIVISOR);
         int target = Math.max(machine.options.batchBudget() / divisor, LABEL_COST * labelCount);
         return (double) target / Math.max(size.bytes() + ENTRY_COST * size.entries(), 1);
     }

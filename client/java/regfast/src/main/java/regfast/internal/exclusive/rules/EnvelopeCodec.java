@@ -145,7 +145,7 @@ final class EnvelopeCodec {
             long first = in.getLong();
             long last = in.getLong();
             require(!isBelow(last, first));
-            require(spans.isEmpty() || isBelow(spans.get(spans.size() - 1).last(), first));
+            require(spans.isEmpty() || isBelow(spans.getLast().last(), first));
             long generation = in.getLong();
             long unusedSince = in.getLong();
             boolean isAuthoritative = (in.get() & 1) != 0;

@@ -88,7 +88,7 @@ record Labels(List<Span> spans) {
         sorted.sort((a, b) -> Long.compareUnsigned(a.first, b.first));
         List<Span> result = new ArrayList<>(sorted.size());
         for (Span span : sorted) {
-            Span previous = result.isEmpty() ? null : result.get(result.size() - 1);
+            Span previous = result.isEmpty() ? null : result.getLast();
             boolean isAdjacent = previous != null && previous.last + 1 == span.first;
             if (isAdjacent && previous.label.equals(span.label)) {
                 result.set(result.size() - 1, new Span(previous.first, span.last, span.label));

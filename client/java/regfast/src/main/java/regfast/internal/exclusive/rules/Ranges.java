@@ -47,7 +47,7 @@ public final class Ranges {
     /** Merges halves, so that each range is copied only a few times. */
     private static Ranges unite(List<Ranges> sets) {
         if (sets.size() == 1) {
-            return sets.get(0);
+            return sets.getFirst();
         }
         int half = sets.size() / 2;
         return unite(sets.subList(0, half)).union(unite(sets.subList(half, sets.size())));
