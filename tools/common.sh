@@ -253,6 +253,41 @@ thin_progress()
     done
 }
 
+# Whether javac is of Java 25 or later, and mvn is Maven 3.10 or later and runs on such a JDK.
+has_new_java()
+{
+    local versions='javac ([0-9]+).*Apache Maven ([0-9]+)\.([0-9]+).*Java version: ([0-9]+)'
+    [[ $(javac -version 2>&1 && mvn --batch-mode --version 2>&1) =~ $versions ]] &&
+        ((BASH_REMATCH[1] >= 25 && BASH_REMATCH[4] >= 25 && BASH_REMATCH[2] * 100 + BASH_REMATCH[3] >= 310))
+}
+
+# client/java needs a newer JDK and Maven than Debian has. The Maven of conda-forge is too old as well,
+# so it only fetches the official one. Exits the script if that fails.
+use_new_java()
+{
+    has_new_java && return
+    local directory=$PWD/build/java jdk=25.0.2 maven=3.10.3 certificate
+    local sha256=b1700e1b386c37af31b844749c33b478b7074646af6bd7f399eede47538176a1
+    local archive=$directory/apache-maven-$maven-bin.tar.gz
+    local needs="client/java needs JDK 25 and Maven 3.10 or later; put them into the PATH"
+    export JAVA_HOME=$directory/conda/lib/jvm PATH=$directory/maven/bin:$directory/conda/lib/jvm/bin:$PATH
+    [[ -x $directory/maven/bin/mvn ]] && has_new_java && return
+    command -v micromamba >/dev/null || die 2 "$needs, or install micromamba, with which this script fetches them"
+    say "installing JDK $jdk and Maven $maven into build/java"
+    rm -rf "$directory"
+    micromamba create -q -y -p "$directory/conda" -c conda-forge "openjdk=$jdk" maven=3.9.16 ||
+        die 2 "micromamba could not install JDK $jdk. $needs"
+    # Like Debian's JDK, this one must trust the host's private CAs, such as that of a proxy.
+    for certificate in /usr/local/share/ca-certificates/*.crt; do
+        [[ ! -e $certificate ]] || keytool -importcert -cacerts -noprompt -alias "$certificate" -file "$certificate"
+    done
+    "$directory/conda/bin/mvn" --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
+        "-Dartifact=org.apache.maven:apache-maven:$maven:tar.gz:bin" "-DoutputDirectory=$directory"
+    sha256sum --check --quiet <<<"$sha256  $archive" || die 2 "could not download Maven $maven. $needs"
+    tar -xf "$archive" --one-top-level="$directory/maven" --strip-components=1 || die 2 "could not unpack $archive"
+    hash -r
+}
+
 # with_huge_pages COMMAND...: for compilers and analyzers. They follow pointers through a large heap, and
 # take up to a fifth less time if it has huge pages (glibc 2.35; others ignore this).
 with_huge_pages()

@@ -9,9 +9,7 @@ all_parts=(slow libraries sharding sanitizers serial long soak packages systems 
 parts=("${all_parts[@]}")
 
 toolchain_needs='
-default-jdk-headless command javac
 golang-go            command go
-maven                command mvn
 '
 declare -A part_needs
 part_needs[slow]=$ci_needs'

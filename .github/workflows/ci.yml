@@ -32,6 +32,10 @@ jobs:
         with:
           fetch-depth: 0 # clang-tidy reads the files that changed
           persist-credentials: false
+      # tools/test installs the JDK and Maven with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Test
         shell: bash
         env:

@@ -29,6 +29,10 @@ jobs:
           go-version: ${{ env.GO_RELEASE }}
           check-latest: true
           cache: false
+      # tools/release installs the JDK and Maven with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Build
         run: |
           git config --global safe.directory "$PWD"

@@ -101,7 +101,7 @@ def build_python(_, tree, build_dir):
 
 
 def build_java(work, *_):
-    require("apt install maven default-jdk-headless", "mvn", "--version")
+    require("install JDK 25 and Maven 3.10", "mvn", "--version")
     return *bench_jvm(work), "regfast.bench.RemoteLookups"
 
 

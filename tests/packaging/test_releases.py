@@ -3,9 +3,11 @@
 
 import platform
 import re
+import shutil
 import time
 
 import pytest
+from harness import need
 from harness.debian import Debian
 
 pytestmark = pytest.mark.systems
@@ -25,6 +27,9 @@ PIP = "apt-get install -y python3-venv; python3 -m venv venv; venv/bin/pip insta
 def test_a_bare_system_builds_and_passes(cluster, capsys, release, user, commands):
     debian = Debian(cluster, release)
     debian.add_clone(user)
+    if any(command.startswith("tools/release") for command in commands):
+        need("micromamba")  # which installs the JDK and Maven
+        shutil.copy(shutil.which("micromamba"), debian.root / "usr/local/bin")
     for command in commands:
         start = time.monotonic()
         output = debian.run(command, user)

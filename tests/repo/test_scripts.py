@@ -79,6 +79,27 @@ def test_without_apt_the_command_is_printed(manager, advice):
     assert advice in shell(f"{system} install_packages '{needs}'", code=2)
 
 
+@pytest.mark.parametrize(
+    "javac, maven, jdk_of_maven, code",
+    [
+        ("25.0.3", "3.10.3", "25.0.3", 0),
+        ("26", "4.0.0", "26", 0),
+        ("17.0.9", "3.10.3", "25.0.3", 2),
+        ("25.0.3", "3.9.16", "25.0.3", 2),
+        ("25.0.3", "3.10.3", "17.0.9", 2),
+    ],
+)
+def test_an_old_jdk_or_maven_needs_micromamba(tmp_path, javac, maven, jdk_of_maven, code):
+    output = shell(
+        f"""cd {tmp_path}; PATH={tmp_path}
+        javac() {{ echo 'javac {javac}'; }}
+        mvn() {{ echo 'Apache Maven {maven}'; echo 'Java version: {jdk_of_maven}, vendor: Debian'; }}
+        use_new_java""",
+        code,
+    )
+    assert re.search("JDK 25 and Maven 3.10.*micromamba", output) if code else output == ""
+
+
 def test_without_apt_the_probes_find_what_this_build_has_used():
     assert shell('package_manager() { echo dnf; }; install_packages "$build_needs"') == ""
 
