@@ -35,6 +35,7 @@ public final class Credentials {
     private static final String DEFAULT_SERVER_NAME = "registry-group.regfast";
     private static final String[] PROTOCOLS = {"TLSv1.3"};
     private static final Pattern TOKEN = Pattern.compile("[!-~]{1,255}");
+    private static final Pattern PEM_END = Pattern.compile("-----END .*-----");
 
     private final String caFile;
     private final String serverName;
@@ -114,8 +115,14 @@ public final class Credentials {
         if (!usesTls() || caFile.equals(SYSTEM_CAS)) {
             return;
         }
-        byte[] pem = read("CA file", caFile).getBytes(ISO_8859_1);
+        String text = read("CA file", caFile);
+        byte[] pem = text.getBytes(ISO_8859_1);
         try {
+            // The JDK ignores an incomplete last block, so it would accept a half-written file.
+            int lastBlock = text.lastIndexOf("-----BEGIN");
+            if (lastBlock >= 0 && !PEM_END.matcher(text).find(lastBlock)) {
+                throw new CertificateException("the last certificate is incomplete");
+            }
             KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
             store.load(null, null);
             CertificateFactory parser = CertificateFactory.getInstance("X.509");
