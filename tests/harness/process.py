@@ -114,7 +114,9 @@ def shifted_clock(offset):
         "FAKETIME": offset,
         "FAKETIME_DONT_FAKE_MONOTONIC": 1,
         "FAKETIME_FORCE_MONOTONIC_FIX": 0,  # or timed waits on the monotonic clock return at once
-        "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0",
+        # ASan's allocator must not read the clock, or it enters libfaketime while that initializes itself.
+        "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "")
+        + ":verify_asan_link_order=0:allocator_release_to_os_interval_ms=-1",
     }
 
 
