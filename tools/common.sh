@@ -224,10 +224,10 @@ install_packages()
 # client/go needs a newer Go than Debian has. Debian's Go fetches the official one.
 use_new_go()
 {
-    local directory=$PWD/build/go version=1.26.12 module
+    local directory=$PWD/build/go version=1.27.5 module
     export GOPATH=${GOPATH:-$directory/path} GOCACHE=${GOCACHE:-$directory/cache}
     PATH=$directory/root/bin:$PATH
-    if ! [[ $(go env GOVERSION) =~ ^go1\.([0-9]+) ]] || ((BASH_REMATCH[1] < 26)); then
+    if ! [[ $(go env GOVERSION) =~ ^go1\.([0-9]+) ]] || ((BASH_REMATCH[1] < 27)); then
         say "installing Go $version into build/go"
         module=golang.org/toolchain@v0.0.1-go$version.linux-$(go env GOARCH)
         go mod download -modcacherw "$module" && mkdir -p "$directory" &&

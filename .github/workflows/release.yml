@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 env:
-  GO_RELEASE: "1.26"
+  GO_RELEASE: "1.27"
 
 jobs:
   build:

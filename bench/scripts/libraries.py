@@ -76,7 +76,7 @@ def build_c(work, _, build_dir):
 
 
 def build_go(work, tree, _):
-    require("install Go 1.26 or later", "go", "version")
+    require("install Go 1.27 or later", "go", "version")
     for name in "go.mod", "go.sum":
         shutil.copy(MODULE / "bench" / name, work)
     go("mod", "edit", f"-replace={MODULE_PATH}={tree / 'client/go'}", cwd=work)

@@ -266,8 +266,8 @@ func TestPanic(t *testing.T) { go panic("broken"); select {} }
 @pytest.mark.parametrize("tests", ["Late", "Race", "Late|Race", "Late|Wrong", "Late|Silent", "Late|Panic"])
 def test_go_tests_run_again_only_after_timeouts(report, tmp_path, tests):
     need("go")
-    (tmp_path / "go.mod").write_text(f"module {MODULE_PATH}/p\ngo 1.25.0\n")
-    (tmp_path / "go.work").write_text(f"go 1.25.0\nuse .\nuse {MODULE}\n")
+    (tmp_path / "go.mod").write_text(f"module {MODULE_PATH}/p\ngo 1.27.0\n")
+    (tmp_path / "go.work").write_text(f"go 1.27.0\nuse .\nuse {MODULE}\n")
     (tmp_path / "p_test.go").write_text(GO_TESTS.replace("MODULE", MODULE_PATH))
     python = in_the_first_run(f"""
         from harness.go import go_test

@@ -13,8 +13,8 @@ WORKDIR /src
 COPY . .
 RUN cmake -B build -G Ninja && cmake --build build && cmake --install build --strip
 RUN python3 -m venv /opt/venv && /opt/venv/bin/pip install './client/python[map]' uvicorn
-# Debian's Go is too old for the proxy, so it fetches the newest patch of Go 1.26.
-RUN version=$(go list -m -f '{{.Version}}' go@1.26) && \
+# Debian's Go is too old for the proxy, so it fetches the newest patch of Go 1.27.
+RUN version=$(go list -m -f '{{.Version}}' go@1.27) && \
     GOTOOLCHAIN=go$version CGO_ENABLED=0 GOBIN=/usr/local/bin go install -C client/go/cmd/regfast-proxy
 
 FROM $BASE

@@ -1,9 +1,9 @@
 module regfast/regfastgrpc
 
-go 1.26.0
+go 1.27.0
 
 require (
-	golang.org/x/sys v0.48.0
+	golang.org/x/sys v0.51.0
 	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 	regfast v0.0.0

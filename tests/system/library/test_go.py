@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The modules in client/go: their own tests, which start real registries, the Go tools, and the guide."""
 
-import os
 import re
 import shutil
 import subprocess
@@ -127,21 +126,9 @@ def test_grpc_recovers_from_a_long_outage(cluster, tmp_path, outage):
     check_recovery(here, there, outage, addrs, lambda name: caller.ask("call", keys[name]) == addrs[name])
 
 
-def test_the_core_module_asks_for_go_1_25():
+def test_the_core_module_asks_for_go_1_27():
     """The compiler and go vet then refuse newer features."""
-    assert go("list", "-m", "-f", "{{.GoVersion}}").stdout == "1.25.0\n"
-
-
-@pytest.mark.full
-@pytest.mark.realtime
-def test_the_core_module_with_go_1_25(build):
-    root = TOP / "build/go/oldest"
-    if not (root / "bin/go").exists():
-        need("micromamba")
-        run("micromamba", "create", "-q", "-y", "-p", root, "-c", "conda-forge", "go-nocgo=1.25", timeout=1800)
-    env = {"PATH": f"{root}/bin:{os.environ['PATH']}", "GOROOT": "", "GOTOOLCHAIN": "local", "RF_BUILD_DIR": build.dir}
-    assert go("env", "GOVERSION", env=env).stdout.startswith("go1.25.")
-    go_test("-parallel=8", "./...", env=env)
+    assert go("list", "-m", "-f", "{{.GoVersion}}").stdout == "1.27.0\n"
 
 
 @pytest.mark.full
