@@ -154,7 +154,7 @@ func (x *exchange) run(r *http.Request, trace *httptrace.ClientTrace) {
 
 func (x *exchange) send(ctx context.Context, r *http.Request, trace *httptrace.ClientTrace) (*http.Response, error) {
 	body := r.Body
-	// A buffered body stays readable after its client has departed, because forward.NewReverseProxy unwraps it.
+	// A buffered body stays readable after its client has departed, because closing it has no effect.
 	if body != nil && r.GetBody == nil {
 		streamed := newHalfClosingBody(x.limitCtx, r)
 		trace.GotConn = func(info httptrace.GotConnInfo) { streamed.conn = info.Conn.(*serverConn) }

@@ -55,6 +55,8 @@ func startWrite(t *testing.T, request string, timeout, handoverTimeout time.Dura
 		// The frontend prepares an upload in the same way.
 		http.NewResponseController(w).EnableFullDuplex()
 		w.Header().Set("Connection", "close")
+		r = r.WithContext(r.Context())
+		r.Body = io.NopCloser(r.Body)
 		if r.URL.Path == "/buffered" {
 			bufferBody(r)
 		}

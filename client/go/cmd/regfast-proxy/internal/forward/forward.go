@@ -70,10 +70,7 @@ func SocketOption(level, option, value int) Control {
 func NewReverseProxy(transport http.RoundTripper, rewrite func(*httputil.ProxyRequest), inspect func(*http.Response) error) *httputil.ReverseProxy {
 	return &httputil.ReverseProxy{
 		Transport: transport,
-		Rewrite: func(r *httputil.ProxyRequest) {
-			unwrapBufferedBody(r)
-			rewrite(r)
-		},
+		Rewrite:   rewrite,
 		ModifyResponse: func(response *http.Response) error {
 			err := inspect(response)
 			if conn, isUpgraded := response.Body.(io.ReadWriteCloser); isUpgraded {
@@ -85,15 +82,6 @@ func NewReverseProxy(transport http.RoundTripper, rewrite func(*httputil.ProxyRe
 		// The default log would get a line for each stream that a move ends.
 		ErrorLog:   log.New(io.Discard, "", 0),
 		BufferPool: &copyBuffers{sync.Pool{New: func() any { return new([copyBufferSize]byte) }}},
-	}
-}
-
-// unwrapBufferedBody removes the wrapper that ReverseProxy puts around a body, if the frontend has buffered that body.
-// The wrapper would hide from net/http that the body is in memory. It would also fail once the client has departed,
-// although a sidecar must still send the whole request then.
-func unwrapBufferedBody(r *httputil.ProxyRequest) {
-	if r.Out.Body != nil && r.In.GetBody != nil {
-		r.Out.Body = r.In.Body
 	}
 }
 

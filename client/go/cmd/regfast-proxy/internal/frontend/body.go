@@ -209,11 +209,12 @@ func (r *bufferReader) Read(p []byte) (int, error) {
 }
 
 // An upload is a body that is passed on as it arrives. It may take any time while it makes progress.
-// Close it before the handler returns.
+// Close it before the handler returns. Unlike that of net/http's body, its Close never waits for the client.
 type upload struct {
 	source     io.Reader
 	timeout    time.Duration
 	isComplete atomic.Bool
+	isClosed   atomic.Bool
 
 	mu sync.Mutex
 	// control is nil once the upload is closed or complete.
@@ -221,6 +222,9 @@ type upload struct {
 }
 
 func (u *upload) Read(p []byte) (int, error) {
+	if u.isClosed.Load() && !u.isComplete.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
 	u.setDeadline(time.Now().Add(u.timeout))
 	n, err := u.source.Read(p)
 	if err == io.EOF {
@@ -245,5 +249,6 @@ func (u *upload) Close() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.control = nil
+	u.isClosed.Store(true)
 	return nil
 }

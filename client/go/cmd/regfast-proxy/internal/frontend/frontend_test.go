@@ -138,6 +138,7 @@ func TestHeaderFieldsAreLimited(t *testing.T) {
 	p := start(t, "url", 10)
 	p.expect(200, p.send(head("/", strings.Repeat("A: b\r\n", 99)+"X-Forwarded-For: a\r\n")))
 	p.expect(431, p.send(head("/", strings.Repeat("A: b\r\n", 100))))
+	p.expect(431, p.send(head("/", strings.Repeat("A: b\r\n", http.DefaultMaxHeaderValueCount))))
 }
 
 func TestRequestsBeyondTheLimitGet503(t *testing.T) {
@@ -293,6 +294,27 @@ func TestASlowBodyIsPassedOnBeforeItsEnd(t *testing.T) {
 			p.expectText(reply, piece)
 		}
 		p.takeWholeBudget()
+	}
+}
+
+// ReverseProxy closes the body before it returns.
+func TestAStalledUploadDoesNotDelayAnErrorReply(t *testing.T) {
+	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+	c := newConfig("url", 1)
+	rewrite := func(r *httputil.ProxyRequest) { c.Headers.Rewrite(r, "http", "server") }
+	p := startBefore(t, c, forward.NewReverseProxy(&http.Transport{DialContext: refuse}, rewrite, nil))
+	p.expect(502, p.send(head("/", "Content-Length: 2\r\n")+"a"))
+}
+
+// The goroutine that sends an upload to the next hop can outlive the handler.
+func TestAnUploadCannotBeReadOnceItIsClosed(t *testing.T) {
+	for size, expected := range map[int64]error{1: http.ErrBodyReadAfterClose, 3: io.EOF} {
+		body := &upload{source: strings.NewReader("ab"), control: http.NewResponseController(httptest.NewRecorder())}
+		rt.Must(io.ReadAll(io.LimitReader(body, size)))
+		body.Close()
+		if n, err := body.Read(make([]byte, 1)); n != 0 || err != expected {
+			t.Errorf("got %d bytes and %v, and not %v", n, err, expected)
+		}
 	}
 }
 

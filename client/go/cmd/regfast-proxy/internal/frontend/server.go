@@ -131,6 +131,8 @@ func (c *Config) startServer(port net.Listener, handler http.Handler) *http.Serv
 		ErrorLog:          log.New(connectionLog{}, "", 0),
 		// That handler would read a body without a time limit.
 		DisableGeneralOptionsHandler: true,
+		// A load balancer may share one HTTP/2 connection among visitors, and none of them may starve the others.
+		DisableClientPriority: true,
 	}
 	go func() {
 		if err := server.Serve(port); err != http.ErrServerClosed {
