@@ -88,8 +88,8 @@ func isLocalIP(ip netip.Addr) bool {
 func listens(ip netip.Addr, port uint16) bool {
 	probe, err := net.DialTimeout("tcp", netip.AddrPortFrom(ip, port).String(), probeTimeout)
 	if err != nil {
-		var netErr net.Error
-		return errors.As(err, &netErr) && netErr.Timeout()
+		netErr, ok := errors.AsType[net.Error](err)
+		return ok && netErr.Timeout()
 	}
 	probe.Close()
 	return true

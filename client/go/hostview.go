@@ -41,7 +41,7 @@ func convertMembers(members []*Member) []exclusive.Member {
 	for i, m := range members {
 		progress, isExclusive := m.Meta[exclusiveKey]
 		converted[i] = exclusive.Member{
-			Name: exclusive.Name{ID: m.ID, Instance: m.Instance}, Addr: m.Addr, State: exclusive.Running,
+			ID: m.ID, Instance: m.Instance, Addr: m.Addr, State: exclusive.Running,
 			IsJoining: progress == lifecycle.StatusJoining, IsHealthy: m.Healthy,
 			IsAtRest: exclusive.IsAtRest(progress), PointsDigest: pointsDigest(m),
 		}

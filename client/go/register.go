@@ -403,8 +403,7 @@ func (r *Registration) SetHealth(err error) {
 	if err != nil {
 		health = lifecycle.Health{IsUnhealthy: true, Output: cleanText(err.Error())}
 	}
-	var netErr net.Error
-	if errors.As(err, &netErr) && netErr.Timeout() {
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
 		health.Failure = lifecycle.FailureTimeout
 	}
 	r.report(func() {

@@ -228,7 +228,7 @@ func (f *refusals) wait(ctx context.Context, r route, response *http.Response) b
 	ctx, cancel := context.WithTimeout(ctx, min(left, backoff(f.count, 4*time.Millisecond, time.Second)))
 	defer cancel()
 	f.count++
-	// The connection can be used again only if the body has been read.
+	// Close drains the body only in the background, so the next attempt might need a new connection.
 	_, _ = io.CopyN(io.Discard, response.Body, 4096)
 	response.Body.Close()
 	r.awaitMove(ctx)

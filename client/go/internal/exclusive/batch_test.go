@@ -31,7 +31,7 @@ func newSender(h *sizedHost, receivers int) *Machine {
 	m := New(h, Options{Timeout: limit, BatchBudget: BatchBudget})
 	ring := &Ring{}
 	for i := range receivers {
-		ring.Members = append(ring.Members, Member{Name: Name{ID: fmt.Sprintf("m%03d", i)}, State: Running, Version: Version2})
+		ring.Members = append(ring.Members, Member{ID: fmt.Sprintf("m%03d", i), State: Running, Version: Version2})
 		ring.Lasts = append(ring.Lasts, math.MaxUint64-math.MaxUint64/uint64(receivers)*uint64(receivers-1-i))
 		ring.Owners = append(ring.Owners, int32(i))
 	}

@@ -179,7 +179,7 @@ func New(host Host, options Options) *Machine {
 		silenceTimeout: 2 * retryInterval,
 		lastNonce:      options.FirstNonce,
 		peersByName:    map[Name]*peer{},
-		joining:        joining{bootstrapDelay: usualBootstrapDelay},
+		bootstrapDelay: usualBootstrapDelay,
 	}
 }
 
@@ -279,7 +279,8 @@ func (m *Machine) ensurePeer(name Name) *peer {
 	}
 	m.lastNonce++
 	p := &peer{
-		Member:          Member{Name: name, State: m.view.find(name).State},
+		Name:            name,
+		State:           m.view.find(name).State,
 		ownNonce:        m.lastNonce,
 		lastSeenAt:      m.now,
 		pointsChangedAt: m.now,

@@ -235,7 +235,7 @@ type visitor struct {
 // visit starts an exchange, by offering keys to the member.
 func (m *member) visit(keys Set) *visitor {
 	v := &visitor{receiver: m, name: Name{"visitor", m.next()}}
-	v.begin(Envelope{Kind: Offer, Keys: Keys{Ranges: keys}, IsFallback: true})
+	v.begin(Envelope{Kind: Offer, Ranges: keys, IsFallback: true})
 	return v
 }
 

@@ -213,7 +213,7 @@ func TestOnlyKeysThatNeedAResetWaitForAMajority(t *testing.T) {
 			f.takeOver("low")
 			for number := range uint64(4) {
 				if test.isOffered {
-					f.receive("low", Envelope{Kind: Offer, Number: number + 1, Keys: Keys{Ranges: lowKeys}})
+					f.receive("low", Envelope{Kind: Offer, Number: number + 1, Ranges: lowKeys})
 				}
 				f.runFor(limit / 2)
 			}
@@ -257,7 +257,7 @@ func TestAPeerGetsTimeToAnswerAboutKeysThatHaveLongBeenMissing(t *testing.T) {
 	f := newRecoveryFixture(t)
 	f.crash("low")
 	// The next round starts when this offer expires, after the handover timeout.
-	f.receive("high", Envelope{Kind: Offer, Number: 1, Keys: Keys{Ranges: lowKeys}})
+	f.receive("high", Envelope{Kind: Offer, Number: 1, Ranges: lowKeys})
 	f.runFor(limit + f.machine.silenceTimeout - hop)
 	f.expectReset(nil)
 	f.runFor(hop)

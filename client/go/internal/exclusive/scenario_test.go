@@ -256,7 +256,7 @@ func sendSampleBesideTransfer(w *world) {
 	m.isolatedEnd = w.endOfFault(limit / 5)
 	keys := lastPositions(1)
 	source := m.visit(nil)
-	sample := Envelope{Kind: Sample, Keys: Keys{Ranges: keys}}
+	sample := Envelope{Kind: Sample, Ranges: keys}
 	checkSample := func(a *Arrival) {
 		w.check(!m.rules.Wants(a, keys[0].First), "a sample overwrites a transferred key")
 		m.rules.End(a, false)
