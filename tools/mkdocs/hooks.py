@@ -45,9 +45,7 @@ def c_pages():
 
 def go_page(name, directory):
     """The output of go doc, which has each declaration at the margin and indents its comment by four spaces."""
-    text = output(
-        "go", "doc", "-all", cwd=TOP / directory, env=os.environ | {"GO111MODULE": "off", "GOTOOLCHAIN": "local"}
-    )
+    text = output("go", "doc", "-all", cwd=TOP / directory, env=os.environ | {"GOFLAGS": "-modcacherw"})
     overview, *sections = re.split(r"(?m)^(?:CONSTANTS|VARIABLES|FUNCTIONS|TYPES)\n", text)
     parts = [f"# Package {name}", re.sub(r"(?m)^# ", "## ", overview.partition("\n")[2])]
     for entry in re.split(r"(?m)^(?=(?:const|var|func|type) )", "".join(sections))[1:]:
