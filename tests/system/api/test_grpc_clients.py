@@ -385,8 +385,10 @@ class TestTransport:
 
 @pytest.mark.parametrize("client", CLIENTS)
 def test_a_tls_client_learns_that_there_is_no_tls(clients, cluster, registry, client):
+    # With Node 26, grpc-js 1.14.7 begins no TLS handshake with an IP address unless it has a server name.
+    settings = {"name": "registry.test"} if client == "grpc-js" else {}
     assert_status(
-        clients.channel(cluster, client, registry.addr, tls=True).ask("/R/Match", ALICE),
+        clients.channel(cluster, client, registry.addr, tls=True, **settings).ask("/R/Match", ALICE),
         "INTERNAL" if client == "connect-node" else "UNAVAILABLE",
         "wrong version number|first record does not look like a TLS handshake",
     )
