@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: MIT
 package regfast.spring;
 
+import java.io.IOException;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
 import org.apache.commons.logging.Log;
@@ -22,15 +25,19 @@ final class LocalHost {
         try {
             return InetAddress.getLocalHost().getHostName();
         } catch (UnknownHostException e) {
-            // The JDK tells a name without an address only in this message.
-            int end = String.valueOf(e.getMessage()).indexOf(": ");
-            if (end > 0) {
-                return e.getMessage().substring(0, end);
-            }
+            return kernelName(e);
+        }
+    }
+
+    /** The JDK does not reveal a host name that has no address, but Linux does. */
+    private static String kernelName(UnknownHostException cause) {
+        try {
+            return Files.readString(Path.of("/proc/sys/kernel/hostname")).strip();
+        } catch (IOException _) {
             throw RegfastProperties.invalid(
                     "regfast.member.id",
                     "",
-                    "set it, because the name of this host is unknown: " + e.getMessage());
+                    "set it, because the name of this host is unknown: " + cause.getMessage());
         }
     }
 
