@@ -64,6 +64,14 @@ static uint32_t departed_incarnation(const void *context, struct rf_slice name)
     return member != NULL ? member->last_incarnation : 0;
 }
 
+/* A push/pull also has the intents of the peer's left and failed members. They are buffered here,
+ * because their nodes are not merged. */
+static bool may_have_departed(const void *context, struct rf_slice name)
+{
+    const struct rf_serf *serf = context;
+    return rf_name_table_find(&serf->intents, name) != NULL;
+}
+
 static void start(struct rf_serf *serf, const struct rf_serf_config *config, uint64_t now_ns)
 {
     serf->config = *config;
@@ -101,6 +109,7 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
     }
     struct rf_swim_config swim_config = config->swim;
     swim_config.departed_incarnation = departed_incarnation;
+    swim_config.may_have_departed = may_have_departed;
     swim_config.departed_context = serf;
     if (config->restore != NULL && config->swim.name != NULL &&
         strcmp(config->restore->name, config->swim.name) == 0) {

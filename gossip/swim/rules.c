@@ -33,6 +33,13 @@ static uint32_t departed_incarnation(const struct rf_swim *swim, struct rf_slice
                : config->departed_incarnation(config->departed_context, name);
 }
 
+static bool may_have_departed(const struct rf_swim *swim, struct rf_slice name)
+{
+    const struct rf_swim_config *config = &swim->config;
+    return config->may_have_departed != NULL &&
+           config->may_have_departed(config->departed_context, name);
+}
+
 /* ---- alive ---- */
 
 /* Each side's current versions must lie within the other's ranges, as check_versions requires. */
@@ -90,8 +97,11 @@ static bool is_long_gone(const struct rf_swim *swim, const struct rf_node *node,
 static bool is_doubtful_return(const struct rf_swim *swim, uint64_t now_ns,
                                const struct rf_node *node, const struct rf_alive *alive)
 {
-    if (rf_node_is_live(node) || node->incarnation == 0 || !verifies_returns(swim, alive)) {
+    if (rf_node_is_live(node) || !verifies_returns(swim, alive)) {
         return false;
+    }
+    if (node->incarnation == 0) { /* it has never been alive here */
+        return may_have_departed(swim, alive->node);
     }
     const bool is_newer = alive->incarnation > node->incarnation;
     if (rf_address_equal(&node->address, &alive->address)) {
@@ -358,7 +368,7 @@ static bool is_doubtful_death(const struct rf_swim *swim, uint64_t now_ns,
     }
     const struct rf_node *sender = rf_node_table_find(&swim->nodes, dead->from);
     if (sender == NULL) {
-        return departed_incarnation(swim, dead->from) != 0;
+        return departed_incarnation(swim, dead->from) != 0 || may_have_departed(swim, dead->from);
     }
     return !rf_node_is_live(sender) ||
            sender->returned_ns > rf_swim_intervals_ago_ns(swim, now_ns, RETURN_INTERVALS);

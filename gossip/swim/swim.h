@@ -55,7 +55,10 @@ struct rf_swim_config {
     /* Returns the incarnation in which a node of that name left or failed, also after its purge,
      * or 0 if none did. Only a registry asks. NULL: nothing is remembered. */
     uint32_t (*departed_incarnation)(const void *context, struct rf_slice name);
-    const void *departed_context;
+    /* Returns true if a peer has mentioned that name although this node has no such member, so that
+     * it may have departed before this node's start. Only a registry asks. NULL: never. */
+    bool (*may_have_departed)(const void *context, struct rf_slice name);
+    const void *departed_context; /* for both functions */
     /* Timing and fan-out; rf_swim_config_init fills in a profile. */
     uint64_t tcp_timeout_ns;
     uint64_t probe_interval_ns;

@@ -8,6 +8,7 @@ address of its own.
 import itertools
 import random
 import re
+import signal
 import socket
 import time
 
@@ -20,6 +21,7 @@ pytestmark = pytest.mark.realtime
 
 KINDS = ["serf", "regfast", pytest.param("0.6.0", marks=pytest.mark.full)]
 MEMBER_PORT = 8370
+ALIVE, DEAD = 4, 5  # types of memberlist's messages
 
 
 class Site:
@@ -89,6 +91,17 @@ class Site:
         if old_address == "reused":
             self.start("regfast", f"after-{name}", ip)
 
+    def restart_last_registry(self):
+        self.registries[-1].kill()
+        self.registries[-1] = self.registries[-1].again()
+        self.await_all()
+
+    def send(self, registry, kind, message):
+        """Sends a message of memberlist, as any node could."""
+        ip, port = registry.gossip.split(":")
+        with self.host.socket(kind=socket.SOCK_DGRAM) as sender:
+            sender.sendto(bytes([kind]) + pack(message), (ip, int(port)))
+
     def rings(self):
         """For each registry, {id: ip} of the members that own keys."""
         return [
@@ -125,8 +138,8 @@ class Site:
 @pytest.mark.full
 @pytest.mark.parametrize("kind", KINDS)
 def test_departed_members_do_not_return_with_a_resumed_one(cluster, kind):
-    """Meanwhile one member leaves, one crashes, and one is replaced by a process that leaves too."""
-    site = Site(cluster, 2, "-profile", "local")
+    """Meanwhile a member leaves, one crashes, one is replaced by a process that leaves too, and a registry restarts."""
+    site = Site(cluster, 3, "-profile", "local")
     site.populate("regfast", 2)
     for name in "left", "crashed", "replaced":
         site.start("regfast", name)
@@ -146,13 +159,43 @@ def test_departed_members_do_not_return_with_a_resumed_one(cluster, kind):
             site.silence(site.ips.pop(name))
         site.await_all()
         site.await_purge()
+        site.restart_last_registry()
         site.unblock(f"ip daddr {frozen_ip} ip protocol udp drop")
     site.ips["frozen"] = frozen_ip
     site.await_all()
     assert {name for ring in site.watch(12) for name in ring} == site.ips.keys()
-    for registry in site.registries:
+    *others, restarted = site.registries
+    for registry in others:
         assert registry.states("web")["left"] == "left"
         assert registry.log().count("node_joined name='crashed'") == 1
+    assert restarted.states("web").keys() == site.ips.keys()
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_restarted_registry_pings_the_members_that_departed_before_its_start(cluster, kind):
+    """The test sends the old messages itself, as a node that was away would, to fix the order of events."""
+    site = Site(cluster, 2, "-profile", "local")
+    site.populate(kind, 3)
+    for name in "left", "crashed", "restarted":
+        site.start(kind, name)
+    site.await_all()
+    old_ips = dict(site.ips)
+    site.members["left"].send_signal(signal.SIGINT)  # Serf does not leave on SIGTERM
+    site.members["left"].wait()
+    site.silence(site.ips.pop("left"))
+    site.kill("crashed", "silent")
+    site.kill("restarted")
+    site.await_all()
+    site.restart_last_registry()
+
+    for name in "left", "crashed", "restarted":
+        address = {"Addr": socket.inet_aton(old_ips[name]), "Port": MEMBER_PORT}
+        tags = b"\xff" + pack({"group": "web", "addr": f"{old_ips[name]}:80"})
+        alive = {"Incarnation": 1, "Node": name, **address, "Meta": tags, "Vsn": bytes([1, 5, 2, 2, 5, 4])}
+        site.send(site.registries[-1], ALIVE, alive)
+    assert all(ring == site.ips for ring in site.watch(3))
+    site.start(kind, "restarted", old_ips["restarted"])
+    site.await_all()
 
 
 @pytest.mark.full
@@ -207,9 +250,7 @@ def test_a_late_death_of_the_previous_process_does_not_remove_its_successor(clus
     site.kill("member")
     site.start(kind, "member")
     site.await_all()
-    ip, port = site.registries[0].gossip.split(":")
-    with site.host.socket(kind=socket.SOCK_DGRAM) as sender:
-        sender.sendto(b"\x05" + pack({"Incarnation": 1, "Node": "member", "From": reporter}), (ip, int(port)))
+    site.send(site.registries[0], DEAD, {"Incarnation": 1, "Node": "member", "From": reporter})
     assert all(ring == site.ips for ring in site.watch(2))
     assert ("member", site.ips["member"]) not in site.crashes()
 

@@ -381,11 +381,44 @@ static void a_registry_lists_a_purged_name_only_after_an_answer(void **state)
     assert_string_equal(hear_alive("b", 1), "join:b");
 }
 
+static bool c_may_have_departed(const void *context, struct rf_slice name)
+{
+    (void)context;
+    return rf_slice_equal_text(name, "c");
+}
+
+static void a_registry_pings_a_name_that_may_have_departed_before_its_start(void **state)
+{
+    (void)state;
+    swim->config.may_have_departed = c_may_have_departed;
+    become_registry();
+    assert_string_equal(hear_alive("c", 3), "ping>c");
+    wait_ms(0);
+    assert_no_claim_remains();
+    assert_false(rf_node_is_live(node("c")));
+    assert_string_equal(hear_alive("c", 1), "ping>c");
+    assert_string_equal(claimant_acks(), "join:c");
+    assert_int_equal(node("c")->incarnation, 1); /* a higher one would revive it at other nodes */
+    assert_string_equal(hear_alive("b", 1), "join:b");
+}
+
+static void a_registry_doubts_the_report_of_a_node_that_may_have_departed(void **state)
+{
+    (void)state;
+    swim->config.may_have_departed = c_may_have_departed;
+    become_registry();
+    hear_alive("a", 1);
+    assert_string_equal(hear_dead("a", 1, "c"), "suspect>a");
+    assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
+}
+
 static void a_member_trusts_the_news_of_a_purged_name(void **state)
 {
     (void)state;
     swim->config.departed_incarnation = a_departed_in_5;
+    swim->config.may_have_departed = c_may_have_departed;
     assert_string_equal(hear_alive("a", 1), "join:a");
+    assert_string_equal(hear_alive("c", 1), "join:c");
 }
 
 static void a_node_that_has_just_left_must_refute_that(void **state)
@@ -550,6 +583,8 @@ int main(void)
         CASE(an_answer_from_before_a_long_pause_does_not_count),
         CASE(the_name_of_a_dead_node_goes_to_a_claimant_that_answers),
         CASE(a_registry_lists_a_purged_name_only_after_an_answer),
+        CASE(a_registry_pings_a_name_that_may_have_departed_before_its_start),
+        CASE(a_registry_doubts_the_report_of_a_node_that_may_have_departed),
         CASE(a_member_trusts_the_news_of_a_purged_name),
         CASE(a_node_that_has_just_left_must_refute_that),
         CASE(a_registry_takes_a_handover_at_once_but_not_an_older_process),
