@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The upgrade from release 0.6.0, in which a member without a weight took that of the majority of its group.
 
-The steps are those of CHANGELOG.md.
+The steps are those of docs/operations/upgrade-applications.md.
 """
 
 import contextlib
