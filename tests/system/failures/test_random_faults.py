@@ -490,8 +490,12 @@ class World(Faults):
         """The host stops with its process, so no packet waits for it. The other nodes purge those that depart meanwhile."""
         seconds = self.random.uniform(65, 80)
         if fault == "freeze_registry":
-            with self.span("freeze", [self.ids[index]]), self.cluster.unplugged(self.registry_hosts[index]):
-                self.pause([index], seconds)
+            host = self.registry_hosts[index]
+            with self.span("freeze", [self.ids[index]]):
+                with self.cluster.unplugged(host):
+                    self.pause([index], seconds)
+                # Linux repeats an unanswered ARP request after a second, and until then the network has not healed.
+                host.run("ip", "neighbour", "flush", "all")
             return
         member = self.take_idle(self.random.choice(GOSSIPING), self.random)
         self.note(f"freeze {member.name} at {member.host.ip}")
