@@ -12,12 +12,12 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import Build, run, until, until_equal
 from harness.releases import release_tree
+from harness.upgrade import DEFAULT_WEIGHTS, keep_present_weights
 
 pytestmark = [pytest.mark.full, pytest.mark.unsanitized, pytest.mark.timeout(3600)]
 
 KEYS = "\n".join(f"user-{number}" for number in range(2000))
 ADDR = "127.0.0.1:1"
-DEFAULTS = {"v2": 1000, "crc32": 10000}
 
 
 @pytest.fixture(scope="session")
@@ -32,20 +32,6 @@ def running(build):
 
 def weights(registry, group):
     return {name: member["weight"] for name, member in registry.members(group).items() if member.get("in_ring")}
-
-
-def keep_present_weights(old, registry, group, placement):
-    """Takes the first step with the command of 0.6.0. Returns the number of weights that it has set."""
-
-    def regfast(*arguments):
-        env = registry.secure.variables() if registry.secure else None
-        return run(old.regfast, "-s", registry.addr, *arguments, env=env).stdout
-
-    rows = [line.split("\t") for line in regfast("members", group).splitlines()]
-    others = [(name, weight) for name, _, weight, *_ in rows if int(weight) != DEFAULTS[placement]]
-    for name, weight in others:
-        regfast("weight", group, name, weight)
-    return len(others)
 
 
 class Deployment:
@@ -151,14 +137,14 @@ class Deployment:
 @pytest.mark.parametrize("placement, replicas", [("v2", None), ("crc32", 10000)])
 def test_a_group_with_the_default_of_its_placement_notices_nothing(cluster, old, placement, replicas):
     deployment = Deployment(cluster, old, placement, replicas)
-    assert keep_present_weights(old, deployment.registries[0], "web", placement) == 0
+    assert len(keep_present_weights(old, deployment.registries[0], "web", DEFAULT_WEIGHTS[placement])) == 0
     deployment.upgrade(old)
 
 
 @pytest.mark.parametrize("placement, replicas", [("v2", 10000), ("crc32", None)])
 def test_the_steps_avoid_any_move_in_other_groups(cluster, old, placement, replicas):
     deployment = Deployment(cluster, old, placement, replicas)
-    assert keep_present_weights(old, deployment.registries[0], "web", placement) == 3
+    assert len(keep_present_weights(old, deployment.registries[0], "web", DEFAULT_WEIGHTS[placement])) == 3
     deployment.upgrade(old)
 
     with deployment.constant_weights():
@@ -175,7 +161,7 @@ def test_without_the_steps_old_and_new_registries_disagree(cluster, old, placeme
     deployment = Deployment(cluster, old, placement, replicas)
     deployment.upgrade_registry(0)
     upgraded, other, _ = deployment.registries
-    until_equal(lambda: weights(upgraded, "web").get("lease"), DEFAULTS[placement], "the new weight")
+    until_equal(lambda: weights(upgraded, "web").get("lease"), DEFAULT_WEIGHTS[placement], "the new weight")
     deployment.await_ring()
     assert deployment.owners(upgraded) != deployment.owners(other) == deployment.first_owners
 
@@ -218,7 +204,7 @@ def test_a_raised_quota_admits_all_members_after_the_upgrade(cluster, old):
     expected = dict.fromkeys(map(str, range(120)), 1000)
     until_equal(lambda: weights(registry, "web"), expected, "the weights in 0.6.0")
 
-    assert keep_present_weights(old, registry, "web", "crc32") == 120
+    assert len(keep_present_weights(old, registry, "web", DEFAULT_WEIGHTS["crc32"])) == 120
     lines = secure.tokens.read_text().splitlines()
     secure.tokens.write_text("".join(line + " points=10000000" * line.startswith("app ") + "\n" for line in lines))
     registry.reload()

@@ -3,6 +3,9 @@
 
 import collections
 import contextlib
+import http.client
+import itertools
+import json
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -10,12 +13,14 @@ from concurrent.futures import ThreadPoolExecutor
 from .drivers import Driver, driver_command
 from .go import go
 from .java import java_program
-from .process import until
+from .keys import write_keyring
+from .process import run, until, until_equal
 from .releases import PREVIOUS, previous_build, release_tree
 
 KEYS = [f"key-{number}" for number in range(50)]
 CLOSED = "127.0.0.1:1"  # so a registry takes any connection that it wrongly misses for a crash
 TTL = 10
+DEFAULT_WEIGHTS = {"v2": 1000, "crc32": 10000}
 
 
 class Registries:
@@ -26,6 +31,7 @@ class Registries:
         self.seeds = ",".join(f"{cluster.ip}:{7370 + number}" for number in range(3))
         self.all = [self.start(number, build) for number in range(3)]
         self.addrs = ",".join(registry.addr for registry in self.all)
+        self.starting = None  # the number of a registry that has stopped and is not ready again yet
 
     def start(self, number, build):
         cluster = self.cluster
@@ -47,15 +53,150 @@ class Registries:
             wrapper=("sh", "-c", f'exec {build.registry} "$@"'),
         )
 
-    def replace(self, number, build):
-        """The three steps of the manual."""
+    def replace(self, number, build, backs_up=False):
+        """The three steps of the manual. With `backs_up`, it archives the registry's files while that is stopped."""
         self.all[number].stop()
+        self.starting = number
+        if backs_up:
+            files = self.secure.registry_dir.relative_to(self.cluster.dir), number
+            run("tar", "-czhf", f"registry-{number}.tar.gz", *files, cwd=self.cluster.dir)
         registry = self.all[number] = self.start(number, build)
         until(lambda: registry.request("GET", "/readyz").status == 200)
+        self.starting = None
         until(
             lambda: registry.regfast("doctor", "-agreement", "-wait", 0, code=None).returncode == 0,
             "the registries agree",
         )
+
+
+def keep_present_weights(build, registry, group, default=None, skipped=(), drained=None):
+    """Sets the present weight of each member with the command of a build, and returns {id: the weight that it has set}.
+
+    It leaves out the members that have the weight `default`, and the ids in `skipped`. `drained` has the weights that
+    drained members have when they run.
+    """
+
+    def regfast(*arguments):
+        env = registry.secure.variables() if registry.secure else None
+        return run(build.regfast, "-s", registry.addr, *arguments, env=env).stdout
+
+    rows = [line.split("\t") for line in regfast("members", group).splitlines()]
+    present = {name: int(weight) for name, _, weight, *_ in rows} | (drained or {})
+    weights = {name: weight for name, weight in present.items() if weight != default and name not in skipped}
+    for name, weight in weights.items():
+        regfast("weight", group, name, weight)
+    return weights
+
+
+class SerfGroup:
+    """A group in the placement crc32, with a Serf agent for each way to give a weight or to leave it out."""
+
+    KEYS = [f"user-{number}" for number in range(200)]
+    TAGS = {
+        "go": ["replicas=10000"],  # as a service of the Go registry sends it
+        "replicas": ["replicas=3000"],
+        "both": ["replicas=2000", "weight=2000"],
+        "weight": ["weight=5"],
+        "none-1": [],
+        "none-2": [],
+    }
+
+    def __init__(self, registries, name, default_weight):
+        """`default_weight` is what the present release of the registries gives to the agents without those tags."""
+        self._registries, self.name = registries, name
+        self.with_weight = {f"{name}-{kind}" for kind, tags in self.TAGS.items() if tags}
+        self._rpc_addrs = {}
+        for kind, tags in self.TAGS.items():
+            self._start_agent(f"{name}-{kind}", tags)
+        weights = 10000, 3000, 2000, 1000, default_weight, default_weight
+        self._weights = dict(zip(self._rpc_addrs, weights, strict=True))
+        self.await_weights()
+        first = registries.all[0]
+        assert first.get(f"/v1/groups/{name}")["placement"] == "crc32"
+        self._owners = {key: first.get(f"/v1/match/{name}/{key}")["id"] for key in self.KEYS}
+        assert set(self._owners.values()) == set(self._weights), "each agent must own one of the keys"
+
+    def _start_agent(self, name, tags):
+        cluster = self._registries.cluster
+        keyring = write_keyring(cluster.dir / f"{name}.keys", self._registries.secure.keyring.read_text())
+        self._rpc_addrs[name] = f"127.0.0.1:{cluster.reserve_port()}"
+        cluster.serf(
+            name,
+            *("-keyring-file", keyring, "-rpc-addr", self._rpc_addrs[name]),
+            *(f"-tag={tag}" for tag in (f"group={self.name}", f"addr={CLOSED}", "placement=crc32", *tags)),
+            *(f"-join={registry.gossip}" for registry in self._registries.all),
+        )
+
+    def await_weights(self):
+        """Waits until each registry has all agents in its ring, with their first weights."""
+
+        def weights_at(registry):
+            members = registry.members(self.name)
+            return {name: member["weight"] for name, member in members.items() if member.get("in_ring")}
+
+        for registry in self._registries.all:
+            until_equal(lambda: weights_at(registry), self._weights, f"the weights of {self.name} at {registry.id}")
+
+    def state_weight(self, name):
+        """Gives an agent its present weight in both tags, and then removes the weight that an operator has set."""
+        weight = self._weights[name]
+        # The operator's weight hides both tags, so a third one shows when a registry has received them.
+        tags = f"replicas={weight}", f"weight={weight}", "stated=yes"
+        run("serf", "tags", "-rpc-addr", self._rpc_addrs[name], *(f"-set={tag}" for tag in tags))
+        for registry in self._registries.all:
+            until(lambda: "stated" in registry.members(self.name)[name].get("meta", {}), f"{registry.id} has the tags")
+        self._registries.all[0].regfast("unweight", self.name, name)
+        self.with_weight.add(name)
+
+    def _look_up(self, number, has_ended):
+        """Looks up keys at the address of one registry. Returns {each of its processes: the number of answers}."""
+        counts = collections.Counter()
+        keys = itertools.cycle(self.KEYS)
+        headers = self._registries.secure.header()
+        with contextlib.closing(http.client.HTTPConnection(self._registries.all[number].addr)) as connection:
+            connected = None
+            while not has_ended.wait(0.01):
+                key = next(keys)
+                registry = self._registries.all[number]
+                was_starting = self._registries.starting == number
+                try:
+                    if connected is not registry or not connection.sock:
+                        connection.close()
+                        connected, connection.sock = registry, registry.connect()
+                    connection.request("GET", f"/v1/match/{self.name}/{key}", headers=headers)
+                    response = connection.getresponse()
+                    status, answer = response.status, response.read()
+                except (OSError, http.client.HTTPException) as error:
+                    connection.close()
+                    status, answer = None, error
+                context = f"{self.name}, {key} at {registry.name}: {status} {answer!r}"
+                if status == 200:
+                    assert json.loads(answer)["id"] == self._owners[key], f"a key has moved: {context}"
+                    counts[registry] += 1
+                else:
+                    is_restarting = was_starting or registry.is_stopping
+                    assert is_restarting and status in (None, 503), f"a lookup has failed: {context}"
+        return counts
+
+    @contextlib.contextmanager
+    def under_load(self):
+        """Looks up keys at all registries during the block. No answer may name another owner.
+
+        A registry may be unavailable only from its SIGTERM until its successor is ready.
+        """
+        has_ended = threading.Event()
+        with ThreadPoolExecutor(3) as pool:
+            tasks = [pool.submit(self._look_up, number, has_ended) for number in range(3)]
+            try:
+                yield self
+                self.await_weights()
+            finally:
+                has_ended.set()
+                counts = sum((task.result() for task in tasks), collections.Counter())
+        for registry in self._registries.all:
+            assert counts[registry] > 0, f"{registry.name} has had no lookup"
+            assert {key: registry.get(f"/v1/match/{self.name}/{key}")["id"] for key in self.KEYS} == self._owners
+        print(f"{counts.total()} lookups in {self.name} at {len(counts)} processes: none failed, and no key moved")
 
 
 def libraries(cluster, previous):

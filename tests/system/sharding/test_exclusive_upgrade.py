@@ -26,7 +26,7 @@ from harness.handover import INFINITE, Message, Peer, send
 from harness.java import counters_program
 from harness.proxy import NOTES, Proxies, build_proxy
 from harness.releases import PREVIOUS, previous_build, release_tree
-from harness.upgrade import Registries, undisturbed_services
+from harness.upgrade import DEFAULT_WEIGHTS, Registries, SerfGroup, keep_present_weights, undisturbed_services
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
 
@@ -204,10 +204,10 @@ class Rooms:
 def test_secured_registries_members_and_proxies_follow_the_manual(cluster, commands, tmp_path, tmp_path_factory):
     """The steps are those of docs/compatibility.md and docs/operations/upgrade-applications.md."""
 
-    def replace_registries(build, probes_hosts=False):
+    def replace_registries(build, probes_hosts=False, backs_up=False):
         cluster.probes_hosts = probes_hosts
         for number in range(3):
-            registries.replace(number, build)
+            registries.replace(number, build, backs_up)
         await_services()
         for registry in registries.all:
             assert marks_at(registry) == marks
@@ -225,6 +225,16 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
         counters.await_rest(*members)
         assert (len(marks_at(first)), counters.owner(pinned).id) == (count + 3, target)
         return marks_at(first), owners_at(first)
+
+    def keep_weights(build, defaults, *serf_groups):
+        """Sets the present weight of each member that states none, unless `defaults` has it. Returns all marks."""
+        first = registries.all[0]
+        for group in GROUP, "rooms", "gossiping":
+            keep_present_weights(build, first, group, defaults.get("v2"))
+        keep_present_weights(build, first, "web", defaults.get("v2"), drained={"drained": 1000})
+        for group in serf_groups:
+            keep_present_weights(build, first, group.name, defaults.get("crc32"), skipped=group.with_weight)
+        return marks_at(first)
 
     def restart_members(release):
         counters.commands = release
@@ -247,13 +257,24 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
     registries = Registries(cluster, cluster.secure(), old_build)
     counters = Counters(cluster, old, registries.all, languages=LANGUAGES, **registries.secure.variables())
     rooms = Rooms(cluster, registries, old_proxy)
-    with undisturbed_services(cluster, registries) as await_services, rooms.under_load():
+    with (
+        undisturbed_services(cluster, registries) as await_services,
+        rooms.under_load(),
+        SerfGroup(registries, "early", 1000).under_load() as early,
+        contextlib.ExitStack() as stack,
+    ):
         members = counters.start(*LANGUAGES)
         counters.await_rest(*members)
         marks, owners = add_marks("c", "java")
         counters.send()  # this client stays on the previous release
 
+        marks = keep_weights(old_build, DEFAULT_WEIGHTS, early)
+        replace_registries(old_build, backs_up=True)
         replace_registries(cluster.build)
+        # These agents have no weights from before the upgrade, so they depend on the step before the downgrade.
+        late = stack.enter_context(SerfGroup(registries, "late", 10000).under_load())
+        early.state_weight("early-none-1")
+        marks = marks_at(registries.all[0])
         restart_members(commands)
         rooms.restart_sidecars(new_proxy)
         rooms.restart_routers(new_proxy)
@@ -261,6 +282,7 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
             replace_registries(cluster.build, probes_hosts=True)
         marks, owners = add_marks("python", "go")  # the previous release must also keep what this one has written
 
+        marks = keep_weights(cluster.build, {}, early, late)
         rooms.restart_sidecars(old_proxy)
         rooms.restart_routers(old_proxy)
         restart_members(old)
