@@ -416,7 +416,7 @@ def test_two_workers_beside_a_tainted_node_need_the_value_for_shared_nodes(kuber
     eventually(lambda: PENDING_SYMPTOM in kubernetes.kubectl("describe pods"))
     assert PENDING_SYMPTOM in operator.guide and PENDING_SYMPTOM in operator.shell("helm get notes regfast")
 
-    operator.guide_command("--set allowSharedNodes=true")
+    operator.guide_command("--reuse-values --set allowSharedNodes=true")
     kubernetes.kubectl("rollout status --timeout=5m statefulset/regfast")
     assert {pod.node for pod in kubernetes.pods("regfast")} == {"node-2", "node-3"}
     eventually(lambda: operator.doctor() == HEALTHY)
