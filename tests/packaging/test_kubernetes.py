@@ -14,8 +14,9 @@ import time
 from pathlib import Path
 
 import pytest
-from harness import TOP, assert_in_time, need
+from harness import TOP, assert_in_time, need, run
 from harness.go import MODULE, go
+from harness.releases import PREVIOUS, release_tree
 from kubernetes_cluster import PODS, Kubernetes, eventually
 
 pytestmark = pytest.mark.packages
@@ -292,10 +293,10 @@ def test_a_rollout_of_sidecars_and_routers_loses_no_write(kubernetes, operator, 
     eventually(lambda: kubernetes.kubectl("get pdb rooms rooms-router -o jsonpath={..disruptionsAllowed}") == "1 1")
 
 
-def start_rooms(kubernetes, operator, packages):
+def start_rooms(kubernetes, operator, packages, *helm_options):
     """Installs the chart and the example, and returns a client that writes."""
     need("go")
-    operator.install()
+    operator.install(*helm_options)
     deploy_rooms(kubernetes, operator, packages)
     kubernetes.await_rollout("rooms")
     kubernetes.await_rollout("rooms-router", replicas=2)
@@ -321,6 +322,78 @@ def test_clients_keep_their_members_when_all_registries_are_replaced(cluster, ku
         assert str(NOT_FOUND) not in lookups.output().split()
     assert_each_write_counts(client)
     eventually(lambda: lookups.output().split()[-1] == "0")
+
+
+@pytest.fixture
+def previous_files():
+    """A directory with the previous release's chart, images and static programs, built by that release's own recipe.
+
+    The names and tags have "previous" in place of the version, which the tree keeps until its next release.
+    """
+    need("go", "apt-get")
+    tree = release_tree(PREVIOUS)
+    files, work = tree / "build/packages", tree / "build/packaging"
+    if not (chart := files / "regfast-previous-chart.tgz").exists():
+        shutil.rmtree(work, ignore_errors=True)
+        files.mkdir(parents=True, exist_ok=True)
+        recipe, _ = (tree / "tools/packaging/build").read_text().split("\nmake_wheel\n")  # no wheel or Debian package
+        variables = {
+            "PATH": "/usr/bin:/bin",
+            "CMAKE_C_COMPILER_LAUNCHER": shutil.which("ccache"),
+            "RF_VERSION": "previous",
+            "RF_DEBIAN": "bookworm",
+            "RF_GO": shutil.which("go"),
+            "RF_OUTPUT": files,
+            "SOURCE_DATE_EPOCH": 0,
+        }
+        processor = platform.machine()
+        run("bash", "-c", recipe, "build", work / processor, processor, cwd=tree, env=variables, timeout=3000)
+        run("tar", "-C", files, "-xf", files / f"regfast-previous-linux-{processor}.tar.gz", "--strip-components=1")
+        run("tar", "-C", tree / "tools/packaging", "-czf", chart, "chart")
+    return files
+
+
+def test_an_upgrade_from_the_previous_release_and_its_rollback_lose_no_write_or_lookup(
+    cluster, kubernetes, archive, packages, previous_files
+):
+    def previous_packages(pattern):
+        return list(previous_files.glob(pattern))
+
+    def assert_all_run(tag):
+        """Helm has waited, so the pods must be replaced already."""
+        pods = "get pods -l app.kubernetes.io/name=regfast -o jsonpath="
+        image_id = kubernetes.sandbox.podman("inspect", "--format={{.Id}}", f"{IMAGE}:{tag}").strip()
+        assert kubernetes.kubectl(pods + "{..imageID}").split() == [f"sha256:{image_id}"] * 3
+        assert set(kubernetes.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
+        assert "-log-level=info" in kubernetes.kubectl(pods + "{..args}")
+        operator.await_current("rooms")
+
+    previous, operator = Operator(kubernetes, previous_files), Operator(kubernetes, archive)
+    [image_file] = previous_packages("regfast-previous-image-*.tar")
+    kubernetes.import_image(kubernetes.sandbox.podman("load", "-i", image_file).split()[-1])
+    chart = Path(shutil.copy(*previous_packages("*-chart.tgz"), cluster.dir))
+    settings = "--wait", "--set image.tag=previous,extraArgs={-log-level=info}"  # the upgrade must drop only the tag
+    client = start_rooms(kubernetes, previous, previous_packages, *settings)
+    assert_all_run("previous")
+    script = 'while sleep 0.1; do "$@" >/dev/null; echo $?; done'
+    lookup = *previous.regfast(), "match", "rooms", "lobby"
+    options = {"host": kubernetes.sandbox, "env": previous.variables}
+    lookups = cluster.start("sh", "-c", script, "sh", *lookup, name="lookups", **options)
+
+    chart.unlink()
+    shutil.copy(*packages("*-chart.tgz"), cluster.dir)
+    operator.guide_command("--reset-then-reuse-values")
+    assert_all_run(cluster.build.cache["CMAKE_PROJECT_VERSION"])
+    eventually(lambda: operator.doctor() == HEALTHY)
+
+    [rollback] = re.findall(r"helm rollback .*", operator.guide)
+    operator.shell(rollback.replace("REVISION", "1"))
+    assert_all_run("previous")
+
+    assert_each_write_counts(client)
+    codes = lookups.output().split()
+    assert lookups.running() and set(codes) == {"0"}, lookups.log()
+    print(f"{len(codes)} lookups, of which none failed")
 
 
 def visit_all(kubernetes, router):
