@@ -2,6 +2,7 @@
 """Earlier releases, from the repository's history. Their sources and builds stay in build/VERSION."""
 
 import fcntl
+import functools
 
 import pytest
 
@@ -12,6 +13,7 @@ COMMITS = {"0.6.0": "8a26f9e0"}
 PREVIOUS = "0.6.0"
 
 
+@functools.cache
 def release_tree(version, *targets):
     """Returns the sources of a release or a commit, with these CMake targets built in their build/release."""
     commit, tree = COMMITS.get(version, version), (TOP / "build" / version).resolve()
