@@ -593,7 +593,11 @@ async def start_lookups(asynchronous, keys):
 
 
 def count_epoll_descriptors():
-    return sum("eventpoll" in os.path.realpath(path) for path in Path("/proc/self/fd").iterdir())
+    count = 0
+    for path in Path("/proc/self/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):  # it has been closed since the listing
+            count += "eventpoll" in os.readlink(path)
+    return count
 
 
 @in_event_loop
