@@ -41,6 +41,8 @@ foreach(source ${unit_sources})
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
     target_link_libraries(${name} PRIVATE rf_test_support rf_registry rf_bench rf_client rf_net rf_gossip rf_core rf_cmocka Threads::Threads m)
     target_compile_definitions(${name} PRIVATE RF_TESTS_DIR="${CMAKE_CURRENT_SOURCE_DIR}")
+    # At -O2, the test's own file costs more to compile than it saves. The libraries under test keep -O2.
+    target_compile_options(${name} PRIVATE $<$<CONFIG:Release>:-O1>)
     if(name MATCHES "_nomem$") # these let allocations fail: tests/support/failing_alloc.h
         target_link_options(${name} PRIVATE LINKER:--wrap=malloc LINKER:--wrap=calloc
             LINKER:--wrap=realloc LINKER:--wrap=aligned_alloc LINKER:--wrap=posix_memalign)
