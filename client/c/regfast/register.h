@@ -202,15 +202,14 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * Errors: -ETIMEDOUT the member has not joined yet, has lost its lease or is above a quota, and the
  * message says why: the library keeps trying; -EEXIST another member has this id, or the member has
  * a lease and a Go registry is alive: the library keeps waiting; REGFAST_EUNAUTHENTICATED,
- * REGFAST_EDENIED, REGFAST_ETLS no registry accepts the lease, or allows the slow start or the
- * handover to read the group: the library keeps trying; -EINVAL the group's placement or the TLS
- * settings allow no slow start: the member has no keys, and keeps trying; -EPERM the weight is not
- * allowed beside a Go registry: the registration has ended; REGFAST_ELIMIT the gossip tags have no
- * room for the default weight: the registration has ended; -EACCES all registries reject the lease,
- * for example because they allow no leases: the registration has ended; -EIDRM the member was
- * deleted at a registry: the registration has ended; -ESHUTDOWN the member has left; -EINVAL also
- * if the registration is NULL; -ENOMEM; REGFAST_EFORKED the registration belongs to the parent
- * process.
+ * REGFAST_EDENIED, REGFAST_ETLS no registry allows leases, accepts the credentials, or allows the
+ * slow start or the handover to read the group: the library keeps trying; -EINVAL the group's
+ * placement or the TLS settings allow no slow start: the member has no keys, and keeps trying;
+ * -EPERM the weight is not allowed beside a Go registry: the registration has ended; REGFAST_ELIMIT
+ * the gossip tags have no room for the default weight: the registration has ended; -EACCES all
+ * registries reject the lease as invalid: the registration has ended; -EIDRM the member was deleted
+ * at a registry: the registration has ended; -ESHUTDOWN the member has left; -EINVAL also if the
+ * registration is NULL; -ENOMEM; REGFAST_EFORKED the registration belongs to the parent process.
  */
 REGFAST_API int regfast_registration_wait(struct regfast_registration *registration,
                                           uint32_t timeout_ms, char *errbuf, size_t errbuf_size);

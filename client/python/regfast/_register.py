@@ -227,9 +227,9 @@ class Registration:
         Raises UnavailableError, with the reason, if it has not joined after `timeout` seconds.
         Raises Error with the name "EEXIST" if another member still has the same id; the library
         keeps waiting for the id. Raises Error with the name "EPERM" if the weight is not allowed
-        beside a Go registry, "EACCES" if no registry allows leases, and "EIDRM" if the leased member
-        was deleted. Raises a RefusedError if no registry accepts the lease, as after a revocation; the
-        library keeps trying.
+        beside a Go registry, "EACCES" if all registries reject the lease as invalid, and "EIDRM" if the
+        leased member was deleted. Raises a RefusedError if no registry allows leases or accepts the
+        credentials, as after a revocation; the library keeps trying.
         """
         deadline = time.monotonic() + timeout
         while True:

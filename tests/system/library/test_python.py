@@ -363,7 +363,7 @@ def test_a_lease_needs_a_registry_that_allows_it(regfast, registry):
     options = {"id": "a", "addr": "127.0.0.1:1", "registries": registry.addr}
     with pytest.raises(ValueError, match="lease=True"), regfast.register("web", ttl=5, **options):
         pass
-    with pytest.raises(regfast.Error, match="-allow-leases"), regfast.register("web", lease=True, **options):
+    with pytest.raises(regfast.DeniedError, match="-allow-leases"), regfast.register("web", lease=True, **options):
         pass
 
 
