@@ -120,6 +120,8 @@ def test_a_malformed_key_is_skipped_and_logged_once(cluster, etcd):
         key("large"): endpoint(text="x" * 40000),
         key("placement"): endpoint(regfast={"placement": "unknown"}),
         key("tab\t"): endpoint(),
+        key("a", kind="votes"): {"instance": 7, "votes": [0]},
+        key("a", kind="ended"): {"ttl": 30, "instances": [{"reason": "stopped"}]},
         "regfast/members/no-id": endpoint(),
         "regfast/other": "",
         key("intruder", "registry-group"): endpoint(),

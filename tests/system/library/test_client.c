@@ -144,6 +144,10 @@ static void client_lists_members_with_their_states(void **state)
     assert_int_equal(list->members[2]->weight, 300);
     assert_int_equal(list->members[2]->state, REGFAST_MEMBER_LEAVING);
     assert_string_equal(regfast_member_state_name(list->members[3]->state), "failed");
+    assert_string_equal(regfast_failure_name(REGFAST_FAILURE_ERROR), "error");
+    assert_string_equal(regfast_failure_name(REGFAST_FAILURE_TIMEOUT), "timeout");
+    assert_string_equal(regfast_failure_name(REGFAST_FAILURE_NEVER_PASSED), "never_passed");
+    assert_string_equal(regfast_failure_name((enum regfast_failure)3), "unknown");
     assert_true(list->version > 1 && list->digest != 0);
     regfast_member_list_free(list);
 

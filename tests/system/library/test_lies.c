@@ -23,6 +23,7 @@
 
 #include "client/c/regfast.h"
 #include "core/base/clock.h"
+#include "core/wire/member.h"
 #include "core/wire/wire.h"
 #include "tests/support/listener.h"
 #include "tests/support/served.h"
@@ -628,6 +629,35 @@ static int send_new_versions(unsigned index, const struct rf_wire_header *reques
     return put_page(request, index, (index & 1) != 0 ? "b" : "a", out);
 }
 
+/* The library checks a lease as the registry does, so only another release could answer this. */
+static int reject_lease(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+{
+    (void)index;
+    const struct rf_wire_lease_reply reply = {.result = RF_WIRE_LEASE_INVALID,
+                                              .message = RF_SLICE("the weight is too large")};
+    return (int)rf_wire_lease_reply_encode(out, request->op, request->request_id, &reply);
+}
+
+static void a_lease_that_all_registries_reject_ends_the_registration(void **state)
+{
+    (void)state;
+    start(reject_lease);
+    const struct regfast_lease_options lease = {.size = sizeof(lease)};
+    const struct regfast_register_options options = {.size = sizeof(options),
+                                                     .id = "a",
+                                                     .group = "web",
+                                                     .addr = "10.0.0.1:80",
+                                                     .registries = liar.addr,
+                                                     .lease = &lease};
+    struct regfast_registration *registration;
+    assert_int_equal(regfast_register(&options, &registration, error, sizeof(error)), 0);
+    assert_int_equal(regfast_registration_wait(registration, TIMEOUT_MS, error, sizeof(error)),
+                     -EACCES);
+    assert_non_null(strstr(error, "the weight is too large"));
+    regfast_registration_free(registration);
+    stop_server();
+}
+
 static void lies_in_pages_do_not_make_a_client_read_for_ever(void **state)
 {
     (void)state;
@@ -738,6 +768,7 @@ int main(void)
         cmocka_unit_test(lies_of_silence_leave_time_for_another_registry),
         cmocka_unit_test(lies_of_a_host_that_is_gone_leave_time_for_another_registry),
         cmocka_unit_test(lies_about_the_number_of_owners_do_not_overrun_the_answer),
+        cmocka_unit_test(a_lease_that_all_registries_reject_ends_the_registration),
         cmocka_unit_test(lies_in_pages_do_not_make_a_client_read_for_ever),
         cmocka_unit_test(lies_in_options_and_registries_are_refused),
     };

@@ -259,6 +259,42 @@ static void what_a_newer_release_adds_is_skipped(void **state)
     rf_leases_free(b);
 }
 
+static void a_malformed_message_is_an_error_and_stores_nothing(void **state)
+{
+    (void)state;
+    struct rf_leases *a = registry("a", 1);
+    struct rf_leases *b = registry("b", 2);
+    connect_pair(a, b);
+    assert_int_equal(rf_leases_receive(a, 0, rf_slice_text("hello"), &err), RF_EMALFORMED);
+    assert_string_equal(err.text, "the peer sent a message that cannot be decoded");
+
+    static const struct {
+        uint64_t run, version;
+        const char *text;
+    } cases[] = {
+        {1, 1, "the peer sent an invalid batch of changes"}, /* the receiver's own run */
+        {2, 2, "the peer sent a record outside its batch"},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        RfPeer__Record record = rf_lease_fields_encode(&(struct rf_lease){
+            .member = {.group = "web", .id = "a", .instance = 1, .addr = "h:80", .ttl_s = 9}});
+        record.version = cases[i].version;
+        RfPeer__Changes changes = RF_PEER__CHANGES__INIT;
+        changes.to = changes.latest = changes.heartbeat = changes.n_records = 1;
+        changes.run = cases[i].run;
+        changes.name = (char[]){"b"};
+        changes.records = (RfPeer__Record *[]){&record};
+        RfPeer__Message message = RF_PEER__MESSAGE__INIT;
+        message.changes = &changes;
+        const size_t size = rf_peer__message__pack(&message, buffer);
+        assert_int_equal(rf_leases_receive(a, 0, rf_slice(buffer, size), &err), RF_EMALFORMED);
+        assert_string_equal(err.text, cases[i].text);
+        assert_null(view_of(a).lease);
+    }
+    rf_leases_free(a);
+    rf_leases_free(b);
+}
+
 /* Relays the table of a run that has been silent for `run` milliseconds. It has one member. */
 static void relay_run(struct rf_leases *to, uint32_t run)
 {
@@ -426,6 +462,7 @@ int main(void)
         cmocka_unit_test(a_failed_allocation_loses_nothing),
         cmocka_unit_test(a_member_is_listed_even_if_its_host_cannot_be_tracked),
         cmocka_unit_test(what_a_newer_release_adds_is_skipped),
+        cmocka_unit_test(a_malformed_message_is_an_error_and_stores_nothing),
         cmocka_unit_test(the_newest_runs_are_kept_in_any_order_of_arrival),
         cmocka_unit_test(a_table_is_relayed_only_if_its_registry_stops_sending_it),
         cmocka_unit_test(a_single_registry_waits_only_if_a_member_of_a_previous_run_returns),

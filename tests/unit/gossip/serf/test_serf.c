@@ -648,6 +648,31 @@ static void tombstones_are_reaped_after_a_day(void **state)
     assert_int_equal(stats.reaped, 1);
 }
 
+static void a_full_table_evicts_its_oldest_tombstone_and_never_a_live_member(void **state)
+{
+    (void)state;
+    serf->config.members_max = 4;
+    hear_alive("a", 1);
+    hear_alive("b", 1);
+    hear_alive("c", 1);
+    hear_dead("b", "z");
+    now_ns += S;
+    hear_dead("a", "z");
+
+    hear_alive("d", 1);
+    assert_int_equal(status("b"), RF_SERF_NONE);
+    assert_int_equal(status("a"), RF_SERF_FAILED);
+    hear_alive("e", 1);
+    assert_int_equal(status("a"), RF_SERF_NONE);
+
+    hear_alive("f", 1);
+    assert_int_equal(status("f"), RF_SERF_NONE);
+    assert_int_equal(status("c"), RF_SERF_ALIVE);
+    assert_int_equal(status("d"), RF_SERF_ALIVE);
+    assert_int_equal(status("e"), RF_SERF_ALIVE);
+    assert_int_equal(serf->stats.serf_dropped_limit, 3);
+}
+
 static void failed_members_are_called_again(void **state)
 {
     (void)state;
@@ -1138,6 +1163,7 @@ int main(void)
         CASE(a_relay_is_sent_on_to_its_destination),
         CASE(members_that_failed_are_reaped_after_a_day),
         CASE(tombstones_are_reaped_after_a_day),
+        CASE(a_full_table_evicts_its_oldest_tombstone_and_never_a_live_member),
         CASE(failed_members_are_called_again),
         CASE(what_a_peer_says_makes_no_line_of_its_own),
         CASE(silence_takes_no_name_away),
