@@ -161,11 +161,7 @@ static void suspect_holder(struct rf_swim *swim, uint64_t now_ns, struct rf_node
 {
     const struct rf_message message = rf_swim_accusation(swim, holder);
     rf_swim_apply_suspicion(swim, now_ns, holder, &message.suspect);
-    struct rf_suspicion *suspicion = holder->suspicion;
-    if (suspicion != NULL) {
-        rf_suspicion_limit(suspicion, suspicion->start_ns + suspicion->params.min_ns);
-        rf_suspects_decrease(&swim->suspects, holder);
-    }
+    rf_swim_shorten_suspicion(swim, holder);
 }
 
 static void on_refusal(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)

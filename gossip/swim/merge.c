@@ -79,6 +79,23 @@ static int check_versions(struct rf_swim *swim, const struct rf_stream_message *
 
 /* ---- merging ---- */
 
+/* Not in memberlist. A registry that has restarted at another address gets no gossip until its name
+ * has moved, so it can miss a death. Nodes that know of that death confirm no suspicion, so a
+ * peer's verdict replaces their confirmations. */
+static void accept_verdict(struct rf_swim *swim, uint64_t now_ns,
+                           const struct rf_push_node_state *state)
+{
+    const bool is_new = now_ns - swim->started_ns < swim->config.push_pull_interval_ns;
+    if (!is_new || !rf_node_is_registry(swim->self)) {
+        return;
+    }
+    struct rf_node *node = rf_node_table_find(&swim->nodes, state->name);
+    if (node != NULL && node->incarnation == state->incarnation &&
+        rf_address_equal(&node->address, &state->address)) {
+        rf_swim_shorten_suspicion(swim, node);
+    }
+}
+
 static void merge_node(struct rf_swim *swim, uint64_t now_ns,
                        const struct rf_push_node_state *state)
 {
@@ -112,6 +129,7 @@ static void merge_node(struct rf_swim *swim, uint64_t now_ns,
         break;
     case RF_NODE_DEAD:
         rf_swim_suspect(swim, now_ns, &suspect);
+        accept_verdict(swim, now_ns, state);
         break;
     case RF_NODE_LEFT:
         rf_swim_dead(swim, now_ns, &dead);

@@ -188,6 +188,7 @@ struct rf_swim {
 
     /* move.c, merge.c */
     struct rf_swim_move move;
+    uint64_t started_ns;
 
     /* send/exchange.c */
     struct rf_swim_exchange exchanges[RF_SWIM_EXCHANGES_MAX]; /* those in flight */
@@ -416,6 +417,8 @@ void rf_swim_hand_over(struct rf_swim *swim, struct rf_slice intent);
 /* Starts or confirms a suspicion of `node`, which is not this node. The caller has validated it. */
 void rf_swim_apply_suspicion(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                              const struct rf_suspect *suspect);
+/* Gives the suspicion of `node`, if there is one, the minimum timeout. */
+void rf_swim_shorten_suspicion(struct rf_swim *swim, struct rf_node *node);
 
 /* probe/helpers.c */
 /* Chooses the members that ping `target` on our behalf, and returns their number. The first

@@ -62,3 +62,13 @@ void rf_swim_apply_suspicion(struct rf_swim *swim, uint64_t now_ns, struct rf_no
         rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);
     }
 }
+
+void rf_swim_shorten_suspicion(struct rf_swim *swim, struct rf_node *node)
+{
+    struct rf_suspicion *suspicion = node->suspicion;
+    if (suspicion == NULL) {
+        return;
+    }
+    rf_suspicion_limit(suspicion, suspicion->start_ns + suspicion->params.min_ns);
+    rf_suspects_decrease(&swim->suspects, node);
+}

@@ -173,6 +173,7 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
         .config = *config,
         .random = {.state = seed},
         .out = out,
+        .started_ns = now_ns,
         .leave_deadline_ns = UINT64_MAX,
         .catch_up_at_ns = UINT64_MAX,
         .claims_at_ns = UINT64_MAX,

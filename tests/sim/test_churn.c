@@ -5,6 +5,7 @@
  *
  * RF_SIM_SEEDS=N runs that many random histories, and RF_SIM_SEED=N starts at that seed.
  */
+#include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -383,6 +384,42 @@ static void a_resumed_registry_soon_drops_the_members_that_departed_meanwhile(vo
     assert_true(sum / RUNS <= 12);
 }
 
+/* For some seconds the other nodes gossip to its old address, so it misses their reports. */
+static void a_moved_registry_soon_drops_a_member_that_dies_at_its_start(void **state)
+{
+    (void)state;
+    enum { NODES = 32, MEMBER = 20, RUNS = 20 };
+    double worst = 0;
+    for (uint64_t seed = 1; seed <= RUNS; seed++) {
+        struct rf_sim sim;
+        start_formed(&sim, seed, NODES);
+        const size_t moved = NODES - 1;
+        rf_sim_kill(&sim, moved); /* frees an address */
+        rf_sim_run(&sim, 2 * RF_SIM_MINUTE);
+        rf_sim_crash(&sim, 0);
+        rf_sim_run(&sim, below(&sim, 3 * RF_SIM_S));
+        if (seed % 4 == 0) {
+            rf_sim_crash(&sim, MEMBER);
+        } else {
+            rf_sim_kill(&sim, MEMBER);
+        }
+        rf_sim_start_node(&sim, moved, sim.nodes[0].name);
+        sim.nodes[moved].is_starting = true;
+        rf_sim_join(&sim, moved, 1);
+        rf_sim_join(&sim, moved, 2);
+        const uint64_t start_ns = sim.now_ns;
+        rf_sim_run(&sim, RF_SIM_S);
+        while (rf_serf_alive_count(sim.nodes[moved].serf) > NODES - 2) {
+            assert_true(sim.now_ns - start_ns < 2 * RF_SIM_MINUTE);
+            rf_sim_run(&sim, 100 * RF_SIM_MS);
+        }
+        worst = fmax(worst, (double)(sim.now_ns - start_ns) / RF_SIM_S);
+        rf_sim_fini(&sim);
+    }
+    print_message("the registry drops it after at most %.1f s\n", worst);
+    assert_true(worst <= 13);
+}
+
 static void block_udp(struct rf_sim *sim, size_t index)
 {
     struct rf_sim_link link = sim->network;
@@ -423,6 +460,7 @@ int main(void)
         cmocka_unit_test(a_single_registry_soon_moves_all_names_from_silent_addresses),
         cmocka_unit_test(halves_that_have_purged_each_other_are_listed_again_soon),
         cmocka_unit_test(a_resumed_registry_soon_drops_the_members_that_departed_meanwhile),
+        cmocka_unit_test(a_moved_registry_soon_drops_a_member_that_dies_at_its_start),
         cmocka_unit_test(a_purged_member_without_udp_is_listed_soon_after_its_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
