@@ -781,6 +781,8 @@ class Oracle:
                 if member.started < sample.before and sample.after < member.ending
                 if (member.name, member.addr) not in listed
             }
+            # By docs/reference/failures.md, all members have to join again if no registry has saved them.
+            emptied = [when for when in self.world.emptied if when <= sample.after]
             for member, since in first[registry].items():
                 resumed = [span.end for span in member.paused if span.begin <= sample.after]
                 reachable = [
@@ -792,7 +794,7 @@ class Oracle:
                     sample,
                     f"{member.name} of {member.addr} at {registry.id}",
                     gossiping=max([healed, *resumed]),
-                    joining=max([member.started, *reachable]),
+                    joining=max([member.started, *reachable, *emptied]),
                     dropped=since,
                 )
 
