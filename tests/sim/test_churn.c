@@ -409,7 +409,7 @@ static void a_moved_registry_soon_drops_a_member_that_dies_at_its_start(void **s
         rf_sim_join(&sim, moved, 2);
         const uint64_t start_ns = sim.now_ns;
         rf_sim_run(&sim, RF_SIM_S);
-        while (rf_serf_alive_count(sim.nodes[moved].serf) > NODES - 2) {
+        while (rf_sim_status(&sim, moved, MEMBER) == RF_SERF_ALIVE) {
             assert_true(sim.now_ns - start_ns < 2 * RF_SIM_MINUTE);
             rf_sim_run(&sim, 100 * RF_SIM_MS);
         }

@@ -309,6 +309,32 @@ static void merge_takes_death_for_a_suspicion_and_learns_no_dead(void **state)
     assert_int_equal(swim->incarnation, 5);
 }
 
+/* Merges a state that lists a new node as dead. Returns whether that gets the minimum timeout. */
+static bool trusts_verdict_on(const char *name)
+{
+    hear_alive(name, 1);
+    const struct rf_push_node_state dead = state_of(name, 1, RF_NODE_DEAD);
+    assert_int_equal(merge(&dead, 1), 0);
+    outputs();
+    const struct rf_suspicion *suspicion = node(name)->suspicion;
+    return suspicion->deadline_ns == now_ns + suspicion->params.min_ns;
+}
+
+static void only_a_new_registry_trusts_the_deaths_in_a_merge(void **state)
+{
+    (void)state;
+    /* With fewer nodes, every suspicion has the minimum timeout. */
+    hear_alive("x", 1);
+    hear_alive("y", 1);
+    hear_alive("z", 1);
+    assert_false(trusts_verdict_on("a"));
+    const struct rf_slice tags = rf_slice_text("\377\201\245group\256registry-group");
+    assert_int_equal(rf_swim_update(swim, now_ns, tags), 0);
+    assert_true(trusts_verdict_on("b"));
+    swim->started_ns -= swim->config.push_pull_interval_ns;
+    assert_false(trusts_verdict_on("c"));
+}
+
 static void a_node_driven_to_out_of_range_incarnations_is_heard_when_it_is_called(void **state)
 {
     (void)state;
@@ -697,6 +723,7 @@ int main(void)
         CASE(dead_from_the_node_itself_is_left),
         CASE(dead_nodes_are_removed_after_a_while),
         CASE(merge_takes_death_for_a_suspicion_and_learns_no_dead),
+        CASE(only_a_new_registry_trusts_the_deaths_in_a_merge),
         CASE(a_node_driven_to_out_of_range_incarnations_is_heard_when_it_is_called),
         CASE(a_node_at_the_end_of_its_incarnations_lives_as_long_as_it_answers),
         CASE(merge_is_refused_entirely_if_one_node_speaks_another_version),
