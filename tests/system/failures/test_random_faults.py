@@ -774,6 +774,12 @@ class Oracle:
     def check_running_gossipers(self):
         members = [member for member in self.world.history if member.kind in GOSSIPING]
         first = collections.defaultdict(dict)  # for each registry, since when each member has been missing
+        # By docs/reference/failures.md, the other members are missing if a new one joins empty registries first.
+        joined_first = [
+            span.end
+            for span in self.world.emptied
+            if any(span.begin - BOUNDS["joining"] < member.started < span.end + BOUNDS["joining"] for member in members)
+        ]
         for sample, registry, listed, healed in self.gossip_views():
             first[registry] = {
                 member: first[registry].get(member, sample.after)
@@ -781,8 +787,7 @@ class Oracle:
                 if member.started < sample.before and sample.after < member.ending
                 if (member.name, member.addr) not in listed
             }
-            # By docs/reference/failures.md, all members have to join again if no registry has saved them.
-            emptied = [when for when in self.world.emptied if when <= sample.after]
+            emptied = [when for when in joined_first if when <= sample.after]
             for member, since in first[registry].items():
                 resumed = [span.end for span in member.paused if span.begin <= sample.after]
                 reachable = [
