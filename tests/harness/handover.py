@@ -36,11 +36,11 @@ def sized(data, layout="<I"):
 
 
 def chain(frames, secret):
-    key, mac, data = hmac.digest(secret.encode(), b"regfast handover 2", "sha256"), bytes(32), MAGIC
+    key, mac, data = hmac.digest(secret.encode(), b"regfast handover 2", "sha256"), bytes(32), bytearray(MAGIC)
     for frame in frames:
         mac = hmac.digest(key, mac + sized(frame), "sha256")
         data += sized(frame) + mac
-    return data
+    return bytes(data)
 
 
 class Input(io.BytesIO):
