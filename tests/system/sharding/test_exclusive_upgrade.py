@@ -200,6 +200,7 @@ class Rooms:
         print(f"{self._writes.total()} writes through routers, of which none failed or was lost")
 
 
+@pytest.mark.serial
 @pytest.mark.both_backends
 def test_secured_registries_members_and_proxies_follow_the_manual(cluster, commands, tmp_path, tmp_path_factory):
     """The steps are those of docs/compatibility.md and docs/operations/upgrade-applications.md."""
