@@ -577,7 +577,9 @@ async def test_asynchronous_calls_do_not_queue_up_behind_a_silent_registry(regfa
     async with regfast.AsyncClient(registry.addr, call_timeout=0.2) as client:
         with registry.paused():
             errors = await asyncio.gather(*(client.ping() for _ in range(200)), return_exceptions=True)
-    assert {type(error) for error in errors} == {regfast.UnavailableError} and "earlier calls" in str(errors[-1])
+    assert {type(error) for error in errors} == {regfast.UnavailableError}
+    # Any single call may find the queue empty, if the loop has stalled before it.
+    assert sum("earlier calls" in str(error) for error in errors) > len(errors) / 2
 
 
 async def match_all(asynchronous, keys):
