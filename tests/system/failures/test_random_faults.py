@@ -628,6 +628,7 @@ class Oracle:
         self.runs = collections.defaultdict(list)
         for member in world.history:
             self.runs[member.name].append(member)
+        for member in world.history:
             if member.kind == "renewing":
                 self.check_writes(member)
             elif member.kind == "holding":
@@ -662,11 +663,13 @@ class Oracle:
                     yield sample, self.healed[index], registry, view
 
     def check_writes(self, member):
+        """A write counts for one TTL, unless this run or a later run with its id deletes the member sooner."""
+        deleted = min(run.ending for run in self.runs[member.name] if run.started >= member.started)
         for write in member.writes:
             self.counts[f"status {write.status}"] += 1
             if write.status not in (200, 202, 409):
                 continue
-            for sample, healed, registry, view in self.views(write.after, min(write.before + TTL, member.ending)):
+            for sample, healed, registry, view in self.views(write.after, min(write.before + TTL, deleted)):
                 if view.members.get(member.name, 0) >= member.instance:
                     continue
                 what = f"{member.name} at {registry.id} ({view.state}) after {write.status} from {write.registry.id}"
