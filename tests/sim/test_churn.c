@@ -83,7 +83,7 @@ static void start_at(struct rf_sim *sim, size_t number, size_t index)
     }
 }
 
-static void stop(struct rf_sim *sim, size_t index)
+static void stop_member(struct rf_sim *sim, size_t index)
 {
     assert_false(sim->nodes[index].has_lost_name);
     switch (below(sim, 3)) {
@@ -109,7 +109,7 @@ static void stop(struct rf_sim *sim, size_t index)
 static void replace(struct rf_sim *sim, size_t number, size_t index)
 {
     const size_t successor = free_address(sim);
-    stop(sim, index);
+    stop_member(sim, index);
     const size_t other = REGISTRIES + below(sim, NAMES - REGISTRIES);
     if (other != number && index_of(sim, other) == sim->nodes_count) {
         start_at(sim, other, index);
@@ -134,14 +134,14 @@ static void change_a_member(struct rf_sim *sim)
         rf_sim_set_meta(sim, index, below(sim, 2) == 0 ? "blue" : "green");
         break;
     case 1:
-        stop(sim, index);
+        stop_member(sim, index);
         start_at(sim, number, index);
         break;
     case 2:
         replace(sim, number, index);
         break;
     default:
-        stop(sim, index);
+        stop_member(sim, index);
         break;
     }
 }

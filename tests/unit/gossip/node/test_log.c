@@ -29,7 +29,7 @@ static void a_burst_of_joins_hides_no_warning(void **state)
     output.notice = RF_NOTICE_WILDCARD;
     rf_driver_log_notice(gossip, &output);
     free(gossip);
-    assert_in_range(counts[RF_LOG_INFO], 200, 400);
+    assert_uint_in_range(counts[RF_LOG_INFO], 200, 400);
     assert_int_equal(counts[RF_LOG_WARN], 1);
 }
 
