@@ -11,7 +11,10 @@ from pathlib import Path
 
 import pytest
 
-sys.dont_write_bytecode = True
+# Each worker imports all test files, and compiling them takes longer than the rest of its start. So their bytecode
+# is kept, outside the sources.
+sys.pycache_prefix = str(Path(__file__).resolve().parents[1] / "build/pycache")
+sys.dont_write_bytecode = False
 pytest.register_assert_rewrite("harness")
 
 from harness import TOP, Build, Cluster, Stalls, is_only_late  # noqa: E402
