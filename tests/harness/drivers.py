@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 from .cluster import TOP
-from .go import go
+from .go import MODULE, go
 from .java import java_program
 from .process import TIMEOUT_S, Process, until
 
@@ -61,10 +61,10 @@ def driver_command(build, library, race=True):
     return go_program(build, "conformance", race)
 
 
-def go_program(build, name, race=True):
-    """Builds a program of client/go/internal/testprog, and returns its command."""
+def go_program(build, name, race=True, module=MODULE):
+    """Builds a program in internal/testprog of a Go module, and returns its command."""
     program = build.dir / f"tests/{name}_go{'_race' if race else ''}"
     with program.with_suffix(".lock").open("w") as lock:  # only the first worker has to link it
         fcntl.flock(lock, fcntl.LOCK_EX)
-        go("build", f"-race={race}", "-o", program, f"./internal/testprog/{name}")
+        go("build", f"-race={race}", "-o", program, f"./internal/testprog/{name}", cwd=module)
     return ["env", "GORACE=atexit_sleep_ms=0 halt_on_error=1", program]

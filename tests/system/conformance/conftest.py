@@ -7,8 +7,8 @@ import sys
 
 import pytest
 from harness import TOP
-from harness.drivers import Driver, driver_command
-from harness.go import MODULE, go
+from harness.drivers import Driver, driver_command, go_program
+from harness.go import MODULE
 from harness.java import counters_program
 
 pytest.register_assert_rewrite("scenarios")
@@ -43,7 +43,7 @@ def start(cluster, command):
 @pytest.fixture(
     scope="module", params=["other"] if "RF_COUNTER" in os.environ or "RF_DRIVER" in os.environ else COUNTER_LIBRARIES
 )
-def program(request, build, tmp_path_factory):
+def program(request, build):
     """The command of a member that counts requests with the exclusive handover. RF_COUNTER replaces ours."""
     if request.param == "other":
         assert "RF_COUNTER" in os.environ, "set RF_COUNTER too, or leave these tests out with -k 'not exclusive'"
@@ -54,7 +54,5 @@ def program(request, build, tmp_path_factory):
     if request.param == "java":
         return counters_program()
     if request.param == "go":
-        path = tmp_path_factory.mktemp("go") / "counters"
-        go("build", "-o", path, "./internal/testprog/counters", cwd=MODULE / "regfastgrpc")
-        return [path]
+        return go_program(build, "counters", race=False, module=MODULE / "regfastgrpc")
     return [build.dir / "examples/counter"]

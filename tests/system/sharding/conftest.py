@@ -7,7 +7,8 @@ import tempfile
 import pytest
 from harness import TOP
 from harness.counters import ACTIVE_KEYS, LIMIT, Counters
-from harness.go import MODULE, go
+from harness.drivers import go_program
+from harness.go import MODULE
 from harness.java import counters_program
 from harness.proxy import Proxies, build_proxy
 from harness.reminders import Group
@@ -22,11 +23,11 @@ class Commands(dict):
 
 
 @pytest.fixture(scope="session")
-def commands(build, regfast, tmp_path_factory):
-    program = tmp_path_factory.mktemp("go") / "counters"
-    go("build", "-o", program, "./internal/testprog/counters", cwd=MODULE / "regfastgrpc")
+def commands(build, regfast):
     return Commands(
-        go=[program], c=[build.dir / "examples/counter"], python=[sys.executable, TOP / "client/examples/counter.py"]
+        go=go_program(build, "counters", race=False, module=MODULE / "regfastgrpc"),
+        c=[build.dir / "examples/counter"],
+        python=[sys.executable, TOP / "client/examples/counter.py"],
     )
 
 
