@@ -11,6 +11,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -67,6 +68,10 @@ func (s scenario) run(t *testing.T, name string, count uint64, r *recording) {
 }
 
 func TestSimulation(t *testing.T) {
+	// The histories allocate much and keep little, so they need a sixth less CPU time with fewer collections.
+	usualPercent := debug.SetGCPercent(400)
+	t.Cleanup(func() { debug.SetGCPercent(usualPercent) })
+
 	var r *recording
 	if *recordingPath != "" {
 		file := must(os.OpenFile(*recordingPath, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o666))
