@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Each of Spring's clients and gateways reaches the owner of a key. The applications are slow to start, so steps share them."""
 
+import collections
 import contextlib
 import http.server
 import itertools
@@ -8,6 +9,7 @@ import os
 import re
 import socket
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -482,3 +484,35 @@ def test_an_application_that_is_built_with_aot_registers_and_routes(cluster, boo
     keys = spring.keys_of(registry, "counter", "a", 5)
     for kind, key in itertools.product(KINDS, keys):
         assert caller.request("POST", f"/{kind}/echo", key, "hello").text == f"{member.pid} hello", kind
+
+
+@pytest.mark.serial
+@spring.both_boots
+def test_a_refusal_closes_no_connection_that_the_gateway_has_reused(cluster, boot):
+    """The race needs an event loop that is preempted within a response. It used to hit one refusal in 30 000."""
+    spring.built(cluster.build)
+    registry = cluster.registry("-allow-leases")
+    relay = Relay(cluster, registry)
+    member = {"regfast.registries": registry.addr, "regfast.member.group": GROUP}
+    members = {name: spring.start(cluster, boot, "counter", member | {"regfast.member.id": name}) for name in "ab"}
+    caller = {"regfast.registries": relay.addr, "regfast.discovery": "false", "regfast.aliases.counter": GROUP}
+    gateway = spring.start(cluster, boot, "gateway-webflux", caller).ready()
+    for name, application in members.items():
+        spring.await_member(registry, GROUP, name, application)
+    [key] = spring.keys_of(registry, GROUP, "a", 1)
+    for _ in range(3 * os.cpu_count()):
+        cluster.start("sh", "-c", 'trap "exit 0" TERM; while :; do :; done', name="load")
+
+    statuses = collections.Counter()
+    with ThreadPoolExecutor(32) as pool:
+        while statuses.total() < 25_000:
+            until(lambda: gateway.request("GET", "/echo", key).text == f"{members['a'].pid} ", "a serves the key")
+            with relay.held():
+                assert registry.write("PUT", f"/v1/groups/{GROUP}/members/a/drain").status == 200
+                until(lambda: members["a"].request("GET", "/echo", key).status == 421, "a refuses the key")
+                replies = [pool.submit(gateway.request, "GET", "/echo", key) for _ in range(32)]
+                time.sleep(0.15)  # for about five attempts of each request
+            statuses.update(reply.result().status for reply in replies)
+            assert registry.write("DELETE", f"/v1/groups/{GROUP}/members/a/drain").status == 200
+    assert statuses == {200: statuses.total()}
+    assert members["a"].metric("regfast.requests.refused") > statuses.total()

@@ -102,10 +102,15 @@ record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
                 && KeyedRequest.isRefusal(method, status.value(), response.getHeaders()::getFirst);
     }
 
+    /**
+     * Reads the refusal's body in the background. Disposing of the connection on this thread would
+     * race with its return to the pool, and could close it during another request (seen with
+     * Reactor Netty 1.2.18).
+     */
     private static void discard(ServerWebExchange exchange) {
         if (exchange.getAttributes().remove(CLIENT_RESPONSE_CONN_ATTR)
                 instanceof Connection connection) {
-            connection.dispose();
+            connection.inbound().receive().then().onErrorComplete().subscribe();
         }
         ServerWebExchangeUtils.reset(exchange);
     }
