@@ -49,6 +49,7 @@ final class AdmittedRequest {
     // These are guarded by the monitor. The container recycles a complete request.
     private final Map<Thread, KeyedWork> threads = new HashMap<>();
     private Runnable wakeUp; // dispatches the request while it is suspended
+    private boolean isReplyPending; // the work has ended, but the container has yet to reply
     private boolean isComplete;
     private boolean isAborted;
 
@@ -123,7 +124,7 @@ final class AdmittedRequest {
                 throw e;
             }
         } finally {
-            exit();
+            exit(!request.isAsyncStarted());
         }
         if (request.isAsyncStarted()) {
             DeferredResult<?> result = deferred;
@@ -137,11 +138,13 @@ final class AdmittedRequest {
 
     private synchronized void enter() throws IOException {
         checkNotCanceled();
+        isReplyPending = false;
         threads.computeIfAbsent(
                 Thread.currentThread(), thread -> new KeyedWork(admission.retain(), scope));
     }
 
-    private synchronized void exit() {
+    private synchronized void exit(boolean hasReply) {
+        isReplyPending |= hasReply; // a Callable can end before the dispatch that started it
         KeyedWork work = threads.remove(Thread.currentThread());
         if (work != null) {
             work.close();
@@ -164,7 +167,9 @@ final class AdmittedRequest {
     /** The key has to wait for a running handler anyway, whose reply may acknowledge a write. */
     private void cancelUnlessWorking() {
         synchronized (this) {
-            if (!isComplete && !threads.isEmpty() && !response.isCommitted()) {
+            boolean isWorking = !threads.isEmpty() || isReplyPending;
+            isReplyPending = false; // it counts once, because the container may have no free thread
+            if (!isComplete && isWorking && !response.isCommitted()) {
                 // No check coincides with the break of the reads, whose error it could abort.
                 after(tenthOfLimit.multipliedBy(2), this::cancelUnlessWorking);
                 return;
@@ -309,7 +314,7 @@ final class AdmittedRequest {
 
         @Override
         public <T> void postProcess(NativeWebRequest web, Callable<T> task, Object result) {
-            exit();
+            exit(true);
         }
 
         @Override

@@ -19,7 +19,6 @@ import jakarta.websocket.Session;
 import java.io.EOFException;
 import java.net.InetAddress;
 import java.net.Socket;
-import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.apache.catalina.connector.Connector;
@@ -31,16 +30,12 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.LoggerFactory;
 import org.springframework.core.NestedExceptionUtils;
 
 /** A real Tomcat has the private fields that the starter reads. */
 @Timeout(300)
 class TomcatFieldsTest {
-    /** Tomcat keeps its first directory in a system property, so all tests share it. */
-    @TempDir static Path directory;
-
     private final Tomcat tomcat = new Tomcat();
     private final CompletableFuture<Void> testEnded = new CompletableFuture<>();
     private final Logger logger = (Logger) LoggerFactory.getLogger(TomcatConnection.class);
@@ -79,7 +74,8 @@ class TomcatFieldsTest {
                 };
         connector.setPort(0);
         connector.setProperty("address", "127.0.0.1");
-        tomcat.setBaseDir(directory.toString());
+        // Tomcat keeps its first directory in a system property, so all tests share it.
+        tomcat.setBaseDir("target/tomcat");
         tomcat.setSilent(true);
         tomcat.setConnector(connector);
         Tomcat.addServlet(tomcat.addContext("", null), "stalled", servlet).addMapping("/");
