@@ -489,28 +489,39 @@ def test_an_application_that_is_built_with_aot_registers_and_routes(cluster, boo
 @pytest.mark.serial
 @spring.both_boots
 def test_a_refusal_closes_no_connection_that_the_gateway_has_reused(cluster, boot):
-    """The race needs an event loop that is preempted within a response. It used to hit one refusal in 30 000."""
+    """The race needs an event loop that is preempted within a response, and a small pool reuses its connection at once.
+
+    The callers keep their connections, because Spring's own filter has the same race when a caller disconnects
+    (findings/spring-gateway-disconnect.sh).
+    """
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     relay = Relay(cluster, registry)
     member = {"regfast.registries": registry.addr, "regfast.member.group": GROUP}
     members = {name: spring.start(cluster, boot, "counter", member | {"regfast.member.id": name}) for name in "ab"}
     caller = {"regfast.registries": relay.addr, "regfast.discovery": "false", "regfast.aliases.counter": GROUP}
-    gateway = spring.start(cluster, boot, "gateway-webflux", caller).ready()
+    prefix = "spring.cloud.gateway.server.webflux.httpclient.pool"
+    small_pool = {f"{prefix}.type": "fixed", f"{prefix}.max-connections": 3}
+    gateway = spring.start(cluster, boot, "gateway-webflux", caller | small_pool).ready()
     for name, application in members.items():
         spring.await_member(registry, GROUP, name, application)
     [key] = spring.keys_of(registry, GROUP, "a", 1)
+    connections = [cluster.enter(contextlib.closing(gateway.connect())) for _ in range(32)]
+
+    def echo(connection):
+        return spring.request(connection, "GET", "/echo", key)
+
     for _ in range(3 * os.cpu_count()):
         cluster.start("sh", "-c", 'trap "exit 0" TERM; while :; do :; done', name="load")
 
     statuses = collections.Counter()
-    with ThreadPoolExecutor(32) as pool:
-        while statuses.total() < 25_000:
-            until(lambda: gateway.request("GET", "/echo", key).text == f"{members['a'].pid} ", "a serves the key")
+    with ThreadPoolExecutor(len(connections)) as pool:
+        while statuses.total() < 5000:
+            until(lambda: echo(connections[0]).text == f"{members['a'].pid} ", "a serves the key")
             with relay.held():
                 assert registry.write("PUT", f"/v1/groups/{GROUP}/members/a/drain").status == 200
                 until(lambda: members["a"].request("GET", "/echo", key).status == 421, "a refuses the key")
-                replies = [pool.submit(gateway.request, "GET", "/echo", key) for _ in range(32)]
+                replies = [pool.submit(echo, connection) for connection in connections]
                 time.sleep(0.15)  # for about five attempts of each request
             statuses.update(reply.result().status for reply in replies)
             assert registry.write("DELETE", f"/v1/groups/{GROUP}/members/a/drain").status == 200
