@@ -124,8 +124,13 @@ class Backlog:
         """In the block, further changes of groups with a table are deferred."""
         with self._faults.inject(SLOW_TABLE, self._table_ms, "rf-reconciler"):
             send(self._first, [register(group, "second", self.WEIGHT) for group in self.GROUPS])
-            until(lambda: "second" in self._first.members(self.GROUPS[1]), "the backlog has begun")
+            until(lambda: self._count_changed() >= 2, "the backlog has begun")
             yield
+
+    def _count_changed(self):
+        """Any group can be the first, because pipelined writes are executed in any order."""
+        groups = self._first.get("/v1/groups")["groups"]
+        return sum(group["name"] in self.GROUPS and group["members"] == 2 for group in groups)
 
 
 class JobQueue:
