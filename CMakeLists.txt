@@ -2,7 +2,7 @@
 # As a subproject, for example with FetchContent, this builds only libregfast.
 cmake_minimum_required(VERSION 3.25...4.4)
 set(parent_version "${CMAKE_PROJECT_VERSION}")
-project(regfast VERSION 0.6.0 LANGUAGES C
+project(regfast VERSION 0.7.0 LANGUAGES C
         DESCRIPTION "Service registry: Serf gossip, consistent hashing, io_uring")
 
 if(NOT CMAKE_SYSTEM_NAME STREQUAL Linux)

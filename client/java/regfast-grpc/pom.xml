@@ -6,7 +6,7 @@
   <parent>
     <groupId>regfast</groupId>
     <artifactId>regfast-parent</artifactId>
-    <version>0.6.0</version>
+    <version>0.7.0</version>
   </parent>
 
   <artifactId>regfast-grpc</artifactId>

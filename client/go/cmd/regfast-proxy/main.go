@@ -29,7 +29,7 @@ import (
 	"regfast/logqueue"
 )
 
-const version = "0.6.0"
+const version = "0.7.0"
 
 const usage = `usage: regfast-proxy router -group GROUP -key SOURCE -listen HOST:PORT
        regfast-proxy sidecar -group GROUP -key SOURCE -addr HOST:PORT -port PORT -- PROGRAM [ARGUMENT]...

@@ -6,7 +6,7 @@
   <parent>
     <groupId>regfast</groupId>
     <artifactId>regfast-examples</artifactId>
-    <version>0.6.0</version>
+    <version>0.7.0</version>
   </parent>
 
   <artifactId>example-caller</artifactId>
@@ -20,7 +20,7 @@
     <dependency>
       <groupId>regfast</groupId>
       <artifactId>regfast-spring-boot-starter</artifactId>
-      <version>0.6.0</version>
+      <version>0.7.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -6,7 +6,7 @@
   <parent>
     <groupId>regfast</groupId>
     <artifactId>regfast-examples</artifactId>
-    <version>0.6.0</version>
+    <version>0.7.0</version>
   </parent>
 
   <artifactId>example-eureka-client</artifactId>
