@@ -18,6 +18,7 @@ sys.dont_write_bytecode = False
 pytest.register_assert_rewrite("harness")
 
 from harness import TOP, Build, Cluster, Stalls, is_only_late  # noqa: E402
+from harness.handover import SECRET  # noqa: E402
 
 ENGINES = ("uring", "epoll")
 BACKENDS = ("embedded", "etcd")
@@ -44,6 +45,7 @@ for variable in (
     "REGFAST_TOKEN_FILE",
 ):
     os.environ.pop(variable, None)
+os.environ["HANDOVER_SECRET"] = SECRET  # The examples and the test programs read it.
 os.environ["PATH"] += ":/usr/sbin:/sbin"  # nft, nginx, haproxy
 
 

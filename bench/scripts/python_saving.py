@@ -19,7 +19,8 @@ from regfast import saving
 
 def new_member(registry, directory):
     values = regfast.Map(lambda value: json.dumps(value).encode(), json.loads)
-    options = {"id": "web-1", "addr": "127.0.0.1:1", "registries": registry, "exclusive": regfast.Exclusive(map=values)}
+    state = regfast.Exclusive(map=values, secret="the secret of a benchmark")
+    options = {"id": "web-1", "addr": "127.0.0.1:1", "registries": registry, "exclusive": state}
     return values, saving.register("web", directory=directory, should_stop=lambda: False, drain=0, **options)
 
 
@@ -53,7 +54,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--entries", type=int, default=1_000_000, help="the number of values")
     count = parser.parse_args().entries
-    logging.basicConfig(level=logging.ERROR)  # A single member needs neither a secret nor a server.
+    logging.basicConfig(level=logging.ERROR)  # A single member needs no server.
     with regfast.testing.Registry() as registry, tempfile.TemporaryDirectory() as directory:
         asyncio.run(measure(registry.addr, directory, count))
 

@@ -460,6 +460,7 @@ int main(int argc, char **argv)
         .log = write_log,
         .log_info = write_log,
         .secret = getenv("HANDOVER_SECRET"),
+        .second_secret = getenv("SECOND_SECRET"), /* set only while the secret is being changed */
     };
     struct regfast_register_options options = {.size = sizeof(options),
                                                .group = "counters",

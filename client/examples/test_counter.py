@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Shows how to test a service with a real registry: python3 test_counter.py"""
 
+import os
 import socket
 import subprocess
 import sys
@@ -40,7 +41,9 @@ class CounterTest(unittest.TestCase):
     def start(self, member_id):
         addr = free_addr()
         command = [sys.executable, Path(__file__).with_name("counter.py"), member_id, addr, self.registry.addr]
-        process = self.enterContext(subprocess.Popen(command))
+        process = self.enterContext(
+            subprocess.Popen(command, env=os.environ | {"HANDOVER_SECRET": "only-for-this-test"})
+        )
         self.addCleanup(process.kill)
         deadline = time.monotonic() + 60
         while not is_ready(addr):

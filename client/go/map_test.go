@@ -78,6 +78,7 @@ func TestAMapBelongsToOneRegistration(t *testing.T) {
 		{Map: regfast.NewMap(unchanged, nil)},
 		{Map: regfast.NewMap(unchanged, unchanged), Drop: func(regfast.Keys) {}},
 	} {
+		s.Exclusive.Secret = Secret
 		wantError(t, errOf(client.Register(s)), regfast.ErrInvalid)
 	}
 

@@ -56,7 +56,7 @@ func TestOnDueNeedsDue(t *testing.T) {
 	values := regfast.NewMap(unchanged, unchanged)
 	values.OnDue = func(_ string, value []byte) ([]byte, error) { return value, nil }
 	s := service("a")
-	s.Exclusive = &regfast.Exclusive{Map: values}
+	s.Exclusive = &regfast.Exclusive{Map: values, Secret: Secret}
 	wantError(t, errOf(Start(t, 1).Client().Register(s)), regfast.ErrInvalid)
 	mapper{Map: values}.wantKeys(t)
 }

@@ -12,6 +12,7 @@ import sys
 from .certificates import Certificate
 from .cluster import TOP
 from .go import MODULE, go
+from .handover import SECRET
 from .process import TIMEOUT_S, Process, need, until
 from .rooms import NODE_ENV, import_websocket
 
@@ -89,6 +90,8 @@ class Proxies:
             "127.0.0.1:0",
             *options,
         )
+        self.secret_file = cluster.dir / "sidecars.secret"
+        self.secret_file.write_text(f"{SECRET}\n")
         self.ports = functools.cache(lambda name, host: [cluster.reserve_port(host=host) for _ in range(2)])
 
     def _start(self, command, *options, name, host=None):
@@ -100,7 +103,7 @@ class Proxies:
         return self._start("router", "-listen", "127.0.0.1:0", *options, name="router")
 
     def sidecar(self, name, *options, server=NEVER_LISTENS, host=None):
-        """The command `server` gets its port as the last argument."""
+        """The command `server` gets its port as the last argument. `secret_file` is the default of -secret-file."""
         port, server_port = self.ports(name, host)
         sidecar = self._start(
             "sidecar",
@@ -110,6 +113,7 @@ class Proxies:
             f"{'' if host else '127.0.0.1'}:{port}",
             "-port",
             server_port,
+            *(("-secret-file", self.secret_file) if self.secret_file and "-secret-file" not in options else ()),
             *options,
             "--",
             *server,

@@ -295,7 +295,8 @@ def late_address(sh):
 
 def install_member(sh):
     commands = section("docs/reference/systemd.md", "A unit for a member").split("```")[1]
-    sh(re.search("sudo (cp .*)", commands)[1])
+    for command in re.findall("(?m)^.*sudo (?:cp|install) .*", commands):
+        sh(command.replace("sudo ", ""))
     assert sh("systemd-analyze verify --man=no rooms.service 2>&1") == ""
     assert {"network-online.target", "regfast.service"} <= set(unit_property(sh, "rooms", "After").split())
     assert unit_property(sh, "rooms", "KillMode") == "mixed"
@@ -304,8 +305,9 @@ def install_member(sh):
 def shutdown_keeps_state(sh):
     """Stops the network, the registry and the member in one transaction, as a reboot does. Another member remains."""
 
-    def sidecar(name, addr, port):
+    def sidecar(name, addr, port, secret_file):
         options = f"-registries 10.0.0.9 -group rooms -key query=room -mode carry -id {name} -addr {addr} -port {port}"
+        options += f" -secret-file {secret_file}"
         return f"regfast-proxy sidecar {options} -status-addr 127.0.0.1:{port + 1000} -- python3 /srv/notes.py {port}"
 
     def rooms(port):
@@ -315,12 +317,12 @@ def shutdown_keeps_state(sh):
         until(lambda: sh(f"curl -fs 127.0.0.1:{port + 1000}/readyz && echo ready", code=None), seconds=180)
 
     sh("cat >/etc/systemd/system/lan.service", input=NETWORK_UNIT)
-    override = f"[Service]\nExecStart=\nExecStart={sidecar('leaving', '10.0.0.1:8201', 8101)}\n"
+    override = f"[Service]\nExecStart=\nExecStart={sidecar('leaving', '10.0.0.1:8201', 8101, '%d/rooms.secret')}\n"
     sh("install -D -m 644 /dev/stdin /etc/systemd/system/rooms.service.d/override.conf", input=override)
     sh("systemctl daemon-reload; systemctl start lan rooms")
     await_ready(8101)
     sh("curl -fs -d text '10.0.0.1:8201/notes?room=[1-200]'")
-    background(sh, sidecar("staying", "127.0.0.1:8202", 8102))
+    background(sh, sidecar("staying", "127.0.0.1:8202", 8102, "/etc/credstore/rooms.secret"))
     await_ready(8102)
     assert rooms(8101)
 

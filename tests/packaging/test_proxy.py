@@ -64,14 +64,30 @@ def test_a_router_and_a_sidecar_in_containers(build, cluster, packages, sandbox,
     web.mkdir()
     shutil.copy(shutil.which("busybox"), web)
     (web / "alice").write_text("hello")
+    (web / "secret").write_text("a secret of the tests")
     copy = re.search(r"`(COPY .*regfast-proxy.*?)`", (TOP / "docs/install.md").read_text())[1]
     (web / "Containerfile").write_text(
-        f'FROM scratch\nCOPY busybox alice /\n{copy}\nENTRYPOINT ["/usr/bin/regfast-proxy"]\n'
+        f'FROM scratch\nCOPY busybox alice secret /\n{copy}\nENTRYPOINT ["/usr/bin/regfast-proxy"]\n'
     )
     sandbox.podman("build", "-t", "web", web)
     cluster.start(build.registry, "-addr", "127.0.0.1:9800", "-bind", "127.0.0.1:7370", "-allow-leases", host=sandbox)
     start("router", image, "-listen", ":8000")
-    start("sidecar", "web", "-addr", ":8201", "-port", 8101, "--", "/busybox", "httpd", "-f", "-p", 8101)
+    start(
+        "sidecar",
+        "web",
+        "-addr",
+        ":8201",
+        "-port",
+        8101,
+        "-secret-file",
+        "/secret",
+        "--",
+        "/busybox",
+        "httpd",
+        "-f",
+        "-p",
+        8101,
+    )
     until(lambda: sandbox.run("curl", "-s", "--noproxy", "*", "127.0.0.1:8000/alice", code=None).stdout == "hello")
     assert (
         sandbox.podman("exec", "router", "regfast-proxy", "-version").split()[1] == build.cache["CMAKE_PROJECT_VERSION"]

@@ -117,8 +117,8 @@ static int start_lease(struct regfast_registration *registration,
         return code;
     }
     if (options->exclusive != NULL &&
-        rf_meta_add_exclusive(member->meta, options->exclusive->secret != NULL, meta, &member->meta,
-                              err) < 0) {
+        rf_meta_add_exclusive(member->meta, !rf_exclusive_is_unprotected(options->exclusive), meta,
+                              &member->meta, err) < 0) {
         return -EINVAL;
     }
     return rf_lease_renewer_start(&request, options->registries, options->lease, state_changed,

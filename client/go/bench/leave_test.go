@@ -54,6 +54,7 @@ func startMapGroup(b *testing.B, ids []string) *mapGroup {
 func startExclusive(b *testing.B, client *regfast.Client, id string, x *regfast.Exclusive) *regfast.Registration {
 	listener := Must(net.Listen("tcp", "127.0.0.1:0"))
 	b.Cleanup(func() { listener.Close() })
+	x.Secret = Secret
 	member := Must(client.Register(regfast.Service{Group: "web", ID: id, Addr: listener.Addr().String(), Exclusive: x}))
 	go http.Serve(listener, regfast.Middleware(member, nil, nil))
 	return member

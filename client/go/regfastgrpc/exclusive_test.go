@@ -84,7 +84,7 @@ func serveTally(t *testing.T, client *regfast.Client, x regfast.Exclusive, servi
 
 func serveTallyWithLimit(t *testing.T, client *regfast.Client, x regfast.Exclusive, service grpc.ServiceDesc, limit time.Duration) *regfast.Registration {
 	listener := Must(net.Listen("tcp", NewIP()+":0"))
-	x.Send = regfastgrpc.Sender(plaintext)
+	x.Secret, x.Send = Secret, regfastgrpc.Sender(plaintext)
 	member := Must(client.Register(regfast.Service{
 		Group: "web", ID: "a", Addr: listener.Addr().String(), HandoverTimeout: limit, Exclusive: &x,
 	}))

@@ -158,6 +158,14 @@ def test_a_write_within_the_update_of_its_key_fails(group, limit, error):
 
 
 @for_libraries(LIBRARIES)
+@pytest.mark.parametrize("secrets", [("none", SECRET), (SECRET, "none"), (SECRET, SECRET)], ids="-".join)
+def test_a_member_says_whether_it_accepts_the_empty_secret(group, secrets):
+    assert group.join(group.start(), secret=secrets[0], second_secret=secrets[1]) == ""
+    meta = until(lambda: group.listing("a").get("meta"), "the member is listed")
+    assert meta.get("exclusive-secret") == ("none" if "none" in secrets else None)
+
+
+@for_libraries(LIBRARIES)
 def test_a_secret_has_at_most_1024_bytes(group):
     longest = "s" * 1024
     assert group.join(group.start(), secret=longest + "s") == "error invalid"

@@ -312,12 +312,12 @@ def test_a_member_with_a_token_needs_a_secret(cluster, tmp_path):
     (tmp_path / "token").write_text("rft_x")
     refuses(
         1,
-        "the secret is empty",
+        'a secret is "none", but the cluster is secured',
         *counters_program(),
         "a",
         f"{cluster.ip}:{cluster.reserve_port()}",
         cluster.ip,
-        env={"REGFAST_TOKEN_FILE": tmp_path / "token"},
+        env={"REGFAST_TOKEN_FILE": tmp_path / "token", "SECOND_SECRET": "none"},
     )
 
 

@@ -419,7 +419,7 @@ def test_a_message_arrives_behind_a_root_path_while_the_threads_of_the_loop_are_
 
 def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
     """A wake-up for each request would fill the socket through which signals reach the event loop."""
-    state = regfast.Exclusive(pack=list, install=max, drop=id)
+    state = regfast.Exclusive(pack=list, install=max, drop=id, secret=SECRET)
 
     async def request():
         async with state.acquire("key", TIMEOUT_S):
@@ -479,7 +479,8 @@ def test_a_member_that_leaves_without_a_handover_counts_as_crashed(registry, sta
     "options, register, text",
     [
         ({"secret": "short"}, {}, "secret of 5 bytes, allowed 16..1024"),
-        ({"secret": None}, {"token": "a" * 32}, "no secret, but this member uses a token or TLS"),
+        ({"secret": None, "second_secret": SECRET}, {}, "no secret; set `secret`.* to those bytes"),
+        ({"second_secret": "none"}, {"token": "a" * 32}, '"none", but this member uses a token or TLS'),
         ({}, {"placement": "nginx"}, "placement 'nginx', allowed v2, crc32"),
         ({}, {"slow_start": 10}, "exclusive with slow start"),
         ({}, {"meta": {"exclusive-handover": "0"}}, "with the exclusive handover"),
@@ -499,7 +500,7 @@ def test_wrong_options_are_named(regfast, options, register, text):
 
 
 def test_an_old_program_may_set_the_reserved_options(regfast, cluster, registry):
-    state = regfast.Exclusive(pack=list, install=max, drop=id)
+    state = regfast.Exclusive(pack=list, install=max, drop=id, secret=SECRET)
     state._options.reserved_1 = 1
     state._options.reserved_2 = 1
     member = regfast.register(GROUP, id="a", addr="a:1", registries=registry.addr, lease=True, exclusive=state)

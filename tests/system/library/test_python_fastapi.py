@@ -205,16 +205,16 @@ def test_transfers_reach_a_mounted_application_with_a_login_by_https(cluster, st
 
 
 def test_a_member_that_transfers_cannot_reach_names_the_remedy(cluster, start):
-    a = start("a", secret=None).fill(b"1")
+    a = start("a").fill(b"1")
     setups = {
         "login": {"app": behind_login},
         "mount": {"app": mounted},
         "https": {"certificate": Certificate(cluster, "member", host=cluster.ip)},
     }
-    members = [start(name, secret=None, **options) for name, options in setups.items()]
+    members = [start(name, second_secret="none", **options) for name, options in setups.items()]
     until(lambda: all("ASGIMiddleware(app, exclusive=state)" in member.why_unready() for member in members))
     assert a.state.status.held_share == 1
-    assert post(members[0].addr, PATH).status == 401  # without a secret, the login stays in front
+    assert post(members[0].addr, PATH).status == 401  # while anybody's messages are accepted, the login stays in front
 
 
 async def status_of(regfast, answer=200, keys=(b"key",), **options):

@@ -204,7 +204,8 @@ async def main():
     options = {"id": "a", "addr": "127.0.0.1:1", "registries": registry, "drain": 0, "timeout": None}
     with scope:
         try:
-            async with regfast.register("web", exclusive=regfast.Exclusive(map=values), handover_timeout=60, **options):
+            state = regfast.Exclusive(map=values, secret="a secret of the tests")
+            async with regfast.register("web", exclusive=state, handover_timeout=60, **options):
                 await values.aupdate("key", lambda _: "value")
                 os.kill(int(registry_pid), signal.SIGSTOP)  # Leaving waits for the registry.
                 loop.call_later(0.1, cancel)

@@ -332,7 +332,8 @@ static void check_exclusive(const char *registry)
                                                     .pack = pack_nothing,
                                                     .install = install_nothing,
                                                     .drop = drop_nothing,
-                                                    .send = deliver};
+                                                    .send = deliver,
+                                                    .secret = "a secret of the tests"};
     const struct regfast_lease_options lease = {.size = sizeof(lease)};
     struct regfast_register_options options = {.size = sizeof(options),
                                                .group = "state",

@@ -99,7 +99,7 @@ def test_doctor_names_the_cause_and_the_way_out(registry):
         ("0.5", {"problem": STUCK}, "stuck_move", "undrain"),
         ("joining", {"problem": "novel: a new cause"}, "cannot_receive", "stop this member"),
         ("empty", {"problem": LOST}, "keys_lost", "restore"),
-        ("0", {"secret": "none"}, "handover_secret", "the same secret"),
+        ("0", {"secret": "none"}, "handover_secret", "three rolling restarts"),
     ):
         publish(registry, status, **meta)
         (finding,) = findings("100ms")  # it must last through a second round

@@ -302,7 +302,7 @@ def test_tls_and_a_change_of_the_secret(repeat, languages, group):
     repeat(scenario, languages=languages, LIMIT=LONG_LIMIT, **GROUPS[group][1])
 
 
-@pytest.mark.parametrize("group, secret", [("http", "another secret, as long"), ("grpc", "")])
+@pytest.mark.parametrize("group, secret", [("http", "another secret, as long"), ("grpc", "none")])
 @pytest.mark.parametrize("language", ["go", pytest.param("java", marks=full)])
 def test_members_with_different_secrets_take_nothing_from_each_other(repeat, language, group, secret):
     def scenario(counters):
@@ -324,12 +324,12 @@ def test_a_member_with_a_token_needs_a_secret(cluster, commands, tmp_path):
     (tmp_path / "token").write_text("rft_x")
     refuses(
         1,
-        "Secret is empty",
+        'a secret is "none", but the cluster is secured',
         *commands["go"],
         "a",
         f"{cluster.ip}:8080",
         cluster.ip,
-        env={"REGFAST_TOKEN_FILE": tmp_path / "token"},
+        env={"REGFAST_TOKEN_FILE": tmp_path / "token", "SECOND_SECRET": "none"},
     )
 
 

@@ -3,6 +3,7 @@
 
 import collections
 import contextlib
+import itertools
 import random
 import sys
 import threading
@@ -16,6 +17,7 @@ from harness.counters import (
     GROUP,
     KEYS,
     LANGUAGES,
+    SECRET,
     Counters,
     assert_each_write_counts,
     language_id,
@@ -31,16 +33,16 @@ from harness.upgrade import DEFAULT_WEIGHTS, Registries, SerfGroup, keep_present
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
 
 
-def old_command(language, directory):
-    """The command of a member of the previous release."""
-    tree = release_tree(PREVIOUS)
+def old_command(language, directory, version=PREVIOUS):
+    """The command of a member of an earlier release."""
+    tree = release_tree(version)
     program = directory / f"old-counter-{language}"
     if language == "go":
         go("build", "-o", program, "./internal/testprog/counters", cwd=tree / "client/go/regfastgrpc")
         return [program]
     if language == "java":
         return counters_program(tree / "client/java")
-    libraries = release_tree(PREVIOUS, "client/libregfast.so") / "build/release/client"
+    libraries = release_tree(version, "client/libregfast.so") / "build/release/client"
     if language == "c":
         flags = "-D_GNU_SOURCE", f"-I{tree}/client/c", f"-L{libraries}", f"-Wl,-rpath,{libraries}"
         run("cc", "-o", program, tree / "client/examples/counter.c", *flags, "-lregfast", "-pthread")
@@ -53,6 +55,16 @@ def await_ready(member):
     until(lambda: status(member, "GET", "/ready") == 200, f"{member.name} is ready")
 
 
+def restart_in_turn(counters, members, order):
+    for index, member in enumerate(members):
+        if order == "stop_first":
+            counters.stop(member)
+        (members[index],) = counters.start(member.id)
+        if order == "start_first":
+            counters.stop(member)
+        counters.await_replies(members[index])
+
+
 def upgrade_and_downgrade(counters, count, old, new, client, order):
     """Restarts `count` members in turn with the commands `new`, and then with `old`. Each write must count."""
     counters.commands = old | {"client": client}
@@ -61,13 +73,7 @@ def upgrade_and_downgrade(counters, count, old, new, client, order):
     counters.send(language="client")
     for release in new, old:
         counters.commands = release
-        for index, member in enumerate(members):
-            if order == "stop_first":
-                counters.stop(member)
-            (members[index],) = counters.start(member.id)
-            if order == "start_first":
-                counters.stop(member)
-            counters.await_replies(members[index])
+        restart_in_turn(counters, members, order)
     assert_each_write_counts(counters.finish())
 
 
@@ -96,6 +102,40 @@ def test_a_rolling_restart_adds_and_removes_the_saving_module(new_group, command
     upgrade_and_downgrade(new_group(languages=["python"], LIMIT=None), 3, old, new, commands["go"], "stop_first")
     assert (directory / "lock").exists(), "the members have not used the directory"
     assert not list(directory.glob("*/*")), "a later upgrade would restore these outdated values"
+
+
+# The secret and the second secret in each of the rolling restarts by which a group gets its first secret.
+STEPS_TO_A_SECRET = ("none", SECRET), (SECRET, "none"), (SECRET,)
+
+
+def unprotected_members(registry, group):
+    members = registry.members(group).values()
+    return sum(member["state"] == "alive" and member["meta"].get("exclusive-secret") == "none" for member in members)
+
+
+@pytest.mark.parametrize(
+    "languages, order, saves",
+    [
+        *(pytest.param([language] * 2, "stop_first", False, id=f"lang_{language}") for language in LANGUAGES),
+        pytest.param(["python"] * 2, "stop_first", True, id="lang_python-saving"),
+        pytest.param(LANGUAGES, "start_first", False, id="lang_all"),
+    ],
+)
+def test_a_group_without_a_secret_is_upgraded_and_gets_one(new_group, commands, tmp_path, languages, order, saves):
+    def with_directory(command):
+        return ["sh", "-c", f'exec "$@" {tmp_path}/counts', "sh", *command] if saves else command
+
+    counters = new_group(languages=languages, LIMIT=None, HANDOVER_SECRET=None)
+    counters.commands = {name: with_directory(old_command(name, tmp_path, "0.7.0")) for name in set(languages)}
+    members = counters.start(*(f"member-{number}" for number in range(len(languages))))
+    counters.await_rest(*members)
+    counters.commands = {name: with_directory(commands[name]) for name in languages} | {"client": commands["go"]}
+    counters.send(language="client")
+    for secrets in STEPS_TO_A_SECRET:
+        counters.env |= dict(itertools.zip_longest(("HANDOVER_SECRET", "SECOND_SECRET"), secrets))
+        restart_in_turn(counters, members, order)
+        assert unprotected_members(counters.registries[0], GROUP) == len(members) * ("none" in secrets)
+    assert_each_write_counts(counters.finish())
 
 
 def give_labels(counters, member, count):
@@ -142,11 +182,8 @@ class Rooms:
 
     KEYS = [f"room-{number}" for number in range(200)]
 
-    def __init__(self, cluster, registries, program):
-        secure = registries.secure
-        self._group = Proxies(cluster, program, registries.all, "-ca", secure.ca, "-token-file", secure.token_file())
-        self._secret_file = cluster.dir / "rooms.secret"
-        self._secret_file.write_text("the secret of the sidecars\n")
+    def __init__(self, proxies):
+        self._group = proxies
         self._sidecars = {name: self._start_sidecar(name) for name in "abc"}
         self._routers = [self._group.router().await_ready() for _ in range(2)]
         # The client holds this lock during each request, so that it has none at a router that is out of service.
@@ -154,8 +191,7 @@ class Rooms:
         self._writes = collections.Counter()
 
     def _start_sidecar(self, name):
-        options = "-mode", "carry", "-secret-file", self._secret_file
-        return self._group.sidecar(name, *options, server=NOTES).await_ready()
+        return self._group.sidecar(name, "-mode", "carry", server=NOTES).await_ready()
 
     def restart_sidecars(self, program):
         self._group.program = program
@@ -198,6 +234,18 @@ class Rooms:
         for key in self.KEYS:
             self._write(key)
         print(f"{self._writes.total()} writes through routers, of which none failed or was lost")
+
+
+def test_sidecars_without_a_secret_are_upgraded_and_get_one(proxies, tmp_path):
+    new_proxy, proxies.program, proxies.secret_file = proxies.program, tmp_path / "old-proxy", None
+    go("build", "-o", proxies.program, cwd=release_tree("0.7.0") / "client/go/cmd/regfast-proxy")
+    rooms = Rooms(proxies)
+    proxies.secret_file = tmp_path / "secret"
+    with rooms.under_load():
+        for secrets in STEPS_TO_A_SECRET:
+            proxies.secret_file.write_text("\n".join(secrets))
+            rooms.restart_sidecars(new_proxy)
+            assert unprotected_members(proxies.registry, "rooms") == 3 * ("none" in secrets)
 
 
 @pytest.mark.serial
@@ -257,7 +305,8 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
     new_proxy = build_proxy(tmp_path_factory.getbasetemp())
     registries = Registries(cluster, cluster.secure(), old_build)
     counters = Counters(cluster, old, registries.all, languages=LANGUAGES, **registries.secure.variables())
-    rooms = Rooms(cluster, registries, old_proxy)
+    credentials = "-ca", registries.secure.ca, "-token-file", registries.secure.token_file()
+    rooms = Rooms(Proxies(cluster, old_proxy, registries.all, *credentials))
     with (
         undisturbed_services(cluster, registries) as await_services,
         rooms.under_load(),

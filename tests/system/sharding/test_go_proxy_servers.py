@@ -191,7 +191,7 @@ def test_socket_io_in_a_secured_cluster_and_without_registries(cluster, program)
 def test_the_guide(cluster, build, program):
     """The shell has no network, so the first command runs outside it."""
     (install, _), *others = commands_of(GUIDE.split("\n## ")[1])
-    assert len(others) == 4
+    assert len(others) == 5
     shell = Shell(cluster, build)
     run("bash", "-ec", install.replace("/usr/share/doc/regfast", str(TOP)), cwd=cluster.dir / "home", timeout=600)
     shell.follow(GUIDE.replace(install, "cd hocuspocus"))

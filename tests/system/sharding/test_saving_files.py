@@ -161,7 +161,7 @@ def test_the_guides_server_prints_only_the_reason_of_a_refused_start(group):
     program.write_text(
         "import sys, fastapi, regfast, uvicorn\n"
         "member_id, addr, registries, directory = sys.argv[1:]\n"
-        "state = regfast.Exclusive(map=regfast.Map(bytes, bytes))\n"
+        "state = regfast.Exclusive(map=regfast.Map(bytes, bytes), secret='a secret of the tests')\n"
         + server[1].replace('"/var/lib/reminders"', "directory")
         + "Server(uvicorn.Config(fastapi.FastAPI(), host=addr.split(':')[0], port=int(addr.split(':')[1]))).run()\n"
     )

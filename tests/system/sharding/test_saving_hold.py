@@ -13,6 +13,7 @@ from contextlib import AsyncExitStack, closing
 
 import pytest
 from harness import TIMEOUT_S, run, until
+from harness.handover import SECRET
 from harness.reminders import OLD, VALUES
 
 pytestmark = pytest.mark.unsanitized
@@ -33,7 +34,7 @@ class Member:
 
     def __init__(self, regfast, group, placement=None, **options):
         self.map = regfast.Map(lambda value: json.dumps(value).encode(), json.loads, **options)
-        self.state = regfast.Exclusive(map=self.map)
+        self.state = regfast.Exclusive(map=self.map, secret=SECRET)
         self.should_stop = threading.Event()
         self.options = {
             "directory": group.directory,

@@ -324,11 +324,16 @@ static void check_handover(const struct scan *scan, const char *group,
     }
     report_members(
         scan, group, list, rf_cli_handover_lacks_secret,
-        (struct cli_finding){.severity = CLI_WARNING,
-                             .check = CLI_CHECK_HANDOVER_SECRET,
-                             .problem = "has exclusive members without a handover secret",
-                             .advice = "Anyone who reaches their ports can replace their state. "
-                                       "Give all members the same secret of at least 16 bytes."});
+        (struct cli_finding){
+            .severity = CLI_WARNING,
+            .check = CLI_CHECK_HANDOVER_SECRET,
+            .problem = "has exclusive members without a handover secret",
+            .advice =
+                "Anyone who reaches their ports can replace their state. "
+                "Do not just set a secret, or no state can move. Give all members the same secret "
+                "in three rolling restarts, with a release after 0.7.0: first with the secret "
+                "'none' and the new one as the second secret, "
+                "then with the two swapped, and then with only the new one."});
 }
 
 /* ---- addresses ---- */

@@ -11,7 +11,7 @@
  * "CAUSE: SENTENCE". Libraries may add causes, so show it as it is. */
 const char *rf_cli_handover_problem(const struct regfast_member *member);
 
-/* Whether a running member says that it has no secret. */
+/* Whether a running member says that it accepts messages without a secret. */
 bool rf_cli_handover_lacks_secret(const struct regfast_member *member);
 
 /* Returns the first member that has a problem, or NULL. `list` may be NULL. */

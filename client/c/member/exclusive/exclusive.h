@@ -26,7 +26,10 @@ RF_NODISCARD int rf_exclusive_new(const struct regfast_register_options *options
                                   struct rf_runner *runner, struct rf_exclusive **ret_exclusive,
                                   struct rf_error *err);
 
-/* Starts the threads. Errors: -EINVAL `lease` is secured, but there is no secret; -EAGAIN. */
+/* Whether either secret is the word for the empty one, so that anybody's messages are accepted. */
+bool rf_exclusive_is_unprotected(const struct regfast_exclusive_options *options);
+
+/* Starts the threads. Errors: -EINVAL `lease` is secured, but a secret is "none"; -EAGAIN. */
 RF_NODISCARD int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *lease,
                                     struct rf_error *err);
 

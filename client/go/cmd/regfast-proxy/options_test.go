@@ -3,12 +3,22 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
+func secretFile(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 func TestWrongOptionsAreNamed(t *testing.T) {
-	const required = "-group rooms -key query=room -addr :1 -port 2 "
+	required := "-group rooms -key query=room -addr :1 -port 2 -secret-file " + secretFile(t, "the secret of the tests\nnone\n") + " "
 	for extra, text := range map[string]string{
 		"-key room":                          "query=NAME",
 		"-key url=a":                         "query=NAME",
@@ -27,7 +37,7 @@ func TestWrongOptionsAreNamed(t *testing.T) {
 		"-stop-signal KILL":                  "expected HUP",
 		"-tls-cert a":                        "-tls-key",
 		"-tls-cert a -tls-key b":             "-member-ca",
-		"-ca system":                         "-secret-file",
+		"-ca system":                         `the line "none"`,
 		"-secret-file /dev/null":             "one or two lines",
 		"-trusted-proxies all":               "networks",
 		"-trusted-headers X-*":               "expected names",
@@ -46,7 +56,7 @@ func TestWrongOptionsAreNamed(t *testing.T) {
 
 func TestBracketsFitTheFamilyOfTheAddress(t *testing.T) {
 	for given, registered := range map[string]string{"[10.0.0.1]:1": "10.0.0.1:1", "[::1]:1": "[::1]:1", ":1": ":1"} {
-		o, err := parseOptions("sidecar", strings.Fields("-group rooms -key query=room -port 2 -addr "+given+" -- server"))
+		o, err := parseOptions("sidecar", strings.Fields("-group rooms -key query=room -port 2 -addr "+given+" -secret-file "+secretFile(t, "none")+" -- server"))
 		if err != nil || o.sidecar.Service.Addr != registered {
 			t.Errorf("%s: %v", given, err)
 		}

@@ -8,7 +8,7 @@ regfast-proxy - shard an HTTP or WebSocket server by key
 
 *regfast-proxy* *router* *-group* _GROUP_ *-key* _SOURCE_ *-listen* _HOST:PORT_ [_OPTION_]...
 
-*regfast-proxy* *sidecar* *-group* _GROUP_ *-key* _SOURCE_ *-addr* _HOST:PORT_ *-port* _PORT_ [_OPTION_]... -- _PROGRAM_ [_ARGUMENT_]...
+*regfast-proxy* *sidecar* *-group* _GROUP_ *-key* _SOURCE_ *-addr* _HOST:PORT_ *-port* _PORT_ *-secret-file* _FILE_ [_OPTION_]... -- _PROGRAM_ [_ARGUMENT_]...
 
 *regfast-proxy* *-help* | *-version*
 
@@ -141,7 +141,7 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 	Give keys away while this member has more than its share of the load.
 
 *-secret-file* _FILE_
-	File with the group's handover secret, of 16 to 1024 bytes. A second line is accepted too.
+	File with the group's handover secret, of 16 to 1024 bytes; required. A second line is accepted too.
 
 *-stop-signal* _SIGNAL_
 	The signal that stops the program, such as USR1. Default: the one that was received.
@@ -177,8 +177,9 @@ A sidecar exits with the status of its program, or with 128 plus the number of t
 # EXAMPLE
 
 ```
+(umask 077; openssl rand -hex 32 >docs.secret)
 regfast-proxy sidecar -group docs -key query=room -mode move \\
-    -addr :8201 -port 8101 -- node server.mjs 8101
+    -secret-file docs.secret -addr :8201 -port 8101 -- node server.mjs 8101
 regfast-proxy router -group docs -key query=room -listen :8000
 ```
 

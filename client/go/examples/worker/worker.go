@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 
 // A sharded HTTP worker: a request for /KEY, at any worker, is counted in the memory of the key's owner. The
-// counts move with their keys. The function serve joins the group.
+// counts move with their keys. The function serve joins the group. All workers need the same HANDOVER_SECRET.
 package main
 
 import (

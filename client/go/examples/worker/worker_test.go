@@ -70,6 +70,7 @@ func countAll(t *testing.T, url, want string) {
 }
 
 func TestCountsMoveToAnotherWorker(t *testing.T) {
+	t.Setenv("HANDOVER_SECRET", "only-for-this-test")
 	registry := regfasttest.StartRegistry(t)
 	first, stopFirst := startWorker(t, "w1", registry.Addr)
 	countAll(t, first, "w1 1\n")

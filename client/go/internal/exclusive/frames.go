@@ -27,7 +27,13 @@ type chain struct {
 	last [sha256.Size]byte
 }
 
+// NoSecret stands for the empty secret. It is too short to be a real one.
+const NoSecret = "none"
+
 func newChain(secret string) *chain {
+	if secret == NoSecret {
+		secret = ""
+	}
 	return &chain{mac: hmac.New(sha256.New, hmacSHA256(secret, []byte("regfast handover 2")))}
 }
 

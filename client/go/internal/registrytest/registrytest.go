@@ -26,6 +26,9 @@ import (
 // Timeout limits each wait. It is long, because the host may be very busy.
 const Timeout = time.Minute
 
+// Secret is the handover secret of the tests' groups.
+const Secret = "a secret of the tests"
+
 // Path returns the path of a file in the source tree.
 func Path(name string) string {
 	_, file, _, _ := runtime.Caller(0)

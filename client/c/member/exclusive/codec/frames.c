@@ -5,6 +5,7 @@
 #include <openssl/crypto.h>
 #include <openssl/hmac.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "core/base/thread.h"
@@ -37,7 +38,8 @@ static int check_mac(struct rf_slice key, struct rf_slice data)
 
 int rf_frame_key(const char *secret, uint8_t ret_key[RF_MAC_SIZE])
 {
-    return compute_mac(rf_slice_text(secret), rf_slice_text("regfast handover 2"), ret_key);
+    const char *key = strcmp(secret, RF_NO_SECRET) == 0 ? "" : secret;
+    return compute_mac(rf_slice_text(key), rf_slice_text("regfast handover 2"), ret_key);
 }
 
 int rf_frame_seal(const uint8_t key[RF_MAC_SIZE], uint8_t *prefix, size_t size)

@@ -15,6 +15,9 @@ enum {
     RF_FRAME_DATA_SIZE_MAX = 64 * 1024,
 };
 
+/* This word stands for the empty secret. It is too short to be a real one. */
+#define RF_NO_SECRET "none"
+
 /* Derives the key of the frames. Errors: -ENOMEM. */
 int rf_frame_key(const char *secret, uint8_t ret_key[RF_MAC_SIZE]);
 

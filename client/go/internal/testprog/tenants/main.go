@@ -263,7 +263,7 @@ func main() {
 	s, listener := &store{entries: map[string]entry{}}, must(net.Listen("tcp", "127.0.0.1:0"))
 	member := must(client.Register(regfast.Service{
 		Group: group, ID: *id, Addr: listener.Addr().String(), DrainDelay: *round / 5, Rebalance: true, LoadInterval: *round,
-		Exclusive: &regfast.Exclusive{Pack: s.pack, Install: s.install, Drop: s.drop},
+		Exclusive: &regfast.Exclusive{Pack: s.pack, Install: s.install, Drop: s.drop, Secret: os.Getenv("HANDOVER_SECRET")},
 	}))
 	server := http.Server{Handler: regfast.Middleware(member, nil, nil)} // it gets only transfers
 	go server.Serve(listener)

@@ -3,7 +3,7 @@
 // Counter is a sharded gRPC service that counts the calls for each key, and keeps its counts through
 // planned restarts. This file joins the group, and routes the calls.
 //
-//	counter REGISTRIES serve ID HOST:PORT
+//	HANDOVER_SECRET=... counter REGISTRIES serve ID HOST:PORT
 //	counter REGISTRIES add KEY
 package main
 

@@ -151,6 +151,12 @@ public final class Exclusive {
         void writeTo(OutputStream out) throws IOException;
     }
 
+    /**
+     * Stands for the empty secret, as the first or the second one, so that a running group can get
+     * a real secret. It is refused if the client has a token or TLS.
+     */
+    public static final String NO_SECRET = "none";
+
     private static final int MIN_SECRET_SIZE = 16;
     private static final int MAX_SECRET_SIZE = 1024;
 
@@ -205,7 +211,10 @@ public final class Exclusive {
         return store;
     }
 
-    /** Returns the secret, which may be empty, and then the second secret if there is one. */
+    /**
+     * Returns the secret, which is empty until it is set, and then the second secret if there is
+     * one.
+     */
     public List<String> secrets() {
         return secrets;
     }
@@ -259,7 +268,9 @@ public final class Exclusive {
 
         /**
          * Sets the secret, of 16 to 1024 bytes, which proves that a message comes from a member of
-         * the group. It may be empty only if the client has neither a token nor TLS.
+         * the group. A member cannot register without it.
+         *
+         * @see Exclusive#NO_SECRET
          */
         public Builder secret(String secret) {
             this.secret = checkSecret("secret", secret);
@@ -332,8 +343,12 @@ public final class Exclusive {
         }
 
         private static String checkSecret(String what, String secret) {
+            if (secret == null) {
+                throw new IllegalArgumentException(
+                        what + " null: give all members of the group the same random string");
+            }
             int size = secret.getBytes(UTF_8).length;
-            if (size > 0 && size < MIN_SECRET_SIZE) {
+            if (size > 0 && !secret.equals(NO_SECRET) && size < MIN_SECRET_SIZE) {
                 throw new IllegalArgumentException(
                         what + " of " + size + " bytes: needs at least " + MIN_SECRET_SIZE);
             }

@@ -50,7 +50,7 @@ public class Application {
 
     @Bean
     @Profile("exclusive")
-    Exclusive exclusive(@Value("${handover.secret:}") String secret) {
+    Exclusive exclusive(@Value("${handover.secret}") String secret) {
         return counts.exclusive(secret);
     }
 

@@ -29,6 +29,7 @@ public final class MoveTest {
                 SpringApplication.run(
                         Application.class,
                         "--spring.profiles.active=exclusive",
+                        "--handover.secret=only-for-this-test",
                         "--server.port=0",
                         "--regfast.registries=" + registry.address(),
                         "--regfast.member.id=" + id,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 package example;
 
+import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.annotation.Bean;
@@ -17,8 +18,8 @@ public class Application {
     }
 
     @Bean
-    Exclusive exclusive(Journal journal) {
-        return Exclusive.builder(journal).build();
+    Exclusive exclusive(Journal journal, @Value("${handover.secret}") String secret) {
+        return Exclusive.builder(journal).secret(secret).build();
     }
 
     @Bean

@@ -24,7 +24,7 @@ public final class Restarts implements ServiceCustomizer {
 
     @Override
     public void customize(Service.Builder service) {
-        service.exclusive(Exclusive.builder(map).build());
+        service.exclusive(Exclusive.builder(map).secret("a secret of the tests").build());
     }
 
     public static void main(String[] arguments) {

@@ -22,7 +22,7 @@ public final class Saving implements ServiceCustomizer {
 
     @Override
     public void customize(Service.Builder service) {
-        service.exclusive(Exclusive.builder(rooms).build());
+        service.exclusive(Exclusive.builder(rooms).secret("a secret of the tests").build());
     }
 
     @PreDestroy

@@ -18,6 +18,8 @@ import regfast.Service;
 
 /** An exclusive member whose state is a set of keys. Its transfers stay within the process. */
 final class KeepingMember implements Exclusive.Store {
+    static final String SECRET = "a secret of the tests";
+
     private static final Map<String, Registration> BY_ADDRESS = new ConcurrentHashMap<>();
 
     final Set<String> entries = ConcurrentHashMap.newKeySet();
@@ -29,7 +31,7 @@ final class KeepingMember implements Exclusive.Store {
 
     static Registration register(
             Client client, Service.Builder service, Exclusive.Builder exclusive) {
-        service.exclusive(exclusive.sender(KeepingMember::send).build());
+        service.exclusive(exclusive.secret(SECRET).sender(KeepingMember::send).build());
         service.handoverTimeout(Duration.ofMinutes(10)).ttl(Duration.ofMinutes(10));
         Registration member = client.register(service.build());
         BY_ADDRESS.put(member.address(), member);

@@ -220,7 +220,12 @@ public final class MapScenarios {
                 Service.builder("resets", "m6", "127.0.0.1:6")
                         .handoverTimeout(Duration.ofSeconds(2));
         Registration member =
-                client.register(service.exclusive(Exclusive.builder(counts).build()).build());
+                client.register(
+                        service.exclusive(
+                                        Exclusive.builder(counts)
+                                                .secret(KeepingMember.SECRET)
+                                                .build())
+                                .build());
         until(errors::isDone);
         for (Exception error : errors.get()) {
             assertTrue(error.getMessage().contains("must not use the map"), error.getMessage());

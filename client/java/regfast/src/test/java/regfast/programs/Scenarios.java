@@ -192,7 +192,8 @@ public final class Scenarios {
     private void successorWithoutServer() throws InterruptedException {
         Registration predecessor = found().registration;
         Exclusive.StatelessStore store = keys -> {};
-        Service service = service("a", 2).exclusive(Exclusive.builder(store).build()).build();
+        Exclusive exclusive = Exclusive.builder(store).secret(KeepingMember.SECRET).build();
+        Service service = service("a", 2).exclusive(exclusive).build();
         Registration successor = client.register(service);
         successor.registered().join();
         assertEquals(Code.NOT_READY, successor.readinessError().orElseThrow().code());

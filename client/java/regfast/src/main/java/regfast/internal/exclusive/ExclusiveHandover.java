@@ -2,7 +2,6 @@
 package regfast.internal.exclusive;
 
 import static java.lang.System.Logger.Level.ERROR;
-import static java.lang.System.Logger.Level.WARNING;
 
 import java.io.InputStream;
 import java.time.Duration;
@@ -67,12 +66,6 @@ public final class ExclusiveHandover {
     }
 
     public void start() {
-        if (log.service().exclusive().orElseThrow().secrets().getFirst().isEmpty()) {
-            log.log(
-                    WARNING,
-                    "the exclusive handover has no secret, so whoever reaches this member can read"
-                            + " and replace its state; call Exclusive.Builder.secret");
-        }
         host.startTimers();
         watch.listen(host::wake);
         following = watch.threads().submit(() -> Errors.repeat(this::follow));

@@ -19,7 +19,7 @@ public final class Metadata {
 
     public static Map<String, String> of(Exclusive options, String status, String problem) {
         Map<String, String> pairs = new HashMap<>(Map.of(STATUS_KEY, status, VERSION_KEY, "2"));
-        if (options.secrets().getFirst().isEmpty()) {
+        if (options.secrets().contains(Exclusive.NO_SECRET)) {
             pairs.put(SECRET_KEY, "none");
         }
         if (!problem.isEmpty()) {

@@ -17,6 +17,7 @@ import java.util.function.Consumer;
 import regfast.Accept;
 import regfast.Admission;
 import regfast.Client;
+import regfast.Exclusive;
 import regfast.HandoverStats;
 import regfast.KeyTask;
 import regfast.Member;
@@ -84,7 +85,7 @@ public final class LeasedRegistration implements Registration {
             Watches watches,
             Service service,
             Consumer<LeasedRegistration> onClose) {
-        checkSecret(service, cluster.credentials());
+        service.exclusive().ifPresent(options -> checkSecrets(options, cluster.credentials()));
         this.client = client;
         this.watches = watches;
         this.threads = cluster.threads();
@@ -102,12 +103,18 @@ public final class LeasedRegistration implements Registration {
         return exclusive != null && !exclusive.isSettled();
     }
 
-    private static void checkSecret(Service service, Credentials credentials) {
-        boolean lacksSecret =
-                service.exclusive().filter(e -> e.secrets().getFirst().isEmpty()).isPresent();
-        if (lacksSecret && (credentials.usesTls() || !credentials.token().isEmpty())) {
+    private static void checkSecrets(Exclusive options, Credentials credentials) {
+        if (options.secrets().getFirst().isEmpty()) {
             throw new IllegalArgumentException(
-                    "exclusive: the secret is empty, but the cluster is secured; give all members"
+                    "exclusive: the secret is empty; pass the same 16 or more random bytes to"
+                            + " Exclusive.Builder.secret on all members. To join a running group"
+                            + " that has no secret, pass \"none\" to secret and those bytes to"
+                            + " secondSecret");
+        }
+        boolean isSecured = credentials.usesTls() || !credentials.token().isEmpty();
+        if (isSecured && options.secrets().contains(Exclusive.NO_SECRET)) {
+            throw new IllegalArgumentException(
+                    "exclusive: a secret is \"none\", but the cluster is secured; give all members"
                             + " of the group the same random string");
         }
     }

@@ -14,6 +14,7 @@ import java.security.MessageDigest;
 import java.util.List;
 import javax.crypto.Mac;
 import javax.crypto.spec.SecretKeySpec;
+import regfast.Exclusive;
 
 /** The authenticated frames of docs/reference/handover-messages.md. */
 final class Frames {
@@ -25,7 +26,8 @@ final class Frames {
 
     private static byte[] hmacSha256(String secret, byte[] data) {
         // The JDK refuses an empty key. HMAC pads keys with zeros, so one zero is the same key.
-        return newMac(secret.isEmpty() ? new byte[1] : secret.getBytes(UTF_8)).doFinal(data);
+        boolean isEmpty = secret.isEmpty() || secret.equals(Exclusive.NO_SECRET);
+        return newMac(isEmpty ? new byte[1] : secret.getBytes(UTF_8)).doFinal(data);
     }
 
     private static Mac newMac(byte[] key) {
