@@ -103,7 +103,10 @@ class Proxies:
         return self._start("router", "-listen", "127.0.0.1:0", *options, name="router")
 
     def sidecar(self, name, *options, server=NEVER_LISTENS, host=None):
-        """The command `server` gets its port as the last argument. `secret_file` is the default of -secret-file."""
+        """The command `server` gets its port as the last argument.
+
+        The default of -mode is delay, and that of -secret-file is `secret_file`.
+        """
         port, server_port = self.ports(name, host)
         sidecar = self._start(
             "sidecar",
@@ -113,6 +116,7 @@ class Proxies:
             f"{'' if host else '127.0.0.1'}:{port}",
             "-port",
             server_port,
+            *(() if "-mode" in options else ("-mode", "delay")),
             *(("-secret-file", self.secret_file) if self.secret_file and "-secret-file" not in options else ()),
             *options,
             "--",

@@ -75,6 +75,8 @@ def test_a_router_and_a_sidecar_in_containers(build, cluster, packages, sandbox,
     start(
         "sidecar",
         "web",
+        "-mode",
+        "delay",
         "-addr",
         ":8201",
         "-port",

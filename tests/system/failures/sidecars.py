@@ -37,7 +37,8 @@ class Sidecars:
         identity = "-id", name, "-addr", addr, "-port", SERVER_PORT, "-secret-file", self.secret_file
         times = "-ttl", f"{ttl}s", "-handover-timeout", "2s", "-delay", "100ms", "-drain", "200ms", "-grace", "1s"
         server = sys.executable, "-IS", "-m", "http.server", "-b", "127.0.0.1", "-d", self.faults.cluster.dir / group
-        return self._start("sidecar", group, *identity, *times, "--", *server, SERVER_PORT, name=name, host=host)
+        options = *identity, "-mode", "delay", *times
+        return self._start("sidecar", group, *options, "--", *server, SERVER_PORT, name=name, host=host)
 
     def is_served(self, group, key):
         try:

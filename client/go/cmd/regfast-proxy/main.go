@@ -32,7 +32,8 @@ import (
 const version = "0.7.0"
 
 const usage = `usage: regfast-proxy router -group GROUP -key SOURCE -listen HOST:PORT
-       regfast-proxy sidecar -group GROUP -key SOURCE -addr HOST:PORT -port PORT -secret-file FILE -- PROGRAM [ARGUMENT]...
+       regfast-proxy sidecar -group GROUP -key SOURCE -mode MODE -addr HOST:PORT -port PORT
+                             -secret-file FILE -- PROGRAM [ARGUMENT]...
 
 A router sends each request to the owner of its key. A sidecar starts one server,
 and hands its keys over when the group changes. Add -help to either command for

@@ -18,7 +18,7 @@ func secretFile(t *testing.T, text string) string {
 }
 
 func TestWrongOptionsAreNamed(t *testing.T) {
-	required := "-group rooms -key query=room -addr :1 -port 2 -secret-file " + secretFile(t, "the secret of the tests\nnone\n") + " "
+	required := "-group rooms -key query=room -mode delay -addr :1 -port 2 -secret-file " + secretFile(t, "the secret of the tests\nnone\n") + " "
 	for extra, text := range map[string]string{
 		"-key room":                          "query=NAME",
 		"-key url=a":                         "query=NAME",
@@ -54,9 +54,17 @@ func TestWrongOptionsAreNamed(t *testing.T) {
 	}
 }
 
+func TestASidecarNeedsAMode(t *testing.T) {
+	options := "-group rooms -key query=room -addr :1 -port 2 -secret-file " + secretFile(t, "none")
+	_, err := parseOptions("sidecar", strings.Fields(options+" -- server"))
+	if err == nil || !strings.Contains(err.Error(), "-mode is missing; write -mode carry") {
+		t.Error(err)
+	}
+}
+
 func TestBracketsFitTheFamilyOfTheAddress(t *testing.T) {
 	for given, registered := range map[string]string{"[10.0.0.1]:1": "10.0.0.1:1", "[::1]:1": "[::1]:1", ":1": ":1"} {
-		o, err := parseOptions("sidecar", strings.Fields("-group rooms -key query=room -port 2 -addr "+given+" -secret-file "+secretFile(t, "none")+" -- server"))
+		o, err := parseOptions("sidecar", strings.Fields("-group rooms -key query=room -mode delay -port 2 -addr "+given+" -secret-file "+secretFile(t, "none")+" -- server"))
 		if err != nil || o.sidecar.Service.Addr != registered {
 			t.Errorf("%s: %v", given, err)
 		}

@@ -8,7 +8,7 @@ regfast-proxy - shard an HTTP or WebSocket server by key
 
 *regfast-proxy* *router* *-group* _GROUP_ *-key* _SOURCE_ *-listen* _HOST:PORT_ [_OPTION_]...
 
-*regfast-proxy* *sidecar* *-group* _GROUP_ *-key* _SOURCE_ *-addr* _HOST:PORT_ *-port* _PORT_ *-secret-file* _FILE_ [_OPTION_]... -- _PROGRAM_ [_ARGUMENT_]...
+*regfast-proxy* *sidecar* *-group* _GROUP_ *-key* _SOURCE_ *-mode* _MODE_ *-addr* _HOST:PORT_ *-port* _PORT_ *-secret-file* _FILE_ [_OPTION_]... -- _PROGRAM_ [_ARGUMENT_]...
 
 *regfast-proxy* *-help* | *-version*
 
@@ -128,8 +128,8 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 	Metadata of the member, as KEY=VALUE. May be repeated.
 
 *-mode* _MODE_
-	Mode of a handover: move waits until the server has unloaded a key, carry takes its state along, and delay only
-	waits. Default: delay.
+	Mode of a handover, which is required: move waits until the server has unloaded a key, carry takes its state along,
+	and delay only waits.
 
 *-placement* _PLACEMENT_
 	Placement of the group: v2 or crc32. Default: that of the registries.
