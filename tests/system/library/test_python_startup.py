@@ -2,10 +2,11 @@
 """An exclusive member in Python names the usual mistakes at its start."""
 
 import asyncio
+import sys
 import threading
 
 import pytest
-from harness import until
+from harness import run, until
 from harness.handover import GROUP, SECRET
 from python_member import Member
 
@@ -26,7 +27,7 @@ def state(regfast):
 def register(regfast, cluster, closed_addr, state):
     """Registers a member that has neither a server nor a registry."""
 
-    def register():
+    def register(state=state):
         registration = regfast.register(GROUP, id="a", addr=closed_addr, registries=closed_addr, exclusive=state)
         cluster.defer(registration._abandon)
         return registration
@@ -52,12 +53,71 @@ def test_a_closed_port_is_a_warning(regfast, register, closed_addr, caplog, monk
     assert "lifespan" not in caplog.text
 
 
-def test_a_registration_within_the_lifespan_is_a_warning(regfast, register, state, caplog):
-    async def app(_scope, _receive, _send):
+@pytest.fixture(params=["map", "pack"])
+def state_with_entries(request, regfast):
+    if request.param == "pack":
+        return regfast.Exclusive(pack=list, install=max, drop=id, secret=SECRET)
+    pytest.importorskip("sortedcontainers")
+    return regfast.Exclusive(map=regfast.Map(bytes, bytes), secret=SECRET)
+
+
+def in_lifespan(regfast, state, function):
+    """Awaits the function as the lifespan of an application."""
+    return regfast.ASGIMiddleware(lambda *_: function(), exclusive=state)({"type": "lifespan"}, None, None)
+
+
+def test_a_member_with_entries_cannot_register_in_the_lifespan(regfast, register, state_with_entries, caplog):
+    async def start():
+        register(state_with_entries)
+
+    async def main():
+        with pytest.raises(RuntimeError, match="'a' registers within the ASGI lifespan.*main_loop"):
+            await in_lifespan(regfast, state_with_entries, start)
+        await start()  # The refusal has not used the state, and ends with the lifespan.
+
+    asyncio.run(main())
+    assert "lifespan" not in caplog.text
+
+
+@pytest.mark.parametrize("place", ["task", "thread"])
+def test_work_that_the_lifespan_starts_may_register(regfast, register, state_with_entries, caplog, place):
+    async def start():
+        register(state_with_entries)
+
+    def lifespan():
+        return asyncio.create_task(start()) if place == "task" else asyncio.to_thread(register, state_with_entries)
+
+    asyncio.run(in_lifespan(regfast, state_with_entries, lifespan))
+    assert "within the ASGI lifespan" in caplog.text
+
+
+def test_a_member_without_entries_may_register_in_the_lifespan(regfast, register, state, caplog):
+    async def start():
         register()
 
-    asyncio.run(regfast.ASGIMiddleware(app, exclusive=state)({"type": "lifespan"}, None, None))
+    asyncio.run(in_lifespan(regfast, state, start))
     assert "within the ASGI lifespan" in caplog.text
+
+
+def test_uvicorn_does_not_start_with_such_a_lifespan(regfast, cluster, closed_addr):
+    pytest.importorskip("fastapi")
+    program = """
+import contextlib, os, sys, fastapi, regfast, uvicorn
+state = regfast.Exclusive(pack=list, install=max, drop=id, secret=os.environ["HANDOVER_SECRET"])
+@contextlib.asynccontextmanager
+async def lifespan(app):
+    async with regfast.register("web", id="a", addr=sys.argv[1], registries=sys.argv[2], exclusive=state):
+        yield
+app = fastapi.FastAPI()
+app.router.lifespan_context = lifespan
+app.add_middleware(regfast.ASGIMiddleware, exclusive=state, key=regfast.key_from_header)
+host, port = sys.argv[1].split(":")
+uvicorn.run(app, host=host, port=int(port))
+"""
+    registry = cluster.registry("-allow-leases")
+    result = run(sys.executable, "-Bc", program, closed_addr, registry.addr, code=3)
+    assert "RuntimeError: 'a' registers within the ASGI lifespan" in result.stderr
+    assert not registry.members("web")
 
 
 @pytest.mark.parametrize("takes_transfers", [False, True])
