@@ -186,6 +186,7 @@ func ExampleRegistration_Run() {
 	}
 	server.Config.Handler = regfast.Middleware(member, func(*http.Request) string { return "" }, http.NotFoundHandler())
 	server.Start()
+	defer member.Shutdown(context.Background()) // This runs before the server is closed.
 	tenant := "alice"
 	importOrders := func(_ context.Context, tenant string) {
 		fmt.Println("importing the orders of", tenant)

@@ -282,7 +282,7 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isClosed {
+	if c.isClosing {
 		return nil, ErrClosed
 	}
 	if x := s.Exclusive; x != nil && x.Map != nil {

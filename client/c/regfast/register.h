@@ -278,7 +278,8 @@ REGFAST_API int regfast_set_unhealthy(struct regfast_registration *registration,
  * Leaves the group gracefully: notifies the cluster, so that the keys move at once. This usually
  * takes one to two seconds and at most 11 s, so 12000 is a good `timeout_ms`. With 0 it does not
  * wait, and the cluster will probably have to detect the member as failed. The registration ends
- * even if the call fails, except with -EINVAL or REGFAST_EFORKED.
+ * even if the call fails, except with -EINVAL or REGFAST_EFORKED. It does not hand over, so an
+ * exclusive member must call regfast_drain_and_leave instead.
  *
  * Returns 0 once the cluster has been notified, and also if there are no other members or it has
  * already left.
@@ -313,6 +314,7 @@ REGFAST_API int regfast_drain_and_leave(struct regfast_registration *registratio
 
 /*
  * Frees the registration. Call regfast_leave or regfast_drain_and_leave first; otherwise the
- * cluster treats it as a crash, which takes some seconds to detect. NULL is allowed.
+ * cluster treats it as a crash, which takes some seconds to detect. Only regfast_drain_and_leave
+ * hands over the state of an exclusive member. NULL is allowed.
  */
 REGFAST_API void regfast_registration_free(struct regfast_registration *registration);

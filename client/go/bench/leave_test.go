@@ -56,6 +56,7 @@ func startExclusive(b *testing.B, client *regfast.Client, id string, x *regfast.
 	b.Cleanup(func() { listener.Close() })
 	x.Secret = Secret
 	member := Must(client.Register(regfast.Service{Group: "web", ID: id, Addr: listener.Addr().String(), Exclusive: x}))
+	b.Cleanup(func() { member.Close() }) // The client would wait for a handover.
 	go http.Serve(listener, regfast.Middleware(member, nil, nil))
 	return member
 }

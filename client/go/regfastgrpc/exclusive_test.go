@@ -88,6 +88,7 @@ func serveTallyWithLimit(t *testing.T, client *regfast.Client, x regfast.Exclusi
 	member := Must(client.Register(regfast.Service{
 		Group: "web", ID: "a", Addr: listener.Addr().String(), HandoverTimeout: limit, Exclusive: &x,
 	}))
+	t.Cleanup(func() { member.Close() }) // The client would wait for a handover.
 	keyOf := func(_ context.Context, request any) (string, bool) {
 		return request.(*wrapperspb.StringValue).Value, true
 	}

@@ -81,6 +81,7 @@ def group(cluster, command):
         case("python", "leave-async"),
         case("java", "leave-interrupted"),
         case("java", "leave-in-callback"),
+        case("go", "close-client"),
         case("java", "close-client"),
     ],
     indirect=["command"],

@@ -59,6 +59,7 @@ func TestARefusalByTheServerIsNotRepeated(t *testing.T) {
 func register(t *testing.T) *regfast.Registration {
 	service := regfast.Service{Group: "rooms", ID: "a", Addr: "127.0.0.1:1", Exclusive: &regfast.Exclusive{Secret: rt.Secret}}
 	registration := rt.Must(rt.Start(t, 1).Client().Register(service))
+	t.Cleanup(func() { registration.Close() }) // The client would wait for a handover.
 	rt.Until(t, "the member is ready", func() bool { return registration.Ready() == nil })
 	return registration
 }
