@@ -26,6 +26,8 @@ if (registries.length === 0) {
 const groupPath = encodeURIComponent(group);
 const rooms = new Map(); // name: Set of sockets
 const newcomers = []; // sockets that wait for their check
+const escape = (text) => encodeURIComponent(text).replace(/[!'()*]/g, (c) => `%${c.charCodeAt().toString(16).toUpperCase()}`);
+const ownName = `${escape(group)}/${escape(id)}`;
 let registry = registries[0];
 
 // Status 404 is an answer too: the group is unknown, or nobody owns its keys.
@@ -111,7 +113,13 @@ async function admitNewcomers() {
   }
 }
 
-const server = new WebSocketServer({ port: Number(port), maxPayload: 64 * 1024 });
+// This hub may have got the address of a dead member of another group, which the proxy then names.
+function verifyClient({ req }, done) {
+  const name = req.headers["regfast-member"];
+  done(!name || name === ownName, 421, undefined, { "Regfast-Misdirected": "1" });
+}
+
+const server = new WebSocketServer({ port: Number(port), maxPayload: 64 * 1024, verifyClient });
 
 // The owner may have changed since the proxy chose it. The socket is in server.clients before it is checked here, so
 // followGroup sees it in any later change.

@@ -38,8 +38,8 @@ enum {
      * each. */
     RF_RPC_TURN_SIZE = 8 * 1024,
     RF_RPC_COPIED_PER_WORK = 8,   /* Copying and sending this many bytes is one unit of work. */
-    RF_RPC_EXTRA_FIELDS_MAX = 6,  /* headers from rf_rpc_set_reply_header */
-    RF_RPC_EXTRA_SIZE_MAX = 2304, /* bytes of all their names and values */
+    RF_RPC_EXTRA_FIELDS_MAX = 8,  /* headers from rf_rpc_set_reply_header */
+    RF_RPC_EXTRA_SIZE_MAX = 4608, /* bytes of all their names and values */
     RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX, /* all headers of a reply */
     RF_RPC_FIELDS_SIZE_MAX = 256 + RF_RPC_EXTRA_SIZE_MAX,
     /* What a call with a watch counts in the buffer pool besides its buffers. It covers the call,

@@ -36,7 +36,7 @@ def path_of(room):
 class Site:
     """Three registries on hosts of their own. The members and the proxy share a fourth, `host`."""
 
-    def __init__(self, cluster, secure=False):
+    def __init__(self, cluster, secure=False, warm=True):
         need("node")
         self.cluster = cluster
         self.secure = cluster.secure() if secure else None
@@ -54,7 +54,7 @@ class Site:
                     *options,
                     join=self.registries[0] if i else None,
                     host=cluster.host(),
-                    warm=True,
+                    warm=warm,
                 )
             )
         for registry in self.registries:
@@ -111,9 +111,9 @@ class Site:
                 f"{name} in the ring",
             )
 
-    def put(self, name, addr):
+    def put(self, name, addr, group="rooms"):
         for registry in self.registries:
-            registry.put("rooms", name, addr)
+            registry.put(group, name, addr)
 
     def owners(self, keys=ROOMS):
         """{key: id}, as the last registry says."""

@@ -227,17 +227,20 @@ static const struct rf_group *find_group(const struct rf_request *request, bool 
 
 /* The reply may be sent after the catalog has been freed. */
 struct route_headers {
+    char member[2 * ESCAPED_NAME_SIZE];
     char id[ESCAPED_NAME_SIZE];
     char addr[RF_NAME_SIZE_MAX + 1];
+    char next_id[ESCAPED_NAME_SIZE];
     char next[RF_NAME_SIZE_MAX + 1];
     char zone[ESCAPED_NAME_SIZE];
 };
 
-static_assert(sizeof(struct route_headers) + 96 <= RF_RPC_EXTRA_SIZE_MAX, "with their names");
+static_assert(sizeof(struct route_headers) + 128 <= RF_RPC_EXTRA_SIZE_MAX, "with their names");
 
 /* `choice` is NULL for a plain lookup. */
-static void reply_route(struct rf_rpc *call, const struct rf_member *owner,
-                        const struct rf_member *next, const struct rf_choice *choice)
+static void reply_route(struct rf_rpc *call, const struct rf_group *group,
+                        const struct rf_member *owner, const struct rf_member *next,
+                        const struct rf_choice *choice)
 {
     if (!is_routable(owner)) {
         rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
@@ -249,13 +252,21 @@ static void reply_route(struct rf_rpc *call, const struct rf_member *owner,
     if (headers == NULL) {
         return;
     }
-    const char *next_addr = is_routable(next) ? next->addr : owner->addr;
+    if (!is_routable(next)) {
+        next = owner;
+    }
+    char *slash = escape(group->name, headers->member);
+    *slash = '/';
+    (void)escape(owner->id, slash + 1);
     (void)escape(owner->id, headers->id);
+    (void)escape(next->id, headers->next_id);
     memcpy(headers->addr, owner->addr, strlen(owner->addr) + 1);
-    memcpy(headers->next, next_addr, strlen(next_addr) + 1);
+    memcpy(headers->next, next->addr, strlen(next->addr) + 1);
     rf_rpc_set_reply_header(call, "Regfast-Id", headers->id);
     rf_rpc_set_reply_header(call, "Regfast-Addr", headers->addr);
     rf_rpc_set_reply_header(call, "Regfast-Next", headers->next);
+    rf_rpc_set_reply_header(call, "Regfast-Next-Id", headers->next_id);
+    rf_rpc_set_reply_header(call, "Regfast-Member", headers->member);
     if (choice != NULL) {
         (void)escape(choice->zone, headers->zone);
         rf_rpc_set_reply_header(call, "Regfast-Zone", headers->zone);
@@ -275,8 +286,8 @@ static void route_key(const struct rf_request *request, const struct rf_group *g
     if (rf_match_options_are_plain(options) && !is_across) {
         uint16_t slots[2];
         const size_t count = rf_ring_owners_counted(group->ring, hash, 2, slots, &call->work);
-        reply_route(call, rf_group_slot(group, slots[0]), rf_group_slot(group, slots[count - 1]),
-                    NULL);
+        reply_route(call, group, rf_group_slot(group, slots[0]),
+                    rf_group_slot(group, slots[count - 1]), NULL);
     } else if (rf_api_choose(call, request->context, group, hash, options, &choice)) {
         struct rf_balancer *balancer =
             rf_balancers_use(request->context->balancers, group, request->context->now_ns);
@@ -287,7 +298,8 @@ static void route_key(const struct rf_request *request, const struct rf_group *g
         const uint16_t next =
             rf_balancer_backup(balancer, hash, choice.slot, options->zone, is_across);
         call->work += balancer->work;
-        reply_route(call, rf_group_slot(group, choice.slot), rf_group_slot(group, next), &choice);
+        reply_route(call, group, rf_group_slot(group, choice.slot), rf_group_slot(group, next),
+                    &choice);
     }
 }
 

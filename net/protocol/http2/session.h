@@ -25,8 +25,9 @@ enum {
 
     RF_HTTP2_HEAD_SIZE = 9,            /* a frame's header */
     RF_HTTP2_PAYLOAD_SIZE_MAX = 16384, /* the default of SETTINGS_MAX_FRAME_SIZE */
-    /* Output space that holds any frame except DATA, which is split to fit. */
-    RF_HTTP2_STEP_SPACE = 2 * RF_RPC_FIELDS_SIZE_MAX + 512,
+    /* Output space that holds any frame except DATA, which is split to fit. HPACK adds a few
+     * bytes to each field, and uses Huffman coding only where that is shorter. */
+    RF_HTTP2_STEP_SPACE = RF_RPC_FIELDS_SIZE_MAX + 512,
     /* The work of each half of a turn, about 60 lookups. One connection carries the calls of many
      * threads. */
     RF_HTTP2_TURN_SIZE = 2 * RF_RPC_TURN_SIZE,

@@ -47,8 +47,9 @@ class Hubs:
         until(lambda: visitors.hubs == self.owners(rooms), "all sockets are at their owners")
         return visitors
 
-    def open(self, name, path):
-        return import_websocket().create_connection("ws://hub" + path, socket=self.cluster.enter(self.connect(name)))
+    def open(self, name, path, **options):
+        connection = self.cluster.enter(self.connect(name))
+        return import_websocket().create_connection("ws://hub" + path, socket=connection, **options)
 
     def verdict(self, name, path):
         """The hub's first message, or its close code. A busy machine can make the hub's own lookup time out."""
@@ -90,6 +91,15 @@ def test_each_new_socket_is_checked_with_a_token(cluster):
         hubs.write("DELETE", name)
     # A registry that was starved of CPU does not confirm for a minute that the group is empty.
     assert int.from_bytes(hubs.open("a", "/?room=a").recv_data()[1], "big") in (MOVED, TRY_LATER)
+
+
+def test_a_hub_refuses_a_socket_for_another_member(cluster):
+    hubs = Hubs(cluster, start_registry(cluster, "-allow-leases"))
+    hubs.start("a!")
+    assert hubs.open("a!", "/?room=a", header={"Regfast-Member": "rooms/a%21"}).status == 101
+    with pytest.raises(import_websocket().WebSocketBadStatusException) as refusal:
+        hubs.open("a!", "/?room=a", header={"Regfast-Member": "games/a%21"})
+    assert (refusal.value.status_code, refusal.value.resp_headers["regfast-misdirected"]) == (421, "1")
 
 
 @pytest.mark.full

@@ -3,66 +3,15 @@
 
 import contextlib
 import http.client
-import http.server
-import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import until
 from harness.proxy import NOTES, Proxies, build_proxy
 from harness.rooms import NEWEST, PROXIES, ROOMS, Site, path_of
+from scene import ATTEMPTS, HANG_UP, HEADER, REFUSAL, Scene
 
 pytestmark = pytest.mark.full
-
-HEADER = "Regfast-Misdirected"
-REFUSAL = 421, {HEADER: "1"}
-ATTEMPTS = {"nginx": 3, "nginx-newest": 3, "envoy": 9}  # the other proxies make one
-
-
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_POST(self):
-        member = self.server
-        member.requests.append((self.path, self.rfile.read(int(self.headers["Content-Length"] or 0))))
-        status, headers = member.replies.pop(0) if member.replies else (200, {})
-        self.protocol_version = "HTTP/1.1"
-        self.send_response(status)
-        for name, value in (headers | {"Member": member.name, "Content-Length": 0, "Connection": "close"}).items():
-            self.send_header(name, value)
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
-
-
-class Member(http.server.ThreadingHTTPServer):
-    """Records its `requests`. It answers with its `replies`, and then with 200."""
-
-    def __init__(self, site, name):
-        super().__init__(None, Handler, bind_and_activate=False)
-        self.name, self.requests, self.replies = name, [], []
-        self.socket.close()
-        self.socket = site.cluster.enter(site.host.socket())
-        self.socket.bind((site.host.ip, 0))
-        self.server_activate()
-        threading.Thread(target=self.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
-        site.cluster.defer(self.shutdown)
-        site.put(name, f"{site.host.ip}:{self.socket.getsockname()[1]}")
-
-
-class Scene:
-    """Two members behind a proxy. The member `a` owns the key in `path`."""
-
-    def __init__(self, cluster, kind, *enabled):
-        self.site = Site(cluster)
-        self.a, self.b = Member(self.site, "a"), Member(self.site, "b")
-        self.path = path_of(next(room for room, owner in self.site.owners().items() if owner == "a"))
-        self.site.start_proxy(kind, *enabled)
-        until(lambda: self.post()[0].member == "a", "the proxy reaches the member")
-
-    def post(self, *replies, path=None):
-        """Returns the visitor's response, and how often the request has reached `a`."""
-        self.a.requests, self.a.replies = [], list(replies)
-        return self.site.request(path or self.path, "POST", b"body"), len(self.a.requests)
 
 
 @pytest.mark.parametrize("kind", PROXIES + NEWEST)
@@ -85,6 +34,9 @@ def test_only_a_refusal_is_repeated_and_no_visitor_sees_one(cluster, kind):
     for status in 200, 401, 403, 500, 502, 503:
         reply, count = scene.post((status, {HEADER: "1"}))
         assert (reply.status, reply.member, count) == (status, "a", 1)
+    for method in "POST", "PUT":
+        reply, count = scene.post(HANG_UP, method=method)
+        assert (reply.status in (502, 503), count) == (True, 1)
     if kind in ATTEMPTS:
         for status in 201, 421, 500:
             reply, count = scene.post(REFUSAL, (status, {}))
@@ -154,7 +106,9 @@ def test_sidecars_carry_state_behind_the_proxy(cluster, tmp_path_factory, kind):
     append_to_all()
 
 
-def test_nginx_does_not_fail_over_after_the_owner_has_answered(cluster):
-    scene = Scene(cluster, "nginx", "failover")
-    reply, count = scene.post((502, {}))
-    assert (reply.status, count, scene.b.requests) == (502, 1, [])
+@pytest.mark.parametrize("kind", ["nginx", "nginx-newest"])
+def test_nginx_does_not_fail_over_after_the_owner_has_got_the_request(cluster, kind):
+    scene = Scene(cluster, kind, "failover")
+    for replies in [(502, {})], [HANG_UP], [REFUSAL, HANG_UP]:
+        reply, count = scene.post(*replies)
+        assert (reply.status, count, scene.b.requests) == (502, len(replies), [])

@@ -194,6 +194,8 @@ def test_the_key_is_found(registry, version):
                     "regfast-id": owner["id"],
                     "regfast-addr": owner["addr"],
                     "regfast-next": successor["addr"],
+                    "regfast-next-id": successor["id"],
+                    "regfast-member": "rooms/" + owner["id"],
                     "content-type": "text/plain",
                     "content-length": "0",
                     "cache-control": "no-store",
@@ -271,6 +273,15 @@ def test_ids_are_escaped_and_a_sole_member_is_its_own_successor(registry, versio
             addr,
             addr,
         )
+
+
+@each_version
+def test_the_longest_names_fit_into_a_reply(registry, version):
+    escaped = quote(LONGEST_ID, safe="")
+    registry.put(LONGEST_ID, LONGEST_ID, LONGEST_ADDR, meta={"zone": LONGEST_ID})
+    status, fields, _ = route(registry, f"{escaped}?header=a&zone={escaped}", ["a: key"], version)
+    assert (status, fields["regfast-member"]) == (200, f"{escaped}/{escaped}")
+    assert fields["regfast-id"] == fields["regfast-next-id"] == fields["regfast-zone"] == escaped
 
 
 def test_a_proxy_gets_no_address_but_host_and_port(cluster):

@@ -69,6 +69,8 @@ static_resources:
                 path_prefix: /v1/route/rooms/query=room/uri
                 authorization_response: &response
                   dynamic_metadata_from_headers: {patterns: [{exact: regfast-addr}]}
+                  # Another process at the owner's address refuses a request with this name.
+                  allowed_upstream_headers: {patterns: [{exact: regfast-member}]}
           - name: stale-lookup # runs if no registry has a current answer
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz

@@ -59,14 +59,15 @@ http:
           - X-Forwarded-Uri
           #header - X-Room
           #cookie - Cookie
-        authResponseHeaders: [Regfast-Addr]
+        # Another process at the owner's address refuses a request with the owner's name.
+        authResponseHeaders: [Regfast-Addr, Regfast-Member]
         trustForwardHeader: false
         maxResponseBodySize: 4096
     rooms-stale-owner:
       forwardAuth:
         address: http://127.0.0.1:9797/v1/route/rooms?query=room&allow=stale
         authRequestHeaders: *key-headers
-        authResponseHeaders: [Regfast-Addr]
+        authResponseHeaders: [Regfast-Addr, Regfast-Member]
         trustForwardHeader: false
         maxResponseBodySize: 4096
     routing-headers: # Traefik itself replaces X-Forwarded-* and X-Real-IP
